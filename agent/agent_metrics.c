@@ -24,17 +24,18 @@ struct row {
 
 #define COUNTER(member) offsetof(struct agent_counts, member), false
 #define GAUGE(member) offsetof(struct agent_counts, member), true
-#define PLAIN(name, help) {name, help, 1, NULL, 0}, NULL, NULL
-#define STARTS {"skep_agent_starts_total", "Instance starts.", 1, NULL, 0}, "outcome"
+#define PLAIN(name, help) {name, help, 1, nullptr, 0}, nullptr, nullptr
+#define STARTS {"skep_agent_starts_total", "Instance starts.", 1, nullptr, 0}, "outcome"
 #define REFUSED                                                                                    \
-    {"skep_agent_invocations_refused_total", "Invocations refused.", 1, NULL, 0}, "reason"
+    {"skep_agent_invocations_refused_total", "Invocations refused.", 1, nullptr, 0}, "reason"
 #define PREWARMED_STARTS                                                                           \
-    {"skep_agent_pool_starts_total", "Starts that sought a pre-warmed cell.", 1, NULL, 0}, "found"
-#define SNAPSHOTS {"skep_agent_snapshots", "Memory snapshots on this node.", 1, NULL, 0}, "state"
+    {"skep_agent_pool_starts_total", "Starts that sought a pre-warmed cell.", 1, nullptr, 0},      \
+        "found"
+#define SNAPSHOTS {"skep_agent_snapshots", "Memory snapshots on this node.", 1, nullptr, 0}, "state"
 #define SNAPSHOT_BYTES                                                                             \
-    {"skep_agent_snapshot_bytes", "Size of memory snapshots.", 1, NULL, 0}, "where"
-#define DISK_BYTES {"skep_agent_disk_bytes", "Data in the disk budget.", 1, NULL, 0}, "kind"
-#define INSTANCES {"skep_agent_instances", "Live instances.", 1, NULL, 0}, "state"
+    {"skep_agent_snapshot_bytes", "Size of memory snapshots.", 1, nullptr, 0}, "where"
+#define DISK_BYTES {"skep_agent_disk_bytes", "Data in the disk budget.", 1, nullptr, 0}, "kind"
+#define INSTANCES {"skep_agent_instances", "Live instances.", 1, nullptr, 0}, "state"
 
 static const struct row rows[] = {
     {STARTS, "begun", COUNTER(core.starts)},
@@ -170,18 +171,18 @@ static double read_milli(void *data)
     return (double)*(const uint32_t *)data / 1000;
 }
 
-static const struct metric_def load_def = {"skep_node_load1", "One-minute load average.", 1, NULL,
-                                           0};
-static const struct metric_def cpu_def = {"skep_node_cpu_used", "Busy CPUs.", 1, NULL, 0};
+static const struct metric_def load_def = {"skep_node_load1", "One-minute load average.", 1,
+                                           nullptr, 0};
+static const struct metric_def cpu_def = {"skep_node_cpu_used", "Busy CPUs.", 1, nullptr, 0};
 static const struct metric_def psi_def = {
     "skep_node_pressure_ratio",
-    "Share of the last 10 seconds with stalled tasks." /* by resource (cpu, memory, io) */, 1, NULL,
-    0};
+    "Share of the last 10 seconds with stalled tasks." /* by resource (cpu, memory, io) */, 1,
+    nullptr, 0};
 
 static const struct metric_def promised_def = {"skep_agent_cpu_promised_cores",
-                                               "CPU reserved by instances.", 1, NULL, 0};
+                                               "CPU reserved by instances.", 1, nullptr, 0};
 static const struct metric_def capacity_def = {"skep_agent_cpu_capacity_cores",
-                                               "CPU capacity for instances.", 1, NULL, 0};
+                                               "CPU capacity for instances.", 1, nullptr, 0};
 
 static const uint64_t startup_bounds[] = {1000,    2000,    5000,     10000,   20000,
                                           50000,   100000,  200000,   500000,  1000000,
@@ -201,7 +202,7 @@ static void rows_register(struct agent_metrics *s)
     for (size_t i = 0; i < countof(rows); i++) {
         const struct row *r = &rows[i];
         struct metric_label label = {r->label, r->value};
-        struct metric_labels labels = {&label, r->label != NULL ? 1 : 0};
+        struct metric_labels labels = {&label, r->label != nullptr ? 1 : 0};
         void *at = (uint8_t *)&s->counts + r->offset;
         if (r->gauge) {
             metrics_gauge_callback(s->metrics, &r->def, labels, read_gauge, at);
@@ -215,9 +216,9 @@ struct status agent_metrics_open(struct agent_metrics **out)
 {
     static const struct metric_def build = {
         "skep_build_info", "Always 1; the label names the daemon's build." /* by version */, 1,
-        NULL, 0};
+        nullptr, 0};
     struct agent_metrics *s = mem_zalloc(1, sizeof *s);
-    if (s == NULL) {
+    if (s == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     struct status status = metrics_open(&s->metrics, 0);
@@ -252,7 +253,7 @@ struct status agent_metrics_open(struct agent_metrics **out)
 
 void agent_metrics_close(struct agent_metrics *s)
 {
-    if (s != NULL) {
+    if (s != nullptr) {
         gpu_metrics_close(s->gpus);
         metrics_free(s->metrics);
         mem_free(s);
@@ -295,7 +296,7 @@ void agent_metrics_gpu_holders(struct agent_metrics *s, const struct gpu_invento
 
 static const struct metric_def wall_def = {
     "skep_agent_wall", "1 for each isolation layer's state." /* by wall, state (up, not_needed) */,
-    1, NULL, 0};
+    1, nullptr, 0};
 
 void agent_metrics_walls(struct agent_metrics *s, wall_set not_needed)
 {

@@ -61,11 +61,11 @@ static bool env_send_for(void *data, uint64_t peer, const char *function, const 
     struct agent *a = data;
     bool result = m->type == MESSAGE_RESULT;
     const bool is_gateway = (peer & GATEWAY_HANDLE) != 0;
-    if (is_gateway && a->gateways == NULL) {
+    if (is_gateway && a->gateways == nullptr) {
         return false;
     }
     struct message with_log;
-    if (result && m->result.durable && m->result.code != STATUS_OK && a->instances != NULL) {
+    if (result && m->result.durable && m->result.code != STATUS_OK && a->instances != nullptr) {
         with_log = *m;
         m = &with_log;
         if (!log_tail_attach(&a->log_tail, a->instances, uv_now(a->loop), &with_log.result)) {
@@ -88,7 +88,7 @@ static bool env_send_for(void *data, uint64_t peer, const char *function, const 
 
 bool dispatch_send(void *data, uint64_t peer, const struct message *m)
 {
-    return env_send_for(data, peer, NULL, m);
+    return env_send_for(data, peer, nullptr, m);
 }
 
 static void on_writable(void *data)
@@ -101,13 +101,13 @@ static void on_writable(void *data)
 static struct status env_start(void *data, const struct start *s, struct errmsg *msg)
 {
     struct agent *a = data;
-    if (repair_fault(a) != NULL) {
+    if (repair_fault(a) != nullptr) {
         return status_fail(msg, STATUS_UNAVAILABLE, "%s", repair_fault(a));
     }
     if (!s->dedicated) { /* Its settings are not those of the revision's snapshot. */
         snapshots_check_restart(a->snapshots, s);
     }
-    bool waited = a->standbys != NULL && !s->dedicated && s->hold != HOLD_EXEC &&
+    bool waited = a->standbys != nullptr && !s->dedicated && s->hold != HOLD_EXEC &&
                   standbys_take(a->standbys, s);
     struct status status = waited ? status_ok() : instance_table_start(a->instances, s, msg);
     if (!status_is_ok(status)) {
@@ -203,7 +203,7 @@ void dispatch_write_again(struct agent *a)
         instance_table_secrets(a->instances, &none);
         snapshots_secrets(a->snapshots, &none);
     }
-    if (a->snapshots != NULL) {
+    if (a->snapshots != nullptr) {
         snapshots_retry(a->snapshots);
     }
 }
@@ -213,13 +213,13 @@ void dispatch_term_heard(struct agent *a, struct agent_core_config *config)
     char path[CONFIG_PATH_BYTES_MAX + 8], line[CLUSTER_ID_LINE_BYTES];
     term_path(a, path);
     AUTO_FILE FILE *f = fopen(path, "re");
-    if (f == NULL || fgets(line, sizeof line, f) == NULL) {
+    if (f == nullptr || fgets(line, sizeof line, f) == nullptr) {
         return;
     }
     if (status_is_ok(cluster_id_line_read(line, &a->cluster, &config->term_heard, 1))) {
         config->cluster_heard = &a->cluster;
     } else { /* Before clusters had IDs, the file held only the term. */
-        config->term_heard = strtoull(line, NULL, 10);
+        config->term_heard = strtoull(line, nullptr, 10);
     }
 }
 
@@ -234,7 +234,7 @@ static void cluster_change_log(struct agent *a, const struct cluster_id *to)
 
 static void revoked_gateways_close(struct agent *a)
 {
-    if (a->gateways != NULL) {
+    if (a->gateways != nullptr) {
         gateway_links_revoke(a->gateways);
     }
 }
@@ -279,12 +279,12 @@ static void on_ready(void *data, struct id128 instance, const struct instance_ma
 {
     struct agent *a = data;
     struct check_cell *check = self_check_find(a->self_check, instance);
-    if (check != NULL) {
+    if (check != nullptr) {
         check_cell_ready(check);
         return;
     }
-    if ((a->isolation != NULL && isolation_round_ready(a->isolation, instance)) ||
-        (a->maker != NULL && snapshot_maker_ready(a->maker, instance))) {
+    if ((a->isolation != nullptr && isolation_round_ready(a->isolation, instance)) ||
+        (a->maker != nullptr && snapshot_maker_ready(a->maker, instance))) {
         return;
     }
     agent_metrics_started(a->metrics, made->startup_us);
@@ -300,13 +300,13 @@ static void on_ready(void *data, struct id128 instance, const struct instance_ma
     };
     agent_core_instance_ready(a->core, agent_now_us(), instance, made->concurrency,
                               made->startup_us, &how);
-    if (a->maker != NULL && made->start != NULL) {
+    if (a->maker != nullptr && made->start != nullptr) {
         if (!snapshot_exchange_expects(a->exchange, &made->start->revision)) {
             snapshot_maker_consider(a->maker, made->start, made->memory_bytes);
         }
         /* A standby instance would hold disk space that the leader does not count, and miss a
          * change of the files that it maps. */
-        if (a->standbys != NULL && made->start->spec->egress_count == 0 &&
+        if (a->standbys != nullptr && made->start->spec->egress_count == 0 &&
             !spec_has_volumes(made->start->spec) &&
             made->start->gpus_count == 0) { /* A waiting instance would hold its devices. */
             standbys_started(a->standbys, made->start, strcmp(made->origin, "restored") == 0);
@@ -318,22 +318,22 @@ static void on_ready(void *data, struct id128 instance, const struct instance_ma
 static void on_parked(void *data, struct id128 instance, int pid, const char *why)
 {
     struct agent *a = data;
-    (void)(a->maker != NULL && snapshot_maker_parked(a->maker, instance, pid, why));
+    (void)(a->maker != nullptr && snapshot_maker_parked(a->maker, instance, pid, why));
 }
 
 static void on_ended(void *data, struct id128 instance, enum status_code code, const char *message)
 {
     struct agent *a = data;
     struct check_cell *check = self_check_find(a->self_check, instance);
-    if (check != NULL) {
+    if (check != nullptr) {
         check_cell_ended(check, message);
         if (self_check_step(a->self_check, agent_now_us())) {
             heartbeat_now(a);
         }
         return;
     }
-    if ((a->isolation != NULL && isolation_round_ended(a->isolation, instance, message)) ||
-        (a->maker != NULL && snapshot_maker_ended(a->maker, instance, message))) {
+    if ((a->isolation != nullptr && isolation_round_ended(a->isolation, instance, message)) ||
+        (a->maker != nullptr && snapshot_maker_ended(a->maker, instance, message))) {
         return;
     }
     if (instance_table_start_failed(a->instances, instance) && repair_check(a)) {
@@ -348,11 +348,11 @@ static void on_result(void *data, const struct result *r)
 {
     struct agent *a = data;
     struct check_cell *check = self_check_find(a->self_check, r->instance);
-    if (check != NULL) {
+    if (check != nullptr) {
         check_cell_result(check, r);
         return;
     }
-    if (a->isolation != NULL && isolation_round_result(a->isolation, r)) {
+    if (a->isolation != nullptr && isolation_round_result(a->isolation, r)) {
         return;
     }
     agent_core_result(a->core, agent_now_us(), r);
@@ -486,8 +486,8 @@ static void metrics_answer(struct agent *a, uint64_t peer, const struct message 
         .certificate_expiry_s = (uint64_t)a->certificate.identity.not_after_s,
     };
     instance_table_prewarmed(a->instances, &counts.prewarm);
-    counts.standbys = instance_table_standbys(a->instances, NULL);
-    if (a->snapshots != NULL) {
+    counts.standbys = instance_table_standbys(a->instances, nullptr);
+    if (a->snapshots != nullptr) {
         counts.snapshots = snapshots_stats(a->snapshots);
     }
     agent_metrics_gpu_holders(a->metrics, agent_gpus_inventory(a->gpus), a->core);
@@ -533,7 +533,7 @@ static void on_scraped(void *data, uint64_t peer, const char *function,
 static struct status scrape_begin(struct agent *a, uint64_t peer, const struct message *m,
                                   struct errmsg *msg)
 {
-    if (!is_leaders(a, peer, m) || a->instances == NULL) {
+    if (!is_leaders(a, peer, m) || a->instances == nullptr) {
         return status_fail(msg, STATUS_UNAVAILABLE, "the node does not follow this leader");
     }
     return instance_scrape_request(a->instances, peer, m, msg);
@@ -559,7 +559,7 @@ static void logs_take(struct agent *a, uint64_t peer, const struct message *m)
 
 static void stored_logs_get_take(struct agent *a, uint64_t peer, const struct message *m)
 {
-    if (a->instances == NULL || !is_leaders(a, peer, m)) {
+    if (a->instances == nullptr || !is_leaders(a, peer, m)) {
         return;
     }
     struct arena arena = {};
@@ -571,7 +571,7 @@ static void stored_logs_get_take(struct agent *a, uint64_t peer, const struct me
 
 static void isolation_check_take(struct agent *a, uint64_t peer, const struct message *m)
 {
-    if (a->isolation != NULL && is_leaders(a, peer, m)) {
+    if (a->isolation != nullptr && is_leaders(a, peer, m)) {
         isolation_round_check(a->isolation, peer, m);
     }
 }
@@ -622,7 +622,7 @@ static void snapshot_order_take(struct agent *a, uint64_t peer, const struct mes
 {
     if (is_leaders(a, peer, m)) {
         const struct snapshots_order_env env = {a, order_send};
-        if (a->maker != NULL && strcmp(m->snapshot_order.action, "delete") == 0) {
+        if (a->maker != nullptr && strcmp(m->snapshot_order.action, "delete") == 0) {
             snapshot_maker_cancel(a->maker, &m->snapshot_order.revision);
         }
         snapshots_order_take(a->snapshots, peer, m, &env);
@@ -631,11 +631,11 @@ static void snapshot_order_take(struct agent *a, uint64_t peer, const struct mes
 
 static void snapshot_keep_take(struct agent *a, uint64_t peer, const struct message *m)
 {
-    if (a->snapshots == NULL || !is_leaders(a, peer, m)) {
+    if (a->snapshots == nullptr || !is_leaders(a, peer, m)) {
         return;
     }
     snapshots_keep(a->snapshots, &m->snapshot_keep);
-    if (a->standbys != NULL) {
+    if (a->standbys != nullptr) {
         standbys_keep(a->standbys, &m->snapshot_keep);
     }
 }
@@ -717,11 +717,11 @@ static void start_take(struct agent *a, uint64_t peer, const struct message *m)
     if (is_leaders(a, peer, m)) {
         disk_budget_share(a->budget, m->start.disk_shared);
     }
-    if (a->gateways != NULL && (m->start.spec->web || nested_may_call(m->start.spec)) &&
+    if (a->gateways != nullptr && (m->start.spec->web || nested_may_call(m->start.spec)) &&
         is_leaders(a, peer, m)) {
         gateway_links_dial(a->gateways);
     }
-    if (a->maker != NULL) {
+    if (a->maker != nullptr) {
         snapshot_maker_yield(a->maker, &m->start);
     }
     core_take(a, peer, m);
@@ -740,7 +740,7 @@ static void prefetch_take(struct agent *a, uint64_t peer, const struct message *
 
 static void gateway_list_take(struct agent *a, uint64_t peer, const struct message *m)
 {
-    if (a->gateways != NULL && is_leaders(a, peer, m)) {
+    if (a->gateways != nullptr && is_leaders(a, peer, m)) {
         gateway_links_learn(a->gateways, &m->gateway_list);
     }
     core_take(a, peer, m);
@@ -762,7 +762,7 @@ static void inventory_held_take(struct agent *a, uint64_t peer, const struct mes
 
 static void save_order_take(struct agent *a, uint64_t peer, const struct message *m)
 {
-    if (a->saver != NULL && is_leaders(a, peer, m)) {
+    if (a->saver != nullptr && is_leaders(a, peer, m)) {
         on_busy(a, m->save_order.instance);
         saver_order(a->saver, peer, &m->save_order);
     }
@@ -805,7 +805,7 @@ static const struct route {
 static void on_message(void *data, uint64_t peer, const struct message *m)
 {
     struct agent *a = data;
-    if (a->saver != NULL && saver_answer(a->saver, peer, m)) {
+    if (a->saver != nullptr && saver_answer(a->saver, peer, m)) {
         return;
     }
     for (size_t i = 0; i < countof(routes); i++) {
@@ -868,7 +868,7 @@ struct uplink_events dispatch_uplink(struct agent *a)
 static void on_gateway_open(void *data, uint64_t gateway)
 {
     struct agent *a = data;
-    (void)mem_must(status_is_ok(agent_core_gateway_open(a->core, gateway)) ? a : NULL);
+    (void)mem_must(status_is_ok(agent_core_gateway_open(a->core, gateway)) ? a : nullptr);
 }
 
 static void on_gateway_close(void *data, uint64_t gateway)

@@ -18,8 +18,8 @@ static const char *why_plain(struct agent *a)
 {
     struct encryption *e = &a->encryption;
     const struct vault *v = &a->vault;
-    if (e->moved || (v->mounted && repair_fault(a) != NULL) || v->host_method != NULL) {
-        return NULL;
+    if (e->moved || (v->mounted && repair_fault(a) != nullptr) || v->host_method != nullptr) {
+        return nullptr;
     }
     if (e->key == CLUSTER_KEY_ABSENT) {
         return "the cluster has no key";
@@ -32,16 +32,16 @@ static const char *why_plain(struct agent *a)
         return e->why;
     }
     return e->key == CLUSTER_KEY_PRESENT ? "encryption begins when the current fetches have ended"
-                                         : NULL;
+                                         : nullptr;
 }
 
 static void report(struct agent *a)
 {
     const char *why = why_plain(a);
-    const char *method = a->vault.host_method != NULL ? a->vault.host_method : "ephemeral";
+    const char *method = a->vault.host_method != nullptr ? a->vault.host_method : "ephemeral";
     agent_core_encryption(
-        a->core, (struct agent_encryption){.method = why == NULL ? method : "none",
-                                           .why = why == NULL ? "" : why,
+        a->core, (struct agent_encryption){.method = why == nullptr ? method : "none",
+                                           .why = why == nullptr ? "" : why,
                                            .plaintext = plaintext_left(a->encryption.plaintext)});
 }
 
@@ -92,7 +92,7 @@ void encryption_key_heard(struct agent *a, bool present)
     a->encryption.key = key;
     encryption_tick(a);
     const char *why = why_plain(a);
-    if (present && why != NULL) {
+    if (present && why != nullptr) {
         LOG_WARN("code and images are not encrypted on this node", LOG_STR("why", why));
     }
 }

@@ -33,7 +33,7 @@ static void beat(struct agent *a)
         agent_metrics_gpus(a->metrics, agent_gpus_inventory(a->gpus));
     }
     struct snapshot_inventory *snapshots =
-        a->snapshots != NULL ? snapshots_inventory(a->snapshots, a->snapshots_due) : NULL;
+        a->snapshots != nullptr ? snapshots_inventory(a->snapshots, a->snapshots_due) : nullptr;
     a->snapshots_due = false;
     bool volumes_changed;
     struct volume_inventory *volumes = volume_store_inventory(a->volumes, &volumes_changed);
@@ -57,25 +57,25 @@ static void beat(struct agent *a)
         .instances = a->usages.list,
         .instances_count = a->usages.count,
         .gpu = gpu,
-        .gpu_count = gpu != NULL ? 1 : 0,
+        .gpu_count = gpu != nullptr ? 1 : 0,
         .snapshots = snapshots,
-        .snapshots_count = snapshots != NULL ? 1 : 0,
+        .snapshots_count = snapshots != nullptr ? 1 : 0,
         .volumes = volumes,
         .volumes_count = volumes_changed ? 1 : 0,
         .prefetches = prefetches,
         .prefetches_count = prefetches_count,
-        .gateways = a->gateways != NULL ? gateway_links_names(a->gateways) : "",
+        .gateways = a->gateways != nullptr ? gateway_links_names(a->gateways) : "",
         .egress_why = egress_firewall(a->egress),
         .open_ports = egress_ports_digest(a->egress),
         .results_kept = (uint32_t)(1 + stats.results_kept + stats.results_held),
     };
     agent_core_gvisor(a->core, gvisor_platform(a->gvisor), gvisor_why(a->gvisor));
-    if (a->snapshots != NULL) {
+    if (a->snapshots != nullptr) {
         snapshots_gvisor(a->snapshots, gvisor_sandbox(a->gvisor));
         snapshots_look(a->snapshots);
     }
     agent_core_heartbeat(a->core, now, &h);
-    if (a->isolation != NULL && a->isolation_due != 0) {
+    if (a->isolation != nullptr && a->isolation_due != 0) {
         isolation_round_again(a->isolation, a->isolation_due, a->term);
     }
     a->isolation_due = 0;

@@ -29,7 +29,7 @@ void learnt_read(struct learnt *l, const char *data)
     l->count = 0;
     path_of(data, path);
     AUTO_FILE FILE *f = fopen(path, "re");
-    while (f != NULL && fgets(line, sizeof line, f) != NULL) {
+    while (f != nullptr && fgets(line, sizeof line, f) != nullptr) {
         line[strcspn(line, "\n")] = '\0';
         add(l, line);
     }

@@ -33,7 +33,7 @@ static bool kib_of(const char *text, const char *key, uint64_t *bytes)
 {
     const char *at = strstr(text, key);
     uint64_t kib;
-    if (at == NULL || sscanf(at + strlen(key), ": %" SCNu64 " kB", &kib) != 1) {
+    if (at == nullptr || sscanf(at + strlen(key), ": %" SCNu64 " kB", &kib) != 1) {
         return false;
     }
     *bytes = kib << 10;
@@ -61,7 +61,7 @@ bool machine_parse_psi(const char *text, uint32_t *some_milli)
     static const char key[] = "some avg10=";
     const char *at = strstr(text, key);
     uint32_t percent_milli;
-    if (at == NULL || !machine_parse_milli(at + sizeof key - 1, &percent_milli)) {
+    if (at == nullptr || !machine_parse_milli(at + sizeof key - 1, &percent_milli)) {
         return false;
     }
     *some_milli = percent_milli / 100;
@@ -102,7 +102,7 @@ static uint64_t group_used(const char *group)
         {"/sys/fs/cgroup", "memory.current", "\ninactive_file "},
         {"/sys/fs/cgroup/memory", "memory.usage_in_bytes", "\ntotal_inactive_file "},
     };
-    char path[sizeof((struct machine *)NULL)->group + 32];
+    char path[sizeof((struct machine *)nullptr)->group + 32];
     char text[FILE_BYTES_MAX];
     uint64_t used;
     uint64_t files;
@@ -116,8 +116,9 @@ static uint64_t group_used(const char *group)
         (void)snprintf(path, sizeof path, "%s/memory.stat", folder);
         const char *line = file_read_text(AT_FDCWD, path, 0, text, sizeof text)
                                ? strstr(text, rows[i].files)
-                               : NULL;
-        bool known = line != NULL && sscanf(line + strlen(rows[i].files), "%" SCNu64, &files) == 1;
+                               : nullptr;
+        bool known =
+            line != nullptr && sscanf(line + strlen(rows[i].files), "%" SCNu64, &files) == 1;
         return known && files < used ? used - files : used;
     }
     return 0;

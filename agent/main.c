@@ -101,8 +101,8 @@ struct daemon {
 static void on_stopped(void *data)
 {
     struct daemon *d = data;
-    uv_close((uv_handle_t *)&d->terminate, NULL);
-    uv_close((uv_handle_t *)&d->interrupt, NULL);
+    uv_close((uv_handle_t *)&d->terminate, nullptr);
+    uv_close((uv_handle_t *)&d->interrupt, nullptr);
 }
 
 /* A second signal ends the wait. */
@@ -110,7 +110,7 @@ static void on_exit_step(uv_timer_t *timer)
 {
     struct daemon *d = timer->data;
     if (agent_may_stop(d->agent, d->signals > 1)) {
-        uv_close((uv_handle_t *)timer, NULL);
+        uv_close((uv_handle_t *)timer, nullptr);
         agent_stop(d->agent, on_stopped, d);
     }
 }
@@ -158,11 +158,12 @@ static struct status find_beside(const char *given, const char *const *places, s
     for (size_t i = 0; i < count; i++) {
         char path[PATH_BYTES_MAX + 64];
         (void)snprintf(path, sizeof path, "%s/%s", folder, places[i]);
-        if (realpath(given != NULL ? given : path, out) != NULL) {
+        if (realpath(given != nullptr ? given : path, out) != nullptr) {
             return status_ok();
         }
     }
-    return status_fail(msg, STATUS_NOT_FOUND, "%s: not found", given != NULL ? given : places[0]);
+    return status_fail(msg, STATUS_NOT_FOUND, "%s: not found",
+                       given != nullptr ? given : places[0]);
 }
 
 /* "": there is none. One that the configuration names must be there. */
@@ -171,7 +172,7 @@ static struct status probe_find(const struct agent_config *config, char out[PATH
 {
     static const char *const places[] = {"../lib/skep/canary/skep-canary", "../canary/skep-canary"};
     struct status s = find_beside(config->cells_probe, places, 2, out, msg);
-    if (!status_is_ok(s) && config->cells_probe == NULL) {
+    if (!status_is_ok(s) && config->cells_probe == nullptr) {
         out[0] = '\0';
         return status_ok();
     }
@@ -191,7 +192,7 @@ struct places {
 /* NULL: a node without it. */
 static const char *find_optional(const char *const places[2], char out[PATH_BYTES_MAX])
 {
-    return status_is_ok(find_beside(NULL, places, 2, out, NULL)) ? out : NULL;
+    return status_is_ok(find_beside(nullptr, places, 2, out, nullptr)) ? out : nullptr;
 }
 
 static struct status paths_find(const struct options *o, const struct agent_config *config,
@@ -211,7 +212,7 @@ static struct status paths_find(const struct options *o, const struct agent_conf
         .runners = p->runners,
         .checkpoint = find_optional(checkpoints, p->checkpoint),
         .gpu = find_optional(gpus, p->gpu),
-        .probe = p->probe[0] != '\0' ? p->probe : NULL,
+        .probe = p->probe[0] != '\0' ? p->probe : nullptr,
     };
     return status_ok();
 }
@@ -289,7 +290,7 @@ static int run_daemon(const struct options *o, const struct agent_config *config
 
 static int main_run(const struct options *o)
 {
-    if (o->config == NULL) {
+    if (o->config == nullptr) {
         return usage("--config is missing");
     }
     struct errmsg msg = {};
@@ -338,20 +339,20 @@ static struct status join_and_write(const struct options *o, const struct pki_to
     char data[PATH_BYTES_MAX];
     TRY(folders_make(o->data, msg));
     TRY(folders_make_above(o->config_out, msg));
-    if (realpath(o->data, data) == NULL) {
+    if (realpath(o->data, data) == nullptr) {
         return status_fail(msg, status_from_errno(errno), "%s: %s", o->data, strerror(errno));
     }
     char pending[PATH_BYTES_MAX + 16];
     (void)snprintf(pending, sizeof pending, "%s/join.pending", data);
     const struct join_request request = {.token = token,
                                          .role = ROLE_AGENT,
-                                         .name = o->name == NULL ? "" : o->name,
+                                         .name = o->name == nullptr ? "" : o->name,
                                          .address = "",
                                          .pending = pending};
     if (join_data_repeats(data, o->config_out, token, o->name)) {
         return status_ok();
     }
-    struct config_edit *edit = NULL;
+    struct config_edit *edit = nullptr;
     bool running = false;
     TRY(config_edit_open(&edit, o->config_out, msg));
     struct status s =
@@ -371,12 +372,12 @@ static struct status join_and_write(const struct options *o, const struct pki_to
 
 static int main_join(const struct options *o)
 {
-    if (o->token_file == NULL || o->data == NULL || o->config_out == NULL) {
+    if (o->token_file == nullptr || o->data == nullptr || o->config_out == nullptr) {
         return usage("join needs --token-file, --data and --config-out");
     }
     struct errmsg msg = {};
     struct name name;
-    if (o->name != NULL &&
+    if (o->name != nullptr &&
         !status_is_ok(name_parse("name", o->name, strlen(o->name), &name, &msg))) {
         return fail(&msg);
     }
@@ -423,7 +424,7 @@ static int stop_instances(const char *folder)
     size_t count;
     struct status s = instance_table_kill_all(folder, &count, &msg);
     char data[PATH_BYTES_MAX];
-    bait_sweep(realpath(folder, data) != NULL ? data : folder);
+    bait_sweep(realpath(folder, data) != nullptr ? data : folder);
     (void)printf("%zu instances stopped\n", count);
     if (status_is_ok(s)) {
         s = image_files_unmount_all(folder, &count, &msg);
@@ -444,10 +445,10 @@ static int stop_instances(const char *folder)
 
 static int main_stop_instances(const struct options *o)
 {
-    if (o->data != NULL) {
+    if (o->data != nullptr) {
         return stop_instances(o->data);
     }
-    if (o->config == NULL) {
+    if (o->config == nullptr) {
         return usage("stop-instances needs --data or --config");
     }
     struct errmsg msg = {};
@@ -465,8 +466,8 @@ static int main_stop_instances(const struct options *o)
 static int main_walls(const struct options *o)
 {
     struct errmsg msg = {};
-    struct agent_config *config = NULL;
-    if (o->config != NULL && !status_is_ok(agent_config_load(o->config, &config, &msg))) {
+    struct agent_config *config = nullptr;
+    if (o->config != nullptr && !status_is_ok(agent_config_load(o->config, &config, &msg))) {
         return fail(&msg);
     }
     bool all = cell_walls_print(config, stdout);
@@ -509,7 +510,7 @@ static int run_check(const struct options *o, const struct agent_config *config)
         .timeout_ms = o->timeout_ms > 0 ? (uint32_t)o->timeout_ms : CHECK_CELL_MS_DEFAULT,
         .quick = o->quick != 0,
     });
-    if (report == NULL) {
+    if (report == nullptr) {
         return fail(&(struct errmsg){"interrupted"});
     }
     const bool printed = json_dumpf(report, stdout, 0) == 0 && puts("") >= 0 && fflush(stdout) == 0;
@@ -544,10 +545,10 @@ static int dispatch(poptContext context, const struct options *o)
         return EXIT_DONE;
     }
     const char *verb = poptGetArg(context);
-    if (verb == NULL) {
+    if (verb == nullptr) {
         return main_run(o);
     }
-    if (poptPeekArg(context) != NULL) {
+    if (poptPeekArg(context) != nullptr) {
         return usage("too many arguments");
     }
     for (size_t i = 0; i < countof(verbs); i++) {
@@ -570,7 +571,7 @@ static void options_close(struct options *o)
 int main(int argc, const char **argv)
 {
     /* nng's threads may still be freeing connections when main returns: OpenSSL stays usable. */
-    (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
+    (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
     allocator_keep_buffers(4 * PAYLOAD_BYTES_MAX);
     struct options o = {};
     const struct poptOption table[] = {
@@ -584,10 +585,10 @@ int main(int argc, const char **argv)
         {"data", 0, POPT_ARG_STRING, &o.data, 0, "join, stop-instances: the data directory", "DIR"},
         {"config-out", 0, POPT_ARG_STRING, &o.config_out, 0,
          "join: where to write the configuration", "FILE"},
-        {"quick", 0, POPT_ARG_NONE, &o.quick, 0, "check: only start a cell", NULL},
+        {"quick", 0, POPT_ARG_NONE, &o.quick, 0, "check: only start a cell", nullptr},
         {"timeout-ms", 0, POPT_ARG_INT, &o.timeout_ms, 0, "check: the time limit of each check",
          "N"},
-        {"version", 0, POPT_ARG_NONE, &o.version, 0, "show the version", NULL},
+        {"version", 0, POPT_ARG_NONE, &o.version, 0, "show the version", nullptr},
         POPT_AUTOHELP POPT_TABLEEND,
     };
     poptContext context = poptGetContext("skep-agent", argc, argv, table, 0);

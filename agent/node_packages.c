@@ -41,7 +41,7 @@ struct status node_packages_open(struct node_packages **out,
                                  const struct node_packages_config *config)
 {
     struct node_packages *p = mem_zalloc(1, sizeof *p);
-    if (p == NULL) {
+    if (p == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     p->config = *config;
@@ -98,7 +98,7 @@ static void on_searched(uv_work_t *work, int)
         announce_again(p);
     }
     buffer_close(&p->fresh.text);
-    if (p->closed != NULL) {
+    if (p->closed != nullptr) {
         release(p);
     }
 }

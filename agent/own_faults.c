@@ -8,13 +8,13 @@ struct status own_faults_open(struct agent *a, struct errmsg *msg)
     const struct injector_config config = {
         .allow = a->config->drill.allow, .file = a->config->drill.file, .data = a->config->data};
     a->injector = injector_new(a->loop, &config);
-    return a->injector != NULL ? status_ok() : status_fail(msg, STATUS_NOMEM, "out of memory");
+    return a->injector != nullptr ? status_ok() : status_fail(msg, STATUS_NOMEM, "out of memory");
 }
 
 void own_faults_close(struct agent *a)
 {
     injector_close(a->injector);
-    a->injector = NULL;
+    a->injector = nullptr;
 }
 
 void own_faults_take(struct agent *a, uint64_t peer, const struct message *m, bool from_leader)

@@ -57,15 +57,15 @@ static size_t cache_sweep(struct plaintext *p, const char *name)
     size_t kept = 0;
     (void)snprintf(folder, sizeof folder, "%s/%s", p->data, name);
     DIR *dir = opendir(folder);
-    if (dir == NULL) {
+    if (dir == nullptr) {
         return 0;
     }
-    for (const struct dirent *e = readdir(dir); e != NULL; e = readdir(dir)) {
+    for (const struct dirent *e = readdir(dir); e != nullptr; e = readdir(dir)) {
         char hex[DIGEST_STRING_BYTES];
         struct digest id;
         struct errmsg msg = {.text = ""};
         (void)snprintf(hex, sizeof hex, "%.*s", DIGEST_STRING_BYTES - 1, e->d_name);
-        bool named = status_is_ok(digest_parse(hex, &id, NULL));
+        bool named = status_is_ok(digest_parse(hex, &id, nullptr));
         const char *suffix = e->d_name + strlen(hex);
         bool mount = named && strcmp(suffix, ".mnt") == 0;
         if (strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0) {
@@ -128,7 +128,7 @@ static void on_work_done(uv_work_t *work, int status)
     struct plaintext *p = work->data;
     CHECK(status == 0);
     p->working = false;
-    if (p->closed != NULL) {
+    if (p->closed != nullptr) {
         release(p);
         return;
     }
@@ -162,7 +162,7 @@ const char *plaintext_left(const struct plaintext *p)
 struct status plaintext_open(struct plaintext **out, uv_loop_t *loop, const char *data)
 {
     struct plaintext *p = mem_zalloc(1, sizeof *p);
-    if (p == NULL) {
+    if (p == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     *p = (struct plaintext){.loop = loop, .data = data, .work = {.data = p}};

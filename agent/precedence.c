@@ -6,7 +6,6 @@
 #include <dirent.h>
 #include <errno.h>
 #include <sched.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -40,14 +39,14 @@ static int thread_prefer(pid_t thread)
 static int threads_prefer(void)
 {
     int error = thread_prefer(getpid());
-    DIR *dir = error == 0 ? opendir("/proc/self/task") : NULL;
-    const struct dirent *e = NULL;
-    while (dir != NULL && (e = readdir(dir)) != NULL) {
+    DIR *dir = error == 0 ? opendir("/proc/self/task") : nullptr;
+    const struct dirent *e = nullptr;
+    while (dir != nullptr && (e = readdir(dir)) != nullptr) {
         if (is_of_connections(e->d_name)) {
-            (void)thread_prefer((pid_t)strtol(e->d_name, NULL, 10)); /* It may have ended. */
+            (void)thread_prefer((pid_t)strtol(e->d_name, nullptr, 10)); /* It may have ended. */
         }
     }
-    if (dir != NULL) {
+    if (dir != nullptr) {
         (void)closedir(dir);
     }
     return error;

@@ -129,7 +129,7 @@ static void fault_describe(const struct repair *r, const struct findings *f, cha
                        r->vault_why.text[0] == '\0' ? "is being replaced"
                                                     : "cannot be replaced yet: ",
                        r->vault_why.text);
-    } else if (f->recreated != NULL) {
+    } else if (f->recreated != nullptr) {
         (void)snprintf(out, FAULT_BYTES, "the agent's directory \"%s\" was deleted", f->recreated);
     }
 }
@@ -192,7 +192,7 @@ static void check_take(struct repair *r)
     if (c->vault_fd >= 0 && a->vault.mounted) {
         vault_replace(r);
     } else if (c->vault_fd >= 0 &&
-               status_is_ok(vault_take(&a->vault, fd_steal(&c->vault_fd), NULL))) {
+               status_is_ok(vault_take(&a->vault, fd_steal(&c->vault_fd), nullptr))) {
         r->vault = (struct backoff){.due_ms = uv_now(a->loop) + REPLACE_PAUSE_MS_MAX};
         encryption_tick(a);
     }
@@ -215,13 +215,13 @@ static void on_work_done(uv_work_t *work, int status)
 {
     struct repair *r = work->data;
     CHECK(status == 0);
-    if (r->closed == NULL) {
+    if (r->closed == nullptr) {
         check_take(r);
     }
     r->checking = false;
     cleanup_close(&r->check.vault_fd);
     buffer_close(&r->check.volumes);
-    if (r->closed != NULL) {
+    if (r->closed != nullptr) {
         release(r);
     }
 }
@@ -267,22 +267,22 @@ void repair_tick(struct agent *a)
 
 const char *repair_fault(const struct agent *a)
 {
-    return a->repair != NULL && a->repair->fault[0] != '\0' ? a->repair->fault : NULL;
+    return a->repair != nullptr && a->repair->fault[0] != '\0' ? a->repair->fault : nullptr;
 }
 
 bool repair_check(struct agent *a)
 {
-    if (a->repair != NULL && repair_fault(a) == NULL) {
+    if (a->repair != nullptr && repair_fault(a) == nullptr) {
         const struct findings f = storage_check(a->config->data, vault_directory(&a->vault));
         findings_take(a->repair, &f);
     }
-    return repair_fault(a) != NULL;
+    return repair_fault(a) != nullptr;
 }
 
 struct status repair_open(struct agent *a, struct errmsg *msg)
 {
     a->repair = mem_zalloc(1, sizeof *a->repair);
-    if (a->repair == NULL) {
+    if (a->repair == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     a->repair->agent = a;

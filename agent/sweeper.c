@@ -49,7 +49,7 @@ static uint64_t now_us(void)
 static void files_search(struct sweeper *s)
 {
     static const char *const skip[] = {"chunks", "code",      "gvisor-probe", "images", "instances",
-                                       "netns",  "snapshots", "volumes",      NULL};
+                                       "netns",  "snapshots", "volumes",      nullptr};
     const struct leftovers l = {.needle = s->now.needle,
                                 .now_ms = s->now.cluster_ms + (now_us() - s->now.asked_us) / 1000,
                                 .skip = skip,
@@ -182,7 +182,7 @@ void sweeper_check(struct sweeper *s, uint64_t peer, const struct retention_chec
 struct status sweeper_open(struct sweeper **out, const struct sweeper_config *config)
 {
     struct sweeper *s = mem_zalloc(1, sizeof *s);
-    if (s == NULL) {
+    if (s == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     s->config = *config;

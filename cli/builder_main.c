@@ -17,7 +17,7 @@
 /* Without a home directory, no file of the author can become a setting or a module of a tool. */
 static struct status workspace_make(struct cli *cli, json_t *head, struct errmsg *msg)
 {
-    if (head == NULL) {
+    if (head == nullptr) {
         return status_fail(msg, STATUS_INVALID, "the input does not begin with a line of JSON");
     }
     cli->without_modules = json_is_true(json_object_get(head, "without_modules"));
@@ -25,7 +25,7 @@ static struct status workspace_make(struct cli *cli, json_t *head, struct errmsg
     build_context_originals_set(json_object_get(head, "originals"));
     build_context_sent_set(json_object_get(head, "paths"));
     const char *own_secrets = json_string_value(json_object_get(head, "own_secrets"));
-    if (own_secrets != NULL) {
+    if (own_secrets != nullptr) {
         (void)setenv(OWN_SECRETS_VARIABLE, own_secrets, 1);
     }
     const bool has_disk = builder_own() == BUILDER_BUILD;
@@ -49,12 +49,12 @@ static struct status variables_take(struct cli *cli, struct buffer *all)
 {
     const json_t *variables = builder_preamble_get("variables");
     const char *given = cli->options.build_env;
-    TRY(given != NULL ? buffer_printf(all, "%s%c", given, OPTION_SEPARATOR) : status_ok());
+    TRY(given != nullptr ? buffer_printf(all, "%s%c", given, OPTION_SEPARATOR) : status_ok());
     for (size_t i = 0;; i++) {
         char name[sizeof BUILDER_OPTION_VARIABLE + 20];
         (void)snprintf(name, sizeof name, BUILDER_OPTION_VARIABLE "%zu", i);
         const char *value = getenv(name);
-        if (value == NULL) {
+        if (value == nullptr) {
             break;
         }
         TRY(buffer_printf(all, "%s%c", value, OPTION_SEPARATOR));
@@ -85,7 +85,7 @@ int builder_main(int argc, char **argv)
     struct parsed p;
     struct buffer variables = {};
     int code = parse_open(&p, argc, argv);
-    if (p.verb != NULL) { /* The runner has made the first word `deploy`. */
+    if (p.verb != nullptr) { /* The runner has made the first word `deploy`. */
         struct errmsg msg = {.text = ""};
         json_auto_t *head = builder_head_read(stdin);
         struct status s = workspace_make(&p.cli, head, &msg);

@@ -12,7 +12,8 @@ enum { VALUED_BYTES_MAX = 4096 };
 /* Options whose value is a file or a folder, which shells complete by themselves. */
 static bool takes_path(const struct verb_option *o)
 {
-    return o->arg != NULL && (strstr(o->arg, "FILE") != NULL || strstr(o->arg, "DIR") != NULL);
+    return o->arg != nullptr &&
+           (strstr(o->arg, "FILE") != nullptr || strstr(o->arg, "DIR") != nullptr);
 }
 
 static bool is_first_of_noun(const struct verb_row *v)
@@ -23,10 +24,10 @@ static bool is_first_of_noun(const struct verb_row *v)
 /* What a noun is, for shells that show it: of the verb it is, or the verbs that it has. */
 static void noun_help(const struct syntax *s, const char *noun, char out[160])
 {
-    const struct verb_row *alone = syntax_find(noun, NULL);
+    const struct verb_row *alone = syntax_find(noun, nullptr);
     size_t used =
-        (size_t)snprintf(out, 160, "%s", alone == NULL ? "" : syntax_resolve(alone)->summary);
-    for (size_t i = 0; i < s->verbs_count && alone == NULL && used < 160; i++) {
+        (size_t)snprintf(out, 160, "%s", alone == nullptr ? "" : syntax_resolve(alone)->summary);
+    for (size_t i = 0; i < s->verbs_count && alone == nullptr && used < 160; i++) {
         if (strcmp(s->verbs[i].noun, noun) == 0) {
             used += (size_t)snprintf(out + used, 160 - used, "%s%s", used == 0 ? "" : ", ",
                                      s->verbs[i].verb);
@@ -41,9 +42,10 @@ static void put_valued(const struct syntax *s, bool paths_only)
     size_t used = 1;
     const struct verb_option *o;
     for (size_t i = 0; i < s->verbs_count; i++) {
-        for (size_t k = 0; (o = syntax_option(&s->verbs[i], k)) != NULL; k++) {
+        for (size_t k = 0; (o = syntax_option(&s->verbs[i], k)) != nullptr; k++) {
             (void)snprintf(name, sizeof name, "|--%s|", o->name);
-            if (o->arg == NULL || (paths_only && !takes_path(o)) || strstr(list, name) != NULL) {
+            if (o->arg == nullptr || (paths_only && !takes_path(o)) ||
+                strstr(list, name) != nullptr) {
                 continue;
             }
             const char letter[] = {'-', syntax_letter(o), '|', '\0'};
@@ -87,7 +89,7 @@ static void put_nouns(const struct syntax *s, bool zsh)
 static void put_options(const struct verb_row *v, bool zsh)
 {
     const struct verb_option *o;
-    for (size_t i = 0; (o = syntax_option(syntax_resolve(v), i)) != NULL; i++) {
+    for (size_t i = 0; (o = syntax_option(syntax_resolve(v), i)) != nullptr; i++) {
         put_word(zsh, "--", o->name, o->help);
     }
     put_word(zsh, "--", "help", "Show this help");
@@ -97,7 +99,7 @@ static void put_options(const struct verb_row *v, bool zsh)
 static void put_cases(const struct syntax *s, bool zsh)
 {
     for (size_t i = 0; i < s->verbs_count; i++) {
-        if (s->verbs[i].verb != NULL) {
+        if (s->verbs[i].verb != nullptr) {
             (void)printf("    '%s %s') choices=(", s->verbs[i].noun, s->verbs[i].verb);
             put_options(&s->verbs[i], zsh);
             (void)puts(" ) ;;");
@@ -110,12 +112,12 @@ static void put_cases(const struct syntax *s, bool zsh)
         }
         (void)printf("    '%s '*) choices=(", noun);
         for (size_t k = i; k < s->verbs_count; k++) {
-            if (strcmp(s->verbs[k].noun, noun) == 0 && s->verbs[k].verb != NULL) {
+            if (strcmp(s->verbs[k].noun, noun) == 0 && s->verbs[k].verb != nullptr) {
                 put_word(zsh, "", s->verbs[k].verb, syntax_resolve(&s->verbs[k])->summary);
             }
         }
-        const struct verb_row *alone = syntax_find(noun, NULL);
-        if (alone != NULL) {
+        const struct verb_row *alone = syntax_find(noun, nullptr);
+        if (alone != nullptr) {
             put_options(alone, zsh);
         }
         (void)puts(" ) ;;");
@@ -195,12 +197,12 @@ static void put_fish_options(const struct verb_row *v)
     char name[VERB_NAME_BYTES];
     syntax_name(v, name);
     const struct verb_option *o;
-    for (size_t i = 0; (o = syntax_option(syntax_resolve(v), i)) != NULL; i++) {
+    for (size_t i = 0; (o = syntax_option(syntax_resolve(v), i)) != nullptr; i++) {
         (void)printf("complete -c skep -n '__skep_is %s' -l %s", name, o->name);
         if (syntax_letter(o) != 0) {
             (void)printf(" -s %c", syntax_letter(o));
         }
-        if (o->arg != NULL) {
+        if (o->arg != nullptr) {
             (void)fputs(strcmp(o->name, "output") == 0 ? " -x -a 'table json'"
                         : takes_path(o)                ? " -r -F"
                                                        : " -x",
@@ -247,7 +249,7 @@ static void put_fish(const struct syntax *s)
             put_quoted(help);
             (void)putchar('\n');
         }
-        if (v->verb != NULL) {
+        if (v->verb != nullptr) {
             (void)printf("complete -c skep -f -n '__skep_has 1 %s' -a %s -d ", v->noun, v->verb);
             put_quoted(syntax_resolve(v)->summary);
             (void)putchar('\n');

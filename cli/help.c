@@ -45,7 +45,7 @@ static void put_command(FILE *to, const struct verb_row *v, int column)
 static const struct verb_row *section_end(const struct verb_row *first)
 {
     const struct verb_row *v = first + 1, *end = skep_syntax.verbs + skep_syntax.verbs_count;
-    while (v < end && v->section == NULL) {
+    while (v < end && v->section == nullptr) {
         v++;
     }
     return v;
@@ -59,7 +59,7 @@ static void put_jobs(FILE *to, const struct verb_row *first)
     bool is_left = true;
     (void)fprintf(to, "%s:", first->section);
     for (const struct verb_row *v = first; v < end; v++) {
-        if (v->job == NULL) {
+        if (v->job == nullptr) {
             continue;
         }
         if (is_left) {
@@ -99,7 +99,7 @@ static void put_subcommands(FILE *to, const char *noun)
     const char *heading = "\nCommands:\n";
     for (size_t i = 0; i < skep_syntax.verbs_count; i++) {
         const struct verb_row *v = &skep_syntax.verbs[i];
-        if (strcmp(v->noun, noun) == 0 && v->verb != NULL && v->alias_of == NULL &&
+        if (strcmp(v->noun, noun) == 0 && v->verb != nullptr && v->alias_of == nullptr &&
             (v->flags & INTERNAL) == 0) {
             (void)fputs(heading, to);
             heading = "";
@@ -126,24 +126,24 @@ void help_command(FILE *to, const struct verb_row *v)
     char name[VERB_NAME_BYTES], label[OPTION_LABEL_BYTES];
     syntax_name(v, name);
     (void)fprintf(to, "Usage: skep %s%s%s%s\n\n%s.\n", name,
-                  syntax_option(v, 0) == NULL ? "" : " [OPTION...]", v->args[0] == '\0' ? "" : " ",
-                  v->args, v->summary);
-    if (v->details != NULL) {
+                  syntax_option(v, 0) == nullptr ? "" : " [OPTION...]",
+                  v->args[0] == '\0' ? "" : " ", v->args, v->summary);
+    if (v->details != nullptr) {
         put_wrapped(to, 0, 0, v->details);
     }
     const struct verb_option *o;
-    for (size_t i = 0; (o = syntax_option(v, i)) != NULL; i++) {
+    for (size_t i = 0; (o = syntax_option(v, i)) != nullptr; i++) {
         syntax_label(o, label);
         (void)fputs(i == 0 ? "\nOptions:\n" : "", to);
         put_wrapped(to, fprintf(to, "%*s%s", label[1] == '-' ? 6 : 2, "", label), OPTION_COLUMN,
                     o->help);
     }
-    if (v->verb == NULL) {
+    if (v->verb == nullptr) {
         put_subcommands(to, v->noun);
     }
     (void)fprintf(to, "\nExample:\n  skep %s %s\n", name, v->example);
     const struct verb_row *alias = syntax_alias(v);
-    if (alias != NULL) {
+    if (alias != nullptr) {
         syntax_name(alias, name);
         (void)fprintf(to, "\nAlias: skep %s\n", name);
     }

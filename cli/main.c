@@ -23,17 +23,17 @@ enum { WATCH_S = 2 };
 static bool confirmed(const char *prompt, struct cli *cli)
 {
     const char *name = strstr(prompt, "%s");
-    return name == NULL ? cli_confirm(cli, "%s", prompt)
-                        : cli_confirm(cli, "%.*s%s%s", (int)(name - prompt), prompt,
-                                      cli_first_arg(cli), name + 2);
+    return name == nullptr ? cli_confirm(cli, "%s", prompt)
+                           : cli_confirm(cli, "%.*s%s%s", (int)(name - prompt), prompt,
+                                         cli_first_arg(cli), name + 2);
 }
 
 static int run_once(const struct verb_row *verb, struct cli *cli)
 {
-    if (verb->confirm != NULL && !confirmed(verb->confirm, cli)) {
+    if (verb->confirm != nullptr && !confirmed(verb->confirm, cli)) {
         return CLI_USAGE;
     }
-    int code = verb->run != NULL ? verb->run(cli) : cli_forward(cli);
+    int code = verb->run != nullptr ? verb->run(cli) : cli_forward(cli);
     if (code != CLI_UNREACHABLE && code != CLI_DENIED) {
         renewal_after(cli);
     }
@@ -45,7 +45,7 @@ static int run_once(const struct verb_row *verb, struct cli *cli)
 static int watch(const struct verb_row *verb, struct cli *cli)
 {
     const char *term = getenv("TERM");
-    bool clears = isatty(STDOUT_FILENO) != 0 && (term == NULL || strcmp(term, "dumb") != 0);
+    bool clears = isatty(STDOUT_FILENO) != 0 && (term == nullptr || strcmp(term, "dumb") != 0);
     for (bool first = true;; first = false) {
         terminal_filter_bypass(stdout, clears ? "\033[H\033[J" : "");
         (void)fputs(clears || first ? "" : "\n", stdout);
@@ -55,7 +55,7 @@ static int watch(const struct verb_row *verb, struct cli *cli)
             return code;
         }
         const struct timespec pause = {.tv_sec = WATCH_S};
-        (void)nanosleep(&pause, NULL);
+        (void)nanosleep(&pause, nullptr);
     }
 }
 
@@ -77,7 +77,7 @@ static bool url_settle(const struct verb_row *verb, const struct cli *cli, int *
         *code = cli_fail(status_of(STATUS_DENIED), text);
         return false;
     }
-    if (strcmp(verb->noun, "context") == 0 && getenv(GATEWAY_URL_VARIABLE) != NULL) {
+    if (strcmp(verb->noun, "context") == 0 && getenv(GATEWAY_URL_VARIABLE) != nullptr) {
         (void)fputs("skep: SKEP_URL is set, so commands use it instead of the current context\n",
                     stderr);
     }
@@ -95,12 +95,12 @@ static bool context_settle(const struct verb_row *verb, struct cli *cli, struct 
 {
     static const char prefix[] = "cluster:";
     const char *given = cli->options.context;
-    if ((verb->flags & TAKES_CONTEXT) == 0 || given == NULL ||
+    if ((verb->flags & TAKES_CONTEXT) == 0 || given == nullptr ||
         strncmp(given, prefix, strlen(prefix)) != 0) {
         return true;
     }
     struct errmsg msg = {.text = ""};
-    const struct context *k = NULL;
+    const struct context *k = nullptr;
     struct status s = contexts_load(&cli->contexts, &msg);
     s = status_is_ok(s) ? context_of_cluster(cli->contexts, given + strlen(prefix), &k, &msg) : s;
     if (!status_is_ok(s)) {
@@ -120,7 +120,7 @@ static int run(int argc, char **argv)
     struct parsed p;
     struct name context;
     int code = parse_open(&p, argc, argv);
-    if (p.verb != NULL && url_settle(p.verb, &p.cli, &code) &&
+    if (p.verb != nullptr && url_settle(p.verb, &p.cli, &code) &&
         context_settle(p.verb, &p.cli, &context, &code)) {
         bool watched = p.cli.options.watch != 0 && (p.verb->flags & TAKES_WATCH) != 0;
         code = watched ? watch(p.verb, &p.cli) : run_once(p.verb, &p.cli);
@@ -132,7 +132,7 @@ static int run(int argc, char **argv)
 int main(int argc, char **argv)
 {
     /* nng's threads may still be freeing connections when main returns: OpenSSL stays usable. */
-    (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
+    (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
     (void)signal(SIGPIPE, SIG_IGN);
     standard_output_open();
     /* What went wrong is told once, as this program's own message. */

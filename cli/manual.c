@@ -34,8 +34,8 @@ static void put_verb(FILE *to, const struct verb_row *v)
     put_text(to, name);
     (void)fputs(" \\fR\\fI", to);
     put_text(to, syntax_resolve(v)->args);
-    (void)fputs(v->alias_of != NULL ? "\\fR\nAlias of skep " : "\\fR\n", to);
-    put_text(to, v->alias_of != NULL ? v->alias_of : v->summary);
+    (void)fputs(v->alias_of != nullptr ? "\\fR\nAlias of skep " : "\\fR\n", to);
+    put_text(to, v->alias_of != nullptr ? v->alias_of : v->summary);
     (void)fputs(".\n", to);
 }
 
@@ -44,10 +44,10 @@ static void put_details(FILE *to, const struct verb_row *v)
 {
     char name[VERB_NAME_BYTES];
     syntax_name(v, name);
-    put_text(to, v->details == NULL ? "" : v->details);
-    (void)fputs(v->details == NULL ? ".RS\n" : "\n.RS\n", to);
+    put_text(to, v->details == nullptr ? "" : v->details);
+    (void)fputs(v->details == nullptr ? ".RS\n" : "\n.RS\n", to);
     const struct verb_option *o;
-    for (size_t i = 0; (o = syntax_option(v, i)) != NULL; i++) {
+    for (size_t i = 0; (o = syntax_option(v, i)) != nullptr; i++) {
         (void)fputs(".TP\n\\fB", to);
         if (syntax_letter(o) != 0) {
             (void)fprintf(to, "\\-%c\\fR, \\fB", syntax_letter(o));
@@ -55,7 +55,7 @@ static void put_details(FILE *to, const struct verb_row *v)
         put_text(to, "--");
         put_text(to, o->name);
         (void)fputs("\\fR", to);
-        if (o->arg != NULL) {
+        if (o->arg != nullptr) {
             (void)fprintf(to, " \\fI%s\\fR", o->arg);
         }
         (void)fputc('\n', to);
@@ -74,7 +74,7 @@ static void page_all(FILE *to, const struct syntax *s)
                 ".SH COMMANDS\nEach group has a page with its options, such as skep\\-node(1).\n",
                 to);
     for (size_t i = 0; i < s->verbs_count; i++) {
-        if (s->verbs[i].section != NULL) {
+        if (s->verbs[i].section != nullptr) {
             (void)fprintf(to, ".SS %s\n", s->verbs[i].section);
         }
         if ((s->verbs[i].flags & INTERNAL) == 0) {
@@ -87,15 +87,15 @@ static void page_all(FILE *to, const struct syntax *s)
 static void page_noun(FILE *to, const struct syntax *s, const char *noun)
 {
     char page[VERB_NAME_BYTES], what[VERB_NAME_BYTES + 24];
-    const struct verb_row *alone = syntax_find(noun, NULL);
+    const struct verb_row *alone = syntax_find(noun, nullptr);
     (void)snprintf(page, sizeof page, "skep-%s", noun);
     (void)snprintf(what, sizeof what, "the commands of skep %s", noun);
-    put_head(to, page, page, alone != NULL ? syntax_resolve(alone)->summary : what);
+    put_head(to, page, page, alone != nullptr ? syntax_resolve(alone)->summary : what);
     (void)fputs(".SH COMMANDS\n", to);
     for (const struct verb_row *v = s->verbs; v < s->verbs + s->verbs_count; v++) {
         if (strcmp(v->noun, noun) == 0) {
             put_verb(to, v);
-            if (v->alias_of == NULL) {
+            if (v->alias_of == nullptr) {
                 put_details(to, v);
             }
         }
@@ -107,20 +107,20 @@ static void page_noun(FILE *to, const struct syntax *s, const char *noun)
 static int write_page(const struct syntax *s, const char *folder, const char *noun)
 {
     char path[CONFIG_PATH_BYTES_MAX + 1];
-    int size = snprintf(path, sizeof path, "%s/skep%s%s.1", folder, noun == NULL ? "" : "-",
-                        noun == NULL ? "" : noun);
+    int size = snprintf(path, sizeof path, "%s/skep%s%s.1", folder, noun == nullptr ? "" : "-",
+                        noun == nullptr ? "" : noun);
     if (size < 0 || (size_t)size >= sizeof path) {
         return cli_usage("the directory's path is too long");
     }
     FILE *to = fopen(path, "we");
-    if (to != NULL && noun == NULL) {
+    if (to != nullptr && noun == nullptr) {
         page_all(to, s);
-    } else if (to != NULL) {
+    } else if (to != nullptr) {
         page_noun(to, s, noun);
     }
-    bool failed = to == NULL || ferror(to) != 0;
+    bool failed = to == nullptr || ferror(to) != 0;
     int error = errno;
-    if (to != NULL && fclose(to) != 0) {
+    if (to != nullptr && fclose(to) != 0) {
         failed = true;
         error = errno;
     }
@@ -135,7 +135,7 @@ static int write_page(const struct syntax *s, const char *folder, const char *no
 int verb_manual(struct cli *cli)
 {
     const struct syntax *s = &skep_syntax;
-    int code = write_page(s, cli->args[0], NULL);
+    int code = write_page(s, cli->args[0], nullptr);
     const char *last = "";
     for (size_t i = 0; i < s->verbs_count && code == CLI_DONE; i++) {
         if (strcmp(s->verbs[i].noun, last) != 0) {

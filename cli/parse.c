@@ -21,11 +21,11 @@ bool parse_wants_next(const char *word)
 {
     const struct verb_option *o;
     for (size_t i = 0; i < skep_syntax.verbs_count; i++) {
-        for (size_t k = 0; (o = syntax_option(&skep_syntax.verbs[i], k)) != NULL; k++) {
-            const char *other = syntax_other_name(o) != NULL ? syntax_other_name(o) : o->name;
+        for (size_t k = 0; (o = syntax_option(&skep_syntax.verbs[i], k)) != nullptr; k++) {
+            const char *other = syntax_other_name(o) != nullptr ? syntax_other_name(o) : o->name;
             if (word[1] == '-' ? strcmp(word + 2, o->name) == 0 || strcmp(word + 2, other) == 0
                                : word[2] == '\0' && word[1] == syntax_letter(o)) {
-                return o->arg != NULL;
+                return o->arg != nullptr;
             }
         }
     }
@@ -42,8 +42,8 @@ static struct words words_find(int argc, char *const *argv)
             *(w.noun == 0 ? &w.noun : &w.verb) = i;
         }
     }
-    if (w.verb != 0 && syntax_find(argv[w.noun], NULL) != NULL &&
-        syntax_find(argv[w.noun], argv[w.verb]) == NULL) {
+    if (w.verb != 0 && syntax_find(argv[w.noun], nullptr) != nullptr &&
+        syntax_find(argv[w.noun], argv[w.verb]) == nullptr) {
         w.verb = 0;
     }
     return w;
@@ -68,15 +68,15 @@ static bool wants_help(int argc, char *const *argv)
 /* NULL: the words name no command. A group's name alone, or with --help, asks for its commands. */
 static const struct verb_row *command_find(int argc, char *const *argv, struct words *w)
 {
-    const char *noun = argv[w->noun], *verb = w->verb == 0 ? NULL : argv[w->verb];
+    const char *noun = argv[w->noun], *verb = w->verb == 0 ? nullptr : argv[w->verb];
     const struct verb_row *v = syntax_find(noun, verb);
     bool has_verb = true;
-    if (v != NULL ||
-        (verb == NULL && syntax_first(noun) != NULL && (argc == 2 || wants_help(argc, argv)))) {
+    if (v != nullptr || (verb == nullptr && syntax_first(noun) != nullptr &&
+                         (argc == 2 || wants_help(argc, argv)))) {
         return v;
     }
     v = spelling_find(noun, verb, &has_verb);
-    w->verb = v == NULL || has_verb ? w->verb : 0;
+    w->verb = v == nullptr || has_verb ? w->verb : 0;
     return v;
 }
 
@@ -90,7 +90,7 @@ static int refuse_noun(const char *word)
     for (size_t i = 0; i < skep_syntax.verbs_count; i++) {
         const struct verb_row *v = &skep_syntax.verbs[i];
         nearest_offer(&n, v->noun);
-        if (v->verb != NULL && strcmp(v->verb, word) == 0) {
+        if (v->verb != nullptr && strcmp(v->verb, word) == 0) {
             syntax_name(v, named++ == 0 ? name : other);
         }
     }
@@ -110,7 +110,7 @@ static int refuse_verb(const char *noun, const char *word)
     struct nearest n = nearest_to(word);
     for (size_t i = 0; i < skep_syntax.verbs_count; i++) {
         const struct verb_row *v = &skep_syntax.verbs[i];
-        if (v->verb != NULL && strcmp(v->noun, noun) == 0) {
+        if (v->verb != nullptr && strcmp(v->noun, noun) == 0) {
             nearest_offer(&n, v->verb);
         }
     }
@@ -123,7 +123,8 @@ static int refuse_verb(const char *noun, const char *word)
 /* The words name no command: prints help, or what may have been meant. */
 static int parse_other(int argc, char **argv, struct words w)
 {
-    bool help = wants_help(argc, argv), known = w.noun != 0 && syntax_first(argv[w.noun]) != NULL;
+    bool help = wants_help(argc, argv),
+         known = w.noun != 0 && syntax_first(argv[w.noun]) != nullptr;
     if (known && w.verb == 0) {
         help_group(help ? stdout : stderr, argv[w.noun]);
         return help ? CLI_DONE : CLI_USAGE;
@@ -173,16 +174,17 @@ static int number_take(const struct option_field *f, const char *text, struct op
 static void text_take(const struct verb_option *o, char *text, char **slot)
 {
     const struct option_field *f = syntax_field(o);
-    char *joined = NULL;
-    if (*slot != NULL && o->send == SEND_NEVER && f != NULL && (f->kind == 'l' || f->kind == 'c')) {
+    char *joined = nullptr;
+    if (*slot != nullptr && o->send == SEND_NEVER && f != nullptr &&
+        (f->kind == 'l' || f->kind == 'c')) {
         joined = mem_must(
             asprintf(&joined, "%s%c%s", *slot, f->kind == 'l' ? ',' : OPTION_SEPARATOR, text) < 0
-                ? NULL
+                ? nullptr
                 : joined);
         free(text);
     }
     free(*slot);
-    *slot = joined != NULL ? joined : text;
+    *slot = joined != nullptr ? joined : text;
 }
 
 /* Stores the option that popt has just read. */
@@ -196,17 +198,17 @@ static int option_take(struct parsed *p, const struct verb_option *o, size_t at)
             (struct pair){.key = o->name, .value = poptGetOptArg(p->context)};
         return CLI_DONE;
     }
-    if (o->arg != NULL) {
+    if (o->arg != nullptr) {
         text_take(o, poptGetOptArg(p->context), &p->texts[at]);
     }
-    p->sent[at].value = o->arg != NULL ? p->texts[at] : o->flag_value;
+    p->sent[at].value = o->arg != nullptr ? p->texts[at] : o->flag_value;
     if (o->send != SEND_NEVER) {
         return CLI_DONE;
     }
     const struct option_field *f = syntax_field(o);
-    CHECK(f != NULL);
+    CHECK(f != nullptr);
     if (f->kind == 'i') {
-        return number_take(f, p->texts[at] == NULL ? "" : p->texts[at], &p->cli.options);
+        return number_take(f, p->texts[at] == nullptr ? "" : p->texts[at], &p->cli.options);
     }
     if (f->kind == 'f') {
         memcpy((char *)&p->cli.options + f->offset, &(int){1}, sizeof(int));
@@ -225,7 +227,7 @@ static int refuse_option(const struct parsed *p, const struct verb_row *v, const
     struct nearest n = nearest_to(name);
     bool unknown = strncmp(option, "--", 2) == 0;
     const struct verb_option *o;
-    for (size_t i = 0; unknown && (o = syntax_option(v, i)) != NULL; i++) {
+    for (size_t i = 0; unknown && (o = syntax_option(v, i)) != nullptr; i++) {
         unknown = strcmp(o->name, n.to) != 0;
         nearest_offer(&n, o->name);
     }
@@ -238,20 +240,20 @@ static int refuse_option(const struct parsed *p, const struct verb_row *v, const
 static int sent_collect(struct parsed *p, const struct verb_row *v)
 {
     const struct verb_option *o;
-    for (size_t i = 0; (o = syntax_option(v, i)) != NULL; i++) {
+    for (size_t i = 0; (o = syntax_option(v, i)) != nullptr; i++) {
         const char *value = p->sent[i].value;
-        if (value == NULL && o->missing != NULL) {
+        if (value == nullptr && o->missing != nullptr) {
             return cli_usage("%s", o->missing);
         }
-        if (o->send == SEND_OR_EMPTY || (o->send == SEND_IF_GIVEN && value != NULL)) {
+        if (o->send == SEND_OR_EMPTY || (o->send == SEND_IF_GIVEN && value != nullptr)) {
             p->sent[p->cli.sent_count++] =
-                (struct pair){.key = o->name, .value = value == NULL ? "" : value};
+                (struct pair){.key = o->name, .value = value == nullptr ? "" : value};
         }
     }
     for (size_t i = 0; i < p->repeats_count; i++) {
         p->sent[p->cli.sent_count++] = p->repeats[i];
     }
-    if (v->request.action != NULL && p->cli.argc > 1) {
+    if (v->request.action != nullptr && p->cli.argc > 1) {
         p->sent[p->cli.sent_count++] = (struct pair){.key = "value", .value = p->cli.args[1]};
     }
     p->cli.sent = p->sent;
@@ -272,12 +274,12 @@ static int name_qualify(const struct verb_row *v, const char *in, char **name,
                         char out[PARSE_NAME_BYTES])
 {
     const char *slash = strchr(*name, '/');
-    if (in != NULL && slash != NULL &&
+    if (in != nullptr && slash != nullptr &&
         (strlen(in) != (size_t)(slash - *name) || strncmp(*name, in, strlen(in)) != 0)) {
         return cli_usage("--in %s: the name has the namespace %.*s", in, (int)(slash - *name),
                          *name);
     }
-    if (in != NULL && slash == NULL && **name != '\0') {
+    if (in != nullptr && slash == nullptr && **name != '\0') {
         (void)snprintf(out, PARSE_NAME_BYTES, "%s/%s", in, *name);
         *name = out;
     }
@@ -294,12 +296,12 @@ static int names_qualify(struct parsed *p, const struct verb_row *v)
     struct errmsg msg = {.text = ""};
     struct name space;
     const bool qualified = (v->flags & QUALIFIED) != 0;
-    const char *in = qualified ? cli->options.in : NULL;
-    if (in != NULL && !status_is_ok(name_parse("the namespace", in, strlen(in), &space, &msg))) {
+    const char *in = qualified ? cli->options.in : nullptr;
+    if (in != nullptr && !status_is_ok(name_parse("the namespace", in, strlen(in), &space, &msg))) {
         return cli_usage("--in: %s", msg.text);
     }
     cli->of_images = (v->flags & OF_IMAGES) != 0;
-    const int code = cli->options.function != NULL
+    const int code = cli->options.function != nullptr
                          ? name_qualify(v, in, &cli->options.function, p->names[0])
                          : CLI_DONE;
     if (code != CLI_DONE || !qualified || cli->argc == 0 || (v->flags & NO_NAME) != 0 ||
@@ -314,11 +316,11 @@ static int args_take(struct parsed *p, const struct verb_row *v)
 {
     struct cli *cli = &p->cli;
     const char **given = poptGetArgs(p->context);
-    for (cli->argc = 0; given != NULL && given[cli->argc] != NULL; cli->argc++) {
+    for (cli->argc = 0; given != nullptr && given[cli->argc] != nullptr; cli->argc++) {
     }
     /* popt frees its own list's entries, and the first may be replaced. */
-    p->args =
-        given != NULL ? mem_must(mem_dup(given, (size_t)(cli->argc + 1) * sizeof *given)) : NULL;
+    p->args = given != nullptr ? mem_must(mem_dup(given, (size_t)(cli->argc + 1) * sizeof *given))
+                               : nullptr;
     cli->args = p->args;
     int min = 0, max = 0;
     for (const char *at = v->args; *at != '\0'; at += strspn(at, " ")) {
@@ -326,10 +328,10 @@ static int args_take(struct parsed *p, const struct verb_row *v)
         max++;
         at += strcspn(at, " ");
     }
-    if (v->verb == NULL && max == 0 && cli->argc > 0) { /* such as skep dev staus */
+    if (v->verb == nullptr && max == 0 && cli->argc > 0) { /* such as skep dev staus */
         return refuse_verb(v->noun, cli->args[0]);
     }
-    if (cli->argc < min || (cli->argc > max && strstr(v->args, "...") == NULL)) {
+    if (cli->argc < min || (cli->argc > max && strstr(v->args, "...") == nullptr)) {
         return cli_usage("usage: %s%s%s; see --help", p->title, max == 0 ? "" : " ", v->args);
     }
     const int code = names_qualify(p, v);
@@ -338,11 +340,11 @@ static int args_take(struct parsed *p, const struct verb_row *v)
     }
     const char *output = cli->options.output;
     const bool csv = (v->flags & PRINTS_CSV) != 0;
-    if (output != NULL && strcmp(output, "json") != 0 && strcmp(output, "table") != 0 &&
+    if (output != nullptr && strcmp(output, "json") != 0 && strcmp(output, "table") != 0 &&
         !(csv && strcmp(output, "csv") == 0)) {
         return cli_usage("-o %.40s: not table%s", output, csv ? ", json or csv" : " or json");
     }
-    cli->json = output != NULL && strcmp(output, "json") == 0;
+    cli->json = output != nullptr && strcmp(output, "json") == 0;
     return sent_collect(p, v);
 }
 
@@ -350,23 +352,23 @@ static int args_take(struct parsed *p, const struct verb_row *v)
 static int parse_command(struct parsed *p, const struct verb_row *v, int argc, char **argv)
 {
     int count = 0, help = 0, usage = 0, got = -1, code = CLI_DONE;
-    for (const struct verb_option *o; (o = syntax_option(v, (size_t)count)) != NULL; count++) {
+    for (const struct verb_option *o; (o = syntax_option(v, (size_t)count)) != nullptr; count++) {
         CHECK(count < PARSE_OPTIONS_MAX - 1);
         p->table[count] =
             (struct poptOption){.longName = o->name,
                                 .shortName = syntax_letter(o),
-                                .argInfo = o->arg == NULL ? POPT_ARG_NONE : POPT_ARG_STRING,
+                                .argInfo = o->arg == nullptr ? POPT_ARG_NONE : POPT_ARG_STRING,
                                 .val = count + 1,
                                 .argDescrip = o->arg};
     }
     const struct poptOption last[] = {
-        {"help", 'h', POPT_ARG_NONE, &help, 0, NULL, NULL},
-        {NULL, '?', POPT_ARG_NONE | POPT_ARGFLAG_DOC_HIDDEN, &help, 0, NULL, NULL},
-        {"usage", 0, POPT_ARG_NONE, &usage, 0, NULL, NULL}};
+        {"help", 'h', POPT_ARG_NONE, &help, 0, nullptr, nullptr},
+        {nullptr, '?', POPT_ARG_NONE | POPT_ARGFLAG_DOC_HIDDEN, &help, 0, nullptr, nullptr},
+        {"usage", 0, POPT_ARG_NONE, &usage, 0, nullptr, nullptr}};
     /* popt takes the first entry with a name, so an option's own name goes before these. */
-    for (size_t i = 0; syntax_option(v, i) != NULL; i++) {
+    for (size_t i = 0; syntax_option(v, i) != nullptr; i++) {
         const char *other = syntax_other_name(syntax_option(v, i));
-        if (other != NULL) {
+        if (other != nullptr) {
             CHECK(count < PARSE_OPTIONS_MAX);
             p->table[count++] =
                 (struct poptOption){.longName = other,
@@ -389,7 +391,7 @@ static int parse_command(struct parsed *p, const struct verb_row *v, int argc, c
         poptPrintUsage(p->context, stdout, 0);
     } else {
         code = args_take(p, v);
-        p->verb = code == CLI_DONE ? v : NULL;
+        p->verb = code == CLI_DONE ? v : nullptr;
     }
     return code;
 }
@@ -404,8 +406,8 @@ int parse_open(struct parsed *p, int argc, char **argv)
         argv[w.noun] = help;
         w = words_find(argc, argv);
     }
-    const struct verb_row *v = w.noun == 0 ? NULL : command_find(argc, argv, &w);
-    if (v == NULL) {
+    const struct verb_row *v = w.noun == 0 ? nullptr : command_find(argc, argv, &w);
+    if (v == nullptr) {
         return parse_other(argc, argv, w);
     }
     char name[VERB_NAME_BYTES];
@@ -418,7 +420,7 @@ int parse_open(struct parsed *p, int argc, char **argv)
             argv[count++] = argv[i];
         }
     }
-    argv[count] = NULL;
+    argv[count] = nullptr;
     v = syntax_resolve(v);
     p->cli.request = &v->request;
     return parse_command(p, v, count, argv);

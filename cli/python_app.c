@@ -37,7 +37,7 @@ static int context_words(int argc, char *const *argv, int at)
 static bool names_python_file(const char *word)
 {
     const char *end = strstr(word, "::");
-    const size_t size = end == NULL ? strlen(word) : (size_t)(end - word);
+    const size_t size = end == nullptr ? strlen(word) : (size_t)(end - word);
     struct stat st;
     return word[0] != '-' && size > 3 && strncmp(word + size - 3, ".py", 3) == 0 &&
            !(stat(word, &st) == 0 && S_ISDIR(st.st_mode));
@@ -101,11 +101,11 @@ bool python_app_is_meant(int argc, char *const *argv)
 static struct status context_pass(const char *given, struct errmsg *msg)
 {
     static const char prefix[] = "cluster:";
-    struct context_config *contexts = NULL;
-    const struct context *k = NULL;
+    struct context_config *contexts = nullptr;
+    const struct context *k = nullptr;
     struct web_file f = {.url = ""};
     TRY(contexts_load(&contexts, msg));
-    struct status s = given != NULL && strncmp(given, prefix, strlen(prefix)) == 0
+    struct status s = given != nullptr && strncmp(given, prefix, strlen(prefix)) == 0
                           ? context_of_cluster(contexts, given + strlen(prefix), &k, msg)
                           : context_find(contexts, given, &k, msg);
     if (status_is_ok(s)) {
@@ -135,7 +135,7 @@ int python_app_exec(int argc, char **argv)
     const int end = has_own_words ? target : argc; /* Later words belong to the program. */
     char launcher[CONFIG_PATH_BYTES_MAX + 1], program[CONFIG_PATH_BYTES_MAX + 1];
     const char **words = (const char **)mem_must(mem_zalloc((size_t)argc + 2, sizeof *words));
-    struct cli cli = {.options = {.context = NULL}};
+    struct cli cli = {.options = {.context = nullptr}};
     for (int i = 1; i < argc; i++) {
         const int taken = i < end ? context_words(argc, argv, i) : 0;
         if (taken == 0) {

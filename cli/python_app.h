@@ -6,8 +6,6 @@
 #ifndef CLI_PYTHON_APP_H
 #define CLI_PYTHON_APP_H
 
-#include <stdbool.h>
-
 /* Whether the words are such a command. */
 bool python_app_is_meant(int argc, char *const *argv);
 /* Replaces this process. Returns only after a failure, with the exit code. */

@@ -8,12 +8,13 @@ const struct verb_row *syntax_find(const char *noun, const char *verb)
 {
     for (size_t i = 0; i < skep_syntax.verbs_count; i++) {
         const struct verb_row *v = &skep_syntax.verbs[i];
-        bool same = verb == NULL ? v->verb == NULL : v->verb != NULL && strcmp(v->verb, verb) == 0;
+        bool same =
+            verb == nullptr ? v->verb == nullptr : v->verb != nullptr && strcmp(v->verb, verb) == 0;
         if (same && strcmp(v->noun, noun) == 0) {
             return v;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct verb_row *syntax_first(const char *noun)
@@ -23,25 +24,25 @@ const struct verb_row *syntax_first(const char *noun)
             return &skep_syntax.verbs[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 void syntax_name(const struct verb_row *v, char out[VERB_NAME_BYTES])
 {
-    (void)snprintf(out, VERB_NAME_BYTES, "%s%s%s", v->noun, v->verb == NULL ? "" : " ",
-                   v->verb == NULL ? "" : v->verb);
+    (void)snprintf(out, VERB_NAME_BYTES, "%s%s%s", v->noun, v->verb == nullptr ? "" : " ",
+                   v->verb == nullptr ? "" : v->verb);
 }
 
 static bool is_alias_of(const struct verb_row *alias, const struct verb_row *v)
 {
     char name[VERB_NAME_BYTES];
     syntax_name(v, name);
-    return alias->alias_of != NULL && strcmp(alias->alias_of, name) == 0;
+    return alias->alias_of != nullptr && strcmp(alias->alias_of, name) == 0;
 }
 
 const struct verb_row *syntax_resolve(const struct verb_row *v)
 {
-    for (size_t i = 0; v->alias_of != NULL; i++) {
+    for (size_t i = 0; v->alias_of != nullptr; i++) {
         CHECK(i < skep_syntax.verbs_count);
         v = is_alias_of(v, &skep_syntax.verbs[i]) ? &skep_syntax.verbs[i] : v;
     }
@@ -55,39 +56,39 @@ const struct verb_row *syntax_alias(const struct verb_row *v)
             return &skep_syntax.verbs[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct verb_option *syntax_option(const struct verb_row *v, size_t at)
 {
-    for (const struct verb_option *o = v->options; o != NULL && o->name != NULL; o++) {
+    for (const struct verb_option *o = v->options; o != nullptr && o->name != nullptr; o++) {
         if (at-- == 0) {
             return o;
         }
     }
-    for (size_t i = 0; skep_syntax.common[i].name != NULL; i++) {
+    for (size_t i = 0; skep_syntax.common[i].name != nullptr; i++) {
         if ((v->flags & (1U << i)) != 0 && at-- == 0) {
             return &skep_syntax.common[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct option_field *syntax_field(const struct verb_option *o)
 {
-    const char *name = o->field != NULL ? o->field : o->name;
-    for (size_t i = 0; option_fields[i].name != NULL; i++) {
+    const char *name = o->field != nullptr ? o->field : o->name;
+    for (size_t i = 0; option_fields[i].name != nullptr; i++) {
         if (strcmp(option_fields[i].name, name) == 0) {
             return &option_fields[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 char syntax_letter(const struct verb_option *o)
 {
     const struct option_field *f = syntax_field(o);
-    if (f == NULL || o->letter != '\0') {
+    if (f == nullptr || o->letter != '\0') {
         return o->letter;
     }
     return f->letter;
@@ -95,12 +96,12 @@ char syntax_letter(const struct verb_option *o)
 
 const char *syntax_other_name(const struct verb_option *o)
 {
-    return strcmp(o->field != NULL ? o->field : o->name, "in") == 0 ? "namespace" : NULL;
+    return strcmp(o->field != nullptr ? o->field : o->name, "in") == 0 ? "namespace" : nullptr;
 }
 
 void syntax_label(const struct verb_option *o, char out[OPTION_LABEL_BYTES])
 {
     const char letter[] = {'-', syntax_letter(o), ',', ' ', '\0'};
     (void)snprintf(out, OPTION_LABEL_BYTES, "%s--%s%s%s", letter[1] == '\0' ? "" : letter, o->name,
-                   o->arg == NULL ? "" : " ", o->arg == NULL ? "" : o->arg);
+                   o->arg == nullptr ? "" : " ", o->arg == nullptr ? "" : o->arg);
 }

@@ -76,6 +76,6 @@ const struct option_field option_fields[] = {
     NUMBER("lines", 0, lines, 1, LOG_TAIL_LINES_MAX),
     TEXT("month", 0, month), TEXT("by", 0, by),
     TEXT("grep", 0, grep), TEXT("range", 0, range), NUMBER("attempt", 0, attempt, 1, INT_MAX),
-    {.name = NULL},
+    {.name = nullptr},
 };
 /* clang-format on */

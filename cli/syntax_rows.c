@@ -16,11 +16,11 @@
 static const struct verb_option common[] = {
     OPT("context", "NAME", "Use this context, or with cluster:NAME that cluster's"),
     OPT("output", "FORMAT", "Print a table (default) or json"),
-    OPT("watch", NULL, "Refresh every 2 seconds"),
+    OPT("watch", nullptr, "Refresh every 2 seconds"),
     OPT("sort", "COLUMN", "Sort by a column or JSON key; -COLUMN sorts in descending order"),
-    OPT("yes", NULL, "Do not ask for confirmation; required without a terminal"),
+    OPT("yes", nullptr, "Do not ask for confirmation; required without a terminal"),
     OPT("in", "NAMESPACE", "Namespace of the name, or of the rows; also --namespace"),
-    {.name = NULL},
+    {.name = nullptr},
 };
 
 #define EXERCISE_IN "--in applies to --function and --except."
@@ -43,9 +43,9 @@ static const struct verb_option common[] = {
 #define FINDINGS_IN OPT("in", "SCOPE",                                                             \
     "Only this namespace, or cluster for nodes and shared images")
 #define SCOPE_IN OPT("in", "SCOPE", "The same as the argument SCOPE")
-#define NO_WAIT OPT("no-wait", NULL, "Return after the commit, without waiting for instances")
+#define NO_WAIT OPT("no-wait", nullptr, "Return after the commit, without waiting for instances")
 #define LIMITS OPT("limit", "N", "Most rows to print (default 1,000)"),                            \
-    OPT("all", NULL, "Print all rows, also those of Skep's own functions")
+    OPT("all", nullptr, "Print all rows, also those of Skep's own functions")
 #define SCOPES "A scope is cluster, NAMESPACE or NAMESPACE/FUNCTION."
 
 /* Each row begins with: noun, verb, arguments, flags, summary, example. Help follows this order. */

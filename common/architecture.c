@@ -1,6 +1,5 @@
 #include "common/architecture.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <strings.h>
 
@@ -44,5 +43,5 @@ const struct architecture *architecture_find(const char *name)
     if (is_named(&ARCHITECTURE_ARM64, name)) {
         return &ARCHITECTURE_ARM64;
     }
-    return NULL;
+    return nullptr;
 }

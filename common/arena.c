@@ -21,8 +21,8 @@ static struct arena_block *block_new(struct arena *a, size_t bytes)
 {
     size_t size = bytes > ARENA_BLOCK_BYTES ? bytes : ARENA_BLOCK_BYTES;
     struct arena_block *b = mem_alloc(sizeof *b + size);
-    if (b == NULL) {
-        return NULL;
+    if (b == nullptr) {
+        return nullptr;
     }
     b->size = size;
     b->used = 0;
@@ -35,19 +35,19 @@ void *arena_alloc(struct arena *a, size_t bytes)
 {
     size_t max = a->bytes_max == 0 ? ARENA_BYTES_MAX_DEFAULT : a->bytes_max;
     if (bytes > max - a->bytes) {
-        return NULL;
+        return nullptr;
     }
     /* What it takes counts, not what was asked for: many one-byte texts must not take 16 times
      * bytes_max. */
     size_t need = (bytes + ARENA_ALIGN - 1) & ~(size_t)(ARENA_ALIGN - 1);
     if (need > max - a->bytes) {
-        return NULL;
+        return nullptr;
     }
     struct arena_block *b = a->head;
-    if (b == NULL || need > b->size - b->used) {
+    if (b == nullptr || need > b->size - b->used) {
         b = block_new(a, need);
-        if (b == NULL) {
-            return NULL;
+        if (b == nullptr) {
+            return nullptr;
         }
     }
     void *p = b->data + b->used;
@@ -61,10 +61,10 @@ void *arena_zalloc(struct arena *a, size_t count, size_t bytes)
 {
     size_t total;
     if (ckd_mul(&total, count, bytes)) {
-        return NULL;
+        return nullptr;
     }
     void *p = arena_alloc(a, total);
-    if (p != NULL) {
+    if (p != nullptr) {
         memset(p, 0, total);
     }
     return p;
@@ -73,7 +73,7 @@ void *arena_zalloc(struct arena *a, size_t count, size_t bytes)
 char *arena_text(struct arena *a, const char *text, size_t size)
 {
     char *copy = arena_alloc(a, size + 1);
-    if (copy != NULL) {
+    if (copy != nullptr) {
         memcpy(copy, text, size);
         copy[size] = '\0';
     }
@@ -82,7 +82,7 @@ char *arena_text(struct arena *a, const char *text, size_t size)
 
 static void free_blocks(struct arena_block *b)
 {
-    while (b != NULL) {
+    while (b != nullptr) {
         struct arena_block *next = b->next;
         mem_free(b);
         b = next;
@@ -92,13 +92,13 @@ static void free_blocks(struct arena_block *b)
 void arena_reset(struct arena *a)
 {
     struct arena_block *b = a->head;
-    if (b != NULL) {
+    if (b != nullptr) {
         free_blocks(b->next);
-        b->next = NULL;
+        b->next = nullptr;
         b->used = 0;
         if (b->size > ARENA_BLOCK_BYTES) {
             mem_free(b);
-            a->head = NULL;
+            a->head = nullptr;
         }
     }
     a->bytes = 0;
@@ -107,6 +107,6 @@ void arena_reset(struct arena *a)
 void arena_close(struct arena *a)
 {
     free_blocks(a->head);
-    a->head = NULL;
+    a->head = nullptr;
     a->bytes = 0;
 }

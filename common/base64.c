@@ -106,7 +106,7 @@ static struct status decode(struct bytes text, bool strict, uint8_t *out, size_t
 
 bool base64_decode(struct bytes text, uint8_t *out, size_t *size)
 {
-    return status_is_ok(decode(text, false, out, size, NULL));
+    return status_is_ok(decode(text, false, out, size, nullptr));
 }
 
 struct status base64_decode_strict(struct bytes text, uint8_t *out, size_t *size,

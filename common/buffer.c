@@ -35,7 +35,7 @@ struct status buffer_reserve(struct buffer *b, size_t more)
         capacity *= 2;
     }
     uint8_t *data = mem_realloc(b->data, capacity);
-    if (data == NULL) {
+    if (data == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     b->data = data;
@@ -59,7 +59,7 @@ struct status buffer_printf(struct buffer *b, const char *format, ...)
     va_start(args, format);
     va_list again;
     va_copy(again, args);
-    int needed = vsnprintf(NULL, 0, format, args);
+    int needed = vsnprintf(nullptr, 0, format, args);
     va_end(args);
     CHECK(needed >= 0);
     struct status s = buffer_reserve(b, (size_t)needed + 1);

@@ -59,7 +59,7 @@ struct status child_spawn(const char *program, const char *const *argv,
     if (error == 0) {
         error =
             posix_spawnp(&started, program, &actions, &attributes, (char *const *)(uintptr_t)argv,
-                         options->env != NULL ? options->env : environ);
+                         options->env != nullptr ? options->env : environ);
     }
     (void)posix_spawnattr_destroy(&attributes);
     (void)posix_spawn_file_actions_destroy(&actions);

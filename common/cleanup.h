@@ -23,7 +23,7 @@ static inline void cleanup_free(void *p)
 
 static inline void cleanup_file(FILE **file)
 {
-    if (*file != NULL) {
+    if (*file != nullptr) {
         (void)fclose(*file);
     }
 }
@@ -44,7 +44,7 @@ static inline int fd_steal(int *fd)
 #define PTR_STEAL(p)                                                                               \
     ({                                                                                             \
         __typeof__(p) steal_taken_ = (p);                                                          \
-        (p) = NULL;                                                                                \
+        (p) = nullptr;                                                                             \
         steal_taken_;                                                                              \
     })
 

@@ -70,7 +70,7 @@ static bool take_number(const char **at, unsigned digits, uint32_t *out)
 
 static bool take_char(const char **at, const char *any)
 {
-    if (**at == '\0' || strchr(any, **at) == NULL) {
+    if (**at == '\0' || strchr(any, **at) == nullptr) {
         return false;
     }
     (*at)++;

@@ -17,7 +17,7 @@ struct digests {
 static inline struct status digests_add(struct digests *l, const struct digest *d)
 {
     struct digest *items = mem_grow(l->items, l->count, &l->capacity, sizeof *items);
-    if (items == NULL) {
+    if (items == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     l->items = items;
@@ -53,7 +53,8 @@ static inline void digests_sort_unique(struct digests *l)
 /* Finds a digest in a sorted list; borrowed, NULL when it is not there. */
 static inline const struct digest *digests_find(const struct digests *l, const struct digest *d)
 {
-    return l->count == 0 ? NULL : bsearch(d, l->items, l->count, sizeof l->items[0], digests_order);
+    return l->count == 0 ? nullptr
+                         : bsearch(d, l->items, l->count, sizeof l->items[0], digests_order);
 }
 
 static inline void digests_close(struct digests *l)

@@ -27,8 +27,8 @@ static ssize_t read_fully(int fd, uint8_t *out, size_t size, const uint64_t *off
 {
     size_t done = 0;
     for (ssize_t n = 1; n != 0 && done < size;) {
-        n = offset == NULL ? read(fd, out + done, size - done)
-                           : pread(fd, out + done, size - done, (off_t)(*offset + done));
+        n = offset == nullptr ? read(fd, out + done, size - done)
+                              : pread(fd, out + done, size - done, (off_t)(*offset + done));
         if (n < 0 && errno != EINTR) {
             return -1;
         }
@@ -39,7 +39,7 @@ static ssize_t read_fully(int fd, uint8_t *out, size_t size, const uint64_t *off
 
 ssize_t file_read(int fd, void *out, size_t size)
 {
-    return read_fully(fd, out, size, NULL);
+    return read_fully(fd, out, size, nullptr);
 }
 
 ssize_t file_read_at(int fd, void *out, size_t size, uint64_t offset)
@@ -102,8 +102,8 @@ static bool write_fully(int fd, struct bytes data, const uint64_t *offset)
 {
     for (size_t done = 0; done < data.size;) {
         const size_t left = data.size - done;
-        ssize_t n = offset == NULL ? write(fd, data.data + done, left)
-                                   : pwrite(fd, data.data + done, left, (off_t)(*offset + done));
+        ssize_t n = offset == nullptr ? write(fd, data.data + done, left)
+                                      : pwrite(fd, data.data + done, left, (off_t)(*offset + done));
         if (n == 0 || (n < 0 && errno != EINTR)) {
             return fail_with(n == 0 ? EIO : errno);
         }
@@ -114,7 +114,7 @@ static bool write_fully(int fd, struct bytes data, const uint64_t *offset)
 
 bool file_write(int fd, struct bytes data)
 {
-    return write_fully(fd, data, NULL);
+    return write_fully(fd, data, nullptr);
 }
 
 bool file_write_at(int fd, struct bytes data, uint64_t offset)
@@ -143,18 +143,18 @@ bool file_sync_name(int dir, const char *path)
 {
     char parent[PATH_MAX];
     const char *slash = strrchr(path, '/');
-    (void)snprintf(parent, sizeof parent, "%.*s", slash == NULL ? 0 : (int)(slash - path) + 1,
+    (void)snprintf(parent, sizeof parent, "%.*s", slash == nullptr ? 0 : (int)(slash - path) + 1,
                    path);
     AUTO_CLOSE int fd =
-        openat(dir, slash == NULL ? "." : parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+        openat(dir, slash == nullptr ? "." : parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     return fd >= 0 && fsync(fd) == 0;
 }
 
 bool file_draft_open(struct file_draft *d, int dir, const char *path, const char *temporary,
                      mode_t mode)
 {
-    const bool named = temporary != NULL;
-    CHECK(d->path == NULL && (named || dir == AT_FDCWD));
+    const bool named = temporary != nullptr;
+    CHECK(d->path == nullptr && (named || dir == AT_FDCWD));
     if (snprintf(d->temporary, PATH_MAX, named ? "%s" : "%s.XXXXXX", named ? temporary : path) >=
         PATH_MAX) {
         return fail_with(ENAMETOOLONG);
@@ -162,22 +162,22 @@ bool file_draft_open(struct file_draft *d, int dir, const char *path, const char
     d->dir = dir;
     d->fd = named ? openat(dir, temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode)
                   : mkostemp(d->temporary, O_CLOEXEC);
-    d->path = d->fd >= 0 ? path : NULL;
+    d->path = d->fd >= 0 ? path : nullptr;
     if (d->fd >= 0 && !named && mode != MODE_OF_MKSTEMP && fchmod(d->fd, mode) != 0) {
         file_draft_close(d);
     }
-    return d->path != NULL;
+    return d->path != nullptr;
 }
 
 bool file_draft_commit(struct file_draft *d, struct bytes data, enum file_durability durability)
 {
     const char *path = d->path;
-    CHECK(path != NULL);
+    CHECK(path != nullptr);
     if (!file_write(d->fd, data) || (durability == FILE_SYNCED && fsync(d->fd) != 0) ||
         renameat(d->dir, d->temporary, d->dir, path) != 0) {
         return false;
     }
-    d->path = NULL;
+    d->path = nullptr;
     (void)close(d->fd);
     /* An unreadable directory cannot be synced, and some file systems sync no directories. */
     return durability == FILE_UNSYNCED || file_sync_name(d->dir, path) || errno == EACCES ||
@@ -187,10 +187,10 @@ bool file_draft_commit(struct file_draft *d, struct bytes data, enum file_durabi
 void file_draft_close(struct file_draft *d)
 {
     const int error = errno;
-    if (d->path != NULL) {
+    if (d->path != nullptr) {
         (void)close(d->fd);
         (void)unlinkat(d->dir, d->temporary, 0);
-        d->path = NULL;
+        d->path = nullptr;
     }
     errno = error;
 }
@@ -198,7 +198,7 @@ void file_draft_close(struct file_draft *d)
 struct status file_replace(const char *path, mode_t mode, struct bytes data, struct errmsg *msg)
 {
     AUTO_DRAFT struct file_draft d = {};
-    if (file_draft_open(&d, AT_FDCWD, path, NULL, mode) &&
+    if (file_draft_open(&d, AT_FDCWD, path, nullptr, mode) &&
         file_draft_commit(&d, data, FILE_SYNCED)) {
         return status_ok();
     }

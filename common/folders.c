@@ -34,7 +34,7 @@ struct status folders_make_above(const char *path, struct errmsg *msg)
     for (; size > 1 && at[size - 1] == '/'; size--) {
         at[size - 1] = '\0';
     }
-    for (char *slash = strchr(at, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
+    for (char *slash = strchr(at, '/'); slash != nullptr; slash = strchr(slash + 1, '/')) {
         if (slash > at) {
             *slash = '\0';
             TRY(make(at, 0755, msg));
@@ -86,8 +86,8 @@ void folders_unpin(struct folders_pin *pin)
 DIR *folders_list(int at, const char *name)
 {
     int fd = openat(at, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
-    if (dir == NULL && fd >= 0) {
+    DIR *dir = fd < 0 ? nullptr : fdopendir(fd);
+    if (dir == nullptr && fd >= 0) {
         int error = errno;
         (void)close(fd);
         errno = error;
@@ -116,10 +116,10 @@ struct status folders_give_to_owner(const char *folder, const char *name, struct
     }
     int error = give(at, name, &owner) ? 0 : errno;
     DIR *dir = folders_list(at, name);
-    for (const struct dirent *e; dir != NULL && error == 0 && (e = readdir(dir)) != NULL;) {
+    for (const struct dirent *e; dir != nullptr && error == 0 && (e = readdir(dir)) != nullptr;) {
         error = strcmp(e->d_name, "..") == 0 || give(dirfd(dir), e->d_name, &owner) ? 0 : errno;
     }
-    if (dir != NULL) {
+    if (dir != nullptr) {
         (void)closedir(dir);
     }
     return error == 0 ? status_ok()

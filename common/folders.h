@@ -8,7 +8,6 @@
 
 #include <dirent.h>
 #include <limits.h>
-#include <stdbool.h>
 #include <string.h>
 
 /* Whether the path is the directory or lies below it, by their texts alone. */

@@ -23,7 +23,7 @@ bool hex_parse(const char *text, uint8_t *out, size_t size, size_t *at)
     for (size_t i = 0; i < 2 * size; i++) {
         int value = digit_value(text[i]);
         if (value < 0) {
-            if (at != NULL) {
+            if (at != nullptr) {
                 *at = i;
             }
             return false;

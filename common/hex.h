@@ -6,8 +6,6 @@
 
 #include "common/buffer.h"
 
-#include <stdbool.h>
-
 /* Writes 2 * from.size digits and a NUL. */
 void hex_format(struct bytes from, char *out);
 /* Reads size bytes out of 2 * size digits; what follows them is not looked at. False, with the

@@ -15,11 +15,11 @@ enum { MINOR_MIN = 10, MINOR_MAX = 30 };
 static bool default_suffices(void)
 {
     char path[PATH_MAX];
-    if (realpath(PYTHON, path) == NULL) {
+    if (realpath(PYTHON, path) == nullptr) {
         return false;
     }
     const char *name = strstr(strrchr(path, '/'), "python3.");
-    return name == NULL || strtoul(name + strlen("python3."), NULL, 10) >= MINOR_MIN;
+    return name == nullptr || strtoul(name + strlen("python3."), nullptr, 10) >= MINOR_MIN;
 }
 
 const char *host_python(char out[HOST_PYTHON_BYTES])
@@ -36,9 +36,10 @@ const char *host_python(char out[HOST_PYTHON_BYTES])
 void host_python_version(char *out, size_t size)
 {
     char own[HOST_PYTHON_BYTES], path[PATH_MAX];
-    const char *name =
-        realpath(host_python(own), path) != NULL ? strstr(strrchr(path, '/'), "python3.") : NULL;
-    (void)snprintf(out, size, "%s", name != NULL ? name + strlen("python") : "");
+    const char *name = realpath(host_python(own), path) != nullptr
+                           ? strstr(strrchr(path, '/'), "python3.")
+                           : nullptr;
+    (void)snprintf(out, size, "%s", name != nullptr ? name + strlen("python") : "");
 }
 
 bool host_own_prefix(char out[PATH_MAX])
@@ -64,11 +65,11 @@ const char *host_mkfs_erofs(char out[PATH_MAX])
 const char *host_mkfs_erofs_block_option(const char *program)
 {
     static const char option[] = "-b4096";
-    const char *const argv[] = {program, option, "--help", NULL};
+    const char *const argv[] = {program, option, "--help", nullptr};
     const struct child_options silent = {.fds = {-1, -1, -1}, .count = 3};
     pid_t pid;
-    if (!status_is_ok(child_spawn(program, argv, &silent, &pid, NULL))) {
-        return NULL;
+    if (!status_is_ok(child_spawn(program, argv, &silent, &pid, nullptr))) {
+        return nullptr;
     }
-    return child_wait(pid) == 0 ? option : NULL;
+    return child_wait(pid) == 0 ? option : nullptr;
 }

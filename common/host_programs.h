@@ -5,7 +5,6 @@
 #define COMMON_HOST_PROGRAMS_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 enum { HOST_PYTHON_BYTES = 32 };

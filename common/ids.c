@@ -80,7 +80,7 @@ struct status id_parse(const char *text, char prefix, struct id128 *out, struct 
     unsigned __int128 v = 0;
     for (int i = 0; i < ID_TEXT_BYTES; i++) {
         const char *at = strchr(base32, text[ID_PREFIX_BYTES + i]);
-        if (at == NULL || (i == 0 && at - base32 > 7)) {
+        if (at == nullptr || (i == 0 && at - base32 > 7)) {
             char quoted[80];
             quote(text, ID_STRING_BYTES - 1, quoted, sizeof quoted);
             return status_fail(msg, STATUS_INVALID, "\"%s\" is not an id: character %d", quoted,
@@ -137,8 +137,8 @@ static bool is_name(const char *text, size_t size)
 struct status qname_parse(const char *what, const char *text, size_t size, struct name *out,
                           struct errmsg *msg)
 {
-    const char *slash = size > 0 && size <= NAME_BYTES_MAX ? memchr(text, '/', size) : NULL;
-    if (slash == NULL) {
+    const char *slash = size > 0 && size <= NAME_BYTES_MAX ? memchr(text, '/', size) : nullptr;
+    if (slash == nullptr) {
         return name_parse(what, text, size, out, msg);
     }
     size_t head = (size_t)(slash - text);
@@ -165,7 +165,7 @@ void qname_namespace(const char *qname, struct name *out)
 {
     const char *slash = strchr(qname, '/');
     struct name space = {};
-    if (slash == NULL) {
+    if (slash == nullptr) {
         memcpy(space.text, NAMESPACE_DEFAULT, sizeof NAMESPACE_DEFAULT);
     } else if (slash - qname <= NAME_BYTES_MAX) {
         memcpy(space.text, qname, (size_t)(slash - qname));
@@ -178,7 +178,7 @@ const char *qname_strip_default(const char *text)
     static const char head[] = NAMESPACE_DEFAULT "/";
     size_t size = sizeof head - 1;
     bool plain =
-        strncmp(text, head, size) == 0 && text[size] != '\0' && strchr(text + size, '/') == NULL;
+        strncmp(text, head, size) == 0 && text[size] != '\0' && strchr(text + size, '/') == nullptr;
     return plain ? text + size : text;
 }
 

@@ -14,9 +14,9 @@
 static inline struct status buffer_append_json(struct buffer *out, const json_t *value,
                                                size_t flags)
 {
-    char *text = value == NULL ? NULL : json_dumps(value, flags);
+    char *text = value == nullptr ? nullptr : json_dumps(value, flags);
     struct status s =
-        text == NULL ? status_of(STATUS_NOMEM) : buffer_append(out, text, strlen(text));
+        text == nullptr ? status_of(STATUS_NOMEM) : buffer_append(out, text, strlen(text));
     free(text);
     return s;
 }
@@ -26,7 +26,7 @@ static inline struct status buffer_append_json(struct buffer *out, const json_t 
 static inline json_t *json_text(const char *text)
 {
     json_t *whole = json_string(text);
-    if (whole != NULL) {
+    if (whole != nullptr) {
         return whole;
     }
     struct buffer clean = {};
@@ -40,7 +40,7 @@ static inline json_t *json_text(const char *text)
         odd = size == 0;
         text += size > 0 ? size : 1;
     }
-    whole = status_is_ok(s) ? json_stringn((const char *)clean.data, clean.size) : NULL;
+    whole = status_is_ok(s) ? json_stringn((const char *)clean.data, clean.size) : nullptr;
     buffer_close(&clean);
     return whole;
 }

@@ -94,18 +94,18 @@ static void file_search(struct search *s, int folder, const char *name)
         }
         const struct bytes piece = bytes_of(s->piece, (size_t)got);
         finding_marker(s->f, s->path, marker_oldest(l->needle, piece), l->now_ms);
-        if (l->piece != NULL) {
+        if (l->piece != nullptr) {
             finding_marker(s->f, s->path, l->piece(l->data, piece), l->now_ms);
         }
     }
-    if (l->file != NULL) {
+    if (l->file != nullptr) {
         finding_marker(s->f, s->path, l->file(l->data, fd, s->path, s->f), l->now_ms);
     }
 }
 
 static void folder_enter(struct search *s, DIR *folder)
 {
-    if (folder == NULL) {
+    if (folder == nullptr) {
         failed(s);
         return;
     }
@@ -116,7 +116,7 @@ static void folder_enter(struct search *s, DIR *folder)
 static bool is_skipped(const struct search *s, const char *name)
 {
     bool skipped = strcmp(name, ".") == 0 || strcmp(name, "..") == 0;
-    for (const char *const *k = s->l->skip; s->depth == 1 && *k != NULL; k++) {
+    for (const char *const *k = s->l->skip; s->depth == 1 && *k != nullptr; k++) {
         skipped = skipped || strcmp(name, *k) == 0;
     }
     return skipped;
@@ -149,14 +149,15 @@ void leftovers_search(const struct leftovers *l, const char *folder, struct find
 {
     struct search s = {.l = l, .f = f, .piece = mem_alloc(PIECE_BYTES)};
     (void)snprintf(s.path, sizeof s.path, "%s", folder);
-    if (s.piece == NULL) {
+    if (s.piece == nullptr) {
         finding_error(f, folder, "out of memory");
         return;
     }
     folder_enter(&s, opendir(folder));
     while (s.depth > 0) {
-        const struct dirent *d = atomic_load(l->canceled) ? NULL : readdir(s.folders[s.depth - 1]);
-        if (d == NULL) {
+        const struct dirent *d =
+            atomic_load(l->canceled) ? nullptr : readdir(s.folders[s.depth - 1]);
+        if (d == nullptr) {
             (void)closedir(s.folders[--s.depth]);
         } else if (!is_skipped(&s, d->d_name) && strcmp(d->d_name, "lost+found") != 0) {
             entry_search(&s, d->d_name);

@@ -31,7 +31,7 @@ static bool is_journal(int fd)
     const char *stream = getenv("JOURNAL_STREAM");
     struct stat st;
     char own[64];
-    if (stream == NULL || fstat(fd, &st) != 0) {
+    if (stream == nullptr || fstat(fd, &st) != 0) {
         return false;
     }
     (void)snprintf(own, sizeof own, "%ju:%ju", (uintmax_t)st.st_dev, (uintmax_t)st.st_ino);
@@ -142,7 +142,7 @@ static bool plain(const char *text)
 
 static void put_string(struct line *l, enum log_format format, const char *text)
 {
-    if (text == NULL) {
+    if (text == nullptr) {
         text = "";
     }
     if (format == LOG_FORMAT_KV && plain(text)) {

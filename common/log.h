@@ -9,7 +9,6 @@
 #ifndef COMMON_LOG_H
 #define COMMON_LOG_H
 
-#include <stdbool.h>
 #include <stdcountof.h>
 #include <stddef.h>
 #include <stdint.h>

@@ -2,7 +2,6 @@
 
 #include "common/check.h"
 
-#include <stdbool.h>
 #include <stdckdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,7 +9,7 @@
 
 enum { GROW_FIRST = 16 };
 
-static _Thread_local struct {
+static thread_local struct {
     unsigned delay;
     unsigned count;
     unsigned delivered;
@@ -32,24 +31,24 @@ static bool fault_due(void)
 
 void *mem_alloc(size_t bytes)
 {
-    return fault_due() ? NULL : malloc(bytes == 0 ? 1 : bytes);
+    return fault_due() ? nullptr : malloc(bytes == 0 ? 1 : bytes);
 }
 
 void *mem_zalloc(size_t count, size_t bytes)
 {
-    return fault_due() ? NULL : calloc(count == 0 ? 1 : count, bytes == 0 ? 1 : bytes);
+    return fault_due() ? nullptr : calloc(count == 0 ? 1 : count, bytes == 0 ? 1 : bytes);
 }
 
 void *mem_realloc(void *old, size_t bytes)
 {
-    return fault_due() ? NULL : realloc(old, bytes == 0 ? 1 : bytes);
+    return fault_due() ? nullptr : realloc(old, bytes == 0 ? 1 : bytes);
 }
 
 void *mem_dup(const void *from, size_t bytes)
 {
-    CHECK(from != NULL || bytes == 0);
+    CHECK(from != nullptr || bytes == 0);
     void *copy = mem_alloc(bytes);
-    if (copy != NULL && bytes > 0) {
+    if (copy != nullptr && bytes > 0) {
         memcpy(copy, from, bytes);
     }
     return copy;
@@ -71,7 +70,7 @@ void *mem_grow(void *items, size_t count, size_t *capacity, size_t item_bytes)
     const bool too_large = ckd_mul(&bytes, wanted, item_bytes);
     CHECK(!too_many && !too_large);
     void *grown = mem_realloc(items, bytes);
-    if (grown != NULL) {
+    if (grown != nullptr) {
         *capacity = wanted;
     }
     return grown;
@@ -84,7 +83,7 @@ void mem_free(void *p)
 
 void *mem_must(void *p)
 {
-    if (p == NULL) {
+    if (p == nullptr) {
         (void)fputs("out of memory\n", stderr);
         abort();
     }

@@ -4,7 +4,6 @@
 
 #include <inttypes.h>
 #include <limits.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -35,7 +34,7 @@ static uint64_t lowest(const char *top, char *group, const char *file)
             bytes = lower(bytes, limit_read(path));
         }
         char *last = strrchr(group, '/');
-        if (last == NULL) {
+        if (last == nullptr) {
             return bytes;
         }
         *last = '\0';
@@ -46,21 +45,22 @@ static uint64_t lowest(const char *top, char *group, const char *file)
 static uint64_t line_limit(const char *cgroups, char *line)
 {
     char *controllers = strchr(line, ':'), top[PATH_MAX];
-    char *group = controllers == NULL ? NULL : strchr(++controllers, ':');
-    if (group == NULL) {
+    char *group = controllers == nullptr ? nullptr : strchr(++controllers, ':');
+    if (group == nullptr) {
         return UINT64_MAX;
     }
     *group++ = '\0';
     group[strcspn(group, "\n")] = '\0';
-    if (strstr(group, "/..") != NULL) {
+    if (strstr(group, "/..") != nullptr) {
         *group = '\0'; /* Above what this process sees. */
     }
     if (*controllers == '\0') {
         return lowest(cgroups, group, "memory.max");
     }
     (void)snprintf(top, sizeof top, "%s/memory", cgroups);
-    char *next = NULL;
-    for (char *c = strtok_r(controllers, ",", &next); c != NULL; c = strtok_r(NULL, ",", &next)) {
+    char *next = nullptr;
+    for (char *c = strtok_r(controllers, ",", &next); c != nullptr;
+         c = strtok_r(nullptr, ",", &next)) {
         if (strcmp(c, "memory") == 0) {
             return lowest(top, group, "memory.limit_in_bytes");
         }
@@ -74,10 +74,10 @@ static uint64_t groups_limit(const char *proc, const char *cgroups)
     (void)snprintf(path, sizeof path, "%s/self/cgroup", proc);
     uint64_t bytes = UINT64_MAX;
     FILE *f = fopen(path, "re");
-    while (f != NULL && fgets(line, sizeof line, f) != NULL) {
+    while (f != nullptr && fgets(line, sizeof line, f) != nullptr) {
         bytes = lower(bytes, line_limit(cgroups, line));
     }
-    if (f != NULL) {
+    if (f != nullptr) {
         (void)fclose(f);
     }
     return bytes;
@@ -89,10 +89,10 @@ static uint64_t machine_total(const char *proc)
     (void)snprintf(path, sizeof path, "%s/meminfo", proc);
     uint64_t kib = 0;
     FILE *f = fopen(path, "re");
-    while (f != NULL && kib == 0 && fgets(line, sizeof line, f) != NULL) {
+    while (f != nullptr && kib == 0 && fgets(line, sizeof line, f) != nullptr) {
         (void)sscanf(line, "MemTotal: %" SCNu64 " kB", &kib);
     }
-    if (f != NULL) {
+    if (f != nullptr) {
         (void)fclose(f);
     }
     return kib == 0 ? UINT64_MAX : kib << 10;

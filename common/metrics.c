@@ -36,7 +36,7 @@ struct status metrics_open(struct metrics **out, size_t series_max)
     }
     struct metrics *m = mem_zalloc(1, sizeof *m + sizeof(uint64_t));
     struct series **hash = mem_zalloc(buckets, sizeof(struct series *));
-    if (m == NULL || hash == NULL) {
+    if (m == nullptr || hash == nullptr) {
         mem_free(m);
         mem_free(hash);
         return status_of(STATUS_NOMEM);
@@ -56,11 +56,11 @@ static void series_free(struct series *s)
 
 void metrics_free(struct metrics *m)
 {
-    if (m == NULL) {
+    if (m == nullptr) {
         return;
     }
     for (size_t i = 0; i < m->families_count; i++) {
-        for (struct series *s = m->families[i]->first; s != NULL;) {
+        for (struct series *s = m->families[i]->first; s != nullptr;) {
             struct series *next = s->next;
             series_free(s);
             s = next;
@@ -79,7 +79,7 @@ size_t metrics_series_count(const struct metrics *m)
 static void check_def(const struct metric_def *def, enum metric_kind kind)
 {
     CHECK(metrics_name_valid(def->name));
-    CHECK(def->help != NULL && def->help[0] != '\0');
+    CHECK(def->help != nullptr && def->help[0] != '\0');
     size_t size = strlen(def->name);
     CHECK_IMPLIES(kind == METRIC_COUNTER, size > 6 && strcmp(def->name + size - 6, "_total") == 0);
     CHECK((kind == METRIC_DISTRIBUTION) == (def->bounds_count > 0));
@@ -102,10 +102,10 @@ static struct family *family_get(struct metrics *m, const struct metric_def *def
     }
     check_def(def, kind);
     if (m->families_count == METRICS_FAMILIES_MAX) {
-        return NULL;
+        return nullptr;
     }
     struct family *f = mem_zalloc(1, sizeof *f);
-    if (f != NULL) {
+    if (f != nullptr) {
         f->def = def;
         f->kind = kind;
         m->families[m->families_count++] = f;
@@ -130,12 +130,12 @@ static uint64_t hash_of(const struct family *f, const char *labels)
 static struct series *series_find(const struct metrics *m, const struct family *f, uint64_t hash,
                                   const char *labels)
 {
-    for (struct series *s = m->hash[hash & m->hash_mask]; s != NULL; s = s->hash_next) {
+    for (struct series *s = m->hash[hash & m->hash_mask]; s != nullptr; s = s->hash_next) {
         if (s->hash == hash && s->family == f && strcmp(s->labels, labels) == 0) {
             return s;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct series *series_make(struct family *f, uint64_t hash, const char *labels)
@@ -143,10 +143,10 @@ static struct series *series_make(struct family *f, uint64_t hash, const char *l
     size_t counts = f->kind == METRIC_DISTRIBUTION ? f->def->bounds_count + 1 : 0;
     struct series *s = mem_zalloc(1, sizeof *s + counts * sizeof(uint64_t));
     char *text = mem_strdup(labels);
-    if (s == NULL || text == NULL) {
+    if (s == nullptr || text == nullptr) {
         mem_free(s);
         mem_free(text);
-        return NULL;
+        return nullptr;
     }
     s->family = f;
     s->hash = hash;
@@ -162,7 +162,7 @@ static void series_insert(struct metrics *m, struct series *s)
 {
     struct family *f = s->family;
     s->previous = f->last;
-    if (f->last != NULL) {
+    if (f->last != nullptr) {
         f->last->next = s;
     } else {
         f->first = s;
@@ -179,16 +179,16 @@ static void series_remove(struct metrics *m, struct series *s)
     struct family *f = s->family;
     struct series **at = &m->hash[s->hash & m->hash_mask];
     while (*at != s) {
-        CHECK(*at != NULL); /* it is of this registry, and is removed once */
+        CHECK(*at != nullptr); /* it is of this registry, and is removed once */
         at = &(*at)->hash_next;
     }
     *at = s->hash_next;
-    if (s->previous != NULL) {
+    if (s->previous != nullptr) {
         s->previous->next = s->next;
     } else {
         f->first = s->next;
     }
-    if (s->next != NULL) {
+    if (s->next != nullptr) {
         s->next->previous = s->previous;
     } else {
         f->last = s->previous;
@@ -204,17 +204,17 @@ static struct series *series_get(struct metrics *m, const struct metric_def *def
     char text[METRICS_LABELS_TEXT_BYTES];
     metrics_labels_format(labels, text);
     struct family *f = family_get(m, def, kind);
-    uint64_t hash = f == NULL ? 0 : hash_of(f, text);
-    struct series *s = f == NULL ? NULL : series_find(m, f, hash, text);
-    if (s != NULL) {
+    uint64_t hash = f == nullptr ? 0 : hash_of(f, text);
+    struct series *s = f == nullptr ? nullptr : series_find(m, f, hash, text);
+    if (s != nullptr) {
         return s;
     }
-    if (f != NULL && m->series_count < m->series_max) {
+    if (f != nullptr && m->series_count < m->series_max) {
         s = series_make(f, hash, text);
     }
-    if (s == NULL) {
+    if (s == nullptr) {
         m->dropped++;
-        return NULL;
+        return nullptr;
     }
     series_insert(m, s);
     return s;
@@ -224,28 +224,28 @@ struct counter *metrics_counter(struct metrics *m, const struct metric_def *def,
                                 struct metric_labels labels)
 {
     struct series *s = series_get(m, def, METRIC_COUNTER, labels);
-    return s == NULL ? &m->sink_counter : &s->counter;
+    return s == nullptr ? &m->sink_counter : &s->counter;
 }
 
 struct gauge *metrics_gauge(struct metrics *m, const struct metric_def *def,
                             struct metric_labels labels)
 {
     struct series *s = series_get(m, def, METRIC_GAUGE, labels);
-    return s == NULL ? &m->sink_gauge : &s->gauge;
+    return s == nullptr ? &m->sink_gauge : &s->gauge;
 }
 
 struct distribution *metrics_distribution(struct metrics *m, const struct metric_def *def,
                                           struct metric_labels labels)
 {
     struct series *s = series_get(m, def, METRIC_DISTRIBUTION, labels);
-    return s == NULL ? &m->sink_distribution : &s->distribution;
+    return s == nullptr ? &m->sink_distribution : &s->distribution;
 }
 
 void metrics_counter_callback(struct metrics *m, const struct metric_def *def,
                               struct metric_labels labels, uint64_t (*fn)(void *data), void *data)
 {
     struct series *s = series_get(m, def, METRIC_COUNTER, labels);
-    if (s != NULL) {
+    if (s != nullptr) {
         s->read_counter = fn;
         s->data = data;
     }
@@ -255,7 +255,7 @@ void metrics_gauge_callback(struct metrics *m, const struct metric_def *def,
                             struct metric_labels labels, double (*fn)(void *data), void *data)
 {
     struct series *s = series_get(m, def, METRIC_GAUGE, labels);
-    if (s != NULL) {
+    if (s != nullptr) {
         s->read_gauge = fn;
         s->data = data;
     }
@@ -297,7 +297,7 @@ static struct status print_own(const struct metrics *m, struct buffer *out)
 static struct status print_all(const struct metrics *m, struct buffer *out)
 {
     for (size_t i = 0; i < m->families_count; i++) {
-        if (m->families[i]->first != NULL) {
+        if (m->families[i]->first != nullptr) {
             TRY(metrics_family_print(m->families[i], out));
         }
     }

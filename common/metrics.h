@@ -62,7 +62,7 @@ struct metric_labels {
     ((struct metric_labels){(const struct metric_label[]){__VA_ARGS__},                            \
                             sizeof((const struct metric_label[]){__VA_ARGS__}) /                   \
                                 sizeof(struct metric_label)})
-#define METRIC_NO_LABELS ((struct metric_labels){NULL, 0})
+#define METRIC_NO_LABELS ((struct metric_labels){nullptr, 0})
 
 /* Only ever grows. */
 struct counter {

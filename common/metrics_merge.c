@@ -164,14 +164,14 @@ static void emit_rest(struct pass *p, const char *text)
 static void family_begin(struct pass *p)
 {
     HASH_FIND_STR(p->merge->families, p->name, p->family);
-    p->first = p->family == NULL;
+    p->first = p->family == nullptr;
     p->typed = false;
     p->dropped = !may_tell(p->agent, p->name);
     if (!p->first || !p->writes || p->dropped) {
         return;
     }
     p->family = mem_zalloc(1, sizeof *p->family);
-    if (p->family == NULL) {
+    if (p->family == nullptr) {
         p->merge->broken = true;
         return;
     }
@@ -202,7 +202,7 @@ static const char *read_help(struct pass *p, const char *line, const char *at)
     if (p->first) {
         emit_rest(p, line);
     }
-    return NULL;
+    return nullptr;
 }
 
 static const char *read_type(struct pass *p, const char *line, const char *at)
@@ -218,7 +218,7 @@ static const char *read_type(struct pass *p, const char *line, const char *at)
     if (p->first) {
         emit_rest(p, line);
     }
-    return NULL;
+    return nullptr;
 }
 
 static const char *read_sample(struct pass *p, const char *line)
@@ -240,13 +240,13 @@ static const char *read_sample(struct pass *p, const char *line)
     emit(p, p->labels, p->labels_size);
     emit(p, labelled ? "," : "}", 1);
     emit_rest(p, name_end + labelled);
-    return NULL;
+    return nullptr;
 }
 
 static const char *read_line(struct pass *p, const uint8_t *data, size_t size)
 {
     char line[LINE_BYTES_MAX + 1];
-    if (size > LINE_BYTES_MAX || memchr(data, '\0', size) != NULL) {
+    if (size > LINE_BYTES_MAX || memchr(data, '\0', size) != nullptr) {
         return "it is too long, or not valid text";
     }
     memcpy(line, data, size);
@@ -261,10 +261,10 @@ static struct status pass_run(struct pass *p, struct bytes text, struct errmsg *
 {
     for (size_t at = 0, number = 1; at < text.size; number++) {
         const uint8_t *end = memchr(text.data + at, '\n', text.size - at);
-        size_t size = end == NULL ? 0 : (size_t)(end - text.data) - at;
+        size_t size = end == nullptr ? 0 : (size_t)(end - text.data) - at;
         const char *wrong =
-            end == NULL ? "it has no final newline" : read_line(p, text.data + at, size);
-        if (wrong != NULL) {
+            end == nullptr ? "it has no final newline" : read_line(p, text.data + at, size);
+        if (wrong != nullptr) {
             return status_fail(msg, STATUS_INVALID, "line %zu: %s", number, wrong);
         }
         at += size + 1;
@@ -301,7 +301,7 @@ struct status metrics_merge_print(const struct metrics_merge *m, struct buffer *
         return status_of(STATUS_NOMEM);
     }
     TRY(buffer_reserve(out, m->bytes));
-    for (const struct merged_family *f = m->families; f != NULL; f = f->hh.next) {
+    for (const struct merged_family *f = m->families; f != nullptr; f = f->hh.next) {
         TRY(buffer_append(out, f->text.data, f->text.size));
     }
     return status_ok();
@@ -311,7 +311,7 @@ void metrics_merge_close(struct metrics_merge *m)
 {
     struct merged_family *f = m->families;
     HASH_CLEAR(hh, m->families);
-    while (f != NULL) {
+    while (f != nullptr) {
         struct merged_family *next = f->hh.next;
         buffer_close(&f->text);
         mem_free(f);

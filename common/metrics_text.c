@@ -17,7 +17,7 @@ static bool letter(char c)
 
 static bool word_valid(const char *text, bool colons)
 {
-    if (text == NULL || text[0] == '\0' || strlen(text) > METRICS_NAME_BYTES_MAX) {
+    if (text == nullptr || text[0] == '\0' || strlen(text) > METRICS_NAME_BYTES_MAX) {
         return false;
     }
     for (const char *at = text; *at != '\0'; at++) {
@@ -84,7 +84,7 @@ void metrics_labels_format(struct metric_labels labels, char out[METRICS_LABELS_
     for (size_t i = 0; i < labels.count; i++) {
         size_t room = METRICS_LABELS_TEXT_BYTES - (size_t)(end - out);
         end += snprintf(end, room, "%s%s=\"", i == 0 ? "" : ",", sorted[i]->name);
-        end = put_value(end, sorted[i]->value == NULL ? "" : sorted[i]->value);
+        end = put_value(end, sorted[i]->value == nullptr ? "" : sorted[i]->value);
         *end++ = '"';
     }
     *end = '\0';
@@ -99,7 +99,7 @@ static void number_format(double value, char out[NUMBER_STRING_BYTES])
         (void)snprintf(out, NUMBER_STRING_BYTES, value < 0 ? "-Inf" : "+Inf");
     } else {
         (void)snprintf(out, NUMBER_STRING_BYTES, "%.15g", value);
-        if (strtod(out, NULL) < value || strtod(out, NULL) > value) {
+        if (strtod(out, nullptr) < value || strtod(out, nullptr) > value) {
             (void)snprintf(out, NUMBER_STRING_BYTES, "%.17g", value);
         }
     }
@@ -150,11 +150,11 @@ static struct status print_series(const struct series *s, struct buffer *out)
     char number[NUMBER_STRING_BYTES];
     switch (s->family->kind) {
     case METRIC_COUNTER:
-        amount_format(s->read_counter != NULL ? s->read_counter(s->data) : s->counter.value,
+        amount_format(s->read_counter != nullptr ? s->read_counter(s->data) : s->counter.value,
                       def->divisor, number);
         return print_line(out, def->name, "", s->labels, number);
     case METRIC_GAUGE:
-        number_format(s->read_gauge != NULL ? s->read_gauge(s->data) : s->gauge.value, number);
+        number_format(s->read_gauge != nullptr ? s->read_gauge(s->data) : s->gauge.value, number);
         return print_line(out, def->name, "", s->labels, number);
     case METRIC_DISTRIBUTION:
         return print_distribution(s, out);
@@ -181,7 +181,7 @@ static struct status print_head(const struct family *f, struct buffer *out)
 struct status metrics_family_print(const struct family *f, struct buffer *out)
 {
     TRY(print_head(f, out));
-    for (const struct series *s = f->first; s != NULL; s = s->next) {
+    for (const struct series *s = f->first; s != nullptr; s = s->next) {
         TRY(print_series(s, out));
     }
     return status_ok();

@@ -74,7 +74,7 @@ static struct directory_source source_of(const char *type, const char *options)
         source.is_local = source.is_local || strcmp(type, local[i]) == 0;
     }
     const char *address = strstr(options, ",addr=");
-    if (address != NULL && (strcmp(type, "nfs") == 0 || strcmp(type, "nfs4") == 0)) {
+    if (address != nullptr && (strcmp(type, "nfs") == 0 || strcmp(type, "nfs4") == 0)) {
         address += strlen(",addr=");
         (void)snprintf(source.nfs_server, sizeof source.nfs_server, "%.*s",
                        (int)strcspn(address, ","), address);
@@ -86,7 +86,7 @@ static struct directory_source source_of(const char *type, const char *options)
 static const char *word_take(char **rest)
 {
     const char *word = strsep(rest, " ");
-    return word != NULL ? word : "";
+    return word != nullptr ? word : "";
 }
 
 struct directory_source own_machine_source_parse(const char *mountinfo, const char *path)
@@ -100,7 +100,7 @@ struct directory_source own_machine_source_parse(const char *mountinfo, const ch
         (void)snprintf(line, sizeof line, "%.*s", (int)size, mountinfo);
         mountinfo += size + (mountinfo[size] == '\n');
         char *head = line, *tail = strstr(line, " - ");
-        if (tail == NULL) {
+        if (tail == nullptr) {
             continue;
         }
         *tail = '\0';
@@ -130,7 +130,7 @@ struct walk {
 static void walk_up(struct walk *w)
 {
     char *slash = strrchr(w->done, '/');
-    if (slash != NULL) {
+    if (slash != nullptr) {
         *slash = '\0';
     }
 }

@@ -4,7 +4,6 @@
 #ifndef COMMON_OWN_MACHINE_H
 #define COMMON_OWN_MACHINE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { NFS_SERVER_BYTES = 48 };

@@ -8,8 +8,8 @@ struct buffer *parts_next(struct parts *p)
         return &p->items[p->count - 1];
     }
     struct buffer *items = mem_grow(p->items, p->count, &p->capacity, sizeof *items);
-    if (items == NULL) {
-        return NULL;
+    if (items == nullptr) {
+        return nullptr;
     }
     p->items = items;
     if (p->count > 0) {
@@ -22,7 +22,7 @@ struct buffer *parts_next(struct parts *p)
 struct status parts_put_blob(struct parts *p, struct bytes blob)
 {
     struct buffer *to = parts_next(p);
-    return to == NULL ? status_of(STATUS_NOMEM) : buffer_put_blob(to, blob);
+    return to == nullptr ? status_of(STATUS_NOMEM) : buffer_put_blob(to, blob);
 }
 
 size_t parts_size(const struct parts *p)

@@ -6,7 +6,7 @@
 int percent_escape_read(const char *text)
 {
     return text[0] == '%' && isxdigit((unsigned char)text[1]) && isxdigit((unsigned char)text[2])
-               ? (int)strtoul((const char[]){text[1], text[2], '\0'}, NULL, 16)
+               ? (int)strtoul((const char[]){text[1], text[2], '\0'}, nullptr, 16)
                : -1;
 }
 

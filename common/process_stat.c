@@ -13,7 +13,7 @@ struct status process_start_time_parse(const char *stat, uint64_t *ticks)
 {
     /* The name in field 2 may hold spaces and brackets: count from its last bracket. */
     const char *at = strrchr(stat, ')');
-    if (at == NULL || at[1] != ' ' || at[2] == '\0') {
+    if (at == nullptr || at[1] != ' ' || at[2] == '\0') {
         return status_of(STATUS_INVALID);
     }
     at += 2;
@@ -22,12 +22,12 @@ struct status process_start_time_parse(const char *stat, uint64_t *ticks)
     }
     for (int i = 0; i < FIELDS_FROM_STATE_TO_START; i++) {
         at = strchr(at, ' ');
-        if (at == NULL) {
+        if (at == nullptr) {
             return status_of(STATUS_INVALID);
         }
         at++;
     }
-    char *end = NULL;
+    char *end = nullptr;
     errno = 0;
     unsigned long long value = strtoull(at, &end, 10);
     if (errno != 0 || end == at || (*end != ' ' && *end != '\0' && *end != '\n')) {

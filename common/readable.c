@@ -64,7 +64,7 @@ void readable_date(uint64_t unix_ms, uint64_t now_ms, char out[READABLE_BYTES])
 {
     time_t then = (time_t)(unix_ms / 1000), now = (time_t)(now_ms / 1000);
     struct tm day, today;
-    if (localtime_r(&then, &day) == NULL || localtime_r(&now, &today) == NULL) {
+    if (localtime_r(&then, &day) == nullptr || localtime_r(&now, &today) == nullptr) {
         (void)snprintf(out, READABLE_BYTES, "%" PRIu64, unix_ms);
         return;
     }
@@ -87,29 +87,29 @@ static const char *unit_of(const char *key)
 {
     static const char *const units[] = {"_bytes", "_ms", "_us", "_millis", "_milli"};
     if (strcmp(key, "rate_milli") == 0) {
-        return NULL; /* "rate" stands beside it, and says more. */
+        return nullptr; /* "rate" stands beside it, and says more. */
     }
     const char *end = strrchr(key, '_');
-    for (size_t i = 0; end != NULL && end != key && i < countof(units); i++) {
+    for (size_t i = 0; end != nullptr && end != key && i < countof(units); i++) {
         if (strcmp(end, units[i]) == 0) {
             return end;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 size_t readable_key(const char *key)
 {
     const char *unit = unit_of(key);
-    return unit == NULL ? strlen(key) : (size_t)(unit - key);
+    return unit == nullptr ? strlen(key) : (size_t)(unit - key);
 }
 
 bool readable_field(const char *key, uint64_t value, uint64_t now_ms, char out[READABLE_BYTES])
 {
     const char *unit = unit_of(key);
-    if (strcmp(key, "bytes") == 0 || (unit != NULL && strcmp(unit, "_bytes") == 0)) {
+    if (strcmp(key, "bytes") == 0 || (unit != nullptr && strcmp(unit, "_bytes") == 0)) {
         readable_bytes(value, out);
-    } else if (unit == NULL) {
+    } else if (unit == nullptr) {
         return false;
     } else if (strcmp(unit, "_ms") == 0) {
         put_ms(value, now_ms, out);

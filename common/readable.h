@@ -5,7 +5,6 @@
 #ifndef COMMON_READABLE_H
 #define COMMON_READABLE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

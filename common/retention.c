@@ -25,10 +25,10 @@ struct retention retention_of(uint64_t limit_ms)
 bool quote_erase(char *message, size_t size)
 {
     char *quote = strstr(message, ": ");
-    if (quote != NULL) {
+    if (quote != nullptr) {
         explicit_bzero(quote, size - (size_t)(quote - message));
     }
-    return quote != NULL;
+    return quote != nullptr;
 }
 
 void marker_needle(const uint8_t key[MARKER_KEY_BYTES], char out[MARKER_NEEDLE_BYTES])
@@ -50,13 +50,13 @@ uint64_t marker_oldest(const char *needle, struct bytes data)
     size_t size = strlen(needle);
     while (size > 0 && data.size >= size + MARKER_TIME_DIGITS) {
         const uint8_t *at = memmem(data.data, data.size - MARKER_TIME_DIGITS, needle, size);
-        if (at == NULL) {
+        if (at == nullptr) {
             break;
         }
         char digits[MARKER_TIME_DIGITS + 1] = "";
         uint64_t big;
         memcpy(digits, at + size, MARKER_TIME_DIGITS);
-        if (hex_parse(digits, (uint8_t *)&big, sizeof big, NULL) && be64toh(big) < oldest) {
+        if (hex_parse(digits, (uint8_t *)&big, sizeof big, nullptr) && be64toh(big) < oldest) {
             oldest = be64toh(big);
         }
         data = bytes_of(at + 1, data.size - (size_t)(at + 1 - data.data));

@@ -52,7 +52,7 @@ static int send_to(const char *path, const char *text, int passed)
 static void notify(const char *text, int passed)
 {
     const char *path = getenv("NOTIFY_SOCKET");
-    int error = path == NULL || path[0] == '\0' ? 0 : send_to(path, text, passed);
+    int error = path == nullptr || path[0] == '\0' ? 0 : send_to(path, text, passed);
     if (error != 0) {
         LOG_WARN("cannot notify the service manager", LOG_STR("socket", path),
                  LOG_STR("why", strerror(error)));
@@ -67,7 +67,7 @@ void service_ready(void)
 int service_socket_take(const struct sockaddr *address, socklen_t size)
 {
     const char *pid = getenv("LISTEN_PID"), *names = getenv("LISTEN_FDNAMES");
-    if (pid == NULL || strtol(pid, NULL, 10) != getpid() || names == NULL ||
+    if (pid == nullptr || strtol(pid, nullptr, 10) != getpid() || names == nullptr ||
         strcmp(names, SOCKET_NAME) != 0) {
         return -1;
     }
@@ -87,7 +87,7 @@ int service_socket_take(const struct sockaddr *address, socklen_t size)
 
 void service_socket_store(int fd)
 {
-    if (getenv("FDSTORE") != NULL) {
+    if (getenv("FDSTORE") != nullptr) {
         notify("FDSTOREREMOVE=1\nFDNAME=" SOCKET_NAME, -1);
         notify("FDSTORE=1\nFDNAME=" SOCKET_NAME, fd);
     }

@@ -8,7 +8,6 @@
 #ifndef COMMON_SHARE_H
 #define COMMON_SHARE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* What is held once the request is granted, in the resource's unit. own is part of total. */

@@ -7,15 +7,15 @@
 static const char *ellipsis_find(const char *text)
 {
     const char *dots = strstr(text, "...");
-    return dots != NULL ? dots : strstr(text, ELLIPSIS);
+    return dots != nullptr ? dots : strstr(text, ELLIPSIS);
 }
 
 /* Takes what the text leaves out from the ID whose words are both `fill`. */
 static bool complete(const char *text, char prefix, uint64_t fill, struct id128 *out)
 {
     char whole[ID_STRING_BYTES];
-    const char *gap = ellipsis_find(text), *tail = gap != NULL ? gap + strlen(ELLIPSIS) : "";
-    const size_t head_size = gap != NULL ? (size_t)(gap - text) : strlen(text);
+    const char *gap = ellipsis_find(text), *tail = gap != nullptr ? gap + strlen(ELLIPSIS) : "";
+    const size_t head_size = gap != nullptr ? (size_t)(gap - text) : strlen(text);
     const size_t tail_size = strlen(tail);
     if (head_size + tail_size >= sizeof whole) {
         return false;
@@ -23,7 +23,7 @@ static bool complete(const char *text, char prefix, uint64_t fill, struct id128 
     id_format((struct id128){fill, fill}, prefix, whole);
     memcpy(whole, text, head_size);
     memcpy(whole + sizeof whole - 1 - tail_size, tail, tail_size + 1);
-    return status_is_ok(id_parse(whole, prefix, out, NULL));
+    return status_is_ok(id_parse(whole, prefix, out, nullptr));
 }
 
 bool short_id_parse(const char *text, char prefix, struct short_id *out)
@@ -44,5 +44,5 @@ bool short_id_is_no_name(const char *text)
     return (text[0] == INVOCATION_PREFIX || text[0] == INSTANCE_PREFIX) &&
            short_id_parse(text, text[0], &ignored) &&
            (strncmp(text + 1, "-...", strlen("-...")) == 0 ||
-            !status_is_ok(name_parse("name", text, strlen(text), &name, NULL)));
+            !status_is_ok(name_parse("name", text, strlen(text), &name, nullptr)));
 }

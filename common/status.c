@@ -40,7 +40,7 @@ enum status_code status_from_wire(unsigned number)
 
 struct status status_fail(struct errmsg *msg, enum status_code code, const char *format, ...)
 {
-    if (msg != NULL) {
+    if (msg != nullptr) {
         va_list args;
         va_start(args, format);
         (void)vsnprintf(msg->text, sizeof msg->text, format, args);
@@ -51,7 +51,7 @@ struct status status_fail(struct errmsg *msg, enum status_code code, const char 
 
 struct status status_prefix(struct errmsg *msg, struct status s, const char *format, ...)
 {
-    if (msg == NULL || status_is_ok(s)) {
+    if (msg == nullptr || status_is_ok(s)) {
         return s;
     }
     char tail[ERRMSG_BYTES_MAX];

@@ -5,7 +5,6 @@
 #ifndef COMMON_STATUS_H
 #define COMMON_STATUS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* One row a code: name, stable wire number, text. Numbers travel in messages and are never

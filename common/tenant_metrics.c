@@ -21,7 +21,7 @@ static struct bytes bytes_take(struct bytes *rest, size_t size)
 static struct bytes span_take(struct bytes *rest, const char *characters)
 {
     size_t size = 0;
-    while (size < rest->size && strchr(characters, rest->data[size]) != NULL) {
+    while (size < rest->size && strchr(characters, rest->data[size]) != nullptr) {
         size++;
     }
     return bytes_take(rest, size);
@@ -52,7 +52,7 @@ static bool sign_take(struct bytes *rest, const char *sign)
 /* Empty: no name stands there. */
 static struct bytes name_take(struct bytes *rest, const char *characters)
 {
-    const bool begins_with_digit = rest->size > 0 && strchr(DIGITS, rest->data[0]) != NULL;
+    const bool begins_with_digit = rest->size > 0 && strchr(DIGITS, rest->data[0]) != nullptr;
     return span_take(rest, begins_with_digit ? "" : characters);
 }
 
@@ -176,14 +176,14 @@ struct status tenant_metrics_filter(struct bytes text, struct buffer *out, struc
 {
     for (size_t number = 1; text.size > 0; number++) {
         const uint8_t *end = memchr(text.data, '\n', text.size);
-        const size_t size = end != NULL ? (size_t)(end - text.data) : text.size;
+        const size_t size = end != nullptr ? (size_t)(end - text.data) : text.size;
         const struct status s = line_copy(bytes_take(&text, size), out, msg);
         if (s.code == STATUS_INVALID) {
             return status_prefix(msg, s, "the server's metrics are not Prometheus text: line %zu",
                                  number);
         }
         TRY(s);
-        if (end != NULL) {
+        if (end != nullptr) {
             (void)bytes_take(&text, 1);
         }
     }

@@ -59,7 +59,7 @@ struct status text_file_decode(struct bytes file, struct buffer *out)
         return utf16_append(file, big_endian ? 0 : 1, out);
     }
     const struct bytes text = text_file_skip_utf8_mark(file);
-    return text.size > 0 && memchr(text.data, 0, text.size) != NULL
+    return text.size > 0 && memchr(text.data, 0, text.size) != nullptr
                ? status_of(STATUS_INVALID)
                : buffer_append(out, text.data, text.size);
 }

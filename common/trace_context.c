@@ -121,7 +121,7 @@ static void entry_drop(struct entries *list, struct entry *e)
 static bool entry_add(struct entries *list, struct bytes text)
 {
     const uint8_t *equals = memchr(text.data, '=', text.size);
-    if (equals == NULL || list->count == ENTRIES_MAX) {
+    if (equals == nullptr || list->count == ENTRIES_MAX) {
         return false;
     }
     const struct bytes key = bytes_of(text.data, (size_t)(equals - text.data));
@@ -143,7 +143,7 @@ static bool entries_read(struct entries *list, struct bytes header)
 {
     for (size_t at = 0; at < header.size;) {
         const uint8_t *comma = memchr(header.data + at, ',', header.size - at);
-        const size_t end = comma != NULL ? (size_t)(comma - header.data) : header.size;
+        const size_t end = comma != nullptr ? (size_t)(comma - header.data) : header.size;
         const struct bytes text = trimmed(bytes_of(header.data + at, end - at));
         if (text.size > 0 && !entry_add(list, text)) {
             return false;
@@ -192,7 +192,7 @@ struct bytes trace_context_parse(struct bytes parent, const struct bytes *states
                                  size_t states_count, struct trace_context *room)
 {
     if (!parent_parse(trimmed(parent), room->data)) {
-        return bytes_of(NULL, 0);
+        return bytes_of(nullptr, 0);
     }
     const size_t state_size = state_parse(states, states_count, room->data + TRACE_PARENT_BYTES);
     return bytes_of(room->data, TRACE_PARENT_BYTES + state_size);
@@ -201,12 +201,12 @@ struct bytes trace_context_parse(struct bytes parent, const struct bytes *states
 struct bytes trace_context_checked(struct bytes context)
 {
     if (context.size < TRACE_PARENT_BYTES || context.size > TRACE_CONTEXT_BYTES_MAX) {
-        return bytes_of(NULL, 0);
+        return bytes_of(nullptr, 0);
     }
     struct trace_context room;
     const struct bytes state = trace_context_state(context);
     const struct bytes made = trace_context_parse(trace_context_parent(context), &state, 1, &room);
-    return bytes_equal(made, context) ? context : bytes_of(NULL, 0);
+    return bytes_equal(made, context) ? context : bytes_of(nullptr, 0);
 }
 
 void trace_context_id(struct bytes context, char out[TRACE_ID_STRING_BYTES])

@@ -27,8 +27,8 @@ static const struct {
     struct suffix suffixes[SUFFIXES_MAX];
     struct suffix names[NAMES_MAX];
 } units[] = {
-    [UNIT_COUNT] = {"a whole number", "10", 0, {{"", 1}}, {{NULL, 0}}},
-    [UNIT_CPU] = {"a number of CPUs", "500m or 1.5", 3, {{"m", 1}, {"", 1000}}, {{NULL, 0}}},
+    [UNIT_COUNT] = {"a whole number", "10", 0, {{"", 1}}, {{nullptr, 0}}},
+    [UNIT_CPU] = {"a number of CPUs", "500m or 1.5", 3, {{"m", 1}, {"", 1000}}, {{nullptr, 0}}},
     [UNIT_BYTES] = {"an amount of bytes",
                     "64Ki, 256Mi or 1Gi",
                     6,
@@ -76,9 +76,9 @@ static const struct {
                         {"w", 7 * 24 * 60 * 60 * 1000},
                         {"week", 7 * 24 * 60 * 60 * 1000},
                         {"weeks", 7 * 24 * 60 * 60 * 1000}}},
-    [UNIT_FACTOR] = {"a factor", "2 or 1.5", 3, {{"", 1000}}, {{NULL, 0}}},
+    [UNIT_FACTOR] = {"a factor", "2 or 1.5", 3, {{"", 1000}}, {{nullptr, 0}}},
     /* The part before the slash; behind it is a duration. */
-    [UNIT_RATE] = {"a rate", "10/s, 600/m or 7/h", 9, {{"", NANO}}, {{NULL, 0}}},
+    [UNIT_RATE] = {"a rate", "10/s, 600/m or 7/h", 9, {{"", NANO}}, {{nullptr, 0}}},
 };
 
 /* The character's number; it is well-formed and has `size` bytes, 2 to 4. */
@@ -152,7 +152,7 @@ struct reader {
 /* The blanks that people type, and the no-break space of what is copied from a page. */
 static size_t blank_size(const char *at, const char *end)
 {
-    if (at < end && strchr(" \t\r\n", *at) != NULL && *at != '\0') {
+    if (at < end && strchr(" \t\r\n", *at) != nullptr && *at != '\0') {
         return 1;
     }
     return end - at >= 2 && memcmp(at, "\xc2\xa0", 2) == 0 ? 2 : 0;
@@ -204,13 +204,13 @@ static enum status_code take_number(struct reader *r, uint64_t *whole, uint64_t 
 static const struct suffix *suffix_in(const struct suffix *all, size_t max, const char *text,
                                       size_t size)
 {
-    for (size_t i = 0; i < max && all[i].text != NULL; i++) {
+    for (size_t i = 0; i < max && all[i].text != nullptr; i++) {
         if (strlen(all[i].text) == size && (size < 2 ? memcmp(all[i].text, text, size) == 0
                                                      : strncasecmp(all[i].text, text, size) == 0)) {
             return &all[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* The unit's name at the start, up to the next digit, blank or slash; NULL: it is none. */
@@ -222,7 +222,7 @@ static const struct suffix *take_suffix(struct reader *r)
     }
     size_t size = (size_t)(r->at - from);
     const struct suffix *s = suffix_in(units[r->unit].suffixes, SUFFIXES_MAX, from, size);
-    return s != NULL ? s : suffix_in(units[r->unit].names, NAMES_MAX, from, size);
+    return s != nullptr ? s : suffix_in(units[r->unit].names, NAMES_MAX, from, size);
 }
 
 /* A number and its unit. What is finer than the unit counts is refused, but for bytes: 1.1Gi is
@@ -236,7 +236,7 @@ static enum status_code take_part(struct reader *r, uint64_t *last, uint64_t *va
     }
     skip_blanks(r);
     const struct suffix *s = take_suffix(r);
-    if (s == NULL || (*last != 0 && s->factor >= *last)) {
+    if (s == nullptr || (*last != 0 && s->factor >= *last)) {
         return STATUS_INVALID;
     }
     uint64_t below = fraction * s->factor; /* decimals_max leaves room for every factor */
@@ -275,12 +275,12 @@ static enum status_code take_period(struct reader *r, uint64_t *value)
     skip_blanks(r);
     r->unit = UNIT_DURATION;
     uint64_t period_ms = 0;
-    const struct suffix *one = NULL;
+    const struct suffix *one = nullptr;
     enum status_code code = STATUS_OK;
     if (r->at < r->end && !is_digit(*r->at)) {
         one = take_suffix(r);
-        code = one == NULL ? STATUS_INVALID : STATUS_OK;
-        period_ms = one == NULL ? 0 : one->factor;
+        code = one == nullptr ? STATUS_INVALID : STATUS_OK;
+        period_ms = one == nullptr ? 0 : one->factor;
         skip_blanks(r);
     } else {
         code = take_amount(r, &period_ms);
@@ -311,7 +311,7 @@ static struct status not_a_unit(enum unit unit, const char *text, size_t size, s
         return status_fail(msg, STATUS_INVALID, "\"%s\" has no unit; write %ss, %sm or %sh", quoted,
                            quoted, quoted, quoted);
     }
-    if (memchr(text, ',', size) != NULL && unit != UNIT_COUNT) {
+    if (memchr(text, ',', size) != nullptr && unit != UNIT_COUNT) {
         return status_fail(msg, STATUS_INVALID,
                            "\"%s\" has a comma; use a decimal point, for example %s", quoted,
                            units[unit].example);
@@ -381,7 +381,8 @@ static void rate_format(uint64_t value, char out[UNIT_STRING_BYTES])
         uint64_t count = (scaled + NANO / 2) / NANO;
         char text[UNIT_STRING_BYTES];
         (void)snprintf(text, sizeof text, "%" PRIu64 "%s", count, periods[i].text);
-        if (status_is_ok(unit_parse(UNIT_RATE, text, strlen(text), &back, NULL)) && back == value) {
+        if (status_is_ok(unit_parse(UNIT_RATE, text, strlen(text), &back, nullptr)) &&
+            back == value) {
             memcpy(out, text, sizeof text);
             return;
         }
@@ -401,7 +402,7 @@ void unit_format(enum unit unit, uint64_t value, char out[UNIT_STRING_BYTES])
         return;
     }
     const struct suffix *best = &units[unit].suffixes[0];
-    for (size_t i = 1; i < SUFFIXES_MAX && units[unit].suffixes[i].text != NULL; i++) {
+    for (size_t i = 1; i < SUFFIXES_MAX && units[unit].suffixes[i].text != nullptr; i++) {
         const struct suffix *s = &units[unit].suffixes[i];
         if (value != 0 && value % s->factor == 0) {
             best = s;

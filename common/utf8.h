@@ -5,7 +5,6 @@
 #ifndef COMMON_UTF8_H
 #define COMMON_UTF8_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* The bytes of the well-formed character at the start of a NUL-terminated text: 1 to 4, or 0 when

@@ -13,7 +13,6 @@
 
 #include "common/status.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -20,7 +20,7 @@ bool write_back(int fd)
             return errno == EINVAL || errno == ENOSYS || errno == ESPIPE;
         }
         const struct timespec pause = {.tv_nsec = PAUSE_NS};
-        (void)nanosleep(&pause, NULL); /* Other writers go first. */
+        (void)nanosleep(&pause, nullptr); /* Other writers go first. */
     }
     return true;
 }

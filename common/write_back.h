@@ -5,8 +5,6 @@
 
 #include "common/status.h"
 
-#include <stdbool.h>
-
 enum { WRITE_BACK_PIECE_BYTES = 2 << 20 };
 
 /* Call it before fsync, which is still needed. False, with errno: the disk has failed, and fsync

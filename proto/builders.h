@@ -9,7 +9,6 @@
 #ifndef PROTO_BUILDERS_H
 #define PROTO_BUILDERS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 
@@ -62,8 +61,8 @@ static inline const char *builder_step_suffix(unsigned step)
 /* The step of a builder's name, which may be NULL. */
 static inline unsigned builder_step_named(const char *function)
 {
-    const char *dash = function != NULL ? strrchr(function, '-') : NULL;
-    unsigned step = dash != NULL ? BUILDER_STEPS - 1 : 0;
+    const char *dash = function != nullptr ? strrchr(function, '-') : nullptr;
+    unsigned step = dash != nullptr ? BUILDER_STEPS - 1 : 0;
     while (step > 0 && strcmp(dash, builder_step_suffix(step)) != 0) {
         step--;
     }
@@ -88,9 +87,9 @@ static inline uint64_t builder_step_bytes(unsigned step, uint64_t bytes_max)
 /* The kind that a function's name is reserved for. The name may have a namespace, or be NULL. */
 static inline enum builder_kind builder_named(const char *function)
 {
-    const char *slash = function != NULL ? strchr(function, '/') : NULL;
-    const char *name = slash != NULL ? slash + 1 : function;
-    for (unsigned kind = BUILDER_DEPLOY; name != NULL && kind < BUILDER_KINDS; kind++) {
+    const char *slash = function != nullptr ? strchr(function, '/') : nullptr;
+    const char *name = slash != nullptr ? slash + 1 : function;
+    for (unsigned kind = BUILDER_DEPLOY; name != nullptr && kind < BUILDER_KINDS; kind++) {
         const size_t size = strlen(builder_name(kind));
         const unsigned step = kind != BUILDER_DEPLOY ? builder_step_named(name) : 0;
         if (strncmp(name, builder_name(kind), size) == 0 &&

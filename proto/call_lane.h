@@ -23,7 +23,7 @@ static inline bool call_lane_of(const struct message *m, const char *function,
 {
     *out = (struct fair_queue_lane){
         .function = function, .holder = CALL_BY_REQUEST, .call = m->request, .kind = m->type};
-    const struct id128 *invocation = NULL;
+    const struct id128 *invocation = nullptr;
     switch (m->type) {
     case MESSAGE_CALL:
     case MESSAGE_CALL_REPLY:
@@ -34,7 +34,7 @@ static inline bool call_lane_of(const struct message *m, const char *function,
     case MESSAGE_CREDIT:
         return m->request != 0;
     case MESSAGE_ITEMS:
-        invocation = m->request == 0 ? &m->items.invocation : NULL;
+        invocation = m->request == 0 ? &m->items.invocation : nullptr;
         break;
     case MESSAGE_INVOKE:
         invocation = &m->invoke.invocation;
@@ -48,7 +48,7 @@ static inline bool call_lane_of(const struct message *m, const char *function,
     default:
         return false;
     }
-    if (invocation != NULL) {
+    if (invocation != nullptr) {
         out->holder = CALL_BY_INVOCATION;
         out->call = call_lane_number(*invocation);
     }

@@ -107,7 +107,7 @@ struct status cluster_id_line_read(const char *line, struct cluster_id *c, uint6
     at += strlen(id);
     read.kind = (uint32_t)number_take(&at);
     read.recovered_ms = number_take(&at);
-    if (!status_is_ok(id_parse(id, PREFIX, &read.id, NULL)) || read.kind >= CLUSTER_ID_KINDS) {
+    if (!status_is_ok(id_parse(id, PREFIX, &read.id, nullptr)) || read.kind >= CLUSTER_ID_KINDS) {
         return status_of(STATUS_CORRUPT);
     }
     cluster_id_line_write(&read, found, count, again);

@@ -22,7 +22,7 @@ COMMANDS(ROW_ALIAS_BODY)
 
 static char *text_or_empty(const char *text)
 {
-    return text == NULL ? (char *)(uintptr_t)protobuf_c_empty_string : (char *)(uintptr_t)text;
+    return text == nullptr ? (char *)(uintptr_t)protobuf_c_empty_string : (char *)(uintptr_t)text;
 }
 
 static ProtobufCBinaryData binary_of(const void *data, size_t size)
@@ -36,15 +36,16 @@ static ProtobufCBinaryData binary_of(const void *data, size_t size)
 #define ROW_ENCODE_STR(name) p->name = text_or_empty(m->name);
 #define ROW_ENCODE_BYTES(name) p->name = binary_of(m->name.data, m->name.size);
 #define ROW_ENCODE_ID(name)                                                                        \
-    p->name = id_is_zero(m->name) ? binary_of(NULL, 0) : binary_of(&m->name, sizeof m->name);
+    p->name = id_is_zero(m->name) ? binary_of(nullptr, 0) : binary_of(&m->name, sizeof m->name);
 #define ROW_ENCODE_DIGEST(name)                                                                    \
-    p->name = digest_is_zero(&m->name) ? binary_of(NULL, 0) : binary_of(&m->name, sizeof m->name);
+    p->name =                                                                                      \
+        digest_is_zero(&m->name) ? binary_of(nullptr, 0) : binary_of(&m->name, sizeof m->name);
 #define ROW_ENCODE_F(kind, name) ROW_ENCODE_##kind(name)
 #define ROW_ENCODE_L(type, name)                                                                   \
     if (m->name##_count > 0) {                                                                     \
         pb_##type *items = arena_zalloc(a, m->name##_count, sizeof *items);                        \
         p->name = arena_zalloc(a, m->name##_count, sizeof(pb_##type *));                           \
-        if (items == NULL || p->name == NULL) {                                                    \
+        if (items == nullptr || p->name == nullptr) {                                              \
             return false;                                                                          \
         }                                                                                          \
         for (size_t i = 0; i < m->name##_count; i++) {                                             \
@@ -56,9 +57,9 @@ static ProtobufCBinaryData binary_of(const void *data, size_t size)
         p->n_##name = m->name##_count;                                                             \
     }
 #define ROW_ENCODE_M(type, name)                                                                   \
-    if (m->name != NULL) {                                                                         \
+    if (m->name != nullptr) {                                                                      \
         p->name = arena_zalloc(a, 1, sizeof(pb_##type));                                           \
-        if (p->name == NULL || !encode_##type(a, m->name, p->name)) {                              \
+        if (p->name == nullptr || !encode_##type(a, m->name, p->name)) {                           \
             return false;                                                                          \
         }                                                                                          \
     }
@@ -121,14 +122,14 @@ static struct status exact(const ProtobufCBinaryData *from, void *to, size_t siz
 #define ROW_DECODE_U32(type, name) m->name = p->name;
 #define ROW_DECODE_U64(type, name) m->name = p->name;
 #define ROW_DECODE_BOOL(type, name) m->name = p->name != 0;
-#define ROW_DECODE_STR(type, name) m->name = p->name == NULL ? "" : p->name;
+#define ROW_DECODE_STR(type, name) m->name = p->name == nullptr ? "" : p->name;
 #define ROW_DECODE_BYTES(type, name) m->name = bytes_of(p->name.data, p->name.len);
 #define ROW_DECODE_ID(type, name) TRY(exact(&p->name, &m->name, sizeof m->name, what, #name, msg));
 #define ROW_DECODE_DIGEST(type, name)                                                              \
     TRY(exact(&p->name, &m->name, sizeof m->name, what, #name, msg));
 #define ROW_DECODE_F(kind, name) ROW_DECODE_##kind(, name)
 #define ROW_DECODE_L(type, name)                                                                   \
-    m->name = NULL;                                                                                \
+    m->name = nullptr;                                                                             \
     m->name##_count = p->n_##name;                                                                 \
     if (p->n_##name > CODEC_LIST_MAX) {                                                            \
         return status_fail(msg, STATUS_LIMIT, "%s." #name ": %zu items, at most %d are allowed",   \
@@ -136,7 +137,7 @@ static struct status exact(const ProtobufCBinaryData *from, void *to, size_t siz
     }                                                                                              \
     if (p->n_##name > 0) {                                                                         \
         m->name = arena_zalloc(a, p->n_##name, sizeof m->name[0]);                                 \
-        if (m->name == NULL) {                                                                     \
+        if (m->name == nullptr) {                                                                  \
             return status_fail(msg, STATUS_LIMIT, "%s." #name ": too large", what);                \
         }                                                                                          \
         for (size_t i = 0; i < p->n_##name; i++) {                                                 \
@@ -144,11 +145,11 @@ static struct status exact(const ProtobufCBinaryData *from, void *to, size_t siz
         }                                                                                          \
     }
 #define ROW_DECODE_M(type, name)                                                                   \
-    if (p->name == NULL) {                                                                         \
+    if (p->name == nullptr) {                                                                      \
         return status_fail(msg, STATUS_INVALID, "%s." #name ": missing", what);                    \
     }                                                                                              \
     m->name = arena_zalloc(a, 1, sizeof *m->name);                                                 \
-    if (m->name == NULL) {                                                                         \
+    if (m->name == nullptr) {                                                                      \
         return status_fail(msg, STATUS_LIMIT, "%s." #name ": too large", what);                    \
     }                                                                                              \
     TRY(decode_##type(a, p->name, m->name, unknown, msg));
@@ -181,7 +182,7 @@ static void *arena_allocate(void *data, size_t size)
 {
     struct unpacking *u = data;
     void *p = arena_alloc(u->arena, size);
-    u->full = u->full || p == NULL;
+    u->full = u->full || p == nullptr;
     return p;
 }
 
@@ -290,7 +291,7 @@ struct status message_decode(struct bytes in, struct arena *a, struct message *o
     struct unpacking unpacking = {.arena = a};
     ProtobufCAllocator allocator = allocator_of(&unpacking);
     Skep__V1__Envelope *e = skep__v1__envelope__unpack(&allocator, in.size, in.data);
-    if (e == NULL) {
+    if (e == nullptr) {
         return unpack_failed(&unpacking, "message", in.size, msg);
     }
     if (e->version != ENVELOPE_FORM) {
@@ -354,13 +355,13 @@ struct status command_decode(struct bytes in, struct arena *a, struct command *o
     struct unpacking unpacking = {.arena = a};
     ProtobufCAllocator allocator = allocator_of(&unpacking);
     Skep__V1__Command *e = skep__v1__command__unpack(&allocator, in.size, in.data);
-    if (e == NULL) {
+    if (e == nullptr) {
         return unpack_failed(&unpacking, "command", in.size, msg);
     }
     struct command c;
     memset(&c, 0, sizeof c);
     c.time_ms = e->time_ms;
-    c.by = e->by == NULL ? "" : e->by;
+    c.by = e->by == nullptr ? "" : e->by;
     switch (e->body_case) {
 #define ROW_CASE(ty, camel, upper)                                                                 \
     case SKEP__V1__COMMAND__BODY_##upper:                                                          \
@@ -401,7 +402,7 @@ struct status command_decode(struct bytes in, struct arena *a, struct command *o
         struct unpacking unpacking = {.arena = a};                                                 \
         ProtobufCAllocator allocator = allocator_of(&unpacking);                                   \
         pb_##type *p = skep__v1__##type##__unpack(&allocator, in.size, in.data);                   \
-        if (p == NULL) {                                                                           \
+        if (p == nullptr) {                                                                        \
             return unpack_failed(&unpacking, #type, in.size, msg);                                 \
         }                                                                                          \
         struct type m = {};                                                                        \

@@ -8,7 +8,7 @@ struct status frame_put(struct buffer *out, const struct message *m)
 {
     const size_t start = out->size;
     TRY(buffer_put_u32(out, 0));
-    const struct status s = m == NULL ? status_ok() : message_encode(m, out);
+    const struct status s = m == nullptr ? status_ok() : message_encode(m, out);
     const uint32_t size = (uint32_t)(out->size - start - sizeof size);
     memcpy(out->data + start, &size, sizeof size); /* codec.c asserts the byte order. */
     out->size = status_is_ok(s) ? out->size : start;

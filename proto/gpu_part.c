@@ -4,7 +4,7 @@
 
 static bool is_card(const struct gpu_report *device)
 {
-    return device->parent == NULL || device->parent[0] == '\0';
+    return device->parent == nullptr || device->parent[0] == '\0';
 }
 
 /* If the driver reports no memory, the MIG instances get equal parts. */

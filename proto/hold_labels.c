@@ -3,7 +3,7 @@
 static struct status text_check(const char *what, const char *text, size_t bytes_max,
                                 struct errmsg *msg)
 {
-    for (size_t i = 0; text != NULL && text[i] != '\0'; i++) {
+    for (size_t i = 0; text != nullptr && text[i] != '\0'; i++) {
         if (i == bytes_max) {
             return status_fail(msg, STATUS_INVALID, "%s: at most %zu bytes are allowed", what,
                                bytes_max);

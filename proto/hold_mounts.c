@@ -8,7 +8,7 @@
 static bool is_name(const char *text, const char *forbidden)
 {
     return text[0] != '\0' && text[0] != '.' && strlen(text) <= NAME_MAX &&
-           strpbrk(text, forbidden) == NULL;
+           strpbrk(text, forbidden) == nullptr;
 }
 
 /* Returns what is wrong with the mount, or NULL. */
@@ -23,19 +23,19 @@ static const char *mistake_in(const struct hold_mount *m, const char *source, co
     if (m->mode > 07777 || m->uid > UINT16_MAX || m->gid > UINT16_MAX) {
         return "mode must be at most 7777, and uid and gid at most 65535";
     }
-    if (m->kind != HOLD_MOUNT_IMAGE && m->image != NULL && m->image[0] != '\0') {
+    if (m->kind != HOLD_MOUNT_IMAGE && m->image != nullptr && m->image[0] != '\0') {
         return "only a bind mount has an image";
     }
     if ((m->kind == HOLD_MOUNT_CACHE || m->kind == HOLD_MOUNT_SECRET) && !is_name(source, "/")) {
         return "its source is not a name";
     }
     if (m->kind == HOLD_MOUNT_ETC || (m->kind == HOLD_MOUNT_SECRET && is_name(target, "/="))) {
-        return NULL;
+        return nullptr;
     }
     if (target[0] != '/') {
         return "its target is not an absolute path";
     }
-    return target[1] == '\0' || step_path_is_reserved(target + 1) ? STEP_RESERVED_TEXT : NULL;
+    return target[1] == '\0' || step_path_is_reserved(target + 1) ? STEP_RESERVED_TEXT : nullptr;
 }
 
 struct status hold_mounts_check(const struct hold_mount *mounts, size_t count, struct errmsg *msg)
@@ -45,9 +45,9 @@ struct status hold_mounts_check(const struct hold_mount *mounts, size_t count, s
     }
     for (size_t i = 0; i < count; i++) {
         const struct hold_mount *m = &mounts[i];
-        const char *target = m->target != NULL ? m->target : "";
-        const char *mistake = mistake_in(m, m->source != NULL ? m->source : "", target);
-        if (mistake != NULL) {
+        const char *target = m->target != nullptr ? m->target : "";
+        const char *mistake = mistake_in(m, m->source != nullptr ? m->source : "", target);
+        if (mistake != nullptr) {
             return status_fail(msg, STATUS_INVALID, "mount %.128s: %s", target, mistake);
         }
     }

@@ -36,9 +36,9 @@ struct status image_run_check(const struct image_run *run, size_t count, struct 
                         : !texts_fit(run->volumes, run->volumes_count) ? "volumes"
                         : !texts_fit(run->shell, run->shell_count)     ? "shell"
                         : run->stop_signal > IMAGE_SIGNAL_MAX          ? "stop_signal"
-                                                                       : NULL;
-    return field == NULL ? status_ok()
-                         : status_fail(msg, STATUS_INVALID, "run.%s: exceeds a limit", field);
+                                                                       : nullptr;
+    return field == nullptr ? status_ok()
+                            : status_fail(msg, STATUS_INVALID, "run.%s: exceeds a limit", field);
 }
 
 bool image_run_equals(const struct image_run *a, const struct image_run *b)

@@ -20,7 +20,7 @@ void log_data_omit(struct log_data *d, bool overtakes)
 {
     d->missed += d->data.size;
     d->offset += d->data.size;
-    d->data = bytes_of(NULL, 0);
+    d->data = bytes_of(nullptr, 0);
     d->marks_count = 0;
     if (overtakes && (d->missed > 0 || d->ended)) {
         d->missed = d->offset; /* The reader's cursor subtracts what it has. */
@@ -56,21 +56,21 @@ static void oldest_forget(struct log_cursor *c)
 
 void log_cursor_close(struct log_cursor *c)
 {
-    while (c->places != NULL) {
+    while (c->places != nullptr) {
         oldest_forget(c);
     }
     mem_free(c->positions);
-    c->positions = NULL;
+    c->positions = nullptr;
 }
 
 struct log_place *log_cursor_take(struct log_cursor *c, struct log_data *d)
 {
     struct log_place *p;
     HASH_FIND(hh, c->places, &d->instance, sizeof d->instance, p);
-    if (p != NULL) {
+    if (p != nullptr) {
         HASH_DEL(c->places, p);
-    } else if (id_is_zero(d->instance) || (p = mem_zalloc(1, sizeof *p)) == NULL) {
-        return NULL;
+    } else if (id_is_zero(d->instance) || (p = mem_zalloc(1, sizeof *p)) == nullptr) {
+        return nullptr;
     } else if (HASH_COUNT(c->places) == LOG_INSTANCES_MAX) {
         oldest_forget(c);
     }
@@ -81,9 +81,9 @@ struct log_place *log_cursor_take(struct log_cursor *c, struct log_data *d)
         p->offset = d->offset + d->data.size;
     }
     if (d->data.size > 0) {
-        (void)snprintf(p->node.text, sizeof p->node.text, "%s", d->node == NULL ? "" : d->node);
+        (void)snprintf(p->node.text, sizeof p->node.text, "%s", d->node == nullptr ? "" : d->node);
         (void)snprintf(p->function.text, sizeof p->function.text, "%s",
-                       d->function == NULL ? "" : d->function);
+                       d->function == nullptr ? "" : d->function);
     }
     return p;
 }
@@ -91,13 +91,13 @@ struct log_place *log_cursor_take(struct log_cursor *c, struct log_data *d)
 struct status log_cursor_resume(struct log_cursor *c, struct logs *request)
 {
     struct log_position *all = mem_zalloc(HASH_COUNT(c->places) + 1, sizeof *all);
-    if (all == NULL) {
+    if (all == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     mem_free(c->positions);
     request->positions = c->positions = all;
     request->positions_count = 0;
-    for (const struct log_place *p = c->places; p != NULL; p = p->hh.next) {
+    for (const struct log_place *p = c->places; p != nullptr; p = p->hh.next) {
         all[request->positions_count++] = (struct log_position){p->instance, p->offset};
     }
     return status_ok();

@@ -43,8 +43,8 @@ static uint8_t folded_at(struct bytes text, size_t at)
 
 struct status log_search_parse(const char *text, struct log_search *out, struct errmsg *msg)
 {
-    const struct bytes wanted = bytes_of(text, text == NULL ? 0 : strlen(text));
-    if (wanted.size > LOG_SEARCH_BYTES_MAX || (text != NULL && strchr(text, '\n') != NULL)) {
+    const struct bytes wanted = bytes_of(text, text == nullptr ? 0 : strlen(text));
+    if (wanted.size > LOG_SEARCH_BYTES_MAX || (text != nullptr && strchr(text, '\n') != nullptr)) {
         return status_fail(msg, STATUS_INVALID, "give one line of at most %d bytes",
                            LOG_SEARCH_BYTES_MAX);
     }
@@ -64,7 +64,7 @@ static size_t match_find(const struct log_search *s, struct bytes text)
             window[i] = folded_at(text, from + i);
         }
         const uint8_t *found = memmem(window, size, s->folded, s->size);
-        if (found != NULL) {
+        if (found != nullptr) {
             return from + (size_t)(found - window);
         }
     }
@@ -79,8 +79,8 @@ bool log_search_matches(const struct log_search *s, struct bytes line)
 size_t log_search_skip(const struct log_search *s, struct bytes text)
 {
     const size_t clear = s->size == 0 ? 0 : match_find(s, text);
-    const uint8_t *newline = clear == 0 ? NULL : memrchr(text.data, '\n', clear);
-    return newline == NULL ? 0 : (size_t)(newline + 1 - text.data);
+    const uint8_t *newline = clear == 0 ? nullptr : memrchr(text.data, '\n', clear);
+    return newline == nullptr ? 0 : (size_t)(newline + 1 - text.data);
 }
 
 bool log_matches_take(struct log_matches *m, struct bytes *out)

@@ -11,8 +11,8 @@
 #define ROW_COPY_U64(name) to->name = from->name;
 #define ROW_COPY_BOOL(name) to->name = from->name;
 #define ROW_COPY_STR(name)                                                                         \
-    to->name = from->name == NULL ? "" : arena_text(a, from->name, strlen(from->name));            \
-    if (to->name == NULL) {                                                                        \
+    to->name = from->name == nullptr ? "" : arena_text(a, from->name, strlen(from->name));         \
+    if (to->name == nullptr) {                                                                     \
         return false;                                                                              \
     }
 #define ROW_COPY_BYTES(name)                                                                       \
@@ -22,10 +22,10 @@
 #define ROW_COPY_F(kind, name) ROW_COPY_##kind(name)
 #define ROW_COPY_L(type, name)                                                                     \
     to->name##_count = from->name##_count;                                                         \
-    to->name = NULL;                                                                               \
+    to->name = nullptr;                                                                            \
     if (from->name##_count > 0) {                                                                  \
         to->name = arena_zalloc(a, from->name##_count, sizeof to->name[0]);                        \
-        if (to->name == NULL) {                                                                    \
+        if (to->name == nullptr) {                                                                 \
             return false;                                                                          \
         }                                                                                          \
         for (size_t i = 0; i < from->name##_count; i++) {                                          \
@@ -35,10 +35,10 @@
         }                                                                                          \
     }
 #define ROW_COPY_M(type, name)                                                                     \
-    to->name = NULL;                                                                               \
-    if (from->name != NULL) {                                                                      \
+    to->name = nullptr;                                                                            \
+    if (from->name != nullptr) {                                                                   \
         to->name = arena_zalloc(a, 1, sizeof to->name[0]);                                         \
-        if (to->name == NULL || !copy_##type(a, from->name, to->name)) {                           \
+        if (to->name == nullptr || !copy_##type(a, from->name, to->name)) {                        \
             return false;                                                                          \
         }                                                                                          \
     }
@@ -52,7 +52,7 @@
 static bool copy_bytes(struct arena *a, struct bytes from, struct bytes *to)
 {
     uint8_t *data = arena_alloc(a, from.size);
-    if (data == NULL) {
+    if (data == nullptr) {
         return false;
     }
     if (from.size > 0) {
@@ -91,7 +91,7 @@ struct status function_spec_copy(struct arena *a, const struct function_spec *fr
 
 struct status start_copy(struct arena *a, const struct start *from, struct start *out)
 {
-    struct start copy = {.spec = NULL};
+    struct start copy = {.spec = nullptr};
     if (!copy_start(a, from, &copy)) {
         return status_of(STATUS_NOMEM);
     }
@@ -124,9 +124,9 @@ static void clean_text(char *out, const char *text, size_t size)
 /* bytes: with the NUL. */
 static const char *text_cut(struct arena *a, const char *text, size_t bytes)
 {
-    size_t size = text == NULL ? 0 : strnlen(text, bytes - 1);
+    size_t size = text == nullptr ? 0 : strnlen(text, bytes - 1);
     char *copy = arena_alloc(a, size + 1);
-    if (copy != NULL) {
+    if (copy != nullptr) {
         clean_text(copy, text, size);
     }
     return copy;
@@ -135,7 +135,7 @@ static const char *text_cut(struct arena *a, const char *text, size_t bytes)
 /* The same into an array of that many bytes. */
 static void keep_text(char *out, size_t bytes, const char *text)
 {
-    clean_text(out, text, text == NULL ? 0 : strnlen(text, bytes - 1));
+    clean_text(out, text, text == nullptr ? 0 : strnlen(text, bytes - 1));
 }
 
 void instance_start_keep(struct instance_start *out, const struct instance_report *r)
@@ -156,7 +156,7 @@ void instance_start_keep(struct instance_start *out, const struct instance_repor
 #define ROW_SHORT_BOOL(name) to->name = from->name;
 #define ROW_SHORT_STR(name)                                                                        \
     to->name = text_cut(a, from->name, SHORT_TEXT_BYTES);                                          \
-    if (to->name == NULL) {                                                                        \
+    if (to->name == nullptr) {                                                                     \
         return false;                                                                              \
     }
 #define ROW_SHORT_F(kind, name) ROW_SHORT_##kind(name)
@@ -164,7 +164,7 @@ void instance_start_keep(struct instance_start *out, const struct instance_repor
     to->name##_count =                                                                             \
         from->name##_count < SHORT_LIST_MAX ? from->name##_count : (size_t)SHORT_LIST_MAX;         \
     to->name = arena_zalloc(a, to->name##_count, sizeof to->name[0]);                              \
-    if (to->name == NULL) {                                                                        \
+    if (to->name == nullptr) {                                                                     \
         return false;                                                                              \
     }                                                                                              \
     for (size_t i = 0; i < to->name##_count; i++) {                                                \
@@ -212,7 +212,7 @@ struct status gpu_inventory_copy(struct arena *a, const struct gpu_inventory *fr
     for (size_t i = 0; i < copy.gpus_count; i++) {
         copy.gpus[i].why = text_cut(a, from->gpus[i].why, GPU_WHY_BYTES);
         copy.gpus[i].fix = text_cut(a, from->gpus[i].fix, GPU_WHY_BYTES);
-        if (copy.gpus[i].why == NULL || copy.gpus[i].fix == NULL) {
+        if (copy.gpus[i].why == nullptr || copy.gpus[i].fix == nullptr) {
             return status_of(STATUS_NOMEM);
         }
     }
@@ -251,17 +251,17 @@ struct status isolation_results_copy(struct arena *a, const struct isolation_rep
     size_t kept = from->results_count < ISOLATION_RESULTS_MAX ? from->results_count
                                                               : (size_t)ISOLATION_RESULTS_MAX;
     struct isolation_result *copies = arena_zalloc(a, kept, sizeof *copies);
-    for (size_t i = 0; copies != NULL && i < kept; i++) {
+    for (size_t i = 0; copies != nullptr && i < kept; i++) {
         const struct isolation_result *r = &from->results[i];
         copies[i] =
             (struct isolation_result){.check = text_cut(a, r->check, ISOLATION_CHECK_BYTES),
                                       .verdict = r->verdict,
                                       .detail = text_cut(a, r->detail, ISOLATION_DETAIL_BYTES)};
-        if (copies[i].check == NULL || copies[i].detail == NULL) {
+        if (copies[i].check == nullptr || copies[i].detail == nullptr) {
             return status_of(STATUS_NOMEM);
         }
     }
-    if (copies == NULL) {
+    if (copies == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     *out = copies;

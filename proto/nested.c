@@ -8,7 +8,7 @@ struct status nested_callee(const char *own, const char *text, struct name *out,
     struct name space, name;
     char joined[2 * sizeof name];
     const char *stored = qname_strip_default(text);
-    if (strchr(text, '/') == NULL) {
+    if (strchr(text, '/') == nullptr) {
         TRY(name_parse("the function's name", text, strlen(text), &name, msg));
         qname_namespace(own, &space);
         (void)snprintf(joined, sizeof joined, "%s/%s", space.text, name.text);
@@ -21,7 +21,7 @@ bool nested_names(const struct function_spec *spec, const char *function)
 {
     for (size_t i = 0; i < spec->calls_count; i++) {
         struct name callee;
-        if (status_is_ok(nested_callee(spec->name, spec->calls[i].text, &callee, NULL)) &&
+        if (status_is_ok(nested_callee(spec->name, spec->calls[i].text, &callee, nullptr)) &&
             strcmp(callee.text, function) == 0) {
             return true;
         }

@@ -40,17 +40,17 @@ static inline const struct caller *message_caller(const struct message *m)
 {
     switch (m->type) {
     case MESSAGE_CALL:
-        return m->call.caller_count == 1 ? m->call.caller : NULL;
+        return m->call.caller_count == 1 ? m->call.caller : nullptr;
     case MESSAGE_SPAWN:
-        return m->spawn.caller_count == 1 ? m->spawn.caller : NULL;
+        return m->spawn.caller_count == 1 ? m->spawn.caller : nullptr;
     case MESSAGE_OUTCOME_QUERY:
-        return m->outcome_query.caller_count == 1 ? m->outcome_query.caller : NULL;
+        return m->outcome_query.caller_count == 1 ? m->outcome_query.caller : nullptr;
     case MESSAGE_PART_PUT:
-        return m->part_put.caller_count == 1 ? m->part_put.caller : NULL;
+        return m->part_put.caller_count == 1 ? m->part_put.caller : nullptr;
     case MESSAGE_CHILD_CHANGE:
-        return m->child_change.caller_count == 1 ? m->child_change.caller : NULL;
+        return m->child_change.caller_count == 1 ? m->child_change.caller : nullptr;
     default:
-        return NULL;
+        return nullptr;
     }
 }
 
@@ -67,7 +67,7 @@ bool nested_reaches(const struct function_spec *caller, const struct function_sp
 
 static inline bool nested_has_application(const struct function_spec *spec)
 {
-    return spec->application != NULL && spec->application[0] != '\0';
+    return spec->application != nullptr && spec->application[0] != '\0';
 }
 
 static inline bool nested_may_call(const struct function_spec *spec)
@@ -78,7 +78,7 @@ static inline bool nested_may_call(const struct function_spec *spec)
 /* Whether another function may send it HTTP requests. */
 static inline bool nested_takes_http(const struct function_spec *spec)
 {
-    return spec->web || (spec->runtime != NULL && strcmp(spec->runtime, "server") == 0);
+    return spec->web || (spec->runtime != nullptr && strcmp(spec->runtime, "server") == 0);
 }
 
 #endif

@@ -2,7 +2,6 @@
 #ifndef PROTO_PROBE_H
 #define PROTO_PROBE_H
 
-#include <stdbool.h>
 #include <string.h>
 
 #define PROBE_NAMESPACE "exercises"

@@ -16,14 +16,14 @@ static inline struct pair *record_field(const struct record *r, const char *key)
             return &r->fields[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Empty if there is no such field. */
 static inline const char *record_value(const struct record *r, const char *key)
 {
     const struct pair *p = record_field(r, key);
-    return p == NULL ? "" : p->value;
+    return p == nullptr ? "" : p->value;
 }
 
 #endif

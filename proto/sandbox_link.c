@@ -33,8 +33,8 @@ static size_t label_parse(const char *text, struct sandbox_link *out)
         const unsigned char c = (unsigned char)text[digits + 1 + i];
         hold[i] = (char)(i == 0 ? c : toupper(c));
     }
-    out->port = (uint16_t)strtoul(text, NULL, 10);
-    return status_is_ok(id_parse(hold, INVOCATION_PREFIX, &out->hold, NULL)) ? size : 0;
+    out->port = (uint16_t)strtoul(text, nullptr, 10);
+    return status_is_ok(id_parse(hold, INVOCATION_PREFIX, &out->hold, nullptr)) ? size : 0;
 }
 
 size_t sandbox_link_label_size(const char *text)
@@ -47,21 +47,21 @@ bool sandbox_link_parse(const char *text, struct sandbox_link *out)
 {
     struct sandbox_link l = {};
     char copy[SANDBOX_LINK_BYTES], *at;
-    (void)snprintf(copy, sizeof copy, "%s", text != NULL ? text : "");
+    (void)snprintf(copy, sizeof copy, "%s", text != nullptr ? text : "");
     const size_t label = label_parse(copy, &l);
-    if (text == NULL || label == 0) {
+    if (text == nullptr || label == 0) {
         return false;
     }
     l.until_ms = strtoull(copy + label + 1, &at, 10);
-    if (*at != '.' || !hex_parse(at + 1, l.signature, sizeof l.signature, NULL) ||
+    if (*at != '.' || !hex_parse(at + 1, l.signature, sizeof l.signature, nullptr) ||
         at[1 + SIGNATURE_DIGITS] != '.') {
         return false;
     }
     char *function = at + SIGNATURE_DIGITS + 2, *slash = strchr(function, '~');
-    if (slash != NULL) {
+    if (slash != nullptr) {
         *slash = '/';
     }
-    if (!status_is_ok(qname_parse("function", function, strlen(function), &l.function, NULL))) {
+    if (!status_is_ok(qname_parse("function", function, strlen(function), &l.function, nullptr))) {
         return false;
     }
     sandbox_link_format(&l, copy);

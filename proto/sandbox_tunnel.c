@@ -18,7 +18,7 @@ static size_t port_parse(const char *text, uint16_t *out)
     if (digits == 0 || digits > PORT_DIGITS_MAX || text[0] == '0') {
         return 0;
     }
-    const unsigned long port = strtoul(text, NULL, 10);
+    const unsigned long port = strtoul(text, nullptr, 10);
     if (port > UINT16_MAX) {
         return 0;
     }
@@ -41,7 +41,7 @@ bool sandbox_ports_has(const struct sandbox_ports *ports, uint16_t port)
 struct status sandbox_ports_parse(const char *text, struct sandbox_ports *out, struct errmsg *msg)
 {
     struct sandbox_ports ports = {.count = 0};
-    bool has_more = text != NULL && text[0] != '\0';
+    bool has_more = text != nullptr && text[0] != '\0';
     while (has_more) {
         uint16_t port = 0;
         const size_t digits = port_parse(text, &port);
@@ -94,8 +94,8 @@ bool sandbox_tunnel_parse(const char *text, struct sandbox_tunnel *out)
         const unsigned char c = (unsigned char)text[digits + 1 + i];
         hold[i] = (char)(i == 0 ? c : toupper(c));
     }
-    if (!status_is_ok(id_parse(hold, INVOCATION_PREFIX, &t.hold, NULL)) ||
-        !hex_parse(text + size - SECRET_DIGITS, t.secret, sizeof t.secret, NULL)) {
+    if (!status_is_ok(id_parse(hold, INVOCATION_PREFIX, &t.hold, nullptr)) ||
+        !hex_parse(text + size - SECRET_DIGITS, t.secret, sizeof t.secret, nullptr)) {
         return false;
     }
     sandbox_tunnel_format(&t, written);

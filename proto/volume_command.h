@@ -17,7 +17,7 @@
 static inline bool volume_command_is_temporary(const char *function)
 {
     const char *slash = strchr(function, '/');
-    return strncmp(slash != NULL ? slash + 1 : function, VOLUME_COMMAND_PREFIX,
+    return strncmp(slash != nullptr ? slash + 1 : function, VOLUME_COMMAND_PREFIX,
                    strlen(VOLUME_COMMAND_PREFIX)) == 0;
 }
 
@@ -29,7 +29,7 @@ static inline struct name volume_command_stated(const struct function_spec *spec
     for (size_t i = 0; temporary && i < spec->env_count; i++) {
         const struct pair *p = &spec->env[i];
         if (strcmp(p->key, key) == 0 &&
-            status_is_ok(name_parse("", p->value, strlen(p->value), &value, NULL))) {
+            status_is_ok(name_parse("", p->value, strlen(p->value), &value, nullptr))) {
             return value;
         }
     }

@@ -7,7 +7,7 @@ bool cache_is_of_steps(const char *name)
 {
     enum { DIGITS = 16 };
     const char *slash = strchr(name, '/');
-    const char *own = slash != NULL ? slash + 1 : name;
+    const char *own = slash != nullptr ? slash + 1 : name;
     const size_t head = strlen(STEP_CACHE_PREFIX);
     return strncmp(own, STEP_CACHE_PREFIX, head) == 0 && strlen(own + head) == DIGITS &&
            strspn(own + head, "0123456789abcdef") == DIGITS;
@@ -51,7 +51,7 @@ const struct directory_report *directory_find(const struct volume_inventory *v, 
             return &v->directories[k];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool directory_admits(const struct directory_report *d, const char *space, bool write)

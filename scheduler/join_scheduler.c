@@ -21,11 +21,11 @@ static struct status remove_other_ca_key(const char *folder, const char *ca_pem,
 {
     AUTO_UNPIN struct folders_pin pin;
     TRY(folders_pin(&pin, folder, msg));
-    char path[sizeof pin.path + 8], *key = NULL;
+    char path[sizeof pin.path + 8], *key = nullptr;
     (void)snprintf(path, sizeof path, "%s/ca.key", pin.path);
-    struct status s = pki_read(path, true, &key, NULL);
+    struct status s = pki_read(path, true, &key, nullptr);
     if (status_is_ok(s)) {
-        s = pki_ca_check(ca_pem, key, (int64_t)time(NULL), NULL);
+        s = pki_ca_check(ca_pem, key, (int64_t)time(nullptr), nullptr);
         pki_key_free(key);
     }
     if (!status_is_ok(s) && unlink(path) != 0 && errno != ENOENT) {
@@ -40,7 +40,7 @@ static struct status write_all(struct config_edit *e, const struct join_options 
     char folder[CONFIG_PATH_BYTES_MAX + 8];
     (void)snprintf(folder, sizeof folder, "%s/pki", data);
     TRY(join_result_write(r, folder, msg));
-    if (r->ca_key_pem == NULL) {
+    if (r->ca_key_pem == nullptr) {
         TRY(remove_other_ca_key(folder, r->ca_pem, msg));
     }
     if (r->keys.size > 0) {
@@ -83,17 +83,17 @@ struct status join_scheduler(const struct join_options *o, struct errmsg *msg)
     struct name name;
     TRY(name_parse("--name", o->name, strlen(o->name), &name, msg));
     TRY(status_prefix(msg, address_check(o->address, 1, msg), "--address"));
-    if (o->cluster_key != NULL) {
+    if (o->cluster_key != nullptr) {
         TRY(status_prefix(msg, cluster_key_check(o->cluster_key, msg), "--cluster-key"));
     }
     TRY(folders_make(o->data, msg));
     TRY(folders_make_above(o->config_out, msg));
-    char *data = realpath(o->data, NULL);
-    if (data == NULL) {
+    char *data = realpath(o->data, nullptr);
+    if (data == nullptr) {
         return status_fail(msg, status_from_errno(errno), "%s: %s", o->data, strerror(errno));
     }
     /* Before the token is used up: a file that cannot be changed is no place for what it gives. */
-    struct config_edit *e = NULL;
+    struct config_edit *e = nullptr;
     struct status s = config_edit_open(&e, o->config_out, msg);
     if (status_is_ok(s)) {
         struct pki_token token = {.addresses_count = 0};

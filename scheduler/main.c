@@ -35,7 +35,7 @@ static void on_stopped(void *data)
     struct daemon *d = data;
     LOG_INFO("stopped");
     for (int i = 0; i < SIGNALS; i++) {
-        uv_close((uv_handle_t *)&d->signals[i], NULL);
+        uv_close((uv_handle_t *)&d->signals[i], nullptr);
     }
 }
 
@@ -57,7 +57,7 @@ static int run(const struct scheduler_config *config)
 {
     descriptors_raise();
     static uv_loop_t loop; /* Threads of what could not start may wake it until the very end. */
-    struct daemon d = {.server = NULL};
+    struct daemon d = {.server = nullptr};
     struct errmsg msg = {.text = ""};
     if (uv_loop_init(&loop) != 0) {
         LOG_ERROR("cannot start", LOG_STR("why", "cannot create the event loop"));
@@ -110,8 +110,8 @@ static int usage(const char *what)
 
 static int main_join(const struct options *o)
 {
-    if (o->token_file == NULL || o->name == NULL || o->address == NULL || o->data == NULL ||
-        o->config_out == NULL) {
+    if (o->token_file == nullptr || o->name == nullptr || o->address == nullptr ||
+        o->data == nullptr || o->config_out == nullptr) {
         return usage("join needs --token-file, --name, --address, --data and --config-out");
     }
     const struct join_options join = {.token_file = o->token_file,
@@ -131,10 +131,10 @@ static int main_join(const struct options *o)
 
 static int main_recover(const struct options *o, bool wipe)
 {
-    if (o->config == NULL) {
+    if (o->config == nullptr) {
         return usage("recover and wipe need --config FILE");
     }
-    struct scheduler_config *config = NULL;
+    struct scheduler_config *config = nullptr;
     struct errmsg msg = {.text = ""};
     log_open("scheduler", LOG_LEVEL_ERROR, LOG_FORMAT_KV, STDERR_FILENO);
     struct status s = scheduler_config_load(o->config, &config, &msg);
@@ -152,13 +152,13 @@ static int main_recover(const struct options *o, bool wipe)
 
 static int main_run(const struct options *o)
 {
-    if (o->config == NULL) {
+    if (o->config == nullptr) {
         return usage("--config FILE is required");
     }
     /* Keys are in memory: no core dumps, no ptrace by others of the same user. */
     (void)prctl(PR_SET_DUMPABLE, 0);
     (void)signal(SIGPIPE, SIG_IGN);
-    struct scheduler_config *config = NULL;
+    struct scheduler_config *config = nullptr;
     struct errmsg msg = {.text = ""};
     if (!status_is_ok(scheduler_config_load(o->config, &config, &msg))) {
         (void)fprintf(stderr, "skep-scheduler: %s\n", msg.text);
@@ -177,10 +177,10 @@ static int dispatch(poptContext context, const struct options *o)
         return EXIT_SUCCESS;
     }
     const char *verb = poptGetArg(context);
-    if (poptPeekArg(context) != NULL) {
+    if (poptPeekArg(context) != nullptr) {
         return usage("too many arguments");
     }
-    if (verb == NULL) {
+    if (verb == nullptr) {
         return main_run(o);
     }
     bool wipe = strcmp(verb, "wipe") == 0;
@@ -193,9 +193,9 @@ static int dispatch(poptContext context, const struct options *o)
 int main(int argc, const char **argv)
 {
     /* nng's threads may still be freeing connections when main returns: OpenSSL stays usable. */
-    (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
+    (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
     allocator_keep_buffers(4 * PAYLOAD_BYTES_MAX);
-    struct options o = {.config = NULL};
+    struct options o = {.config = nullptr};
     const struct poptOption table[] = {
         {"config", 'c', POPT_ARG_STRING, &o.config, 0, "configuration of the scheduler", "FILE"},
         {"token-file", 0, POPT_ARG_STRING, &o.token_file, 0,
@@ -209,10 +209,10 @@ int main(int argc, const char **argv)
         {"config-out", 0, POPT_ARG_STRING, &o.config_out, 0,
          "join: where the configuration is written", "FILE"},
         {"yes", 'y', POPT_ARG_NONE, &o.yes, 0,
-         "recover, wipe: apply the change; the default is a dry run", NULL},
+         "recover, wipe: apply the change; the default is a dry run", nullptr},
         {"payloads", 0, POPT_ARG_NONE, &o.payloads, 0,
-         "wipe: delete inputs and outputs too; not after a recovery, which may lack them", NULL},
-        {"version", 'V', POPT_ARG_NONE, &o.version, 0, "print the version", NULL},
+         "wipe: delete inputs and outputs too; not after a recovery, which may lack them", nullptr},
+        {"version", 'V', POPT_ARG_NONE, &o.version, 0, "print the version", nullptr},
         POPT_AUTOHELP POPT_TABLEEND};
     poptContext context = poptGetContext("skep-scheduler", argc, argv, table, 0);
     int parsed = poptGetNextOpt(context);

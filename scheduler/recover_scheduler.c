@@ -31,7 +31,7 @@ static struct status owner_become(const char *data, struct errmsg *msg)
     if (geteuid() != 0 || stat(data, &st) != 0 || st.st_uid == 0) {
         return status_ok();
     }
-    if (setgroups(0, NULL) != 0 || setresgid(st.st_gid, st.st_gid, st.st_gid) != 0 ||
+    if (setgroups(0, nullptr) != 0 || setresgid(st.st_gid, st.st_gid, st.st_gid) != 0 ||
         setresuid(st.st_uid, st.st_uid, st.st_uid) != 0) {
         return status_fail(msg, status_from_errno(errno), "become the owner of %s: %s", data,
                            strerror(errno));
@@ -45,7 +45,7 @@ static struct status recovery_record(const char *folder, struct cluster_id clust
 {
     uint64_t now_ms = clock_unix_ms(clock_real()), random[2];
     if (cluster.kind == CLUSTER_ID_NONE) {
-        if (uv_random(NULL, NULL, random, sizeof random, 0, NULL) != 0) {
+        if (uv_random(nullptr, nullptr, random, sizeof random, 0, nullptr) != 0) {
             return status_fail(msg, STATUS_IO, "cannot get random bytes from the system");
         }
         cluster.id = id_make(now_ms, random[0], random[1]);
@@ -141,7 +141,7 @@ static struct status payloads_delete(const char *data, const char *raft, struct 
     (void)snprintf(folder, sizeof folder, "%s/payloads", data);
     const struct payload_store_config config = {.folder = folder,
                                                 .sealing = {.shred = payload_key_shred}};
-    struct payload_store *store = NULL;
+    struct payload_store *store = nullptr;
     TRY(payload_store_open(&store, &config, msg));
     struct status s = payload_store_clear(store, msg);
     payload_store_close(store);

@@ -10,8 +10,6 @@
 
 #include "common/status.h"
 
-#include <stdbool.h>
-
 struct scheduler_config;
 
 /* Prints what the folder holds, by which the survivor with the most is chosen, and without `yes`

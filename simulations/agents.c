@@ -49,7 +49,7 @@ static void arm(struct agent *a)
 static void on_deadline(struct world *w, void *data, uint64_t epoch)
 {
     struct agent *a = data;
-    if (a->core == NULL || a->endpoint->epoch != epoch) {
+    if (a->core == nullptr || a->endpoint->epoch != epoch) {
         return;
     }
     if (agent_paused(a)) {
@@ -72,7 +72,7 @@ static void beat(struct agent *a)
     struct instance_usage usages[USAGES_MAX];
     size_t count = 0;
     struct instance_run *i;
-    for (i = a->instances; i != NULL && count < USAGES_MAX; i = i->next) {
+    for (i = a->instances; i != nullptr && count < USAGES_MAX; i = i->next) {
         if (!i->gone) {
             usages[count++] = (struct instance_usage){.instance = i->id,
                                                       .memory_bytes = i->memory_bytes / 2,
@@ -101,7 +101,7 @@ static void beat(struct agent *a)
 static void on_beat(struct world *w, void *data, uint64_t epoch)
 {
     struct agent *a = data;
-    if (a->core == NULL || a->endpoint->epoch != epoch) {
+    if (a->core == nullptr || a->endpoint->epoch != epoch) {
         return;
     }
     if (agent_paused(a)) {
@@ -118,9 +118,9 @@ bool agent_exits(struct agent *a)
     if (step == AGENT_EXIT_NOTIFY) {
         beat(a);
     }
-    for (const struct instance_run *i = step == AGENT_EXIT_NOW ? a->instances : NULL; i != NULL;
-         i = i->next) {
-        for (struct run *r = i->runs; r != NULL; r = r->next) {
+    for (const struct instance_run *i = step == AGENT_EXIT_NOW ? a->instances : nullptr;
+         i != nullptr; i = i->next) {
+        for (struct run *r = i->runs; r != nullptr; r = r->next) {
             r->is_handed = agent_core_stream_is_settled(a->core, r->invocation, r->attempt);
         }
     }
@@ -146,17 +146,17 @@ static void lie_about_result(struct agent *a, uint64_t peer)
     uint8_t nonsense[OUTPUT_BYTES] = {1};
     const struct agent *other = &w->agents->each[world_below(w, w->agents->count)];
     const struct instance_run *i = other->instances;
-    while (i != NULL && (i->gone || i->runs == NULL)) {
+    while (i != nullptr && (i->gone || i->runs == nullptr)) {
         i = i->next;
     }
-    if (i != NULL && other != a) {
+    if (i != nullptr && other != a) {
         m.result = (struct result){.invocation = i->runs->invocation,
                                    .attempt = i->runs->attempt,
                                    .instance = i->id,
                                    .attempt_term = i->runs->attempt_term,
-                                   .code = i->runs->errand != NULL ? STATUS_FAILED : STATUS_OK,
-                                   .durable = i->runs->errand != NULL};
-        if (i->runs->errand != NULL && i->runs->attempt_term < a->term_heard &&
+                                   .code = i->runs->errand != nullptr ? STATUS_FAILED : STATUS_OK,
+                                   .durable = i->runs->errand != nullptr};
+        if (i->runs->errand != nullptr && i->runs->attempt_term < a->term_heard &&
             other->term_heard < a->term_heard) {
             i->runs->errand->lied_about = true;
         }
@@ -176,7 +176,7 @@ static void lie_about_result(struct agent *a, uint64_t peer)
 static void on_writable(struct world *w, void *data, uint64_t epoch)
 {
     struct agent *a = data;
-    if (a->core == NULL || a->endpoint->epoch != epoch) {
+    if (a->core == nullptr || a->endpoint->epoch != epoch) {
         return;
     }
     if (agent_paused(a)) {
@@ -200,7 +200,7 @@ static bool env_send(void *data, uint64_t peer, const struct message *m)
     }
     if (m->type == MESSAGE_INSTANCE_EVENT && m->instance_event.report->state == INSTANCE_STOPPING) {
         struct instance_run *i = instance_run_find(a, m->instance_event.report->instance);
-        if (i != NULL) {
+        if (i != nullptr) {
             i->ending = true;
         }
     }
@@ -231,7 +231,7 @@ static bool env_send(void *data, uint64_t peer, const struct message *m)
 /* Work that is begun was asked for by somebody: the leader of the message's term. */
 static void check_obeyed(const struct agent *a)
 {
-    if (a->sender != NULL) {
+    if (a->sender != nullptr) {
         checks_obeyed(a->world->checks, a->name, a->number, a->sender->number, a->sender_term);
     }
 }
@@ -347,21 +347,21 @@ static void on_message(void *data, uint64_t handle, struct endpoint *peer, struc
         gpu_faults_note_received(a, &m);
     }
     bool obeys = handle == agent_core_leader(a->core) && m.term == a->term_heard;
-    if (m.type == MESSAGE_START && obeys && a->world->contention == NULL &&
-        (world_has(a->world, FEATURE_FLEET) || a->world->ledger != NULL)) {
+    if (m.type == MESSAGE_START && obeys && a->world->contention == nullptr &&
+        (world_has(a->world, FEATURE_FLEET) || a->world->ledger != nullptr)) {
         residents_check_start(a, &m.start);
     } else if (m.type == MESSAGE_PREFETCH && obeys) {
         prefetches_take(a, &m.prefetch);
     } else if (m.type == MESSAGE_STOP) {
         prefetches_check_stop(a, &m.stop);
-        if (a->world->ledger != NULL) {
+        if (a->world->ledger != nullptr) {
             ledger_stops(a->world, instance_run_find(a, m.stop.instance), m.stop.reason);
         }
         world_trace(a->world, "%s instance %08x is to stop: %s", a->name,
                     world_short(m.stop.instance), m.stop.reason);
     }
     agent_core_receive(a->core, now_of(a), handle, &m);
-    a->sender = NULL;
+    a->sender = nullptr;
     arm(a);
 }
 
@@ -381,8 +381,9 @@ void agent_instance_ready(struct agent *a, const struct instance_run *i)
 {
     if (agent_paused(a)) {
         world_at(a->world, a->endpoint->paused_until_us, ready_late, (void *)i, 0);
-    } else if (a->core != NULL) {
-        agent_core_instance_ready(a->core, now_of(a), i->id, i->concurrency, i->startup_us, NULL);
+    } else if (a->core != nullptr) {
+        agent_core_instance_ready(a->core, now_of(a), i->id, i->concurrency, i->startup_us,
+                                  nullptr);
         arm(a);
     }
 }
@@ -398,7 +399,7 @@ void agent_instance_ended(struct agent *a, const struct instance_run *i, enum st
 {
     if (agent_paused(a)) {
         world_at(a->world, a->endpoint->paused_until_us, ended_late, (void *)i, (uint64_t)code);
-    } else if (a->core != NULL) {
+    } else if (a->core != nullptr) {
         agent_core_instance_ended(a->core, now_of(a), i->id, code, message);
         arm(a);
     }
@@ -421,7 +422,7 @@ void agent_ask(const struct run *r, const struct runner_ask *ask)
 
 bool agent_result(struct agent *a, const struct result *r)
 {
-    if (a->core == NULL) {
+    if (a->core == nullptr) {
         return false;
     }
     agent_core_result(a->core, now_of(a), r);
@@ -439,7 +440,7 @@ static void adopt_runs(struct agent *a, struct instance_run *i)
                                               .attempt = r->attempt,
                                               .instance = i->id,
                                               .attempt_term = r->attempt_term,
-                                              .durable = r->errand != NULL,
+                                              .durable = r->errand != nullptr,
                                               .lease_us = i->lease_us,
                                               .routed = r->routed};
         uint64_t now = world_now(a->world);
@@ -479,7 +480,7 @@ static size_t gpus_held(const struct instance_run *i, struct text out[static AGE
 static void adopt(struct agent *a)
 {
     struct instance_run *i;
-    for (i = a->instances; i != NULL; i = i->next) {
+    for (i = a->instances; i != nullptr; i = i->next) {
         if (i->gone || a->world->bug == SIMULATION_BUG_NO_ADOPT) {
             continue;
         }
@@ -516,7 +517,7 @@ static void adopt(struct agent *a)
 void agent_start(struct agent *a)
 {
     struct world *w = a->world;
-    CHECK(a->core == NULL);
+    CHECK(a->core == nullptr);
     a->lost = a->dials_gateways = false;
     a->gpu_changes = 0;
     a->boot = world_random(w);
@@ -532,7 +533,7 @@ void agent_start(struct agent *a)
                                   .answer = env_answer,
                                   .lead = env_lead,
                                   .unix_ms = env_unix_ms,
-                                  .random = w->gateways != NULL ? env_random : NULL};
+                                  .random = w->gateways != nullptr ? env_random : nullptr};
     const struct agent_core_config config = {.boot = a->boot,
                                              .term_heard = a->term_heard,
                                              .cpu_millis = a->cpu_millis,
@@ -567,7 +568,7 @@ static void down(struct agent *a, bool silently)
     network_down(a->world->network, a->endpoint, silently);
     prefetches_interrupt(a);
     agent_core_free(a->core);
-    a->core = NULL;
+    a->core = nullptr;
 }
 
 void agent_crash(struct agent *a)
@@ -579,12 +580,12 @@ void agent_crash(struct agent *a)
 void agent_lose(struct agent *a)
 {
     world_trace(a->world, "%s is lost", a->name);
-    if (a->core != NULL) {
+    if (a->core != nullptr) {
         down(a, true);
     }
     a->lost = true;
     struct instance_run *i;
-    for (i = a->instances; i != NULL; i = i->next) {
+    for (i = a->instances; i != nullptr; i = i->next) {
         if (!i->gone) {
             instance_end(i, STATUS_CRASHED, "the machine is gone");
         }
@@ -616,7 +617,7 @@ struct agent *agents_add(struct agents *all, const char *name)
     a->world = all->world;
     a->number = all->count++;
     (void)snprintf(a->name, sizeof a->name, "%s", name);
-    a->endpoint = network_endpoint(all->world->network, a->name, ROLE_AGENT, &events, NULL);
+    a->endpoint = network_endpoint(all->world->network, a->name, ROLE_AGENT, &events, nullptr);
     return a;
 }
 
@@ -630,7 +631,7 @@ void agents_start_large(struct agents *all)
     a->memory_bytes = UINT64_C(1) << 40;
     a->volumes = (struct volume_inventory){
         .disk_bytes = UINT64_C(1) << 40, .directories = &directory, .directories_count = 1};
-    if (all->world->contention != NULL) {
+    if (all->world->contention != nullptr) {
         residents_give_gpus(a, AGENT_GPUS_MAX);
         a->inventory.shared = true;
     }
@@ -644,7 +645,7 @@ struct agent *agents_find(struct agents *all, const char *name)
             return a;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct agents *agents_new(struct world *w, uint32_t count)
@@ -667,7 +668,7 @@ struct agents *agents_new(struct world *w, uint32_t count)
             (struct pair){.key = "zone", .value = i % 2 == 0 ? "a" : "b"};
         if (world_has(w, FEATURE_FLEET)) {
             residents_equip(a);
-        } else if (w->services != NULL) {
+        } else if (w->services != nullptr) {
             services_equip(w->services, a);
         }
     }

@@ -41,13 +41,13 @@ static void forget(struct saved *s)
 /* Gives the pin back. */
 static void leave(struct backups *b)
 {
-    if (b->pin != NULL) {
+    if (b->pin != nullptr) {
         core_unpin(b->scheduler->core, b->pin);
-        b->pin = NULL;
+        b->pin = nullptr;
     }
     digests_close(&b->named);
     digests_close(&b->here);
-    b->scheduler = NULL;
+    b->scheduler = nullptr;
     b->turn++;
 }
 
@@ -69,7 +69,7 @@ static void again(struct backups *b, const char *why)
 bool backups_read(const struct backups *b, const struct scheduler *s, const struct digest *payload)
 {
     return b->scheduler == s && b->world->bug != SIMULATION_BUG_BACKUP_LETS_GO &&
-           digests_find(&b->named, payload) != NULL;
+           digests_find(&b->named, payload) != nullptr;
 }
 
 void backups_stop(struct backups *b, const struct scheduler *s)
@@ -81,7 +81,7 @@ void backups_stop(struct backups *b, const struct scheduler *s)
 
 const struct saved *backups_saved(const struct backups *b)
 {
-    return b->done ? &b->saved : NULL;
+    return b->done ? &b->saved : nullptr;
 }
 
 /* ---- Step by step ---- */
@@ -110,9 +110,9 @@ static void read_one(struct world *w, void *data, uint64_t turn)
     const struct digest *d = &b->named.items[b->next++];
     struct store *st = b->scheduler->store;
     const struct buffer *found = store_find(st, d);
-    if (found != NULL) {
+    if (found != nullptr) {
         take_payload(&b->saved, d, found);
-    } else if (digests_find(&b->here, d) != NULL && !world_has(w, FEATURE_DAMAGED_STORES)) {
+    } else if (digests_find(&b->here, d) != nullptr && !world_has(w, FEATURE_DAMAGED_STORES)) {
         world_fail(w, "%s deletes a payload that its backup still reads", b->scheduler->name);
     } else if (!core_payload_named(b->scheduler->core, d) || !store_lost(st, d)) {
         again(b, "a payload is elsewhere");
@@ -136,7 +136,7 @@ static void encode(struct world *w, void *data, uint64_t turn)
     }
     parts_close(&parts);
     core_unpin(b->scheduler->core, b->pin);
-    b->pin = NULL;
+    b->pin = nullptr;
     b->saved.payloads = mem_must(mem_zalloc(b->named.count + 1, sizeof *b->saved.payloads));
     read_one(w, b, turn);
 }
@@ -145,7 +145,7 @@ static void name_payload(void *data, const struct digest *payload)
 {
     struct backups *b = data;
     CHECK(status_is_ok(digests_add(&b->named, payload)));
-    if (store_find(b->scheduler->store, payload) != NULL) {
+    if (store_find(b->scheduler->store, payload) != nullptr) {
         CHECK(status_is_ok(digests_add(&b->here, payload)));
     }
 }
@@ -157,7 +157,7 @@ static struct scheduler *maker(const struct backups *b)
     struct scheduler *leader = schedulers_leader(all), *last = leader;
     for (uint32_t i = 0; i < all->count && b->world->bug == SIMULATION_BUG_OLD_BACKUP; i++) {
         struct scheduler *s = &all->each[i];
-        last = last != NULL && s->core != NULL && s->applied < last->applied ? s : last;
+        last = last != nullptr && s->core != nullptr && s->applied < last->applied ? s : last;
     }
     return last;
 }
@@ -169,9 +169,9 @@ static void begin(struct world *w, void *data, uint64_t turn)
         return;
     }
     b->scheduler = maker(b);
-    b->pin = b->scheduler == NULL ? NULL : core_pin(b->scheduler->core);
-    if (b->pin == NULL) {
-        b->scheduler = NULL;
+    b->pin = b->scheduler == nullptr ? nullptr : core_pin(b->scheduler->core);
+    if (b->pin == nullptr) {
+        b->scheduler = nullptr;
         again(b, "no leader, or its state is being stored");
         return;
     }

@@ -112,20 +112,20 @@ static bool is_bad(uint32_t version)
 static const struct state_release *open_release(const struct scheduler *s, const char *function)
 {
     const struct catalog_function *f = catalog_function_find(core_catalog(s->core), function);
-    return f == NULL || catalog_canary(f) == NULL ? NULL : &f->release->record;
+    return f == nullptr || catalog_canary(f) == nullptr ? nullptr : &f->release->record;
 }
 
 bool canaries_open(const struct world *w, bool bad)
 {
     const struct scheduler *leader = schedulers_leader(w->schedulers);
-    for (size_t n = 0; n < FUNCTIONS_COUNT && leader != NULL; n++) {
+    for (size_t n = 0; n < FUNCTIONS_COUNT && leader != nullptr; n++) {
         const struct state_release *r = open_release(leader, functions[n].name);
-        if (r != NULL && !r->hold &&
+        if (r != nullptr && !r->hold &&
             (!bad || is_bad(function_canary_version(&functions[n], &r->revision)))) {
             return true;
         }
     }
-    return leader == NULL;
+    return leader == nullptr;
 }
 
 /* ---- Checks ---- */
@@ -135,7 +135,7 @@ static void start_note(const struct world *w, const struct start *m)
     struct canaries *k = w->canaries;
     const struct function *f = function_find(w, m->spec->name);
     /* Nobody calls a resident, and manifests.c watches the drawn functions. */
-    if (f != NULL && f->run_us_max > 0 && f->drawn == NULL) {
+    if (f != nullptr && f->run_us_max > 0 && f->drawn == nullptr) {
         struct ordered *o = mem_must(mem_zalloc(1, sizeof *o));
         *o = (struct ordered){
             .id = m->instance, .function = f, .version = function_canary_version(f, &m->revision)};
@@ -148,12 +148,12 @@ static void invoke_check(const struct scheduler *s, const struct ordered *o, uin
     const char *name = o->function->name;
     const struct state_release *r = open_release(s, name);
     const struct digest revision = function_revision(o->function, o->version);
-    const bool canary = r != NULL && digest_compare(&r->revision, &revision) == 0;
+    const bool canary = r != nullptr && digest_compare(&r->revision, &revision) == 0;
     if (!canary && o->version != 0 && is_bad(o->version)) {
         world_fail(s->world, "%s sends an invocation to a canary of %s whose release has ended",
                    s->name, name);
     }
-    if (r == NULL) {
+    if (r == nullptr) {
         return;
     }
     struct tally *t = &s->world->canaries->tallies[s->number][o->function - functions];
@@ -187,7 +187,7 @@ static bool grant_take(struct canaries *k, struct id128 invocation)
 void canaries_sent(const struct scheduler *s, const struct message *m)
 {
     struct canaries *k = s->world->canaries;
-    const struct ordered *o = NULL;
+    const struct ordered *o = nullptr;
     if (m->type == MESSAGE_START) {
         start_note(s->world, &m->start);
     } else if (m->type == MESSAGE_SLOT_GRANT) {
@@ -196,8 +196,9 @@ void canaries_sent(const struct scheduler *s, const struct message *m)
     } else if (m->type == MESSAGE_INVOKE) {
         HASH_FIND(hh, k->ordered, &m->invoke.instance, sizeof m->invoke.instance, o);
     }
-    if (o != NULL && (m->type != MESSAGE_INVOKE || open_release(s, o->function->name) == NULL ||
-                      !grant_take(k, m->invoke.invocation))) {
+    if (o != nullptr &&
+        (m->type != MESSAGE_INVOKE || open_release(s, o->function->name) == nullptr ||
+         !grant_take(k, m->invoke.invocation))) {
         invoke_check(s, o, s->core->term);
     }
 }
@@ -214,7 +215,7 @@ void canaries_proposed(const struct scheduler *s, const struct command *cmd)
 {
     struct canaries *k = s->world->canaries;
     const struct command_release_move *m = &cmd->command_release_move;
-    if (cmd->type == COMMAND_RELEASE_MOVE && decided_find(k, m) == NULL) {
+    if (cmd->type == COMMAND_RELEASE_MOVE && decided_find(k, m) == nullptr) {
         struct decided *d = mem_must(mem_zalloc(1, sizeof *d));
         *d = (struct decided){.key = {m->id, m->moves, m->state}};
         HASH_ADD(hh, k->decided, key, sizeof d->key, d);
@@ -224,7 +225,7 @@ void canaries_proposed(const struct scheduler *s, const struct command *cmd)
 static void move_check(const struct scheduler *s, const struct command_release_move *m)
 {
     const struct state_release *r = open_release(s, m->name);
-    if (r == NULL || r->id != m->id || r->moves != m->moves || m->cause == RELEASE_CAUSE_USER) {
+    if (r == nullptr || r->id != m->id || r->moves != m->moves || m->cause == RELEASE_CAUSE_USER) {
         return;
     }
     const bool passed = r->state == RELEASE_SHIFTING && r->step + 1 == STEPS && !r->hold;
@@ -233,7 +234,7 @@ static void move_check(const struct scheduler *s, const struct command_release_m
     } else if (m->state == RELEASE_DONE &&
                is_bad(function_canary_version(function_find(s->world, m->name), &r->revision))) {
         world_fail(s->world, "a bad canary of %s is promoted", m->name);
-    } else if (decided_find(s->world->canaries, m) == NULL) {
+    } else if (decided_find(s->world->canaries, m) == nullptr) {
         world_fail(s->world, "the release of %s makes a move that no leader decided on this state",
                    m->name);
     }
@@ -242,7 +243,7 @@ static void move_check(const struct scheduler *s, const struct command_release_m
 void canaries_applies(const struct scheduler *s, const struct command *cmd)
 {
     const struct command_finish *f = &cmd->command_finish;
-    if (cmd->type == COMMAND_RELEASE_MOVE && s->world->manifests == NULL) {
+    if (cmd->type == COMMAND_RELEASE_MOVE && s->world->manifests == nullptr) {
         move_check(s, &cmd->command_release_move);
     } else if (cmd->type == COMMAND_FINISH && f->attempt == 1 && !f->canary &&
                strcmp(f->message, CANARY_ERROR) == 0) {
@@ -258,7 +259,7 @@ static void stale_move_propose(struct scheduler *s, struct canaries *k, uint64_t
     for (size_t n = 0; n < FUNCTIONS_COUNT; n++) {
         const struct state_release *r = open_release(s, functions[n].name);
         struct buffer bytes = {};
-        if (r == NULL) {
+        if (r == nullptr) {
             continue;
         }
         struct command stale = {.type = COMMAND_RELEASE_MOVE,
@@ -284,8 +285,8 @@ void canaries_tamper(struct scheduler *s, struct command *cmd)
     if (bug == SIMULATION_BUG_WEIGHT_LOST && cmd->type == COMMAND_DEPLOY) {
         cmd->command_deploy.steps = nearly_all;
     }
-    if (bug == SIMULATION_BUG_OLD_MOVER && k->mover != NULL && k->mover != s) {
-        k->mover = NULL;
+    if (bug == SIMULATION_BUG_OLD_MOVER && k->mover != nullptr && k->mover != s) {
+        k->mover = nullptr;
         stale_move_propose(s, k, cmd->time_ms);
     }
     if (cmd->type != COMMAND_RELEASE_MOVE || m->cause == RELEASE_CAUSE_USER) {

@@ -46,7 +46,7 @@ static void scale(struct world *w, struct function_record *r)
 
 static void drain_end(struct world *w, void *, uint64_t)
 {
-    w->ledger->draining = NULL;
+    w->ledger->draining = nullptr;
 }
 
 /* The node comes back a while after its last instance has ended. */
@@ -71,7 +71,7 @@ static void drain_await(struct world *w, void *data, uint64_t empty_ms)
 static void drain(struct world *w, struct function_record *r)
 {
     struct agent *a = &w->agents->each[world_below(w, w->agents->count)];
-    if (w->ledger->draining != NULL) {
+    if (w->ledger->draining != nullptr) {
         restart(w, r);
         return;
     }
@@ -95,7 +95,7 @@ static void hold(struct world *w, struct function_record *)
     world_trace(w, "operator: hold");
     w->ledger->holds++;
     operators_setting(w->operators, world_now(w), "work.hold", "maintenance");
-    world_after(w, HOLD_MS * MS_US, hold_end, NULL, 0);
+    world_after(w, HOLD_MS * MS_US, hold_end, nullptr, 0);
 }
 
 static void change(struct world *w, void *data, uint64_t random)
@@ -113,7 +113,7 @@ static void change(struct world *w, void *data, uint64_t random)
     w->streams[FEATURE_CHANGES] = random;
     world_stream_use(w, FEATURE_CHANGES);
     struct function_record *r = &w->ledger->records[world_below(w, w->functions_count)];
-    const size_t first = w->manifests != NULL && r->function->tree.member ? 3 : 0;
+    const size_t first = w->manifests != nullptr && r->function->tree.member ? 3 : 0;
     const size_t count = countof(actions) - !world_has(w, FEATURE_NESTED);
     actions[first + world_below(w, count - first)](w, r);
 }
@@ -122,7 +122,7 @@ void changes_plan(struct world *w)
 {
     for (uint32_t k = 0; k < CHANGES; k++) {
         const uint64_t after_us = world_below(w, w->shape.load_seconds * SECOND_US * 2 / 3);
-        world_after(w, after_us, change, NULL, world_random(w));
+        world_after(w, after_us, change, nullptr, world_random(w));
     }
 }
 

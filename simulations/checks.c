@@ -50,7 +50,7 @@ struct checks {
 static void on_check(struct world *w, void *data, uint64_t turn)
 {
     const struct scheduler *s = &w->schedulers->each[turn % w->schedulers->count];
-    if (s->core != NULL) {
+    if (s->core != nullptr) {
         core_check(s->core);
     }
     const uint64_t pause_us = world_has_many_jobs(w) ? RARE_CORE_CHECK_US
@@ -86,7 +86,7 @@ void checks_applied(struct checks *c, const char *who, uint64_t index, uint64_t 
 {
     struct applied *a;
     HASH_FIND(hh, c->applied, &index, sizeof index, a);
-    if (a == NULL) {
+    if (a == nullptr) {
         a = mem_must(mem_zalloc(1, sizeof *a));
         a->index = index;
         a->digest = digest;
@@ -147,8 +147,8 @@ void checks_stored(struct checks *c, const struct scheduler *s, const struct par
 void checks_sends(struct checks *c, const struct scheduler *s, struct id128 invocation)
 {
     const struct job *j = jobs_find(&core_catalog(s->core)->jobs, invocation);
-    const struct function *of = j == NULL ? NULL : function_find(c->world, j->function->name);
-    if (of == NULL) {
+    const struct function *of = j == nullptr ? nullptr : function_find(c->world, j->function->name);
+    if (of == nullptr) {
         world_fail(c->world, "%s sends an attempt of an invocation that is not there", s->name);
     } else if (j->function->hold == 0 && of->running_max != 0 &&
                j->function->running > of->running_max) {
@@ -172,15 +172,15 @@ static const struct id128 *invocation_of(const struct command *cmd)
     case COMMAND_REDRIVE:
         return &cmd->command_redrive.invocation;
     default:
-        return NULL;
+        return nullptr;
     }
 }
 
 static uint32_t state_of(const struct scheduler *s, const struct command *cmd)
 {
     const struct id128 *id = invocation_of(cmd);
-    const struct job *j = id == NULL ? NULL : jobs_find(&core_catalog(s->core)->jobs, *id);
-    return j == NULL ? 0 : j->state;
+    const struct job *j = id == nullptr ? nullptr : jobs_find(&core_catalog(s->core)->jobs, *id);
+    return j == nullptr ? 0 : j->state;
 }
 
 void checks_applies(struct checks *c, const struct scheduler *s, uint64_t index,
@@ -189,7 +189,7 @@ void checks_applies(struct checks *c, const struct scheduler *s, uint64_t index,
     struct applied *a;
     HASH_FIND(hh, c->applied, &index, sizeof index, a);
     c->moving = state_of(s, cmd);
-    if (a == NULL && cmd->type == COMMAND_FINISH && c->moving == INVOCATION_QUEUED) {
+    if (a == nullptr && cmd->type == COMMAND_FINISH && c->moving == INVOCATION_QUEUED) {
         errand_finishes(c->world->errands, &cmd->command_finish);
     }
 }
@@ -222,7 +222,7 @@ void checks_moved(struct checks *c, const struct scheduler *s, uint64_t index,
     }
     struct applied *a;
     HASH_FIND(hh, c->applied, &index, sizeof index, a);
-    if (a == NULL && now != c->moving) {
+    if (a == nullptr && now != c->moving) {
         errand_moved(c->world->errands, *invocation_of(cmd), c->moving, now);
     }
     if (!allowed) {
@@ -260,7 +260,7 @@ void checks_obeyed(struct checks *c, const char *agent, uint32_t number, uint32_
     struct obeyed *o;
     struct obeyed key = {.key = {.term = term, .agent = number}};
     HASH_FIND(hh, c->obeyed, &key.key, sizeof key.key, o);
-    if (o == NULL) {
+    if (o == nullptr) {
         o = mem_must(mem_zalloc(1, sizeof *o));
         *o = (struct obeyed){.key = key.key, .scheduler = scheduler};
         HASH_ADD(hh, c->obeyed, key, sizeof o->key, o);
@@ -287,7 +287,7 @@ bool checks_level(struct checks *c, char *why, size_t why_size)
 {
     struct world *w = c->world;
     const struct scheduler *leader = schedulers_leader(w->schedulers);
-    if (leader == NULL) {
+    if (leader == nullptr) {
         (void)snprintf(why, why_size, "no scheduler leads");
         return false;
     }
@@ -296,7 +296,7 @@ bool checks_level(struct checks *c, char *why, size_t why_size)
         if (!s->member) {
             continue;
         }
-        if (s->core == NULL) {
+        if (s->core == nullptr) {
             (void)snprintf(why, why_size, "%s is down", s->name);
             return false;
         }
@@ -312,7 +312,7 @@ bool checks_converged(struct checks *c, char *why, size_t why_size)
 {
     struct world *w = c->world;
     struct scheduler *leader = schedulers_leader(w->schedulers);
-    if (leader == NULL) {
+    if (leader == nullptr) {
         (void)snprintf(why, why_size, "no scheduler leads");
         return false;
     }
@@ -354,11 +354,11 @@ uint64_t checks_queued(const struct checks *c)
     const struct scheduler *leader = schedulers_leader(c->world->schedulers);
     uint64_t queued = 0;
     const struct job_function *f;
-    for (f = leader == NULL ? NULL : core_catalog(leader->core)->jobs.functions; f != NULL;
+    for (f = leader == nullptr ? nullptr : core_catalog(leader->core)->jobs.functions; f != nullptr;
          f = jobs_function_next(f)) {
         queued += f->queued;
     }
-    return leader == NULL ? 1 : queued;
+    return leader == nullptr ? 1 : queued;
 }
 
 /* ---- The end ---- */
@@ -367,14 +367,14 @@ static void final_schedulers(struct checks *c)
 {
     struct world *w = c->world;
     const struct scheduler *leader = schedulers_leader(w->schedulers);
-    if (leader == NULL) {
+    if (leader == nullptr) {
         world_fail(w, "nobody leads at the end");
         return;
     }
     uint64_t digest = catalog_digest(core_catalog(leader->core));
     for (uint32_t i = 0; i < w->schedulers->count; i++) {
         const struct scheduler *s = &w->schedulers->each[i];
-        if (!s->member || s->core == NULL) {
+        if (!s->member || s->core == nullptr) {
             continue;
         }
         const struct core_stats stats = core_stats(s->core);
@@ -424,7 +424,7 @@ void checks_final(struct checks *c)
     if (checks_queued(c) + spawners_outstanding(w->spawners) > 0) {
         world_fail(w, "%" PRIu64 " durable invocations have not ended", checks_queued(c));
     }
-    struct linear_report histories = linear_check(errands_history(w->errands), NULL);
+    struct linear_report histories = linear_check(errands_history(w->errands), nullptr);
     world_trace(w, "%" PRIu64 " histories of %" PRIu64 " operations, %" PRIu64 " steps",
                 histories.keys, histories.operations, histories.steps);
     if (histories.verdict != LINEAR_HOLDS && !w->restored) {
@@ -434,7 +434,7 @@ void checks_final(struct checks *c)
         world_fail(w, "%" PRIu64 " of %" PRIu64 " final calls were answered OK",
                    w->clients->final_ok, w->clients->final_count);
     }
-    if (w->pools != NULL && spawners_unfinished(w->spawners) > 0) {
+    if (w->pools != nullptr && spawners_unfinished(w->spawners) > 0) {
         world_fail(w, "acknowledged jobs were not done");
     }
     if (w->all_must_succeed && spawners_done(w->spawners) != spawners_spawned(w->spawners)) {
@@ -457,7 +457,7 @@ static const struct instance_run *find_real(struct world *w, const struct record
             continue;
         }
         const struct instance_run *i;
-        for (i = a->instances; i != NULL; i = i->next) {
+        for (i = a->instances; i != nullptr; i = i->next) {
             char text[ID_STRING_BYTES];
             id_format(i->id, INSTANCE_PREFIX, text);
             if (!i->gone && strcmp(text, console_field(row, "instance")) == 0) {
@@ -465,7 +465,7 @@ static const struct instance_run *find_real(struct world *w, const struct record
             }
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 void checks_drained(struct checks *c, const char *node)
@@ -473,17 +473,17 @@ void checks_drained(struct checks *c, const char *node)
     struct world *w = c->world;
     for (uint32_t n = 0; n < w->agents->count; n++) {
         const struct agent *a = &w->agents->each[n];
-        if (strcmp(a->name, node) != 0 || a->core == NULL) {
+        if (strcmp(a->name, node) != 0 || a->core == nullptr) {
             continue;
         }
         const struct agent_core_stats stats = agent_core_stats(a->core);
         const struct instance_run *i = a->instances;
-        while (i != NULL && i->gone) {
+        while (i != nullptr && i->gone) {
             i = i->next;
         }
-        if (i != NULL || stats.results_kept + stats.results_held > 0) {
+        if (i != nullptr || stats.results_kept + stats.results_held > 0) {
             world_fail(w, "%s is drained, yet %s and %" PRIu64 " results are there", node,
-                       i == NULL ? "no instance" : "an instance",
+                       i == nullptr ? "no instance" : "an instance",
                        stats.results_kept + stats.results_held);
         }
     }
@@ -495,7 +495,7 @@ void checks_instances(struct checks *c, const struct records *records)
     size_t real = 0;
     for (uint32_t n = 0; n < w->agents->count; n++) {
         const struct instance_run *i;
-        for (i = w->agents->each[n].instances; i != NULL; i = i->next) {
+        for (i = w->agents->each[n].instances; i != nullptr; i = i->next) {
             real += !i->gone;
         }
     }
@@ -503,12 +503,12 @@ void checks_instances(struct checks *c, const struct records *records)
         const struct record *row = &records->rows[k];
         const struct instance_run *i = find_real(w, row);
         /* While the old revision serves, the leader retries a broken one, even at rest. */
-        const char *state = i != NULL && instance_is_broken(i) ? "starting" : "ready";
-        if (i == NULL || strcmp(console_field(row, "state"), state) != 0) {
+        const char *state = i != nullptr && instance_is_broken(i) ? "starting" : "ready";
+        if (i == nullptr || strcmp(console_field(row, "state"), state) != 0) {
             world_fail(w, "the leader believes in a %s instance %s of %s on %s, which %s",
                        console_field(row, "state"), console_field(row, "instance"),
                        console_field(row, "function"), console_field(row, "node"),
-                       i == NULL ? "is not there" : "is there");
+                       i == nullptr ? "is not there" : "is there");
         } else if (strcmp(console_field(row, "running"), "0") != 0) {
             world_fail(w, "a slot leaked: instance %s of %s on %s runs nothing, the leader says %s",
                        console_field(row, "instance"), console_field(row, "function"),

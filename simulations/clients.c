@@ -27,7 +27,7 @@ struct request *clients_executes(struct clients *c, struct bytes payload, uint32
     uint64_t at = reader_u64(&r);
     if (r.failed || number >= c->calls_count || at >= HOPS_MAX) {
         world_fail(c->world, "an instance was given a payload that nobody sent");
-        return NULL;
+        return nullptr;
     }
     struct request *call = c->calls[number];
     *hop = (uint32_t)at;
@@ -80,7 +80,7 @@ static bool allowed(const struct request *call, enum status_code code)
     case STATUS_IO: /* an instance could not start */
         return !call->final || (code == STATUS_FAILED && call->kin.deadlocked);
     case STATUS_CONFLICT: /* its side of a release was given up */
-        return call->kin.parent != NULL &&
+        return call->kin.parent != nullptr &&
                manifests_may_refuse(call->client->world, call->kin.parent);
     default:
         return false;
@@ -142,8 +142,8 @@ static void redirect(struct request *call, const char *leader, const char *messa
     }
     call->hop++;
     c->target =
-        s != NULL ? s->number : (uint32_t)world_below(c->world, c->world->schedulers->count);
-    bool at_once = s != NULL && call->hop < 3; /* two schedulers may each believe in the other */
+        s != nullptr ? s->number : (uint32_t)world_below(c->world, c->world->schedulers->count);
+    bool at_once = s != nullptr && call->hop < 3; /* two schedulers may each believe in the other */
     world_after(c->world, at_once ? 1 : world_around(c->world, RETRY_MS) * MS_US, call_send, call,
                 call->hop);
 }
@@ -181,7 +181,7 @@ static uint64_t patience_us(const struct request *call)
 {
     const struct function *f = call->function;
     /* The default allows for a start too, which PATIENCE_MS covers for the fixed functions. */
-    const uint64_t default_ms = f->timeout_ms + (f->drawn != NULL ? f->startup_timeout_ms : 0);
+    const uint64_t default_ms = f->timeout_ms + (f->drawn != nullptr ? f->startup_timeout_ms : 0);
     return ((call->timeout_ms != 0 ? call->timeout_ms : default_ms) + PATIENCE_MS) * MS_US;
 }
 
@@ -193,7 +193,7 @@ static void late(struct world *w, void *data, uint64_t hop)
     }
     /* A gateway asks again after a fault. */
     const uint64_t again_us =
-        w->gateways == NULL ? 0 : (w->calm ? w->disturbed_us : world_now(w)) + patience_us(call);
+        w->gateways == nullptr ? 0 : (w->calm ? w->disturbed_us : world_now(w)) + patience_us(call);
     if (again_us > world_now(w) && call->handle == call->client->gateway) {
         world_at(w, again_us, late, call, hop);
     } else {
@@ -383,7 +383,7 @@ struct clients *clients_new(struct world *w, uint32_t count)
         (void)snprintf(c->name, sizeof c->name, "c%u", i + 1);
         const struct endpoint_events events = {
             .data = c, .opened = on_opened, .closed = on_closed, .message = on_message};
-        c->endpoint = network_endpoint(w->network, c->name, ROLE_USER, &events, NULL);
+        c->endpoint = network_endpoint(w->network, c->name, ROLE_USER, &events, nullptr);
     }
     return all;
 }
@@ -407,14 +407,14 @@ void clients_start(struct clients *all)
     for (uint32_t i = 0; i < all->count; i++) {
         struct client *c = &all->each[i];
         network_up(w->network, c->endpoint);
-        const bool direct = w->gateways == NULL || i % (GATEWAYS + 1) == 0;
+        const bool direct = w->gateways == nullptr || i % (GATEWAYS + 1) == 0;
         for (uint32_t s = 0; direct && s < w->schedulers->count; s++) {
             network_dial(w->network, c->endpoint, w->schedulers->each[s].endpoint);
         }
         if (!direct) {
             network_dial(w->network, c->endpoint, gateways_endpoint(w->gateways, i % GATEWAYS));
         }
-        if (w->ledger == NULL) {
+        if (w->ledger == nullptr) {
             world_after(w, world_between(w, 1, SECOND_US), next_call, c, 0);
         }
     }

@@ -53,10 +53,11 @@ const char *console_query(struct scheduler *s, const char *what, const char *nam
 size_t console_args(char *text, struct pair out[static CONSOLE_ARGS_MAX])
 {
     size_t count = 0;
-    char *rest = NULL;
-    for (char *arg = strtok_r(text, " ", &rest); arg != NULL; arg = strtok_r(NULL, " ", &rest)) {
+    char *rest = nullptr;
+    for (char *arg = strtok_r(text, " ", &rest); arg != nullptr;
+         arg = strtok_r(nullptr, " ", &rest)) {
         char *equals = strchr(arg, '=');
-        CHECK(equals != NULL && count < CONSOLE_ARGS_MAX);
+        CHECK(equals != nullptr && count < CONSOLE_ARGS_MAX);
         *equals = '\0';
         out[count++] = (struct pair){.key = arg, .value = equals + 1};
     }

@@ -106,7 +106,7 @@ static void function_draw(struct world *w, struct contention *c, uint32_t index,
 struct contention *contention_new(struct world *w)
 {
     if (!world_has(w, FEATURE_CONTENTION)) {
-        return NULL;
+        return nullptr;
     }
     struct contention *c = mem_must(mem_zalloc(1, sizeof *c));
     world_stream_use(w, FEATURE_CONTENTION);
@@ -130,7 +130,7 @@ struct contention *contention_new(struct world *w)
 
 void contention_free(struct contention *c)
 {
-    if (c != NULL) {
+    if (c != nullptr) {
         arena_close(&c->specs);
         mem_free(c);
     }
@@ -213,7 +213,7 @@ static void change_draw(struct world *w)
         operators_node(w->operators, at_us, "node.drain", node);
         operators_node(w->operators, undone_us, "node.uncordon", node);
     } else if (kind < 7) {
-        world_at(w, at_us, schedulers_transfer, NULL, 0);
+        world_at(w, at_us, schedulers_transfer, nullptr, 0);
     } else {
         share_draw(w, at_us, f);
     }

@@ -113,9 +113,9 @@ struct errand *errand_of_key(struct errands *l, struct errand *first, struct id1
 {
     struct errand *e = first;
     while (!id_is_zero(e->invocation) && id_compare(e->invocation, invocation) != 0) {
-        if (e->renewed == NULL) {
+        if (e->renewed == nullptr) {
             const bool yields = e->seen == INVOCATION_DEAD || e->seen == INVOCATION_CANCELED ||
-                                l->world->manifests != NULL;
+                                l->world->manifests != nullptr;
             if (!yields) {
                 break;
             }
@@ -154,7 +154,7 @@ void errands_resume(struct errands *l, const struct errands *from, const bool *p
         e->timeout_ms = old->timeout_ms;
         e->acknowledged = i < count && promised[i];
         e->open = 1;
-        e->again = j == NULL || j->state == INVOCATION_QUEUED;
+        e->again = j == nullptr || j->state == INVOCATION_QUEUED;
         if (id_compare(old->invocation, (struct id128){0, 0}) != 0) {
             identify(l, e, old->invocation);
         }
@@ -203,7 +203,7 @@ static const struct execution *find_by_output(const struct errand *e, struct byt
             return x;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct digest digest_of_input(const struct errand *e)
@@ -220,7 +220,7 @@ static void check_lost(struct errands *l, const struct errand *e, const char *me
 {
     struct world *w = l->world;
     struct digest input = digest_of_input(e);
-    if (strstr(message, "input is lost") == NULL) {
+    if (strstr(message, "input is lost") == nullptr) {
         return;
     }
     if (!e->first->harmed) {
@@ -228,7 +228,7 @@ static void check_lost(struct errands *l, const struct errand *e, const char *me
     }
     for (uint32_t i = 0; i < w->schedulers->count; i++) {
         const struct scheduler *s = &w->schedulers->each[i];
-        if (s->member && store_find(s->store, &input) != NULL) {
+        if (s->member && store_find(s->store, &input) != nullptr) {
             world_fail(w, "errand %" PRIu64 " died of a lost input, which %s has", e->number,
                        s->name);
         }
@@ -239,7 +239,7 @@ static void check_lost(struct errands *l, const struct errand *e, const char *me
 static void check_died(struct errands *l, const struct errand *e, const char *message)
 {
     struct world *w = l->world;
-    bool excused = strstr(message, "deadline") != NULL || e->harmed || e->timeout_ms != 0;
+    bool excused = strstr(message, "deadline") != nullptr || e->harmed || e->timeout_ms != 0;
     if (e->again && !excused) {
         world_fail(w, "errand %" PRIu64 ", which was restored, died: %s", e->number, message);
     }
@@ -263,7 +263,7 @@ static void check_died(struct errands *l, const struct errand *e, const char *me
 static void check_deadline(struct errands *l, const struct errand *e, const struct outcome *o)
 {
     struct world *w = l->world;
-    if (strstr(o->result_message, "deadline") == NULL || world_has(w, FEATURE_CLOCK_JUMPS) ||
+    if (strstr(o->result_message, "deadline") == nullptr || world_has(w, FEATURE_CLOCK_JUMPS) ||
         w->restored) {
         return;
     }
@@ -278,7 +278,7 @@ static void check_deadline(struct errands *l, const struct errand *e, const stru
 static void check_done(struct errands *l, const struct errand *e, const struct outcome *o)
 {
     const struct execution *x = find_by_output(e, o->output, &o->output_ref);
-    if (x == NULL) {
+    if (x == nullptr) {
         world_fail(l->world, "errand %" PRIu64 " is done with an output that no instance gave",
                    e->number);
     } else if (!e->accepted || x->attempt != e->accepted_attempt || x->term != e->accepted_term) {
@@ -368,10 +368,10 @@ struct errand *errand_executes(struct errands *l, const struct invoke *i, uint64
     }
     if (!valid || number >= l->count || !i->durable) {
         world_fail(l->world, "an instance was given a durable payload that nobody sent");
-        return NULL;
+        return nullptr;
     }
     struct errand *e = errand_at(l, number);
-    e = e->kin.parent != NULL ? errand_of_key(l, e, i->invocation) : e;
+    e = e->kin.parent != nullptr ? errand_of_key(l, e, i->invocation) : e;
     check_may_run(l, e, i, term);
     identify(l, e, i->invocation);
     if (e->executions_count == e->executions_capacity) {
@@ -388,7 +388,7 @@ void errand_executed(struct errands *l, struct run *r)
 {
     struct errand *e = r->errand;
     uint64_t words[OUTPUT_WORDS];
-    _Static_assert(sizeof r->output == sizeof words, "an output is these words");
+    static_assert(sizeof r->output == sizeof words, "an output is these words");
     output_of(e, r->attempt, r->attempt_term, words);
     memcpy(r->output, words, sizeof words);
     for (size_t i = 0; i < e->executions_count; i++) {
@@ -412,7 +412,7 @@ static const struct execution *success_find(const struct errand *e, uint32_t att
             return x;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct execution *errand_execution(const struct errand *e)
@@ -423,7 +423,7 @@ const struct execution *errand_execution(const struct errand *e)
     }
     return e->accepted ? success_find(e, e->accepted_attempt, e->accepted_term)
            : count > 0 ? &e->executions[count - 1]
-                       : NULL;
+                       : nullptr;
 }
 
 void errand_last_output(const struct errand *e, uint8_t *output, size_t size)
@@ -446,17 +446,17 @@ void errand_finishes(struct errands *l, const struct command_finish *f)
     struct world *w = l->world;
     struct errand *e = errand_find(l, f->invocation);
     if (f->code != STATUS_OK) {
-        if (e != NULL) {
-            e->preempted += strstr(f->message, "which has a higher priority") != NULL;
+        if (e != nullptr) {
+            e->preempted += strstr(f->message, "which has a higher priority") != nullptr;
             check_lost(l, e, f->message);
             server_checks_attempt_failed(w, e, f);
         }
         return;
     }
-    const struct execution *x = e == NULL  ? NULL
-                                : e->large ? success_find(e, f->attempt, f->attempt_term)
-                                           : find_by_output(e, f->output, &f->output_ref);
-    if (x == NULL) {
+    const struct execution *x = e == nullptr ? nullptr
+                                : e->large   ? success_find(e, f->attempt, f->attempt_term)
+                                             : find_by_output(e, f->output, &f->output_ref);
+    if (x == nullptr) {
         world_fail(w, "a success of invocation %08x is committed that no instance had",
                    world_short(f->invocation));
     } else if (x->attempt != f->attempt || x->term != f->attempt_term ||
@@ -478,9 +478,9 @@ void errand_finishes(struct errands *l, const struct command_finish *f)
 void errand_moved(struct errands *l, struct id128 invocation, uint32_t from, uint32_t to)
 {
     struct errand *e = errand_find(l, invocation);
-    if (e == NULL || from == 0) {
+    if (e == nullptr || from == 0) {
         return;
     }
     *(to == INVOCATION_QUEUED ? &e->redriven_us : &e->ended_us) = world_now(l->world);
-    e->seen = e->kin.parent != NULL ? (enum invocation_state)to : e->seen;
+    e->seen = e->kin.parent != nullptr ? (enum invocation_state)to : e->seen;
 }

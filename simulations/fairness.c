@@ -20,8 +20,8 @@ static struct world *running;
 /* Brings the time up to date. NULL: nothing is checked. */
 static struct fairness *fairness_of(const struct world *w)
 {
-    if (w == NULL || w->fairness == NULL || w->clients->stopped) {
-        return NULL;
+    if (w == nullptr || w->fairness == nullptr || w->clients->stopped) {
+        return nullptr;
     }
     w->fairness->shares.now_us = (int64_t)(world_now(w) - w->contention->origin_us);
     return w->fairness;
@@ -42,11 +42,12 @@ void fairness_grant(struct function_state *f, struct capacity_scope *s, struct r
                     uint64_t until_us)
 {
     struct fairness *c = fairness_of(running);
-    if (c != NULL && freed.instances > 0) {
+    if (c != nullptr && freed.instances > 0) {
         shares_refresh(&c->shares);
-        c->eviction = (struct eviction){.taker = shares_function_get(&c->shares, f->name),
-                                        .for_quota = s->node == NULL,
-                                        .node = s->node == NULL ? 0 : shares_node(s->node->name)};
+        c->eviction =
+            (struct eviction){.taker = shares_function_get(&c->shares, f->name),
+                              .for_quota = s->node == nullptr,
+                              .node = s->node == nullptr ? 0 : shares_node(s->node->name)};
     }
     fairness_real_grant(f, s, freed, until_us);
 }
@@ -54,7 +55,7 @@ void fairness_grant(struct function_state *f, struct capacity_scope *s, struct r
 void fairness_withdraw(struct core *core, struct function_state *f)
 {
     struct fairness *c = fairness_of(running);
-    if (c != NULL && c->eviction.count > 0) {
+    if (c != nullptr && c->eviction.count > 0) {
         struct eviction *e = &c->eviction;
         world_trace(running, "%zu evictions for %s%s", e->count, f->name,
                     e->for_quota ? ", in its quota" : "");
@@ -64,8 +65,8 @@ void fairness_withdraw(struct core *core, struct function_state *f)
             e->victims[k]->stopped = true;
         }
     }
-    if (c != NULL) {
-        c->eviction.taker = NULL;
+    if (c != nullptr) {
+        c->eviction.taker = nullptr;
         c->eviction.count = 0;
     }
     fairness_real_withdraw(core, f);
@@ -76,13 +77,13 @@ static void stop_note(struct fairness *c, const struct stop *m)
 {
     struct eviction *e = &c->eviction;
     struct shares_instance *i = shares_instance_find(&c->shares, m->instance);
-    if (i == NULL) {
+    if (i == nullptr) {
         return;
     }
     if (m->kill) {
         eviction_check_kill(&c->shares, e, i);
     }
-    if (e->taker == NULL) {
+    if (e->taker == nullptr) {
         progress_stop(&c->progress, &c->shares);
         i->stopped = true;
     } else if (!i->stopped && (e->count == 0 || e->victims[e->count - 1] != i)) {
@@ -96,7 +97,7 @@ static void stop_note(struct fairness *c, const struct stop *m)
 void fairness_leads(const struct scheduler *s)
 {
     struct fairness *c = fairness_of(s->world);
-    if (c != NULL) {
+    if (c != nullptr) {
         shares_lead(&c->shares, s->core);
     }
 }
@@ -104,7 +105,7 @@ void fairness_leads(const struct scheduler *s)
 void fairness_sends(const struct scheduler *s, uint64_t peer, const struct message *m)
 {
     struct fairness *c = fairness_of(s->world);
-    if (c == NULL || c->shares.core != s->core) {
+    if (c == nullptr || c->shares.core != s->core) {
         return;
     }
     struct shares *l = &c->shares;
@@ -124,7 +125,7 @@ void fairness_sends(const struct scheduler *s, uint64_t peer, const struct messa
 void fairness_receives(const struct scheduler *s, uint64_t peer, const struct message *m)
 {
     struct fairness *c = fairness_of(s->world);
-    if (c == NULL || c->shares.core != s->core) {
+    if (c == nullptr || c->shares.core != s->core) {
         return;
     }
     if (m->type == MESSAGE_NODE_REGISTER) {
@@ -138,7 +139,7 @@ void fairness_receives(const struct scheduler *s, uint64_t peer, const struct me
 void fairness_applies(const struct scheduler *s, uint64_t index, const struct command *cmd)
 {
     struct fairness *c = fairness_of(s->world);
-    if (c != NULL && index > c->index) {
+    if (c != nullptr && index > c->index) {
         c->index = index;
         shares_command(&c->shares, cmd);
     }
@@ -154,7 +155,7 @@ static void sample(struct world *w, void *data, uint64_t arg)
 {
     struct fairness *c = fairness_of(w);
     struct shares *l = &c->shares;
-    if (l->core != NULL && core_is_leader(l->core) &&
+    if (l->core != nullptr && core_is_leader(l->core) &&
         l->registered + 1 == 1U << w->contention->nodes_count) {
         shares_refresh(l);
         progress_sample(&c->progress, l);
@@ -170,20 +171,20 @@ static void sample(struct world *w, void *data, uint64_t arg)
 
 struct fairness *fairness_new(struct world *w)
 {
-    if (w->contention == NULL) {
-        return NULL;
+    if (w->contention == nullptr) {
+        return nullptr;
     }
     struct fairness *c = mem_must(mem_zalloc(1, sizeof *c));
     shares_init(&c->shares, w);
     running = w;
-    world_after(w, SAMPLE_US, sample, NULL, 0);
+    world_after(w, SAMPLE_US, sample, nullptr, 0);
     return c;
 }
 
 void fairness_free(struct fairness *f)
 {
-    if (f != NULL) {
-        running = NULL;
+    if (f != nullptr) {
+        running = nullptr;
         shares_close(&f->shares);
         mem_free(f);
     }

@@ -30,7 +30,7 @@ static void check_size(struct shares *l, const struct eviction *e)
 static bool has_startable_work(const struct shares *l, const struct shares_function *f)
 {
     double running = 0;
-    for (const struct shares_instance *i = l->instances; i != NULL; i = i->next) {
+    for (const struct shares_instance *i = l->instances; i != nullptr; i = i->next) {
         running += i->function == f ? i->calls + i->jobs : 0;
     }
     return shares_waiting(l, f) > 0 && running < f->of->scale_max * f->of->concurrency;
@@ -108,7 +108,7 @@ static void check_minimum(struct shares *l, const struct eviction *e, struct sha
                     g->name);
     }
     i->gone = false;
-    for (struct shares_instance *k = l->instances; k != NULL && !e->taker->broken; k = k->next) {
+    for (struct shares_instance *k = l->instances; k != nullptr && !e->taker->broken; k = k->next) {
         const struct function *other = k->function->of;
         if (shares_holds(k) && other->scale_min == 0 && other->priority <= g->priority &&
             k->calls == 0) {
@@ -184,14 +184,14 @@ void eviction_check_kill(struct shares *l, const struct eviction *e,
     if (i->calls > 0) {
         shares_fail(l, FAIRNESS_WORK, "a call of %s is interrupted", g->of->name);
     }
-    if (i->jobs == 0 || (f != NULL && f->of->priority > g->of->priority)) {
+    if (i->jobs == 0 || (f != nullptr && f->of->priority > g->of->priority)) {
         return;
     }
-    if (f == NULL || l->reclaim_us == 0 || f->space == g->space ||
+    if (f == nullptr || l->reclaim_us == 0 || f->space == g->space ||
         f->of->priority < g->of->priority || l->now_us - f->content_us < l->reclaim_us) {
         shares_fail(l, FAIRNESS_WORK,
                     "a durable attempt of %s is interrupted for %s without a right", g->of->name,
-                    f == NULL ? "nobody" : f->of->name);
+                    f == nullptr ? "nobody" : f->of->name);
     }
 }
 
@@ -202,17 +202,17 @@ void eviction_check_start(struct shares *l, const struct shares_function *f, siz
                     node + 1);
     }
     struct shares_instance *replaced = l->instances;
-    while (replaced != NULL &&
+    while (replaced != nullptr &&
            !(replaced->function == f && replaced->leaving && shares_holds(replaced))) {
         replaced = replaced->next;
     }
-    if (replaced != NULL) {
+    if (replaced != nullptr) {
         replaced->gone = true;
     }
     if (!shares_fits_quota(l, f, true)) {
         shares_fail(l, FAIRNESS_QUOTAS, "a start of %s exceeds its quota", f->of->name);
     }
-    if (replaced != NULL) {
+    if (replaced != nullptr) {
         replaced->gone = false;
     }
 }

@@ -31,10 +31,10 @@ static bool fits_somewhere(const struct shares *l, const struct shares_function 
 {
     bool fits = false;
     size_t index = 0;
-    for (const struct node *n = l->core->nodes; n != NULL && !fits; n = n->hh.next) {
+    for (const struct node *n = l->core->nodes; n != nullptr && !fits; n = n->hh.next) {
         index = shares_node(n->name);
         const struct function_state *holder = n->scope.holder;
-        const bool reserved = holder != NULL && holder->instances == NULL;
+        const bool reserved = holder != nullptr && holder->instances == nullptr;
         fits = !(unreserved && reserved) && shares_fits_node(l, f, index) &&
                shares_node_open(l, index);
     }
@@ -43,7 +43,7 @@ static bool fits_somewhere(const struct shares *l, const struct shares_function 
 
 static void restore_all(const struct shares *l)
 {
-    for (struct shares_instance *i = l->instances; i != NULL; i = i->next) {
+    for (struct shares_instance *i = l->instances; i != nullptr; i = i->next) {
         i->gone = false;
     }
 }
@@ -54,7 +54,7 @@ static void restore_all(const struct shares *l)
 static bool has_substitute(const struct shares *l, const struct shares_instance *i)
 {
     bool older = true;
-    for (const struct shares_instance *k = l->instances; k != NULL; k = k->next) {
+    for (const struct shares_instance *k = l->instances; k != nullptr; k = k->next) {
         older = older && k != i;
         if (k->function == i->function && !k->stopped && k->leaving == i->leaving &&
             (older || k->node != i->node)) {
@@ -74,7 +74,7 @@ static bool could_start(struct shares *l, const struct shares_function *f)
             return false;
         }
     }
-    for (struct shares_instance *i = l->instances; i != NULL; i = i->next) {
+    for (struct shares_instance *i = l->instances; i != nullptr; i = i->next) {
         const struct shares_function *g = i->function;
         i->gone = g->of->priority < f->of->priority ||
                   (g->of->priority == f->of->priority &&
@@ -109,7 +109,7 @@ static void check_wait(struct shares *l, struct shares_function *f)
 
 static void check_claimant(struct shares *l, const struct function_state *f, const char *what)
 {
-    if (f != NULL && has_passed(l, shares_function_get(l, f->name)->needed_us, CLAIM_LATE_S)) {
+    if (f != nullptr && has_passed(l, shares_function_get(l, f->name)->needed_us, CLAIM_LATE_S)) {
         shares_fail(l, FAIRNESS_CLAIMS, "%s needs no instance, and %s", f->name, what);
     }
 }
@@ -133,7 +133,7 @@ static void check_holdings(struct shares *l, const struct namespace_state *n)
         (double)(held[HOLDING_STAYING].gpu_millis + held[HOLDING_LEAVING].gpu_millis)};
     for (enum amount a = 0; a < AMOUNTS; a++) {
         double least = 0, most = 0;
-        for (const struct shares_instance *i = l->instances; i != NULL; i = i->next) {
+        for (const struct shares_instance *i = l->instances; i != nullptr; i = i->next) {
             const double amount = i->function->space == space ? i->function->request[a] : 0;
             least += i->stopped ? 0 : amount;
             most += i->stopped && i->started_us > l->failover_us ? 0 : amount;
@@ -151,7 +151,7 @@ void progress_sample(struct progress *p, struct shares *l)
     if (!has_passed(l, 0, SETTLED_S)) {
         p->upset_us = l->now_us;
     }
-    for (const struct shares_instance *i = l->instances; i != NULL; i = i->next) {
+    for (const struct shares_instance *i = l->instances; i != nullptr; i = i->next) {
         if (i->jobs > 0 && i->function->load->to_s < LOAD_SECONDS &&
             shares_waiting(l, i->function) == 0) {
             p->upset_us = l->now_us; /* A backlog runs out. */
@@ -161,15 +161,15 @@ void progress_sample(struct progress *p, struct shares *l)
     {
         check_wait(l, f);
     }
-    for (const struct instance *i = l->core->instances; i != NULL; i = i->hh.next) {
+    for (const struct instance *i = l->core->instances; i != nullptr; i = i->hh.next) {
         check_claimant(l, i->paused_for, "pauses an instance");
     }
-    for (const struct node *n = l->core->nodes; n != NULL; n = n->hh.next) {
+    for (const struct node *n = l->core->nodes; n != nullptr; n = n->hh.next) {
         check_scope(l, &n->scope);
     }
-    for (const struct namespace_state *n = l->core->namespaces; n != NULL; n = n->hh.next) {
+    for (const struct namespace_state *n = l->core->namespaces; n != nullptr; n = n->hh.next) {
         check_scope(l, &n->scope);
-        if (n->functions != NULL) {
+        if (n->functions != nullptr) {
             check_holdings(l, n);
         }
     }
@@ -223,14 +223,14 @@ static void check_starts(const struct progress *p, struct shares *l)
 /* Tries f without all lower priorities, and without each single instance that ranks later. */
 static void check_rest(struct shares *l, const struct shares_function *f)
 {
-    for (struct shares_instance *i = l->instances; i != NULL; i = i->next) {
+    for (struct shares_instance *i = l->instances; i != nullptr; i = i->next) {
         i->gone = i->function->of->priority < f->of->priority;
     }
     if (fits_somewhere(l, f, true)) {
         shares_fail(l, FAIRNESS_REST,
                     "at rest, %s waits although only lower priorities are in its way", f->of->name);
     }
-    for (struct shares_instance *i = l->instances; i != NULL; i = i->next) {
+    for (struct shares_instance *i = l->instances; i != nullptr; i = i->next) {
         if (i->gone || i->function == f || shares_is_last_of_minimum(l, i)) {
             continue;
         }

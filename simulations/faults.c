@@ -36,7 +36,7 @@ static void disk_mend(struct world *w, const struct scheduler *s)
 static void scheduler_back(struct world *w, void *data, uint64_t)
 {
     struct scheduler *s = data;
-    if (s->member && s->core == NULL) {
+    if (s->member && s->core == nullptr) {
         s->disk_fails = false;
         disk_mend(w, s);
         scheduler_start(s);
@@ -45,7 +45,7 @@ static void scheduler_back(struct world *w, void *data, uint64_t)
 
 static void kill_scheduler(struct world *w, struct scheduler *s)
 {
-    if (s != NULL && s->core != NULL && !w->calm) {
+    if (s != nullptr && s->core != nullptr && !w->calm) {
         scheduler_crash(s);
         world_after(w, world_between(w, 100, 4000) * MS_US, scheduler_back, s, 0);
     }
@@ -68,8 +68,8 @@ static void fault_scheduler(struct world *w, void *, uint64_t)
 static void fault_leader(struct world *w, void *, uint64_t)
 {
     struct scheduler *leader = schedulers_leader(w->schedulers);
-    if (leader == NULL && !w->calm) {
-        world_after(w, 100 * MS_US, fault_leader, NULL, 0);
+    if (leader == nullptr && !w->calm) {
+        world_after(w, 100 * MS_US, fault_leader, nullptr, 0);
     }
     kill_scheduler(w, leader);
 }
@@ -79,14 +79,14 @@ static struct scheduler *pick_scheduler(struct world *w)
 {
     struct scheduler *leader = schedulers_leader(w->schedulers);
     struct scheduler *s = &w->schedulers->each[world_below(w, w->schedulers->count)];
-    s = leader != NULL && world_chance(w, 500) ? leader : s;
-    return s->core == NULL || scheduler_paused(s) || w->calm ? NULL : s;
+    s = leader != nullptr && world_chance(w, 500) ? leader : s;
+    return s->core == nullptr || scheduler_paused(s) || w->calm ? nullptr : s;
 }
 
 static void fault_pause_scheduler(struct world *w, void *, uint64_t)
 {
     struct scheduler *s = pick_scheduler(w);
-    if (s != NULL) {
+    if (s != nullptr) {
         scheduler_pause(s, world_between(w, 50, 6000) * MS_US);
     }
 }
@@ -97,7 +97,7 @@ enum { DISK_FAILS, DISK_ERRORS, DISK_FULL, DISK_KINDS };
 static void fault_disk_fails(struct world *w, void *, uint64_t)
 {
     struct scheduler *s = pick_scheduler(w);
-    if (s != NULL) {
+    if (s != nullptr) {
         uint64_t kind = world_below(w, DISK_KINDS);
         world_trace(w, "the disk of %s fails: %" PRIu64, s->name, kind);
         s->disk_fails = true;
@@ -112,7 +112,7 @@ static void fault_disk_fails(struct world *w, void *, uint64_t)
 static void fault_clock(struct world *w, void *, uint64_t)
 {
     struct scheduler *s = pick_scheduler(w);
-    if (s != NULL) {
+    if (s != nullptr) {
         uint64_t most_ms = world_chance(w, 500) ? 3000 : JUMP_MS_MAX;
         s->clock_ahead_ms = (int64_t)world_below(w, 2 * most_ms) - (int64_t)most_ms;
         world_trace(w, "the clock of %s is set to %" PRId64 " ms", s->name, s->clock_ahead_ms);
@@ -123,7 +123,7 @@ static void fault_transfer(struct world *w, void *, uint64_t)
 {
     struct scheduler *leader = schedulers_leader(w->schedulers);
     struct scheduler *to = pick_scheduler(w);
-    if (leader != NULL && to != NULL && to != leader && !w->calm) {
+    if (leader != nullptr && to != nullptr && to != leader && !w->calm) {
         world_trace(w, "transfer from %s to %s", leader->name, to->name);
         replica_transfer(leader->replica, to->id, schedulers_transferred, w);
     }
@@ -132,7 +132,7 @@ static void fault_transfer(struct world *w, void *, uint64_t)
 static void agent_back(struct world *, void *data, uint64_t)
 {
     struct agent *a = data;
-    if (a->core == NULL && !a->retired) {
+    if (a->core == nullptr && !a->retired) {
         agent_start(a);
     }
 }
@@ -144,13 +144,13 @@ static struct agent *pick_agent(struct world *w)
     for (uint32_t tries = 0; a->retired && tries < AGENTS_MAX; tries++) {
         a = &w->agents->each[world_below(w, w->agents->count)];
     }
-    return a->endpoint == NULL || w->calm ? NULL : a;
+    return a->endpoint == nullptr || w->calm ? nullptr : a;
 }
 
 static void fault_agent(struct world *w, void *, uint64_t lose)
 {
     struct agent *a = pick_agent(w);
-    if (a == NULL || a->core == NULL) {
+    if (a == nullptr || a->core == nullptr) {
         return;
     }
     if (lose != 0) {
@@ -164,7 +164,7 @@ static void fault_agent(struct world *w, void *, uint64_t lose)
 static void fault_pause_agent(struct world *w, void *, uint64_t)
 {
     struct agent *a = pick_agent(w);
-    if (a != NULL && a->core != NULL && !agent_paused(a)) {
+    if (a != nullptr && a->core != nullptr && !agent_paused(a)) {
         agent_pause(a, world_between(w, 100, 9000) * MS_US);
     }
 }
@@ -172,7 +172,7 @@ static void fault_pause_agent(struct world *w, void *, uint64_t)
 static void fault_slow_agent(struct world *w, void *, uint64_t)
 {
     struct agent *a = pick_agent(w);
-    if (a != NULL) {
+    if (a != nullptr) {
         a->endpoint->lag_us = world_between(w, 5, 800) * MS_US;
         world_trace(w, "%s is slow: %" PRIu64 " us", a->name, a->endpoint->lag_us);
     }
@@ -181,7 +181,7 @@ static void fault_slow_agent(struct world *w, void *, uint64_t)
 static void fault_lying_agent(struct world *w, void *, uint64_t)
 {
     struct agent *a = pick_agent(w);
-    if (a != NULL) {
+    if (a != nullptr) {
         a->lies = true;
     }
 }
@@ -203,7 +203,7 @@ static void fault_reset_leader(struct world *w, void *, uint64_t)
     uint32_t count = w->schedulers->count;
     uint32_t reset = world_chance(w, 500) ? 1 : count;
     uint64_t first = world_below(w, count);
-    for (uint32_t i = 0; leader != NULL && !w->calm && i < reset; i++) {
+    for (uint32_t i = 0; leader != nullptr && !w->calm && i < reset; i++) {
         network_reset(w->network, leader->endpoint,
                       w->schedulers->each[(first + i) % count].endpoint);
     }
@@ -226,14 +226,14 @@ void faults_power(struct world *w, void *, uint64_t)
     world_trace(w, "the power fails");
     for (uint32_t i = 0; i < w->agents->count; i++) {
         struct agent *a = &w->agents->each[i];
-        if (a->core != NULL) {
+        if (a->core != nullptr) {
             agent_lose(a);
             world_after(w, world_between(w, 50, 5000) * MS_US, agent_back, a, 0);
         }
     }
     for (uint32_t i = 0; i < w->schedulers->count; i++) {
         struct scheduler *s = &w->schedulers->each[i];
-        if (s->core != NULL) {
+        if (s->core != nullptr) {
             scheduler_crash(s);
             world_after(w, world_between(w, 50, 3000) * MS_US, scheduler_back, s, 0);
         }
@@ -285,7 +285,7 @@ static void freeze(struct world *w, void *data, uint64_t end_us)
 void faults_freezes(struct world *w)
 {
     const uint64_t end_us = world_now(w) + w->shape.seconds * SECOND_US;
-    world_after(w, world_between(w, 5000, AWAKE_MS_MAX) * MS_US, freeze, NULL, end_us);
+    world_after(w, world_between(w, 5000, AWAKE_MS_MAX) * MS_US, freeze, nullptr, end_us);
 }
 
 /* ---- Payloads ---- */
@@ -385,7 +385,7 @@ static void partition_set(struct world *w, enum partition_kind kind, uint64_t vi
     for (uint32_t i = 0; i < w->clients->count && kind == PARTITION_CLIENTS; i++) {
         cut_pair(w, w->clients->each[i].endpoint, s->endpoint, cut);
     }
-    for (uint32_t i = 0; w->gateways != NULL && i < GATEWAYS; i++) {
+    for (uint32_t i = 0; w->gateways != nullptr && i < GATEWAYS; i++) {
         struct endpoint *gateway = gateways_endpoint(w->gateways, i);
         for (uint32_t k = 0; k < all->count; k++) {
             if ((kind == PARTITION_CLIENTS && &all->each[k] == s) ||
@@ -412,13 +412,15 @@ static void fault_partition(struct world *w, void *, uint64_t)
 {
     struct scheduler *leader = schedulers_leader(w->schedulers);
     uint64_t kind = world_below(w, PARTITION_KINDS);
-    uint64_t victim = leader != NULL && world_chance(w, 500) ? leader->number : world_below(w, 60);
+    uint64_t victim =
+        leader != nullptr && world_chance(w, 500) ? leader->number : world_below(w, 60);
     if (w->calm) {
         return;
     }
     world_trace(w, "partition %" PRIu64 " around %" PRIu64, kind, victim);
     partition_set(w, (enum partition_kind)kind, victim, true);
-    world_after(w, world_between(w, 300, 7000) * MS_US, partition_end, NULL, kind << 32 | victim);
+    world_after(w, world_between(w, 300, 7000) * MS_US, partition_end, nullptr,
+                kind << 32 | victim);
 }
 
 /* ---- Plans ---- */
@@ -459,7 +461,7 @@ static void fault_inject(struct world *w, void *data, uint64_t random)
     const struct fault *row = data;
     w->streams[row->feature] = random;
     world_stream_use(w, row->feature);
-    row->fn(w, NULL, row->arg);
+    row->fn(w, nullptr, row->arg);
 }
 
 void faults_plan(struct world *w, enum feature feature)
@@ -487,7 +489,7 @@ void faults_packet_loss(struct world *w)
 void faults_resets(struct world *w)
 {
     const uint64_t mean_ms = (UINT64_C(300) << world_below(w, 4)) / intensity(w);
-    world_after(w, mean_ms * MS_US, fault_reset, NULL, mean_ms);
+    world_after(w, mean_ms * MS_US, fault_reset, nullptr, mean_ms);
 }
 
 void faults_disks(struct world *w)
@@ -506,7 +508,7 @@ void faults_heal(struct world *w)
     for (uint32_t i = 0; i < w->schedulers->count; i++) {
         struct scheduler *s = &w->schedulers->each[i];
         disk_back(w, s, 0);
-        if (s->store != NULL) {
+        if (s->store != nullptr) {
             store_full(s->store, false);
         }
     }

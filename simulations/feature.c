@@ -330,7 +330,7 @@ struct status feature_check(uint64_t set, struct errmsg *msg)
 static uint64_t with_fitting(uint64_t set, uint64_t wished, uint64_t without)
 {
     const uint64_t added = with_needs(wished) & ~set;
-    const bool fits = (added & without) == 0 && status_is_ok(feature_check(set | added, NULL));
+    const bool fits = (added & without) == 0 && status_is_ok(feature_check(set | added, nullptr));
     return fits ? set | added : set;
 }
 
@@ -419,7 +419,7 @@ void feature_plan(struct world *w)
         }
         world_stream_use(w, f);
         faults_plan(w, (enum feature)f);
-        if (rows[f].plan != NULL) {
+        if (rows[f].plan != nullptr) {
             rows[f].plan(w);
         }
     }

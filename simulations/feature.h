@@ -9,7 +9,6 @@
 
 #include "common/status.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 
@@ -83,7 +82,7 @@ enum feature {
     FEATURE_COUNT_
 };
 
-_Static_assert(FEATURE_COUNT_ <= 64, "a set of features is a uint64_t");
+static_assert(FEATURE_COUNT_ <= 64, "a set of features is a uint64_t");
 
 #define FEATURE_BIT(name) (UINT64_C(1) << FEATURE_##name)
 #define FEATURE_ALL (UINT64_MAX >> (64 - FEATURE_COUNT_))

@@ -65,7 +65,7 @@ static void marker_spawn(struct scheduler *s)
         const struct bytes bytes = bytes_of(text, strlen(text));
         CHECK(status_is_ok(digest_of(&bytes, 1, &file)));
         store_put(s->store, &file, bytes);
-        core_marker_spawn(s->core, scheduler_time(s), text, &file, on_done, NULL);
+        core_marker_spawn(s->core, scheduler_time(s), text, &file, on_done, nullptr);
     }
 }
 
@@ -91,7 +91,7 @@ static void work_spawn(struct world *w, struct scheduler *s)
                           .ttl_ms = SPAWN_TTL_MS_MAX,
                           .schedule = ""}};
     e->open = 1;
-    core_submit(s->core, scheduler_time(s), &cmd, on_done, NULL);
+    core_submit(s->core, scheduler_time(s), &cmd, on_done, nullptr);
 }
 
 static void agent_cut(struct world *w, const struct agent *a, bool cut)
@@ -131,19 +131,20 @@ static void bytes_search(void *data, struct bytes bytes)
 {
     struct search *k = data;
     const struct world *w = k->world;
-    const char *found = NULL;
+    const char *found = nullptr;
     if (marker_oldest(k->needle, bytes) < world_unix_ms(w) - LIMIT_MS) {
         found = "a marker";
     }
-    for (uint64_t i = 0; i < errands_count(w->errands) && found == NULL && bytes.size > 0; i++) {
+    for (uint64_t i = 0; i < errands_count(w->errands) && found == nullptr && bytes.size > 0; i++) {
         const struct errand *e = errand_at(w->errands, i);
         uint8_t input[INPUT_BYTES];
         if (e->asked_us + LIMIT_MS * MS_US < world_now(w) &&
-            memmem(bytes.data, bytes.size, input, errand_payload(e, input, sizeof input)) != NULL) {
+            memmem(bytes.data, bytes.size, input, errand_payload(e, input, sizeof input)) !=
+                nullptr) {
             found = "an input";
         }
     }
-    if (found != NULL) {
+    if (found != nullptr) {
         k->found = found;
         k->found_in = k->place;
     }
@@ -151,7 +152,7 @@ static void bytes_search(void *data, struct bytes bytes)
 
 static void disk_search(struct search *k, const struct scheduler *s)
 {
-    k->found = NULL;
+    k->found = nullptr;
     k->place = "its log or snapshot";
     sim_raft_disk_each(k->world->raft, s->id, bytes_search, k);
     k->place = "a payload file";
@@ -167,9 +168,9 @@ static void look(struct world *w, const struct scheduler *leader, struct absence
         const struct scheduler *s = &w->schedulers->each[i];
         bool was_away = i + 1 == away.scheduler;
         disk_search(&k, s);
-        if (k.found != NULL && (!was_away || ms >= BACK_MS + CATCH_UP_MS)) {
+        if (k.found != nullptr && (!was_away || ms >= BACK_MS + CATCH_UP_MS)) {
             world_fail(w, "%s has %s in %s that outlives the limit", s->name, k.found, k.found_in);
-        } else if (k.found == NULL && was_away && ms == BACK_MS) {
+        } else if (k.found == nullptr && was_away && ms == BACK_MS) {
             world_fail(w, "the search finds nothing on the disk of %s, which was away", s->name);
         }
     }
@@ -227,18 +228,18 @@ static void step(struct world *w, void *, uint64_t arg)
     struct absence away = unpacked(arg);
     struct scheduler *leader = schedulers_leader(w->schedulers);
     for (uint32_t i = 0; i < w->schedulers->count; i++) {
-        if (w->schedulers->each[i].core != NULL) {
+        if (w->schedulers->each[i].core != nullptr) {
             pace(&w->schedulers->each[i]);
         }
     }
-    if (leader != NULL) {
+    if (leader != nullptr) {
         lead(w, leader, &away);
     }
     if (away.step * STEP_MS == BACK_MS) {
         come_back(w, away);
     }
     away.step++;
-    world_after(w, STEP_MS * MS_US, step, NULL, packed(away));
+    world_after(w, STEP_MS * MS_US, step, nullptr, packed(away));
 }
 
 void forgetting_begin(struct world *w, void *data, uint64_t)

@@ -171,14 +171,14 @@ void function_parse(struct world *w, struct arena *a, struct function *out, cons
     va_end(args);
     world_trace(w, "manifest %s", yaml);
     CHECK(status_is_ok(manifest_parse(MANIFEST_FILE, bytes_of(yaml, strlen(yaml)), a, spec, &msg)));
-    const bool spreads = spec->spread != NULL && spec->spread[0] != '\0';
+    const bool spreads = spec->spread != nullptr && spec->spread[0] != '\0';
     *out = (struct function){.name = spec->name,
                              .drawn = spec,
                              .cpu_millis = spec->cpu_millis,
                              .memory_mib = (uint32_t)(spec->memory_bytes >> 20),
                              .disk_mib = (uint32_t)(spec->disk_bytes >> 20),
                              .directory = spec->volumes_count > 0,
-                             .spread = spreads ? spec->spread : NULL,
+                             .spread = spreads ? spec->spread : nullptr,
                              .gpu_count = spec->gpu_count,
                              .gpu_share_millis = spec->gpu_share_millis,
                              .priority =
@@ -210,7 +210,7 @@ const struct function *function_find(const struct world *w, const char *name)
             return &residents[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct digest function_revision(const struct function *f, uint32_t version)
@@ -241,13 +241,13 @@ uint32_t function_canary_version(const struct function *f, const struct digest *
 static void placement_fill(const struct function *f, struct arena *a, struct function_spec *out)
 {
     out->require = mem_must(arena_zalloc(a, 2, sizeof *out->require));
-    if (f->zone != NULL) {
+    if (f->zone != nullptr) {
         out->require[out->require_count++] = (struct pair){.key = "zone", .value = f->zone};
     }
-    if (f->disk != NULL) {
+    if (f->disk != nullptr) {
         out->require[out->require_count++] = (struct pair){.key = "disk", .value = f->disk};
     }
-    if (f->shuns != NULL) {
+    if (f->shuns != nullptr) {
         out->anti_affinity = mem_must(arena_zalloc(a, 1, sizeof *out->anti_affinity));
         out->anti_affinity[out->anti_affinity_count++].text = f->shuns;
     }
@@ -293,7 +293,7 @@ static void drawn_fill(const struct function *f, uint32_t version, struct functi
 void function_spec(const struct function *f, uint32_t version, struct arena *a,
                    struct function_spec *out)
 {
-    if (f->drawn != NULL) {
+    if (f->drawn != nullptr) {
         drawn_fill(f, version, out);
     } else {
         fixed_fill(f, a, out);

@@ -118,7 +118,7 @@ static void leg_answer(struct passage *p, const struct message *m)
     if (m->type == MESSAGE_CALL_REPLY && m->call_reply.code == STATUS_NOT_LEADER) {
         p->gateway->leader = p->gateway->leader == p->leg_handle ? 0 : p->gateway->leader;
         p->leg_handle = 0;
-    } else if (p->routed != NULL) {
+    } else if (p->routed != nullptr) {
         p->leg.size = p->leg_handle = 0;
         router_call_answer(p->gateway->router, now_of(p->gateway), p->routed, m);
     } else {
@@ -157,7 +157,7 @@ static void env_withdraw(void *, void *owner)
 
 static void env_relay(void *, void *owner, const struct call *call, unsigned)
 {
-    ((struct passage *)owner)->routed = NULL;
+    ((struct passage *)owner)->routed = nullptr;
     leg_start(owner, call);
 }
 
@@ -166,7 +166,7 @@ static void env_deliver(void *data, void *owner, const struct message *m)
     const struct gateway_run *g = data;
     struct world *w = g->world;
     const bool restarts = world_has(w, FEATURE_HANDOVERS),
-               forces = world_has(w, FEATURE_ADMIN) || w->services != NULL;
+               forces = world_has(w, FEATURE_ADMIN) || w->services != nullptr;
     if (m->type == MESSAGE_CALL_REPLY && m->call_reply.code == STATUS_UNKNOWN &&
         (w->features & PATH_FAULTS) == 0 && !forces &&
         !(restarts && world_has(w, FEATURE_STREAMS))) {
@@ -218,7 +218,7 @@ static void on_opened(void *data, uint64_t handle, struct endpoint *peer)
 static struct passage *passage_on(const struct gateway_run *g, uint64_t handle)
 {
     struct passage *p = g->passages;
-    while (p != NULL && p->client != handle && p->leg_handle != handle) {
+    while (p != nullptr && p->client != handle && p->leg_handle != handle) {
         p = p->next;
     }
     return p;
@@ -228,14 +228,14 @@ static void on_closed(void *data, uint64_t handle)
 {
     struct gateway_run *g = data;
     g->leader = g->leader == handle ? 0 : g->leader;
-    for (struct passage *p; (p = passage_on(g, handle)) != NULL;) {
-        if (p->client == handle && p->routed != NULL) {
+    for (struct passage *p; (p = passage_on(g, handle)) != nullptr;) {
+        if (p->client == handle && p->routed != nullptr) {
             router_call_cancel(g->router, p->routed);
             passage_free(p);
         } else if (p->client == handle) {
             leg_cancel(p);
             passage_free(p);
-        } else if (p->routed != NULL) {
+        } else if (p->routed != nullptr) {
             p->leg_handle = 0;
             p->leg_us = world_now(g->world);
         } else {
@@ -253,12 +253,12 @@ static void client_hear(struct gateway_run *g, uint64_t handle, const struct mes
 {
     struct passage *p = g->passages;
     if (m->type == MESSAGE_CREDIT) {
-        while (p != NULL && id_compare(p->invocation, m->credit.invocation) != 0) {
+        while (p != nullptr && id_compare(p->invocation, m->credit.invocation) != 0) {
             p = p->next;
         }
-        if (p != NULL && p->routed != NULL) {
+        if (p != nullptr && p->routed != nullptr) {
             router_call_tell(g->router, p->routed, m);
-        } else if (p != NULL) {
+        } else if (p != nullptr) {
             (void)send_to(g, p->leg_handle, m);
         }
         return;
@@ -278,7 +278,7 @@ static void client_hear(struct gateway_run *g, uint64_t handle, const struct mes
 static void scheduler_hear(struct gateway_run *g, uint64_t handle, const struct message *m)
 {
     struct passage *p = g->passages;
-    while (p != NULL && (p->leg_handle != handle || p->leg_request != m->request)) {
+    while (p != nullptr && (p->leg_handle != handle || p->leg_request != m->request)) {
         p = p->next;
     }
     if (m->type == MESSAGE_ROUTER_NEWS || m->type == MESSAGE_ROUTE_UPDATE) {
@@ -288,7 +288,7 @@ static void scheduler_hear(struct gateway_run *g, uint64_t handle, const struct 
     } else if (m->request == OWN_REQUEST && g->renewal == handle) {
         g->renewal = 0;
         router_permits_answer(g->router, now_of(g), m);
-    } else if (p != NULL) {
+    } else if (p != nullptr) {
         leg_answer(p, m);
     }
 }
@@ -298,7 +298,7 @@ static void on_message(void *data, uint64_t handle, struct endpoint *peer, struc
     struct gateway_run *g = data;
     struct message m;
     arena_reset(&g->decode);
-    const struct status decoded = message_decode(payload, &g->decode, &m, NULL);
+    const struct status decoded = message_decode(payload, &g->decode, &m, nullptr);
     CHECK(status_is_ok(decoded));
     if (m.type != MESSAGE_HEARTBEAT && m.type != MESSAGE_ROUTER_NEWS &&
         m.type != MESSAGE_WEB_LIST && m.type != MESSAGE_REPLY) {
@@ -333,7 +333,7 @@ void gateways_forward(struct scheduler *s, uint64_t handle, const struct message
 {
     struct gateways *all = s->world->gateways;
     const struct core_time now = scheduler_time(s);
-    const bool has_token = access_token_shown(&core_catalog(s->core)->access, &token, 0) != NULL;
+    const bool has_token = access_token_shown(&core_catalog(s->core)->access, &token, 0) != nullptr;
     const struct command put = {.type = COMMAND_API_TOKEN_PUT,
                                 .by = "user/operator",
                                 .command_api_token_put = {.name = "sim",
@@ -364,7 +364,7 @@ static void on_tick(struct world *w, void *data, uint64_t epoch)
 {
     struct gateway_run *g = data;
     struct passage *p, *next;
-    if (g->router == NULL || g->endpoint->epoch != epoch) {
+    if (g->router == nullptr || g->endpoint->epoch != epoch) {
         return;
     }
     if (world_now(w) >= g->listed_us + (g->leader == 0 ? AGAIN_MS : LIST_MS) * MS_US) {
@@ -408,14 +408,14 @@ static void gateway_start(struct world *w, void *data, uint64_t)
 
 static void gateway_end(struct gateway_run *g)
 {
-    while (g->passages != NULL) {
-        if (g->passages->routed != NULL) {
+    while (g->passages != nullptr) {
+        if (g->passages->routed != nullptr) {
             router_call_cancel(g->router, g->passages->routed);
         }
         passage_free(g->passages);
     }
     router_free(g->router);
-    g->router = NULL;
+    g->router = nullptr;
 }
 
 static void gateway_crash(struct world *w, void *data, uint64_t)
@@ -449,8 +449,8 @@ struct endpoint *gateways_endpoint(const struct gateways *all, uint32_t number)
 struct gateways *gateways_new(struct world *w)
 {
     struct gateways *all =
-        world_has(w, FEATURE_GATEWAYS) ? mem_must(mem_zalloc(1, sizeof *all)) : NULL;
-    for (uint32_t i = 0; all != NULL && i < GATEWAYS; i++) {
+        world_has(w, FEATURE_GATEWAYS) ? mem_must(mem_zalloc(1, sizeof *all)) : nullptr;
+    for (uint32_t i = 0; all != nullptr && i < GATEWAYS; i++) {
         struct gateway_run *g = &all->each[i];
         const struct endpoint_events events = {
             .data = g, .opened = on_opened, .closed = on_closed, .message = on_message};
@@ -463,9 +463,9 @@ struct gateways *gateways_new(struct world *w)
 
 void gateways_free(struct gateways *all)
 {
-    for (uint32_t i = 0; all != NULL && i < GATEWAYS; i++) {
+    for (uint32_t i = 0; all != nullptr && i < GATEWAYS; i++) {
         struct gateway_run *g = &all->each[i];
-        if (g->router != NULL) {
+        if (g->router != nullptr) {
             network_down(g->world->network, g->endpoint, true);
             gateway_end(g);
         }

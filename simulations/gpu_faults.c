@@ -40,14 +40,14 @@ static void device_recover(struct world *, void *data, uint64_t k)
 /* Mostly the device with the oldest attempt, which is likely to outlast its grace period. */
 static size_t device_draw(const struct agent *a)
 {
-    const struct run *oldest = NULL;
-    for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
-        if (i->gpus != 0 && i->runs != NULL &&
-            (oldest == NULL || i->runs->began_us < oldest->began_us)) {
+    const struct run *oldest = nullptr;
+    for (const struct instance_run *i = a->instances; i != nullptr; i = i->next) {
+        if (i->gpus != 0 && i->runs != nullptr &&
+            (oldest == nullptr || i->runs->began_us < oldest->began_us)) {
             oldest = i->runs;
         }
     }
-    if (oldest != NULL && world_chance(a->world, 700)) {
+    if (oldest != nullptr && world_chance(a->world, 700)) {
         return (size_t)__builtin_ctz(oldest->owner->gpus);
     }
     return world_below(a->world, a->inventory.gpus_count);
@@ -127,7 +127,7 @@ static void stops_check(const struct agent *a, size_t k)
     if (known_ms <= GRACE_MS + LATE_MS_MAX) {
         return;
     }
-    for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
+    for (const struct instance_run *i = a->instances; i != nullptr; i = i->next) {
         if (!i->gone && !i->stopping && holds_failed(i, k)) {
             invariants_violate(a->world, INVARIANT_GPUS,
                                "%s still runs on a failed GPU of %s after %" PRIu64 " s",
@@ -147,7 +147,7 @@ static void device_check(struct agent *a, size_t k, const struct message *m)
         stops_check(a, k);
     } else if (m->type == MESSAGE_INVOKE && m->term == news->term) {
         const struct instance_run *i = instance_run_find(a, m->invoke.instance);
-        if (i != NULL && holds_failed(i, k)) {
+        if (i != nullptr && holds_failed(i, k)) {
             invariants_violate(a->world, INVARIANT_GPUS, "%s gets work on a failed GPU of %s",
                                i->function->name, a->name);
         }

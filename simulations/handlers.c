@@ -113,7 +113,7 @@ static void parts_spawn(struct world *w, void *, uint64_t)
 
 void handlers_plan_parts(struct world *w)
 {
-    world_after(w, world_between(w, 1, w->shape.load_seconds / 2) * SECOND_US, parts_spawn, NULL,
+    world_after(w, world_between(w, 1, w->shape.load_seconds / 2) * SECOND_US, parts_spawn, nullptr,
                 0);
 }
 
@@ -167,8 +167,8 @@ static void branch_ask(struct run *r, struct branch *b)
     if (b->phase <= PHASE_SPAWN) {
         const char *name = r->handler->callee.function->name;
         (void)snprintf(ask.function, sizeof ask.function, "%s%s",
-                       strchr(name, '/') == NULL ? "default/" : "", name);
-    } else if (b->child != NULL) {
+                       strchr(name, '/') == nullptr ? "default/" : "", name);
+    } else if (b->child != nullptr) {
         ask.invocation = b->child->invocation;
     }
     if (b->phase == PHASE_CALL) {
@@ -198,9 +198,9 @@ static void branch_ask(struct run *r, struct branch *b)
 static struct errand *children_of(struct run *r, const struct callee *c, bool large)
 {
     struct errands *l = world_of(r)->errands;
-    struct errand *none = NULL;
-    struct errand **known = r->errand != NULL ? &r->errand->children[r->handler->next] : &none;
-    for (uint32_t k = *known == NULL ? 0 : c->count; k < c->count; k++) {
+    struct errand *none = nullptr;
+    struct errand **known = r->errand != nullptr ? &r->errand->children[r->handler->next] : &none;
+    for (uint32_t k = *known == nullptr ? 0 : c->count; k < c->count; k++) {
         struct errand *e = errand_new(l, c->function);
         e->kin.parent = r;
         e->large = large;
@@ -213,7 +213,7 @@ static struct errand *children_of(struct run *r, const struct callee *c, bool la
 /* As the Python runner does, a parent uploads no input for a child that has not failed. */
 static bool must_upload(const struct errand *first)
 {
-    return first->large && (id_is_zero(first->invocation) || first->renewed != NULL ||
+    return first->large && (id_is_zero(first->invocation) || first->renewed != nullptr ||
                             first->seen == INVOCATION_DEAD || first->seen == INVOCATION_CANCELED);
 }
 
@@ -222,24 +222,24 @@ static bool step_begin(struct run *r)
 {
     struct handler *h = r->handler;
     const struct tree_place *t = &r->owner->function->tree;
-    const bool large = r->errand != NULL && r->errand->maps_large && h->next == 0;
+    const bool large = r->errand != nullptr && r->errand->maps_large && h->next == 0;
     /* After the load, a backlog of trees could take long on a small cluster. But large outputs fill
      * the store until their parent has read them. */
     const struct run *root = run_root(r);
-    const bool final = root->errand != NULL ? root->errand->final : root->call->final;
+    const bool final = root->errand != nullptr ? root->errand->final : root->call->final;
     if (h->next == t->callees_count || (world_of(r)->clients->stopped && !final && !large) ||
-        (r->errand != NULL && r->errand->large)) {
+        (r->errand != nullptr && r->errand->large)) {
         return false;
     }
     h->callee = t->callees[h->next];
     if (large) {
         h->callee = (struct callee){h->callee.function, BRANCHES_MAX, .spawned = true};
     }
-    const struct errand *first = h->callee.spawned ? children_of(r, &h->callee, large) : NULL;
+    const struct errand *first = h->callee.spawned ? children_of(r, &h->callee, large) : nullptr;
     for (uint32_t k = 0; k < h->callee.count; k++) {
         struct branch *b = &h->branches[k];
         *b = (struct branch){.phase = PHASE_CALL, .part = 1};
-        if (first != NULL) {
+        if (first != nullptr) {
             b->first = errand_at(world_of(r)->errands, first->number + k);
             b->phase = b->first->released      ? PHASE_DONE
                        : must_upload(b->first) ? PHASE_UPLOAD
@@ -273,7 +273,7 @@ static void advance(struct world *w, void *data, uint64_t arg)
         run_finish(r, h->failed ? STATUS_FAILED : STATUS_OK);
         return;
     }
-    if (r->owner->agent->core == NULL || agent_paused(r->owner->agent)) {
+    if (r->owner->agent->core == nullptr || agent_paused(r->owner->agent)) {
         world_after(w, AGENT_POLL_MS * MS_US, advance, r, arg);
         return;
     }
@@ -301,7 +301,7 @@ static void call_answered(struct run *r, struct branch *b, const struct runner_a
                           const char *text)
 {
     struct request *call = b->call;
-    b->call = NULL;
+    b->call = nullptr;
     clients_nested_end(call, a->code, a->data, text);
     if ((a->code == STATUS_OK || a->code == STATUS_FAILED) &&
         !manifests_join(r, call->versions, call->asked_us, false)) {
@@ -338,7 +338,7 @@ static void result_answered(struct run *r, struct branch *b, const struct runner
             &(struct outcome){.invocation = e->invocation, .state = a->state, .output = a->data});
     }
     const bool fits =
-        x == NULL || manifests_join(r, x->versions, e->asked_us, r->handler->callee.own_key);
+        x == nullptr || manifests_join(r, x->versions, e->asked_us, r->handler->callee.own_key);
     r->handler->failed = r->handler->failed || !done || !fits;
     b->phase = done && e->large ? PHASE_DOWNLOAD : PHASE_DONE;
 }
@@ -395,7 +395,7 @@ static void branch_answered(struct run *r, struct branch *b, const struct runner
     } else if (a->code != STATUS_OK && b->phase == PHASE_SPAWN && !passes(a)) {
         tree_checks_spawn_refused(w, r, b->first, b->asked_us, a->code, text);
     }
-    if (b->call != NULL) {
+    if (b->call != nullptr) {
         call_answered(r, b, a, text);
     }
     if (a->code == STATUS_OK) {
@@ -415,8 +415,8 @@ static void branch_answered(struct run *r, struct branch *b, const struct runner
 void handlers_answer(struct agent *a, struct id128 instance, const struct runner_answer *answer)
 {
     const struct instance_run *i = instance_run_find(a, instance);
-    for (struct run *r = i == NULL ? NULL : i->runs; r != NULL; r = r->next) {
-        for (size_t k = 0; k < BRANCHES_MAX && r->handler != NULL && !r->handler->over; k++) {
+    for (struct run *r = i == nullptr ? nullptr : i->runs; r != nullptr; r = r->next) {
+        for (size_t k = 0; k < BRANCHES_MAX && r->handler != nullptr && !r->handler->over; k++) {
             if (r->handler->branches[k].id == answer->id) {
                 branch_answered(r, &r->handler->branches[k], answer);
             }
@@ -428,7 +428,7 @@ void handlers_answer(struct agent *a, struct id128 instance, const struct runner
 
 bool handler_begin(struct run *r)
 {
-    const bool large = r->errand != NULL && r->errand->large;
+    const bool large = r->errand != nullptr && r->errand->large;
     if (!large && r->owner->function->tree.callees_count == 0) {
         return false;
     }
@@ -441,14 +441,15 @@ bool handler_begin(struct run *r)
 void handler_end(struct run *r)
 {
     struct handler *h = r->handler;
-    if (h == NULL || h->over) {
+    if (h == nullptr || h->over) {
         return;
     }
     h->over = true;
     for (struct branch *b = h->branches; b < h->branches + BRANCHES_MAX; b++) {
-        if (b->call != NULL) {
-            clients_nested_end(b->call, STATUS_CANCELED, bytes_of(NULL, 0), "its parent has ended");
-        } else if (b->child != NULL && b->child->kin.parent == r) {
+        if (b->call != nullptr) {
+            clients_nested_end(b->call, STATUS_CANCELED, bytes_of(nullptr, 0),
+                               "its parent has ended");
+        } else if (b->child != nullptr && b->child->kin.parent == r) {
             b->child->kin.awaited_us = 0;
         }
     }
@@ -456,7 +457,7 @@ void handler_end(struct run *r)
 
 void handler_resume(struct run *r)
 {
-    if (r->handler != NULL && !r->handler->over) {
+    if (r->handler != nullptr && !r->handler->over) {
         r->handler->agent_is_new = true;
         world_after(world_of(r), AGENT_POLL_MS * MS_US, advance, r, 0);
     }
@@ -464,5 +465,5 @@ void handler_resume(struct run *r)
 
 const struct function *handler_callee(const struct run *r)
 {
-    return r->handler != NULL && !r->handler->over ? r->handler->callee.function : NULL;
+    return r->handler != nullptr && !r->handler->over ? r->handler->callee.function : nullptr;
 }

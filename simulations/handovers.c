@@ -16,7 +16,7 @@ static void change_begin(struct world *w, void *data, uint64_t arg);
 
 static void change_after(struct world *w, uint64_t ms)
 {
-    world_after(w, (ms + world_around(w, PAUSE_MS)) * MS_US, change_begin, NULL, 0);
+    world_after(w, (ms + world_around(w, PAUSE_MS)) * MS_US, change_begin, nullptr, 0);
 }
 
 void handovers_plan(struct world *w)
@@ -39,7 +39,7 @@ static void start_later(struct world *w, event_fn start, void *daemon)
 static void scheduler_back(struct world *w, void *data, uint64_t)
 {
     struct scheduler *s = data;
-    if (s->core == NULL) {
+    if (s->core == nullptr) {
         scheduler_start(s);
     }
     change_after(w, REJOIN_MS);
@@ -84,7 +84,7 @@ static void on_handed_over(void *data, struct status status, const char *message
 static void agent_back(struct world *w, void *data, uint64_t)
 {
     struct agent *a = data;
-    if (a->core == NULL) {
+    if (a->core == nullptr) {
         agent_start(a);
     }
     change_after(w, REJOIN_MS / 2);
@@ -118,7 +118,7 @@ static void change_begin(struct world *w, void *, uint64_t)
     if (w->calm) {
         return;
     }
-    if (leader == NULL) {
+    if (leader == nullptr) {
         change_after(w, 0);
         return;
     }

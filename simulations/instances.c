@@ -28,7 +28,7 @@ static bool wild(const struct agent *a)
 /* After the load, drawn functions start and run quickly, so that the run can end. */
 static bool is_hurried(const struct instance_run *i)
 {
-    return i->function->drawn != NULL && i->agent->world->clients->stopped;
+    return i->function->drawn != nullptr && i->agent->world->clients->stopped;
 }
 
 static bool happens(struct agent *a, uint32_t permille)
@@ -39,12 +39,12 @@ static bool happens(struct agent *a, uint32_t permille)
 struct instance_run *instance_run_find(struct agent *a, struct id128 id)
 {
     struct instance_run *i;
-    for (i = a->instances; i != NULL; i = i->next) {
+    for (i = a->instances; i != nullptr; i = i->next) {
         if (!i->gone && id_compare(i->id, id) == 0) {
             return i;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void runs_drop(struct instance_run *i)
@@ -54,7 +54,7 @@ static void runs_drop(struct instance_run *i)
         handler_end(r);
         DL_DELETE(i->runs, r);
         DL_APPEND(i->agent->ended_runs, r);
-        r->owner = NULL;
+        r->owner = nullptr;
     }
     i->running = 0;
 }
@@ -112,11 +112,12 @@ static void on_started(struct world *w, void *data, uint64_t)
 static bool needs_cpu(const struct instance_run *i, uint64_t until_us)
 {
     const struct run *r = i->runs;
-    while (r != NULL && (r->finished || handler_callee(r) != NULL || r->reported_us > until_us)) {
+    while (r != nullptr &&
+           (r->finished || handler_callee(r) != nullptr || r->reported_us > until_us)) {
         r = r->next;
     }
     return !i->gone &&
-           (r != NULL || !id_is_zero(i->held.invocation) || (!i->ready && !i->stopping));
+           (r != nullptr || !id_is_zero(i->held.invocation) || (!i->ready && !i->stopping));
 }
 
 bool instance_needs_cpu(const struct instance_run *i)
@@ -127,7 +128,7 @@ bool instance_needs_cpu(const struct instance_run *i)
 static uint32_t cpu_sum(const struct agent *a, uint64_t until_us)
 {
     uint32_t cpu_millis = 0;
-    for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
+    for (const struct instance_run *i = a->instances; i != nullptr; i = i->next) {
         cpu_millis += needs_cpu(i, until_us) ? i->cpu_millis : 0;
     }
     return cpu_millis;
@@ -145,8 +146,8 @@ uint32_t instances_cpu_heard(const struct agent *a)
 
 void instances_reported(struct agent *a)
 {
-    for (struct instance_run *i = a->instances; i != NULL; i = i->next) {
-        for (struct run *r = i->runs; r != NULL; r = r->next) {
+    for (struct instance_run *i = a->instances; i != nullptr; i = i->next) {
+        for (struct run *r = i->runs; r != nullptr; r = r->next) {
             r->reported_us = r->reported_us == UINT64_MAX ? world_now(a->world) : r->reported_us;
         }
     }
@@ -169,7 +170,7 @@ struct status instance_begin(struct agent *a, const struct start *s, struct errm
         return status_fail(msg, STATUS_IO, "no space left on device");
     }
     const struct function *f = function_find(w, s->spec->name);
-    CHECK(f != NULL);
+    CHECK(f != nullptr);
     struct instance_run *i = mem_must(mem_zalloc(1, sizeof *i));
     *i = (struct instance_run){.agent = a,
                                .id = s->instance,
@@ -206,7 +207,7 @@ static void on_stopped(struct world *, void *data, uint64_t killed)
 void instance_stop(struct agent *a, struct id128 id, bool kill)
 {
     struct instance_run *i = instance_run_find(a, id);
-    if (i == NULL) {
+    if (i == nullptr) {
         return; /* its end is on its way to the core, or came before */
     }
     if (!i->ready && !i->stopping) {
@@ -228,17 +229,17 @@ static void on_read(struct world *w, void *data, uint64_t arg);
 
 const struct function *run_function(const struct run *r)
 {
-    return r->errand != NULL ? r->errand->function : r->call->function;
+    return r->errand != nullptr ? r->errand->function : r->call->function;
 }
 
 const struct kin *run_kin(const struct run *r)
 {
-    return r->errand != NULL ? &r->errand->kin : &r->call->kin;
+    return r->errand != nullptr ? &r->errand->kin : &r->call->kin;
 }
 
 const struct run *run_root(const struct run *r)
 {
-    while (run_kin(r)->parent != NULL) {
+    while (run_kin(r)->parent != nullptr) {
         r = run_kin(r)->parent;
     }
     return r;
@@ -255,7 +256,7 @@ void run_finish(struct run *r, enum status_code code)
     struct world *w = i->agent->world;
     i->returned_us = world_now(w);
     i->failures = code != STATUS_OK ? i->failures + 1 : 0;
-    if (r->errand != NULL) {
+    if (r->errand != nullptr) {
         errand_executed(w->errands, r);
     } else {
         clients_executed(r->call, r->hop, code, r->output);
@@ -270,7 +271,7 @@ static bool is_bad(const struct run *r)
 {
     const struct instance_run *i = r->owner;
     struct world *w = i->agent->world;
-    if (i->function->drawn == NULL || is_hurried(i)) {
+    if (i->function->drawn == nullptr || is_hurried(i)) {
         return false;
     }
     if (i->canary == CANARY_FAILING) {
@@ -283,10 +284,10 @@ static bool is_bad(const struct run *r)
 static void on_finished(struct world *w, void *data, uint64_t)
 {
     struct run *r = data;
-    if (r->owner == NULL || r->finished || r->handler != NULL) {
+    if (r->owner == nullptr || r->finished || r->handler != nullptr) {
         return;
     }
-    if (writers_paused(r->owner) || (r->call != NULL && !streamers_send(r, r->call->items))) {
+    if (writers_paused(r->owner) || (r->call != nullptr && !streamers_send(r, r->call->items))) {
         world_after(w, world_between(w, 1, 20) * MS_US, on_finished, r, 0);
         return;
     }
@@ -303,7 +304,7 @@ static void on_finished(struct world *w, void *data, uint64_t)
     }
     r->has_reason = is_bad(r);
     if (happens(a, f->fails) || r->has_reason || lacks_gpu ||
-        (r->owner->canary == CANARY_FAILING && f->drawn == NULL)) {
+        (r->owner->canary == CANARY_FAILING && f->drawn == nullptr)) {
         run_finish(r, STATUS_FAILED);
     } else if (!handler_begin(r)) {
         run_finish(r, STATUS_OK);
@@ -314,7 +315,7 @@ static void on_finished(struct world *w, void *data, uint64_t)
 static void on_item_due(struct world *w, void *data, uint64_t interval_us)
 {
     struct run *r = data;
-    if (r->owner != NULL && !r->finished && r->items_sent + 1 < r->call->items) {
+    if (r->owner != nullptr && !r->finished && r->items_sent + 1 < r->call->items) {
         (void)streamers_send(r, r->items_sent + 1);
         world_after(w, interval_us, on_item_due, r, interval_us);
     }
@@ -327,12 +328,12 @@ static void run_plan(struct run *r)
     uint64_t run_us = writers_attempt_begins(r, world_between(w, f->run_us_min, f->run_us_max));
     if (is_hurried(r->owner)) {
         run_us = HURRIED_US;
-    } else if (r->call != NULL && r->call->stays_open) {
+    } else if (r->call != nullptr && r->call->stays_open) {
         run_us = f->timeout_ms * MS_US + SECOND_US;
-    } else if (r->errand != NULL && r->errand->run_us != 0) {
+    } else if (r->errand != nullptr && r->errand->run_us != 0) {
         run_us = r->errand->run_us;
     }
-    if (r->call != NULL && f->streams) {
+    if (r->call != nullptr && f->streams) {
         world_after(w, 1, on_item_due, r, 1 + run_us / r->call->items);
     }
     world_after(w, run_us, on_finished, r, 0);
@@ -343,7 +344,7 @@ static void on_read(struct world *w, void *data, uint64_t)
 {
     struct run *r = data;
     struct instance_run *i = r->owner;
-    if (i == NULL || !r->finished || i->agent->core == NULL) {
+    if (i == nullptr || !r->finished || i->agent->core == nullptr) {
         return;
     }
     if (agent_paused(i->agent)) {
@@ -352,16 +353,16 @@ static void on_read(struct world *w, void *data, uint64_t)
     }
     DL_DELETE(i->runs, r);
     DL_APPEND(i->agent->ended_runs, r);
-    r->owner = NULL;
+    r->owner = nullptr;
     uint8_t wrong[OUTPUT_BYTES] = {};
     bool swapped = world_bug(w, SIMULATION_BUG_FALSE_OUTPUT, 50);
-    const bool large = r->code == STATUS_OK && r->errand != NULL && r->errand->large;
+    const bool large = r->code == STATUS_OK && r->errand != nullptr && r->errand->large;
     const struct result result = {
         .invocation = r->invocation,
         .attempt = r->attempt,
         .instance = i->id,
         .attempt_term = r->attempt_term,
-        .durable = r->errand != NULL,
+        .durable = r->errand != nullptr,
         .code = (uint32_t)r->code,
         .offset = r->flow.offset,
         .message = r->code == STATUS_OK          ? ""
@@ -371,7 +372,7 @@ static void on_read(struct world *w, void *data, uint64_t)
         .upload_bytes = large ? errand_large_bytes(r->errand, true) : 0,
         .output = r->code == STATUS_OK && !large
                       ? bytes_of(swapped ? wrong : r->output, OUTPUT_BYTES)
-                      : bytes_of(NULL, 0)};
+                      : bytes_of(nullptr, 0)};
     CHECK(agent_result(i->agent, &result));
 }
 
@@ -381,8 +382,8 @@ static void check_fenced(const struct agent *a, const struct invoke *m)
 {
     const struct instance_run *i;
     const struct run *r;
-    for (i = a->instances; i != NULL; i = i->next) {
-        for (r = i->runs; r != NULL; r = r->next) {
+    for (i = a->instances; i != nullptr; i = i->next) {
+        for (r = i->runs; r != nullptr; r = r->next) {
             if (!i->gone && id_compare(r->invocation, m->invocation) == 0 &&
                 r->attempt == m->attempt) {
                 world_fail(a->world, "attempt %u of %08x runs on %s under terms %llu and %llu",
@@ -400,9 +401,9 @@ static void check_limit(struct world *w, const struct function *f)
     for (uint32_t n = 0; n < w->agents->count && w->all_must_succeed; n++) {
         const struct instance_run *i;
         const struct run *r;
-        for (i = w->agents->each[n].instances; i != NULL; i = i->next) {
-            for (r = i->function == f ? i->runs : NULL; r != NULL; r = r->next) {
-                running += r->errand != NULL && !r->finished;
+        for (i = w->agents->each[n].instances; i != nullptr; i = i->next) {
+            for (r = i->function == f ? i->runs : nullptr; r != nullptr; r = r->next) {
+                running += r->errand != nullptr && !r->finished;
             }
         }
     }
@@ -433,8 +434,8 @@ static struct run *run_new(struct agent *a, struct instance_run *i, const struct
     } else {
         run.call = clients_executes(w->clients, m->payload, &run.hop);
     }
-    if (run.errand == NULL && run.call == NULL) {
-        return NULL;
+    if (run.errand == nullptr && run.call == nullptr) {
+        return nullptr;
     }
     struct run *r = mem_must(mem_zalloc(1, sizeof *r));
     *r = run;
@@ -445,7 +446,7 @@ struct status instance_invoke(struct agent *a, const struct invoke *m, struct er
 {
     struct world *w = a->world;
     struct instance_run *i = instance_run_find(a, m->instance);
-    if (i == NULL || !i->ready || i->stopping || happens(a, INVOKE_REFUSED)) {
+    if (i == nullptr || !i->ready || i->stopping || happens(a, INVOKE_REFUSED)) {
         return status_fail(msg, STATUS_UNAVAILABLE, "the instance does not take it");
     }
     if (world_has(w, FEATURE_HOLDS) && owners_invoke(i, m)) {
@@ -460,19 +461,19 @@ struct status instance_invoke(struct agent *a, const struct invoke *m, struct er
                    world_short(i->id), i->concurrency);
     }
     struct run *r = run_new(a, i, m);
-    if (r == NULL) {
+    if (r == nullptr) {
         return status_fail(msg, STATUS_INVALID, "unknown payload");
     }
-    if (r->call != NULL) {
+    if (r->call != nullptr) {
         server_checks_dispatched(w, i, r->routed && !m->assigned);
     }
     DL_APPEND(i->runs, r);
     i->running++;
     i->invoked_us = world_now(w);
     world_trace(w, "%s instance %08x runs %08x, %s %llu", a->name, world_short(i->id),
-                world_short(r->invocation), r->errand != NULL ? "errand" : "call",
-                (unsigned long long)(r->errand != NULL ? r->errand->number : r->call->number));
-    if (r->errand != NULL) {
+                world_short(r->invocation), r->errand != nullptr ? "errand" : "call",
+                (unsigned long long)(r->errand != nullptr ? r->errand->number : r->call->number));
+    if (r->errand != nullptr) {
         check_limit(w, i->function);
         tree_checks_attempt_began(w, r);
     }
@@ -483,7 +484,7 @@ struct status instance_invoke(struct agent *a, const struct invoke *m, struct er
 static void on_canceled(struct world *, void *data, uint64_t)
 {
     struct run *r = data;
-    if (r->owner != NULL && !r->finished && !writers_paused(r->owner)) {
+    if (r->owner != nullptr && !r->finished && !writers_paused(r->owner)) {
         run_finish(r, STATUS_FAILED);
     }
 }
@@ -492,7 +493,7 @@ void instance_cancel(struct agent *a, struct id128 id, struct id128 invocation, 
 {
     struct instance_run *i = instance_run_find(a, id);
     struct run *r;
-    if (i == NULL) {
+    if (i == nullptr) {
         return;
     }
     const bool deaf = happens(a, DEAF);
@@ -510,15 +511,16 @@ void instance_cancel(struct agent *a, struct id128 id, struct id128 invocation, 
 /* An agent gives a call the timeout of its function, even if the caller's is shorter. */
 static uint64_t hang_end_us(const struct run *r)
 {
-    const uint64_t spared_us = r->call != NULL ? r->began_us + r->owner->timeout_ms * MS_US : 0;
+    const uint64_t spared_us = r->call != nullptr ? r->began_us + r->owner->timeout_ms * MS_US : 0;
     return spared_us > r->deadline_us ? spared_us : r->deadline_us;
 }
 
 bool instances_hang(const struct world *w)
 {
     for (uint32_t n = 0; n < w->agents->count; n++) {
-        for (const struct instance_run *i = w->agents->each[n].instances; i != NULL; i = i->next) {
-            for (const struct run *r = i->runs; r != NULL; r = r->next) {
+        for (const struct instance_run *i = w->agents->each[n].instances; i != nullptr;
+             i = i->next) {
+            for (const struct run *r = i->runs; r != nullptr; r = r->next) {
                 if (r->hangs && !r->finished && world_now(w) < hang_end_us(r)) {
                     return true;
                 }
@@ -534,7 +536,7 @@ void instances_resume(struct agent *a)
 {
     struct instance_run *i;
     struct run *r;
-    for (i = a->instances; i != NULL; i = i->next) {
+    for (i = a->instances; i != nullptr; i = i->next) {
         DL_FOREACH(i->runs, r) {
             handler_resume(r);
             if (r->finished) {
@@ -546,8 +548,8 @@ void instances_resume(struct agent *a)
 
 void instances_return(struct agent *a)
 {
-    for (struct instance_run *i = a->instances; i != NULL; i = i->next) {
-        for (struct run *r = i->runs; r != NULL; r = r->next) {
+    for (struct instance_run *i = a->instances; i != nullptr; i = i->next) {
+        for (struct run *r = i->runs; r != nullptr; r = r->next) {
             world_after(a->world, world_below(a->world, SECOND_US), on_finished, r, 0);
         }
     }

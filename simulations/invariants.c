@@ -47,7 +47,7 @@ uint64_t invariants_healthy_us(const struct world *w)
 
 bool invariants_apply(const struct world *w, uint64_t since_us)
 {
-    return w->services != NULL && !w->clients->stopped && since_us >= invariants_healthy_us(w);
+    return w->services != nullptr && !w->clients->stopped && since_us >= invariants_healthy_us(w);
 }
 
 /* ---- Sampling ---- */
@@ -56,9 +56,10 @@ bool invariants_apply(const struct world *w, uint64_t since_us)
 static bool fault_lingers(const struct world *w)
 {
     for (uint32_t n = 0; n < w->agents->count; n++) {
-        for (const struct instance_run *i = w->agents->each[n].instances; i != NULL; i = i->next) {
+        for (const struct instance_run *i = w->agents->each[n].instances; i != nullptr;
+             i = i->next) {
             const struct run *oldest = i->runs;
-            if (oldest != NULL && oldest->began_us < w->disturbed_us &&
+            if (oldest != nullptr && oldest->began_us < w->disturbed_us &&
                 world_ms_since(w, oldest->began_us) > function_work_ms(i->function) + OVERDUE_MS) {
                 return true;
             }
@@ -86,10 +87,10 @@ static void sample(struct world *w, void *data, uint64_t arg)
 
 void invariants_start(struct world *w)
 {
-    if (w->services != NULL) {
+    if (w->services != nullptr) {
         w->server_checks = server_checks_new();
         w->tree_checks = tree_checks_new();
-        world_after(w, SAMPLE_MS * MS_US, sample, NULL, 0);
+        world_after(w, SAMPLE_MS * MS_US, sample, nullptr, 0);
     }
 }
 

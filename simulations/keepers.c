@@ -45,7 +45,7 @@ static uint32_t rights_of(const struct catalog *c, const char *user, const char 
                           uint64_t now_ms)
 {
     uint32_t rights = 0;
-    for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
+    for (const struct access_binding *b = c->access.bindings; b != nullptr; b = b->hh.next) {
         if (strcmp(b->user->name, user) == 0 && covers(b->scope.text, scope) &&
             (b->until_ms == 0 || b->until_ms > now_ms)) {
             rights |= b->role->rights &
@@ -58,7 +58,7 @@ static uint32_t rights_of(const struct catalog *c, const char *user, const char 
 static unsigned keepers_count(const struct catalog *c)
 {
     unsigned count = 0;
-    for (const struct access_user *u = c->access.users; u != NULL; u = u->hh.next) {
+    for (const struct access_user *u = c->access.users; u != nullptr; u = u->hh.next) {
         count += !u->suspended &&
                  (u->emergency || rights_of(c, u->name, "cluster", UINT64_MAX) == RIGHTS_ALL);
     }
@@ -74,7 +74,7 @@ void keepers_before(struct keepers *k, struct scheduler *s, struct command *cmd)
     for (int p = 0; p < PEOPLE; p++) {
         const char *name = k->people[p].endpoint->name;
         const struct access_user *u = access_user_find(&c->access, name);
-        k->emergency[p] = u != NULL && u->emergency;
+        k->emergency[p] = u != nullptr && u->emergency;
         k->actor =
             strncmp(cmd->by, "user/", 5) == 0 && strcmp(cmd->by + 5, name) == 0 ? p : k->actor;
         for (int i = 0; i < SCOPES; i++) {
@@ -107,7 +107,7 @@ static void gains_check(struct keepers *k, const struct catalog *c, const struct
             }
         }
         const struct access_user *u = access_user_find(&c->access, name);
-        if (u != NULL && u->emergency && !k->emergency[p] &&
+        if (u != nullptr && u->emergency && !k->emergency[p] &&
             (k->actor < 0 || k->rights[k->actor][0] != RIGHTS_ALL)) {
             world_fail(k->world, "%s was made an emergency user by one who is no root", name);
         }
@@ -143,7 +143,7 @@ static const char *one_of(struct world *w, const char *const *texts, size_t coun
 static uint64_t binding_some(struct world *w, const struct catalog *c)
 {
     uint64_t id = 0, seen = 0;
-    for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
+    for (const struct access_binding *b = c->access.bindings; b != nullptr; b = b->hh.next) {
         if (b->user->name[0] == 'p' && world_below(w, ++seen) == 0) {
             id = b->id;
         }
@@ -205,7 +205,7 @@ static const char *unbound_user(struct world *w, const struct catalog *c)
             return e->name;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Clients and spawners get their bindings first, so that their work goes on under enforce. */
@@ -217,12 +217,12 @@ static void found(struct scheduler *leader)
         .type = COMMAND_ACCESS_FOUND,
         .by = "user/operator",
         .command_access_found = {.mode = ACCESS_ENFORCE, .roots = roots, .roots_count = 4}};
-    if (lacking != NULL) {
+    if (lacking != nullptr) {
         cmd.type = COMMAND_BINDING_PUT;
         cmd.command_binding_put = (struct command_binding_put){
             .user = lacking, .role = "owner", .scope = "default", .reason = ""};
     }
-    core_submit(leader->core, scheduler_time(leader), &cmd, ignore_outcome, NULL);
+    core_submit(leader->core, scheduler_time(leader), &cmd, ignore_outcome, nullptr);
 }
 
 /* Several requests leave at once, so that rights end while others are on their way. A run with too
@@ -240,7 +240,7 @@ static void step(struct world *w, void *data, uint64_t extra_steps)
     }
     world_stream_use(w, FEATURE_ACCESS);
     world_after(w, world_around(w, PAUSE_MS * MS_US), step, k, extra_steps + w->calm);
-    if (leader == NULL || scheduler_paused(leader)) {
+    if (leader == nullptr || scheduler_paused(leader)) {
         return;
     }
     if (core_access_mode(leader->core) != ACCESS_ENFORCE) {
@@ -272,7 +272,7 @@ static void on_message(void *, uint64_t, struct endpoint *, struct bytes)
 struct keepers *keepers_new(struct world *w)
 {
     if (!world_has(w, FEATURE_ACCESS)) {
-        return NULL;
+        return nullptr;
     }
     struct keepers *k = mem_must(mem_zalloc(1, sizeof *k));
     k->world = w;
@@ -280,14 +280,14 @@ struct keepers *keepers_new(struct world *w)
         const char name[] = {'p', (char)('0' + i), '\0'};
         const struct endpoint_events events = {
             .data = &k->people[i], .opened = on_opened, .closed = on_closed, .message = on_message};
-        k->people[i].endpoint = network_endpoint(w->network, name, ROLE_USER, &events, NULL);
+        k->people[i].endpoint = network_endpoint(w->network, name, ROLE_USER, &events, nullptr);
     }
     return k;
 }
 
 void keepers_free(struct keepers *k)
 {
-    if (k != NULL) {
+    if (k != nullptr) {
         buffer_close(&k->encode);
         mem_free(k);
     }

@@ -12,7 +12,7 @@ enum { RECENT_MS = 5000 };
 struct ledger *ledger_new(const struct world *w)
 {
     if (w->functions == functions) {
-        return NULL;
+        return nullptr;
     }
     struct ledger *l = mem_must(mem_zalloc(1, sizeof *l));
     for (size_t k = 0; k < w->functions_count; k++) {
@@ -47,15 +47,16 @@ bool ledger_call_waits(const struct request *call)
 bool ledger_node_is_empty(const struct agent *a)
 {
     const struct instance_run *i = a->instances;
-    while (i != NULL && i->gone) {
+    while (i != nullptr && i->gone) {
         i = i->next;
     }
-    return i == NULL;
+    return i == nullptr;
 }
 
 static bool runs_ancestor(const struct instance_run *i, const struct kin *k)
 {
-    for (; k != NULL && k->awaited_us != 0 && k->parent->owner != NULL; k = run_kin(k->parent)) {
+    for (; k != nullptr && k->awaited_us != 0 && k->parent->owner != nullptr;
+         k = run_kin(k->parent)) {
         if (k->parent->owner == i) {
             return true;
         }
@@ -68,7 +69,7 @@ static bool would_fit(const struct agent *a, const struct function *f, uint32_t 
                       const struct kin *child)
 {
     uint64_t cpu_millis = f->tree.cpu_millis, memory_mib = f->tree.memory_mib, gpus = f->tree.gpus;
-    for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
+    for (const struct instance_run *i = a->instances; i != nullptr; i = i->next) {
         const bool outranks = function_top_priority(i->function) >= priority;
         if (!i->gone && (outranks || runs_ancestor(i, child))) {
             cpu_millis += outranks ? i->cpu_millis : 0;
@@ -89,7 +90,8 @@ static bool quota_allows(const struct world *w, const struct function *f)
         return true;
     }
     for (uint32_t n = 0; n < w->agents->count; n++) {
-        for (const struct instance_run *i = w->agents->each[n].instances; i != NULL; i = i->next) {
+        for (const struct instance_run *i = w->agents->each[n].instances; i != nullptr;
+             i = i->next) {
             cpu_millis += !i->gone && i->function->tree.member ? i->cpu_millis : 0;
             memory_mib += !i->gone && i->function->tree.member ? i->function->memory_mib : 0;
         }
@@ -105,16 +107,16 @@ static const struct agent *node_find(const struct world *w, const struct functio
     for (uint32_t n = 0; n < w->agents->count; n++) {
         const struct agent *a = &w->agents->each[n];
         if (a != w->ledger->draining && would_fit(a, f, priority, child)) {
-            return quota_allows(w, f) ? a : NULL;
+            return quota_allows(w, f) ? a : nullptr;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct agent *ledger_node_for(const struct world *w, const struct function *f,
                                     uint32_t priority)
 {
-    return node_find(w, f, priority, NULL);
+    return node_find(w, f, priority, nullptr);
 }
 
 bool ledger_can_preempt(const struct world *w, const struct function_record *r)
@@ -123,11 +125,11 @@ bool ledger_can_preempt(const struct world *w, const struct function_record *r)
     for (uint64_t k = w->ledger->first_call; k < w->clients->calls_count; k++) {
         const struct request *call = w->clients->calls[k];
         if (call->function == f && ledger_call_waits(call) &&
-            node_find(w, f, f->priority, &call->kin) != NULL) {
+            node_find(w, f, f->priority, &call->kin) != nullptr) {
             return true;
         }
     }
-    return r->min > 0 && ledger_node_for(w, f, f->priority) != NULL;
+    return r->min > 0 && ledger_node_for(w, f, f->priority) != nullptr;
 }
 
 bool ledger_is_recent(const struct world *w, uint64_t at_us)
@@ -145,14 +147,14 @@ const struct function *ledger_rival(const struct world *w, const struct function
             return other;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 uint32_t ledger_child_priority(const struct run *parent, const struct function *callee)
 {
     uint32_t priority = callee->priority, cap = UINT32_MAX;
-    for (const struct run *r = parent; r != NULL && r->owner != NULL;
-         r = run_kin(r)->awaited_us != 0 ? run_kin(r)->parent : NULL) {
+    for (const struct run *r = parent; r != nullptr && r->owner != nullptr;
+         r = run_kin(r)->awaited_us != 0 ? run_kin(r)->parent : nullptr) {
         const struct function *f = r->owner->function;
         cap = f->tree.space != callee->tree.space ? MANIFEST_PRIORITY_DEFAULT : cap;
         const uint32_t given = f->priority < cap ? f->priority : cap;
@@ -165,8 +167,10 @@ uint64_t ledger_victims_ms(const struct world *w, uint32_t priority, bool *strea
 {
     uint64_t longest_ms = 0;
     for (uint32_t n = 0; n < w->agents->count; n++) {
-        for (const struct instance_run *i = w->agents->each[n].instances; i != NULL; i = i->next) {
-            if (i->runs != NULL && i->runs->call != NULL && i->function->priority < priority) {
+        for (const struct instance_run *i = w->agents->each[n].instances; i != nullptr;
+             i = i->next) {
+            if (i->runs != nullptr && i->runs->call != nullptr &&
+                i->function->priority < priority) {
                 longest_ms = later(longest_ms, function_needed_work_ms(i->function));
                 *streams = *streams || i->function->streams;
             }
@@ -193,7 +197,7 @@ static bool exceeds_cpu(const struct world *w, const struct instance_run *own)
     uint64_t in_quota = 0, on_node = 0;
     bool outranked = false;
     for (const struct agent *a = w->agents->each; a < w->agents->each + w->agents->count; a++) {
-        for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
+        for (const struct instance_run *i = a->instances; i != nullptr; i = i->next) {
             const bool beside = !i->gone && a == own->agent;
             in_quota += !i->gone && i->function->tree.member ? i->cpu_millis : 0;
             on_node += beside ? i->cpu_millis : 0;
@@ -208,21 +212,21 @@ static bool exceeds_cpu(const struct world *w, const struct instance_run *own)
 void ledger_stops(struct world *w, const struct instance_run *i, const char *reason)
 {
     ledger_sample(w); /* The wait that caused it may end before the next sample. */
-    if (i == NULL) {
+    if (i == nullptr) {
         return;
     }
     struct function_record *r = ledger_record(w, i->function);
     r->stopped_us = world_now(w);
-    if (strstr(reason, "evicted for") != NULL) {
+    if (strstr(reason, "evicted for") != nullptr) {
         r->displaced_us = world_now(w);
     }
-    if (strstr(reason, "evicted for a function of") != NULL) {
+    if (strstr(reason, "evicted for a function of") != nullptr) {
         r->evicted_us = world_now(w);
     }
-    if (strstr(reason, "which has a higher priority") != NULL ||
-        strstr(reason, "exceeds its quota") != NULL || exceeds_cpu(w, i) ||
-        (strstr(reason, "is overbooked") != NULL &&
-         ledger_rival(w, r->function, r->function->priority + 1) != NULL)) {
+    if (strstr(reason, "which has a higher priority") != nullptr ||
+        strstr(reason, "exceeds its quota") != nullptr || exceeds_cpu(w, i) ||
+        (strstr(reason, "is overbooked") != nullptr &&
+         ledger_rival(w, r->function, r->function->priority + 1) != nullptr)) {
         r->taken_us = world_now(w);
     }
 }
@@ -231,7 +235,7 @@ void ledger_stops(struct world *w, const struct instance_run *i, const char *rea
 static uint64_t cpu_requested(const struct agent *a)
 {
     uint64_t cpu_millis = 0;
-    for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
+    for (const struct instance_run *i = a->instances; i != nullptr; i = i->next) {
         cpu_millis += i->gone ? 0 : i->cpu_millis;
     }
     return cpu_millis;
@@ -241,7 +245,7 @@ static uint64_t cpu_requested(const struct agent *a)
 static bool may_be_overbooked(const struct agent *a)
 {
     uint64_t cpu_millis = 0;
-    for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
+    for (const struct instance_run *i = a->instances; i != nullptr; i = i->next) {
         cpu_millis += i->running > 0 || instance_needs_cpu(i) ? i->cpu_millis : 0;
     }
     return cpu_millis > a->cpu_millis;
@@ -255,7 +259,7 @@ static uint32_t instances_count(const struct world *w, struct function_record *r
     r->starting = r->ready = r->outdated = r->current = r->busy = 0;
     for (uint32_t n = 0; n < w->agents->count; n++) {
         const struct agent *a = &w->agents->each[n];
-        for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
+        for (const struct instance_run *i = a->instances; i != nullptr; i = i->next) {
             if (i->gone || i->stopping || i->function != r->function) {
                 continue;
             }
@@ -272,7 +276,7 @@ static uint32_t instances_count(const struct world *w, struct function_record *r
                 i->running >= i->concurrency ||
                 (running > 0 && running >= (uint64_t)r->function->scale_max * i->concurrency);
             r->full_us = is_full ? now_us : r->full_us;
-            attempts += i->runs != NULL && i->runs->errand != NULL ? i->running : 0;
+            attempts += i->runs != nullptr && i->runs->errand != nullptr ? i->running : 0;
             r->invoked_us = i->invoked_us > r->invoked_us ? i->invoked_us : r->invoked_us;
             r->began_us = i->began_us > r->began_us ? i->began_us : r->began_us;
             /* A function scales out before its slots are full. */

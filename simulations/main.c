@@ -42,14 +42,14 @@ static bool parse_seeds(const struct arguments *a, uint64_t *first, uint64_t *la
 {
     const char *end = "";
     *first = 1;
-    if (a->seed != NULL && (!parse_number(a->seed, &end, first) || *end != '\0')) {
+    if (a->seed != nullptr && (!parse_number(a->seed, &end, first) || *end != '\0')) {
         return false;
     }
     *last = *first;
     if (a->count > 0) {
         *last = *first + (uint64_t)a->count - 1;
     }
-    if (a->seeds == NULL) {
+    if (a->seeds == nullptr) {
         return true;
     }
     return parse_number(a->seeds, &end, first) && strncmp(end, "..", 2) == 0 &&
@@ -68,7 +68,7 @@ static enum seed_end run_one(uint64_t seed, const struct simulation_options *bas
         feature_format(simulation_features(&options), names);
         (void)printf("features %s ", names);
     }
-    if (options.trace != NULL) {
+    if (options.trace != nullptr) {
         (void)printf("\n");
     }
     (void)fflush(stdout);
@@ -249,7 +249,7 @@ static int shrink(const struct arguments *a, const struct simulation_options *op
     feature_format(features, names);
     (void)printf("still fails: skep-sim --seed %" PRIu64 " --without all --with %s", options->seed,
                  names);
-    if (a->bug != NULL) {
+    if (a->bug != nullptr) {
         (void)printf(" --bug %s", a->bug);
     }
     (void)printf("\n");
@@ -265,19 +265,19 @@ static struct status parse_names(const struct arguments *a, struct simulation_op
         return status_fail(msg, STATUS_NOT_FOUND, "no such scenario");
     }
     if (!simulation_has_features(a->scenario) &&
-        (a->with != NULL || a->without != NULL || a->shrink != 0)) {
+        (a->with != nullptr || a->without != nullptr || a->shrink != 0)) {
         return status_fail(msg, STATUS_INVALID, "%s has no features", a->scenario);
     }
-    TRY(a->bug == NULL ? status_ok() : simulation_bug_parse(a->bug, &options->bug, msg));
-    TRY(a->with == NULL ? status_ok() : feature_parse(a->with, &options->with, msg));
-    TRY(a->without == NULL ? status_ok() : feature_parse(a->without, &options->without, msg));
+    TRY(a->bug == nullptr ? status_ok() : simulation_bug_parse(a->bug, &options->bug, msg));
+    TRY(a->with == nullptr ? status_ok() : feature_parse(a->with, &options->with, msg));
+    TRY(a->without == nullptr ? status_ok() : feature_parse(a->without, &options->without, msg));
     return feature_check(options->with, msg);
 }
 
 static int run(const struct arguments *a)
 {
     struct simulation_options options = {.scenario = a->scenario,
-                                         .trace = a->trace != 0 ? stdout : NULL};
+                                         .trace = a->trace != 0 ? stdout : nullptr};
     uint64_t first, last;
     struct errmsg msg = {.text = ""};
     if (!parse_seeds(a, &first, &last)) {
@@ -288,7 +288,7 @@ static int run(const struct arguments *a)
         (void)fprintf(stderr, "skep-sim: %s; see --list\n", msg.text);
         return EXIT_USAGE;
     }
-    if (options.bug != SIMULATION_BUG_NONE && a->scenario != NULL &&
+    if (options.bug != SIMULATION_BUG_NONE && a->scenario != nullptr &&
         (strcmp(a->scenario, "raft") == 0 || strcmp(a->scenario, "disks") == 0)) {
         (void)fprintf(stderr, "skep-sim: %s takes no bugs\n", a->scenario);
         return EXIT_USAGE;
@@ -321,10 +321,10 @@ int main(int argc, const char **argv)
         {"without", '\0', POPT_ARG_STRING, &a.without, 0, "remove these features, faults or all",
          "A,B"},
         {"shrink", '\0', POPT_ARG_NONE, &a.shrink, 0, "find the fewest features that still fail",
-         NULL},
+         nullptr},
         {"bug", '\0', POPT_ARG_STRING, &a.bug, 0, "make a mistake that a check must find", "NAME"},
-        {"trace", '\0', POPT_ARG_NONE, &a.trace, 0, "print every event", NULL},
-        {"list", '\0', POPT_ARG_NONE, &a.list, 0, "list all names", NULL},
+        {"trace", '\0', POPT_ARG_NONE, &a.trace, 0, "print every event", nullptr},
+        {"list", '\0', POPT_ARG_NONE, &a.list, 0, "list all names", nullptr},
         POPT_AUTOHELP POPT_TABLEEND};
     /* The parts' own logs say nothing that the checks do not. */
     log_open("skep-sim", LOG_LEVEL_ERROR, LOG_FORMAT_KV, open("/dev/null", O_WRONLY | O_CLOEXEC));
@@ -336,7 +336,7 @@ int main(int argc, const char **argv)
     poptSetOtherOptionHelp(context, "[OPTION...]\n   or: skep-sim replay FILE... [OPTION...]");
     int parsed = poptGetNextOpt(context);
     int result = EXIT_USAGE;
-    if (parsed != -1 || poptPeekArg(context) != NULL) {
+    if (parsed != -1 || poptPeekArg(context) != nullptr) {
         (void)fprintf(stderr, "skep-sim: %s\n",
                       parsed < -1 ? poptStrerror(parsed) : "takes replay or options; see --help");
     } else if (a.list != 0) {

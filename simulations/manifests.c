@@ -42,7 +42,7 @@ struct manifests {
 
 static bool is_member(const struct world *w, const struct function *f)
 {
-    return w->manifests != NULL && f->tree.member;
+    return w->manifests != nullptr && f->tree.member;
 }
 
 /* f2 is always a member, and every version changes it. */
@@ -80,7 +80,7 @@ uint32_t manifests_contract(const struct instance_run *i)
 static bool may_mix(const struct world *w, const struct run *r)
 {
     const struct manifests *m = w->manifests;
-    return m != NULL &&
+    return m != nullptr &&
            (m->rolling || w->clients->stopped || run_root(r)->began_us <= m->rolled_us);
 }
 
@@ -93,10 +93,10 @@ bool manifests_is_canary(const struct world *w, const struct run *r)
 bool manifests_may_refuse(const struct world *w, const struct run *r)
 {
     const struct run *above = r;
-    while (above != NULL && run_function(above)->tree.member) {
+    while (above != nullptr && run_function(above)->tree.member) {
         above = run_kin(above)->parent;
     }
-    return may_mix(w, r) || (w->manifests != NULL && above != NULL && above != run_root(r));
+    return may_mix(w, r) || (w->manifests != nullptr && above != nullptr && above != run_root(r));
 }
 
 bool manifests_is_old(const struct world *w, const struct run *r)
@@ -166,13 +166,13 @@ void manifests_applied(const struct scheduler *s, const struct command *cmd)
     struct world *w = s->world;
     struct manifests *m = w->manifests;
     const struct catalog *c = core_catalog(s->core);
-    if (m == NULL || c->index <= m->index || !w->loaded || w->clients->stopped ||
+    if (m == nullptr || c->index <= m->index || !w->loaded || w->clients->stopped ||
         (cmd->type != COMMAND_DEPLOY && cmd->type != COMMAND_RELEASE_MOVE &&
          cmd->type != COMMAND_FUNCTION_ROLLBACK)) {
         return;
     }
     for (size_t k = 0; k < w->functions_count; k++) {
-        if (catalog_function_find(c, w->functions[k].name) == NULL) {
+        if (catalog_function_find(c, w->functions[k].name) == nullptr) {
             return; /* A follower that is still applying the first deploys. */
         }
     }
@@ -188,11 +188,11 @@ void manifests_applied(const struct scheduler *s, const struct command *cmd)
         const struct function *f = &w->functions[k];
         const struct catalog_function *stored = catalog_function_find(c, f->name);
         const struct catalog_revision *r = catalog_canary(stored);
-        const uint32_t v = r == NULL ? 0 : first_of(manifests_versions(w, f, &r->id));
+        const uint32_t v = r == nullptr ? 0 : first_of(manifests_versions(w, f, &r->id));
         current &= manifests_versions(w, f, &stored->current);
         canary = v > canary ? v : canary;
-        canaries[k] = r == NULL ? 0 : m->versions[v].of[k];
-        if (f == named(w) && stored->release != NULL) {
+        canaries[k] = r == nullptr ? 0 : m->versions[v].of[k];
+        if (f == named(w) && stored->release != nullptr) {
             m->ending = stored->release->record.ending != 0;
             world_trace(w, "the release of version %u is %s",
                         first_of(manifests_versions(w, f, &stored->release->record.revision)),
@@ -342,14 +342,14 @@ static void watch(struct world *w, void *data, uint64_t arg)
 void manifests_plan(struct world *w)
 {
     const uint64_t first_us = world_between(w, 1000, FIRST_MS_MAX) * MS_US;
-    world_after(w, first_us, act, NULL, world_random(w));
-    watch(w, NULL, 0);
+    world_after(w, first_us, act, nullptr, world_random(w));
+    watch(w, nullptr, 0);
 }
 
 struct manifests *manifests_new(const struct world *w)
 {
     if (!world_has(w, FEATURE_MANIFESTS)) {
-        return NULL;
+        return nullptr;
     }
     struct manifests *m = mem_must(mem_zalloc(1, sizeof *m));
     for (size_t k = 0; k < SERVICES_MAX; k++) {

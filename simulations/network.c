@@ -120,7 +120,7 @@ void network_free(struct network *n)
     DL_FOREACH_SAFE(n->packets, p, next) {
         mem_free(p);
     }
-    while (n->dials != NULL) {
+    while (n->dials != nullptr) {
         struct dial *d = n->dials;
         n->dials = d->next;
         mem_free(d);
@@ -166,7 +166,7 @@ static void end_close(struct connection *c, int side);
 static void stream_schedule(struct connection *c, int side)
 {
     struct stream *s = &c->stream[side];
-    if (s->scheduled || s->stalled || s->frames == NULL) {
+    if (s->scheduled || s->stalled || s->frames == nullptr) {
         return;
     }
     struct world *w = c->network->world;
@@ -185,7 +185,7 @@ static void push(struct connection *c, int side, enum frame_kind kind, struct by
     struct frame *f = mem_must(mem_zalloc(1, sizeof *f + payload.size));
     const struct frame *unheard = c->stream[1 - side].frames;
     f->sent_us = world_now(w);
-    f->heard_us = unheard != NULL ? unheard->sent_us : f->sent_us;
+    f->heard_us = unheard != nullptr ? unheard->sent_us : f->sent_us;
     f->kind = kind;
     f->size = payload.size;
     if (payload.size > 0) {
@@ -219,7 +219,7 @@ static void take_frame(struct connection *c, int to, const struct frame *f)
     case FRAME_HELLO:
         e->open = true;
         if (to == 1) {
-            push(c, 1, FRAME_HELLO, bytes_of(NULL, 0));
+            push(c, 1, FRAME_HELLO, bytes_of(nullptr, 0));
         } else {
             c->dial->failures = 0;
         }
@@ -244,7 +244,7 @@ static void deliver(struct world *, void *data, uint64_t side_arg)
     struct stream *s = &c->stream[side];
     s->scheduled = false;
     struct frame *f = s->frames;
-    if (f == NULL) {
+    if (f == nullptr) {
         return;
     }
     if (is_blocked(c->network, c->end[side].endpoint, c->end[1 - side].endpoint) ||
@@ -310,7 +310,7 @@ static void dial_try(struct world *w, void *data, uint64_t epoch)
                              .live = true};
     n->connections[n->connections_count++] = c;
     DL_APPEND(n->live, c);
-    push(c, 0, FRAME_HELLO, bytes_of(NULL, 0));
+    push(c, 0, FRAME_HELLO, bytes_of(nullptr, 0));
     world_after(w, HANDSHAKE_MS * MS_US, handshake_late, c, 0);
 }
 
@@ -344,7 +344,7 @@ static void end_close(struct connection *c, int side)
     bool was_open = e->open;
     e->open = false;
     e->closed = true;
-    push(c, side, FRAME_CLOSE, bytes_of(NULL, 0));
+    push(c, side, FRAME_CLOSE, bytes_of(nullptr, 0));
     if (was_open) {
         world_trace(c->network->world, "%s closed to %s", e->endpoint->name,
                     c->end[1 - side].endpoint->name);
@@ -406,7 +406,7 @@ static void cut(struct connection *c, int side, bool silently)
         c->end[1 - side].cut_us = world_now(w);
         world_after(w, short_silence_us(w), end_dead, c, (uint64_t)(1 - side));
     } else {
-        push(c, side, FRAME_CLOSE, bytes_of(NULL, 0));
+        push(c, side, FRAME_CLOSE, bytes_of(nullptr, 0));
     }
 }
 
@@ -622,11 +622,11 @@ void network_heal(struct network *n)
 bool network_is_breaking(const struct network *n)
 {
     const struct connection *c = n->live;
-    while (c != NULL &&
+    while (c != nullptr &&
            !((c->stream[0].shut && c->end[1].open) || (c->stream[1].shut && c->end[0].open))) {
         c = c->next;
     }
-    return c != NULL;
+    return c != nullptr;
 }
 
 void network_loss(struct network *n, uint32_t lost, uint32_t doubled, uint32_t late)

@@ -162,11 +162,11 @@ static void on_proposed(void *data, struct status status, const char *message, u
 static bool has_served(const struct scheduler *leader, const struct function *f)
 {
     const struct catalog_function *k = catalog_function_find(core_catalog(leader->core), f->name);
-    const struct catalog_revision *r = k == NULL ? NULL : k->revisions;
-    while (r != NULL && (r->rolled_back || !proof_may_have_served(r->proof))) {
+    const struct catalog_revision *r = k == nullptr ? nullptr : k->revisions;
+    while (r != nullptr && (r->rolled_back || !proof_may_have_served(r->proof))) {
         r = r->next;
     }
-    return r != NULL;
+    return r != nullptr;
 }
 
 static void try_deploy(struct operators *o, struct scheduler *leader)
@@ -180,7 +180,7 @@ static void try_deploy(struct operators *o, struct scheduler *leader)
     const struct step *s = &o->steps[o->next];
     /* Only an automatic rollback repairs the function, and that needs a revision that has
      * served. */
-    if (s->version == VERSION_BROKEN && s->function->drawn == NULL &&
+    if (s->version == VERSION_BROKEN && s->function->drawn == nullptr &&
         !has_served(leader, s->function)) {
         step_answered(o, STATUS_OK, "is left out: no revision is known to have served", 0);
         return;
@@ -247,7 +247,7 @@ static void try_member(struct operators *o, struct scheduler *leader)
 {
     const struct step *s = &o->steps[o->next];
     struct scheduler *who = &o->world->schedulers->each[s->version];
-    if (s->kind == STEP_JOIN && who->core == NULL) {
+    if (s->kind == STEP_JOIN && who->core == nullptr) {
         scheduler_start(who);
     }
     if (o->leave_term != replica_status(leader->replica).term) {
@@ -269,7 +269,7 @@ static void try_member(struct operators *o, struct scheduler *leader)
         return;
     }
     who->catch_up_index = replica_status(leader->replica).commit_index;
-    if (who->replica != NULL) {
+    if (who->replica != nullptr) {
         replica_catch_up(who->replica, who->catch_up_index);
     }
     struct replica_member m = {.id = who->id, .role = REPLICA_VOTER};
@@ -316,7 +316,7 @@ static void try_message(struct operators *o, struct scheduler *leader)
     char text[sizeof s->args];
     struct pair args[CONSOLE_ARGS_MAX];
     struct message m = {.type = MESSAGE_ADMIN, .request = o->try_number};
-    if (s->action != NULL) {
+    if (s->action != nullptr) {
         memcpy(text, s->args, sizeof text);
         m.admin = (struct admin){s->action, s->node, args, console_args(text, args)};
     } else {
@@ -348,11 +348,11 @@ static void step_try(struct world *w, void *data, uint64_t try_number)
     if (s->kind == STEP_CALL) {
         event_fn done = s->done;
         step_next(o);
-        done(w, NULL, 0);
+        done(w, nullptr, 0);
         return;
     }
     struct scheduler *leader = schedulers_leader(w->schedulers);
-    if (leader == NULL) {
+    if (leader == nullptr) {
         step_again(o);
         return;
     }
@@ -416,7 +416,7 @@ static void take_records(struct operators *o, const struct message *m)
     }
     step_answered(o, code, m->records.message, 0);
     if (code == STATUS_OK) {
-        done(w, NULL, 0);
+        done(w, nullptr, 0);
     }
 }
 
@@ -607,7 +607,7 @@ struct operators *operators_new(struct world *w)
     o->try_number = 1;
     const struct endpoint_events events = {
         .data = o, .opened = on_opened, .closed = on_closed, .message = on_message};
-    o->endpoint = network_endpoint(w->network, "operator", ROLE_USER, &events, NULL);
+    o->endpoint = network_endpoint(w->network, "operator", ROLE_USER, &events, nullptr);
     return o;
 }
 

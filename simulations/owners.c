@@ -118,7 +118,7 @@ void owners_adopt(const struct instance_run *i, uint64_t now_us)
 static void end_check(struct world *w, const struct owner *o, const struct outcome *m)
 {
     const bool is_lost =
-        m->state == INVOCATION_CANCELED && strstr(m->result_message, "was lost") != NULL;
+        m->state == INVOCATION_CANCELED && strstr(m->result_message, "was lost") != nullptr;
     if (world_has(w, FEATURE_FREEZES) && is_lost && !id_is_zero(o->instance)) {
         world_fail(w, "hold %08x has ended without a cause: %s", world_short(o->hold),
                    m->result_message);
@@ -205,7 +205,7 @@ static void on_turn(struct world *w, void *data, uint64_t arg)
     if (w->clients->stopped) {
         return;
     }
-    if (leader != NULL && !endpoint_paused(w->network, leader->endpoint)) {
+    if (leader != nullptr && !endpoint_paused(w->network, leader->endpoint)) {
         owner_act(w, leader, (uint32_t)world_below(w, OWNERS));
     }
     world_after(w, world_between(w, 1, 60) * MS_US, on_turn, data, arg);
@@ -218,5 +218,5 @@ void owners_plan(struct world *w)
     for (size_t n = 0; n < OWNERS; n++) {
         w->owners->each[n].function = &functions[n < OWNERS - 2 ? 0 : n - (OWNERS - 3)];
     }
-    world_after(w, 1, on_turn, NULL, 0);
+    world_after(w, 1, on_turn, nullptr, 0);
 }

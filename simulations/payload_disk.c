@@ -88,13 +88,13 @@ static struct disk_file *find(const struct payload_store *d, const struct digest
 {
     struct disk_file *f;
     HASH_FIND(hh, d->files, digest, sizeof *digest, f);
-    return f == NULL || f->deleted ? NULL : f;
+    return f == nullptr || f->deleted ? nullptr : f;
 }
 
 void payload_disk_each(const struct payload_store *d, void (*fn)(void *data, struct bytes payload),
                        void *data)
 {
-    for (const struct disk_file *f = d->files; f != NULL; f = f->hh.next) {
+    for (const struct disk_file *f = d->files; f != nullptr; f = f->hh.next) {
         fn(data, bytes_of(f->data.data, f->data.size));
     }
 }
@@ -140,7 +140,7 @@ void payload_disk_end(struct payload_store *d)
 {
     struct disk_work *k = d->works;
     d->ending = true;
-    while (k != NULL) {
+    while (k != nullptr) {
         if (!k->over) {
             work_do(k);
             k = d->works;
@@ -150,9 +150,9 @@ void payload_disk_end(struct payload_store *d)
     }
     d->ending = false;
     d->life++;
-    d->kick = NULL;
+    d->kick = nullptr;
     d->kicked = false;
-    for (struct disk_file *f = d->files; f != NULL; f = f->hh.next) {
+    for (struct disk_file *f = d->files; f != nullptr; f = f->hh.next) {
         f->deleted = f->deleted && world_chance(d->world, 500);
     }
 }
@@ -171,7 +171,7 @@ int sim_async_init(uv_loop_t *loop, uv_async_t *async, uv_async_cb cb)
 static void on_kick(struct world *w, void *data, uint64_t life)
 {
     struct payload_store *d = data;
-    if (d->life != life || d->kick == NULL) {
+    if (d->life != life || d->kick == nullptr) {
         return;
     }
     if (d->process->paused_until_us > world_now(w)) {
@@ -195,7 +195,7 @@ int sim_async_send(uv_async_t *async)
 void sim_close(uv_handle_t *handle, uv_close_cb cb)
 {
     struct payload_store *d = handle->loop->data;
-    d->kick = NULL;
+    d->kick = nullptr;
     cb(handle);
 }
 
@@ -219,7 +219,7 @@ struct status sim_store_put(struct payload_store *d, const struct digest *digest
     if (too_late(d)) {
         return status_fail(msg, STATUS_IO, "the process has ended");
     }
-    if (f == NULL) {
+    if (f == nullptr) {
         f = mem_must(mem_zalloc(1, sizeof *f));
         f->digest = *digest;
         HASH_ADD(hh, d->files, digest, sizeof f->digest, f);
@@ -236,7 +236,7 @@ struct status sim_store_get(struct payload_store *d, const struct digest *digest
                             struct buffer *out, struct errmsg *msg)
 {
     struct disk_file *f = find(d, digest);
-    if (f == NULL) {
+    if (f == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND, "no such payload");
     }
     if (f->damaged) {
@@ -250,14 +250,14 @@ struct status sim_store_get(struct payload_store *d, const struct digest *digest
 
 bool sim_store_has(const struct payload_store *d, const struct digest *digest)
 {
-    return find(d, digest) != NULL;
+    return find(d, digest) != nullptr;
 }
 
 struct status sim_store_delete(struct payload_store *d, const struct digest *digest,
                                struct errmsg *)
 {
     struct disk_file *f = find(d, digest);
-    if (f != NULL && !too_late(d)) {
+    if (f != nullptr && !too_late(d)) {
         f->deleted = true;
     }
     return status_ok();
@@ -280,7 +280,7 @@ struct status sim_store_each(struct payload_store *d,
                              void *data, struct errmsg *)
 {
     uint64_t now = world_now(d->world);
-    for (const struct disk_file *f = d->files; f != NULL; f = f->hh.next) {
+    for (const struct disk_file *f = d->files; f != nullptr; f = f->hh.next) {
         /* The caller compares with the machine's clock: long ago, or in the future. */
         int64_t written_s = now - f->put_us > OLD_MS * MS_US ? 0 : INT64_MAX;
         if (!f->deleted && !fn(data, &f->digest, f->data.size, written_s)) {
@@ -302,7 +302,7 @@ void sim_store_key_names(struct payload_store *)
 struct payload_store_stats sim_store_stats(struct payload_store *d)
 {
     struct payload_store_stats stats = {.corrupt = d->corrupt};
-    for (const struct disk_file *f = d->files; f != NULL; f = f->hh.next) {
+    for (const struct disk_file *f = d->files; f != nullptr; f = f->hh.next) {
         stats.count += !f->deleted;
         stats.bytes += f->deleted ? 0 : f->data.size;
     }
@@ -336,5 +336,5 @@ void payload_disk_harm(struct payload_store *d, uint32_t permille, bool damaged,
 const struct buffer *payload_disk_find(const struct payload_store *d, const struct digest *digest)
 {
     const struct disk_file *f = find(d, digest);
-    return f == NULL || f->damaged ? NULL : &f->data;
+    return f == nullptr || f->damaged ? nullptr : &f->data;
 }

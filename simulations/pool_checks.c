@@ -61,7 +61,7 @@ static void max_check(struct world *w)
 {
     struct pool_checks *k = w->pools->checks;
     uint32_t names = 0;
-    for (const struct host *h = w->cloud->hosts; h != NULL; h = h->next) {
+    for (const struct host *h = w->cloud->hosts; h != nullptr; h = h->next) {
         names += !h->unasked && host_find(w->cloud, h->name) == h;
         k->outdated_us = !h->unasked && is_outdated(w, h) ? world_now(w) : k->outdated_us;
     }
@@ -73,9 +73,9 @@ static void max_check(struct world *w)
 uint32_t pool_checks_nodes_lost(const struct world *w, const struct catalog *c)
 {
     uint32_t lost = 0;
-    for (const struct catalog_node *n = c->nodes; n != NULL; n = n->hh.next) {
+    for (const struct catalog_node *n = c->nodes; n != nullptr; n = n->hh.next) {
         const struct agent *a = agents_find(w->agents, n->name);
-        lost += a->core == NULL || agent_core_leader(a->core) == 0;
+        lost += a->core == nullptr || agent_core_leader(a->core) == 0;
     }
     return lost;
 }
@@ -84,12 +84,12 @@ uint32_t pool_checks_nodes_lost(const struct world *w, const struct catalog *c)
 static bool namesake_finishes_work(const struct cloud *cloud, const struct host *h)
 {
     const struct host *other = cloud->hosts;
-    while (other != NULL &&
+    while (other != nullptr &&
            !(strcmp(other->name, h->name) == 0 && other->leaving && host_is_connected(other) &&
              agent_core_stats(other->agent->core).attempts > 0)) {
         other = other->next;
     }
-    return other != NULL;
+    return other != nullptr;
 }
 
 /* A machine that is no connected node is of no use. Time does not count while nobody can remove it:
@@ -100,11 +100,11 @@ static void surplus_check(struct world *w, const struct catalog *c)
     const struct cloud *cloud = w->cloud;
     const bool possible =
         cloud->runners[0].life + cloud->runners[1].life != 0 && cloud->calls_failing == 0;
-    for (struct host *h = cloud->hosts; h != NULL && possible; h = h->next) {
+    for (struct host *h = cloud->hosts; h != nullptr && possible; h = h->next) {
         if (host_is_connected(h)) {
             h->useless_s = 0;
         } else if (!namesake_finishes_work(cloud, h) &&
-                   (catalog_node_find(c, h->name) == NULL || pool_checks_nodes_lost(w, c) < 2)) {
+                   (catalog_node_find(c, h->name) == nullptr || pool_checks_nodes_lost(w, c) < 2)) {
             h->useless_s++;
         }
         if (h->useless_s > POOL_SURPLUS_S) {
@@ -115,7 +115,7 @@ static void surplus_check(struct world *w, const struct catalog *c)
 
 void pool_checks_removing(struct world *w, const struct host *h)
 {
-    if (h->agent == NULL || h->agent->core == NULL || (h->was_cut && !host_is_connected(h))) {
+    if (h->agent == nullptr || h->agent->core == nullptr || (h->was_cut && !host_is_connected(h))) {
         return;
     }
     const struct agent_core_stats s = agent_core_stats(h->agent->core);
@@ -127,9 +127,9 @@ void pool_checks_removing(struct world *w, const struct host *h)
 /* Other faults stop instances for their own reasons. */
 void pool_checks_stopping(struct world *w, const struct instance_run *i)
 {
-    const struct host *h = w->cloud == NULL ? NULL : host_find(w->cloud, i->agent->name);
+    const struct host *h = w->cloud == nullptr ? nullptr : host_find(w->cloud, i->agent->name);
     const bool calm = (w->features & feature_faults() & ~FEATURE_BIT(CLOUD_FAULTS)) == 0;
-    if (h != NULL && h->agent == i->agent && h->leaving && !h->was_cut && i->running > 0 &&
+    if (h != nullptr && h->agent == i->agent && h->leaving && !h->was_cut && i->running > 0 &&
         i->function->tree.callees_count == 0 && (calm || w->pools->healthy)) {
         VIOLATE(w, "an instance on %s was stopped with work on it", h->name);
     }
@@ -165,11 +165,11 @@ void pool_checks_adding(struct world *w, const char *name)
     const struct pools *p = w->pools;
     struct pool_checks *k = p->checks;
     uint32_t serving = 0, least = p->min;
-    for (const struct host *h = w->cloud->hosts; h != NULL; h = h->next) {
+    for (const struct host *h = w->cloud->hosts; h != nullptr; h = h->next) {
         serving += !h->leaving;
     }
     for (const struct function *f = w->functions; f < w->functions + w->functions_count; f++) {
-        least = f->spread != NULL && f->scale_min > least ? f->scale_min : least;
+        least = f->spread != nullptr && f->scale_min > least ? f->scale_min : least;
     }
     if (!is_healthy(w) || serving < least || is_within(w, k->worked_us, WORK_S) ||
         is_within(w, k->outdated_us, WORK_S)) {
@@ -192,12 +192,12 @@ static bool is_needed(const struct world *w, const struct instance_run *i)
 static void empty_check(struct world *w)
 {
     uint32_t empty = 0;
-    for (struct host *h = w->cloud->hosts; h != NULL; h = h->next) {
-        const struct instance_run *i = h->agent != NULL ? h->agent->instances : NULL;
-        while (i != NULL && !is_needed(w, i)) {
+    for (struct host *h = w->cloud->hosts; h != nullptr; h = h->next) {
+        const struct instance_run *i = h->agent != nullptr ? h->agent->instances : nullptr;
+        while (i != nullptr && !is_needed(w, i)) {
             i = i->next;
         }
-        h->empty_s = i == NULL && w->pools->steady ? h->empty_s + 1 : 0;
+        h->empty_s = i == nullptr && w->pools->steady ? h->empty_s + 1 : 0;
         empty += h->empty_s > EMPTY_S;
     }
     if (empty > EMPTY_MAX && hosts_count(w->cloud) > w->pools->min + EMPTY_MAX) {
@@ -213,10 +213,10 @@ static uint32_t nodes_with(const struct world *w, const struct function *f)
     uint32_t nodes = 0;
     for (const struct agent *a = w->agents->each; a < w->agents->each + w->agents->count; a++) {
         const struct instance_run *i = a->instances;
-        while (i != NULL && (i->gone || i->function != f)) {
+        while (i != nullptr && (i->gone || i->function != f)) {
             i = i->next;
         }
-        nodes += i != NULL;
+        nodes += i != nullptr;
     }
     return nodes;
 }
@@ -224,19 +224,19 @@ static uint32_t nodes_with(const struct world *w, const struct function *f)
 static void leaving_check(struct world *w, const struct host *h)
 {
     uint32_t serving = 0;
-    for (const struct host *other = w->cloud->hosts; other != NULL; other = other->next) {
-        serving += other->agent != NULL && !other->leaving;
+    for (const struct host *other = w->cloud->hosts; other != nullptr; other = other->next) {
+        serving += other->agent != nullptr && !other->leaving;
     }
     if (serving < w->pools->min) {
         VIOLATE(w, "%s leaves before a successor serves, so %u of min %u are left", h->name,
                 serving, w->pools->min);
     }
     const struct instance_run *i = h->agent->instances;
-    for (; i != NULL && !is_outdated(w, h); i = i->next) {
+    for (; i != nullptr && !is_outdated(w, h); i = i->next) {
         const struct function *f = i->function;
         struct promise *p = &w->pools->checks->promises[f - w->functions];
         if (!i->gone && !i->stopping && i->ready) {
-            const uint32_t nodes = f->spread != NULL ? nodes_with(w, f) : 0;
+            const uint32_t nodes = f->spread != nullptr ? nodes_with(w, f) : 0;
             const uint64_t used_us = i->running > 0 ? world_now(w) : i->returned_us;
             *p = (struct promise){.nodes = nodes < f->scale_min ? nodes : f->scale_min,
                                   .idle_us = used_us == 0 ? 0 : used_us + f->idle_ms * MS_US};
@@ -269,14 +269,14 @@ void pool_checks_moved(struct world *w, const struct command_machine_move *move)
         VIOLATE(w, "the pool changed under a steady load: %s is %s: %s", move->name,
                 machine_state_name(move->state), move->why);
     }
-    for (struct host *h = w->cloud->hosts; h != NULL; h = h->next) {
+    for (struct host *h = w->cloud->hosts; h != nullptr; h = h->next) {
         if (strcmp(h->name, move->name) != 0) {
             continue;
         }
         h->leaving = move->state == MACHINE_LEAVING || move->state == MACHINE_REMOVING;
         if (move->state == MACHINE_REMOVING) {
             pool_checks_removing(w, h);
-        } else if (h->leaving && h->agent != NULL && is_healthy(w)) {
+        } else if (h->leaving && h->agent != nullptr && is_healthy(w)) {
             leaving_check(w, h);
         }
     }

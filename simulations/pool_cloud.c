@@ -41,14 +41,14 @@ static void host_boot(struct world *w, void *data, uint64_t arg)
 {
     struct host *h = data;
     const struct scheduler *leader = schedulers_leader(w->schedulers);
-    if (leader == NULL) {
+    if (leader == nullptr) {
         world_after(w, SECOND_US, host_boot, h, arg);
         return;
     }
     const struct catalog_machine *m = catalog_machine_find(core_catalog(leader->core), h->name);
     if (w->agents->count + 1 >= AGENTS_MAX) {
         world_fail(w, "the pool has gone through %u machines", w->agents->count);
-    } else if (h->ended_us == 0 && agents_find(w->agents, h->name) == NULL && m != NULL &&
+    } else if (h->ended_us == 0 && agents_find(w->agents, h->name) == nullptr && m != nullptr &&
                (m->state == MACHINE_WANTED || m->state == MACHINE_BOOTING)) {
         h->agent = host_agent_add(w, h->name);
         h->agent->inventory.state = w->cloud->gpu_state;
@@ -74,7 +74,7 @@ struct host *host_create(struct cloud *c, const char *name, bool joins)
 struct host *host_find(const struct cloud *c, const char *name)
 {
     struct host *h = c->hosts;
-    while (h != NULL && strcmp(h->name, name) != 0) {
+    while (h != nullptr && strcmp(h->name, name) != 0) {
         h = h->next;
     }
     return h;
@@ -90,13 +90,14 @@ uint32_t hosts_count(const struct cloud *c)
 
 bool host_is_connected(const struct host *h)
 {
-    return h->agent != NULL && h->agent->core != NULL && agent_core_leader(h->agent->core) != 0;
+    return h->agent != nullptr && h->agent->core != nullptr &&
+           agent_core_leader(h->agent->core) != 0;
 }
 
 static void cut_update(struct world *w, void *data, uint64_t)
 {
     const struct host *h = data;
-    for (uint32_t s = 0; s < w->schedulers->count && h->agent != NULL; s++) {
+    for (uint32_t s = 0; s < w->schedulers->count && h->agent != nullptr; s++) {
         struct endpoint *scheduler = w->schedulers->each[s].endpoint;
         network_block(w->network, scheduler, h->agent->endpoint, world_now(w) < h->cut_until_us);
         network_block(w->network, h->agent->endpoint, scheduler, world_now(w) < h->cut_until_us);
@@ -105,7 +106,7 @@ static void cut_update(struct world *w, void *data, uint64_t)
 
 void host_cut(struct host *h, uint64_t for_us)
 {
-    if (h->agent != NULL) {
+    if (h->agent != nullptr) {
         struct world *w = h->agent->world;
         h->was_cut = true;
         h->cut_until_us = world_now(w) + for_us;
@@ -116,9 +117,9 @@ void host_cut(struct host *h, uint64_t for_us)
 
 void host_agent_kill(struct host *h)
 {
-    if (h->agent != NULL) {
+    if (h->agent != nullptr) {
         agent_retire(h->agent);
-        h->agent = NULL;
+        h->agent = nullptr;
     }
 }
 
@@ -135,7 +136,7 @@ void cloud_applied(const struct scheduler *s, const struct command *cmd, struct 
 {
     struct cloud *c = s->world->cloud;
     const struct catalog *state = core_catalog(s->core);
-    if (c == NULL || state->index <= c->index) {
+    if (c == nullptr || state->index <= c->index) {
         return;
     }
     c->index = state->index;
@@ -147,10 +148,10 @@ void cloud_applied(const struct scheduler *s, const struct command *cmd, struct 
         c->moved_us = world_now(c->world);
         pool_checks_moved(c->world, move);
     }
-    for (struct host *h = c->hosts; h != NULL; h = h->next) {
+    for (struct host *h = c->hosts; h != nullptr; h = h->next) {
         const struct catalog_machine *m = catalog_machine_find(state, h->name);
-        if ((m == NULL || m->state == MACHINE_REMOVING) &&
-            catalog_node_find(state, h->name) == NULL) {
+        if ((m == nullptr || m->state == MACHINE_REMOVING) &&
+            catalog_node_find(state, h->name) == nullptr) {
             host_agent_kill(h);
         }
     }
@@ -161,11 +162,11 @@ void cloud_applied(const struct scheduler *s, const struct command *cmd, struct 
 static void add(struct cloud *c, struct provider_call *call)
 {
     struct world *w = c->world;
-    if (host_find(c, call->machine) != NULL) {
+    if (host_find(c, call->machine) != nullptr) {
         return;
     }
     if (c->faults.quota != 0 && hosts_count(c) >= c->faults.quota) {
-        call->error = call->error != NULL ? call->error : "quota";
+        call->error = call->error != nullptr ? call->error : "quota";
         return;
     }
     pool_checks_adding(w, call->machine);
@@ -183,7 +184,8 @@ static void call_act(struct world *w, void *data, uint64_t)
     if (strcmp(call->verb, "add") == 0) {
         add(w->cloud, call);
     }
-    while (strcmp(call->verb, "remove") == 0 && (h = host_find(w->cloud, call->machine)) != NULL) {
+    while (strcmp(call->verb, "remove") == 0 &&
+           (h = host_find(w->cloud, call->machine)) != nullptr) {
         pool_checks_removing(w, h);
         world_trace(w, "the provider ends %s", h->name);
         host_end(w->cloud, h);
@@ -199,7 +201,7 @@ struct listing {
 static void list(const struct cloud *c, const struct host *hosts, struct listing *l)
 {
     const uint64_t lag_us = c->faults.list_lag_s * SECOND_US, now_us = world_now(c->world);
-    for (const struct host *h = hosts; h != NULL && !c->faults.list_empty; h = h->next) {
+    for (const struct host *h = hosts; h != nullptr && !c->faults.list_empty; h = h->next) {
         if (h->created_us + lag_us <= now_us &&
             (h->ended_us == 0 || h->ended_us + lag_us > now_us)) {
             CHECK(l->count < ROWS_MAX);
@@ -221,10 +223,11 @@ static void runner_send(struct runner *r, const struct message *m)
     struct scheduler *leader = schedulers_leader(all), *to = leader;
     const uint32_t number = (uint32_t)(r - r->cloud->runners);
     for (struct scheduler *s = all->each; s < all->each + all->count && number == 1; s++) {
-        to = s != leader && s->core != NULL && !scheduler_paused(s) && core_is_leader(s->core) ? s
-                                                                                               : to;
+        to = s != leader && s->core != nullptr && !scheduler_paused(s) && core_is_leader(s->core)
+                 ? s
+                 : to;
     }
-    if (to != NULL) {
+    if (to != nullptr) {
         console_send(to, 1 + number, m, (struct console_listener){orders_receive, r});
     }
 }
@@ -240,7 +243,7 @@ static void call_answer(struct world *w, void *data, uint64_t)
     struct listing *l = mem_must(mem_zalloc(1, sizeof *l));
     call->runner->running--;
     l->args[l->count++] = (struct pair){.key = "order", .value = call->order};
-    if (call->error != NULL) {
+    if (call->error != nullptr) {
         world_trace(w, "%s %s fails: %s", call->verb, call->machine, call->error);
         l->args[l->count++] = (struct pair){.key = "error", .value = call->error};
     } else if (strcmp(call->verb, "list") == 0) {
@@ -260,8 +263,8 @@ static void fate_draw(struct cloud *c, struct provider_call *call)
     const bool adds = strcmp(call->verb, "add") == 0;
     uint64_t answers_us = world_below(w, 3 * SECOND_US), acts_us = answers_us;
     c->adds += adds;
-    if (adds && (f->error != NULL || strcmp(call->image, IMAGE_MISTYPED) == 0)) {
-        call->error = f->error != NULL ? f->error : "invalid";
+    if (adds && (f->error != nullptr || strcmp(call->image, IMAGE_MISTYPED) == 0)) {
+        call->error = f->error != nullptr ? f->error : "invalid";
         acts_us = NEVER_US;
     } else if (world_chance(w, f->fail)) {
         call->error = "internal";
@@ -273,7 +276,7 @@ static void fate_draw(struct cloud *c, struct provider_call *call)
         answers_us = KILL_S * SECOND_US;
         acts_us = world_below(w, STALL_S_MAX * SECOND_US);
     }
-    call->failing = !adds && call->error != NULL;
+    call->failing = !adds && call->error != nullptr;
     c->calls_failing += call->failing;
     if (acts_us != NEVER_US) {
         world_after(w, acts_us, call_act, call, 0);
@@ -334,7 +337,7 @@ void runner_kill(struct cloud *c, size_t runner)
 struct cloud *cloud_new(struct world *w)
 {
     if (!world_has(w, FEATURE_POOLS)) {
-        return NULL;
+        return nullptr;
     }
     struct cloud *c = mem_must(mem_zalloc(1, sizeof *c));
     *c = (struct cloud){.world = w, .boot_s = 60};
@@ -344,7 +347,7 @@ struct cloud *cloud_new(struct world *w)
 
 void cloud_free(struct cloud *c)
 {
-    if (c == NULL) {
+    if (c == nullptr) {
         return;
     }
     struct host *h, *next;
@@ -352,7 +355,7 @@ void cloud_free(struct cloud *c)
     DL_FOREACH_SAFE(c->hosts, h, next) {
         mem_free(h);
     }
-    for (struct provider_call *rest; c->calls != NULL; c->calls = rest) {
+    for (struct provider_call *rest; c->calls != nullptr; c->calls = rest) {
         rest = c->calls->next;
         mem_free(c->calls);
     }

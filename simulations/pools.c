@@ -89,12 +89,12 @@ static void options_mistype(struct world *w)
 {
     (void)snprintf(w->pools->image, IMAGE_BYTES, IMAGE_MISTYPED);
     pool_set(w, "");
-    world_after(w, MISTYPED_S * SECOND_US, typo_fix, NULL, 0);
+    world_after(w, MISTYPED_S * SECOND_US, typo_fix, nullptr, 0);
 }
 
 static void leader_change(struct world *w)
 {
-    schedulers_transfer(w, NULL, 0);
+    schedulers_transfer(w, nullptr, 0);
 }
 
 /* A machine counts against max from its order until the leader is sure that it is gone. */
@@ -103,8 +103,8 @@ bool pools_can_grow(const struct world *w)
     const struct catalog *c = core_catalog(schedulers_leader(w->schedulers)->core);
     const struct pools *p = w->pools;
     bool can = HASH_COUNT(c->machines) < p->max && strcmp(p->image, IMAGE_MISTYPED) != 0;
-    for (const struct host *h = w->cloud->hosts; h != NULL; h = h->next) {
-        can = can && h->agent != NULL;
+    for (const struct host *h = w->cloud->hosts; h != nullptr; h = h->next) {
+        can = can && h->agent != nullptr;
     }
     return can;
 }
@@ -185,7 +185,7 @@ static void runner_crash(struct world *w)
 {
     const uint64_t runner = world_below(w, POOL_RUNNERS);
     runner_kill(w->cloud, runner);
-    world_after(w, world_below(w, 120 * SECOND_US), runner_back, NULL, runner);
+    world_after(w, world_below(w, 120 * SECOND_US), runner_back, nullptr, runner);
 }
 
 static void stray_start(struct world *w)
@@ -202,7 +202,7 @@ static void host_harm(struct world *w)
     for (uint64_t skip = world_between(w, 0, hosts_count(w->cloud)); skip > 0; skip--) {
         h = h->next;
     }
-    if (h == NULL) {
+    if (h == nullptr) {
         return;
     }
     const uint64_t kind = world_below(w, 3);
@@ -233,7 +233,7 @@ static void fault(struct world *w, void *data, uint64_t random)
 void pools_plan_faults(struct world *w)
 {
     provider_change(w);
-    world_after(w, SECOND_US, fault, NULL, world_random(w));
+    world_after(w, SECOND_US, fault, nullptr, world_random(w));
 }
 
 /* ---- The stages after the faults ---- */
@@ -242,12 +242,12 @@ void pools_plan_faults(struct world *w)
 static void heal_begin(struct world *w, struct scheduler *leader)
 {
     const struct catalog *c = core_catalog(leader->core);
-    w->cloud->faults = (struct cloud_faults){.error = NULL};
+    w->cloud->faults = (struct cloud_faults){.error = nullptr};
     levels_draw(w, 50);
     w->pools->ages = false;
-    typo_fix(w, NULL, 0);
+    typo_fix(w, nullptr, 0);
     pool_set(w, "");
-    for (const struct catalog_node *n = c->nodes; n != NULL; n = n->hh.next) {
+    for (const struct catalog_node *n = c->nodes; n != nullptr; n = n->hh.next) {
         if (agents_find(w->agents, n->name)->retired && pool_checks_nodes_lost(w, c) > 1) {
             operators_admin(w->operators, world_now(w), "node.remove", n->name, "%s", "");
         }
@@ -260,12 +260,12 @@ static bool is_settled(struct world *w, struct scheduler *leader)
     char expected[96];
     const uint32_t count = hosts_count(w->cloud);
     bool settled = world_now(w) > w->cloud->moved_us + QUIET_S * SECOND_US;
-    for (const struct host *h = w->cloud->hosts; h != NULL; h = h->next) {
+    for (const struct host *h = w->cloud->hosts; h != nullptr; h = h->next) {
         settled = settled && host_is_connected(h) && strcmp(h->image, w->pools->image) == 0;
     }
     (void)snprintf(expected, sizeof expected, " machines=%u ready=%u booting=0 leaving=0 lost=0 ",
                    count, count);
-    return settled && strstr(console_query(leader, "pool", POOL_NAME), expected) != NULL;
+    return settled && strstr(console_query(leader, "pool", POOL_NAME), expected) != nullptr;
 }
 
 /* Spare capacity follows the growth of the last hours, which a new leader has not seen. It counts
@@ -278,7 +278,7 @@ static void history_begin(struct world *w, struct scheduler *leader)
     operators_admin(w->operators, world_now(w), "pool.resume", POOL_NAME, "%s", "");
     w->pools->healthy = true;
     w->pools->lasts_s = HISTORY_BOOTS * (boot_s + ADD_S) + QUIET_S / 2;
-    world_after(w, SECOND_US, schedulers_transfer, NULL, 0);
+    world_after(w, SECOND_US, schedulers_transfer, nullptr, 0);
 }
 
 static void steady_begin(struct world *w, struct scheduler *)
@@ -287,7 +287,7 @@ static void steady_begin(struct world *w, struct scheduler *)
     world_trace(w, "steady with %u machines", hosts_count(w->cloud));
     p->steady = true;
     p->lasts_s = world_chance(w, 100) ? LONG_STEADY_S : STEADY_S;
-    world_after(w, world_below(w, p->lasts_s * SECOND_US), schedulers_transfer, NULL, 0);
+    world_after(w, world_below(w, p->lasts_s * SECOND_US), schedulers_transfer, nullptr, 0);
 }
 
 static void unloaded_begin(struct world *w, struct scheduler *)
@@ -309,7 +309,7 @@ static bool has_no_work(struct world *w, struct scheduler *)
 static void shrinking_begin(struct world *w, struct scheduler *)
 {
     w->pools->lasts_s = UNLOADED_S;
-    world_after(w, world_below(w, UNLOADED_S * SECOND_US), schedulers_transfer, NULL, 0);
+    world_after(w, world_below(w, UNLOADED_S * SECOND_US), schedulers_transfer, nullptr, 0);
 }
 
 static bool is_at_min(struct world *w, struct scheduler *)
@@ -337,11 +337,11 @@ static void deletion_begin(struct world *w, struct scheduler *)
 static bool is_deleted(struct world *w, struct scheduler *leader)
 {
     const struct catalog *c = core_catalog(leader->core);
-    if (c->pools == NULL &&
-        (w->cloud->hosts != NULL || c->machines != NULL || pool_checks_nodes_lost(w, c) > 0)) {
+    if (c->pools == nullptr && (w->cloud->hosts != nullptr || c->machines != nullptr ||
+                                pool_checks_nodes_lost(w, c) > 0)) {
         invariants_violate(w, INVARIANT_POOLS, "the deleted pool has left machines or nodes");
     }
-    return c->pools == NULL;
+    return c->pools == nullptr;
 }
 
 static const struct stage {
@@ -352,10 +352,10 @@ static const struct stage {
 } stages[] = {
     {heal_begin, is_settled, HEAL_S, "the pool has not settled"},
     {history_begin, is_settled, HEAL_S, "the pool has not settled under a new leader"},
-    {steady_begin, NULL, 0, NULL},
+    {steady_begin, nullptr, 0, nullptr},
     {unloaded_begin, has_no_work, POOL_SURPLUS_S, "work is left"},
     {shrinking_begin, is_at_min, POOL_SURPLUS_S, "idle surplus machines live"},
-    {surge_begin, NULL, 0, NULL},
+    {surge_begin, nullptr, 0, nullptr},
     {deletion_begin, is_deleted, POOL_SURPLUS_S, "the pool is not deleted"},
 };
 
@@ -376,7 +376,7 @@ static void stage_step(struct world *w, struct scheduler *leader)
     if (age_s < p->lasts_s) {
         return;
     }
-    if (s->is_done == NULL || s->is_done(w, leader)) {
+    if (s->is_done == nullptr || s->is_done(w, leader)) {
         p->stage++;
         p->stage_us = 0;
     } else if (age_s > p->lasts_s + s->limit_s) {
@@ -391,17 +391,17 @@ static void step(struct world *w, void *data, uint64_t number)
     struct scheduler *leader = schedulers_leader(w->schedulers);
     if (p->stage == STAGES) {
         agents_start_large(w->agents);
-        p->then(w, NULL, world_now(w));
+        p->then(w, nullptr, world_now(w));
         return;
     }
     world_after(w, SECOND_US / STEPS_PER_S, step, data, number + 1);
     load_step(w, number);
-    if (number % STEPS_PER_S != 0 || leader == NULL) {
+    if (number % STEPS_PER_S != 0 || leader == nullptr) {
         return;
     }
     ledger_sample(w);
     pool_checks_sample(w, core_catalog(leader->core));
-    if (p->then != NULL) {
+    if (p->then != nullptr) {
         stage_step(w, leader);
     }
 }
@@ -417,8 +417,8 @@ void pools_plan(struct world *w)
 {
     w->pools->healthy = !world_has_faults(w);
     load_change(w);
-    world_after(w, CHANGE_EVERY_S * SECOND_US, change, NULL, world_random(w));
-    world_after(w, 1, step, NULL, 0);
+    world_after(w, CHANGE_EVERY_S * SECOND_US, change, nullptr, world_random(w));
+    world_after(w, 1, step, nullptr, 0);
 }
 
 void pools_deploy(struct world *w)
@@ -450,7 +450,7 @@ void pools_deploy(struct world *w)
 struct pools *pools_new(struct world *w)
 {
     if (!world_has(w, FEATURE_POOLS)) {
-        return NULL;
+        return nullptr;
     }
     struct pools *p = mem_must(mem_zalloc(1, sizeof *p));
     size_t count = 0;
@@ -484,7 +484,7 @@ struct pools *pools_new(struct world *w)
 
 void pools_free(struct pools *p)
 {
-    if (p != NULL) {
+    if (p != nullptr) {
         arena_close(&p->specs);
         mem_free(p->checks);
         mem_free(p);

@@ -35,9 +35,9 @@ void population_open(struct world *w, uint64_t seed)
     w->services = services_new(w);
     w->pools = pools_new(w);
     w->contention = contention_new(w);
-    w->snapshot_threshold = never                   ? SNAPSHOT_NEVER
-                            : w->contention != NULL ? SNAPSHOT_RARELY
-                                                    : SNAPSHOT_OFTEN;
+    w->snapshot_threshold = never                      ? SNAPSHOT_NEVER
+                            : w->contention != nullptr ? SNAPSHOT_RARELY
+                                                       : SNAPSHOT_OFTEN;
     w->ledger = ledger_new(w);
     w->manifests = manifests_new(w);
     w->network = network_new(w, seed);
@@ -65,7 +65,7 @@ void population_start(struct world *w)
 {
     schedulers_start(w->schedulers);
     agents_start(w->agents);
-    if (w->gateways != NULL) {
+    if (w->gateways != nullptr) {
         gateways_start(w);
     }
 }
@@ -73,7 +73,7 @@ void population_start(struct world *w)
 void population_close(struct world *w)
 {
     fairness_free(w->fairness);
-    w->fairness = NULL;
+    w->fairness = nullptr;
     gateways_free(w->gateways);
     schedulers_free(w->schedulers);
     agents_free(w->agents);

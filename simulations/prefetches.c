@@ -29,28 +29,28 @@ bool prefetches_spec_fill(struct scheduler *leader, const struct digest *revisio
     char *ref = mem_must(arena_alloc(a, IMAGE_REF_BYTES));
     image_ref_format(image.name, &image.digest, ref);
     spec->image = ref;
-    if (images_find_pinned(&core_catalog(leader->core)->images, spec->name, ref) != NULL) {
+    if (images_find_pinned(&core_catalog(leader->core)->images, spec->name, ref) != nullptr) {
         return true;
     }
     const struct command put = {
         .type = COMMAND_IMAGE_PUT, .by = "user/operator", .command_image_put = {.spec = &image}};
-    core_submit(leader->core, scheduler_time(leader), &put, ignore_outcome, NULL);
+    core_submit(leader->core, scheduler_time(leader), &put, ignore_outcome, nullptr);
     return false;
 }
 
 /* The function's entry, or else a free entry. */
 static struct prefetch_run *run_find(struct agent *a, const struct function *f)
 {
-    struct prefetch_run *unused = NULL;
+    struct prefetch_run *unused = nullptr;
     for (struct prefetch_run *r = a->prefetches; r < a->prefetches + AGENT_PREFETCHES_MAX; r++) {
         if (r->function == f) {
             return r;
         }
-        if (r->function == NULL) {
+        if (r->function == nullptr) {
             unused = r;
         }
     }
-    CHECK(unused != NULL);
+    CHECK(unused != nullptr);
     return unused;
 }
 
@@ -59,9 +59,9 @@ void prefetches_take(struct agent *a, const struct prefetch *m)
     struct world *w = a->world;
     const uint64_t now_us = world_now(w);
     const struct function *f = function_find(w, m->function);
-    CHECK(f != NULL && m->sources_count == m->images_count);
+    CHECK(f != nullptr && m->sources_count == m->images_count);
     struct prefetch_run *r = run_find(a, f);
-    const bool is_same = r->function != NULL && digest_compare(&r->revision, &m->revision) == 0;
+    const bool is_same = r->function != nullptr && digest_compare(&r->revision, &m->revision) == 0;
     const bool is_held = is_same && now_us < r->held_until_us;
     if (!is_held && m->images_count == 0) {
         return;
@@ -111,7 +111,7 @@ void prefetches_interrupt(struct agent *a)
     for (struct prefetch_run *r = a->prefetches; r < a->prefetches + AGENT_PREFETCHES_MAX; r++) {
         r->held_until_us = 0;
         if (world_now(a->world) < r->ends_us) {
-            r->function = NULL;
+            r->function = nullptr;
         }
     }
 }
@@ -120,7 +120,7 @@ void prefetches_check_stop(struct agent *a, const struct stop *m)
 {
     struct world *w = a->world;
     const struct instance_run *i = instance_run_find(a, m->instance);
-    if (!world_has(w, FEATURE_IMAGES) || i == NULL || !i->ready || i->stopping ||
+    if (!world_has(w, FEATURE_IMAGES) || i == nullptr || !i->ready || i->stopping ||
         strcmp(m->reason, "evicted for the new revision") != 0) {
         return;
     }

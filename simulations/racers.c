@@ -75,10 +75,10 @@ static void race(struct world *w, void *data, uint64_t racer)
     world_stream_use(w, FEATURE_ADMIN);
     world_after(w, (1 + world_around(w, PAUSE_MS)) * MS_US, race, r, racer);
     struct scheduler *s = &w->schedulers->each[world_below(w, w->schedulers->count)];
-    if (s->core == NULL || scheduler_paused(s) || !core_is_leader(s->core)) {
+    if (s->core == nullptr || scheduler_paused(s) || !core_is_leader(s->core)) {
         s = schedulers_leader(w->schedulers);
     }
-    if (s == NULL) {
+    if (s == nullptr) {
         return;
     }
     struct arena a = {};

@@ -77,7 +77,7 @@ static struct read_credit *credit_of(struct reads *r, const char *key)
 {
     struct read_credit *c;
     HASH_FIND_STR(r->credits, key, c);
-    if (c == NULL) {
+    if (c == nullptr) {
         c = mem_must(mem_zalloc(1, sizeof *c));
         (void)snprintf(c->key, sizeof c->key, "%s", key);
         HASH_ADD_STR(r->credits, key, c);
@@ -113,7 +113,7 @@ static void record_take(struct reads *r, struct bytes bytes)
 {
     struct audit_span one;
     struct errmsg msg = {.text = ""};
-    CHECK(status_is_ok(audit_line_read(bytes, &one, NULL)));
+    CHECK(status_is_ok(audit_line_read(bytes, &one, nullptr)));
     if (one.last <= r->all.last) {
         return;
     }
@@ -122,7 +122,7 @@ static void record_take(struct reads *r, struct bytes bytes)
     }
     char line[AUDIT_LINE_BYTES_MAX] = "", key[KEY_BYTES];
     memcpy(line, bytes.data, bytes.size);
-    if (strstr(line, "\"action\":\"outcome_query\"") != NULL && is_allowed_read(line)) {
+    if (strstr(line, "\"action\":\"outcome_query\"") != nullptr && is_allowed_read(line)) {
         int who_size, object_size;
         const char *who = value_of(line, "\"who\":\"", &who_size);
         const char *object = value_of(line, "\"object\":\"", &object_size);
@@ -137,7 +137,7 @@ static void segment_take(struct reads *r, const struct audit_segment *s)
     const uint8_t *begin = s->lines.data, *end = begin + s->lines.size, *at = end;
     for (uint64_t number = s->span.last; number > r->all.last && at > begin; number--) {
         const uint8_t *before = memrchr(begin, '\n', (size_t)(at - 1 - begin));
-        at = before == NULL ? begin : before + 1;
+        at = before == nullptr ? begin : before + 1;
     }
     while (at < end) {
         size_t size = (size_t)((const uint8_t *)memchr(at, '\n', (size_t)(end - at)) - at);
@@ -149,7 +149,7 @@ static void segment_take(struct reads *r, const struct audit_segment *s)
 void reads_applied(struct reads *r, const struct scheduler *s)
 {
     const struct audit_segment *segment = core_catalog(s->core)->audit.segments;
-    for (; checked(r) && segment != NULL; segment = segment->next) {
+    for (; checked(r) && segment != nullptr; segment = segment->next) {
         segment_take(r, segment);
     }
 }
@@ -163,7 +163,7 @@ void reads_sent(struct reads *r, const struct scheduler *s, uint64_t handle,
     }
     struct reader_name *reader;
     HASH_FIND(hh, r->names, &handle, sizeof handle, reader);
-    CHECK(reader != NULL);
+    CHECK(reader != nullptr);
     if (strcmp(reader->name, m->outcome.tenant) == 0) {
         return;
     }
@@ -193,10 +193,10 @@ void reads_final(const struct reads *r)
         const struct audit_segment *segment = core_catalog(s->core)->audit.segments;
         struct audit_span all = {.last = 0}, one;
         bool whole = true;
-        for (; segment != NULL && whole; segment = segment->next) {
+        for (; segment != nullptr && whole; segment = segment->next) {
             const struct bytes lines = bytes_of(segment->lines.data, segment->lines.size);
-            whole = status_is_ok(audit_span_read(lines, &one, NULL)) &&
-                    status_is_ok(audit_span_add(&all, &one, NULL));
+            whole = status_is_ok(audit_span_read(lines, &one, nullptr)) &&
+                    status_is_ok(audit_span_add(&all, &one, nullptr));
         }
         if (!whole || all.first != 1 || digest_compare(&all.head, &r->all.head) != 0) {
             world_fail(w, "%s has not all %" PRIu64 " records of the audit log", s->name,

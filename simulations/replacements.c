@@ -20,7 +20,7 @@ static void disk_set(struct world *w, void *data, uint64_t free_bytes)
 static void disk_fill(struct world *w, void *, uint64_t)
 {
     struct scheduler *s = schedulers_leader(w->schedulers);
-    if (s == NULL || world_chance(w, 500)) {
+    if (s == nullptr || world_chance(w, 500)) {
         s = &w->schedulers->each[world_below(w, SCHEDULERS_MAX)];
     }
     disk_set(w, s, world_between(w, 1, REPLACEMENTS_FREE_BYTES_MIN - 1));
@@ -40,7 +40,7 @@ void replacements_plan(struct world *w)
         operators_leave(w->operators, start_us, (dropped + i) % SCHEDULERS_MAX);
     }
     for (uint32_t i = 0; i < FULL_DISKS; i++) {
-        world_after(w, world_below(w, (w->shape.seconds - 4) * SECOND_US), disk_fill, NULL, 0);
+        world_after(w, world_below(w, (w->shape.seconds - 4) * SECOND_US), disk_fill, nullptr, 0);
     }
 }
 
@@ -49,7 +49,7 @@ void replacements_plan(struct world *w)
 static void check_present(void *data, const struct digest *payload)
 {
     const struct scheduler *s = data;
-    if (store_find(s->store, payload) == NULL) {
+    if (store_find(s->store, payload) == nullptr) {
         world_fail(s->world, "%s reports that it has all payloads, but lacks one", s->name);
     }
 }
@@ -58,7 +58,7 @@ static void check_not_lost(void *data, const struct digest *payload)
 {
     struct world *w = data;
     for (uint32_t i = 0; i < w->schedulers->count; i++) {
-        if (store_find(w->schedulers->each[i].store, payload) != NULL) {
+        if (store_find(w->schedulers->each[i].store, payload) != nullptr) {
             return;
         }
     }
@@ -104,7 +104,7 @@ static void on_handed_over(void *data, struct status status, const char *message
 void replacements_tick(struct scheduler *s)
 {
     struct world *w = s->world;
-    if (s->store == NULL || w->shape.spares == 0 || w->restored) {
+    if (s->store == nullptr || w->shape.spares == 0 || w->restored) {
         return;
     }
     sim_raft_disk_space(w->raft, s->id, s->full_free_bytes != 0 ? s->full_free_bytes : DISK_BYTES);
@@ -130,7 +130,7 @@ void replacements_tick(struct scheduler *s)
 bool replacements_may_leave(struct scheduler *leader, uint64_t id, uint64_t index)
 {
     char why[MEMBER_TEXT_BYTES];
-    if (leader->store == NULL || leader->world->bug == SIMULATION_BUG_HASTY_REMOVAL ||
+    if (leader->store == nullptr || leader->world->bug == SIMULATION_BUG_HASTY_REMOVAL ||
         member_health_removal(health_refresh(leader), id, index, why) == REMOVAL_SAFE) {
         return true;
     }

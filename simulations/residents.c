@@ -63,7 +63,7 @@ static bool has_label(const struct agent *a, const char *key, const char *value)
 static uint32_t instances_on(const struct agent *a, const struct function *f)
 {
     uint32_t count = 0;
-    for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
+    for (const struct instance_run *i = a->instances; i != nullptr; i = i->next) {
         count += !i->gone && i->function == f;
     }
     return count;
@@ -73,13 +73,13 @@ static uint32_t instances_on(const struct agent *a, const struct function *f)
 
 static bool shuns(const struct function *f, const struct function *other)
 {
-    return f->shuns != NULL && strcmp(f->shuns, other->name) == 0;
+    return f->shuns != nullptr && strcmp(f->shuns, other->name) == 0;
 }
 
 static bool gpu_has_room(const struct agent *a, size_t gpu, const struct function *f)
 {
     uint32_t millis = f->gpu_share_millis;
-    for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
+    for (const struct instance_run *i = a->instances; i != nullptr; i = i->next) {
         if (i->gone || (i->gpus & 1U << gpu) == 0) {
             continue;
         }
@@ -98,12 +98,12 @@ static const char *obstacle(const struct agent *a, const struct function *f, uin
         a->memory_used + ((uint64_t)f->memory_mib << 20) > a->memory_bytes) {
         return "above its capacity";
     }
-    if ((f->zone != NULL && !has_label(a, "zone", f->zone)) ||
-        (f->disk != NULL && !has_label(a, "disk", f->disk))) {
+    if ((f->zone != nullptr && !has_label(a, "zone", f->zone)) ||
+        (f->disk != nullptr && !has_label(a, "disk", f->disk))) {
         return "without the label";
     }
     uint64_t disk_mib = f->disk_mib;
-    for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
+    for (const struct instance_run *i = a->instances; i != nullptr; i = i->next) {
         disk_mib += i->gone || i->stopping ? 0 : i->function->disk_mib;
         if (!i->gone && !i->stopping && (shuns(f, i->function) || shuns(i->function, f))) {
             return "against an anti-affinity";
@@ -116,7 +116,7 @@ static const char *obstacle(const struct agent *a, const struct function *f, uin
     for (size_t k = 0; k < a->inventory.gpus_count; k++) {
         usable += (gpus & 1U << k) != 0 && gpu_has_room(a, k, f);
     }
-    return usable < f->gpu_count ? "without free GPUs" : NULL;
+    return usable < f->gpu_count ? "without free GPUs" : nullptr;
 }
 
 void residents_check_start(const struct agent *a, const struct start *s)
@@ -124,7 +124,7 @@ void residents_check_start(const struct agent *a, const struct start *s)
     const struct function *f = function_find(a->world, s->spec->name);
     const char *why =
         a->world->steady ? "though nothing is missing" : obstacle(a, f, agent_gpus_named(a, s));
-    if (why != NULL) {
+    if (why != nullptr) {
         world_fail(a->world, "%s is told to start %s %s", a->name, f->name, why);
     }
 }
@@ -134,14 +134,14 @@ void residents_check_start(const struct agent *a, const struct start *s)
 /* Does it have its instances, or all that there is room for? Otherwise why not. */
 static bool is_placed(const struct world *w, const struct function *f, char *why, size_t why_size)
 {
-    const struct agent *room = NULL;
+    const struct agent *room = nullptr;
     uint32_t count = 0;
     for (uint32_t n = 0; n < w->agents->count; n++) {
         const struct agent *a = &w->agents->each[n];
         count += instances_on(a, f);
-        room = room == NULL && obstacle(a, f, UINT32_MAX) == NULL ? a : room;
+        room = room == nullptr && obstacle(a, f, UINT32_MAX) == nullptr ? a : room;
     }
-    bool lacks = count < f->scale_min && room != NULL;
+    bool lacks = count < f->scale_min && room != nullptr;
     (void)snprintf(why, why_size, "%s has %u instances and wants %u%s%s", f->name, count,
                    f->scale_min, lacks ? ", and there is room on " : "", lacks ? room->name : "");
     return !lacks && count <= f->scale_min;
@@ -186,12 +186,12 @@ static void wait_placed(struct world *w, void *data, uint64_t since_us)
         return;
     }
     for (size_t k = 0; k < RESIDENTS_COUNT; k++) {
-        if (residents[k].spread != NULL) {
+        if (residents[k].spread != nullptr) {
             check_spread(w, &residents[k]);
         }
     }
     w->calm = false;
-    w->then(w, NULL, 0);
+    w->then(w, nullptr, 0);
 }
 
 static void wait_nodes(struct world *w, void *data, uint64_t since_us)
@@ -207,7 +207,7 @@ static void wait_nodes(struct world *w, void *data, uint64_t since_us)
     for (size_t k = 0; k < RESIDENTS_COUNT; k++) {
         operators_deploy(w->operators, world_now(w), &residents[k], 1);
     }
-    wait_placed(w, NULL, world_now(w));
+    wait_placed(w, nullptr, world_now(w));
 }
 
 void residents_deploy(struct world *w, event_fn begin)
@@ -215,7 +215,7 @@ void residents_deploy(struct world *w, event_fn begin)
     w->calm = true;
     w->then = begin;
     operators_finalize(w->operators, world_now(w), true);
-    world_after(w, POLL_MS * MS_US, wait_nodes, NULL, world_now(w));
+    world_after(w, POLL_MS * MS_US, wait_nodes, nullptr, world_now(w));
 }
 
 /* ---- The end ---- */
@@ -224,7 +224,8 @@ static uint64_t instances_all(const struct world *w)
 {
     uint64_t count = 0;
     for (uint32_t n = 0; n < w->agents->count; n++) {
-        for (const struct instance_run *i = w->agents->each[n].instances; i != NULL; i = i->next) {
+        for (const struct instance_run *i = w->agents->each[n].instances; i != nullptr;
+             i = i->next) {
             count += !i->gone;
         }
     }
@@ -242,14 +243,14 @@ static void steady_ends(struct world *w, void *, uint64_t instances)
         world_fail(w, "a new leader has ended instances though all nodes were there");
     }
     w->steady = false;
-    w->then(w, NULL, 0);
+    w->then(w, nullptr, 0);
 }
 
 void residents_end(struct world *w, event_fn done)
 {
     char why[SIMULATION_FAILURE_BYTES_MAX / 2] = "nobody leads after the quiet";
     struct scheduler *leader = schedulers_leader(w->schedulers);
-    if (leader == NULL || !all_are_placed(w, why, sizeof why)) {
+    if (leader == nullptr || !all_are_placed(w, why, sizeof why)) {
         world_fail(w, "%s", why);
         return;
     }
@@ -257,5 +258,5 @@ void residents_end(struct world *w, event_fn done)
     w->then = done;
     scheduler_crash(leader);
     world_after(w, DOWN_MS * MS_US, leader_back, leader, 0);
-    world_after(w, STEADY_MS * MS_US, steady_ends, NULL, instances_all(w));
+    world_after(w, STEADY_MS * MS_US, steady_ends, nullptr, instances_all(w));
 }

@@ -15,13 +15,13 @@ static void restart_begin(struct world *w, void *data, uint64_t arg);
 
 static void restart_later(struct world *w)
 {
-    world_after(w, world_around(w, PAUSE_MS) * MS_US, restart_begin, NULL, 0);
+    world_after(w, world_around(w, PAUSE_MS) * MS_US, restart_begin, nullptr, 0);
 }
 
 static void old_exclude(struct world *w, void *data, uint64_t asked_us)
 {
     for (uint32_t n = 0; n < w->agents->count; n++) {
-        for (struct instance_run *i = w->agents->each[n].instances; i != NULL; i = i->next) {
+        for (struct instance_run *i = w->agents->each[n].instances; i != nullptr; i = i->next) {
             i->excluded = i->excluded || (i->function == data && i->began_us < asked_us);
         }
     }
@@ -32,8 +32,8 @@ static void finish_await(struct world *w, void *data, uint64_t asked_us)
     const struct function *f = data;
     const struct scheduler *leader = schedulers_leader(w->schedulers);
     const struct catalog_function *k =
-        leader == NULL ? NULL : catalog_function_find(core_catalog(leader->core), f->name);
-    if (k != NULL && k->restart_finished_ms == k->restarted_ms) {
+        leader == nullptr ? nullptr : catalog_function_find(core_catalog(leader->core), f->name);
+    if (k != nullptr && k->restart_finished_ms == k->restarted_ms) {
         world_trace(w, "the restart of %s is finished", f->name);
         world_after(w, IN_FLIGHT_MS * MS_US, old_exclude, data, asked_us);
         restart_later(w);
@@ -67,7 +67,7 @@ static void restart_begin(struct world *w, void *, uint64_t)
     if (w->calm) {
         return;
     }
-    if (leader == NULL) {
+    if (leader == nullptr) {
         restart_later(w);
         return;
     }

@@ -94,7 +94,7 @@ static void on_message(void *data, uint64_t handle, struct endpoint *peer, struc
     arena_reset(&r->decode);
     struct status decoded = message_decode(payload, &r->decode, &m, &msg);
     CHECK(status_is_ok(decoded));
-    if (m.type != MESSAGE_PAYLOAD_HAVE || r->leader == NULL || peer->owner != r->leader ||
+    if (m.type != MESSAGE_PAYLOAD_HAVE || r->leader == nullptr || peer->owner != r->leader ||
         handle != r->handles[r->leader->number]) {
         return;
     }
@@ -128,7 +128,7 @@ static void try_restore(struct world *w, void *data, uint64_t)
 {
     struct restorer *r = data;
     r->leader = schedulers_leader(w->schedulers);
-    if (r->leader == NULL || r->handles[r->leader->number] == 0 ||
+    if (r->leader == nullptr || r->handles[r->leader->number] == 0 ||
         core_cluster_version(r->leader->core) < r->saved->version) {
         try_later(r);
         return;
@@ -141,7 +141,7 @@ static void try_restore(struct world *w, void *data, uint64_t)
 
 static void try_later(struct restorer *r)
 {
-    r->leader = NULL;
+    r->leader = nullptr;
     world_after(r->world, POLL_MS * MS_US, try_restore, r, 0);
 }
 
@@ -150,7 +150,7 @@ static void try_later(struct restorer *r)
 static void finish(struct world *w, void *, uint64_t)
 {
     if (spawners_outstanding(w->spawners) > 0) {
-        world_after(w, POLL_MS * MS_US, finish, NULL, 0);
+        world_after(w, POLL_MS * MS_US, finish, nullptr, 0);
         return;
     }
     w->done = true;
@@ -159,11 +159,11 @@ static void finish(struct world *w, void *, uint64_t)
 static void wait_for_ends(struct world *w, void *, uint64_t since_us)
 {
     if (checks_queued(w->checks) > 0 && world_now(w) < since_us + ENDS_MS * MS_US) {
-        world_after(w, POLL_MS * MS_US, wait_for_ends, NULL, since_us);
+        world_after(w, POLL_MS * MS_US, wait_for_ends, nullptr, since_us);
         return;
     }
     spawners_verify(w->spawners);
-    finish(w, NULL, 0);
+    finish(w, nullptr, 0);
 }
 
 /* All of the backup is there: the ledger goes on from its state. */
@@ -174,9 +174,9 @@ static void restored(struct restorer *r)
     errands_resume(w->errands, r->first->errands, r->saved->promised, r->saved->errands,
                    core_catalog(r->leader->core));
     if (world_chance(w, 300)) {
-        world_after(w, world_below(w, 2 * SECOND_US), faults_power, NULL, 0);
+        world_after(w, world_below(w, 2 * SECOND_US), faults_power, nullptr, 0);
     }
-    wait_for_ends(w, NULL, world_now(w));
+    wait_for_ends(w, nullptr, world_now(w));
 }
 
 /* ---- The world ---- */
@@ -219,7 +219,7 @@ void restored_run(struct world *first, const struct saved *saved)
     const struct endpoint_events events = {
         .data = &r, .opened = on_opened, .closed = on_closed, .message = on_message};
     agents_like(w.agents, first->agents);
-    r.endpoint = network_endpoint(w.network, "restorer", ROLE_USER, &events, NULL);
+    r.endpoint = network_endpoint(w.network, "restorer", ROLE_USER, &events, nullptr);
     population_start(&w);
     spawners_stop(w.spawners);
     spawners_start(w.spawners);

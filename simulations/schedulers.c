@@ -67,7 +67,7 @@ static void env_send(void *data, uint64_t peer, const struct message *m)
     canaries_sent(s, m);
     /* Not up: it is being taken down. */
     if (!s->endpoint->up || tamper_send(s, peer, &sent) ||
-        (s->store != NULL && store_send(s->store, peer, &sent))) {
+        (s->store != nullptr && store_send(s->store, peer, &sent))) {
         return;
     }
     fairness_sends(s, peer, &sent);
@@ -77,7 +77,7 @@ static void env_send(void *data, uint64_t peer, const struct message *m)
 static void env_dropped(void *data, const struct digest *payload)
 {
     const struct scheduler *s = data;
-    if (s->store != NULL) {
+    if (s->store != nullptr) {
         store_dropped(s->store, payload);
     }
 }
@@ -119,7 +119,7 @@ static void apply(struct scheduler *s, uint64_t index, struct command *cmd)
     manifests_applied(s, cmd);
     cloud_applied(s, cmd, applied);
     reads_applied(s->world->reads, s);
-    if (s->store != NULL) {
+    if (s->store != nullptr) {
         store_applied(s->store, cmd, applied);
     }
     if (core_cluster_version(s->core) > s->world->schedulers->version) {
@@ -132,7 +132,7 @@ static void apply(struct scheduler *s, uint64_t index, struct command *cmd)
 static void on_stopped(struct world *, void *data, uint64_t epoch)
 {
     struct scheduler *s = data;
-    if (s->core != NULL && s->endpoint->epoch == epoch) {
+    if (s->core != nullptr && s->endpoint->epoch == epoch) {
         scheduler_crash(s);
     }
 }
@@ -173,11 +173,11 @@ static void on_apply(void *data, uint64_t index, uint64_t, struct bytes bytes)
         return;
     } else if (s->number != 1 || !world_bug(s->world, SIMULATION_BUG_SKIP_APPLY, 10)) {
         struct keepers *keepers = s->world->keepers;
-        if (keepers != NULL) {
+        if (keepers != nullptr) {
             keepers_before(keepers, s, &cmd);
         }
         apply(s, index, &cmd);
-        if (keepers != NULL) {
+        if (keepers != nullptr) {
             keepers_after(keepers, s, &cmd);
         }
         if (s->number == 1 && world_bug(s->world, SIMULATION_BUG_APPLY_TWICE, 10)) {
@@ -197,14 +197,14 @@ static void record(struct scheduler *s, const struct scheduler *whom)
 {
     struct catalog_setting *known;
     HASH_FIND_STR(core_catalog(s->core)->schedulers, whom->name, known);
-    if (known != NULL && strcmp(known->value, whom->address) == 0) {
+    if (known != nullptr && strcmp(known->value, whom->address) == 0) {
         return;
     }
     const struct command cmd = {
         .type = COMMAND_SCHEDULER_PUT,
         .by = "scheduler",
         .command_scheduler_put = {.name = whom->name, .address = whom->address}};
-    core_submit(s->core, scheduler_time(s), &cmd, ignore_outcome, NULL);
+    core_submit(s->core, scheduler_time(s), &cmd, ignore_outcome, nullptr);
 }
 
 /* The core hears that it leads only after a migration that is due. */
@@ -305,7 +305,7 @@ static struct status on_restore(void *data, struct bytes bytes)
     }
     const struct catalog *c = core_catalog(s->core);
     s->applied = c->index;
-    if (s->store != NULL) {
+    if (s->store != nullptr) {
         store_restored(s->store);
     }
     if (!can_read(s, core_cluster_version(s->core))) {
@@ -369,14 +369,14 @@ static void on_closed(void *data, uint64_t handle)
         if (s->links[i] == handle) {
             s->links[i] = 0;
             s->redial_us[i] = world_now(s->world) + REDIAL_MS * MS_US;
-            if (s->replica != NULL &&
+            if (s->replica != nullptr &&
                 replica_member_closed(s->replica, s->world->schedulers->each[i].id)) {
                 world_trace(s->world, "%s has lost its connections to the leader", s->name);
             }
             return;
         }
     }
-    if (s->world->gateways != NULL) {
+    if (s->world->gateways != nullptr) {
         core_peer_close(s->core, scheduler_time(s), handle | GATEWAY_SESSION);
     }
     core_peer_close(s->core, scheduler_time(s), handle);
@@ -399,7 +399,7 @@ static void env_admitted(void *data, uint64_t handle, const struct message *admi
     struct message m = *admitted;
     fairness_receives(s, handle, &m);
     if (tamper_receive(s, &handle, &m) ||
-        (s->store != NULL && store_receive(s->store, handle, &m))) {
+        (s->store != nullptr && store_receive(s->store, handle, &m))) {
         return;
     }
     core_receive(s->core, scheduler_time(s), handle, &m);
@@ -436,7 +436,8 @@ static void on_message(void *data, uint64_t handle, struct endpoint *peer, struc
         gateways_forward(s, handle, &m);
         return;
     }
-    if (m.type == MESSAGE_RESULT && m.result.code == STATUS_LIMIT && s->world->gateways == NULL) {
+    if (m.type == MESSAGE_RESULT && m.result.code == STATUS_LIMIT &&
+        s->world->gateways == nullptr) {
         world_fail(s->world, "%s has sent %s a call for a slot that is taken", s->name, peer->name);
     }
     if (tamper_request(s, handle, &m)) {
@@ -445,7 +446,7 @@ static void on_message(void *data, uint64_t handle, struct endpoint *peer, struc
     const struct core_time now = scheduler_time(s);
     if (peer->role == ROLE_USER
             ? core_admit(s->core, now, handle, &m)
-            : message_caller(&m) == NULL || core_admit_nested(s->core, now, handle, &m)) {
+            : message_caller(&m) == nullptr || core_admit_nested(s->core, now, handle, &m)) {
         env_admitted(s, handle, &m);
     }
 }
@@ -483,7 +484,7 @@ static void on_tick(struct world *w, void *data, uint64_t epoch)
     }
     (world_has_many_jobs(w) ? round_checks_tick_unchecked : core_tick)(s->core, scheduler_time(s));
     tamper_tick(s);
-    if (s->store != NULL) {
+    if (s->store != nullptr) {
         store_tick(s->store);
     }
     const uint32_t tick_ms = world_is_very_slow(w) ? VERY_SLOW_TICK_MS
@@ -500,7 +501,7 @@ static void on_tick(struct world *w, void *data, uint64_t epoch)
 void scheduler_start(struct scheduler *s)
 {
     struct world *w = s->world;
-    CHECK(s->core == NULL);
+    CHECK(s->core == nullptr);
     const struct core_env env = {.data = s,
                                  .send = env_send,
                                  .propose = env_propose,
@@ -551,7 +552,7 @@ void scheduler_start(struct scheduler *s)
                                           .on_fatal = on_fatal};
     struct errmsg msg = {.text = ""};
     network_up(w->network, s->endpoint);
-    if (s->store != NULL) {
+    if (s->store != nullptr) {
         store_start(s->store);
     }
     for (uint32_t i = s->number + 1; i < w->schedulers->count; i++) {
@@ -572,18 +573,18 @@ void scheduler_crash(struct scheduler *s)
     network_down(s->world->network, s->endpoint, false);
     backups_stop(s->world->backups, s);
     sim_raft_crash(s->world->raft, s->id);
-    if (s->store != NULL) {
+    if (s->store != nullptr) {
         store_stop(s->store);
     }
     memset(s->links, 0, sizeof s->links);
-    s->replica = NULL;
+    s->replica = nullptr;
     core_free(s->core);
-    s->core = NULL;
+    s->core = nullptr;
 }
 
 void scheduler_replace(struct scheduler *s, uint32_t version)
 {
-    if (s->core != NULL) {
+    if (s->core != nullptr) {
         scheduler_crash(s);
     }
     world_trace(s->world, "%s is replaced: it reads version %u", s->name, version);
@@ -600,7 +601,7 @@ bool scheduler_paused(const struct scheduler *s)
 static void pause_ends(struct world *w, void *data, uint64_t epoch)
 {
     struct scheduler *s = data;
-    if (s->core != NULL && s->endpoint->epoch == epoch) {
+    if (s->core != nullptr && s->endpoint->epoch == epoch) {
         sim_raft_pause(w->raft, s->id, false);
     }
 }
@@ -616,11 +617,11 @@ void scheduler_retire(struct scheduler *s)
 {
     world_trace(s->world, "%s is no member any more", s->name);
     s->member = false;
-    if (s->core != NULL) {
+    if (s->core != nullptr) {
         scheduler_crash(s);
     }
     sim_raft_wipe(s->world->raft, s->id);
-    if (s->store != NULL) {
+    if (s->store != nullptr) {
         store_erase(s->store);
     }
 }
@@ -648,7 +649,7 @@ struct schedulers *schedulers_new(struct world *w, uint32_t founders, uint32_t s
                                                .message = on_message,
                                                .packet = on_packet};
         s->endpoint = network_endpoint(w->network, s->name, ROLE_SCHEDULER, &events, s);
-        s->store = world_has(w, FEATURE_PAYLOADS) ? store_new(s) : NULL;
+        s->store = world_has(w, FEATURE_PAYLOADS) ? store_new(s) : nullptr;
     }
     return all;
 }
@@ -657,10 +658,10 @@ void schedulers_free(struct schedulers *all)
 {
     for (uint32_t i = 0; i < all->count; i++) {
         struct scheduler *s = &all->each[i];
-        if (s->core != NULL) {
+        if (s->core != nullptr) {
             scheduler_crash(s);
         }
-        if (s->store != NULL) {
+        if (s->store != nullptr) {
             store_free(s->store);
         }
         arena_close(&s->decode);
@@ -694,11 +695,11 @@ void schedulers_start(struct schedulers *all)
 
 struct scheduler *schedulers_leader(struct schedulers *all)
 {
-    struct scheduler *leader = NULL;
+    struct scheduler *leader = nullptr;
     uint64_t term = 0;
     for (uint32_t i = 0; i < all->count; i++) {
         struct scheduler *s = &all->each[i];
-        if (s->core != NULL && !scheduler_paused(s) && core_is_leader(s->core)) {
+        if (s->core != nullptr && !scheduler_paused(s) && core_is_leader(s->core)) {
             struct replica_status st = replica_status(s->replica);
             if (st.term >= term) {
                 term = st.term;
@@ -717,7 +718,7 @@ void schedulers_transferred(void *data, struct status s, const char *message)
 void schedulers_transfer(struct world *w, void *, uint64_t)
 {
     const struct scheduler *leader = schedulers_leader(w->schedulers);
-    if (leader != NULL) {
+    if (leader != nullptr) {
         const struct scheduler *to =
             &w->schedulers->each[(leader->number + 1) % w->schedulers->count];
         world_trace(w, "transfer from %s to %s", leader->name, to->name);
@@ -732,5 +733,5 @@ struct scheduler *schedulers_find(struct schedulers *all, const char *address)
             return &all->each[i];
         }
     }
-    return NULL;
+    return nullptr;
 }

@@ -380,7 +380,7 @@ void services_end(struct world *w)
 {
     for (uint32_t n = 0; n < w->agents->count; n++) {
         instances_return(&w->agents->each[n]);
-        if (w->services != NULL) {
+        if (w->services != nullptr) {
             operators_node(w->operators, world_now(w), "node.uncordon", w->agents->each[n].name);
         }
     }
@@ -404,7 +404,7 @@ bool services_rest(const struct world *w, char *why, size_t why_size)
 struct services *services_new(struct world *w)
 {
     if (!world_has(w, FEATURE_SERVICES)) {
-        return NULL;
+        return nullptr;
     }
     struct services *all = mem_must(mem_zalloc(1, sizeof *all));
     world_stream_use(w, FEATURE_SERVICES);
@@ -444,7 +444,7 @@ struct services *services_new(struct world *w)
 
 void services_free(struct services *s)
 {
-    if (s != NULL) {
+    if (s != nullptr) {
         arena_close(&s->specs);
         mem_free(s);
     }

@@ -34,7 +34,7 @@ void shares_init(struct shares *l, struct world *w)
 
 void shares_close(struct shares *l)
 {
-    for (struct shares_instance *next; l->instances != NULL; l->instances = next) {
+    for (struct shares_instance *next; l->instances != nullptr; l->instances = next) {
         next = l->instances->next;
         mem_free(l->instances);
     }
@@ -90,7 +90,7 @@ static void setting_note(struct shares *l, const char *key, double value)
 void shares_command(struct shares *l, const struct command *cmd)
 {
     if (cmd->type == COMMAND_SETTING) {
-        setting_note(l, cmd->command_setting.key, strtod(cmd->command_setting.value, NULL));
+        setting_note(l, cmd->command_setting.key, strtod(cmd->command_setting.value, nullptr));
     } else if (cmd->type == COMMAND_DEPLOY) {
         struct shares_function *f = shares_function_get(l, cmd->command_deploy.spec->name);
         const struct digest broken = function_revision(f->of, VERSION_BROKEN);
@@ -111,7 +111,7 @@ void shares_lead(struct shares *l, struct core *core)
     for (size_t k = 0; k < l->functions_count; k++) {
         l->functions[k].calls = 0;
     }
-    for (struct shares_instance *i = l->instances; i != NULL; i = i->next) {
+    for (struct shares_instance *i = l->instances; i != nullptr; i = i->next) {
         i->function->mistimed = i->function->mistimed || !i->ready;
     }
 }
@@ -136,7 +136,7 @@ void shares_register(struct shares *l, size_t node, const struct node_register *
         }
     }
     for (const struct attempt_report *a = m->attempts; a < m->attempts + m->attempts_count; a++) {
-        if ((i = shares_instance_find(l, a->instance)) != NULL) {
+        if ((i = shares_instance_find(l, a->instance)) != nullptr) {
             *(a->durable ? &i->jobs : &i->calls) += 1;
         }
     }
@@ -172,7 +172,7 @@ void shares_order(struct shares *l, const struct message *m)
     if (m->type == MESSAGE_CALL_REPLY) {
         call_dequeue(l, calls[m->request / HOPS_MAX - 1]);
     } else if (m->type != MESSAGE_INVOKE ||
-               (i = shares_instance_find(l, m->invoke.instance)) == NULL) {
+               (i = shares_instance_find(l, m->invoke.instance)) == nullptr) {
         return;
     } else if (m->invoke.durable) {
         i->jobs++;
@@ -188,11 +188,11 @@ static void result_note(struct shares *l, const struct result *m)
 {
     struct shares_instance *i = shares_instance_find(l, m->instance);
     struct errand *e = errand_find(l->world->errands, m->invocation);
-    if (e != NULL && m->code == STATUS_OK && !e->reported) {
+    if (e != nullptr && m->code == STATUS_OK && !e->reported) {
         e->reported = true;
         shares_function_get(l, e->function->name)->jobs--;
     }
-    if (i != NULL) {
+    if (i != nullptr) {
         uint32_t *running = m->durable ? &i->jobs : &i->calls;
         *running -= *running > 0;
         i->used_us = m->durable || m->attempt_term == l->core->term ? l->now_us : i->used_us;
@@ -208,7 +208,7 @@ void shares_report(struct shares *l, const struct message *m)
     } else if (m->type == MESSAGE_RESULT) {
         result_note(l, &m->result);
     } else if (m->type == MESSAGE_INSTANCE_EVENT &&
-               (i = shares_instance_find(l, m->instance_event.report->instance)) != NULL) {
+               (i = shares_instance_find(l, m->instance_event.report->instance)) != nullptr) {
         if (m->instance_event.report->state == INSTANCE_READY) {
             i->ready = true;
             i->used_us = l->now_us;
@@ -221,10 +221,10 @@ void shares_report(struct shares *l, const struct message *m)
 
 void shares_refresh(struct shares *l)
 {
-    for (struct shares_instance *i = l->instances; i != NULL; i = i->next) {
+    for (struct shares_instance *i = l->instances; i != nullptr; i = i->next) {
         const struct instance *known = instance_find(l->core, i->id);
-        i->idle_cpu = known != NULL && known->cpu_released && i->calls + i->jobs == 0;
-        i->leaving = known != NULL && instance_is_leaving(known);
+        i->idle_cpu = known != nullptr && known->cpu_released && i->calls + i->jobs == 0;
+        i->leaving = known != nullptr && instance_is_leaving(known);
         if (i->leaving && !i->stopped) {
             i->function->needed_us = l->now_us; /* for a replacement */
         }
@@ -246,7 +246,7 @@ struct shares_function *shares_function_get(struct shares *l, const char *name)
 struct shares_instance *shares_instance_find(const struct shares *l, struct id128 id)
 {
     struct shares_instance *i = l->instances;
-    while (i != NULL && id_compare(i->id, id) != 0) {
+    while (i != nullptr && id_compare(i->id, id) != 0) {
         i = i->next;
     }
     return i;
@@ -265,7 +265,7 @@ static bool counts(const struct shares_instance *i, bool with_leaving)
 int64_t shares_instances(const struct shares *l, const struct shares_function *f, bool with_leaving)
 {
     int64_t count = 0;
-    for (const struct shares_instance *i = l->instances; i != NULL; i = i->next) {
+    for (const struct shares_instance *i = l->instances; i != nullptr; i = i->next) {
         count += i->function == f && counts(i, with_leaving);
     }
     return count;
@@ -280,7 +280,7 @@ bool shares_is_last_of_minimum(const struct shares *l, const struct shares_insta
 int64_t shares_waiting(const struct shares *l, const struct shares_function *f)
 {
     int64_t count = f->calls + f->jobs;
-    for (const struct shares_instance *i = l->instances; i != NULL; i = i->next) {
+    for (const struct shares_instance *i = l->instances; i != nullptr; i = i->next) {
         count -= i->function == f ? i->jobs : 0;
     }
     return count;
@@ -297,7 +297,7 @@ bool shares_node_open(const struct shares *l, size_t node)
 {
     const char *name = l->world->agents->each[node].name;
     const struct catalog_node *n = catalog_node_find(core_catalog(l->core), name);
-    return n != NULL && n->mode == NODE_MODE_NORMAL;
+    return n != nullptr && n->mode == NODE_MODE_NORMAL;
 }
 
 /* A device is shared within one function only. */
@@ -305,7 +305,7 @@ static bool fits_device(const struct shares *l, const struct shares_function *f,
                         uint32_t device)
 {
     double used = fmin(f->request[AMOUNT_GPU], 1000);
-    for (const struct shares_instance *i = l->instances; i != NULL; i = i->next) {
+    for (const struct shares_instance *i = l->instances; i != nullptr; i = i->next) {
         if (i->node == node && shares_holds(i) && (i->gpus >> device & 1) != 0) {
             used += i->function == f ? f->request[AMOUNT_GPU] : 1000;
         }
@@ -327,7 +327,7 @@ bool shares_fits_node(const struct shares *l, const struct shares_function *f, s
 {
     const uint32_t cpus = l->world->contention->nodes[node].cpus;
     double cpu = f->request[AMOUNT_CPU], memory = f->request[AMOUNT_MEMORY];
-    for (const struct shares_instance *i = l->instances; i != NULL; i = i->next) {
+    for (const struct shares_instance *i = l->instances; i != nullptr; i = i->next) {
         if (i->node == node && shares_holds(i)) {
             cpu += i->idle_cpu ? 0 : i->function->request[AMOUNT_CPU];
             memory += i->function->request[AMOUNT_MEMORY];
@@ -340,7 +340,7 @@ bool shares_fits_quota(const struct shares *l, const struct shares_function *f, 
 {
     for (enum amount a = 0; a < AMOUNTS; a++) {
         double held = f->request[a];
-        for (const struct shares_instance *i = l->instances; i != NULL; i = i->next) {
+        for (const struct shares_instance *i = l->instances; i != nullptr; i = i->next) {
             held += i->function->space == f->space && counts(i, with_leaving)
                         ? i->function->request[a]
                         : 0;
@@ -364,7 +364,7 @@ static double share_held(const struct shares *l, const struct shares_function *f
                          bool with_leaving)
 {
     double held[AMOUNTS] = {};
-    for (const struct shares_instance *i = l->instances; i != NULL; i = i->next) {
+    for (const struct shares_instance *i = l->instances; i != nullptr; i = i->next) {
         if (i->function == f && counts(i, with_leaving)) {
             held[AMOUNT_CPU] += i->idle_cpu ? 0 : f->request[AMOUNT_CPU];
             held[AMOUNT_MEMORY] += f->request[AMOUNT_MEMORY];

@@ -50,7 +50,7 @@ static void finish_wait(struct world *w, void *, uint64_t since_us)
     char why[SIMULATION_FAILURE_BYTES_MAX / 2];
     bool busy = spawners_outstanding(w->spawners) > 0 || !checks_level(w->checks, why, sizeof why);
     if (busy && world_now(w) < since_us + CONVERGE_MS * MS_US) {
-        world_after(w, POLL_MS * MS_US, finish_wait, NULL, since_us);
+        world_after(w, POLL_MS * MS_US, finish_wait, nullptr, since_us);
         return;
     }
     checks_final(w->checks);
@@ -61,7 +61,7 @@ static void finish_wait(struct world *w, void *, uint64_t since_us)
 static void finish(struct world *w, void *, uint64_t)
 {
     spawners_verify(w->spawners);
-    finish_wait(w, NULL, world_now(w));
+    finish_wait(w, nullptr, world_now(w));
 }
 
 static void inspect(struct world *w, void *, uint64_t)
@@ -83,18 +83,18 @@ static void wait_final(struct world *w, void *, uint64_t since_us)
     bool busy = w->clients->outstanding + spawners_outstanding(w->spawners) > 0 ||
                 checks_queued(w->checks) > 0;
     if (busy && world_now(w) < since_us + CONVERGE_MS * MS_US) {
-        world_after(w, POLL_MS * MS_US, wait_final, NULL, since_us);
+        world_after(w, POLL_MS * MS_US, wait_final, nullptr, since_us);
         return;
     }
     world_trace(w, "final work is done");
-    world_after(w, QUIET_MS * MS_US, quiet_ends, NULL, 0);
+    world_after(w, QUIET_MS * MS_US, quiet_ends, nullptr, 0);
 }
 
 static void wait_converged(struct world *w, void *, uint64_t since_us)
 {
     char why[SIMULATION_FAILURE_BYTES_MAX / 2];
-    if (w->ledger != NULL && instances_hang(w)) { /* Their timeouts can outlast the load. */
-        world_after(w, POLL_MS * MS_US, wait_converged, NULL, world_now(w));
+    if (w->ledger != nullptr && instances_hang(w)) { /* Their timeouts can outlast the load. */
+        world_after(w, POLL_MS * MS_US, wait_converged, nullptr, world_now(w));
         return;
     }
     if (checks_converged(w->checks, why, sizeof why) && services_rest(w, why, sizeof why) &&
@@ -102,14 +102,14 @@ static void wait_converged(struct world *w, void *, uint64_t since_us)
         world_trace(w, "converged");
         clients_final(w->clients, FINAL_EACH);
         spawners_final(w->spawners, FINAL_EACH);
-        wait_final(w, NULL, world_now(w));
+        wait_final(w, nullptr, world_now(w));
         return;
     }
     if (world_now(w) > since_us + CONVERGE_MS * MS_US) {
         world_fail(w, "did not converge: %s", why);
         return;
     }
-    world_after(w, POLL_MS * MS_US, wait_converged, NULL, since_us);
+    world_after(w, POLL_MS * MS_US, wait_converged, nullptr, since_us);
 }
 
 /* The load goes on until no bad canary is left, which might be promoted without it. */
@@ -120,20 +120,20 @@ static void wait_released(struct world *w, void *, uint64_t since_us)
     if (!judges && !w->clients->stopped) {
         w->clients->stopped = true;
         spawners_stop(w->spawners);
-        if (w->contention != NULL) {
+        if (w->contention != nullptr) {
             contention_end(w);
         }
-        if (w->ledger != NULL) {
+        if (w->ledger != nullptr) {
             services_end(w);
         }
     }
     if (!judges && !(releases && canaries_open(w, false))) {
-        wait_converged(w, NULL, world_now(w));
+        wait_converged(w, nullptr, world_now(w));
     } else if (world_now(w) >
                since_us + (judges ? CONVERGE_MS : CONVERGE_MS + RELEASE_MS) * MS_US) {
         world_fail(w, "a canary release does not end");
     } else {
-        world_after(w, POLL_MS * MS_US, wait_released, NULL, since_us);
+        world_after(w, POLL_MS * MS_US, wait_released, nullptr, since_us);
     }
 }
 
@@ -145,12 +145,12 @@ static void heal(struct world *w, void *, uint64_t)
     if (world_has_faults(w)) {
         world_disturb(w);
     }
-    if (w->pools != NULL) {
+    if (w->pools != nullptr) {
         pools_heal(w, wait_released);
         return;
     }
     const uint64_t end_us = world_now(w) + (w->shape.load_seconds - w->shape.seconds) * SECOND_US;
-    world_at(w, end_us, wait_released, NULL, end_us);
+    world_at(w, end_us, wait_released, nullptr, end_us);
 }
 
 /* All functions are deployed: load and faults begin. */
@@ -162,7 +162,7 @@ static void begin(struct world *w, void *, uint64_t)
     spawners_start(w->spawners);
     feature_plan(w);
     operators_merge(w->operators);
-    world_after(w, w->shape.seconds * SECOND_US, heal, NULL, 0);
+    world_after(w, w->shape.seconds * SECOND_US, heal, nullptr, 0);
 }
 
 /* ---- The world ---- */
@@ -179,14 +179,14 @@ static void world_open(struct world *w, const struct simulation_options *options
     operators_start(w->operators);
     invariants_start(w);
     w->why = why_new(w);
-    if (w->services != NULL) {
+    if (w->services != nullptr) {
         services_deploy(w);
-    } else if (w->pools != NULL) {
+    } else if (w->pools != nullptr) {
         pools_deploy(w);
-    } else if (w->contention != NULL) {
+    } else if (w->contention != nullptr) {
         contention_deploy(w);
     }
-    for (size_t f = 0; f < FUNCTIONS_COUNT && w->ledger == NULL; f++) {
+    for (size_t f = 0; f < FUNCTIONS_COUNT && w->ledger == nullptr; f++) {
         operators_deploy(w->operators, world_now(w), &functions[f], 1);
     }
     if (world_has(w, FEATURE_FLEET)) {
@@ -242,29 +242,30 @@ enum { OTHER_WORLDS = countof(other_worlds) };
 
 static const struct other_world *other_world_find(const char *scenario)
 {
-    for (size_t i = 0; i < OTHER_WORLDS && scenario != NULL; i++) {
+    for (size_t i = 0; i < OTHER_WORLDS && scenario != nullptr; i++) {
         if (strcmp(other_worlds[i].name, scenario) == 0) {
             return &other_worlds[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool simulation_has_features(const char *scenario)
 {
     uint64_t features;
-    return scenario == NULL || strcmp(scenario, "mix") == 0 || feature_preset(scenario, &features);
+    return scenario == nullptr || strcmp(scenario, "mix") == 0 ||
+           feature_preset(scenario, &features);
 }
 
 bool simulation_known(const char *scenario)
 {
-    return simulation_has_features(scenario) || other_world_find(scenario) != NULL;
+    return simulation_has_features(scenario) || other_world_find(scenario) != nullptr;
 }
 
 uint64_t simulation_features(const struct simulation_options *options)
 {
     uint64_t wished;
-    if (options->scenario == NULL || !feature_preset(options->scenario, &wished)) {
+    if (options->scenario == nullptr || !feature_preset(options->scenario, &wished)) {
         wished = feature_draw(options->seed);
     }
     return feature_resolve(wished, options->with, options->without);
@@ -275,15 +276,15 @@ struct status simulation_run(const struct simulation_options *options,
 {
     if (!simulation_has_features(options->scenario)) {
         const struct other_world *other = other_world_find(options->scenario);
-        return other == NULL ? status_of(STATUS_NOT_FOUND) : other->run(options, out);
+        return other == nullptr ? status_of(STATUS_NOT_FOUND) : other->run(options, out);
     }
-    TRY(feature_check(options->with, NULL));
+    TRY(feature_check(options->with, nullptr));
     struct world w = {};
     world_open(&w, options);
     uint64_t start_us = world_now(&w);
     world_run(&w);
     uint64_t end_us = world_now(&w);
-    if (w.failure[0] == '\0' && backups_saved(w.backups) != NULL) {
+    if (w.failure[0] == '\0' && backups_saved(w.backups) != nullptr) {
         restored_run(&w, backups_saved(w.backups));
     }
     *out = (struct simulation_result){.hash = w.hash,

@@ -9,7 +9,6 @@
 
 #include "common/status.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

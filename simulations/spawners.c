@@ -137,8 +137,8 @@ static void request_refused(struct spawn_request *r, enum status_code code, cons
     bool redirected = code == STATUS_NOT_LEADER;
     if (redirected) {
         struct scheduler *s = schedulers_find(w->schedulers, leader);
-        p->target = s != NULL ? s->number : (uint32_t)world_below(w, w->schedulers->count);
-        redirected = s != NULL;
+        p->target = s != nullptr ? s->number : (uint32_t)world_below(w, w->schedulers->count);
+        redirected = s != nullptr;
     }
     bool lost = r->kind == REQUEST_READ && r->errand->harmed && code == STATUS_UNAVAILABLE;
     bool again = code == STATUS_NOT_LEADER || ((r->errand->final || r->verify) && !lost);
@@ -185,8 +185,8 @@ static void fail_unended(struct world *w, const struct errand *e)
 {
     const struct scheduler *leader = schedulers_leader(w->schedulers);
     const struct job *j =
-        leader == NULL ? NULL : jobs_find(&core_catalog(leader->core)->jobs, e->invocation);
-    if (j == NULL) {
+        leader == nullptr ? nullptr : jobs_find(&core_catalog(leader->core)->jobs, e->invocation);
+    if (j == nullptr) {
         world_fail(w, "errand %" PRIu64 " has not ended", e->number);
         return;
     }
@@ -198,8 +198,8 @@ static void fail_unended(struct world *w, const struct errand *e)
                "errand %" PRIu64 " of %s has not ended: after attempt %u (%u sent) it is%s%s%s%s, "
                "not before %" PRIu64 ", committed time %" PRIu64,
                e->number, e->function->name, j->attempts, j->attempt, j->busy ? " busy" : "",
-               j->delayed ? " delayed" : "", j->lane != NULL ? " in a lane" : "",
-               j->running != NULL ? " with an attempt" : "", j->not_before_ms,
+               j->delayed ? " delayed" : "", j->lane != nullptr ? " in a lane" : "",
+               j->running != nullptr ? " with an attempt" : "", j->not_before_ms,
                core_catalog(leader->core)->time_ms);
 }
 
@@ -402,7 +402,7 @@ static void spawn_one(struct spawner *p, const struct function *f)
 /* Children belong to their parents, whose requests are not in the histories. */
 static bool is_known_root(const struct errand *e)
 {
-    return !id_is_zero(e->invocation) && e->kin.parent == NULL;
+    return !id_is_zero(e->invocation) && e->kin.parent == nullptr;
 }
 
 /* One of its errands whose invocation is known, rather a recent one; NULL: none this time. */
@@ -411,11 +411,11 @@ static struct errand *pick_errand(struct spawner *p)
     struct world *w = p->all->world;
     uint64_t count = errands_count(w->errands);
     if (count == 0) {
-        return NULL;
+        return nullptr;
     }
     uint64_t back = world_below(w, world_chance(w, 700) && count > 30 ? 30 : count);
     struct errand *e = errand_at(w->errands, count - 1 - back);
-    return is_known_root(e) ? e : NULL;
+    return is_known_root(e) ? e : nullptr;
 }
 
 static void act(struct world *w, void *data, uint64_t)
@@ -431,9 +431,9 @@ static void act(struct world *w, void *data, uint64_t)
         return;
     }
     uint64_t dice = world_below(w, 100);
-    struct errand *e = dice < 60 ? NULL : pick_errand(p);
-    if (dice < 60 || e == NULL) {
-        if (w->ledger == NULL) { /* Drawn functions have their own load. */
+    struct errand *e = dice < 60 ? nullptr : pick_errand(p);
+    if (dice < 60 || e == nullptr) {
+        if (w->ledger == nullptr) { /* Drawn functions have their own load. */
             spawn_one(p, &functions[world_below(w, FUNCTIONS_COUNT)]);
         }
         return;
@@ -597,7 +597,7 @@ struct spawners *spawners_new(struct world *w, uint32_t count)
         (void)snprintf(p->name, sizeof p->name, "u%u", i + 1);
         const struct endpoint_events events = {
             .data = p, .opened = on_opened, .closed = on_closed, .message = on_message};
-        p->endpoint = network_endpoint(w->network, p->name, ROLE_USER, &events, NULL);
+        p->endpoint = network_endpoint(w->network, p->name, ROLE_USER, &events, nullptr);
     }
     return all;
 }

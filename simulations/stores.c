@@ -165,7 +165,7 @@ static enum payloads_class env_function_class(void *data, const char *function)
     const struct store *st = data;
     const struct catalog_function *f =
         catalog_function_find(core_catalog(st->scheduler->core), function);
-    if (f == NULL) {
+    if (f == nullptr) {
         return PAYLOADS_UNKNOWN;
     }
     return spec_is_sensitive(&catalog_current(f)->spec) ? PAYLOADS_SENSITIVE : PAYLOADS_ORDINARY;
@@ -273,15 +273,15 @@ void store_start(struct store *st)
 static void on_closed(void *data)
 {
     struct store *st = data;
-    st->payloads = NULL;
+    st->payloads = nullptr;
 }
 
 void store_stop(struct store *st)
 {
-    if (st->payloads != NULL) {
+    if (st->payloads != nullptr) {
         payloads_close(st->payloads, on_closed, st);
         payload_disk_end(st->disk);
-        CHECK(st->payloads == NULL);
+        CHECK(st->payloads == nullptr);
     }
 }
 
@@ -351,7 +351,7 @@ void store_restored(struct store *st)
 
 void store_dropped(struct store *st, const struct digest *payload)
 {
-    if (st->payloads != NULL) {
+    if (st->payloads != nullptr) {
         payloads_dropped(st->payloads, payload);
     }
 }
@@ -385,7 +385,7 @@ void store_each(const struct store *st, void (*fn)(void *data, struct bytes payl
 
 void store_put(struct store *st, const struct digest *digest, struct bytes payload)
 {
-    CHECK(status_is_ok(sim_store_put(st->disk, digest, payload, NULL)));
+    CHECK(status_is_ok(sim_store_put(st->disk, digest, payload, nullptr)));
 }
 
 void store_pace(struct store *st, uint64_t step_ms)

@@ -83,7 +83,7 @@ bool streamers_send(struct run *r, uint32_t until)
         return true;
     }
     struct agent *a = r->owner->agent;
-    const bool reads = a->core != NULL && !agent_paused(a);
+    const bool reads = a->core != nullptr && !agent_paused(a);
     for (uint64_t n = reads ? world_between(a->world, 1, BURST_MAX) : 0;
          n > 0 && r->items_sent < until && item_flow_is_open(&r->flow); n--) {
         struct stream_item item = {.data = item_of(r->call, r->hop, r->items_sent++)};
@@ -105,8 +105,8 @@ bool streamers_send(struct run *r, uint32_t until)
 struct status streamers_credit(struct agent *a, struct id128 instance, const struct message *m)
 {
     CHECK(m->type == MESSAGE_CREDIT);
-    for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
-        for (struct run *r = id_compare(i->id, instance) == 0 ? i->runs : NULL; r != NULL;
+    for (const struct instance_run *i = a->instances; i != nullptr; i = i->next) {
+        for (struct run *r = id_compare(i->id, instance) == 0 ? i->runs : nullptr; r != nullptr;
              r = r->next) {
             if (id_compare(r->invocation, m->credit.invocation) == 0) {
                 (void)item_flow_credit(&r->flow, m->credit.until);

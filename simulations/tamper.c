@@ -24,7 +24,7 @@ static bool is(const struct scheduler *s, enum simulation_bug bug)
 static void show_last_success(struct scheduler *s, struct message *m)
 {
     const struct errand *e = errand_find(s->world->errands, m->outcome.invocation);
-    if (e != NULL && m->outcome.state == INVOCATION_DONE) {
+    if (e != nullptr && m->outcome.state == INVOCATION_DONE) {
         errand_last_output(e, s->tampered, sizeof s->tampered);
         m->outcome.output = bytes_of(s->tampered, sizeof s->tampered);
     }
@@ -34,8 +34,8 @@ static void kill_a_call(const struct scheduler *s, uint64_t peer, struct stop *m
 {
     const char *node = network_peer(s->world->network, peer)->name;
     const struct instance_run *i = agents_find(s->world->agents, node)->instances;
-    for (; i != NULL; i = i->next) {
-        if (i->runs != NULL && i->runs->call != NULL && !i->stopping) {
+    for (; i != nullptr; i = i->next) {
+        if (i->runs != nullptr && i->runs->call != nullptr && !i->stopping) {
             m->instance = i->id;
             m->kill = true;
         }
@@ -46,8 +46,8 @@ static void kill_a_call(const struct scheduler *s, uint64_t peer, struct stop *m
 static void why_change(const struct scheduler *s, const struct record *row)
 {
     for (struct pair *p = row->fields; p < row->fields + row->fields_count; p++) {
-        char *bound = is(s, SIMULATION_BUG_WHY_GUESS) ? strstr(p->value, "has at most ") : NULL;
-        if (bound != NULL) {
+        char *bound = is(s, SIMULATION_BUG_WHY_GUESS) ? strstr(p->value, "has at most ") : nullptr;
+        if (bound != nullptr) {
             memcpy(bound + strlen("has at most "), "1 ", strlen("1 "));
         } else if (is(s, SIMULATION_BUG_WHY_MEMORY) && strcmp(p->key, "checks") == 0) {
             p->value = "memory";
@@ -73,8 +73,8 @@ bool tamper_send(struct scheduler *s, uint64_t peer, struct message *m)
     }
     struct errand *e = m->type == MESSAGE_INVOKE && m->invoke.durable
                            ? errand_find(s->world->errands, m->invoke.invocation)
-                           : NULL;
-    if (e == NULL) {
+                           : nullptr;
+    if (e == nullptr) {
         return false;
     }
     e->sent_attempt = m->invoke.attempt;
@@ -93,7 +93,7 @@ static void take_for_current(struct scheduler *s, uint64_t *peer, struct result 
 {
     const struct errand *e = errand_find(s->world->errands, r->invocation);
     const char *node;
-    uint64_t runs_at = e == NULL ? 0 : core_instance_peer(s->core, e->sent_instance, &node);
+    uint64_t runs_at = e == nullptr ? 0 : core_instance_peer(s->core, e->sent_instance, &node);
     if (runs_at != 0 && r->code == STATUS_OK) {
         *peer = runs_at;
         r->attempt = e->sent_attempt;
@@ -110,7 +110,7 @@ static void answer_stale(struct scheduler *s, uint64_t peer, const struct messag
     struct message answer = {.type = MESSAGE_OUTCOME, .request = m->request};
     struct arena a = {};
     struct state_job content = {.output = {}};
-    if (j == NULL) {
+    if (j == nullptr) {
         answer.outcome = (struct outcome){.code = STATUS_NOT_FOUND};
     } else {
         jobs_content(t, j, &a, &content);
@@ -168,7 +168,7 @@ static void list_shorten(const struct scheduler *s, struct admin *report)
         const struct pair *p = &report->args[i];
         (void)snprintf(name, sizeof name, "%.*s", (int)strcspn(p->value, " "), p->value);
         if (strcmp(p->key, "machine") != 0 ||
-            catalog_machine_find(core_catalog(s->core), name) != NULL) {
+            catalog_machine_find(core_catalog(s->core), name) != nullptr) {
             report->args[kept++] = *p;
         }
     }
@@ -221,7 +221,7 @@ static void acknowledge_early(struct scheduler *s, const struct command_spawn *s
 static void audit_acknowledge(struct world *, void *data, uint64_t ticket)
 {
     struct scheduler *s = data;
-    if (s->core != NULL) {
+    if (s->core != nullptr) {
         core_proposed(s->core, scheduler_time(s), ticket, status_ok(), s->applied);
     }
 }
@@ -339,7 +339,7 @@ static void spec_change(const struct scheduler *s, struct function_spec *spec)
 
 void tamper_apply(const struct scheduler *s, struct command *c)
 {
-    if (c->type == COMMAND_SETTING && strchr(c->command_setting.key, '.') != NULL) {
+    if (c->type == COMMAND_SETTING && strchr(c->command_setting.key, '.') != nullptr) {
         setting_change(s, &c->command_setting);
     } else if (c->type == COMMAND_DEPLOY) {
         spec_change(s, c->command_deploy.spec);
@@ -352,7 +352,7 @@ void tamper_tick(const struct scheduler *s)
 {
     const bool forgets = is(s, SIMULATION_BUG_FORGET_STARTS);
     struct function_state *f = s->core->functions;
-    for (; f != NULL && (forgets || is(s, SIMULATION_BUG_WEIGHTS_FLAP)); f = f->hh.next) {
+    for (; f != nullptr && (forgets || is(s, SIMULATION_BUG_WEIGHTS_FLAP)); f = f->hh.next) {
         const uint64_t phase = world_now(s->world) / FLAP_US + (uint8_t)f->name[1];
         if (forgets) {
             f->times.start_us = 0;
@@ -368,7 +368,7 @@ bool tamper_stranger(const struct scheduler *s, const struct scheduler *sender)
 {
     const struct catalog_setting *known;
     HASH_FIND_STR(core_catalog(s->core)->schedulers, sender->name, known);
-    return is(s, SIMULATION_BUG_STRANGERS) && known == NULL &&
+    return is(s, SIMULATION_BUG_STRANGERS) && known == nullptr &&
            sender->number >= s->world->schedulers->founders;
 }
 

@@ -59,7 +59,7 @@ static int64_t smaller(int64_t a, int64_t b)
 static struct amounts capacity_of(const struct agent *node, const struct function *callee)
 {
     const struct tree_place *t = &callee->tree;
-    return node != NULL
+    return node != nullptr
                ? (struct amounts){node->cpu_millis, (int64_t)(node->memory_bytes >> 20),
                                   (int64_t)node->inventory.gpus_count}
                : (struct amounts){t->quota_cpu_millis != 0 ? t->quota_cpu_millis : INT32_MAX,
@@ -79,8 +79,8 @@ static struct amounts left_in(const struct question *q, const struct agent *node
     struct amounts left = capacity_of(node, q->callee);
     EACH_NODE(q->world, a)
     {
-        for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
-            if (!i->gone && (node != NULL ? a == node : i->function->tree.member) &&
+        for (const struct instance_run *i = a->instances; i != nullptr; i = i->next) {
+            if (!i->gone && (node != nullptr ? a == node : i->function->tree.member) &&
                 q->stays(q, i)) {
                 amounts_take(&left, i->function, 1, q->with_cpu);
             }
@@ -133,7 +133,7 @@ static bool certainly_lasts(const struct question *q, const struct instance_run 
     const struct function_record *r = ledger_record(q->world, f);
     const bool minimum = r->ready + r->starting <= r->min &&
                          !ledger_is_recent(q->world, later(r->scaled_us, r->wanting_us));
-    const bool is_long = f->run_us_max >= LONG_MS * MS_US && i->runs != NULL &&
+    const bool is_long = f->run_us_max >= LONG_MS * MS_US && i->runs != nullptr &&
                          world_ms_since(q->world, i->runs->began_us) > LONG_MS / 2;
     return !i->stopping && f != q->callee &&
            (f == q->caller || (f->priority >= q->priority && (minimum || is_long)));
@@ -147,11 +147,11 @@ static int64_t siblings_of(const struct world *w, const struct instance_run *sta
     int64_t count = 0;
     EACH_NODE(w, a)
     {
-        for (const struct instance_run *i = a->instances; i != NULL && leader != NULL;
+        for (const struct instance_run *i = a->instances; i != nullptr && leader != nullptr;
              i = i->next) {
             if (!i->gone && i != started && digest_compare(&i->revision, &started->revision) == 0) {
                 const struct instance *known = instance_find(leader->core, i->id);
-                count += known != NULL && known->holding == HOLDING_STAYING;
+                count += known != nullptr && known->holding == HOLDING_STAYING;
             }
         }
     }
@@ -179,17 +179,17 @@ static void places_check(struct world *w, const struct instance_run *i,
         (uint32_t)later(function_top_priority(f), function_top_priority(callee));
     const struct question with = {w, f, callee, priority, certainly_lasts, false};
     const struct question without = {w, f, callee, priority, is_bystander, true};
-    const int64_t left = in_quota ? places_in(&with, NULL) : places_on_nodes(&with);
-    const int64_t all = in_quota ? places_in(&without, NULL) : places_on_nodes(&without);
+    const int64_t left = in_quota ? places_in(&with, nullptr) : places_on_nodes(&with);
+    const int64_t all = in_quota ? places_in(&without, nullptr) : places_on_nodes(&without);
     const struct question alone = {w, f, callee, priority, is_caller, false};
     const struct question idle = {w, f, callee, priority, is_other_minimum, true};
-    if ((in_quota ? places_in(&alone, NULL) : places_on_nodes(&alone)) == 0 &&
-        places_in(&idle, in_quota ? NULL : i->agent) > 0) {
+    if ((in_quota ? places_in(&alone, nullptr) : places_on_nodes(&alone)) == 0 &&
+        places_in(&idle, in_quota ? nullptr : i->agent) > 0) {
         invariants_violate(w, INVARIANT_TREES,
                            "%s scales out, so that %s could never start beside it", f->name,
                            callee->name);
     } else if (left < smaller(wanted, (all + 1) / 2) &&
-               places_in(&without, in_quota ? NULL : i->agent) > 0) {
+               places_in(&without, in_quota ? nullptr : i->agent) > 0) {
         invariants_violate(w, INVARIANT_TREES,
                            "%s scales out, and leaves %s %" PRId64 " of its %" PRId64 " places %s",
                            f->name, callee->name, left, all,
@@ -208,7 +208,7 @@ void tree_checks_instance_began(struct world *w, const struct instance_run *i)
     for (uint32_t k = 0; k < f->tree.callees_count && siblings > 0; k++) {
         const struct function *callee = f->tree.callees[k].function;
         const int64_t wanted = places_wanted(w, f, callee, siblings);
-        if (w->ledger->draining == NULL) {
+        if (w->ledger->draining == nullptr) {
             places_check(w, i, callee, wanted, false);
         }
         if (f->tree.member && callee->tree.member) {
@@ -240,10 +240,10 @@ static bool is_kept_and_no_parent(const struct question *q, const struct instanc
 
 static bool minimums_keep_out(const struct world *w, const struct function_record *r)
 {
-    struct question q = {w, NULL, r->function, r->child_priority, is_kept_and_no_parent, false};
+    struct question q = {w, nullptr, r->function, r->child_priority, is_kept_and_no_parent, false};
     const int64_t on_nodes = places_on_nodes(&q);
     q.with_cpu = true;
-    return on_nodes == 0 || places_in(&q, NULL) == 0;
+    return on_nodes == 0 || places_in(&q, nullptr) == 0;
 }
 
 /* Whether the instance holds capacity that the child could use beside the waiting parents. */
@@ -253,7 +253,7 @@ static bool is_in_the_way(const struct world *w, const struct function *callee,
     const struct question q = {.world = w, .callee = callee, .stays = is_waiting_parent};
     const bool shares_quota = i->function->tree.member &&
                               callee->tree.quota_cpu_millis + callee->tree.quota_memory_mib > 0;
-    return places_in(&q, NULL) > 0 && (shares_quota || places_in(&q, i->agent) > 0);
+    return places_in(&q, nullptr) > 0 && (shares_quota || places_in(&q, i->agent) > 0);
 }
 
 /* Whether something else than waiting parents keeps the function's children waiting: its own work,
@@ -263,7 +263,7 @@ static bool children_have_cause(const struct world *w, const struct function_rec
     const struct function *callee = r->function;
     EACH_NODE(w, a)
     {
-        for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
+        for (const struct instance_run *i = a->instances; i != nullptr; i = i->next) {
             const struct function *f = i->function;
             const bool works =
                 instance_needs_cpu(i) || world_ms_since(w, i->invoked_us) <= SAMPLE_MS;
@@ -335,7 +335,7 @@ static bool holds_all(const struct world *w, const struct agent *node, int64_t t
     struct amounts left = capacity_of(node, &w->functions[1]); /* f2 is always a member. */
     for (const struct function *f = w->functions; f < w->functions + w->functions_count; f++) {
         const int64_t count = (int64_t)later(ledger_record(w, f)->min, 1);
-        amounts_take(&left, f, node != NULL || f->tree.member ? times * count : 0, true);
+        amounts_take(&left, f, node != nullptr || f->tree.member ? times * count : 0, true);
     }
     return left.cpu_millis >= 0 && left.memory_mib >= 0 && left.gpus >= 0;
 }
@@ -349,7 +349,8 @@ static bool capacity_is_plenty(const struct world *w)
                  : holds_all(w, a, PLENTY) ? PLENTY
                                            : holds_all(w, a, 1);
     }
-    return times >= PLENTY && holds_all(w, NULL, PLENTY) && w->functions[1].tree.running_max == 0;
+    return times >= PLENTY && holds_all(w, nullptr, PLENTY) &&
+           w->functions[1].tree.running_max == 0;
 }
 
 static bool is_kept_and_no_ancestor(const struct question *q, const struct instance_run *i)
@@ -370,7 +371,7 @@ static bool path_packs(struct amounts *nodes, uint32_t count, const struct funct
     for (struct amounts *left = nodes; left < nodes + count && !packs; left++) {
         amounts_take(left, f, 1, false);
         packs = left->memory_mib >= 0 && left->gpus >= 0 &&
-                (above == NULL ||
+                (above == nullptr ||
                  path_packs(nodes, count, run_function(above), run_kin(above)->parent));
         amounts_take(left, f, -1, false);
     }
@@ -388,7 +389,7 @@ static bool path_is_too_large(const struct world *w, const struct run *parent)
                          ledger_child_priority(parent, callee),
                          is_kept_and_no_ancestor,
                          true};
-    struct amounts quota = left_in(&q, NULL), nodes[AGENTS_MAX];
+    struct amounts quota = left_in(&q, nullptr), nodes[AGENTS_MAX];
     uint32_t count = 0;
     EACH_NODE(w, a)
     {
@@ -397,7 +398,7 @@ static bool path_is_too_large(const struct world *w, const struct run *parent)
         }
     }
     amounts_take(&quota, callee, 1, true);
-    for (const struct run *r = parent; r != NULL; r = run_kin(r)->parent) {
+    for (const struct run *r = parent; r != nullptr; r = run_kin(r)->parent) {
         amounts_take(&quota, run_function(r), run_function(r)->tree.member, false);
     }
     return quota.cpu_millis < 0 || quota.memory_mib < 0 ||
@@ -409,9 +410,9 @@ static bool any_path_is_too_large(const struct world *w)
 {
     EACH_NODE(w, a)
     {
-        for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
-            for (const struct run *r = i->runs; r != NULL; r = r->next) {
-                if (handler_callee(r) != NULL && path_is_too_large(w, r)) {
+        for (const struct instance_run *i = a->instances; i != nullptr; i = i->next) {
+            for (const struct run *r = i->runs; r != nullptr; r = r->next) {
+                if (handler_callee(r) != nullptr && path_is_too_large(w, r)) {
                     return true;
                 }
             }
@@ -423,12 +424,12 @@ static bool any_path_is_too_large(const struct world *w)
 void tree_checks_deadlock(struct world *w, const struct run *r, const char *text)
 {
     const struct run *root = run_root(r);
-    const bool final = root->errand != NULL ? root->errand->final : root->call->final;
+    const bool final = root->errand != nullptr ? root->errand->final : root->call->final;
     tree_checks_sample(w, false); /* The error frees capacity for all children. */
     if (!final && !invariants_apply(w, root->began_us)) {
         return;
     }
-    (root->errand != NULL ? &root->errand->kin : &root->call->kin)->deadlocked = true;
+    (root->errand != nullptr ? &root->errand->kin : &root->call->kin)->deadlocked = true;
     if (capacity_is_plenty(w)) {
         invariants_violate(w, INVARIANT_TREES, "despite plenty of capacity, a tree ends with a %s",
                            text);
@@ -447,11 +448,11 @@ void tree_checks_deadlock(struct world *w, const struct run *r, const char *text
 void tree_checks_timeout(struct world *w, const struct errand *e)
 {
     const struct tree_place *t = &e->function->tree;
-    if (e->executions_count > FREE_ATTEMPTS || w->manifests != NULL) {
+    if (e->executions_count > FREE_ATTEMPTS || w->manifests != nullptr) {
         return; /* On the side of a canary, a timeout keeps its code and is free all the same. */
     }
     for (uint32_t step = 0; step < t->callees_count; step++) {
-        for (uint32_t k = 0; e->children[step] != NULL && k < t->callees[step].count; k++) {
+        for (uint32_t k = 0; e->children[step] != nullptr && k < t->callees[step].count; k++) {
             const struct errand *child = errand_at(w->errands, e->children[step]->number + k);
             const struct function_record *callee = ledger_record(w, child->function);
             if (child->acknowledged && child->executions_count + child->sent_attempt == 0 &&
@@ -469,10 +470,10 @@ void tree_checks_timeout(struct world *w, const struct errand *e)
 /* The priority that a durable root has, and gives to its descendants. 0: the root is a call. */
 static uint32_t spawn_priority(const struct run *r)
 {
-    while (r->errand != NULL && r->errand->kin.parent != NULL) {
+    while (r->errand != nullptr && r->errand->kin.parent != nullptr) {
         r = r->errand->kin.parent;
     }
-    return r->errand == NULL          ? 0
+    return r->errand == nullptr       ? 0
            : r->errand->priority != 0 ? r->errand->priority
                                       : SPAWN_PRIORITY_DEFAULT;
 }
@@ -508,7 +509,7 @@ void tree_checks_attempt_began(struct world *w, const struct run *r)
 
 void tree_checks_child_ended(struct world *w, const struct run *r, const struct errand *child)
 {
-    const uint64_t redriven_us = r->errand != NULL ? r->errand->redriven_us : 0;
+    const uint64_t redriven_us = r->errand != nullptr ? r->errand->redriven_us : 0;
     if (child->ended_us != 0 && child->ended_us < redriven_us && redriven_us < r->began_us &&
         invariants_apply(w, child->ended_us)) {
         invariants_violate(w, INVARIANT_TREES,
@@ -523,10 +524,10 @@ void tree_checks_spawn_refused(struct world *w, const struct run *r, const struc
                                uint64_t asked_us, enum status_code code, const char *text)
 {
     const struct errand *last = first;
-    while (last->renewed != NULL) {
+    while (last->renewed != nullptr) {
         last = last->renewed;
     }
-    const bool taken = w->manifests != NULL && !id_is_zero(last->invocation) &&
+    const bool taken = w->manifests != nullptr && !id_is_zero(last->invocation) &&
                        (last->seen != INVOCATION_DEAD || last->ended_us >= asked_us ||
                         !manifests_is_canary(w, last->kin.parent));
     if (code != STATUS_CANCELED && !taken && !manifests_may_refuse(w, r) &&

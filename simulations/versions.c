@@ -11,7 +11,7 @@
 
 static bool accepts(const struct scheduler *s, const struct scheduler *other)
 {
-    return s->core == NULL || other->reads >= core_version_needed(s->core);
+    return s->core == nullptr || other->reads >= core_version_needed(s->core);
 }
 
 bool versions_meet(const struct scheduler *a, const struct scheduler *b)

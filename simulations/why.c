@@ -55,7 +55,7 @@ struct reading {
 static uint64_t number_after(const char *text, const char *words)
 {
     const char *at = strstr(text, words);
-    return at == NULL ? 0 : strtoull(at + strlen(words), NULL, 10);
+    return at == nullptr ? 0 : strtoull(at + strlen(words), nullptr, 10);
 }
 
 /* ---- Nodes ---- */
@@ -76,9 +76,9 @@ static void use_add(struct use *u, const struct function *f)
 static bool node_is_closed(const struct agent *a)
 {
     const struct world *w = a->world;
-    const struct host *h = w->cloud != NULL ? host_find(w->cloud, a->name) : NULL;
+    const struct host *h = w->cloud != nullptr ? host_find(w->cloud, a->name) : nullptr;
     return a == w->ledger->draining || operators_drained(w->operators, a->name) ||
-           (h != NULL && h->leaving);
+           (h != nullptr && h->leaving);
 }
 
 /* Whether the node fails one of placement's checks: when it is empty, or with all it has now. */
@@ -88,7 +88,7 @@ static bool node_fails(const struct agent *a, const struct function *f, const ch
     struct use u = {};
     bool released = false; /* A GPU counts as dirty until the next heartbeat. */
     use_add(&u, f);
-    for (const struct instance_run *i = a->instances; i != NULL && !empty; i = i->next) {
+    for (const struct instance_run *i = a->instances; i != nullptr && !empty; i = i->next) {
         if (!i->gone) {
             use_add(&u, i->function);
         }
@@ -107,15 +107,15 @@ static bool node_fails(const struct agent *a, const struct function *f, const ch
 /* The leader shows a removed node until its connection has closed. */
 static bool nodes_fail(const struct reading *r, const char *key, bool empty)
 {
-    char nodes[TEXT_BYTES], checks[TEXT_BYTES], *more_nodes = NULL, *more_checks = NULL;
+    char nodes[TEXT_BYTES], checks[TEXT_BYTES], *more_nodes = nullptr, *more_checks = nullptr;
     bool all = true;
     (void)snprintf(nodes, sizeof nodes, "%s", console_field(r->row, "nodes"));
-    for (char *node = strtok_r(nodes, ",", &more_nodes); node != NULL;
-         node = strtok_r(NULL, ",", &more_nodes)) {
+    for (char *node = strtok_r(nodes, ",", &more_nodes); node != nullptr;
+         node = strtok_r(nullptr, ",", &more_nodes)) {
         const struct agent *a = agents_find(r->world->agents, node);
         (void)snprintf(checks, sizeof checks, "%s", console_field(r->row, key));
-        for (char *check = strtok_r(checks, ",", &more_checks); check != NULL;
-             check = strtok_r(NULL, ",", &more_checks)) {
+        for (char *check = strtok_r(checks, ",", &more_checks); check != nullptr;
+             check = strtok_r(nullptr, ",", &more_checks)) {
             all = all && (a->retired || node_fails(a, r->record->function, check, empty));
         }
     }
@@ -134,12 +134,13 @@ static bool pool_confirms(struct reading *r)
     const struct world *w = r->world;
     const bool never = strcmp(console_field(r->row, "fits"), "never") == 0;
     const uint64_t boot_s = number_after(r->text, "a boot takes up to ");
-    if (strstr(r->text, "can add a machine") != NULL && pools_can_grow(w)) {
+    if (strstr(r->text, "can add a machine") != nullptr && pools_can_grow(w)) {
         r->next.addable_us = r->inquiry->addable_us != 0 ? r->inquiry->addable_us : world_now(w);
     }
     return (!never || r->record->function->directory) &&
            (boot_s == 0 || boot_s >= w->cloud->boot_s * 3 / 4) &&
-           (strstr(r->text, "is at its max") == NULL || hosts_count(w->cloud) >= w->pools->max) &&
+           (strstr(r->text, "is at its max") == nullptr ||
+            hosts_count(w->cloud) >= w->pools->max) &&
            (r->next.addable_us == 0 || world_now(w) < r->next.addable_us + ADD_S * SECOND_US);
 }
 
@@ -151,14 +152,14 @@ static bool quota_confirms(struct reading *r)
     for (size_t k = 0; k < r->world->functions_count; k++) {
         const struct function *g = &r->world->functions[k];
         const char *holder = strstr(r->text, RESERVED);
-        if (holder != NULL && g != f && g->tree.space == f->tree.space &&
-            r->world->contention != NULL && strcmp(holder + strlen(RESERVED), g->name) == 0) {
+        if (holder != nullptr && g != f && g->tree.space == f->tree.space &&
+            r->world->contention != nullptr && strcmp(holder + strlen(RESERVED), g->name) == 0) {
             return true; /* The fairness checks bound how long a claim lasts. */
         }
     }
     const struct tree_place *quota = &r->world->functions[1].tree; /* f2 is always a member. */
-    return r->world->contention != NULL ? fairness_quota_is_full(r->world, f)
-                                        : quota->quota_cpu_millis + quota->quota_memory_mib > 0;
+    return r->world->contention != nullptr ? fairness_quota_is_full(r->world, f)
+                                           : quota->quota_cpu_millis + quota->quota_memory_mib > 0;
 }
 
 static bool max_confirms(struct reading *r)
@@ -204,7 +205,7 @@ static bool broken_confirms(struct reading *r)
     const struct agents *all = r->world->agents;
     bool broken = false;
     for (const struct agent *a = all->each; a < all->each + all->count; a++) {
-        for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
+        for (const struct instance_run *i = a->instances; i != nullptr; i = i->next) {
             broken = broken || (i->function == r->record->function && instance_is_broken(i));
         }
     }
@@ -216,17 +217,17 @@ static bool broken_confirms(struct reading *r)
 static const struct run *run_named(const struct world *w, const char *text)
 {
     for (const struct agent *a = w->agents->each; a < w->agents->each + w->agents->count; a++) {
-        for (const struct instance_run *i = a->instances; i != NULL; i = i->next) {
-            for (const struct run *run = i->runs; run != NULL; run = run->next) {
+        for (const struct instance_run *i = a->instances; i != nullptr; i = i->next) {
+            for (const struct run *run = i->runs; run != nullptr; run = run->next) {
                 char id[ID_STRING_BYTES];
                 id_format(run->invocation, INVOCATION_PREFIX, id);
-                if (strstr(text, id) != NULL) {
+                if (strstr(text, id) != nullptr) {
                     return run;
                 }
             }
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* The first bound that the answers give for an attempt holds for as long as they name it. */
@@ -235,7 +236,7 @@ static bool preemption_confirms(struct reading *r)
     const uint64_t now_us = world_now(r->world);
     char words[16];
     (void)snprintf(words, sizeof words, "waits for %c-", INVOCATION_PREFIX);
-    if (strstr(r->text, words) == NULL) {
+    if (strstr(r->text, words) == nullptr) {
         return true;
     }
     const struct run *run = r->next.awaited = run_named(r->world, r->text);
@@ -243,10 +244,10 @@ static bool preemption_confirms(struct reading *r)
     r->next.awaited_us = run == r->inquiry->awaited && r->inquiry->awaited_us < end_us
                              ? r->inquiry->awaited_us
                              : end_us;
-    const bool over = strstr(r->text, "has run for over ") != NULL;
+    const bool over = strstr(r->text, "has run for over ") != nullptr;
     const uint64_t said_s = number_after(r->text, over ? "has run for over " : "has run for ");
-    const uint64_t ran_s = run == NULL ? 0 : (now_us - run->began_us) / SECOND_US;
-    return run != NULL && said_s <= ran_s + SLACK_S && (over || ran_s <= said_s + SLACK_S) &&
+    const uint64_t ran_s = run == nullptr ? 0 : (now_us - run->began_us) / SECOND_US;
+    return run != nullptr && said_s <= ran_s + SLACK_S && (over || ran_s <= said_s + SLACK_S) &&
            now_us <= r->next.awaited_us;
 }
 
@@ -282,7 +283,7 @@ static void answer_read(void *data, const struct message *m)
         }
         for (const struct cause *c = causes; c < causes + countof(causes); c++) {
             if (strcmp(console_field(row, "kind"), c->kind) != 0 ||
-                strstr(text, c->words) == NULL) {
+                strstr(text, c->words) == nullptr) {
                 continue;
             }
             r->causes++;
@@ -314,9 +315,9 @@ static void inquire(struct scheduler *leader, const struct function_record *reco
 
 static bool is_healthy(const struct world *w)
 {
-    return w->pools != NULL      ? w->pools->healthy && !w->pools->deleting
-           : w->services != NULL ? invariants_apply(w, world_now(w))
-                                 : w->loaded;
+    return w->pools != nullptr      ? w->pools->healthy && !w->pools->deleting
+           : w->services != nullptr ? invariants_apply(w, world_now(w))
+                                    : w->loaded;
 }
 
 /* Returns, as bits, the functions with a job that has been due for long and has never begun. Only
@@ -328,7 +329,7 @@ static uint32_t jobs_stuck(const struct world *w, const struct scheduler *leader
         const struct errand *e = errand_at(w->errands, k);
         if (e->executions_count == 0 && world_ms_since(w, e->asked_us) > e->delay_ms + ASK_MS) {
             const struct job *j = jobs_find(&core_catalog(leader->core)->jobs, e->invocation);
-            const bool due = j != NULL && j->state == INVOCATION_QUEUED && !j->delayed;
+            const bool due = j != nullptr && j->state == INVOCATION_QUEUED && !j->delayed;
             stuck |= (uint32_t)due << (e->function - w->functions);
         }
     }
@@ -342,10 +343,10 @@ static void ask(struct world *w, void *data, uint64_t arg)
         return;
     }
     world_after(w, ASK_MS * MS_US, ask, data, arg);
-    if (w->contention != NULL) {
+    if (w->contention != nullptr) {
         ledger_sample(w); /* The others have a sampler of their own. */
     }
-    const bool asks = leader != NULL && is_healthy(w);
+    const bool asks = leader != nullptr && is_healthy(w);
     const uint32_t stuck = asks ? jobs_stuck(w, leader) : 0;
     for (size_t k = 0; k < w->functions_count; k++) {
         const struct function_record *r = &w->ledger->records[k];
@@ -360,9 +361,9 @@ static void ask(struct world *w, void *data, uint64_t arg)
 
 struct why *why_new(struct world *w)
 {
-    if (w->ledger == NULL) {
-        return NULL;
+    if (w->ledger == nullptr) {
+        return nullptr;
     }
-    world_after(w, ASK_MS * MS_US, ask, NULL, 0);
+    world_after(w, ASK_MS * MS_US, ask, nullptr, 0);
     return mem_must(mem_zalloc(1, sizeof(struct why)));
 }

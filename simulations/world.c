@@ -169,7 +169,7 @@ static void emit(struct world *w, const char *line)
     for (const char *p = line; *p != '\0'; p++) {
         w->hash = (w->hash ^ (uint8_t)*p) * UINT64_C(0x100000001b3);
     }
-    if (w->trace != NULL) {
+    if (w->trace != nullptr) {
         (void)fprintf(w->trace, "%" PRIu64 ".%06" PRIu64 " %s\n", at / SECOND_US, at % SECOND_US,
                       line);
     }

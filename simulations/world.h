@@ -126,7 +126,7 @@ static inline bool world_is_slow(const struct world *w)
 /* Such runs store thousands of jobs, so walks through the whole state are rare in them. */
 static inline bool world_has_many_jobs(const struct world *w)
 {
-    return w->pools != NULL || w->contention != NULL;
+    return w->pools != nullptr || w->contention != nullptr;
 }
 
 /* Runs of an hour tick still less often. */

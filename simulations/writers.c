@@ -53,7 +53,7 @@ bool writers_paused(const struct instance_run *i)
 
 static void retried_check(const struct instance_run *i)
 {
-    for (const struct run *r = i->runs; r != NULL; r = r->next) {
+    for (const struct run *r = i->runs; r != nullptr; r = r->next) {
         if (r->is_retried && !r->finished && !writers_paused(i)) {
             world_fail(i->agent->world, "attempt %u of %08x writes on %s beside its retry",
                        r->attempt, world_short(r->invocation), i->agent->name);
@@ -63,7 +63,7 @@ static void retried_check(const struct instance_run *i)
 
 static void earlier_mark(struct instance_run *i, const struct run *retry)
 {
-    for (struct run *r = i->runs; r != NULL; r = r->next) {
+    for (struct run *r = i->runs; r != nullptr; r = r->next) {
         r->is_retried =
             r->is_retried || (r != retry && id_compare(r->invocation, retry->invocation) == 0);
     }
@@ -74,7 +74,7 @@ static void earlier_mark(struct instance_run *i, const struct run *retry)
 static void agent_freeze(struct world *w, void *data, uint64_t)
 {
     struct agent *a = data;
-    if (!w->calm && a->core != NULL && !agent_paused(a)) {
+    if (!w->calm && a->core != nullptr && !agent_paused(a)) {
         agent_pause(a, world_between(w, 6000, 12000) * MS_US);
     }
 }
@@ -95,11 +95,11 @@ bool writers_rest(const struct world *w, char *why, size_t why_size)
 uint64_t writers_attempt_begins(struct run *r, uint64_t usual_us)
 {
     struct world *w = r->owner->agent->world;
-    if (r->errand == NULL || !writes(w, r->owner->function->name)) {
+    if (r->errand == nullptr || !writes(w, r->owner->function->name)) {
         return usual_us;
     }
     for (uint32_t n = 0; n < w->agents->count; n++) {
-        for (struct instance_run *i = w->agents->each[n].instances; i != NULL; i = i->next) {
+        for (struct instance_run *i = w->agents->each[n].instances; i != nullptr; i = i->next) {
             earlier_mark(i, r);
         }
     }
@@ -116,7 +116,7 @@ uint64_t writers_attempt_begins(struct run *r, uint64_t usual_us)
 struct status writers_lease(void *agent, struct id128 instance, uint64_t until_us)
 {
     struct instance_run *i = instance_run_find(agent, instance);
-    if (i != NULL) {
+    if (i != nullptr) {
         struct world *w = i->agent->world;
         const bool was_paused = writers_paused(i);
         i->lease_us = until_us;

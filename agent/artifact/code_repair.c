@@ -56,17 +56,17 @@ static int by_name(const FTSENT **a, const FTSENT **b)
 
 static bool tree_hash(const char *directory, struct digest *out)
 {
-    char *const paths[] = {(char *)(uintptr_t)directory, NULL};
+    char *const paths[] = {(char *)(uintptr_t)directory, nullptr};
     struct digester d = {};
     FTS *tree = fts_open(paths, FTS_PHYSICAL | FTS_NOCHDIR, by_name);
-    if (tree == NULL) {
+    if (tree == nullptr) {
         return false;
     }
     const FTSENT *e = fts_read(tree);
-    while (e != NULL && entry_hash(&d, e)) {
+    while (e != nullptr && entry_hash(&d, e)) {
         e = fts_read(tree);
     }
-    const bool whole = e == NULL && errno == 0 && status_is_ok(digester_finish(&d, out));
+    const bool whole = e == nullptr && errno == 0 && status_is_ok(digester_finish(&d, out));
     (void)fts_close(tree);
     digester_close(&d);
     return whole;
@@ -119,17 +119,17 @@ static bool contents_equal(const char *good, const char *old, bool is_link)
 static bool strays_remove(const char *good, const char *old, size_t *replaced)
 {
     AUTO_CLOSE int good_fd = open(good, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *dir = good_fd < 0 ? NULL : opendir(old);
-    if (dir == NULL) {
+    DIR *dir = good_fd < 0 ? nullptr : opendir(old);
+    if (dir == nullptr) {
         return false;
     }
     bool removed = true;
-    for (const struct dirent *e = readdir(dir); e != NULL && removed; e = readdir(dir)) {
+    for (const struct dirent *e = readdir(dir); e != nullptr && removed; e = readdir(dir)) {
         char path[2 * PATH_MAX + NAME_MAX + 2];
         struct stat st;
         if (fstatat(good_fd, e->d_name, &st, AT_SYMLINK_NOFOLLOW) != 0 && errno == ENOENT) {
             (void)snprintf(path, sizeof path, "%s/%s", old, e->d_name);
-            removed = unlink(path) == 0 || status_is_ok(package_remove(path, NULL));
+            removed = unlink(path) == 0 || status_is_ok(package_remove(path, nullptr));
             (*replaced)++;
         }
     }
@@ -160,7 +160,7 @@ static bool entry_repair(const FTSENT *good, const char *old, size_t *replaced)
             return true;
         }
         (*replaced)++;
-        return (!exists || !S_ISDIR(st.st_mode) || status_is_ok(package_remove(old, NULL))) &&
+        return (!exists || !S_ISDIR(st.st_mode) || status_is_ok(package_remove(old, nullptr))) &&
                rename(good->fts_path, old) == 0;
     default:
         errno = good->fts_errno;
@@ -172,19 +172,19 @@ static struct status tree_repair(char *fresh, const char *directory, struct errm
 {
     char old[2 * PATH_MAX];
     size_t replaced = 0;
-    FTS *tree = fts_open((char *const[]){fresh, NULL}, FTS_PHYSICAL | FTS_NOCHDIR, NULL);
-    if (tree == NULL) {
+    FTS *tree = fts_open((char *const[]){fresh, nullptr}, FTS_PHYSICAL | FTS_NOCHDIR, nullptr);
+    if (tree == nullptr) {
         return file_error(msg, "read", fresh);
     }
     const FTSENT *good;
-    while ((good = fts_read(tree)) != NULL) {
+    while ((good = fts_read(tree)) != nullptr) {
         (void)snprintf(old, sizeof old, "%s%s", directory, good->fts_path + strlen(fresh));
         if (!entry_repair(good, old, &replaced)) {
             break;
         }
     }
     const struct status s =
-        good == NULL && errno == 0
+        good == nullptr && errno == 0
             ? status_ok()
             : status_fail(msg, STATUS_IO, "repair %s: %s", directory, strerror(errno));
     (void)fts_close(tree);
@@ -206,7 +206,7 @@ static struct status unpack(package_read_fn read, void *data, const char *direct
     TRY(package_remove(fresh, msg));
     TRY(package_unpack(read, data, fresh, msg));
     const struct status s = tree_repair(fresh, directory, msg);
-    (void)!status_is_ok(package_remove(fresh, NULL));
+    (void)!status_is_ok(package_remove(fresh, nullptr));
     return s;
 }
 

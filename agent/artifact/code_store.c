@@ -38,15 +38,15 @@ static struct revision *revision_new(struct code_store *c, const struct digest *
                                      enum revision_state state)
 {
     struct revision *r = mem_zalloc(1, sizeof *r);
-    if (r == NULL) {
-        return NULL;
+    if (r == nullptr) {
+        return nullptr;
     }
     *r = (struct revision){.id = *id, .code = c, .state = state, .failed = status_ok()};
     r->doubted = state == REVISION_HERE; /* An earlier agent process unpacked it. */
     HASH_ADD(hh, c->revisions, id, sizeof r->id, r);
-    if (r->hh.tbl == NULL) {
+    if (r->hh.tbl == nullptr) {
         mem_free(r);
-        return NULL;
+        return nullptr;
     }
     return r;
 }
@@ -54,7 +54,7 @@ static struct revision *revision_new(struct code_store *c, const struct digest *
 static void revision_free(struct revision *r)
 {
     CHECK(r->works == 0);
-    CHECK(r->waits == NULL);
+    CHECK(r->waits == nullptr);
     HASH_DEL(r->code->revisions, r);
     mem_free(r->chunks);
     mem_free(r->missing);
@@ -66,7 +66,7 @@ static void revisions_free(struct code_store *c)
     struct revision *r;
     struct revision *tmp;
     HASH_ITER(hh, c->revisions, r, tmp) {
-        r->waits = NULL;
+        r->waits = nullptr;
         revision_free(r);
     }
 }
@@ -87,7 +87,7 @@ static struct status work_start(struct revision *r, enum work_kind kind, uint32_
                                 struct bytes data)
 {
     struct work *w = mem_zalloc(1, sizeof *w);
-    if (w == NULL) {
+    if (w == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     *w = (struct work){.kind = kind, .revision = r, .code = r->code, .index = index};
@@ -124,8 +124,8 @@ static void sweep_start(struct code_store *c)
     if (c->sweeping) {
         return;
     }
-    for (const struct revision *r = c->revisions; r != NULL; r = r->hh.next) {
-        for (uint32_t i = 0; r->chunks != NULL && i < r->chunks_count; i++) {
+    for (const struct revision *r = c->revisions; r != nullptr; r = r->hh.next) {
+        for (uint32_t i = 0; r->chunks != nullptr && i < r->chunks_count; i++) {
             /* Without memory, the fetch asks for the chunk again. */
             (void)!status_is_ok(digests_add(&c->sweep_spares, &r->chunks[i]));
         }
@@ -142,7 +142,7 @@ static void tell(struct revision *r, struct status s, const char *message)
     struct code_store_wait *w;
     struct code_store_wait *next;
     struct code_store_wait *waits = r->waits;
-    r->waits = NULL;
+    r->waits = nullptr;
     DL_FOREACH_SAFE(waits, w, next) {
         DL_DELETE(waits, w);
         w->done(w->data, s, message);
@@ -168,8 +168,8 @@ static void revision_here(struct revision *r)
     r->damaged = false;
     mem_free(r->chunks);
     mem_free(r->missing);
-    r->chunks = NULL;
-    r->missing = NULL;
+    r->chunks = nullptr;
+    r->missing = nullptr;
     uint32_t waiting = 0;
     struct code_store_wait *w;
     DL_FOREACH(r->waits, w) {
@@ -221,8 +221,8 @@ static void fetch_give_up(struct revision *r)
 {
     mem_free(r->chunks);
     mem_free(r->missing);
-    r->chunks = NULL;
-    r->missing = NULL;
+    r->chunks = nullptr;
+    r->missing = nullptr;
     r->failed = status_ok();
     r->asked = r->repeats = 0;
     r->damaged = false;
@@ -255,7 +255,7 @@ static void fetch_next(struct revision *r)
         char message[ERRMSG_BYTES_MAX];
         memcpy(message, r->message, sizeof message);
         struct code_store_wait *waits = r->waits;
-        r->waits = NULL;
+        r->waits = nullptr;
         struct revision told = {.waits = waits};
         if (r->refs > 0 || r->doubted) {
             fetch_give_up(r);
@@ -294,7 +294,7 @@ static void removed(struct revision *r, const struct work *w)
         LOG_WARN("cannot remove unused code", LOG_STR("why", w->msg.text));
     }
     r->bytes = 0;
-    if (r->waits != NULL) {
+    if (r->waits != nullptr) {
         fetch_start(r);
         return;
     }
@@ -309,7 +309,7 @@ static struct status space_ask(struct code_store *c, const struct revision *r, s
     const struct disk_request request = {.kind = STORED_CODE,
                                          .function = function,
                                          .bytes = 2 * bytes,
-                                         .capped_bytes = r == NULL ? bytes : 0};
+                                         .capped_bytes = r == nullptr ? bytes : 0};
     return disk_budget_admit(c->budget, &request, msg);
 }
 
@@ -387,10 +387,10 @@ void code_store_chunk(struct code_store *c, uint64_t ticket, struct status statu
     uint64_t number = (ticket & ~CODE_STORE_TICKET) >> TICKET_INDEX_BITS;
     uint32_t index = (uint32_t)(ticket & ((1 << TICKET_INDEX_BITS) - 1));
     struct revision *r = c->revisions;
-    while (r != NULL && (r->state != REVISION_FETCHING || r->number != number)) {
+    while (r != nullptr && (r->state != REVISION_FETCHING || r->number != number)) {
         r = r->hh.next;
     }
-    if (r == NULL || r->asked == 0 || index >= r->chunks_count) {
+    if (r == nullptr || r->asked == 0 || index >= r->chunks_count) {
         return;
     }
     r->asked--;
@@ -418,8 +418,8 @@ static struct disk_item item_of(struct revision *r)
                              .bytes = r->bytes,
                              .capped_bytes = r->bytes,
                              .in_use = r->refs > 0 || r->verifying,
-                             .leaving = r->state == REVISION_REMOVING && r->waits == NULL};
-    if (!r->verifying && (r->state == REVISION_FETCHING || r->waits != NULL)) {
+                             .leaving = r->state == REVISION_REMOVING && r->waits == nullptr};
+    if (!r->verifying && (r->state == REVISION_FETCHING || r->waits != nullptr)) {
         /* A fetch needs space for the chunks that it lacks, and for the unpacked files. */
         const uint32_t asked = r->state == REVISION_FETCHING ? r->next : 0;
         const uint64_t more = ((uint64_t)r->chunks_count * 2 - asked) * CHUNK_BYTES;
@@ -437,7 +437,7 @@ static void budget_list(void *data, struct disk_listing *out)
     out->directory = c->moved ? c->data : c->folder;
     out->bytes_max = c->chunk_bytes_max;
     out->count_max = CODE_STORE_UNUSED_MAX;
-    for (struct revision *r = c->revisions; r != NULL; r = r->hh.next) {
+    for (struct revision *r = c->revisions; r != nullptr; r = r->hh.next) {
         const struct disk_item item = item_of(r);
         chunks.in_use = chunks.in_use || r->state == REVISION_FETCHING;
         out->count_max += item.in_use;
@@ -454,7 +454,7 @@ static void budget_list(void *data, struct disk_listing *out)
 static void budget_evict(void *data, const struct disk_item *item)
 {
     struct revision *r = item->record;
-    if (r == NULL) {
+    if (r == nullptr) {
         sweep_start(data);
     } else if (status_is_ok(work_start(r, WORK_REMOVE, 0, (struct bytes){}))) {
         r->state = REVISION_REMOVING;
@@ -483,11 +483,11 @@ void code_store_use_budget(struct code_store *c, struct disk_budget *budget)
 static struct status budget_admit(struct code_store *c, struct revision *r, size_t chunks,
                                   const char *function, struct errmsg *msg)
 {
-    if (r == NULL) {
+    if (r == nullptr) {
         return space_ask(c, r, chunks, function, msg);
     }
     disk_use_note(&r->use, function);
-    if (r->state == REVISION_FETCHING || r->waits != NULL || (r->refs > 0 && chunks == 0)) {
+    if (r->state == REVISION_FETCHING || r->waits != nullptr || (r->refs > 0 && chunks == 0)) {
         return status_ok();
     }
     r->refs++;
@@ -504,7 +504,7 @@ static struct status chunks_keep(struct revision *r, struct bytes chunks)
     size_t count = chunks.size / DIGEST_BYTES;
     struct digest *digests = mem_zalloc(count, sizeof *digests);
     bool *missing = mem_zalloc(count, sizeof *missing);
-    if (digests == NULL || missing == NULL) {
+    if (digests == nullptr || missing == nullptr) {
         mem_free(digests);
         mem_free(missing);
         return status_of(STATUS_NOMEM);
@@ -537,31 +537,31 @@ struct status code_store_get(struct code_store *c, const struct digest *revision
         return status_fail(msg, STATUS_INVALID, "code: the list of chunks is malformed");
     }
     struct revision *r = revision_find(c, revision);
-    const bool known = r != NULL && r->state == REVISION_HERE, stored = known && !is_lost(r);
+    const bool known = r != nullptr && r->state == REVISION_HERE, stored = known && !is_lost(r);
     TRY(budget_admit(c, r, stored ? 0 : chunks.size / DIGEST_BYTES, wait->function, msg));
     if (stored && !r->doubted) {
         r->refs++;
         *here = true;
         return status_ok();
     }
-    if (r != NULL && r->state == REVISION_FETCHING) {
+    if (r != nullptr && r->state == REVISION_FETCHING) {
         DL_APPEND(r->waits, wait);
         *here = false;
         return status_ok();
     }
-    bool fresh = r == NULL;
+    bool fresh = r == nullptr;
     if (fresh) {
         if (HASH_COUNT(c->revisions) >= CODE_STORE_REVISIONS_MAX) {
             return status_fail(msg, STATUS_LIMIT, "code: the node already holds %d revisions",
                                CODE_STORE_REVISIONS_MAX);
         }
         r = revision_new(c, revision, REVISION_FETCHING);
-        if (r == NULL) {
+        if (r == nullptr) {
             return status_fail(msg, STATUS_NOMEM, "code: out of memory");
         }
         disk_use_note(&r->use, wait->function);
     }
-    struct status s = r->chunks == NULL ? chunks_keep(r, chunks) : status_ok();
+    struct status s = r->chunks == nullptr ? chunks_keep(r, chunks) : status_ok();
     if (status_is_ok(s) && (fresh || known)) {
         s = work_start(r, stored ? WORK_VERIFY : WORK_SCAN, 0, (struct bytes){});
     }
@@ -586,7 +586,7 @@ struct status code_store_get(struct code_store *c, const struct digest *revision
 void code_store_doubt(struct code_store *c, const struct digest *revision, uint64_t since_ms)
 {
     struct revision *r = revision_find(c, revision);
-    if (r != NULL && r->state == REVISION_HERE && r->verified_ms < since_ms) {
+    if (r != nullptr && r->state == REVISION_HERE && r->verified_ms < since_ms) {
         r->doubted = true;
         r->verified_ms = since_ms; /* The leader's clock may be ahead of the node's. */
     }
@@ -595,7 +595,7 @@ void code_store_doubt(struct code_store *c, const struct digest *revision, uint6
 struct fetch_progress code_store_progress(const struct code_store *c, const struct digest *revision)
 {
     const struct revision *r = revision_find(c, revision);
-    if (r == NULL) {
+    if (r == nullptr) {
         return (struct fetch_progress){};
     }
     uint32_t open = r->asked + r->storing;
@@ -608,7 +608,7 @@ void code_store_forget(struct code_store *c, const struct digest *revision,
                        struct code_store_wait *wait)
 {
     struct revision *r = revision_find(c, revision);
-    if (r != NULL) {
+    if (r != nullptr) {
         DL_DELETE(r->waits, wait);
     }
 }
@@ -616,7 +616,7 @@ void code_store_forget(struct code_store *c, const struct digest *revision,
 struct status code_store_hold(struct code_store *c, const struct digest *revision)
 {
     struct revision *r = revision_find(c, revision);
-    if (r == NULL) {
+    if (r == nullptr) {
         return status_of(STATUS_NOT_FOUND);
     }
     CHECK(r->state == REVISION_HERE);
@@ -627,7 +627,7 @@ struct status code_store_hold(struct code_store *c, const struct digest *revisio
 void code_store_put(struct code_store *c, const struct digest *revision)
 {
     struct revision *r = revision_find(c, revision);
-    if (r == NULL) {
+    if (r == nullptr) {
         return;
     }
     CHECK(r->refs > 0);
@@ -640,7 +640,7 @@ static struct status revision_adopt(struct code_store *c, const struct digest *i
     char path[CODE_STORE_PATH_BYTES_MAX];
     struct stat st;
     struct revision *r = revision_new(c, id, REVISION_HERE);
-    if (r == NULL) {
+    if (r == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     code_store_folder(c, id, path);
@@ -653,17 +653,17 @@ static struct status revision_adopt(struct code_store *c, const struct digest *i
 static struct status scan_folder(struct code_store *c, struct errmsg *msg)
 {
     DIR *dir = opendir(c->folder);
-    if (dir == NULL) {
+    if (dir == nullptr) {
         return status_fail(msg, status_from_errno(errno), "open %s: %s", c->folder,
                            strerror(errno));
     }
     struct status s = status_ok();
-    for (const struct dirent *e = readdir(dir); e != NULL && status_is_ok(s); e = readdir(dir)) {
+    for (const struct dirent *e = readdir(dir); e != nullptr && status_is_ok(s); e = readdir(dir)) {
         struct digest id;
         if (e->d_name[0] == '.') {
             continue;
         }
-        if (status_is_ok(digest_parse(e->d_name, &id, NULL)) &&
+        if (status_is_ok(digest_parse(e->d_name, &id, nullptr)) &&
             HASH_COUNT(c->revisions) < CODE_STORE_REVISIONS_MAX) {
             s = revision_adopt(c, &id, msg);
             continue;
@@ -703,10 +703,10 @@ static struct status folders_open(struct code_store *c, const char *directory, s
 bool code_store_is_idle(const struct code_store *c)
 {
     const struct revision *r = c->revisions;
-    while (r != NULL && r->state == REVISION_HERE) {
+    while (r != nullptr && r->state == REVISION_HERE) {
         r = r->hh.next;
     }
-    return r == NULL && c->works == 0;
+    return r == nullptr && c->works == 0;
 }
 
 struct status code_store_move(struct code_store *c, const char *directory, struct errmsg *msg)
@@ -737,7 +737,7 @@ struct status code_store_open(struct code_store **out, uv_loop_t *loop, const ch
         return status_fail(msg, STATUS_LIMIT, "data: path is too long");
     }
     struct code_store *c = mem_zalloc(1, sizeof *c);
-    if (c == NULL) {
+    if (c == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     c->loop = loop;
@@ -760,7 +760,7 @@ struct status code_store_open(struct code_store **out, uv_loop_t *loop, const ch
 
 void code_store_close(struct code_store *c)
 {
-    if (c == NULL) {
+    if (c == nullptr) {
         return;
     }
     c->closing = true;

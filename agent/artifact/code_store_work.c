@@ -29,7 +29,7 @@ static void chunks_reopen(struct code_store *c)
     struct chunk_store *store;
     (void)snprintf(path, sizeof path, "%s/../chunks", c->folder);
     if (access(path, F_OK) != 0 &&
-        status_is_ok(chunk_store_open(&store, path, c->chunk_bytes_max, NULL))) {
+        status_is_ok(chunk_store_open(&store, path, c->chunk_bytes_max, nullptr))) {
         chunk_store_close(c->store);
         c->store = store;
     }
@@ -43,7 +43,7 @@ static void work_scan(const struct work *w)
     struct buffer chunk = {};
     for (uint32_t i = 0; i < r->chunks_count; i++) {
         if (r->damaged) {
-            (void)!status_is_ok(chunk_store_get(store, &r->chunks[i], &chunk, NULL));
+            (void)!status_is_ok(chunk_store_get(store, &r->chunks[i], &chunk, nullptr));
         }
         r->missing[i] = !chunk_store_has(store, &r->chunks[i]);
     }
@@ -72,7 +72,7 @@ static void work_put(struct work *w)
     w->status = chunk_store_put(store, digest, data, &w->msg);
     if (w->status.code == STATUS_LIMIT) {
         struct status collected =
-            chunk_store_collect(store, keep_of_revision, w->revision, NULL, &w->msg);
+            chunk_store_collect(store, keep_of_revision, w->revision, nullptr, &w->msg);
         w->status =
             status_is_ok(collected) ? chunk_store_put(store, digest, data, &w->msg) : collected;
     }
@@ -81,13 +81,13 @@ static void work_put(struct work *w)
 /* Many small files take much more space than their archive. */
 uint64_t code_store_folder_bytes(char *path)
 {
-    char *const paths[] = {path, NULL};
+    char *const paths[] = {path, nullptr};
     uint64_t bytes = 0;
-    FTS *tree = fts_open(paths, FTS_PHYSICAL | FTS_NOCHDIR, NULL);
-    if (tree == NULL) {
+    FTS *tree = fts_open(paths, FTS_PHYSICAL | FTS_NOCHDIR, nullptr);
+    if (tree == nullptr) {
         return 0;
     }
-    for (const FTSENT *e = fts_read(tree); e != NULL; e = fts_read(tree)) {
+    for (const FTSENT *e = fts_read(tree); e != nullptr; e = fts_read(tree)) {
         if (e->fts_info == FTS_F || e->fts_info == FTS_D || e->fts_info == FTS_SL) {
             bytes += (uint64_t)e->fts_statp->st_blocks * S_BLKSIZE;
         }
@@ -98,7 +98,7 @@ uint64_t code_store_folder_bytes(char *path)
 
 static bool is_spared(void *data, const struct digest *digest)
 {
-    return digests_find(data, digest) != NULL;
+    return digests_find(data, digest) != nullptr;
 }
 
 void code_store_sweep_run(uv_work_t *work)
@@ -108,7 +108,7 @@ void code_store_sweep_run(uv_work_t *work)
     digests_sort(spares);
     uv_mutex_lock(&c->store_lock);
     /* Chunks that remain are listed as idle, and evicted later. */
-    (void)!status_is_ok(chunk_store_collect(c->store, is_spared, spares, NULL, NULL));
+    (void)!status_is_ok(chunk_store_collect(c->store, is_spared, spares, nullptr, nullptr));
     c->chunk_bytes = chunk_store_bytes(c->store);
     uv_mutex_unlock(&c->store_lock);
 }

@@ -45,13 +45,13 @@ static bool is_encrypted(int at, const char *name, unsigned depth)
         return is_encrypted(device, "..", depth + 1);
     }
     AUTO_CLOSE int slaves = openat(device, "slaves", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *dir = slaves < 0 ? NULL : fdopendir(slaves);
-    if (dir == NULL) {
+    DIR *dir = slaves < 0 ? nullptr : fdopendir(slaves);
+    if (dir == nullptr) {
         return false;
     }
     fd_steal(&slaves);
     bool some = false, all = true;
-    for (const struct dirent *e = readdir(dir); e != NULL && all; e = readdir(dir)) {
+    for (const struct dirent *e = readdir(dir); e != nullptr && all; e = readdir(dir)) {
         if (e->d_name[0] != '.') {
             some = true;
             all = is_encrypted(dirfd(dir), e->d_name, depth + 1);
@@ -72,7 +72,7 @@ const char *disk_encryption_of(const char *directory)
     struct statfs fs;
     char device[64];
     if (statx(AT_FDCWD, directory, 0, STATX_TYPE, &x) != 0 || statfs(directory, &fs) != 0) {
-        return NULL;
+        return nullptr;
     }
     if ((x.stx_attributes & STATX_ATTR_ENCRYPTED) != 0) {
         return "fscrypt";
@@ -81,5 +81,5 @@ const char *disk_encryption_of(const char *directory)
         return "memory";
     }
     (void)snprintf(device, sizeof device, "/sys/dev/block/%u:%u", x.stx_dev_major, x.stx_dev_minor);
-    return disk_encryption_below(device) ? "dm-crypt" : NULL;
+    return disk_encryption_below(device) ? "dm-crypt" : nullptr;
 }

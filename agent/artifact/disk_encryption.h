@@ -4,8 +4,6 @@
 #ifndef AGENT_ARTIFACT_DISK_ENCRYPTION_H
 #define AGENT_ARTIFACT_DISK_ENCRYPTION_H
 
-#include <stdbool.h>
-
 /* Returns "fscrypt", "dm-crypt", "memory" (tmpfs), or NULL when no encryption is found. */
 const char *disk_encryption_of(const char *directory);
 

@@ -4,8 +4,6 @@
 #ifndef AGENT_ARTIFACT_DISK_PROBE_H
 #define AGENT_ARTIFACT_DISK_PROBE_H
 
-#include <stdbool.h>
-
 /* Returns 0 if the directory's filesystem accepts changes, even if it is full. Otherwise returns an
  * errno: EROFS if it can still be read, EIO if it cannot, ENOENT if the directory is gone. */
 int disk_probe_damage(const char *directory);

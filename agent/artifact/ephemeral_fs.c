@@ -56,9 +56,9 @@ static struct status mount_make(const char *device, int *mount_fd, struct errmsg
     bool good = fs >= 0 && fsconfig(fs, FSCONFIG_SET_STRING, "source", device, 0) == 0 &&
                 fsconfig(fs, FSCONFIG_SET_STRING, "errors", "remount-ro", 0) == 0;
     for (size_t i = 0; good && i < countof(flags); i++) {
-        good = fsconfig(fs, FSCONFIG_SET_FLAG, flags[i], NULL, 0) == 0;
+        good = fsconfig(fs, FSCONFIG_SET_FLAG, flags[i], nullptr, 0) == 0;
     }
-    if (good && fsconfig(fs, FSCONFIG_CMD_CREATE, NULL, NULL, 0) == 0) {
+    if (good && fsconfig(fs, FSCONFIG_CMD_CREATE, nullptr, nullptr, 0) == 0) {
         *mount_fd =
             fsmount(fs, FSMOUNT_CLOEXEC, MOUNT_ATTR_NODEV | MOUNT_ATTR_NOSUID | MOUNT_ATTR_NOATIME);
     }
@@ -69,7 +69,7 @@ static struct status key_add(int directory, struct fscrypt_policy_v2 *policy, st
 {
     const size_t size = sizeof(struct fscrypt_add_key_arg) + FSCRYPT_MAX_KEY_SIZE;
     struct fscrypt_add_key_arg *key = mem_zalloc(1, size);
-    if (key == NULL) {
+    if (key == nullptr) {
         return fail("add an fscrypt key", ENOMEM, msg);
     }
     key->key_spec.type = FSCRYPT_KEY_SPEC_TYPE_IDENTIFIER;

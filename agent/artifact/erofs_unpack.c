@@ -140,7 +140,7 @@ static struct status all_unpack(struct unpacker *u)
 struct status erofs_unpack(const struct erofs_unpacking *how, struct errmsg *msg)
 {
     struct unpacker *u = mem_zalloc(1, sizeof *u);
-    if (u == NULL) {
+    if (u == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     u->how = *how;

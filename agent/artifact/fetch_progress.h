@@ -4,7 +4,6 @@
 
 #include "common/ids.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

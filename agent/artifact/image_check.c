@@ -64,7 +64,7 @@ static struct status map_load(const struct step *s)
         return status_of(STATUS_CORRUPT);
     }
     *m = (struct image_map){s->bytes, true, mem_alloc(size), (uint32_t)count};
-    if (m->chunks == NULL) {
+    if (m->chunks == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     if (file_read(fd, m->chunks, size) != (ssize_t)size) {
@@ -121,7 +121,7 @@ static struct status cut_begin(const struct step *s)
     const uint64_t smallest = c->cuts_evenly ? IMAGE_CHUNK_BYTES : IMAGE_CONTENT_BYTES_MIN;
     c->map = (struct image_map){.bytes = s->bytes, .by_content = true};
     c->map.chunks = mem_zalloc((size_t)(s->bytes / smallest) + 1, sizeof *c->map.chunks);
-    return status_of(c->map.chunks != NULL ? STATUS_OK : STATUS_NOMEM);
+    return status_of(c->map.chunks != nullptr ? STATUS_OK : STATUS_NOMEM);
 }
 
 static struct status file_hash(struct step *s)

@@ -10,13 +10,13 @@ struct status image_draft_reserve(struct image_store *s, struct digest *draft, c
                                   uint64_t bytes, struct errmsg *msg)
 {
     struct image *i = image_store_find(s, draft);
-    const struct image_wanted more = {.lists.bytes = bytes - (i != NULL ? i->bytes : 0),
+    const struct image_wanted more = {.lists.bytes = bytes - (i != nullptr ? i->bytes : 0),
                                       .function = function};
-    TRY(image_store_admit(s, NULL, &more, msg));
-    if (i == NULL && getrandom(draft, sizeof *draft, 0) != sizeof *draft) {
+    TRY(image_store_admit(s, nullptr, &more, msg));
+    if (i == nullptr && getrandom(draft, sizeof *draft, 0) != sizeof *draft) {
         return file_error(msg, "name", "the layer");
     }
-    if (i == NULL && (i = image_store_add(s, draft, bytes)) == NULL) {
+    if (i == nullptr && (i = image_store_add(s, draft, bytes)) == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     i->state = IMAGE_FETCHING;
@@ -36,11 +36,11 @@ struct status image_draft_finish(struct image_store *s, struct digest *draft,
 {
     char part[IMAGE_FILE_PATH_BYTES], whole[IMAGE_FILE_PATH_BYTES];
     struct image *made = image_store_add(s, &image->digest, image->bytes);
-    if (made == NULL) {
+    if (made == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     made->use = image_store_find(s, draft)->use;
-    disk_use_note(&made->use, NULL);
+    disk_use_note(&made->use, nullptr);
     image_file_path(s->folder, draft, "part", part);
     image_file_path(s->folder, &made->id, "erofs", whole);
     if (rename(part, whole) != 0) {
@@ -54,7 +54,7 @@ struct status image_draft_finish(struct image_store *s, struct digest *draft,
 void image_draft_discard(struct image_store *s, struct digest *draft)
 {
     struct image *i = image_store_find(s, draft);
-    if (i != NULL) {
+    if (i != nullptr) {
         i->state =
             status_is_ok(image_store_work_start(i, WORK_REMOVE, 0)) ? IMAGE_REMOVING : IMAGE_KEPT;
     }

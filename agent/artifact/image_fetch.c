@@ -11,7 +11,7 @@
 
 /* A ticket: the fetch's number, then the chunk's index; lists have theirs behind all chunks. */
 enum { TICKET_INDEX_BITS = 22, TICKET_LISTS = 1 << 21 };
-_Static_assert((int)IMAGE_CONTENT_CHUNKS_MAX < (int)TICKET_LISTS, "a ticket holds a chunk's index");
+static_assert((int)IMAGE_CONTENT_CHUNKS_MAX < (int)TICKET_LISTS, "a ticket holds a chunk's index");
 
 enum stage { STAGE_LISTS, STAGE_PULL, STAGE_REST, STAGE_FINISH, STAGE_DONE };
 
@@ -152,7 +152,7 @@ static void *pull_run(void *data)
     struct image_fetch *f = data;
     f->pull_status = part_fill(f);
     CHECK(uv_async_send(&f->pull_ended) == 0);
-    return NULL;
+    return nullptr;
 }
 
 static void on_pull_closed(uv_handle_t *handle)
@@ -170,7 +170,7 @@ static void on_pull_closed(uv_handle_t *handle)
 static void on_pull_ended(uv_async_t *handle)
 {
     struct image_fetch *f = handle->data;
-    CHECK(pthread_join(f->pull_thread, NULL) == 0);
+    CHECK(pthread_join(f->pull_thread, nullptr) == 0);
     uv_close((uv_handle_t *)handle, on_pull_closed);
 }
 
@@ -178,7 +178,7 @@ static void pull_start(struct image_fetch *f)
 {
     const struct image_env *env = &f->config.env;
     struct image_senders senders = {.source = f->source};
-    if (env->senders != NULL) {
+    if (env->senders != nullptr) {
         env->senders(env->data, &senders);
     }
     const uint32_t runs = (f->part.map.count - 1) / IMAGE_PULL_RUN_CHUNKS + 1;
@@ -188,7 +188,7 @@ static void pull_start(struct image_fetch *f)
     f->works++;
     CHECK(uv_async_init(f->config.loop, &f->pull_ended, on_pull_ended) == 0);
     f->pull_ended.data = f;
-    if (pthread_create(&f->pull_thread, NULL, pull_run, f) != 0) {
+    if (pthread_create(&f->pull_thread, nullptr, pull_run, f) != 0) {
         f->pull_status = status_of(STATUS_NOMEM);
         uv_close((uv_handle_t *)&f->pull_ended, on_pull_closed);
     }
@@ -241,7 +241,7 @@ static void on_work_done(uv_work_t *work, int status)
 static void work_start(struct image_fetch *f, uv_work_cb run, uint32_t index, struct bytes chunk)
 {
     struct work *w = mem_zalloc(1, sizeof *w);
-    if (w == NULL || !status_is_ok(buffer_append(&w->chunk, chunk.data, chunk.size))) {
+    if (w == nullptr || !status_is_ok(buffer_append(&w->chunk, chunk.data, chunk.size))) {
         mem_free(w);
         fail(f, status_of(STATUS_NOMEM), "");
         return;
@@ -275,7 +275,7 @@ static void stage_advance(struct image_fetch *f)
         rest_ask(f);
     } else if (f->stage == STAGE_REST && f->works == 0) {
         f->stage = STAGE_FINISH;
-        work_start(f, on_finish, 0, bytes_of(NULL, 0));
+        work_start(f, on_finish, 0, bytes_of(nullptr, 0));
     }
 }
 
@@ -334,8 +334,9 @@ struct fetch_progress image_fetch_progress(const struct image_fetch *f)
 static struct image_sender sender_of(const struct pair *source)
 {
     struct image_sender sender = {.address = ""};
-    if (source == NULL || strlen(source->value) >= sizeof sender.address ||
-        !status_is_ok(name_parse("node", source->key, strlen(source->key), &sender.name, NULL))) {
+    if (source == nullptr || strlen(source->value) >= sizeof sender.address ||
+        !status_is_ok(
+            name_parse("node", source->key, strlen(source->key), &sender.name, nullptr))) {
         return (struct image_sender){.address = ""};
     }
     (void)snprintf(sender.address, sizeof sender.address, "%s", source->value);
@@ -346,7 +347,7 @@ struct status image_fetch_start(struct image_fetch **out, const struct image_fet
                                 const struct image_wanted *wanted, struct errmsg *msg)
 {
     struct image_fetch *f = mem_zalloc(1, sizeof *f);
-    if (f == NULL) {
+    if (f == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     f->config = *config;

@@ -42,7 +42,8 @@ bool image_file_name_is(const char *name, const char *suffix, struct digest *ima
     char hex[DIGEST_STRING_BYTES];
     (void)snprintf(hex, sizeof hex, "%s", name);
     return strlen(name) > sizeof hex && name[sizeof hex - 1] == '.' &&
-           strcmp(name + sizeof hex, suffix) == 0 && status_is_ok(digest_parse(hex, image, NULL));
+           strcmp(name + sizeof hex, suffix) == 0 &&
+           status_is_ok(digest_parse(hex, image, nullptr));
 }
 
 static int file_open(const char *folder, const struct digest *image, const char *suffix, int flags)
@@ -97,7 +98,7 @@ bool image_file_part_has(const char *folder, const struct digest *image,
     AUTO_CLOSE int fd = file_open(folder, image, "part", O_RDONLY);
     return fd >= 0 &&
            status_is_ok(
-               file_range_read(fd, chunk->offset, (size_t)chunk->size, scratch, "", NULL)) &&
+               file_range_read(fd, chunk->offset, (size_t)chunk->size, scratch, "", nullptr)) &&
            status_is_ok(chunk_check(chunk, bytes_of(scratch->data, scratch->size)));
 }
 
@@ -111,7 +112,7 @@ static struct status chunk_read(int fd, uint64_t offset, size_t size, struct buf
         return status_of(size > IMAGE_CHUNK_BYTES ? STATUS_INVALID : STATUS_NOT_FOUND);
     }
     const uint64_t left = (uint64_t)st.st_size - offset;
-    return file_range_read(fd, offset, left < size ? (size_t)left : size, out, "", NULL);
+    return file_range_read(fd, offset, left < size ? (size_t)left : size, out, "", nullptr);
 }
 
 struct status image_file_read(const char *folder, const struct digest *image, uint64_t offset,
@@ -260,7 +261,7 @@ struct status image_file_unpack(const char *folder, const struct digest *image, 
     const struct status s =
         copy_make(folder, image, &(struct copying){.copy = copy, .disk = disk}, msg);
     if (!status_is_ok(s)) {
-        (void)!status_is_ok(image_file_unmount(folder, image, NULL));
+        (void)!status_is_ok(image_file_unmount(folder, image, nullptr));
         copy->bytes = 0;
     }
     return status_prefix(msg, s, "unpack");
@@ -311,8 +312,8 @@ struct status image_file_mount_loop(const char *file, const char *at, struct err
             "mount an image: the kernel cannot mount a file, and no loop device is available: %s",
             strerror(errno));
     }
-    return mount(device, at, "erofs", mount_flags, NULL) == 0 ? status_ok()
-                                                              : fail_mount(at, errno, msg);
+    return mount(device, at, "erofs", mount_flags, nullptr) == 0 ? status_ok()
+                                                                 : fail_mount(at, errno, msg);
 }
 
 struct status image_file_able(struct errmsg *msg)
@@ -330,7 +331,7 @@ struct status image_file_mount(const char *folder, const struct digest *image, s
     if (mkdir(at, 0700) != 0 && errno != EEXIST) {
         return fail(at, "make", errno, msg);
     }
-    if (path_is_mounted(at) || mount(file, at, "erofs", mount_flags, NULL) == 0) {
+    if (path_is_mounted(at) || mount(file, at, "erofs", mount_flags, nullptr) == 0) {
         return status_ok();
     }
     struct status s =
@@ -355,7 +356,7 @@ struct status image_file_unmount(const char *folder, const struct digest *image,
     image_file_path(folder, image, "copied", at);
     (void)unlink(at);
     image_file_path(folder, image, "links", at);
-    (void)!status_is_ok(package_remove(at, NULL));
+    (void)!status_is_ok(package_remove(at, nullptr));
     image_file_path(folder, image, "mnt", at);
     return unmount(at, msg);
 }
@@ -367,13 +368,14 @@ struct status image_files_unmount_all(const char *data, size_t *count, struct er
     (void)snprintf(folder, sizeof folder, "%s/images", data);
     *count = 0;
     DIR *dir = opendir(folder);
-    if (dir == NULL) {
+    if (dir == nullptr) {
         return errno == ENOENT ? status_ok() : fail(folder, "open", errno, msg);
     }
-    for (const struct dirent *e = readdir(dir); e != NULL; e = readdir(dir)) {
+    for (const struct dirent *e = readdir(dir); e != nullptr; e = readdir(dir)) {
         struct digest image;
         if (image_file_name_is(e->d_name, "mnt", &image)) {
-            struct status s = image_file_unmount(folder, &image, status_is_ok(first) ? msg : NULL);
+            struct status s =
+                image_file_unmount(folder, &image, status_is_ok(first) ? msg : nullptr);
             *count += status_is_ok(s);
             first = status_is_ok(first) ? s : first;
         }

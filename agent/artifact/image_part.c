@@ -12,7 +12,7 @@ void image_part_init(struct image_part *p, const char *folder, const char *disk,
                      const struct digest *id)
 {
     *p = (struct image_part){.folder = folder, .disk = disk, .id = *id, .reserve_fd = -1};
-    CHECK(pthread_mutex_init(&p->reserve_lock, NULL) == 0);
+    CHECK(pthread_mutex_init(&p->reserve_lock, nullptr) == 0);
 }
 
 void image_part_close(struct image_part *p)
@@ -29,7 +29,7 @@ void image_part_close(struct image_part *p)
 static struct status space_reserve(struct image_part *p, struct errmsg *msg)
 {
     p->reserved_bytes = p->map.bytes - image_file_part_written(p->folder, &p->id);
-    if (p->disk == NULL || p->reserved_bytes == 0) {
+    if (p->disk == nullptr || p->reserved_bytes == 0) {
         return status_ok();
     }
     return ephemeral_fs_reserve(p->disk, p->reserved_bytes, &p->reserve_fd, msg);
@@ -50,7 +50,7 @@ static void space_release(struct image_part *p, const struct image_chunk *last)
 struct status image_part_prepare(struct image_part *p, struct errmsg *msg)
 {
     p->has = mem_zalloc(p->map.count, sizeof *p->has);
-    if (p->has == NULL) {
+    if (p->has == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     TRY(image_file_prepare(p->folder, &p->id, p->map.bytes, &p->is_resumed, msg));
@@ -71,7 +71,7 @@ struct status image_part_put(struct image_part *p, uint32_t index, struct bytes 
                              struct errmsg *msg)
 {
     CHECK(p->is_prepared && index < p->map.count);
-    if (p->disk != NULL) {
+    if (p->disk != nullptr) {
         TRY(ephemeral_fs_room(p->disk, 0, msg));
     }
     TRY(image_file_put(p->folder, &p->id, &p->map.chunks[index], data, msg));

@@ -97,7 +97,7 @@ static struct route scheduler_route(struct image_pull *p, uint32_t index)
 static void route_close(struct route *r)
 {
     lane_close(r->lane);
-    r->lane = NULL;
+    r->lane = nullptr;
 }
 
 static struct status chunk_ask(const struct image_part *part, struct route *r, uint32_t index,
@@ -109,7 +109,7 @@ static struct status chunk_ask(const struct image_part *part, struct route *r, u
                                          .offset = c->offset,
                                          .owner = part->id,
                                          .chunk = c->digest};
-    return lane_request_write(r->lane, &request, bytes_of(NULL, 0), msg);
+    return lane_request_write(r->lane, &request, bytes_of(nullptr, 0), msg);
 }
 
 /* ---- A worker's run ---- */
@@ -179,7 +179,7 @@ static struct status run_exchange(struct worker *w, struct route *r, struct stat
                                   struct errmsg *msg)
 {
     const struct image_part *part = w->pull->part;
-    if (r->lane == NULL) {
+    if (r->lane == nullptr) {
         TRY(lane_dial(&r->lane, w->pull->senders.lanes, &r->target, msg));
     }
     for (uint32_t index = w->first; index < w->end; index++) {
@@ -199,7 +199,7 @@ static struct status run_exchange(struct worker *w, struct route *r, struct stat
 static struct status run_fetch(struct worker *w, struct route *r, struct status *refusal,
                                struct errmsg *msg)
 {
-    const bool is_older = r->lane != NULL;
+    const bool is_older = r->lane != nullptr;
     *refusal = status_ok();
     struct status s = run_exchange(w, r, refusal, msg);
     if (s.code == STATUS_UNAVAILABLE && is_older) {
@@ -225,7 +225,7 @@ static void run_from_source(struct worker *w)
         const bool may_begin_soon = status_is_ok(s) && refusal.code == STATUS_NOT_FOUND &&
                                     p->source_chunks == 0 && waited_ms < SOURCE_BEGINS_MS;
         if (may_begin_soon) {
-            (void)poll(NULL, 0, SOURCE_RETRY_MS);
+            (void)poll(nullptr, 0, SOURCE_RETRY_MS);
         } else {
             source_leave(p, msg.text);
         }
@@ -243,7 +243,7 @@ static void run_from_schedulers(struct worker *w)
         struct errmsg msg = {.text = ""};
         struct status refusal;
         atomic_bool *has_left = &p->has_left_scheduler[w->scheduler_index];
-        const bool may_ask = w->scheduler.lane != NULL || !*has_left;
+        const bool may_ask = w->scheduler.lane != nullptr || !*has_left;
         const bool has_failed =
             may_ask && !status_is_ok(run_fetch(w, &w->scheduler, &refusal, &msg));
         if (has_failed && !atomic_exchange(has_left, true) && !p->is_stopped) {
@@ -315,7 +315,7 @@ static void *worker_run(void *data)
     p->running--;
     CHECK(pthread_cond_signal(&p->ended) == 0);
     unlock(p);
-    return NULL;
+    return nullptr;
 }
 
 /* ---- The source's pace ---- */
@@ -340,11 +340,11 @@ static struct status sample_read(struct image_pull *p, struct route *r, struct b
     const uint32_t count = p->part->map.count;
     const uint32_t first = random_number() % count;
     for (uint32_t n = 0; n < COMPARED_CHUNKS; n++) {
-        TRY(chunk_ask(p->part, r, (first + n) % count, NULL));
+        TRY(chunk_ask(p->part, r, (first + n) % count, nullptr));
     }
     for (uint32_t n = 0; n < COMPARED_CHUNKS; n++) {
         struct lane_answer answer;
-        TRY(lane_answer_read(r->lane, &answer, chunk, NULL));
+        TRY(lane_answer_read(r->lane, &answer, chunk, nullptr));
         TRY(status_of(answer.code));
         *bytes += chunk->size;
     }
@@ -360,7 +360,7 @@ static uint64_t scheduler_rate(struct image_pull *p)
     struct route r = scheduler_route(p, scheduler_pick(p, random_number()));
     r.target.silence_ms = SOURCE_SILENCE_MS;
     r.target.canceled = &p->has_left_source;
-    if (!status_is_ok(lane_dial(&r.lane, p->senders.lanes, &r.target, NULL))) {
+    if (!status_is_ok(lane_dial(&r.lane, p->senders.lanes, &r.target, nullptr))) {
         return 0;
     }
     struct buffer chunk = {};
@@ -433,12 +433,12 @@ void image_pull_init(struct image_pull *p, struct image_part *part,
                      const struct image_senders *senders, uint32_t lanes_count)
 {
     CHECK(lanes_count > 0 && lanes_count <= IMAGE_PULL_LANES_MAX);
-    CHECK(senders->lanes != NULL || senders->schedulers_count == 0);
+    CHECK(senders->lanes != nullptr || senders->schedulers_count == 0);
     *p = (struct image_pull){.part = part, .senders = *senders, .lanes_count = lanes_count};
-    p->has_left_source = senders->lanes == NULL || senders->source.name.text[0] == '\0';
+    p->has_left_source = senders->lanes == nullptr || senders->source.name.text[0] == '\0';
     part->waits_for_source = !p->has_left_source;
-    CHECK(pthread_mutex_init(&p->lock, NULL) == 0);
-    CHECK(pthread_cond_init(&p->ended, NULL) == 0);
+    CHECK(pthread_mutex_init(&p->lock, nullptr) == 0);
+    CHECK(pthread_cond_init(&p->ended, nullptr) == 0);
 }
 
 void image_pull_close(struct image_pull *p)
@@ -461,7 +461,7 @@ static uint32_t workers_start(struct image_pull *p, struct worker workers[IMAGE_
                              .source = source_route(p),
                              .scheduler = scheduler_route(p, scheduler),
                              .scheduler_index = scheduler};
-        if (pthread_create(&w->thread, NULL, worker_run, w) != 0) {
+        if (pthread_create(&w->thread, nullptr, worker_run, w) != 0) {
             break;
         }
     }
@@ -479,7 +479,7 @@ struct status image_pull_run(struct image_pull *p, struct errmsg *msg)
     }
     source_watch(p);
     for (uint32_t i = 0; i < count; i++) {
-        CHECK(pthread_join(workers[i].thread, NULL) == 0);
+        CHECK(pthread_join(workers[i].thread, nullptr) == 0);
     }
     lock(p);
     const struct status s = p->failure;

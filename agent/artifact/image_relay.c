@@ -22,12 +22,12 @@ static void unlock(struct image_relay *r)
 void image_relay_init(struct image_relay *r, const char *folder)
 {
     *r = (struct image_relay){.folder = folder};
-    CHECK(pthread_mutex_init(&r->lock, NULL) == 0);
+    CHECK(pthread_mutex_init(&r->lock, nullptr) == 0);
 }
 
 void image_relay_close(struct image_relay *r)
 {
-    CHECK(r->parts == NULL);
+    CHECK(r->parts == nullptr);
     CHECK(pthread_mutex_destroy(&r->lock) == 0);
 }
 
@@ -84,7 +84,7 @@ static struct whereabouts chunk_locate(struct image_relay *r, const struct lane_
 {
     lock(r);
     struct whereabouts w = {.place = IN_COMPLETE_FILE, .folder = r->folder};
-    for (const struct image_part *part = r->parts; part != NULL; part = part->next) {
+    for (const struct image_part *part = r->parts; part != nullptr; part = part->next) {
         if (digest_compare(&part->id, &request->owner) == 0) {
             part_locate(part, request, &w);
         }
@@ -112,22 +112,22 @@ static struct status chunk_read(const struct whereabouts *w, const struct lane_r
 struct status image_relay_answer(struct image_relay *r, struct lane *l,
                                  const struct lane_request *request, struct buffer *scratch)
 {
-    const struct bytes nothing = bytes_of(NULL, 0);
+    const struct bytes nothing = bytes_of(nullptr, 0);
     enum lane_wait wait = LANE_WAIT_NONE;
     struct whereabouts w = chunk_locate(r, request);
     /* The loop ends with the fetch, or with the lane. */
     for (unsigned looks = 1; w.place == ON_ITS_WAY; looks++) {
         wait = w.wait;
         if (looks % (IMAGE_RELAY_PATIENCE_MS / LOOK_MS) == 0) {
-            TRY(lane_answer_write(l, STATUS_UNAVAILABLE, wait, nothing, NULL));
+            TRY(lane_answer_write(l, STATUS_UNAVAILABLE, wait, nothing, nullptr));
         }
-        (void)poll(NULL, 0, LOOK_MS);
+        (void)poll(nullptr, 0, LOOK_MS);
         w = chunk_locate(r, request);
     }
     const struct status read = chunk_read(&w, request, scratch);
     if (!status_is_ok(read)) {
         const enum status_code code = read.code == STATUS_UNAVAILABLE ? STATUS_IO : read.code;
-        return lane_answer_write(l, code, wait, nothing, NULL);
+        return lane_answer_write(l, code, wait, nothing, nullptr);
     }
-    return lane_answer_write(l, STATUS_OK, wait, bytes_of(scratch->data, scratch->size), NULL);
+    return lane_answer_write(l, STATUS_OK, wait, bytes_of(scratch->data, scratch->size), nullptr);
 }

@@ -10,7 +10,7 @@ void image_sharing_close(struct image_sharing *s)
 {
     digests_close(&s->images);
     mem_free(s->origins);
-    s->origins = NULL;
+    s->origins = nullptr;
 }
 
 void image_sharing_offer(const char *folder, const struct digest *image,
@@ -50,7 +50,7 @@ static void list_read(const char *folder, const struct need *needs, uint32_t cou
     struct image_chunk c;
     image_file_path(folder, &s->images.items[s->images.count - 1], "chunks", path);
     FILE *f = fopen(path, "re");
-    if (f == NULL) {
+    if (f == nullptr) {
         return;
     }
     for (uint32_t n = 0; n < IMAGE_CONTENT_CHUNKS_MAX && fread(&c, sizeof c, 1, f) == 1; n++) {
@@ -69,7 +69,7 @@ struct status image_sharing_find(const char *folder, const struct image_map *wan
 {
     struct need *needs = mem_zalloc(wanted->count, sizeof *needs);
     *out = (struct image_sharing){.origins = mem_zalloc(wanted->count, sizeof *out->origins)};
-    if (needs == NULL || out->origins == NULL) {
+    if (needs == nullptr || out->origins == nullptr) {
         mem_free(needs);
         return status_of(STATUS_NOMEM);
     }
@@ -79,7 +79,8 @@ struct status image_sharing_find(const char *folder, const struct image_map *wan
     qsort(needs, wanted->count, sizeof *needs, digests_order);
     struct status s = status_ok();
     DIR *dir = opendir(folder);
-    for (const struct dirent *e; dir != NULL && status_is_ok(s) && (e = readdir(dir)) != NULL;) {
+    for (const struct dirent *e;
+         dir != nullptr && status_is_ok(s) && (e = readdir(dir)) != nullptr;) {
         struct digest image;
         if (image_file_name_is(e->d_name, "erofs", &image)) {
             s = digests_add(&out->images, &image);
@@ -88,7 +89,7 @@ struct status image_sharing_find(const char *folder, const struct image_map *wan
             }
         }
     }
-    if (dir != NULL) {
+    if (dir != nullptr) {
         (void)closedir(dir);
     }
     mem_free(needs);

@@ -30,22 +30,22 @@ struct image *image_store_find(const struct image_store *s, const struct digest 
 struct image *image_store_add(struct image_store *s, const struct digest *id, uint64_t bytes)
 {
     struct image *i = mem_zalloc(1, sizeof *i);
-    if (i == NULL) {
-        return NULL;
+    if (i == nullptr) {
+        return nullptr;
     }
     *i = (struct image){.id = *id, .store = s, .bytes = bytes};
     HASH_ADD(hh, s->images, id, sizeof i->id, i);
-    if (i->hh.tbl == NULL) {
+    if (i->hh.tbl == nullptr) {
         mem_free(i);
-        return NULL;
+        return nullptr;
     }
     return i;
 }
 
 static void image_free(struct image *i)
 {
-    CHECK(i->fetch == NULL && i != i->store->scrubbed);
-    CHECK(i->waits == NULL);
+    CHECK(i->fetch == nullptr && i != i->store->scrubbed);
+    CHECK(i->waits == nullptr);
     buffer_close(&i->lists);
     image_check_close(&i->scrub);
     HASH_DEL(i->store->images, i);
@@ -62,7 +62,7 @@ static void images_free(struct image_store *s)
     struct image *i;
     struct image *next;
     HASH_ITER(hh, s->images, i, next) {
-        i->waits = NULL;
+        i->waits = nullptr;
         image_free(i);
     }
 }
@@ -117,7 +117,7 @@ static void on_work_done(uv_work_t *work, int status);
 struct status image_store_work_start(struct image *i, enum work_kind kind, uint64_t until)
 {
     struct work *w = mem_zalloc(1, sizeof *w);
-    if (w == NULL) {
+    if (w == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     *w = (struct work){.kind = kind, .image = i, .until = until};
@@ -140,7 +140,7 @@ static bool work_end(struct image_store *s)
 static void tell(struct image *i, struct status s, const char *message)
 {
     struct image_wait *waits = i->waits, *w, *next;
-    i->waits = NULL;
+    i->waits = nullptr;
     i->again = false;
     DL_FOREACH_SAFE(waits, w, next) {
         DL_DELETE(waits, w);
@@ -163,8 +163,8 @@ static void on_fetched(void *data, struct status s, const char *message);
 static uint32_t fetch_lanes_max(const struct image_store *s)
 {
     uint32_t fetches = 0;
-    for (const struct image *i = s->images; i != NULL; i = i->hh.next) {
-        fetches += i->fetch != NULL;
+    for (const struct image *i = s->images; i != nullptr; i = i->hh.next) {
+        fetches += i->fetch != nullptr;
     }
     if (fetches >= IMAGE_STORE_FETCHES_MAX) {
         return 1;
@@ -190,7 +190,7 @@ static struct status fetch_start(struct image *i, struct errmsg *msg)
                                               .relay = &s->relay,
                                               .folder = s->folder,
                                               .disk = s->folder == s->vault_folder ? s->data_folder
-                                                                                   : NULL,
+                                                                                   : nullptr,
                                               .number = i->number,
                                               .lanes_max = fetch_lanes_max(s),
                                               .data = i,
@@ -205,8 +205,9 @@ static struct status fetch_start(struct image *i, struct errmsg *msg)
 static uint32_t fetches_of(const struct image_store *s, const void *start)
 {
     uint32_t count = 0;
-    for (const struct image *i = s->images; i != NULL; i = i->hh.next) {
-        for (const struct image_wait *w = i->waits; i->fetch != NULL && w != NULL; w = w->next) {
+    for (const struct image *i = s->images; i != nullptr; i = i->hh.next) {
+        for (const struct image_wait *w = i->waits; i->fetch != nullptr && w != nullptr;
+             w = w->next) {
             count += w->start == start;
         }
     }
@@ -216,8 +217,8 @@ static uint32_t fetches_of(const struct image_store *s, const void *start)
 /* The limit is per start, so that each start makes progress. */
 static bool fetch_must_wait(const struct image *i)
 {
-    bool busy = i->waits != NULL;
-    for (const struct image_wait *w = i->waits; busy && w != NULL; w = w->next) {
+    bool busy = i->waits != nullptr;
+    for (const struct image_wait *w = i->waits; busy && w != nullptr; w = w->next) {
         busy = fetches_of(i->store, w->start) >= IMAGE_STORE_FETCHES_MAX;
     }
     return busy || disk_budget_must_wait(i->store->budget, STORED_IMAGE);
@@ -226,7 +227,7 @@ static bool fetch_must_wait(const struct image *i)
 static bool unpack_must_wait(const struct image_store *s)
 {
     uint32_t count = 0;
-    for (const struct image *i = s->images; i != NULL; i = i->hh.next) {
+    for (const struct image *i = s->images; i != nullptr; i = i->hh.next) {
         count += i->state == IMAGE_MOUNTING;
     }
     return count >= IMAGE_STORE_UNPACKS_MAX || disk_budget_must_wait(s->budget, STORED_IMAGE);
@@ -262,7 +263,7 @@ static void provide_or_tell(struct image *i)
 void image_store_keep(struct image *i)
 {
     i->state = IMAGE_KEPT;
-    if (i->waits != NULL || (i->file == FILE_DAMAGED && i->lists.size > 0)) {
+    if (i->waits != nullptr || (i->file == FILE_DAMAGED && i->lists.size > 0)) {
         provide_or_tell(i);
     }
 }
@@ -270,7 +271,7 @@ void image_store_keep(struct image *i)
 void image_store_resume(void *data)
 {
     const struct image_store *s = data;
-    for (struct image *i = s->images; i != NULL; i = i->hh.next) {
+    for (struct image *i = s->images; i != nullptr; i = i->hh.next) {
         if (i->state == IMAGE_PAUSED) {
             image_store_keep(i);
         }
@@ -280,7 +281,7 @@ void image_store_resume(void *data)
 static void on_fetched(void *data, struct status s, const char *message)
 {
     struct image *i = data;
-    i->fetch = NULL;
+    i->fetch = nullptr;
     if (!work_end(i->store)) {
         return;
     }
@@ -306,9 +307,9 @@ void image_store_maybe_unmount(struct image *i)
 /* Unmounts the least recently used of too many idle images. */
 static void idle_mounts_limit(struct image_store *s)
 {
-    struct image *oldest = NULL;
+    struct image *oldest = nullptr;
     uint32_t count = 0;
-    for (struct image *i = s->images; i != NULL; i = i->hh.next) {
+    for (struct image *i = s->images; i != nullptr; i = i->hh.next) {
         if (i->state == IMAGE_MOUNTED && i->refs == 0 && i->copy.bytes == 0) {
             oldest = count++ == 0 || i->use.used_ms < oldest->use.used_ms ? i : oldest;
         }
@@ -327,7 +328,7 @@ static void mount_ended(struct image *i, const struct work *w)
         i->stays_mounted = i->stays_mounted || i->copy.bytes > 0;
         i->file = w->until > 0 ? FILE_CHECKED : i->file;
         if (i->file != FILE_DAMAGED) {
-            for (const struct image_wait *k = i->waits; k != NULL; k = k->next) {
+            for (const struct image_wait *k = i->waits; k != nullptr; k = k->next) {
                 i->refs++;
             }
             tell(i, status_ok(), "");
@@ -349,8 +350,8 @@ static void mount_ended(struct image *i, const struct work *w)
 void image_store_chunk(struct image_store *s, uint64_t ticket, struct status status,
                        struct bytes data, const char *message)
 {
-    for (struct image *i = s->images; i != NULL; i = i->hh.next) {
-        if (i->fetch != NULL && i->number == image_fetch_number(ticket)) {
+    for (struct image *i = s->images; i != nullptr; i = i->hh.next) {
+        if (i->fetch != nullptr && i->number == image_fetch_number(ticket)) {
             image_fetch_answer(i->fetch, ticket, status, data, message);
             return;
         }
@@ -363,7 +364,7 @@ static void on_work_done(uv_work_t *work, int)
     struct image *i = w.image;
     mem_free(work->data);
     if (w.kind == WORK_SCRUB) {
-        i->store->scrubbed = NULL;
+        i->store->scrubbed = nullptr;
     }
     if (!work_end(i->store)) {
         return;
@@ -373,7 +374,7 @@ static void on_work_done(uv_work_t *work, int)
     } else if (w.kind == WORK_MOUNT) {
         mount_ended(i, &w);
         image_store_resume(i->store);
-    } else if (w.kind == WORK_REMOVE && i->waits == NULL) {
+    } else if (w.kind == WORK_REMOVE && i->waits == nullptr) {
         image_free(i);
     } else {
         if (!status_is_ok(w.status)) {
@@ -389,7 +390,7 @@ static void on_work_done(uv_work_t *work, int)
 static struct status wanted_keep(struct image *i, const struct image_wanted *w)
 {
     const struct pair *source = w->source;
-    const bool fits = source != NULL && strlen(source->key) < sizeof i->source &&
+    const bool fits = source != nullptr && strlen(source->key) < sizeof i->source &&
                       strlen(source->value) < sizeof i->address;
     (void)snprintf(i->source, sizeof i->source, "%s", fits ? source->key : "");
     (void)snprintf(i->address, sizeof i->address, "%s", fits ? source->value : "");
@@ -406,7 +407,7 @@ static struct status wanted_keep(struct image *i, const struct image_wanted *w)
 bool image_store_has(const struct image_store *s, const struct digest *image)
 {
     const struct image *i = image_store_find(s, image);
-    return i != NULL && is_complete(i);
+    return i != nullptr && is_complete(i);
 }
 
 const char *image_store_folder(const struct image_store *s)
@@ -422,17 +423,17 @@ struct image_relay *image_store_relay(struct image_store *s)
 struct status image_store_get(struct image_store *s, const struct image_wanted *w,
                               struct image_wait *wait, bool *here, struct errmsg *msg)
 {
-    if (!status_is_ok(image_lists_check(&w->lists, NULL))) {
+    if (!status_is_ok(image_lists_check(&w->lists, nullptr))) {
         return status_fail(msg, STATUS_INVALID,
                            "image: the scheduler sent an invalid size or chunk list");
     }
     struct image *i = image_store_find(s, &w->digest);
-    if (i != NULL && i->state == IMAGE_MOUNTED && i->refs == 0 &&
+    if (i != nullptr && i->state == IMAGE_MOUNTED && i->refs == 0 &&
         !image_file_mounted(s->folder, &i->id)) {
         i->state = IMAGE_KEPT; /* Somebody has cleaned up the cache. */
         i->copy.bytes = 0;
     }
-    *here = i != NULL && i->state == IMAGE_MOUNTED && i->file != FILE_DAMAGED;
+    *here = i != nullptr && i->state == IMAGE_MOUNTED && i->file != FILE_DAMAGED;
     if (*here) {
         TRY(i->refs == 0 ? image_store_admit(s, i, w, msg) : status_ok());
         i->stays_mounted = w->stays_mounted || i->copy.bytes > 0;
@@ -441,13 +442,13 @@ struct status image_store_get(struct image_store *s, const struct image_wanted *
         return status_ok();
     }
     TRY(image_store_admit(s, i, w, msg));
-    if (i == NULL) {
+    if (i == nullptr) {
         i = image_store_add(s, &w->digest, w->lists.bytes);
     }
-    if (i == NULL || !status_is_ok(wanted_keep(i, w))) {
+    if (i == nullptr || !status_is_ok(wanted_keep(i, w))) {
         return status_fail(msg, STATUS_NOMEM, "image: out of memory");
     }
-    disk_use_note(&i->use, image_store_is_coming(i) ? NULL : w->function);
+    disk_use_note(&i->use, image_store_is_coming(i) ? nullptr : w->function);
     image_store_scrub_want(i);
     DL_APPEND(i->waits, wait);
     if (i->state == IMAGE_KEPT || i->state == IMAGE_PAUSED) {
@@ -464,11 +465,11 @@ struct status image_store_get(struct image_store *s, const struct image_wanted *
 struct fetch_progress image_store_progress(const struct image_store *s, const struct digest *image)
 {
     const struct image *i = image_store_find(s, image);
-    if (i == NULL) {
+    if (i == nullptr) {
         return (struct fetch_progress){};
     }
     struct fetch_progress progress = {.bytes = i->bytes};
-    if (i->fetch != NULL) {
+    if (i->fetch != nullptr) {
         progress = image_fetch_progress(i->fetch);
     }
     /* Progress must not go back, and a complete file may yet fail to mount. */
@@ -482,9 +483,9 @@ struct fetch_progress image_store_progress(const struct image_store *s, const st
 void image_store_forget(struct image_store *s, const struct digest *image, struct image_wait *wait)
 {
     struct image *i = image_store_find(s, image);
-    if (i != NULL) {
+    if (i != nullptr) {
         DL_DELETE(i->waits, wait);
-        if (i->state == IMAGE_PAUSED && i->waits == NULL) {
+        if (i->state == IMAGE_PAUSED && i->waits == nullptr) {
             image_store_keep(i); /* The disk budget no longer expects the image. */
         }
     }
@@ -494,7 +495,7 @@ struct status image_store_hold(struct image_store *s, const struct digest *image
                                const char *function)
 {
     struct image *i = image_store_find(s, image);
-    if (i == NULL || i->state != IMAGE_MOUNTED) {
+    if (i == nullptr || i->state != IMAGE_MOUNTED) {
         return status_of(STATUS_NOT_FOUND);
     }
     disk_use_note(&i->use, function);
@@ -506,7 +507,7 @@ struct status image_store_hold(struct image_store *s, const struct digest *image
 void image_store_put(struct image_store *s, const struct digest *image)
 {
     struct image *i = image_store_find(s, image);
-    if (i != NULL) {
+    if (i != nullptr) {
         CHECK(i->refs > 0);
         i->refs--;
         image_store_maybe_unmount(i);
@@ -516,7 +517,7 @@ void image_store_put(struct image_store *s, const struct digest *image)
 
 void image_store_settle(struct image_store *s)
 {
-    for (struct image *i = s->images; i != NULL; i = i->hh.next) {
+    for (struct image *i = s->images; i != nullptr; i = i->hh.next) {
         image_store_maybe_unmount(i);
     }
 }
@@ -524,7 +525,7 @@ void image_store_settle(struct image_store *s)
 struct image_store_stats image_store_stats(const struct image_store *s)
 {
     struct image_store_stats t = {.files = HASH_COUNT(s->images)};
-    for (const struct image *i = s->images; i != NULL; i = i->hh.next) {
+    for (const struct image *i = s->images; i != nullptr; i = i->hh.next) {
         t.bytes += i->bytes;
         t.mounted += i->state == IMAGE_MOUNTED;
     }
@@ -540,18 +541,18 @@ static struct status name_take(struct image_store *s, const char *name, struct e
     struct digest id;
     struct stat st;
     if (image_file_name_is(name, "mnt", &id) && !image_file_mounted(s->folder, &id)) {
-        (void)!status_is_ok(image_file_unmount(s->folder, &id, NULL)); /* an unfinished copy */
+        (void)!status_is_ok(image_file_unmount(s->folder, &id, nullptr)); /* an unfinished copy */
     }
     const bool whole = image_file_name_is(name, "erofs", &id);
     if (!whole && !image_file_name_is(name, "part", &id)) {
         return status_ok();
     }
     image_file_path(s->folder, &id, whole ? "erofs" : "part", path);
-    if (lstat(path, &st) != 0 || image_store_find(s, &id) != NULL) {
+    if (lstat(path, &st) != 0 || image_store_find(s, &id) != nullptr) {
         return status_ok();
     }
     struct image *i = image_store_add(s, &id, (uint64_t)st.st_size);
-    if (i == NULL) {
+    if (i == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     i->use.used_ms = (uint64_t)st.st_mtime * 1000;
@@ -568,12 +569,13 @@ static struct status folder_scan(struct image_store *s, struct errmsg *msg)
                            strerror(errno));
     }
     DIR *dir = opendir(s->folder);
-    if (dir == NULL) {
+    if (dir == nullptr) {
         return status_fail(msg, status_from_errno(errno), "open %s: %s", s->folder,
                            strerror(errno));
     }
     struct status st = status_ok();
-    for (const struct dirent *e = readdir(dir); e != NULL && status_is_ok(st); e = readdir(dir)) {
+    for (const struct dirent *e = readdir(dir); e != nullptr && status_is_ok(st);
+         e = readdir(dir)) {
         st = name_take(s, e->d_name, msg);
     }
     (void)closedir(dir);
@@ -583,10 +585,10 @@ static struct status folder_scan(struct image_store *s, struct errmsg *msg)
 bool image_store_is_idle(const struct image_store *s)
 {
     const struct image *i = s->images;
-    while (i != NULL && (i->state == IMAGE_KEPT || i->state == IMAGE_MOUNTED)) {
+    while (i != nullptr && (i->state == IMAGE_KEPT || i->state == IMAGE_MOUNTED)) {
         i = i->hh.next;
     }
-    return i == NULL && s->works == 0;
+    return i == nullptr && s->works == 0;
 }
 
 void image_store_move(struct image_store *s, const char *directory)
@@ -611,7 +613,7 @@ struct status image_store_open(struct image_store **out, uv_loop_t *loop, const 
         return status_fail(msg, STATUS_LIMIT, "data: path is too long");
     }
     struct image_store *s = mem_zalloc(1, sizeof *s);
-    if (s == NULL) {
+    if (s == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     *s = (struct image_store){.loop = loop, .env = *env, .bytes_max = bytes_max};
@@ -635,14 +637,14 @@ struct status image_store_open(struct image_store **out, uv_loop_t *loop, const 
 
 void image_store_close(struct image_store *s)
 {
-    if (s == NULL) {
+    if (s == nullptr) {
         return;
     }
     s->closing = true;
     s->works++; /* A fetch may end at once. */
-    for (struct image *i = s->images; i != NULL; i = i->hh.next) {
+    for (struct image *i = s->images; i != nullptr; i = i->hh.next) {
         i->copy.canceled = true;
-        if (i->fetch != NULL) {
+        if (i->fetch != nullptr) {
             image_fetch_cancel(i->fetch);
         }
     }

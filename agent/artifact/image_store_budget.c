@@ -17,7 +17,7 @@ static uint64_t allocated_bytes(const struct image *i)
     if (i->state == IMAGE_REMOVING) {
         return 0;
     }
-    if (i->file != FILE_INCOMPLETE || (i->fetch != NULL && image_fetch_has_space(i->fetch))) {
+    if (i->file != FILE_INCOMPLETE || (i->fetch != nullptr && image_fetch_has_space(i->fetch))) {
         return i->bytes;
     }
     if (s->folder == s->vault_folder) {
@@ -30,7 +30,7 @@ static uint64_t allocated_bytes(const struct image *i)
 
 bool image_store_is_coming(const struct image *i)
 {
-    return i->state == IMAGE_PAUSED || i->state == IMAGE_FETCHING || i->waits != NULL;
+    return i->state == IMAGE_PAUSED || i->state == IMAGE_FETCHING || i->waits != nullptr;
 }
 
 /* Until a copy is complete, it is expected to be as large as the image. */
@@ -46,7 +46,7 @@ static void budget_list(void *data, struct disk_listing *out)
     out->directory = s->folder == s->data_folder ? s->folder : out->directory;
     out->bytes_max = s->bytes_max;
     out->count_max = IMAGE_STORE_IMAGES_MAX - IMAGE_STORE_IMAGES_MAX / 8; /* Removals take time. */
-    for (struct image *i = s->images; i != NULL; i = i->hh.next) {
+    for (struct image *i = s->images; i != nullptr; i = i->hh.next) {
         const uint64_t allocated = allocated_bytes(i),
                        bytes = image_store_is_coming(i) ? i->bytes : allocated;
         const uint64_t copied = i->state == IMAGE_REMOVING ? 0 : i->copy.bytes;
@@ -73,7 +73,7 @@ static void budget_evict(void *data, const struct disk_item *item)
 {
     const struct image_store *s = data;
     struct image *i = item->record;
-    if (s->watcher.evicted != NULL) {
+    if (s->watcher.evicted != nullptr) {
         s->watcher.evicted(s->watcher.data, &i->id);
     }
     if (status_is_ok(image_store_work_start(i, WORK_REMOVE, 0))) {
@@ -93,12 +93,12 @@ void image_store_use_budget(struct image_store *s, struct disk_budget *budget)
 struct status image_store_admit(struct image_store *s, struct image *i,
                                 const struct image_wanted *w, struct errmsg *msg)
 {
-    const uint64_t allocated = i == NULL ? 0 : allocated_bytes(i);
+    const uint64_t allocated = i == nullptr ? 0 : allocated_bytes(i);
     const uint64_t bytes = w->lists.bytes > allocated ? w->lists.bytes - allocated : 0;
-    const bool copies = s->unpacks && (i == NULL || i->state != IMAGE_MOUNTED);
+    const bool copies = s->unpacks && (i == nullptr || i->state != IMAGE_MOUNTED);
     const struct disk_request request = {STORED_IMAGE, w->function,
                                          bytes + (copies ? w->lists.bytes : 0), bytes};
-    if (i == NULL) {
+    if (i == nullptr) {
         return HASH_COUNT(s->images) < IMAGE_STORE_IMAGES_MAX
                    ? disk_budget_admit(s->budget, &request, msg)
                    : status_fail(msg, STATUS_LIMIT, "image: the node already holds %d images",

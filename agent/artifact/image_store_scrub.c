@@ -14,7 +14,7 @@ void image_store_scrub_want(struct image *i)
 
 static void scrub_next(struct image_store *s)
 {
-    for (struct image *i = s->images; i != NULL && s->scrubbed == NULL; i = i->hh.next) {
+    for (struct image *i = s->images; i != nullptr && s->scrubbed == nullptr; i = i->hh.next) {
         if (i->file != FILE_SCRUBBING ||
             (s->starting && uv_now(s->loop) - i->scrub_since_ms < IMAGE_STORE_YIELD_MS_MAX)) {
             continue;
@@ -73,5 +73,5 @@ void image_store_tick(struct image_store *s, bool starting, struct image_watcher
 bool image_store_is_scrubbing(const struct image_store *s, const struct digest *image)
 {
     const struct image *i = image_store_find(s, image);
-    return i != NULL && i->file == FILE_SCRUBBING;
+    return i != nullptr && i->file == FILE_SCRUBBING;
 }

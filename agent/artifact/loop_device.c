@@ -73,11 +73,11 @@ static int open_if_attached(const char *device, int file)
 int loop_device_find(int file, char device[LOOP_DEVICE_PATH_BYTES])
 {
     DIR *dir = opendir("/sys/block");
-    if (dir == NULL) {
+    if (dir == nullptr) {
         return -1;
     }
     int fd = -1;
-    for (const struct dirent *e; fd < 0 && (e = readdir(dir)) != NULL;) {
+    for (const struct dirent *e; fd < 0 && (e = readdir(dir)) != nullptr;) {
         if (strncmp(e->d_name, "loop", strlen("loop")) == 0) {
             (void)snprintf(device, LOOP_DEVICE_PATH_BYTES, "/dev/%.16s", e->d_name);
             fd = open_if_attached(device, file);

@@ -4,7 +4,6 @@
 #ifndef AGENT_ARTIFACT_LOOP_DEVICE_H
 #define AGENT_ARTIFACT_LOOP_DEVICE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { LOOP_DEVICE_PATH_BYTES = 32 };

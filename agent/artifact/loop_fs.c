@@ -44,15 +44,15 @@ struct status loop_fs_format(int file, const char *features, uint64_t inodes_min
         features,
         "-Enum_backup_sb=0,lazy_itable_init=1,lazy_journal_init=1,nodiscard",
         "/proc/self/fd/0",
-        NULL};
-    char *const env[] = {NULL};
+        nullptr};
+    char *const env[] = {nullptr};
     const struct child_options options = {.fds = {file, -1, -1},
                                           .count = 3,
                                           .keep_mask = true,
                                           .reset = CHILD_RESET_NONE,
                                           .env = env};
     pid_t pid = 0;
-    if (!status_is_ok(child_spawn(args[0], args, &options, &pid, NULL))) {
+    if (!status_is_ok(child_spawn(args[0], args, &options, &pid, nullptr))) {
         return status_fail(msg, STATUS_UNSUPPORTED, "run " MKFS_PROGRAM " (package e2fsprogs): %s",
                            strerror(errno));
     }

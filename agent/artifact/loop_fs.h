@@ -9,7 +9,6 @@
 
 #include "common/status.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define MKFS_PROGRAM "/sbin/mkfs.ext4"

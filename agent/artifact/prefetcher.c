@@ -44,7 +44,7 @@ struct prefetcher {
 struct status prefetcher_open(struct prefetcher **out, const struct prefetcher_config *config)
 {
     struct prefetcher *p = mem_zalloc(1, sizeof *p);
-    if (p == NULL) {
+    if (p == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     p->config = *config;
@@ -94,7 +94,7 @@ static void order_free(struct prefetcher *p, struct order *o)
 
 void prefetcher_leave_behind(struct prefetcher *p)
 {
-    while (p->orders != NULL) {
+    while (p->orders != nullptr) {
         waits_cancel(p->orders);
         order_free(p, p->orders);
     }
@@ -102,7 +102,7 @@ void prefetcher_leave_behind(struct prefetcher *p)
 
 void prefetcher_close(struct prefetcher *p)
 {
-    if (p != NULL) {
+    if (p != nullptr) {
         prefetcher_leave_behind(p);
         buffer_close(&p->reports);
         mem_free(p);
@@ -150,12 +150,12 @@ static void on_part(void *data, struct status s, const char *message)
 static struct status image_get(struct order *o, const struct image_spec *image,
                                const struct pair *source, struct errmsg *msg)
 {
-    const bool has_source = source->key != NULL && source->key[0] != '\0';
+    const bool has_source = source->key != nullptr && source->key[0] != '\0';
     const struct image_wanted wanted = {.digest = image->digest,
                                         .lists = image_lists_stored(image->bytes, image->lists,
                                                                     image->content_lists,
                                                                     image->content_chunks),
-                                        .source = has_source ? source : NULL,
+                                        .source = has_source ? source : nullptr,
                                         .function = o->function.text,
                                         .stays_mounted = true};
     struct part *part = &o->images[o->images_count++];
@@ -198,12 +198,12 @@ static struct order *order_add(struct prefetcher *p, const struct name *function
                                const struct prefetch *m)
 {
     if (p->orders_count >= PREFETCHER_ORDERS_MAX) {
-        return NULL;
+        return nullptr;
     }
     const size_t count = m->images_count < IMAGES_MAX ? m->images_count : IMAGES_MAX;
     struct order *o = mem_zalloc(1, sizeof *o + count * sizeof o->images[0]);
-    if (o == NULL) {
-        return NULL;
+    if (o == nullptr) {
+        return nullptr;
     }
     o->owner = p;
     o->function = *function;
@@ -216,7 +216,7 @@ static struct order *order_add(struct prefetcher *p, const struct name *function
 static void order_begin(struct order *o, const struct prefetch *m, const char *fault)
 {
     struct errmsg msg = {.text = ""};
-    if (fault != NULL) {
+    if (fault != nullptr) {
         order_fail(o, fault);
     } else if (!status_is_ok(parts_get(o, m, &msg))) {
         order_fail(o, msg.text);
@@ -227,7 +227,7 @@ static void order_begin(struct order *o, const struct prefetch *m, const char *f
 static struct order *order_find(const struct prefetcher *p, const struct name *function)
 {
     struct order *o = p->orders;
-    while (o != NULL && strcmp(o->function.text, function->text) != 0) {
+    while (o != nullptr && strcmp(o->function.text, function->text) != 0) {
         o = o->next;
     }
     return o;
@@ -237,21 +237,22 @@ void prefetcher_take(struct prefetcher *p, uint64_t now_ms, const struct prefetc
                      const char *fault)
 {
     struct name function;
-    if (!status_is_ok(qname_parse("function", m->function, strlen(m->function), &function, NULL))) {
+    if (!status_is_ok(
+            qname_parse("function", m->function, strlen(m->function), &function, nullptr))) {
         return;
     }
     struct order *o = order_find(p, &function);
-    const bool is_known = o != NULL && digest_compare(&o->code.id, &m->revision) == 0;
+    const bool is_known = o != nullptr && digest_compare(&o->code.id, &m->revision) == 0;
     const bool begins = !is_known && m->images_count > 0 && m->hold_ms > 0;
-    if (o != NULL && (begins || (is_known && m->hold_ms == 0))) {
+    if (o != nullptr && (begins || (is_known && m->hold_ms == 0))) {
         parts_release(o);
         order_free(p, o);
-        o = NULL;
+        o = nullptr;
     }
     if (begins) {
         o = order_add(p, &function, m);
     }
-    if (o == NULL || (!is_known && !begins)) {
+    if (o == nullptr || (!is_known && !begins)) {
         return;
     }
     o->until_ms = now_ms + (m->hold_ms < PREFETCH_HOLD_MS_MAX ? m->hold_ms : PREFETCH_HOLD_MS_MAX);

@@ -10,7 +10,6 @@
 #ifndef AGENT_ARTIFACT_SOURCE_PACE_H
 #define AGENT_ARTIFACT_SOURCE_PACE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {

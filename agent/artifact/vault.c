@@ -36,8 +36,8 @@ static const char *host_method_of(const char *data)
     for (size_t i = 0; i < countof(caches); i++) {
         char path[PATH_MAX];
         (void)snprintf(path, sizeof path, "%s/%s", data, caches[i]);
-        if (access(path, F_OK) == 0 && disk_encryption_of(path) == NULL) {
-            return NULL;
+        if (access(path, F_OK) == 0 && disk_encryption_of(path) == nullptr) {
+            return nullptr;
         }
     }
     return disk_encryption_of(data);
@@ -53,10 +53,10 @@ void vault_init(struct vault *v, const char *data, bool stated)
         return;
     }
     v->host_method = host_method_of(data);
-    if (v->host_method == NULL && stated) {
+    if (v->host_method == nullptr && stated) {
         v->host_method = "stated";
     }
-    if (v->host_method == NULL) {
+    if (v->host_method == nullptr) {
         (void)!status_is_ok(ephemeral_fs_make(data, &v->prepared_fd, &v->why));
     }
 }
@@ -89,7 +89,7 @@ void vault_mount(struct vault *v)
 
 bool vault_lacks_filesystem(const struct vault *v)
 {
-    return !v->mounted && v->host_method == NULL && v->prepared_fd < 0;
+    return !v->mounted && v->host_method == nullptr && v->prepared_fd < 0;
 }
 
 /* A copy of a volume's mount, which keeps the volume and its key while the vault is replaced. */
@@ -104,10 +104,10 @@ static void volumes_carry(const struct vault *v, struct buffer *out)
     char path[PATH_MAX];
     (void)snprintf(path, sizeof path, "%s/volumes", v->data);
     DIR *dir = opendir(path);
-    if (dir == NULL) {
+    if (dir == nullptr) {
         return;
     }
-    for (const struct dirent *e = readdir(dir); e != NULL; e = readdir(dir)) {
+    for (const struct dirent *e = readdir(dir); e != nullptr; e = readdir(dir)) {
         struct carried_mount m = {.fd = -1};
         (void)snprintf(m.path, sizeof m.path, "%s/%s", v->directory, e->d_name);
         if (e->d_name[0] != '.' && path_is_mounted(m.path)) {
@@ -131,7 +131,7 @@ static struct status replace(const struct vault *v, int mount_fd, struct errmsg 
     for (size_t at = 0; at < carried.size; at += sizeof m) {
         memcpy(&m, carried.data + at, sizeof m);
         if (status_is_ok(s)) {
-            (void)!status_is_ok(attach(m.fd, m.path, NULL));
+            (void)!status_is_ok(attach(m.fd, m.path, nullptr));
         }
         (void)close(m.fd);
     }

@@ -80,7 +80,7 @@ struct status agent_channel_listen(struct agent_channel *c, struct errmsg *msg)
 void agent_channel_accept(struct agent_channel *c)
 {
     for (int i = 0; i < ACCEPTS_PER_TURN_MAX; i++) {
-        int fd = accept4(c->listen_fd, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
+        int fd = accept4(c->listen_fd, nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK);
         if (fd < 0 && (errno == EINTR || errno == ECONNABORTED)) {
             continue;
         }
@@ -100,7 +100,7 @@ static void send_mask(const struct agent_channel *c)
 {
     const uint8_t packet = CELL_MASK;
     AUTO_CLOSE int fd = -1;
-    if (status_is_ok(secret_mask_memory(c->mask, &fd, NULL))) {
+    if (status_is_ok(secret_mask_memory(c->mask, &fd, nullptr))) {
         (void)fd_packet_send(c->agent_fd, bytes_of(&packet, sizeof packet), &fd, 1);
     }
 }
@@ -108,7 +108,7 @@ static void send_mask(const struct agent_channel *c)
 static void send_gauge(struct agent_channel *c)
 {
     const uint8_t packet = CELL_LOG;
-    const int fds[] = {c->log_fd == NULL ? -1 : *c->log_fd, loggauge_share(&c->gauge)};
+    const int fds[] = {c->log_fd == nullptr ? -1 : *c->log_fd, loggauge_share(&c->gauge)};
     if (fds[0] >= 0 && fds[1] >= 0) {
         (void)fd_packet_send(c->agent_fd, bytes_of(&packet, sizeof packet), fds, 2);
     }
@@ -128,10 +128,10 @@ void agent_channel_receive(struct agent_channel *c, bool *stop, bool *kill)
         } else if (size == 1 && packet[0] == CELL_KILL) {
             *kill = true;
         } else if (size == 1 && packet[0] == CELL_SECRETS && with.fds_count == 1 &&
-                   c->secrets != NULL) {
+                   c->secrets != nullptr) {
             const struct cell_event answer = c->secrets(c->secrets_data, with.fds[0]);
             agent_channel_tell(c, &answer);
-        } else if (size == 1 && packet[0] == CELL_MASK && c->mask != NULL) {
+        } else if (size == 1 && packet[0] == CELL_MASK && c->mask != nullptr) {
             send_mask(c);
         } else if (size == 1 && packet[0] == CELL_LOG) {
             send_gauge(c);

@@ -21,9 +21,9 @@
 
 #define NEW_FILE ".new" /* No secret's name begins with a dot. */
 
-_Static_assert((int)SECRET_BYTES_MAX <= (int)LOGMASK_VALUE_BYTES_MAX, "the log hides every value");
-_Static_assert(2 * (int)MANIFEST_SECRETS_MAX < (int)LOGMASK_VALUES_MAX,
-               "the log hides first values, the newest, and some between");
+static_assert((int)SECRET_BYTES_MAX <= (int)LOGMASK_VALUE_BYTES_MAX, "the log hides every value");
+static_assert(2 * (int)MANIFEST_SECRETS_MAX < (int)LOGMASK_VALUES_MAX,
+              "the log hides first values, the newest, and some between");
 
 struct status cell_secrets_folder(struct cell_secrets *s, int folder_fd, struct errmsg *msg)
 {
@@ -158,9 +158,9 @@ static struct status variable_put(struct cell_spec *spec, const char *name,
 {
     size_t key = strlen(name) + 1, at = 0;
     char **env = mem_realloc(spec->env, (spec->env_count + 1) * sizeof *env);
-    spec->env = env != NULL ? env : spec->env;
-    char *text = env != NULL ? mem_zalloc(1, key + e->value.size + 1) : NULL;
-    if (text == NULL) {
+    spec->env = env != nullptr ? env : spec->env;
+    char *text = env != nullptr ? mem_zalloc(1, key + e->value.size + 1) : nullptr;
+    if (text == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     (void)snprintf(text, key + 1, "%s=", name);

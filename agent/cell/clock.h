@@ -4,8 +4,6 @@
 #ifndef AGENT_CELL_CLOCK_H
 #define AGENT_CELL_CLOCK_H
 
-#include <stdbool.h>
-
 /* Gives this process a time namespace, from its exec on, if its monotonic clock is behind that of
  * the frozen process, whose state the descriptor is. The frozen process may come from a machine
  * that had run for longer, or from this machine before a reboot. 0 or an errno; needs CAP_SYS_ADMIN

@@ -7,7 +7,6 @@
 #ifndef AGENT_CELL_CPU_TOPOLOGY_H
 #define AGENT_CELL_CPU_TOPOLOGY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Creates cpuN/topology in the directory, for each N below the count. False with errno. */

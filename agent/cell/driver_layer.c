@@ -124,8 +124,8 @@ static struct status directory_enter(struct writer *w, const char *path)
 
 static bool owner_set(const struct writer *w, const char *name)
 {
-    return w->ids == NULL || fchownat(w->directory_fd, name, host_ids_user(*w->ids, 0),
-                                      host_ids_group(*w->ids, 0), AT_SYMLINK_NOFOLLOW) == 0;
+    return w->ids == nullptr || fchownat(w->directory_fd, name, host_ids_user(*w->ids, 0),
+                                         host_ids_group(*w->ids, 0), AT_SYMLINK_NOFOLLOW) == 0;
 }
 
 /* The link replaces an image's file, such as a library of another driver. The node's own root
@@ -168,7 +168,7 @@ static struct status library_note(struct writer *w, const char *name)
         }
     }
     const char *copy = arena_text(&w->arena, name, strlen(name));
-    if (copy == NULL) {
+    if (copy == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     w->libraries[w->libraries_count++] = copy;
@@ -201,17 +201,17 @@ struct compat {
 static void compat_read(const struct writer *w, struct compat *out)
 {
     AUTO_CLOSE int fd = root_find(w, COMPAT_DIRECTORY, O_DIRECTORY);
-    DIR *list = fd >= 0 ? folders_list(fd, ".") : NULL;
-    if (list == NULL) {
+    DIR *list = fd >= 0 ? folders_list(fd, ".") : nullptr;
+    if (list == nullptr) {
         return;
     }
     for (size_t seen = 0; seen < COMPAT_ENTRIES_MAX && out->count < COMPAT_LIBRARIES_MAX; seen++) {
         const struct dirent *e = readdir(list);
-        if (e == NULL) {
+        if (e == nullptr) {
             break;
         }
         if (fnmatch("libcuda.so.*.*", e->d_name, 0) == 0) {
-            out->branch = strtoul(e->d_name + strlen("libcuda.so."), NULL, 10);
+            out->branch = strtoul(e->d_name + strlen("libcuda.so."), nullptr, 10);
         }
         if (fnmatch("lib*.so*", e->d_name, 0) == 0) {
             (void)snprintf(out->names[out->count++], sizeof out->names[0], "%s", e->d_name);
@@ -332,7 +332,7 @@ struct status driver_layer_make(const struct cell_spec *spec, char out[static PA
     if (root < 0) {
         return file_error(msg, STEP " open", root_path);
     }
-    AUTO_CLOSE int layer = mkdtemp(name) != NULL ? open(name, O_PATH | O_CLOEXEC) : -1;
+    AUTO_CLOSE int layer = mkdtemp(name) != nullptr ? open(name, O_PATH | O_CLOEXEC) : -1;
     if (layer < 0 || !path_read(layer, out)) {
         return file_error(msg, STEP " create", "its layer");
     }

@@ -119,7 +119,7 @@ static void entry_put(struct copy *c, const char *source, mode_t type, size_t si
     if (!fits || c->error != 0 || entry_create(c, path, type, size)) {
         return;
     }
-    for (char *slash = strchr(path, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
+    for (char *slash = strchr(path, '/'); slash != nullptr; slash = strchr(slash + 1, '/')) {
         *slash = '\0';
         (void)mkdirat(c->sys_fd, path, 0755);
         *slash = '/';
@@ -133,7 +133,7 @@ static void device_repair_disable(char *bytes, size_t size)
 {
     static const char setting[] = "ModifyDeviceFiles: 1";
     char *found = memmem(bytes, size, setting, sizeof setting - 1);
-    if (found != NULL) {
+    if (found != nullptr) {
         found[sizeof setting - 2] = '0';
     }
 }
@@ -161,7 +161,7 @@ static void pci_copy(struct copy *c, const char *link)
 {
     char directory[PATH_MAX];
     char path[PATH_BYTES];
-    if (realpath(link, directory) == NULL) {
+    if (realpath(link, directory) == nullptr) {
         return;
     }
     entry_copy(c, link);
@@ -187,17 +187,17 @@ static void matches_visit(struct copy *c, const char *directory, const char *pat
     }
     const char *rest = strchrnul(pattern + 1, '/');
     (void)snprintf(name, sizeof name, "%.*s", (int)(rest - pattern - 1), pattern + 1);
-    if (strchr(name, '*') == NULL) {
+    if (strchr(name, '*') == nullptr) {
         if (path_join(path, directory, name)) {
             matches_visit(c, path, rest, visit);
         }
         return;
     }
     DIR *list = folders_list(AT_FDCWD, directory);
-    if (list == NULL) {
+    if (list == nullptr) {
         return;
     }
-    for (const struct dirent *e = readdir(list); e != NULL; e = readdir(list)) {
+    for (const struct dirent *e = readdir(list); e != nullptr; e = readdir(list)) {
         if (fnmatch(name, e->d_name, FNM_PERIOD) == 0 && path_join(path, directory, e->d_name)) {
             matches_visit(c, path, rest, visit);
         }
@@ -247,7 +247,7 @@ static void interface_put(struct copy *c, const struct if_nameindex *interface)
 static void interfaces_put(struct copy *c)
 {
     struct if_nameindex *all = if_nameindex();
-    if (all == NULL) {
+    if (all == nullptr) {
         return;
     }
     for (const struct if_nameindex *each = all; each->if_index != 0; each++) {
@@ -259,7 +259,7 @@ static void interfaces_put(struct copy *c)
 int gpu_files_copy(int sys_fd, const char *parent)
 {
     struct copy *c = mem_zalloc(1, sizeof *c);
-    if (c == NULL) {
+    if (c == nullptr) {
         return ENOMEM;
     }
     c->sys_fd = sys_fd;

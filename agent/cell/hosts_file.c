@@ -163,7 +163,7 @@ void hosts_file_finish(const struct hosts_file *h, const char *name)
     AUTO_CLOSE int fd = h->fd;
     AUTO_CLOSE int name_fd = h->name_fd;
     (void)snprintf(line, sizeof line, "%s%s\n", address, name);
-    if (fd >= 0 && strstr(text, line) == NULL) { /* A snapshot's layer may have the line. */
+    if (fd >= 0 && strstr(text, line) == nullptr) { /* A snapshot's layer may have the line. */
         append(fd, line);
     }
     if (name_fd >= 0) {

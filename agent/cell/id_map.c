@@ -124,7 +124,7 @@ int id_map_open(const struct id_map *users, const struct id_map *groups)
     (void)close(ends[0]);
     (void)close(ends[1]);
     if (pid > 0) {
-        (void)TEMP_FAILURE_RETRY(waitpid(pid, NULL, __WALL));
+        (void)TEMP_FAILURE_RETRY(waitpid(pid, nullptr, __WALL));
     }
     errno = error;
     return fd;

@@ -221,7 +221,7 @@ static bool proc_is_ours(void)
         return false;
     }
     text[size] = '\0';
-    return strtol(text, NULL, 10) == (long)getpid();
+    return strtol(text, nullptr, 10) == (long)getpid();
 }
 
 /* ---- The processes ---- */
@@ -275,7 +275,7 @@ static bool owner_become(uid_t owner)
 __attribute__((noreturn)) static void sentry_process(const struct walls *w, struct ends *e,
                                                      const struct cgroup *cgroup, bool has_groups)
 {
-    _Alignas(16) char stack[STACK_BYTES];
+    alignas(16) char stack[STACK_BYTES];
     char go = 0;
     int pidfd = -1;
     cleanup_close(&e->order[0]); /* So that the end of skep-cell is seen. */
@@ -512,7 +512,7 @@ static struct status launch_on_root(const struct cell_spec *spec, int channel_fd
     if (status_is_ok(s) && spec->writable_root != 0) {
         s = root_open(spec, uid, memory_fd, &facts.root_fd, msg);
     }
-    if (status_is_ok(s) && geteuid() == 0 && workdir_find(spec) != NULL) {
+    if (status_is_ok(s) && geteuid() == 0 && workdir_find(spec) != nullptr) {
         s = workdir_make(spec, uid, &facts.workdir, msg);
     }
     if (status_is_ok(s)) {
@@ -571,7 +571,7 @@ static const struct cell_mount *mount_at(const struct cell_spec *spec, const cha
             return &spec->mounts[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* A writable root can get more mounts later, but no layer and no disk. */
@@ -599,7 +599,7 @@ static bool blank_fits(const struct cell_spec *blank, const struct cell_spec *sp
         fits = spec->mounts[i].volume == 0;
     }
     for (size_t i = 0; fits && i < blank->mounts_count; i++) {
-        fits = mount_at(spec, blank->mounts[i].target) != NULL;
+        fits = mount_at(spec, blank->mounts[i].target) != nullptr;
     }
     return fits;
 }
@@ -634,7 +634,7 @@ static struct status blank_change(struct launched *l, const struct launch_order 
     for (size_t i = 0; i < o->spec->mounts_count; i++) {
         const char *source = o->spec->mounts[i].source;
         const struct cell_mount *there = mount_at(o->blank, o->spec->mounts[i].target);
-        if (there != NULL && strcmp(there->source, source) == 0) {
+        if (there != nullptr && strcmp(there->source, source) == 0) {
             continue;
         }
         if (with->fds_count == PLAN_COVERS_MAX) {
@@ -724,13 +724,13 @@ struct status launch_go(struct launched *l, const struct launch_order *order, st
     struct fd_packet covers = {.fds_count = 0};
     struct status s = launch_limit(order->spec, cgroup, msg);
     const int score = cell_oom_score_of_runner(order->spec);
-    if (status_is_ok(s) && order->blank != NULL && score != cell_oom_score(order->blank)) {
+    if (status_is_ok(s) && order->blank != nullptr && score != cell_oom_score(order->blank)) {
         s = oom_score_write(l->pid, score, msg);
     }
-    if (status_is_ok(s) && order->blank != NULL) {
+    if (status_is_ok(s) && order->blank != nullptr) {
         s = blank_change(l, order, &covers, msg);
     } else if (status_is_ok(s) && order->spec->secrets_follow != 0) { /* Variables have come. */
-        s = status_prefix(msg, plan_change(&l->plan, order->spec, order->spec, NULL, 0, msg),
+        s = status_prefix(msg, plan_change(&l->plan, order->spec, order->spec, nullptr, 0, msg),
                           "step plan");
     }
     if (status_is_ok(s)) {
@@ -752,7 +752,7 @@ void launch_spare_sentry(const struct launched *l)
 {
     struct pollfd report = {.fd = l->report_fd, .events = 0};
     if (!process_1_shares() || poll(&report, 1, 0) == 1) {
-        (void)!status_is_ok(proc_write(l->sentry_pid, "oom_score_adj", SENTRY_OOM_SCORE, NULL));
+        (void)!status_is_ok(proc_write(l->sentry_pid, "oom_score_adj", SENTRY_OOM_SCORE, nullptr));
     }
 }
 

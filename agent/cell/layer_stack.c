@@ -17,9 +17,9 @@
 /* Before Linux 6.8, all directories must fit into the options of mount(2). Descriptors keep their
  * names short, and free of commas and colons. */
 enum { OPTIONS_BYTES = 4096 };
-_Static_assert(sizeof OPTIONS + (CELL_LAYERS_MAX + 1) * sizeof ":/proc/self/fd/2147483647" <=
-                   OPTIONS_BYTES,
-               "the options hold every layer");
+static_assert(sizeof OPTIONS + (CELL_LAYERS_MAX + 1) * sizeof ":/proc/self/fd/2147483647" <=
+                  OPTIONS_BYTES,
+              "the options hold every layer");
 
 struct stack {
     char options[OPTIONS_BYTES];

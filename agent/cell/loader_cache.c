@@ -31,7 +31,7 @@ struct entry {
     uint64_t capabilities;
 };
 
-_Static_assert(sizeof(struct header) == 48 && sizeof(struct entry) == 24, "as glibc has them");
+static_assert(sizeof(struct header) == 48 && sizeof(struct entry) == 24, "as glibc has them");
 
 /* ---- Reading ---- */
 
@@ -45,7 +45,7 @@ static struct bytes old_table_skip(struct bytes file)
     (void)reader_bytes(&r, OLD_HEADER_BYTES - sizeof(uint32_t));
     const size_t table_bytes = (size_t)reader_u32(&r) * OLD_ENTRY_BYTES;
     (void)reader_bytes(&r, (table_bytes + 7) / 8 * 8);
-    return r.failed ? bytes_of(NULL, 0) : r.rest;
+    return r.failed ? bytes_of(nullptr, 0) : r.rest;
 }
 
 static size_t entries_count(struct bytes cache)
@@ -62,11 +62,11 @@ static size_t entries_count(struct bytes cache)
 static const char *string_at(struct bytes cache, uint32_t offset)
 {
     if (offset >= cache.size) {
-        return NULL;
+        return nullptr;
     }
     const char *text = (const char *)cache.data + offset;
     const size_t bytes_max = cache.size - offset < PATH_MAX ? cache.size - offset : PATH_MAX;
-    return strnlen(text, bytes_max) < bytes_max ? text : NULL;
+    return strnlen(text, bytes_max) < bytes_max ? text : nullptr;
 }
 
 /* ---- The order of names ---- */
@@ -130,7 +130,7 @@ static struct status added_put(struct writer *w, const char *before)
     for (; w->added.count > 0; w->added.names++, w->added.count--) {
         const char *name = w->added.names[0];
         char path[PATH_MAX];
-        if (before != NULL && names_compare(name, before) <= 0) {
+        if (before != nullptr && names_compare(name, before) <= 0) {
             break;
         }
         (void)snprintf(path, sizeof path, "%s/%s", w->added.directory, name);
@@ -147,7 +147,7 @@ static struct status entries_merge(struct writer *w, struct bytes old)
         memcpy(&e, old.data + sizeof(struct header) + i * sizeof e, sizeof e);
         const char *name = string_at(old, e.name);
         const char *path = string_at(old, e.path);
-        if (name == NULL || path == NULL || (e.capabilities & CAPABILITY_IN_EXTENSION) != 0) {
+        if (name == nullptr || path == nullptr || (e.capabilities & CAPABILITY_IN_EXTENSION) != 0) {
             continue;
         }
         TRY(added_put(w, name));
@@ -157,7 +157,7 @@ static struct status entries_merge(struct writer *w, struct bytes old)
             TRY(entry_put(w, e, name, path));
         }
     }
-    return added_put(w, NULL);
+    return added_put(w, nullptr);
 }
 
 static struct status file_join(const struct writer *w, struct buffer *out)
@@ -181,7 +181,7 @@ static struct status file_join(const struct writer *w, struct buffer *out)
 struct status loader_cache_add(struct bytes old, struct loader_libraries added, struct buffer *out)
 {
     const char **sorted = mem_dup(added.names, added.count * sizeof *sorted);
-    if (sorted == NULL) {
+    if (sorted == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     qsort(sorted, added.count, sizeof *sorted, descending);

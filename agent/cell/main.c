@@ -179,7 +179,7 @@ static struct status cell_go(struct cell *c, struct errmsg *msg)
 {
     const struct launch_order order = {
         .spec = &c->spec,
-        .blank = c->was_blank ? &c->blank : NULL,
+        .blank = c->was_blank ? &c->blank : nullptr,
         .snapshot = c->packet.with.fds + 1,
     };
     TRY(launch_go(&c->launched, &order, &c->cgroup, msg));
@@ -223,7 +223,7 @@ static struct status cell_run(struct cell *c, struct errmsg *msg)
     };
     struct status watched = watch_begin(c, &s, msg);
     if (!status_is_ok(watched)) {
-        (void)syscall(SYS_pidfd_send_signal, s.cell.pidfd, SIGKILL, NULL, 0);
+        (void)syscall(SYS_pidfd_send_signal, s.cell.pidfd, SIGKILL, nullptr, 0);
     }
     c->launched = (struct launched){}; /* The supervisor's. */
     supervisor_run(&s);
@@ -273,7 +273,7 @@ static int blank_end(struct cell *c, const struct errmsg *msg)
         (void)fprintf(stderr, "skep-cell: cannot remove the cgroup\n");
     }
     struct cgroup_mounts mounts;
-    if (c->blank.cgroup[0] != '\0' && status_is_ok(cgroup_mounts_find(&mounts, NULL))) {
+    if (c->blank.cgroup[0] != '\0' && status_is_ok(cgroup_mounts_find(&mounts, nullptr))) {
         /* The groups above go with the last, whoever made them: the agent may have been killed. */
         cgroup_remove_empty(&mounts, c->blank.cgroup);
     }

@@ -33,8 +33,8 @@ static bool entry_make(int root_fd, char *path, mode_t type, uint64_t flags,
             (errno == EISDIR && unlinkat(parent, name, AT_REMOVEDIR) == 0)) &&
            (type == S_IFDIR ? mkdirat(parent, name, 0755)
                             : mknodat(parent, name, S_IFREG | 0644, 0)) == 0 &&
-           (ids == NULL || fchownat(parent, name, host_ids_user(*ids, 0), host_ids_group(*ids, 0),
-                                    AT_SYMLINK_NOFOLLOW) == 0);
+           (ids == nullptr || fchownat(parent, name, host_ids_user(*ids, 0),
+                                       host_ids_group(*ids, 0), AT_SYMLINK_NOFOLLOW) == 0);
 }
 
 bool mount_point_make(int root_fd, const char *path, bool is_file, uint64_t flags,
@@ -43,7 +43,7 @@ bool mount_point_make(int root_fd, const char *path, bool is_file, uint64_t flag
     char part[CELL_STRING_BYTES_MAX];
     bool good = true;
     (void)snprintf(part, sizeof part, "%s", path);
-    for (char *at = strchr(part + 1, '/'); good && at != NULL; at = strchr(at + 1, '/')) {
+    for (char *at = strchr(part + 1, '/'); good && at != nullptr; at = strchr(at + 1, '/')) {
         *at = '\0';
         good = entry_make(root_fd, part, S_IFDIR, 0, ids);
         *at = '/';

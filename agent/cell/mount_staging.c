@@ -15,7 +15,7 @@ static bool enter(struct mount_staging *s, mode_t mask, unsigned long propagatio
     AUTO_CLOSE int directory = open(".", O_PATH | O_DIRECTORY | O_CLOEXEC);
     AUTO_CLOSE int mounts = open("/proc/self/ns/mnt", O_RDONLY | O_CLOEXEC);
     if (directory < 0 || mounts < 0 || unshare(CLONE_NEWNS) != 0 ||
-        mount(NULL, "/", NULL, MS_REC | propagation, NULL) != 0) {
+        mount(nullptr, "/", nullptr, MS_REC | propagation, nullptr) != 0) {
         return false;
     }
     *s = (struct mount_staging){fd_steal(&directory), fd_steal(&mounts), umask(mask)};
@@ -58,7 +58,7 @@ static bool tmpfs_configure(int context, unsigned command, uint64_t bytes, uint6
     (void)snprintf(count, sizeof count, "%" PRIu64, inodes);
     return context >= 0 && fsconfig(context, FSCONFIG_SET_STRING, "size", size, 0) == 0 &&
            fsconfig(context, FSCONFIG_SET_STRING, "nr_inodes", count, 0) == 0 &&
-           fsconfig(context, command, NULL, NULL, 0) == 0;
+           fsconfig(context, command, nullptr, nullptr, 0) == 0;
 }
 
 int tmpfs_open(uint64_t bytes, uint64_t inodes)

@@ -7,7 +7,6 @@
 #ifndef AGENT_CELL_MOUNT_STAGING_H
 #define AGENT_CELL_MOUNT_STAGING_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

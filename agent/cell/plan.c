@@ -96,7 +96,7 @@ static uint32_t add_tree(struct builder *b, const char *source, uint32_t flags)
 static uint32_t add_entry(struct builder *b, const struct root_entry *e)
 {
     const uint32_t tree = (uint32_t)b->plan.trees_count++;
-    add(b, (struct step){.kind = e->layer != NULL ? STEP_OPEN_COVERED : STEP_OPEN_TREE,
+    add(b, (struct step){.kind = e->layer != nullptr ? STEP_OPEN_COVERED : STEP_OPEN_TREE,
                          .path = e->source,
                          .text = e->layer,
                          .tree = tree,
@@ -220,7 +220,8 @@ static bool has_dir(const struct builder *b, const char *path, size_t size)
 /* Every folder above path; those that exist are left alone. */
 static void add_parents(struct builder *b, const char *path)
 {
-    for (const char *slash = strchr(path + 1, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
+    for (const char *slash = strchr(path + 1, '/'); slash != nullptr;
+         slash = strchr(slash + 1, '/')) {
         size_t size = (size_t)(slash - path);
         if (!has_dir(b, path, size)) {
             add(b, (struct step){.kind = STEP_DIR, .path = text(b, "%.*s", (int)size, path)});
@@ -334,7 +335,7 @@ static void add_root(struct builder *b, const struct cell_spec *spec,
                                  cell_has_users(spec) ? SHARED_SECRETS_MODE : SECRETS_MODE)});
     }
     add_dev(b, spec, trees);
-    if (!writable && workdir_find(spec) != NULL) {
+    if (!writable && workdir_find(spec) != nullptr) {
         add_attach(b, "/tmp", trees->tmp, 0);
     } else if (!writable) {
         add(b, (struct step){.kind = STEP_DIR, .path = "/tmp"});
@@ -415,7 +416,7 @@ static char **words(struct builder *b, char *const *list, size_t count)
         if (status_is_ok(b->status)) {
             b->status = status_fail(b->msg, STATUS_LIMIT, "arguments and environment are too long");
         }
-        return NULL;
+        return nullptr;
     }
     char **out = (char **)(void *)(p->words + p->words_size);
     char *at = (char *)(out + count + 1);
@@ -424,7 +425,7 @@ static char **words(struct builder *b, char *const *list, size_t count)
         out[i] = memcpy(at, list[i], bytes);
         at += bytes;
     }
-    out[count] = NULL;
+    out[count] = nullptr;
     p->words_size += size;
     return out;
 }
@@ -517,7 +518,7 @@ static void add_proc_finish(struct builder *b, const struct cell_spec *spec)
 static void add_workstation(struct builder *b, const struct cell_spec *spec)
 {
     const struct cell_mount *app = workdir_find(spec);
-    if (app != NULL && needs(spec, WALL_BIT(LANDLOCK))) {
+    if (app != nullptr && needs(spec, WALL_BIT(LANDLOCK))) {
         add(b, (struct step){.kind = STEP_LANDLOCK_WRITE, .path = text(b, "%s", app->target)});
         add(b, (struct step){.kind = STEP_LANDLOCK_WRITE, .path = "/tmp"});
     }
@@ -597,7 +598,7 @@ static void add_program(struct builder *b, const struct cell_spec *spec)
 static bool memory_open(struct plan *p)
 {
     void *memory =
-        mmap(NULL, MEMORY_BYTES, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+        mmap(nullptr, MEMORY_BYTES, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (memory == MAP_FAILED) {
         return false;
     }
@@ -619,7 +620,7 @@ struct status plan_build(const struct cell_spec *spec, const struct plan_facts *
     }
     struct builder b = {.status = status_ok(), .msg = msg};
     struct trees *trees = mem_zalloc(1, sizeof *trees);
-    if (trees == NULL || !memory_open(&b.plan)) {
+    if (trees == nullptr || !memory_open(&b.plan)) {
         b.status = status_of(STATUS_NOMEM);
     } else {
         add_ahead(&b, spec, facts, trees);
@@ -650,7 +651,7 @@ struct status plan_change(struct plan *p, const struct cell_spec *blank,
         }
         add(&b, (struct step){.kind = STEP_COVER, .path = target, .tree = (uint32_t)i});
     }
-    if (workdir_find(spec) != NULL && blank->workstation == 0) {
+    if (workdir_find(spec) != nullptr && blank->workstation == 0) {
         add(&b, (struct step){.kind = STEP_COVER, .path = "/tmp", .tree = (uint32_t)covers_count});
     } else if (spec->writable_root == 0 && spec->tmp_bytes != blank->tmp_bytes) {
         add(&b, (struct step){
@@ -674,7 +675,7 @@ struct bytes plan_memory(const struct plan *p)
 
 void plan_close(struct plan *p)
 {
-    if (p->steps != NULL) {
+    if (p->steps != nullptr) {
         (void)munmap(p->steps, MEMORY_BYTES);
     }
     *p = (struct plan){};

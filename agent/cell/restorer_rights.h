@@ -6,7 +6,6 @@
 #ifndef AGENT_CELL_RESTORER_RIGHTS_H
 #define AGENT_CELL_RESTORER_RIGHTS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Symbolic links in an image or a snapshot can make this path lead to any program. The cell

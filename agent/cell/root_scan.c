@@ -105,16 +105,16 @@ static struct status add(struct scan *s, enum entry_kind kind, const char *path,
     }
     struct root_entry *grown =
         mem_grow(s->found.entries, s->found.count, &s->capacity, sizeof *grown);
-    if (grown == NULL) {
+    if (grown == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     s->found.entries = grown;
     struct root_entry *e = &s->found.entries[s->found.count];
     *e = (struct root_entry){.kind = kind, .optional = optional};
     e->path = mem_strdup(path);
-    e->source = source != NULL ? mem_strdup(source) : NULL;
+    e->source = source != nullptr ? mem_strdup(source) : nullptr;
     s->found.count++;
-    if (e->path == NULL || (source != NULL && e->source == NULL)) {
+    if (e->path == nullptr || (source != nullptr && e->source == nullptr)) {
         return status_of(STATUS_NOMEM);
     }
     return status_ok();
@@ -179,7 +179,7 @@ static struct status scan_name(struct scan *s, const char *source, const char *p
     }
     if (S_ISDIR(st.st_mode) && (path_is_above_target(s->spec, path) ||
                                 lacks_mount_point(s, source, path) || is_split(s, path))) {
-        TRY(add(s, ENTRY_MADE_DIR, path, NULL, false));
+        TRY(add(s, ENTRY_MADE_DIR, path, nullptr, false));
         return scan_folder(s, source, path);
     }
     if (S_ISDIR(st.st_mode)) {
@@ -192,13 +192,13 @@ static struct status scan_name(struct scan *s, const char *source, const char *p
 static struct status scan_folder(struct scan *s, const char *source, const char *path)
 {
     DIR *dir = opendir(source);
-    if (dir == NULL) {
+    if (dir == nullptr) {
         return status_fail(s->msg, status_from_errno(errno), "open %s: %s", source,
                            strerror(errno));
     }
     struct status status = status_ok();
-    const struct dirent *entry = NULL;
-    while (status_is_ok(status) && (entry = readdir(dir)) != NULL) {
+    const struct dirent *entry = nullptr;
+    while (status_is_ok(status) && (entry = readdir(dir)) != nullptr) {
         char from[CELL_STRING_BYTES_MAX + 256];
         char to[CELL_STRING_BYTES_MAX + 256];
         if (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0) {
@@ -244,8 +244,8 @@ static struct status scan_etc(struct scan *s)
 {
     DIR *dir = opendir("/etc");
     struct status status = status_ok();
-    const struct dirent *entry = NULL;
-    while (dir != NULL && status_is_ok(status) && (entry = readdir(dir)) != NULL) {
+    const struct dirent *entry = nullptr;
+    while (dir != nullptr && status_is_ok(status) && (entry = readdir(dir)) != nullptr) {
         if (etc_is_shown(s->spec, entry->d_name)) {
             char path[sizeof "/etc/" + sizeof entry->d_name];
             (void)snprintf(path, sizeof path, "/etc/%s", entry->d_name);
@@ -256,7 +256,7 @@ static struct status scan_etc(struct scan *s)
             }
         }
     }
-    if (dir != NULL) {
+    if (dir != nullptr) {
         (void)closedir(dir);
     }
     return status;
@@ -303,7 +303,7 @@ static struct root_entry *entry_find(const struct scan *s, const char *path)
             return &s->found.entries[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Keeps the order of the other entries. */
@@ -325,20 +325,20 @@ static struct status layer_name_merge(struct scan *s, const char *path)
         return status_ok();
     }
     struct root_entry *e = entry_find(s, path);
-    if (e != NULL && e->kind == ENTRY_DIR && S_ISDIR(st.st_mode)) {
+    if (e != nullptr && e->kind == ENTRY_DIR && S_ISDIR(st.st_mode)) {
         e->layer = mem_strdup(source);
-        return status_of(e->layer != NULL ? STATUS_OK : STATUS_NOMEM);
+        return status_of(e->layer != nullptr ? STATUS_OK : STATUS_NOMEM);
     }
-    if (e != NULL && e->kind == ENTRY_MADE_DIR) {
+    if (e != nullptr && e->kind == ENTRY_MADE_DIR) {
         return S_ISDIR(st.st_mode) ? layer_folder_merge(s, path) : status_ok();
     }
-    if (e != NULL) {
+    if (e != nullptr) {
         entry_remove(s, e);
     }
     if (!S_ISDIR(st.st_mode)) {
         return scan_name(s, source, path, false);
     }
-    TRY(add(s, ENTRY_MADE_DIR, path, NULL, false));
+    TRY(add(s, ENTRY_MADE_DIR, path, nullptr, false));
     return layer_folder_merge(s, path);
 }
 
@@ -347,13 +347,13 @@ static struct status layer_folder_merge(struct scan *s, const char *path)
     char source[PATH_MAX];
     (void)snprintf(source, sizeof source, "%s%s", s->layer, path);
     DIR *dir = folders_list(AT_FDCWD, source);
-    if (dir == NULL) {
+    if (dir == nullptr) {
         return status_fail(s->msg, status_from_errno(errno), "open %s: %s", source,
                            strerror(errno));
     }
     struct status status = status_ok();
-    const struct dirent *entry = NULL;
-    while (status_is_ok(status) && (entry = readdir(dir)) != NULL) {
+    const struct dirent *entry = nullptr;
+    while (status_is_ok(status) && (entry = readdir(dir)) != nullptr) {
         char below[PATH_MAX];
         const bool is_dot = strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0;
         if (!is_dot && snprintf(below, sizeof below, "%s/%s", path, entry->d_name) < PATH_MAX) {

@@ -84,11 +84,11 @@ static bool has_file(int directory, const char *name)
 static bool has_data(int directory)
 {
     DIR *dir = fdopendir(directory_open(directory, "."));
-    if (dir == NULL) {
+    if (dir == nullptr) {
         return true;
     }
     bool found = false;
-    for (const struct dirent *e; !found && (e = readdir(dir)) != NULL;) {
+    for (const struct dirent *e; !found && (e = readdir(dir)) != nullptr;) {
         found = strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0 &&
                 strncmp(e->d_name, SHARED_MARKER, strlen(SHARED_MARKER)) != 0;
     }
@@ -175,7 +175,7 @@ static int file_create(int directory)
     const bool made =
         file_draft_open(&draft, directory, SHARED_DISK, DRAFT, 0600) &&
         ftruncate(draft.fd, (off_t)disk_bytes_of(draft.fd)) == 0 &&
-        status_is_ok(loop_fs_format(draft.fd, LOOP_FS_FEATURES ",has_journal", 0, NULL)) &&
+        status_is_ok(loop_fs_format(draft.fd, LOOP_FS_FEATURES ",has_journal", 0, nullptr)) &&
         file_draft_commit(&draft, bytes_of("", 0), FILE_SYNCED);
     return made ? file_open(directory) : -1;
 }
@@ -184,7 +184,7 @@ static int file_create(int directory)
 static bool file_create_and_mount(const char *root, int directory)
 {
     AUTO_CLOSE int file = file_create(directory);
-    if (file >= 0 && status_is_ok(file_mount(directory, file, true, NULL))) {
+    if (file >= 0 && status_is_ok(file_mount(directory, file, true, nullptr))) {
         AUTO_CLOSE int top = directory_open(AT_FDCWD, root);
         if (loop_fs_limit(top, file, (struct loop_fs_limits){UINT64_MAX, 0})) {
             return true;
@@ -267,7 +267,7 @@ static struct status marker_write(int top, int base, const char *cluster, struct
     }
     (void)unlinkat(top, "lost+found", AT_REMOVEDIR);
     (void)snprintf(path, sizeof path, "/proc/self/fd/%d/" SHARED_MARKER, top);
-    if (!status_is_ok(file_replace(path, 0644, bytes_of(cluster, strlen(cluster)), NULL))) {
+    if (!status_is_ok(file_replace(path, 0644, bytes_of(cluster, strlen(cluster)), nullptr))) {
         return file_error(msg, "write", SHARED_MARKER);
     }
     (void)unlinkat(base, SHARED_DISK_REQUEST, 0);

@@ -16,7 +16,6 @@
 
 #include "common/status.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct shared_disk_order {

@@ -230,7 +230,7 @@ static const char *covered_find(const struct cell_spec *spec, int root_fd)
             return path;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct status tree_attach(const struct step_mounts *s, int root_fd, size_t index,
@@ -246,7 +246,7 @@ static struct status tree_attach(const struct step_mounts *s, int root_fd, size_
     }
     const bool is_root = there.st_dev == root.st_dev && there.st_ino == root.st_ino;
     const char *covered = is_root ? "/" : covered_find(s->spec, root_fd);
-    return covered == NULL
+    return covered == nullptr
                ? status_ok()
                : status_fail(msg, STATUS_INVALID, "step mount %.100s: it would cover %.100s",
                              m->target, covered);

@@ -43,7 +43,7 @@ uint64_t clock_us(void)
 static void signal_cell(const struct supervisor *s, int signal)
 {
     /* ESRCH: it has ended, and the loop is about to see it. */
-    (void)syscall(SYS_pidfd_send_signal, s->cell.pidfd, signal, NULL, 0);
+    (void)syscall(SYS_pidfd_send_signal, s->cell.pidfd, signal, nullptr, 0);
 }
 
 /* Process 1 takes its whole pid namespace with it. */
@@ -479,7 +479,8 @@ void supervisor_run(struct supervisor *s)
     s->agent->log_fd = &s->cell.log_fd;
     struct log_journal journal;
     log_journal_open(&journal, s->spec, s->log);
-    struct lease_watch lease = {.group = volume_directory_is_written(s->spec) ? s->cgroup : NULL};
+    struct lease_watch lease = {.group =
+                                    volume_directory_is_written(s->spec) ? s->cgroup : nullptr};
     while (s->state != SUPERVISOR_ENDED) {
         struct pollfd polls[POLLS];
         polls_set(s, polls);
@@ -498,7 +499,7 @@ void supervisor_run(struct supervisor *s)
             kill_cell(s);
         }
     }
-    s->agent->log_fd = NULL;
+    s->agent->log_fd = nullptr;
     sentry_end(s);
     log_journal_close(&journal);
     cleanup_close(&s->cell.pidfd);

@@ -48,10 +48,10 @@ static int filesystem_open(const char *type, const char *const *options)
 {
     AUTO_CLOSE int context = fsopen(type, FSOPEN_CLOEXEC);
     bool good = context >= 0 && fsconfig(context, FSCONFIG_SET_STRING, "source", type, 0) == 0;
-    for (; good && options[0] != NULL; options += 2) {
+    for (; good && options[0] != nullptr; options += 2) {
         good = fsconfig(context, FSCONFIG_SET_STRING, options[0], options[1], 0) == 0;
     }
-    if (!good || fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) != 0) {
+    if (!good || fsconfig(context, FSCONFIG_CMD_CREATE, nullptr, nullptr, 0) != 0) {
         return -1;
     }
     return fsmount(context, FSMOUNT_CLOEXEC,
@@ -86,7 +86,7 @@ static uint32_t cpu_list_end(const char *list)
     for (const char *at = list; *at != '\0'; at++) {
         last = *at == ',' || *at == '-' ? at + 1 : last;
     }
-    return (uint32_t)strtoul(last, NULL, 10) + 1;
+    return (uint32_t)strtoul(last, nullptr, 10) + 1;
 }
 
 /* `possible` covers the host's online CPUs, because allocators size tables by it that they index
@@ -137,9 +137,9 @@ static int sys_split(struct system_files *f)
 
 int system_files_open(struct system_files *f, const struct cell_spec *spec)
 {
-    static const char *const sys[] = {"size", "64m", "nr_inodes", "64k", "mode", "0755", NULL};
+    static const char *const sys[] = {"size", "64m", "nr_inodes", "64k", "mode", "0755", nullptr};
     /* hidepid would hide the other users' processes from user 0. */
-    const char *const proc[] = {"hidepid", cell_has_users(spec) ? "0" : "2", NULL};
+    const char *const proc[] = {"hidepid", cell_has_users(spec) ? "0" : "2", nullptr};
     f->proc_fd = filesystem_open("proc", proc);
     f->sys_fd = f->proc_fd >= 0 ? filesystem_open("tmpfs", sys) : -1;
     bool good = f->sys_fd >= 0;
@@ -219,15 +219,15 @@ static int entries_cover(int proc, int directory)
 {
     AUTO_CLOSE int own = open("/sys/" PROC, O_PATH | O_CLOEXEC);
     AUTO_CLOSE int file = open(SYSTEM_FILES_SOURCES "/file", O_PATH | O_NOFOLLOW | O_CLOEXEC);
-    DIR *list = own >= 0 && file >= 0 && directory >= 0 ? folders_list(proc, ".") : NULL;
-    if (list == NULL) {
+    DIR *list = own >= 0 && file >= 0 && directory >= 0 ? folders_list(proc, ".") : nullptr;
+    if (list == nullptr) {
         return errno;
     }
-    const struct dirent *e = NULL;
+    const struct dirent *e = nullptr;
     do {
         errno = 0;
         e = readdir(list);
-    } while (e != NULL &&
+    } while (e != nullptr &&
              (entry_stays(e) || entry_cover(proc, e, own, e->d_type == DT_DIR ? directory : file)));
     const int error = errno;
     (void)closedir(list);

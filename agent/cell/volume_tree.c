@@ -86,12 +86,12 @@ static struct status shared_disk_order_obey(const char *path, const char *marker
                                             uint64_t *bound_bytes, struct errmsg *msg)
 {
     const char *bound = getenv(CELL_BOUND_VARIABLE);
-    if (marker == NULL || bound == NULL) {
+    if (marker == nullptr || bound == nullptr) {
         return status_ok();
     }
-    char *rest = NULL;
+    char *rest = nullptr;
     struct shared_disk_order order = {.cluster = marker, .bytes = strtoull(bound, &rest, 10)};
-    order.disk_free_bytes = strtoull(rest, NULL, 10);
+    order.disk_free_bytes = strtoull(rest, nullptr, 10);
     return shared_disk_keep(path, &order, bound_bytes, msg);
 }
 
@@ -125,8 +125,8 @@ int volume_directory_check(const char *path, int report_fd)
     AUTO_CLOSE int fd = source_open(path, false);
     const bool answers =
         fd >= 0 && space_find(fd, &found) &&
-        (marker != NULL ? marker_check(fd, marker) && shared_root_find(fd, path, &found)
-                        : mount_find(fd, path, &found));
+        (marker != nullptr ? marker_check(fd, marker) && shared_root_find(fd, path, &found)
+                           : mount_find(fd, path, &found));
     return answers && file_write(report_fd, bytes_of(&found, sizeof found)) ? 0 : errno;
 }
 
@@ -288,13 +288,13 @@ static struct status source_root_open(const struct cell_mount *m, struct source 
 {
     memcpy(s->root, m->source, sizeof s->root);
     char *last = strrchr(s->root, '/');
-    if ((m->volume & CELL_VOLUME_SUBDIRECTORY) != 0 && last != NULL) {
+    if ((m->volume & CELL_VOLUME_SUBDIRECTORY) != 0 && last != nullptr) {
         *last = '\0';
     }
     s->count = (size_t)((m->volume & CELL_VOLUME_NAMESPACE) != 0) +
                ((m->volume & CELL_VOLUME_SHARED) != 0);
     s->parts[0] = s->parts[1] = "";
-    for (size_t i = s->count; i-- > 0 && (last = strrchr(s->root, '/')) != NULL;) {
+    for (size_t i = s->count; i-- > 0 && (last = strrchr(s->root, '/')) != nullptr;) {
         *last = '\0';
         s->parts[i] = last + 1;
     }

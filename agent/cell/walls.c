@@ -84,7 +84,7 @@ static int do_UNSHARE_CGROUP(struct builder *, const struct step *)
 
 static int do_PRIVATE_MOUNTS(struct builder *, const struct step *)
 {
-    return errno_of(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL));
+    return errno_of(mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr));
 }
 
 /* Returns -1 with errno set on failure. */
@@ -151,7 +151,7 @@ static int do_OPEN_WORKDIR(struct builder *b, const struct step *s)
 static int do_IDENTITY(struct builder *b, const struct step *s)
 {
     const uint32_t id = (uint32_t)s->value;
-    if (b->w->drop_groups && setgroups(0, NULL) != 0) {
+    if (b->w->drop_groups && setgroups(0, nullptr) != 0) {
         return errno;
     }
     if (setresgid(id, id, id) != 0) {
@@ -175,7 +175,7 @@ static int do_USER(struct builder *b, const struct step *)
 
 static int do_KEYRING(struct builder *, const struct step *)
 {
-    int error = errno_of(syscall(SYS_keyctl, KEYCTL_JOIN_SESSION_KEYRING, NULL));
+    int error = errno_of(syscall(SYS_keyctl, KEYCTL_JOIN_SESSION_KEYRING, nullptr));
     return error == ENOSYS ? 0 : error; /* A kernel without keys has none to hide. */
 }
 
@@ -192,7 +192,7 @@ static int do_NEW_ROOT(struct builder *b, const struct step *)
     if (context < 0 || fsconfig(context, FSCONFIG_SET_STRING, "size", "1m", 0) != 0 ||
         fsconfig(context, FSCONFIG_SET_STRING, "nr_inodes", "4k", 0) != 0 ||
         fsconfig(context, FSCONFIG_SET_STRING, "mode", "0755", 0) != 0 ||
-        fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) != 0) {
+        fsconfig(context, FSCONFIG_CMD_CREATE, nullptr, nullptr, 0) != 0) {
         return errno;
     }
     b->root_fd = fsmount(context, FSMOUNT_CLOEXEC, MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV);
@@ -455,7 +455,7 @@ static int do_COVER(struct builder *b, const struct step *s)
 static int do_RESIZE(struct builder *, const struct step *s)
 {
     return errno_of(
-        mount(NULL, s->path, NULL, MS_REMOUNT | MS_NOSUID | MS_NODEV | MS_NOEXEC, s->text));
+        mount(nullptr, s->path, nullptr, MS_REMOUNT | MS_NOSUID | MS_NODEV | MS_NOEXEC, s->text));
 }
 
 static int do_TMP_EXEC(struct builder *b, const struct step *s)
@@ -475,7 +475,7 @@ static int do_WORKSTATION(struct builder *b, const struct step *)
 {
     const int context = fsopen("proc", FSOPEN_CLOEXEC);
     if (context < 0 || fsconfig(context, FSCONFIG_SET_STRING, "subset", "pid", 0) != 0 ||
-        fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) != 0) {
+        fsconfig(context, FSCONFIG_CMD_CREATE, nullptr, nullptr, 0) != 0) {
         return errno;
     }
     const int low =
@@ -649,7 +649,7 @@ static int do_EXEC(struct builder *b, const struct step *s)
         return errno_of(syscall(SYS_execveat, b->restorer_folder_fd, RESTORER_NAME, b->plan.args,
                                 b->plan.env, 0));
     }
-    (void)execve(b->program != NULL ? b->program : s->path, b->plan.args, b->plan.env);
+    (void)execve(b->program != nullptr ? b->program : s->path, b->plan.args, b->plan.env);
     return errno;
 }
 
@@ -666,7 +666,7 @@ static void reset_signals(void)
     (void)signal(SIGPIPE, SIG_DFL);
     sigset_t none;
     (void)sigemptyset(&none);
-    (void)sigprocmask(SIG_SETMASK, &none, NULL);
+    (void)sigprocmask(SIG_SETMASK, &none, nullptr);
 }
 
 /* A parent that has gone closes its end: then nothing is to be built. */
@@ -744,7 +744,8 @@ void walls_build(const struct walls *w)
         int error = functions[s->kind](&b, s);
         if (error != 0) {
             struct walls_report report = {.step = s->kind, .error = error};
-            (void)snprintf(report.path, sizeof report.path, "%s", s->path != NULL ? s->path : "");
+            (void)snprintf(report.path, sizeof report.path, "%s",
+                           s->path != nullptr ? s->path : "");
             (void)!write(b.report_fd, &report, sizeof report);
             break;
         }

@@ -40,7 +40,7 @@ const struct cell_mount *workdir_find(const struct cell_spec *spec)
             return m;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static int tree_clone(const char *path)
@@ -58,19 +58,19 @@ static bool tree_walk(struct workdir *w, const char *top,
                       bool (*visit)(struct workdir *, const FTSENT *))
 {
     FTS *tree =
-        fts_open((char *[]){(char *)(uintptr_t)top, NULL}, FTS_PHYSICAL | FTS_NOCHDIR, NULL);
-    if (tree == NULL) {
+        fts_open((char *[]){(char *)(uintptr_t)top, nullptr}, FTS_PHYSICAL | FTS_NOCHDIR, nullptr);
+    if (tree == nullptr) {
         return false;
     }
     const FTSENT *e;
-    while ((e = fts_read(tree)) != NULL) {
+    while ((e = fts_read(tree)) != nullptr) {
         errno = e->fts_errno;
         if (errno != 0 || (e->fts_level > 0 && e->fts_info != FTS_DP && !visit(w, e))) {
             break;
         }
     }
     const int error = errno;
-    const bool whole = e == NULL && error == 0;
+    const bool whole = e == nullptr && error == 0;
     (void)fts_close(tree);
     errno = error;
     return whole;
@@ -92,7 +92,7 @@ static bool content_copy(const FTSENT *e, const char *path)
     AUTO_CLOSE int to = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, st->st_mode & 0777);
     ssize_t size = from >= 0 && to >= 0 ? 1 : -1;
     while (size > 0) {
-        size = sendfile(to, from, NULL, COPY_BYTES_MAX);
+        size = sendfile(to, from, nullptr, COPY_BYTES_MAX);
     }
     return size == 0 && futimens(to, (struct timespec[]){st->st_atim, st->st_mtim}) == 0;
 }
@@ -190,7 +190,7 @@ int workdir_open(const struct cell_spec *spec, uint32_t uid, uint32_t gid,
                  struct workdir_trees *out)
 {
     const struct cell_mount *code = workdir_find(spec);
-    if (code == NULL) {
+    if (code == nullptr) {
         return ENOENT;
     }
     struct workdir w = {

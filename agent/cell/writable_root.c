@@ -33,7 +33,7 @@ enum {
 int writable_root_point(int root_fd, const char *path, bool is_file)
 {
     const mode_t mask = umask(022);
-    const int error = mount_point_make(root_fd, path, is_file, O_NOFOLLOW, NULL) ? 0 : errno;
+    const int error = mount_point_make(root_fd, path, is_file, O_NOFOLLOW, nullptr) ? 0 : errno;
     (void)umask(mask);
     return error;
 }
@@ -111,7 +111,7 @@ static bool memory_enter(const struct cell_spec *spec)
 static bool disk_enter(const char *disk)
 {
     char name[] = "root.XXXXXX";
-    return chdir(disk) == 0 && mkdtemp(name) != NULL && chdir(name) == 0;
+    return chdir(disk) == 0 && mkdtemp(name) != nullptr && chdir(name) == 0;
 }
 
 /* Keeps a mount of the path open until the process ends. */
@@ -132,7 +132,7 @@ static struct status overlay_make(const struct cell_spec *spec, struct image_ove
     if (root < 0) {
         return file_error(msg, STEP " mount", "the overlay");
     }
-    TRY(mounts != NULL ? step_mounts_points_make(mounts, root, msg) : status_ok());
+    TRY(mounts != nullptr ? step_mounts_points_make(mounts, root, msg) : status_ok());
     return points_make(root, spec, &o->owners, msg);
 }
 
@@ -191,8 +191,8 @@ static struct status root_make(const struct cell_spec *spec, uint32_t first_id, 
     TRY(status_prefix(msg, image_overlay_add_root(&o, spec, msg), "step writable root"));
     TRY(driver_layer_add(spec, &o, msg));
     TRY(spec->build_step != 0 ? step_overlay_make(spec, &o, msg)
-                              : overlay_make(spec, &o, "upper", NULL, msg));
-    if (workdir_find(spec) != NULL &&
+                              : overlay_make(spec, &o, "upper", nullptr, msg));
+    if (workdir_find(spec) != nullptr &&
         (mkdir("app", 0700) != 0 || !tree_keep("app", WORKDIR_STORE_FD))) {
         return file_error(msg, STEP " prepare", "the storage of /app");
     }

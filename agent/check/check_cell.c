@@ -24,7 +24,7 @@ enum { CPU_MILLIS = 1000, GPU_PROCESSES_MAX = 512 };
 static struct id128 fresh_id(void)
 {
     uint64_t random[2] = {0, 0};
-    (void)uv_random(NULL, NULL, random, sizeof random, 0, NULL);
+    (void)uv_random(nullptr, nullptr, random, sizeof random, 0, nullptr);
     return id_make(clock_unix_ms(clock_real()), random[0], random[1]);
 }
 
@@ -35,10 +35,10 @@ static void log_keep(struct check_cell *c)
     struct logring ring = {};
     struct buffer text = {};
     if (!status_is_ok(instance_table_log(c->table, c->id, path, sizeof path, &alive)) ||
-        !status_is_ok(logring_open(&ring, path, NULL))) {
+        !status_is_ok(logring_open(&ring, path, nullptr))) {
         return;
     }
-    if (status_is_ok(instance_table_unlock(c->table, &ring, NULL))) {
+    if (status_is_ok(instance_table_unlock(c->table, &ring, nullptr))) {
         const uint64_t end = logring_end(&ring);
         uint64_t offset = end > CHECK_LOG_BYTES ? end - CHECK_LOG_BYTES : 0, missed = 0;
         if (status_is_ok(logring_read(&ring, &offset, CHECK_LOG_BYTES, &text, &missed))) {
@@ -77,7 +77,7 @@ void check_cell_start(struct check_cell *c, struct instance_table *table,
                              .deadline_us = now_us + order->timeout_ms * UINT64_C(1000)};
     struct text never_run = {RUNNER_FILES_FOLDER "/" CHECK_PROGRAM};
     struct pair children = {.key = CHECK_CHILDREN_VARIABLE, .value = "1"};
-    const bool has_steps = order->steps != NULL;
+    const bool has_steps = order->steps != nullptr;
     struct function_spec spec = {
         .name = INSTANCE_CHECK_NAME,
         .runtime = has_steps ? "c" : "command",
@@ -125,7 +125,7 @@ void check_cell_ready(struct check_cell *c)
     if (c->park) {
         return;
     }
-    if (c->steps == NULL || c->decided) {
+    if (c->steps == nullptr || c->decided) {
         check_cell_decide(c, true, "a cell starts");
         return;
     }

@@ -19,10 +19,10 @@ static void printable(char *out, size_t out_size, struct bytes text, char newlin
 void check_result_set(struct check_result *r, bool passed, const char *line)
 {
     const char *mark = strstr(line, CHECK_FIX);
-    const char *fix = mark != NULL ? mark + strlen(CHECK_FIX) : "";
+    const char *fix = mark != nullptr ? mark + strlen(CHECK_FIX) : "";
     r->passed = passed;
     printable(r->text, sizeof r->text,
-              bytes_of(line, mark != NULL ? (size_t)(mark - line) : strlen(line)), ' ');
+              bytes_of(line, mark != nullptr ? (size_t)(mark - line) : strlen(line)), ' ');
     printable(r->fix, sizeof r->fix, bytes_of(fix, strlen(fix)), ' ');
 }
 
@@ -40,17 +40,17 @@ void check_result_set_log(struct check_result *r, struct bytes output)
 void check_result_from_log(struct check_result *r, bool passed)
 {
     const char *newline = strrchr(r->log, '\n');
-    check_result_set(r, passed, newline != NULL ? newline + 1 : r->log);
+    check_result_set(r, passed, newline != nullptr ? newline + 1 : r->log);
 }
 
 void check_result_abort(struct check_result *r, const char *what)
 {
-    const char *call = NULL;
-    for (const char *at = r->log; (at = strstr(at, CHECK_CALLING)) != NULL; at = call) {
+    const char *call = nullptr;
+    for (const char *at = r->log; (at = strstr(at, CHECK_CALLING)) != nullptr; at = call) {
         call = at + strlen(CHECK_CALLING);
     }
     check_result_set(r, false, what);
-    if (call != NULL) {
+    if (call != nullptr) {
         char text[CHECK_TEXT_BYTES];
         (void)snprintf(text, sizeof text, "%.400s, at %.*s", r->text, (int)strcspn(call, "\n"),
                        call);

@@ -6,8 +6,6 @@
 
 #include "common/buffer.h"
 
-#include <stdbool.h>
-
 enum { CHECK_TEXT_BYTES = 512, CHECK_FIX_BYTES = 256, CHECK_LOG_BYTES = 4096 };
 
 /* The texts are printable ASCII, and the log also has newlines. */

@@ -18,7 +18,7 @@
 static bool cell_check(struct host_rig *rig)
 {
     struct check_result r;
-    host_rig_cell(rig, (struct check_order){.steps = NULL}, &r);
+    host_rig_cell(rig, (struct check_order){.steps = nullptr}, &r);
     check_result_suggest(&r, "run skep-agent walls, and check the section cells of agent.yaml");
     host_rig_report(rig, "cell", "", HOST_FAILED, &r);
     return r.passed;
@@ -42,22 +42,22 @@ static void root_check(struct host_rig *rig)
     } else {
         char *fix = why.text;
         check_result_set(&r, false, strsep(&fix, ";"));
-        check_result_suggest(&r, fix != NULL ? fix + 1 : HOST_RIG_FIX_REPORT);
+        check_result_suggest(&r, fix != nullptr ? fix + 1 : HOST_RIG_FIX_REPORT);
     }
     host_rig_report(rig, "writable-root", "", offered ? HOST_FAILED : HOST_WARNING, &r);
 }
 
 static bool snapshot_check(struct host_rig *rig)
 {
-    if (rig->options->checkpoint == NULL || rig->options->config->snapshot_memory_max == 0) {
+    if (rig->options->checkpoint == nullptr || rig->options->config->snapshot_memory_max == 0) {
         host_rig_note(rig, "snapshot", "", HOST_SKIPPED,
-                      rig->options->checkpoint == NULL ? "skep-checkpoint is not installed"
-                                                       : "limits.snapshot_memory is 0");
+                      rig->options->checkpoint == nullptr ? "skep-checkpoint is not installed"
+                                                          : "limits.snapshot_memory is 0");
         return false;
     }
     struct check_result r;
-    host_rig_snapshot(rig, (struct snapshot_check){.gpu = NULL}, &r);
-    if (strstr(r.text, "XSAVE") != NULL) {
+    host_rig_snapshot(rig, (struct snapshot_check){.gpu = nullptr}, &r);
+    if (strstr(r.text, "XSAVE") != nullptr) {
         check_result_suggest(&r, "give the virtual machine a CPU model with XSAVE, such as QEMU's "
                                  "-cpu host, and boot without noxsave");
     }
@@ -73,9 +73,9 @@ static void python_check(struct host_rig *rig)
     const char *const argv[] = {
         host_python(python), "-ISc",
         "import sys; print('Python', sys.version.split()[0]); sys.exit(sys.version_info < (3, 10))",
-        NULL};
+        nullptr};
     struct check_result r;
-    host_rig_program(rig, argv, NULL, NULL, &r);
+    host_rig_program(rig, argv, nullptr, nullptr, &r);
     check_result_suggest(&r,
                          "install Python 3.10 or later as /usr/bin/python3 or /usr/bin/python3.N"
                          ", or give Python functions an image");
@@ -138,7 +138,7 @@ json_t *host_check_run(const struct host_check_options *options)
 {
     /* In a mount namespace of its own, even a killed check leaves no mount behind. */
     if (unshare(CLONE_NEWNS) == 0) {
-        (void)mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL);
+        (void)mount(nullptr, "/", nullptr, MS_REC | MS_SLAVE, nullptr);
     }
     json_t *report = mem_must(json_pack("{s[]}", "checks"));
     struct host_rig rig;
@@ -151,7 +151,7 @@ json_t *host_check_run(const struct host_check_options *options)
     host_rig_close(&rig);
     if (rig.interrupted) {
         json_decref(report);
-        return NULL;
+        return nullptr;
     }
     return report;
 }

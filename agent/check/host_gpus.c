@@ -53,7 +53,7 @@ static const struct gpu_inventory *reading_get(struct host_rig *rig)
             return gpu_inventory(reader);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 enum holder { HOLDER_NONE, HOLDER_INSTANCE, HOLDER_AGENT_CHECK };
@@ -61,20 +61,20 @@ enum holder { HOLDER_NONE, HOLDER_INSTANCE, HOLDER_AGENT_CHECK };
 /* An instance holds its devices even while it has no CUDA context. */
 static enum holder holder_find(const struct host_rig *rig, const char *uuid)
 {
-    if (rig->options->config->data == NULL) {
+    if (rig->options->config->data == nullptr) {
         return HOLDER_NONE;
     }
     char path[PATH_MAX];
     (void)snprintf(path, sizeof path, "%s/instances", rig->options->config->data);
     DIR *directory = opendir(path);
     enum holder holder = HOLDER_NONE;
-    for (const struct dirent *e; directory != NULL && (e = readdir(directory)) != NULL;) {
+    for (const struct dirent *e; directory != nullptr && (e = readdir(directory)) != nullptr;) {
         char folder[PATH_MAX + NAME_MAX + 2];
         struct instance_meta meta;
         struct cell_pid pid;
         (void)snprintf(folder, sizeof folder, "%s/%s", path, e->d_name);
-        if (!status_is_ok(instance_meta_read(folder, &meta, NULL)) ||
-            (status_is_ok(cell_pid_read(folder, &pid, NULL)) && !cell_pid_is_alive(&pid))) {
+        if (!status_is_ok(instance_meta_read(folder, &meta, nullptr)) ||
+            (status_is_ok(cell_pid_read(folder, &pid, nullptr)) && !cell_pid_is_alive(&pid))) {
             continue;
         }
         for (size_t k = 0; k < meta.gpus_count && holder != HOLDER_INSTANCE; k++) {
@@ -83,7 +83,7 @@ static enum holder holder_find(const struct host_rig *rig, const char *uuid)
             }
         }
     }
-    if (directory != NULL) {
+    if (directory != nullptr) {
         (void)closedir(directory);
     }
     return holder;
@@ -93,10 +93,10 @@ static enum holder holder_find(const struct host_rig *rig, const char *uuid)
 static struct status device_check_free(struct host_rig *rig, const char *uuid, struct errmsg *msg)
 {
     const struct gpu_inventory *now = reading_get(rig);
-    const struct gpu_report *r = now != NULL ? gpu_report_find(now, uuid) : NULL;
-    if (r == NULL || r->health != GPU_HEALTH_OK) {
+    const struct gpu_report *r = now != nullptr ? gpu_report_find(now, uuid) : nullptr;
+    if (r == nullptr || r->health != GPU_HEALTH_OK) {
         return status_fail(msg, STATUS_UNAVAILABLE, "%s" CHECK_FIX FIX_DRIVER,
-                           r == NULL ? "the driver no longer reports the device" : r->why);
+                           r == nullptr ? "the driver no longer reports the device" : r->why);
     }
     const enum holder holder = holder_find(rig, uuid);
     if (holder == HOLDER_INSTANCE) {
@@ -123,7 +123,7 @@ static bool is_free_again(struct host_rig *rig, const char *uuid)
     const uint64_t until_us = host_rig_turn(rig) + SETTLE_US;
     struct status s;
     do {
-        s = device_check_free(rig, uuid, NULL);
+        s = device_check_free(rig, uuid, nullptr);
     } while (s.code == STATUS_CONFLICT && host_rig_turn(rig) < until_us);
     return status_is_ok(s);
 }
@@ -141,7 +141,7 @@ static bool on_host(struct host_rig *rig, const char *check, const char *steps,
     }
     agent_gpus_libcuda(rig->gpus, g->gpus, g->count, library, sizeof library);
     const char *slash = strrchr(library, '/');
-    if (slash != NULL) { /* libcuda loads the PTX compiler by its name. */
+    if (slash != nullptr) { /* libcuda loads the PTX compiler by its name. */
         (void)snprintf(path, sizeof path, "LD_LIBRARY_PATH=%.*s", (int)(slash - library), library);
     }
     (void)snprintf(program, sizeof program, "%s/" CHECK_PROGRAM, rig->options->runners);
@@ -151,10 +151,10 @@ static bool on_host(struct host_rig *rig, const char *check, const char *steps,
     (void)snprintf(assigned, sizeof assigned, "SKEP_GPUS=%s", uuids);
     (void)snprintf(visible, sizeof visible, "CUDA_VISIBLE_DEVICES=%s", uuids);
     const char *variables[] = {assigned, visible, "CUDA_CACHE_DISABLE=1",
-                               slash != NULL ? path : NULL, NULL};
+                               slash != nullptr ? path : nullptr, nullptr};
     struct check_result r;
-    host_rig_program(rig, (const char *[]){program, library, user, steps, NULL}, variables, NULL,
-                     &r);
+    host_rig_program(rig, (const char *[]){program, library, user, steps, nullptr}, variables,
+                     nullptr, &r);
     check_result_suggest(&r, g->count > 1 ? "check the links with nvidia-smi topo -p2p r, and the "
                                             "host's IOMMU and PCIe ACS settings"
                                           : FIX_DRIVER);
@@ -248,12 +248,12 @@ static void move_check(struct host_rig *rig, const struct gpu_inventory *all,
 {
     struct group g = {.count = 0};
     group_add(&g, gpu_report_find(all, order.gpu->text));
-    for (size_t k = 1; k < free_gpus->count && order.moves_to == NULL; k++) {
-        if (parked_fits(order.gpus_made, all, &free_gpus->gpus[k], 1, NULL) == PARKED_MOVES) {
+    for (size_t k = 1; k < free_gpus->count && order.moves_to == nullptr; k++) {
+        if (parked_fits(order.gpus_made, all, &free_gpus->gpus[k], 1, nullptr) == PARKED_MOVES) {
             order.moves_to = &free_gpus->gpus[k];
         }
     }
-    if (order.moves_to == NULL) {
+    if (order.moves_to == nullptr) {
         host_rig_note(rig, "cuda-move", g.label, HOST_SKIPPED,
                       "a move to another GPU needs two free GPUs of one model");
         return;
@@ -277,7 +277,8 @@ static void snapshots_check(struct host_rig *rig, const struct gpu_inventory *al
     struct errmsg msg = {"skep-gpu is not installed"};
     struct snapshot_check order = {.gpu = &free_gpus->gpus[0], .gpus_made = made};
     group_add(&g, gpu_report_find(all, order.gpu->text));
-    if (rig->options->gpu == NULL || !status_is_ok(parked_write(all, order.gpu, 1, made, &msg))) {
+    if (rig->options->gpu == nullptr ||
+        !status_is_ok(parked_write(all, order.gpu, 1, made, &msg))) {
         host_rig_note(rig, "cuda-snapshot", g.label, HOST_SKIPPED, msg.text);
         return;
     }
@@ -328,12 +329,12 @@ static bool has_card(void)
 {
     glob_t found = {};
     bool has = false;
-    (void)glob("/sys/bus/pci/devices/*/modalias", 0, NULL, &found);
+    (void)glob("/sys/bus/pci/devices/*/modalias", 0, nullptr, &found);
     for (size_t i = 0; i < found.gl_pathc && !has; i++) {
         char line[128];
         AUTO_FILE FILE *f = fopen(found.gl_pathv[i], "re");
-        has = f != NULL && fgets(line, sizeof line, f) != NULL &&
-              strstr(line, "pci:v000010DE") != NULL && strstr(line, "bc03") != NULL;
+        has = f != nullptr && fgets(line, sizeof line, f) != nullptr &&
+              strstr(line, "pci:v000010DE") != nullptr && strstr(line, "bc03") != nullptr;
     }
     globfree(&found);
     return has;
@@ -352,7 +353,7 @@ static void driver_report(struct host_rig *rig, const struct gpu_inventory *all)
                        "make nvidia-smi work; after an upgrade of the driver, reboot",
                        all->why);
     } else if (all->state == GPU_STATE_NONE &&
-               (has_card() || rig->options->config->gpu_library != NULL)) {
+               (has_card() || rig->options->config->gpu_library != nullptr)) {
         (void)snprintf(text, sizeof text,
                        "%s" CHECK_FIX
                        "install and load the NVIDIA driver, or set gpu.discovery to off",
@@ -389,7 +390,7 @@ json_t *host_gpus_check(struct host_rig *rig, struct host_abilities can)
     const struct gpu_inventory *first = reading_get(rig);
     struct arena arena = {};
     struct gpu_inventory all;
-    CHECK(status_is_ok(gpu_inventory_copy(&arena, first != NULL ? first : &silent, &all)));
+    CHECK(status_is_ok(gpu_inventory_copy(&arena, first != nullptr ? first : &silent, &all)));
     driver_report(rig, &all);
     if (all.state == GPU_STATE_OK) {
         devices_check(rig, &all, can);

@@ -124,10 +124,10 @@ static void on_program_closed(uv_handle_t *handle)
 static const char **environment_with(const char *const *variables)
 {
     size_t own = 0, inherited = 0;
-    while (variables != NULL && variables[own] != NULL) {
+    while (variables != nullptr && variables[own] != nullptr) {
         own++;
     }
-    while (environ[inherited] != NULL) {
+    while (environ[inherited] != nullptr) {
         inherited++;
     }
     const char **all = mem_must(mem_zalloc(own + inherited + 1, sizeof *all));
@@ -192,8 +192,8 @@ void host_rig_program(struct host_rig *rig, const char *const *argv, const char 
         {.flags = UV_IGNORE},
         {.flags = UV_INHERIT_FD, .data.fd = output_fd},
         {.flags = UV_INHERIT_FD, .data.fd = output_fd},
-        {.flags = UV_INHERIT_FD, .data.fd = files != NULL ? files->state_fd : -1},
-        {.flags = UV_INHERIT_FD, .data.fd = files != NULL ? files->memory_fd : -1},
+        {.flags = UV_INHERIT_FD, .data.fd = files != nullptr ? files->state_fd : -1},
+        {.flags = UV_INHERIT_FD, .data.fd = files != nullptr ? files->memory_fd : -1},
     };
     const char **environment = environment_with(variables);
     const uv_process_options_t options = {.exit_cb = on_exit_status,
@@ -201,7 +201,7 @@ void host_rig_program(struct host_rig *rig, const char *const *argv, const char 
                                           .args = (char **)(uintptr_t)argv,
                                           .env = (char **)(uintptr_t)environment,
                                           .stdio = stdio,
-                                          .stdio_count = files != NULL ? 5 : 3};
+                                          .stdio_count = files != nullptr ? 5 : 3};
     struct program p = {.process.data = &p};
     const int rc = uv_spawn(&rig->loop, &p.process, &options);
     mem_free(environment);
@@ -226,12 +226,12 @@ static void checkpoint(struct host_rig *rig, const struct text *gpu,
     enum { PARK_WORDS = 4, SEALS = F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE | F_SEAL_SEAL };
     char pid[16], library[PATH_MAX] = "";
     (void)snprintf(pid, sizeof pid, "%d", rig->parked_pid);
-    if (gpu != NULL) {
+    if (gpu != nullptr) {
         agent_gpus_libcuda(rig->gpus, gpu, 1, library, sizeof library);
     }
     const char *argv[] = {
-        rig->options->gpu, "park", library, pid, rig->options->checkpoint, pid, "3", "4", NULL};
-    host_rig_program(rig, gpu != NULL ? argv : argv + PARK_WORDS, NULL, files, out);
+        rig->options->gpu, "park", library, pid, rig->options->checkpoint, pid, "3", "4", nullptr};
+    host_rig_program(rig, gpu != nullptr ? argv : argv + PARK_WORDS, nullptr, files, out);
     if (out->passed && (fcntl(files->state_fd, F_ADD_SEALS, SEALS) != 0 ||
                         fcntl(files->memory_fd, F_ADD_SEALS, SEALS) != 0)) {
         check_result_set(out, false, "cannot make the snapshot read-only");
@@ -247,7 +247,7 @@ void host_rig_snapshot(struct host_rig *rig, struct snapshot_check wanted, struc
                                 .own = {.root = "", .park = true},
                                 .with_children = wanted.with_children,
                                 .gpus = wanted.gpu,
-                                .gpus_count = wanted.gpu != NULL ? 1 : 0};
+                                .gpus_count = wanted.gpu != nullptr ? 1 : 0};
     cell_begin(rig, order);
     const bool parked = !rig->cell.decided;
     if (parked) {
@@ -259,7 +259,7 @@ void host_rig_snapshot(struct host_rig *rig, struct snapshot_check wanted, struc
         *out = rig->cell.result;
     } else if (out->passed) {
         order.own = (struct instance_own){.root = "", .files = &files};
-        if (wanted.moves_to != NULL) {
+        if (wanted.moves_to != nullptr) {
             order.gpus = wanted.moves_to;
             order.own.gpus_made = wanted.gpus_made;
         }
@@ -324,12 +324,12 @@ static void loop_open(struct host_rig *rig)
 static struct status directory_make(struct host_rig *rig, struct errmsg *msg)
 {
     const char *given = getenv("TMPDIR");
-    const char *parent = given != NULL && given[0] != '\0' ? given : "/var/tmp";
+    const char *parent = given != nullptr && given[0] != '\0' ? given : "/var/tmp";
     char real[PATH_MAX], path[HOST_RIG_DIRECTORY_BYTES];
-    if (realpath(parent, real) != NULL) {
+    if (realpath(parent, real) != nullptr) {
         errno = ENAMETOOLONG;
         if ((size_t)snprintf(path, sizeof path, "%s/skep-check.XXXXXX", real) < sizeof path &&
-            mkdtemp(path) != NULL) {
+            mkdtemp(path) != nullptr) {
             memcpy(rig->directory, path, sizeof path);
             return status_ok();
         }
@@ -379,24 +379,24 @@ struct status host_rig_open(struct host_rig *rig, const struct host_check_option
 
 static void on_table_closed(void *data)
 {
-    ((struct host_rig *)data)->table = NULL;
+    ((struct host_rig *)data)->table = nullptr;
 }
 
 void host_rig_close(struct host_rig *rig)
 {
-    if (rig->table != NULL) {
+    if (rig->table != nullptr) {
         instance_table_close(rig->table, on_table_closed, rig);
     }
-    while (rig->table != NULL) {
+    while (rig->table != nullptr) {
         (void)host_rig_turn(rig);
     }
     agent_gpus_close(rig->gpus);
     if (rig->directory[0] != '\0') {
-        (void)!status_is_ok(package_remove(rig->directory, NULL));
+        (void)!status_is_ok(package_remove(rig->directory, nullptr));
     }
-    uv_close((uv_handle_t *)&rig->pulse, NULL);
+    uv_close((uv_handle_t *)&rig->pulse, nullptr);
     for (size_t i = 0; i < HOST_RIG_SIGNALS; i++) {
-        uv_close((uv_handle_t *)&rig->signals[i], NULL);
+        uv_close((uv_handle_t *)&rig->signals[i], nullptr);
     }
     (void)uv_run(&rig->loop, UV_RUN_DEFAULT);
     CHECK(uv_loop_close(&rig->loop) == 0);

@@ -65,7 +65,7 @@ static struct status image_mount(const struct trial *t, int source, int disk)
         TRY(image_write(t, source, on_disk));
         (void)snprintf(device, sizeof device, "/proc/self/fd/%d", on_disk);
     }
-    if (mount(device, "image", "erofs", MS_RDONLY | MS_NODEV | MS_NOSUID, NULL) != 0) {
+    if (mount(device, "image", "erofs", MS_RDONLY | MS_NODEV | MS_NOSUID, nullptr) != 0) {
         return step_fail(t, "mount images", FIX_IMAGES);
     }
     return status_ok();
@@ -102,7 +102,8 @@ static struct status file_change(const struct trial *t)
 static struct status steps_run(const struct trial *t)
 {
     AUTO_CLOSE int disk = open(t->directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0) {
+    if (unshare(CLONE_NEWNS) != 0 ||
+        mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) != 0) {
         return step_fail(t, "create a mount namespace", FIX_CONTAINER);
     }
     /* Once the tmpfs covers "/", the kernel sees a chroot, and refuses user namespaces. */

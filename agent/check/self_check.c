@@ -35,7 +35,7 @@ struct status self_check_new(struct self_check **out, struct instance_table *tab
                              struct agent_gpus *gpus, const char *runners)
 {
     struct self_check *s = mem_alloc(sizeof *s);
-    if (s == NULL) {
+    if (s == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     *s = (struct self_check){
@@ -46,19 +46,19 @@ struct status self_check_new(struct self_check **out, struct instance_table *tab
 
 void self_check_stop(struct self_check *s)
 {
-    if (s == NULL) {
+    if (s == nullptr) {
         return;
     }
     s->stopped = true;
     check_cell_decide(&s->first, false, "");
-    for (struct gpu_check *g = s->checks; g != NULL; g = g->next) {
+    for (struct gpu_check *g = s->checks; g != nullptr; g = g->next) {
         check_cell_decide(&g->cell, false, "");
     }
 }
 
 void self_check_free(struct self_check *s)
 {
-    while (s != NULL && s->checks != NULL) {
+    while (s != nullptr && s->checks != nullptr) {
         struct gpu_check *g = s->checks;
         s->checks = g->next;
         mem_free(g);
@@ -114,7 +114,7 @@ static bool gpu_record(struct self_check *s, struct gpu_check *g, uint64_t now_u
     }
     struct check_result *r = &g->cell.result;
     check_result_suggest(r, FIX_DEFAULT);
-    agent_gpus_checked(s->gpus, g->uuid, r->passed ? NULL : r->text, r->fix, now_us);
+    agent_gpus_checked(s->gpus, g->uuid, r->passed ? nullptr : r->text, r->fix, now_us);
     g->recorded = true;
     return true;
 }
@@ -123,13 +123,13 @@ static bool gpu_record(struct self_check *s, struct gpu_check *g, uint64_t now_u
 static struct gpu_check *gpu_begin(struct self_check *s, uint64_t now_us)
 {
     struct text gpu = {agent_gpus_check_begin(s->gpus, now_us)};
-    if (gpu.text == NULL) {
-        return NULL;
+    if (gpu.text == nullptr) {
+        return nullptr;
     }
     struct gpu_check *g = mem_zalloc(1, sizeof *g);
-    if (g == NULL) {
+    if (g == nullptr) {
         agent_gpus_check_end(s->gpus, gpu.text, now_us);
-        return NULL;
+        return nullptr;
     }
     const struct check_order order = {.steps = CHECK_STEPS_KERNEL,
                                       .own = {.code = s->runners, .root = ""},
@@ -146,7 +146,7 @@ static bool gpus_step(struct self_check *s, uint64_t now_us)
 {
     bool changed = false;
     unsigned running = 0;
-    for (struct gpu_check **link = &s->checks; *link != NULL;) {
+    for (struct gpu_check **link = &s->checks; *link != nullptr;) {
         struct gpu_check *g = *link;
         changed = gpu_record(s, g, now_us) || changed;
         running += !g->recorded;
@@ -159,7 +159,7 @@ static bool gpus_step(struct self_check *s, uint64_t now_us)
         }
     }
     for (struct gpu_check *g;
-         running < SELF_CHECK_GPUS_AT_ONCE && (g = gpu_begin(s, now_us)) != NULL; running++) {
+         running < SELF_CHECK_GPUS_AT_ONCE && (g = gpu_begin(s, now_us)) != nullptr; running++) {
         changed = gpu_record(s, g, now_us) || changed;
     }
     return changed;
@@ -176,12 +176,12 @@ bool self_check_step(struct self_check *s, uint64_t now_us)
 
 struct check_cell *self_check_find(struct self_check *s, struct id128 instance)
 {
-    for (struct gpu_check *g = s->checks; g != NULL; g = g->next) {
+    for (struct gpu_check *g = s->checks; g != nullptr; g = g->next) {
         if (check_cell_is(&g->cell, instance)) {
             return &g->cell;
         }
     }
-    return check_cell_is(&s->first, instance) ? &s->first : NULL;
+    return check_cell_is(&s->first, instance) ? &s->first : nullptr;
 }
 
 const char *self_check_no_cells(const struct self_check *s)

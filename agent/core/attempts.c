@@ -46,7 +46,7 @@ static struct status attempt_new(struct agent_core *c, struct core_instance *i,
         return status_of(STATUS_LIMIT);
     }
     struct core_attempt *a = mem_zalloc(1, sizeof *a);
-    if (a == NULL) {
+    if (a == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     a->key = (struct core_attempt_key){r->invocation, r->attempt};
@@ -61,7 +61,7 @@ static struct status attempt_new(struct agent_core *c, struct core_instance *i,
     }
     if (a->durable) {
         HASH_ADD(hh_durable, c->durable, key.invocation, sizeof a->key.invocation, a);
-        if (a->hh_durable.tbl == NULL) {
+        if (a->hh_durable.tbl == nullptr) {
             HASH_DEL(c->attempts, a);
             mem_free(a);
             return status_of(STATUS_NOMEM);
@@ -77,7 +77,7 @@ static void attempt_free(struct agent_core *c, struct core_attempt *a)
 {
     CHECK(a->instance->inflight > 0);
     core_requests_end(c, a);
-    if (a->stream != NULL) {
+    if (a->stream != nullptr) {
         core_stream_free(c, a->stream);
     }
     a->instance->inflight--;
@@ -95,7 +95,7 @@ static void attempt_remove(struct agent_core *c, struct core_attempt *a)
 {
     struct core_instance *i = a->instance;
     attempt_free(c, a);
-    if (i->lease_us != 0 && !status_is_ok(core_lease_pass(c, i)) && i->attempts == NULL) {
+    if (i->lease_us != 0 && !status_is_ok(core_lease_pass(c, i)) && i->attempts == nullptr) {
         core_instance_shut(c, i);
     }
 }
@@ -131,7 +131,7 @@ void core_invoke_refuse(struct agent_core *c, uint64_t peer, uint64_t term, cons
         .final = code == STATUS_UNSUPPORTED,
     };
     (void)c->env.send(c->env.data, peer, &(struct message){.type = MESSAGE_RESULT, .result = r});
-    if (core_gateway_find(c, peer) != NULL) {
+    if (core_gateway_find(c, peer) != nullptr) {
         core_peer_await(c, peer);
         if (i->assigned && !i->resumes) {
             core_record_refusal(c, &r);
@@ -162,14 +162,14 @@ static bool invoke_admit(struct agent_core *c, uint64_t now_us, uint64_t from,
                            "the agent's lease has expired");
         return false;
     }
-    if (to == NULL) {
+    if (to == nullptr) {
         c->stats.invokes_refused_gone++;
         core_invoke_refuse(c, from, c->term, i, STATUS_NOT_FOUND,
                            "the instance is not on this node");
         return false;
     }
     const char *refusal = core_hold_refusal(to, i, from == c->leader);
-    if (refusal != NULL) {
+    if (refusal != nullptr) {
         c->stats.invokes_conflict++;
         core_invoke_refuse(c, from, c->term, i, STATUS_CONFLICT, refusal);
         return false;
@@ -211,16 +211,16 @@ static bool invoke_admit(struct agent_core *c, uint64_t now_us, uint64_t from,
 static bool invoke_is_known(struct agent_core *c, uint64_t from, const struct invoke *i)
 {
     const struct core_attempt *a = core_attempt_find(c, i->invocation, i->attempt);
-    const struct core_attempt *other = i->durable ? durable_find(c, i->invocation) : NULL;
-    bool same = a != NULL && from == c->leader && !a->routed &&
+    const struct core_attempt *other = i->durable ? durable_find(c, i->invocation) : nullptr;
+    bool same = a != nullptr && from == c->leader && !a->routed &&
                 (!i->durable || (a->durable && a->attempt_term == c->term));
     if (same || held_repeats(c, i) ||
         (i->durable && core_kept_has(c, i->invocation, i->attempt, c->term))) {
         c->stats.invokes_repeated++;
         return true;
     }
-    if (a != NULL || other != NULL) {
-        const struct core_attempt *runs = other != NULL ? other : a;
+    if (a != nullptr || other != nullptr) {
+        const struct core_attempt *runs = other != nullptr ? other : a;
         char text[VERDICT_BYTES];
         (void)snprintf(
             text, sizeof text, "attempt %llu (term %llu) is already running on this node",
@@ -301,7 +301,7 @@ void core_invoke(struct agent_core *c, uint64_t now_us, uint64_t from, const str
         core_record_begin(c, now_us, a, i);
     }
     if (to->hold == HOLD_NONE && surge_note(&to->surge, to->inflight, now_us) &&
-        c->env.surge != NULL) {
+        c->env.surge != nullptr) {
         c->env.surge(c->env.data);
     }
     if (core_attempt_is_hold(a)) {
@@ -315,11 +315,11 @@ struct status agent_core_adopt_attempt(struct agent_core *c, uint64_t now_us,
                                        bool is_http)
 {
     struct core_instance *i = core_instance_find(c, r->instance);
-    if (i == NULL) {
+    if (i == nullptr) {
         return status_of(STATUS_NOT_FOUND);
     }
-    if (core_attempt_find(c, r->invocation, r->attempt) != NULL ||
-        (r->durable && durable_find(c, r->invocation) != NULL)) {
+    if (core_attempt_find(c, r->invocation, r->attempt) != nullptr ||
+        (r->durable && durable_find(c, r->invocation) != nullptr)) {
         return status_of(STATUS_EXISTS);
     }
     struct core_attempt *a;
@@ -374,7 +374,7 @@ static void attempt_give_up(struct agent_core *c, struct core_attempt *a, enum s
 bool core_call_is_from(const struct agent_core *c, uint64_t peer, const struct cancel *x)
 {
     const struct core_attempt *a = core_attempt_find(c, x->invocation, x->attempt);
-    return a != NULL && a->origin == peer;
+    return a != nullptr && a->origin == peer;
 }
 
 /* Only a durable attempt that runs alone ends its instance before the attempt's timeout. */
@@ -399,7 +399,8 @@ void core_attempt_abort(struct agent_core *c, uint64_t now_us, struct core_attem
 void core_attempts_hurry(struct agent_core *c, uint64_t now_us, struct core_instance *i)
 {
     const uint64_t due_us = after_ms(now_us, ATTEMPT_GRACE_MS);
-    for (struct core_attempt *a = i->stop_asked ? i->attempts : NULL; a != NULL; a = a->next) {
+    for (struct core_attempt *a = i->stop_asked ? i->attempts : nullptr; a != nullptr;
+         a = a->next) {
         if (a->verdict != STATUS_OK && !a->durable && !a->is_http && a->due_us > due_us) {
             a->due_us = due_us;
             core_due(c, due_us);
@@ -419,7 +420,7 @@ void core_attempt_orphan(struct agent_core *c, uint64_t now_us, struct core_atte
  * which cancels it unless it has the caller. */
 void core_calls_follow_peers(struct agent_core *c, uint64_t now_us)
 {
-    for (struct core_attempt *a = c->attempts; a != NULL; a = a->hh.next) {
+    for (struct core_attempt *a = c->attempts; a != nullptr; a = a->hh.next) {
         if (a->durable || a->routed) {
             continue;
         }
@@ -437,7 +438,7 @@ void core_calls_follow_peers(struct agent_core *c, uint64_t now_us)
 void core_cancel(struct agent_core *c, uint64_t now_us, const struct cancel *x)
 {
     struct core_attempt *a = core_attempt_find(c, x->invocation, x->attempt);
-    if (a == NULL) {
+    if (a == nullptr) {
         /* Its result may have given way to others: the leader still counts its place as taken. */
         const struct result r = {.invocation = x->invocation,
                                  .attempt = x->attempt,
@@ -481,7 +482,7 @@ static void attempt_end(struct agent_core *c, uint64_t now_us, struct core_attem
     }
     const char *function = a->instance->function.text;
     const uint64_t origin = a->origin;
-    struct core_stream *unsent = a->stream == NULL ? NULL : core_stream_take_unsent(c, a);
+    struct core_stream *unsent = a->stream == nullptr ? nullptr : core_stream_take_unsent(c, a);
     const bool routed = a->routed, answered = a->verdict != STATUS_OK;
     if (routed) {
         core_record_end(c, now_us, a, r);
@@ -495,7 +496,7 @@ static void attempt_end(struct agent_core *c, uint64_t now_us, struct core_attem
     }
     if (routed && answered) {
         result_count(c, r);
-        if (unsent != NULL) {
+        if (unsent != nullptr) {
             core_stream_free(c, unsent);
         }
     } else if (routed) {
@@ -504,7 +505,7 @@ static void attempt_end(struct agent_core *c, uint64_t now_us, struct core_attem
     } else if (is_hold) {
         result_count(c, r);
         core_kept_put(c, now_us, r, function, true);
-    } else if (unsent == NULL) {
+    } else if (unsent == nullptr) {
         result_deliver(c, now_us, r, function, origin);
     } else {
         result_count(c, r);
@@ -528,7 +529,7 @@ static void attempt_time_out(struct agent_core *c, uint64_t now_us, struct core_
 void agent_core_result(struct agent_core *c, uint64_t now_us, const struct result *r)
 {
     struct core_attempt *a = core_attempt_find(c, r->invocation, r->attempt);
-    if (a == NULL) {
+    if (a == nullptr) {
         c->stats.results_late++;
         return;
     }
@@ -581,7 +582,7 @@ void core_attempts_crash(struct agent_core *c, uint64_t now_us, struct core_inst
 {
     char text[INSTANCE_MESSAGE_BYTES + 32];
     (void)snprintf(text, sizeof text, "instance ended: %s", message);
-    while (i->attempts != NULL) {
+    while (i->attempts != nullptr) {
         struct core_attempt *a = i->attempts;
         struct result r = {
             .invocation = a->key.invocation,
@@ -636,7 +637,7 @@ uint64_t core_attempts_tick(struct agent_core *c, uint64_t now_us)
             attempt_due(c, now_us, a);
         }
     }
-    for (a = c->attempts; a != NULL; a = a->hh.next) {
+    for (a = c->attempts; a != nullptr; a = a->hh.next) {
         next_us = a->due_us < next_us ? a->due_us : next_us;
     }
     return next_us;
@@ -649,7 +650,7 @@ void core_attempts_free(struct agent_core *c)
     HASH_ITER(hh, c->attempts, a, tmp) {
         attempt_free(c, a);
     }
-    while (c->held != NULL) {
+    while (c->held != nullptr) {
         core_held_drop(c, c->held);
     }
 }

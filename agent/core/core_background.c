@@ -55,7 +55,7 @@ void agent_core_instance_background(struct agent_core *c, uint64_t now_us, struc
                                     uint64_t left_ms)
 {
     struct core_instance *i = core_instance_find(c, instance);
-    if (i == NULL || i->state == INSTANCE_STARTING || i->stop_passed || i->killed) {
+    if (i == nullptr || i->state == INSTANCE_STARTING || i->stop_passed || i->killed) {
         return;
     }
     /* A runner cannot keep its instance for longer than a request could. */
@@ -75,7 +75,7 @@ void agent_core_instance_background(struct agent_core *c, uint64_t now_us, struc
 
 void core_background_tick(struct agent_core *c, uint64_t now_us)
 {
-    for (struct core_instance *i = c->instances; i != NULL; i = i->hh.next) {
+    for (struct core_instance *i = c->instances; i != nullptr; i = i->hh.next) {
         core_background_advance(c, now_us, i);
     }
 }

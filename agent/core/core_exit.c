@@ -7,7 +7,7 @@
 /* A scheduler that leads again counts too: it keeps the calls of its older terms apart. */
 static bool owes_former_leader(const struct agent_core *c)
 {
-    for (const struct core_attempt *a = c->attempts; a != NULL; a = a->hh.next) {
+    for (const struct core_attempt *a = c->attempts; a != nullptr; a = a->hh.next) {
         if (!a->routed && a->attempt_term != c->term && a->origin != 0 &&
             (a->origin == c->leader || core_is_former_leader(c, a->origin, a->attempt_term))) {
             return true;
@@ -18,10 +18,10 @@ static bool owes_former_leader(const struct agent_core *c)
 
 static bool have_answered(const struct core_peer *p)
 {
-    while (p != NULL && p->answered >= p->awaited) {
+    while (p != nullptr && p->answered >= p->awaited) {
         p = p->hh.next;
     }
-    return p == NULL;
+    return p == nullptr;
 }
 
 enum agent_exit agent_core_exit(struct agent_core *c, uint64_t now_us)
@@ -37,16 +37,16 @@ enum agent_exit agent_core_exit(struct agent_core *c, uint64_t now_us)
         c->notice_us = now_us;
         c->notice_sequence = c->sequence + 1;
         core_peer_await(c, c->leader);
-        for (struct core_peer *p = c->peers; p != NULL; p = p->hh.next) {
+        for (struct core_peer *p = c->peers; p != nullptr; p = p->hh.next) {
             /* An ordinary heartbeat may have overtaken its results. */
             p->awaited = p->awaited != 0 ? c->sequence + 1 : 0;
         }
-        for (const struct core_peer *p = c->gateways; p != NULL; p = p->hh.next) {
+        for (const struct core_peer *p = c->gateways; p != nullptr; p = p->hh.next) {
             core_peer_await(c, p->handle);
         }
     }
     /* An invocation whose result is dropped runs again. */
-    const bool owes_results = c->kept != NULL && now_us < after_ms(c->stop_us, EXIT_RESULTS_MS);
+    const bool owes_results = c->kept != nullptr && now_us < after_ms(c->stop_us, EXIT_RESULTS_MS);
     const bool lease = agent_core_has_lease(c, now_us);
     if (owes_results && !lease) {
         c->notice_us = now_us; /* The next leader gets the full notice. */
@@ -59,7 +59,7 @@ enum agent_exit agent_core_exit(struct agent_core *c, uint64_t now_us)
         return owes_results ? AGENT_EXIT_SERVE : AGENT_EXIT_NOW;
     }
     core_records_flush(c, now_us);
-    return have_answered(c->peers) && gateways_settled && c->held == NULL && c->kept == NULL
+    return have_answered(c->peers) && gateways_settled && c->held == nullptr && c->kept == nullptr
                ? AGENT_EXIT_NOW
                : AGENT_EXIT_NOTIFY;
 }

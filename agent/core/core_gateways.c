@@ -30,7 +30,7 @@ struct core_peer *core_gateway_find(const struct agent_core *c, uint64_t handle)
 struct status agent_core_gateway_open(struct agent_core *c, uint64_t gateway)
 {
     struct core_peer *p = mem_zalloc(1, sizeof *p);
-    if (p == NULL) {
+    if (p == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     p->handle = gateway;
@@ -53,7 +53,7 @@ void core_routed_orphan(struct agent_core *c, uint64_t now_us, struct core_attem
 void agent_core_gateway_close(struct agent_core *c, uint64_t now_us, uint64_t gateway)
 {
     struct core_peer *p = core_gateway_find(c, gateway);
-    if (p == NULL) {
+    if (p == nullptr) {
         return;
     }
     HASH_DEL(c->gateways, p);
@@ -61,7 +61,7 @@ void agent_core_gateway_close(struct agent_core *c, uint64_t now_us, uint64_t ga
     core_streams_peer_close(c, now_us, gateway);
     core_requests_peer_close(c, gateway);
     core_due(c, now_us); /* Its held results now wait for a resume, or expire. */
-    for (struct core_attempt *a = c->attempts; a != NULL; a = a->hh.next) {
+    for (struct core_attempt *a = c->attempts; a != nullptr; a = a->hh.next) {
         if (a->origin == gateway) {
             core_routed_orphan(c, now_us, a);
         }
@@ -73,8 +73,8 @@ void agent_core_gateway_close(struct agent_core *c, uint64_t now_us, uint64_t ga
 bool core_slots_are_full(const struct core_instance *i, uint64_t now_us, uint32_t slots)
 {
     uint32_t used = 0;
-    for (const struct core_attempt *a = slots == 0 || i->inflight < slots ? NULL : i->attempts;
-         a != NULL && used < slots; a = a->next) {
+    for (const struct core_attempt *a = slots == 0 || i->inflight < slots ? nullptr : i->attempts;
+         a != nullptr && used < slots; a = a->next) {
         used += !a->is_get || a->head_us == 0 ||
                 (a->lifted_ms == 0 && now_us - a->head_us < CONNECTION_AFTER_US);
     }
@@ -96,11 +96,11 @@ static const char *objection(const struct agent_core *c, uint64_t now_us, const 
         return "the caller's permit is out of date";
     }
     *code = STATUS_UNAVAILABLE;
-    return to == NULL || to->key == 0 || to->key != v->key ? "the instance is not on this node"
-           : c->notice_us != 0                             ? "the agent is stopping"
+    return to == nullptr || to->key == 0 || to->key != v->key ? "the instance is not on this node"
+           : c->notice_us != 0                                ? "the agent is stopping"
            : to->closed && !v->assigned && agent_core_has_lease(c, now_us)
                ? "the instance takes no new work"
-               : NULL;
+               : nullptr;
 }
 
 static void resume(struct agent_core *c, uint64_t now_us, uint64_t gateway, const struct invoke *v)
@@ -108,7 +108,7 @@ static void resume(struct agent_core *c, uint64_t now_us, uint64_t gateway, cons
     struct core_attempt *a = core_attempt_find(c, v->invocation, v->attempt);
     const struct stream_handover h =
         v->streamed_count > 0 ? v->streamed[0] : (struct stream_handover){};
-    const bool runs = a != NULL && a->routed && a->verdict == STATUS_OK;
+    const bool runs = a != nullptr && a->routed && a->verdict == STATUS_OK;
     if (!(runs && core_stream_resume(c, now_us, a, gateway, &h)) &&
         !core_held_resume(c, v, gateway)) {
         core_invoke_refuse(c, gateway, 0, v, STATUS_UNKNOWN,
@@ -123,7 +123,7 @@ static void invoke_take(struct agent_core *c, uint64_t now_us, uint64_t gateway,
 {
     enum status_code code;
     const char *why = objection(c, now_us, v, &code);
-    if (why != NULL) {
+    if (why != nullptr) {
         c->stats.invokes_refused_gone++;
         core_invoke_refuse(c, gateway, 0, v, code, why);
     } else {
@@ -135,7 +135,7 @@ static void cancel_take(struct agent_core *c, uint64_t now_us, uint64_t gateway,
                         const struct cancel *x)
 {
     struct core_attempt *a = core_attempt_find(c, x->invocation, x->attempt);
-    if (a != NULL && a->origin == gateway && a->verdict == STATUS_OK) {
+    if (a != nullptr && a->origin == gateway && a->verdict == STATUS_OK) {
         a->origin = 0; /* It needs no answer. */
         core_record(c, now_us, a, CALL_LEFT);
         core_attempt_abort(c, now_us, a, STATUS_CANCELED, "the caller disconnected");
@@ -147,7 +147,7 @@ void agent_core_gateway_receive(struct agent_core *c, uint64_t now_us, uint64_t 
 {
     struct core_peer *p = core_gateway_find(c, gateway);
     c->gateway_us = now_us;
-    switch (p == NULL ? MESSAGE_NONE : m->type) {
+    switch (p == nullptr ? MESSAGE_NONE : m->type) {
     case MESSAGE_INVOKE:
         (m->invoke.resumes ? resume : invoke_take)(c, now_us, gateway, &m->invoke);
         break;
@@ -180,7 +180,7 @@ void agent_core_gateway_receive(struct agent_core *c, uint64_t now_us, uint64_t 
 void core_gateway_list_take(struct agent_core *c, const struct gateway_list *l)
 {
     c->rights_index = l->rights_index;
-    for (struct core_instance *i = c->instances; i != NULL; i = i->hh.next) {
+    for (struct core_instance *i = c->instances; i != nullptr; i = i->hh.next) {
         const uint64_t key = htole64(i->key);
         i->closed = false;
         for (size_t at = 0; at + sizeof key <= l->closed.size && !i->closed; at += sizeof key) {
@@ -207,12 +207,13 @@ void core_gateways_heartbeat(struct agent_core *c, uint64_t now_us)
                                             .stopping = c->notice_us != 0,
                                             .leased = agent_core_has_lease(c, now_us),
                                             .clock_us = now_us}};
-    for (struct core_peer *p = c->gateways; p != NULL; p = p->hh.next) {
+    for (struct core_peer *p = c->gateways; p != nullptr; p = p->hh.next) {
         (void)c->env.send(c->env.data, p->handle, &m);
         const bool behind = is_behind(c, now_us, p) && agent_core_has_lease(c, now_us);
-        for (struct core_attempt *a = behind ? c->attempts : NULL; a != NULL; a = a->hh.next) {
+        for (struct core_attempt *a = behind ? c->attempts : nullptr; a != nullptr;
+             a = a->hh.next) {
             /* A later call has shown a current permit. */
-            if (a->origin == p->handle && a->stream != NULL && a->begun_us <= p->rights_due_us) {
+            if (a->origin == p->handle && a->stream != nullptr && a->begun_us <= p->rights_due_us) {
                 core_attempt_abort(
                     c, now_us, a, STATUS_UNKNOWN,
                     "the stream was ended: rights have changed, and its gateway reaches no leader");
@@ -223,7 +224,7 @@ void core_gateways_heartbeat(struct agent_core *c, uint64_t now_us)
 
 void core_gateways_tick(struct agent_core *c, uint64_t now_us)
 {
-    for (struct core_attempt *a = c->attempts; a != NULL; a = a->hh.next) {
+    for (struct core_attempt *a = c->attempts; a != nullptr; a = a->hh.next) {
         if (!a->routed || a->origin != 0 || a->verdict != STATUS_OK) {
             continue;
         }

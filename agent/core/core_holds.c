@@ -15,7 +15,7 @@ bool core_attempt_is_hold(const struct core_attempt *a)
 static struct core_attempt *hold_find(const struct core_instance *i)
 {
     struct core_attempt *a = i->attempts;
-    while (a != NULL && !core_attempt_is_hold(a)) {
+    while (a != nullptr && !core_attempt_is_hold(a)) {
         a = a->next;
     }
     return a;
@@ -25,16 +25,16 @@ const char *core_hold_refusal(const struct core_instance *i, const struct invoke
                               bool from_leader)
 {
     if (i->hold == HOLD_NONE) {
-        return id_is_zero(v->hold) ? NULL : "the instance is not a sandbox";
+        return id_is_zero(v->hold) ? nullptr : "the instance is not a sandbox";
     }
     if (!from_leader || id_is_zero(v->hold)) {
         return "the instance is a sandbox";
     }
     if (v->durable) {
         return i->used || id_compare(v->hold, v->invocation) != 0 ? "the instance is not fresh"
-                                                                  : NULL;
+                                                                  : nullptr;
     }
-    return id_compare(v->hold, i->holder) == 0 ? NULL : "the instance is not that sandbox";
+    return id_compare(v->hold, i->holder) == 0 ? nullptr : "the instance is not that sandbox";
 }
 
 bool core_hold_takes_calls(const struct core_instance *i)
@@ -81,12 +81,12 @@ void core_hold_renew(struct agent_core *c, uint64_t now_us, struct id128 hold, u
 {
     struct core_attempt *a;
     HASH_FIND(hh_durable, c->durable, &hold, sizeof hold, a);
-    if (a == NULL || !core_attempt_is_hold(a) || a->instance->killed) {
+    if (a == nullptr || !core_attempt_is_hold(a) || a->instance->killed) {
         return;
     }
     a->due_us = after_ms(now_us, left_ms);
     core_due(c, a->due_us);
-    if (c->env.renew != NULL) {
+    if (c->env.renew != nullptr) {
         const struct attempt_report r = {
             .invocation = hold, .attempt = (uint32_t)a->key.attempt, .instance = a->instance->id};
         c->env.renew(c->env.data, &r, left_ms);
@@ -95,7 +95,7 @@ void core_hold_renew(struct agent_core *c, uint64_t now_us, struct id128 hold, u
 
 void core_holds_resume(struct agent_core *c, uint64_t now_us)
 {
-    for (struct core_instance *i = c->instances; i != NULL; i = i->hh.next) {
+    for (struct core_instance *i = c->instances; i != nullptr; i = i->hh.next) {
         core_hold_active(c, now_us, i);
     }
 }
@@ -106,7 +106,7 @@ uint64_t core_holds_tick(struct agent_core *c, uint64_t now_us)
         return NEVER_US; /* No call can arrive until core_holds_resume. */
     }
     uint64_t next_us = NEVER_US;
-    for (struct core_instance *i = c->instances; i != NULL; i = i->hh.next) {
+    for (struct core_instance *i = c->instances; i != nullptr; i = i->hh.next) {
         const uint64_t due_us = idle_due_us(i);
         if (due_us > now_us) {
             next_us = due_us < next_us ? due_us : next_us;
@@ -123,7 +123,7 @@ uint64_t core_holds_tick(struct agent_core *c, uint64_t now_us)
 void agent_core_instance_busy(struct agent_core *c, uint64_t now_us, struct id128 instance)
 {
     struct core_instance *i = core_instance_find(c, instance);
-    if (i != NULL) {
+    if (i != nullptr) {
         core_hold_active(c, now_us, i);
     }
 }
@@ -132,8 +132,8 @@ void agent_core_entry_exited(struct agent_core *c, struct id128 instance, uint32
                              struct bytes output)
 {
     struct core_instance *i = core_instance_find(c, instance);
-    struct core_attempt *a = i != NULL && !i->killed ? hold_find(i) : NULL;
-    if (a == NULL || !status_is_ok(buffer_append(&a->exit_output, output.data, output.size))) {
+    struct core_attempt *a = i != nullptr && !i->killed ? hold_find(i) : nullptr;
+    if (a == nullptr || !status_is_ok(buffer_append(&a->exit_output, output.data, output.size))) {
         return; /* Without memory, the output stays in the instance for a client to read. */
     }
     /* The library in a stored revision of release 0.2.0 reads the code from this text. */
@@ -146,7 +146,7 @@ void agent_core_entry_exited(struct agent_core *c, struct id128 instance, uint32
 void agent_core_instance_idle_limit(struct agent_core *c, struct id128 instance, uint64_t idle_ms)
 {
     struct core_instance *i = core_instance_find(c, instance);
-    if (i != NULL) {
+    if (i != nullptr) {
         i->idle_ms = idle_ms;
     }
 }

@@ -23,7 +23,7 @@
 #include <uthash.h>
 #include <utlist.h>
 
-#define HASH_IN(element) ((element)->hh.tbl != NULL)
+#define HASH_IN(element) ((element)->hh.tbl != nullptr)
 constexpr uint64_t NEVER_US = UINT64_MAX;
 
 struct core_peer {
@@ -246,8 +246,8 @@ static inline void core_due(struct agent_core *c, uint64_t due_us)
 static inline bool core_send_for(struct agent_core *c, uint64_t peer, const char *function,
                                  const struct message *m)
 {
-    return c->env.send_for != NULL ? c->env.send_for(c->env.data, peer, function, m)
-                                   : c->env.send(c->env.data, peer, m);
+    return c->env.send_for != nullptr ? c->env.send_for(c->env.data, peer, function, m)
+                                      : c->env.send(c->env.data, peer, m);
 }
 
 /* agent_core.c */

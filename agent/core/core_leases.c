@@ -8,7 +8,7 @@
 struct status core_lease_pass(struct agent_core *c, struct core_instance *i)
 {
     uint64_t until_us = 0;
-    for (const struct core_attempt *a = i->attempts; a != NULL; a = a->next) {
+    for (const struct core_attempt *a = i->attempts; a != nullptr; a = a->next) {
         if (a->lease_us != 0 && (until_us == 0 || a->lease_us < until_us)) {
             until_us = a->lease_us;
         }
@@ -20,15 +20,15 @@ struct status core_lease_pass(struct agent_core *c, struct core_instance *i)
 
 struct attempt_report *core_leases_list(const struct agent_core *c, size_t *count)
 {
-    struct attempt_report *all = NULL;
+    struct attempt_report *all = nullptr;
     *count = 0;
-    for (const struct core_attempt *a = c->durable; a != NULL; a = a->hh_durable.next) {
+    for (const struct core_attempt *a = c->durable; a != nullptr; a = a->hh_durable.next) {
         if (a->lease_us == 0) {
             continue;
         }
-        all = all != NULL ? all : mem_zalloc(HASH_CNT(hh_durable, c->durable), sizeof *all);
-        if (all == NULL) {
-            return NULL;
+        all = all != nullptr ? all : mem_zalloc(HASH_CNT(hh_durable, c->durable), sizeof *all);
+        if (all == nullptr) {
+            return nullptr;
         }
         all[(*count)++] = (struct attempt_report){.invocation = a->key.invocation,
                                                   .attempt = (uint32_t)a->key.attempt,
@@ -40,7 +40,7 @@ struct attempt_report *core_leases_list(const struct agent_core *c, size_t *coun
 static struct core_attempt *leased_find(const struct agent_core *c, const struct attempt_report *r)
 {
     struct core_attempt *a = core_attempt_find(c, r->invocation, r->attempt);
-    return a != NULL && a->lease_us != 0 && a->attempt_term == r->attempt_term ? a : NULL;
+    return a != nullptr && a->lease_us != 0 && a->attempt_term == r->attempt_term ? a : nullptr;
 }
 
 /* A paused handler cannot give up, and must never continue, so its instance is killed. */
@@ -49,19 +49,19 @@ void core_leases_renew(struct agent_core *c, uint64_t now_us, const struct lease
     core_hold_renew(c, now_us, m->hold, m->hold_left_ms);
     for (const struct attempt_report *r = m->attempts; r < m->attempts + m->attempts_count; r++) {
         struct core_attempt *a = leased_find(c, r);
-        if (a != NULL && r->lease_us > a->lease_us) {
+        if (a != nullptr && r->lease_us > a->lease_us) {
             a->lease_us = r->lease_us;
             a->instance->lease_renewed = true;
-        } else if (a != NULL && r->lease_us == 0 && now_us < a->lease_us) {
+        } else if (a != nullptr && r->lease_us == 0 && now_us < a->lease_us) {
             core_attempt_abort(c, now_us, a, STATUS_UNKNOWN, "the leader has given the attempt up");
-        } else if (a != NULL && r->lease_us == 0) {
+        } else if (a != nullptr && r->lease_us == 0) {
             core_instance_kill(c, a->instance, STATUS_UNAVAILABLE, REPLACED_TEXT);
         }
     }
     for (const struct attempt_report *r = m->attempts; r < m->attempts + m->attempts_count; r++) {
         const struct core_attempt *a = leased_find(c, r);
         /* A failure is repeated at the next heartbeat. */
-        if (a != NULL && a->instance->lease_renewed) {
+        if (a != nullptr && a->instance->lease_renewed) {
             a->instance->lease_renewed = false;
             (void)!status_is_ok(core_lease_pass(c, a->instance));
         }

@@ -32,7 +32,7 @@ static const char *items_receive(struct agent_core *c, struct core_request *r,
             return UNREAD_TEXT;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const char *core_request_stream_receive(struct agent_core *c, uint64_t now_us,
@@ -49,7 +49,7 @@ const char *core_request_stream_receive(struct agent_core *c, uint64_t now_us,
     const uint64_t until = htole64(item_flow_until(&r->input) + extra);
     const struct runner_answer a = {.flags = RUNNER_ANSWER_CREDIT,
                                     .data = bytes_of(&until, sizeof until)};
-    return answer(c, r, a) ? NULL : UNREAD_TEXT;
+    return answer(c, r, a) ? nullptr : UNREAD_TEXT;
 }
 
 const char *core_request_stream_send(struct agent_core *c, uint64_t now_us, struct core_request *r,
@@ -74,9 +74,9 @@ const char *core_request_stream_send(struct agent_core *c, uint64_t now_us, stru
                                        (struct core_window){&r->output, &r->output_window},
                                        STREAM_WINDOW_EXTRA_MAX)};
     } else {
-        return NULL;
+        return nullptr;
     }
-    return core_send_for(c, r->peer, r->asker.instance->function.text, &m) ? NULL : UNSENT_TEXT;
+    return core_send_for(c, r->peer, r->asker.instance->function.text, &m) ? nullptr : UNSENT_TEXT;
 }
 
 void core_request_stream_close(struct core_request *r)

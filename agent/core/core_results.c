@@ -68,17 +68,17 @@ static struct core_result_share *share_take(struct core_result_share **all, cons
                                             size_t bytes)
 {
     struct core_result_share *s = share_find(*all, function);
-    if (s == NULL) {
+    if (s == nullptr) {
         s = mem_zalloc(1, sizeof *s);
-        if (s == NULL) {
-            return NULL;
+        if (s == nullptr) {
+            return nullptr;
         }
         qname_namespace(function, &s->space);
         (void)snprintf(s->function.text, sizeof s->function.text, "%s", function);
         HASH_ADD_STR(*all, space.text, s);
         if (!HASH_IN(s)) {
             mem_free(s);
-            return NULL;
+            return nullptr;
         }
     }
     s->count++;
@@ -119,8 +119,8 @@ static bool held_send(struct agent_core *c, uint64_t peer, const struct core_hel
 static bool must_queue(const struct agent_core *c, const char *function, const struct result *r)
 {
     const struct core_held *first = c->held;
-    return first != NULL && share_find(c->held_shares, function) != NULL &&
-           (r->output.size > RESULT_SMALL_BYTES || (!first->routed && first->behind == NULL &&
+    return first != nullptr && share_find(c->held_shares, function) != nullptr &&
+           (r->output.size > RESULT_SMALL_BYTES || (!first->routed && first->behind == nullptr &&
                                                     first->r.output.size <= RESULT_SMALL_BYTES));
 }
 
@@ -144,13 +144,14 @@ static struct result result_copy(const struct result *r, uint8_t *tail)
 static bool held_admits(const struct agent_core *c, const char *function)
 {
     const struct core_result_share *s = share_find(c->held_shares, function);
-    return s == NULL || (is_below(s->count, c->stats.results_held, RESULTS_HELD_BUSY) &&
-                         is_below(s->bytes, c->stats.results_held_bytes, RESULTS_HELD_BUSY_BYTES));
+    return s == nullptr ||
+           (is_below(s->count, c->stats.results_held, RESULTS_HELD_BUSY) &&
+            is_below(s->bytes, c->stats.results_held_bytes, RESULTS_HELD_BUSY_BYTES));
 }
 
 void core_held_drop(struct agent_core *c, struct core_held *h)
 {
-    if (h->behind != NULL) {
+    if (h->behind != nullptr) {
         core_stream_free(c, h->behind);
     }
     DL_DELETE(c->held, h);
@@ -182,7 +183,7 @@ bool core_held_admits(struct agent_core *c, const char *function)
 static struct core_held *held_victim(const struct agent_core *c, bool by_bytes)
 {
     const struct core_result_share *most = c->held_shares;
-    for (const struct core_result_share *s = most; s != NULL; s = s->hh.next) {
+    for (const struct core_result_share *s = most; s != nullptr; s = s->hh.next) {
         most = (by_bytes ? s->bytes > most->bytes : s->count > most->count) ? s : most;
     }
     struct core_held *h = c->held;
@@ -197,16 +198,16 @@ static bool held_add(struct agent_core *c, uint64_t now_us, const struct result 
                      const char *function, uint64_t origin, struct core_stream *behind)
 {
     const size_t size = sizeof(struct core_held) + strlen(r->message) + 1 + r->output.size;
-    const size_t bytes = size + (behind == NULL ? 0 : core_stream_unsent_bytes(behind));
-    while (c->held != NULL && (c->stats.results_held >= RESULTS_HELD_MAX ||
-                               c->stats.results_held_bytes + bytes > c->config.held_bytes_max)) {
+    const size_t bytes = size + (behind == nullptr ? 0 : core_stream_unsent_bytes(behind));
+    while (c->held != nullptr && (c->stats.results_held >= RESULTS_HELD_MAX ||
+                                  c->stats.results_held_bytes + bytes > c->config.held_bytes_max)) {
         core_held_drop(c, held_victim(c, c->stats.results_held < RESULTS_HELD_MAX));
         c->stats.results_held_dropped++;
     }
     struct core_held *h = mem_alloc(size);
     struct core_result_share *share =
-        h == NULL ? NULL : share_take(&c->held_shares, function, bytes);
-    if (share == NULL) {
+        h == nullptr ? nullptr : share_take(&c->held_shares, function, bytes);
+    if (share == nullptr) {
         mem_free(h);
         c->stats.results_held_dropped++;
         return false;
@@ -235,13 +236,13 @@ void core_held_put_routed(struct agent_core *c, uint64_t now_us, const struct re
                           const char *function, uint64_t gateway, struct core_stream *behind)
 {
     const bool queues = r->output.size > RESULT_SMALL_BYTES && must_queue(c, function, r);
-    if (behind == NULL && gateway != 0 && !queues && result_send(c, gateway, function, r)) {
+    if (behind == nullptr && gateway != 0 && !queues && result_send(c, gateway, function, r)) {
         return;
     }
     if (held_add(c, now_us, r, function, gateway, behind)) {
         c->held->prev->routed = true;
         core_due(c, now_us);
-    } else if (behind != NULL) {
+    } else if (behind != nullptr) {
         core_stream_free(c, behind);
     }
 }
@@ -249,11 +250,11 @@ void core_held_put_routed(struct agent_core *c, uint64_t now_us, const struct re
 bool core_held_resume(struct agent_core *c, const struct invoke *v, uint64_t gateway)
 {
     struct core_held *h = c->held;
-    while (h != NULL && (!h->routed || h->r.attempt != v->attempt ||
-                         id_compare(h->r.invocation, v->invocation) != 0)) {
+    while (h != nullptr && (!h->routed || h->r.attempt != v->attempt ||
+                            id_compare(h->r.invocation, v->invocation) != 0)) {
         h = h->next;
     }
-    if (h == NULL || (h->behind != NULL && !core_stream_bind(h->behind, gateway))) {
+    if (h == nullptr || (h->behind != nullptr && !core_stream_bind(h->behind, gateway))) {
         return false;
     }
     h->origin = gateway;
@@ -262,7 +263,7 @@ bool core_held_resume(struct agent_core *c, const struct invoke *v, uint64_t gat
 
 static void routed_flush(struct agent_core *c, uint64_t now_us, struct core_held *h)
 {
-    const bool is_next = h->behind == NULL || core_stream_unsent_bytes(h->behind) == 0;
+    const bool is_next = h->behind == nullptr || core_stream_unsent_bytes(h->behind) == 0;
     const bool is_open = core_peer_is_open(c, h->origin);
     if (is_open ? is_next && held_send(c, h->origin, h)
                 : now_us >= after_ms(h->put_us, ROUTED_RESUME_MS)) {
@@ -276,10 +277,10 @@ static void routed_flush(struct agent_core *c, uint64_t now_us, struct core_held
 bool core_held_of(const struct agent_core *c, struct id128 instance)
 {
     const struct core_held *h = c->held;
-    while (h != NULL && (h->r.code != STATUS_OK || id_compare(h->r.instance, instance) != 0)) {
+    while (h != nullptr && (h->r.code != STATUS_OK || id_compare(h->r.instance, instance) != 0)) {
         h = h->next;
     }
-    return h != NULL;
+    return h != nullptr;
 }
 
 void core_held_put(struct agent_core *c, uint64_t now_us, const struct result *r,
@@ -290,7 +291,7 @@ void core_held_put(struct agent_core *c, uint64_t now_us, const struct result *r
     if (!former && lease && !must_queue(c, function, r) && result_send(c, c->leader, function, r)) {
         return;
     }
-    (void)held_add(c, now_us, r, function, origin, NULL);
+    (void)held_add(c, now_us, r, function, origin, nullptr);
     if (former || lease) {
         core_due(c, now_us);
     }
@@ -307,7 +308,7 @@ void core_held_flush(struct agent_core *c, uint64_t now_us)
             routed_flush(c, now_us, h);
             continue;
         }
-        if (h->behind != NULL && core_stream_unsent_bytes(h->behind) > 0) {
+        if (h->behind != nullptr && core_stream_unsent_bytes(h->behind) > 0) {
             continue;
         }
         if (core_is_former_leader(c, h->origin, h->r.attempt_term)) {
@@ -315,7 +316,7 @@ void core_held_flush(struct agent_core *c, uint64_t now_us)
                 continue;
             }
             h->origin = 0;
-            h->r.output = bytes_of(NULL, 0);
+            h->r.output = bytes_of(nullptr, 0);
             h->r.run_us = 0; /* The run is counted once. */
         }
         if (lease && held_send(c, c->leader, h)) {
@@ -329,14 +330,15 @@ void core_held_flush(struct agent_core *c, uint64_t now_us)
 bool core_kept_admits(const struct agent_core *c, const char *function)
 {
     const struct core_result_share *s = share_find(c->kept_shares, function);
-    return s == NULL || (is_below(s->count, c->stats.results_kept, RESULTS_KEPT_MAX) &&
-                         is_below(s->bytes, c->stats.results_kept_bytes, RESULTS_KEPT_BYTES_MAX));
+    return s == nullptr ||
+           (is_below(s->count, c->stats.results_kept, RESULTS_KEPT_MAX) &&
+            is_below(s->bytes, c->stats.results_kept_bytes, RESULTS_KEPT_BYTES_MAX));
 }
 
 size_t core_kept_unsent(const struct agent_core *c, struct attempt_report *out)
 {
     size_t count = 0;
-    for (const struct core_kept *k = c->kept_unsent; k != NULL && count < 2 * RESULTS_KEPT_MAX;
+    for (const struct core_kept *k = c->kept_unsent; k != nullptr && count < 2 * RESULTS_KEPT_MAX;
          k = k->next) {
         if (k->r.code == STATUS_OK || k->ends_hold) {
             out[count++] = (struct attempt_report){.invocation = k->r.invocation,
@@ -375,13 +377,13 @@ static struct core_kept *kept_find(const struct agent_core *c, struct id128 invo
 bool core_kept_has(const struct agent_core *c, struct id128 invocation, uint32_t attempt,
                    uint64_t attempt_term)
 {
-    return kept_find(c, invocation, attempt, attempt_term) != NULL;
+    return kept_find(c, invocation, attempt, attempt_term) != nullptr;
 }
 
 /* Sends what is unsent, oldest first, while the leader takes it. */
 static void kept_send(struct agent_core *c, uint64_t now_us)
 {
-    while (c->kept_unsent != NULL) {
+    while (c->kept_unsent != nullptr) {
         struct core_kept *k = c->kept_unsent;
         if (!result_send(c, c->leader, k->share->function.text, &k->r)) {
             core_due(c, k->r.code != STATUS_OK ? after_ms(now_us, RETRY_MS) : NEVER_US);
@@ -400,23 +402,23 @@ void core_kept_flush(struct agent_core *c, uint64_t now_us, bool all)
     if (!agent_core_has_lease(c, now_us)) {
         return;
     }
-    if (all && c->kept_sent != NULL) {
+    if (all && c->kept_sent != nullptr) {
         struct core_kept *k;
         DL_FOREACH(c->kept_sent, k) {
             k->sent = false;
         }
         DL_CONCAT(c->kept_sent, c->kept_unsent);
         c->kept_unsent = c->kept_sent;
-        c->kept_sent = NULL;
+        c->kept_sent = nullptr;
     }
-    while (c->kept_sent != NULL && c->kept_sent->again_us <= now_us) {
+    while (c->kept_sent != nullptr && c->kept_sent->again_us <= now_us) {
         struct core_kept *k = c->kept_sent;
         DL_DELETE(c->kept_sent, k);
         k->sent = false;
         DL_APPEND(c->kept_unsent, k);
         c->stats.results_again++;
     }
-    if (c->kept_sent != NULL) {
+    if (c->kept_sent != nullptr) {
         core_due(c, c->kept_sent->again_us);
     }
     kept_send(c, now_us);
@@ -426,14 +428,14 @@ void core_kept_put(struct agent_core *c, uint64_t now_us, const struct result *r
                    const char *function, bool ends_hold)
 {
     struct core_kept *k = kept_find(c, r->invocation, r->attempt, r->attempt_term);
-    if (k != NULL) {
+    if (k != nullptr) {
         return; /* The first answer stands. */
     }
     size_t bytes = sizeof *k + strlen(r->message) + 1 + r->output.size;
     k = mem_alloc(bytes);
     struct core_result_share *share =
-        k == NULL ? NULL : share_take(&c->kept_shares, function, bytes);
-    if (share == NULL) {
+        k == nullptr ? nullptr : share_take(&c->kept_shares, function, bytes);
+    if (share == nullptr) {
         mem_free(k);
         c->stats.results_kept_dropped++;
         return;
@@ -464,7 +466,7 @@ void core_kept_put(struct agent_core *c, uint64_t now_us, const struct result *r
 void core_kept_ack(struct agent_core *c, const struct result_ack *a)
 {
     struct core_kept *k = kept_find(c, a->invocation, a->attempt, a->attempt_term);
-    if (k != NULL) {
+    if (k != nullptr) {
         kept_drop(c, k);
         c->stats.results_acked++;
     }
@@ -476,12 +478,12 @@ void core_results_flush(struct agent_core *c, uint64_t now_us)
     const uint64_t held = c->stats.results_held;
     if (c->kept_first) {
         core_kept_flush(c, now_us, false);
-        c->kept_first = first != NULL && c->kept_unsent == first;
+        c->kept_first = first != nullptr && c->kept_unsent == first;
         core_held_flush(c, now_us);
     } else {
         core_held_flush(c, now_us);
         core_kept_flush(c, now_us, false);
-        c->kept_first = c->stats.results_held < held && c->kept_unsent != NULL;
+        c->kept_first = c->stats.results_held < held && c->kept_unsent != nullptr;
     }
 }
 
@@ -497,7 +499,7 @@ static uint64_t age_ms(const struct agent_core *c, uint64_t now_us, const struct
                        uint64_t put_us)
 {
     uint64_t here_ms = (now_us - put_us) / 1000, made_ms = r->invocation.high >> 16;
-    uint64_t unix_ms = c->env.unix_ms == NULL ? 0 : c->env.unix_ms(c->env.data);
+    uint64_t unix_ms = c->env.unix_ms == nullptr ? 0 : c->env.unix_ms(c->env.data);
     return unix_ms > made_ms + here_ms ? unix_ms - made_ms : here_ms;
 }
 
@@ -542,10 +544,10 @@ static void results_count(struct agent_results *all, const struct result *r, uin
 struct agent_results agent_core_results(const struct agent_core *c, uint64_t now_us)
 {
     struct agent_results all = {.count = 0};
-    for (const struct core_kept *k = c->kept; k != NULL; k = k->hh.next) {
+    for (const struct core_kept *k = c->kept; k != nullptr; k = k->hh.next) {
         results_count(&all, &k->r, age_ms(c, now_us, &k->r, k->put_us));
     }
-    for (const struct core_held *h = c->held; h != NULL; h = h->next) {
+    for (const struct core_held *h = c->held; h != nullptr; h = h->next) {
         results_count(&all, &h->r, age_ms(c, now_us, &h->r, h->put_us));
     }
     return all;
@@ -553,7 +555,7 @@ struct agent_results agent_core_results(const struct agent_core *c, uint64_t now
 
 void core_kept_free(struct agent_core *c)
 {
-    while (c->kept != NULL) {
+    while (c->kept != nullptr) {
         kept_drop(c, c->kept);
     }
 }

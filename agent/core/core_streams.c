@@ -57,14 +57,14 @@ static void unsent_drop_first(struct agent_core *c, struct core_stream *s)
     s->sent += item_cost(u->item.data.size);
     DL_DELETE(s->unsent, u);
     mem_free(u);
-    if (s->unsent == NULL) {
+    if (s->unsent == nullptr) {
         DL_DELETE(c->streams_waiting, s);
     }
 }
 
 static void unsent_drop(struct agent_core *c, struct core_stream *s)
 {
-    while (s->unsent != NULL) {
+    while (s->unsent != nullptr) {
         unsent_drop_first(c, s);
     }
 }
@@ -72,7 +72,7 @@ static void unsent_drop(struct agent_core *c, struct core_stream *s)
 static bool unsent_add(struct agent_core *c, struct core_stream *s, const struct stream_item *item)
 {
     struct unsent_item *u = mem_alloc(sizeof *u + item->data.size);
-    if (u == NULL) {
+    if (u == nullptr) {
         return false;
     }
     u->item = *item;
@@ -80,7 +80,7 @@ static bool unsent_add(struct agent_core *c, struct core_stream *s, const struct
     if (item->data.size > 0) {
         memcpy(u + 1, item->data.data, item->data.size);
     }
-    if (s->unsent == NULL) {
+    if (s->unsent == nullptr) {
         DL_APPEND(c->streams_waiting, s);
     }
     DL_APPEND(s->unsent, u);
@@ -102,11 +102,11 @@ static bool items_send(struct agent_core *c, const struct core_stream *s, struct
 /* False: the connection takes no more now. */
 static bool unsent_send(struct agent_core *c, struct core_stream *s)
 {
-    while (s->unsent != NULL) {
+    while (s->unsent != nullptr) {
         struct stream_item items[MESSAGE_ITEMS_MAX];
         size_t count = 0, bytes = 0;
         for (const struct unsent_item *u = s->unsent;
-             u != NULL && count < MESSAGE_ITEMS_MAX &&
+             u != nullptr && count < MESSAGE_ITEMS_MAX &&
              bytes + u->item.data.size <= MESSAGE_BYTES_MAX;
              u = u->next) {
             bytes += u->item.data.size;
@@ -115,7 +115,7 @@ static bool unsent_send(struct agent_core *c, struct core_stream *s)
         if (!items_send(c, s, items, count)) {
             return false;
         }
-        for (; count > 0 && s->unsent != NULL; count--) {
+        for (; count > 0 && s->unsent != nullptr; count--) {
             unsent_drop_first(c, s);
         }
     }
@@ -126,7 +126,7 @@ static void stream_break(struct agent_core *c, uint64_t now_us, struct core_stre
                          const char *why)
 {
     unsent_drop(c, s);
-    if (s->attempt != NULL) {
+    if (s->attempt != nullptr) {
         core_attempt_abort(c, now_us, s->attempt, STATUS_UNKNOWN, why);
     }
 }
@@ -152,7 +152,7 @@ void core_streams_flush(struct agent_core *c, uint64_t now_us)
 
 static struct core_stream *stream_get(const struct agent_core *c, struct core_attempt *a)
 {
-    if (a->stream == NULL && (a->stream = mem_alloc(sizeof *a->stream)) != NULL) {
+    if (a->stream == nullptr && (a->stream = mem_alloc(sizeof *a->stream)) != nullptr) {
         *a->stream = (struct core_stream){.key = a->key,
                                           .attempt = a,
                                           .term = a->attempt_term,
@@ -177,7 +177,7 @@ static bool burst_add(struct core_stream *s, uint64_t now_us)
 static bool item_pass(struct agent_core *c, uint64_t now_us, struct core_stream *s,
                       struct stream_item *item)
 {
-    const bool goes = burst_add(s, now_us), alone = s->unsent == NULL;
+    const bool goes = burst_add(s, now_us), alone = s->unsent == nullptr;
     if (goes && alone && items_send(c, s, item, 1)) {
         s->sent = s->output.offset;
         return true;
@@ -209,7 +209,7 @@ static void head_note(struct agent_core *c, uint64_t now_us, struct core_attempt
 void agent_core_item(struct agent_core *c, uint64_t now_us, const struct items *m)
 {
     struct core_attempt *a = core_attempt_find(c, m->invocation, m->attempt);
-    if (a == NULL || a->verdict != STATUS_OK) {
+    if (a == nullptr || a->verdict != STATUS_OK) {
         return;
     }
     struct stream_item *item = &m->items[0];
@@ -227,13 +227,13 @@ void agent_core_item(struct agent_core *c, uint64_t now_us, const struct items *
         core_record_body(c, now_us, a);
     }
     struct core_stream *s = stream_get(c, a);
-    if (s != NULL && a->handed && s->output.offset == 0) {
+    if (s != nullptr && a->handed && s->output.offset == 0) {
         s->sent = m->offset;
         /* The gateway checks the offset, and knows the extra that the runner has got. */
         s->output = (struct item_flow){.offset = m->offset, .consumed = m->offset};
         (void)item_flow_extend(&s->output, STREAM_WINDOW_EXTRA_MAX);
     }
-    if (s == NULL) {
+    if (s == nullptr) {
         core_attempt_abort(c, now_us, a, STATUS_NOMEM, "the agent has no memory for the stream");
     } else if (!item_flow_take(&s->output, m->offset, item->data.size)) {
         core_attempt_abort(c, now_us, a, STATUS_UNKNOWN,
@@ -248,7 +248,7 @@ static struct core_stream *stream_find(const struct agent_core *c, struct id128 
                                        uint32_t attempt)
 {
     const struct core_attempt *a = core_attempt_find(c, invocation, attempt);
-    return a == NULL || a->verdict != STATUS_OK ? NULL : a->stream;
+    return a == nullptr || a->verdict != STATUS_OK ? nullptr : a->stream;
 }
 
 /* Whether the credit is the runner's first request for a body. The leader knows whether one
@@ -256,11 +256,11 @@ static struct core_stream *stream_find(const struct agent_core *c, struct id128 
 static bool body_ask(struct agent_core *c, uint64_t now_us, const struct credit *k)
 {
     struct core_attempt *a = core_attempt_find(c, k->invocation, k->attempt);
-    if (a == NULL || a->verdict != STATUS_OK || !a->takes_items) {
+    if (a == nullptr || a->verdict != STATUS_OK || !a->takes_items) {
         return false;
     }
     struct core_stream *s = stream_get(c, a);
-    if (s == NULL) {
+    if (s == nullptr) {
         core_attempt_abort(c, now_us, a, STATUS_NOMEM, "the agent has no memory for the stream");
         return false;
     }
@@ -299,7 +299,7 @@ uint32_t core_instance_window_extend(struct agent_core *c, uint64_t now_us, stru
 
 static void input_window_close(struct core_stream *s)
 {
-    if (s->attempt != NULL) {
+    if (s->attempt != nullptr) {
         s->attempt->instance->input_extra -= s->input_window.extra;
     }
     stream_window_close(&s->input_window);
@@ -308,14 +308,14 @@ static void input_window_close(struct core_stream *s)
 void agent_core_credit(struct agent_core *c, uint64_t now_us, const struct credit *k)
 {
     struct core_attempt *a = core_attempt_find(c, k->invocation, k->attempt);
-    if (a != NULL && a->routed && a->origin == 0 && a->verdict == STATUS_OK &&
-        stream_get(c, a) != NULL) {
+    if (a != nullptr && a->routed && a->origin == 0 && a->verdict == STATUS_OK &&
+        stream_get(c, a) != nullptr) {
         a->stream->credit_owed = k->until;
         return;
     }
     const bool asks = body_ask(c, now_us, k);
     struct core_stream *s = stream_find(c, k->invocation, k->attempt);
-    if (s == NULL || !(asks || item_credit_relay(&s->input, k->until))) {
+    if (s == nullptr || !(asks || item_credit_relay(&s->input, k->until))) {
         return;
     }
     struct message m = {.type = MESSAGE_CREDIT, .credit = *k};
@@ -331,7 +331,7 @@ void agent_core_credit(struct agent_core *c, uint64_t now_us, const struct credi
 void agent_core_stream_lost(struct agent_core *c, uint64_t now_us, const struct attempt_report *r)
 {
     struct core_attempt *a = core_attempt_find(c, r->invocation, r->attempt);
-    if (a != NULL) {
+    if (a != nullptr) {
         core_attempt_abort(c, now_us, a, STATUS_UNKNOWN,
                            "the stream broke off: the agent restarted");
     }
@@ -343,7 +343,7 @@ void core_streams_receive(struct agent_core *c, uint64_t now_us, uint64_t peer,
     const bool credit = m->type == MESSAGE_CREDIT;
     struct core_stream *s = credit ? stream_find(c, m->credit.invocation, m->credit.attempt)
                                    : stream_find(c, m->items.invocation, m->items.attempt);
-    if (s == NULL || s->peer != peer ||
+    if (s == nullptr || s->peer != peer ||
         (credit && !item_flow_credit(&s->output, m->credit.until))) {
         return;
     }
@@ -373,8 +373,8 @@ void core_streams_receive(struct agent_core *c, uint64_t now_us, uint64_t peer,
 
 void core_streams_peer_close(struct agent_core *c, uint64_t now_us, uint64_t peer)
 {
-    for (struct core_attempt *a = c->attempts; a != NULL; a = a->hh.next) {
-        if (a->stream != NULL && a->stream->peer == peer) {
+    for (struct core_attempt *a = c->attempts; a != nullptr; a = a->hh.next) {
+        if (a->stream != nullptr && a->stream->peer == peer) {
             stream_break(c, now_us, a->stream, DISCONNECTED_TEXT);
         }
     }
@@ -389,12 +389,12 @@ void core_streams_peer_close(struct agent_core *c, uint64_t now_us, uint64_t pee
 struct core_stream *core_stream_take_unsent(struct agent_core *c, struct core_attempt *a)
 {
     struct core_stream *s = a->stream;
-    if (s->unsent == NULL || unsent_send(c, s)) {
-        return NULL;
+    if (s->unsent == nullptr || unsent_send(c, s)) {
+        return nullptr;
     }
     input_window_close(s);
-    a->stream = NULL;
-    s->attempt = NULL;
+    a->stream = nullptr;
+    s->attempt = nullptr;
     return s;
 }
 
@@ -407,7 +407,7 @@ bool core_stream_bind(struct core_stream *s, uint64_t gateway)
 
 uint64_t core_stream_unsent_bytes(const struct core_stream *s)
 {
-    return s->unsent == NULL ? 0 : s->output.offset - s->sent;
+    return s->unsent == nullptr ? 0 : s->output.offset - s->sent;
 }
 
 void core_stream_free(struct agent_core *c, struct core_stream *s)
@@ -423,20 +423,21 @@ void core_stream_free(struct agent_core *c, struct core_stream *s)
 bool core_streams_owe_gateways(const struct agent_core *c)
 {
     const struct core_stream *s = c->streams_waiting;
-    while (s != NULL && (!s->routed || s->peer == 0)) {
+    while (s != nullptr && (!s->routed || s->peer == 0)) {
         s = s->next;
     }
-    return s != NULL;
+    return s != nullptr;
 }
 
 bool agent_core_stream_is_settled(const struct agent_core *c, struct id128 invocation,
                                   uint32_t attempt)
 {
     const struct core_attempt *a = core_attempt_find(c, invocation, attempt);
-    const struct core_peer *p = a != NULL ? core_gateway_find(c, a->origin) : NULL;
-    return a != NULL && a->routed && a->verdict == STATUS_OK &&
-           (a->stream == NULL || (a->stream->unsent == NULL && a->stream->credit_owed == 0)) &&
-           (p != NULL ? c->notice_us != 0 && p->answered >= c->notice_sequence : a->handed);
+    const struct core_peer *p = a != nullptr ? core_gateway_find(c, a->origin) : nullptr;
+    return a != nullptr && a->routed && a->verdict == STATUS_OK &&
+           (a->stream == nullptr ||
+            (a->stream->unsent == nullptr && a->stream->credit_owed == 0)) &&
+           (p != nullptr ? c->notice_us != 0 && p->answered >= c->notice_sequence : a->handed);
 }
 
 static uint64_t consumed_of(uint64_t until, uint64_t offset)
@@ -472,8 +473,8 @@ bool core_stream_resume(struct agent_core *c, uint64_t now_us, struct core_attem
                         uint64_t gateway, const struct stream_handover *h)
 {
     const bool has_begun = h->output_offset > 0 || h->body_asked;
-    if ((has_begun && (!a->handed || stream_get(c, a) == NULL)) ||
-        (a->stream != NULL && !core_stream_bind(a->stream, gateway))) {
+    if ((has_begun && (!a->handed || stream_get(c, a) == nullptr)) ||
+        (a->stream != nullptr && !core_stream_bind(a->stream, gateway))) {
         return false;
     }
     a->origin = gateway;
@@ -495,7 +496,7 @@ bool core_stream_resume(struct agent_core *c, uint64_t now_us, struct core_attem
     }
     if (has_begun && !stream_take_over(c, a->stream, h)) {
         stream_break(c, now_us, a->stream, "the stream broke off: the agent restarted");
-    } else if (a->stream != NULL && a->stream->credit_owed != 0) {
+    } else if (a->stream != nullptr && a->stream->credit_owed != 0) {
         const struct credit owed = {.invocation = a->key.invocation,
                                     .attempt = (uint32_t)a->key.attempt,
                                     .until = a->stream->credit_owed};

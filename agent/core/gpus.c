@@ -10,12 +10,12 @@
 
 static const struct gpu_report *device_find(const struct agent_core *c, const char *uuid)
 {
-    for (size_t k = 0; c->gpu != NULL && k < c->gpu->gpus_count; k++) {
+    for (size_t k = 0; c->gpu != nullptr && k < c->gpu->gpus_count; k++) {
         if (strcmp(c->gpu->gpus[k].uuid, uuid) == 0) {
             return &c->gpu->gpus[k];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool holds(const struct core_instance *i, const char *uuid)
@@ -33,7 +33,7 @@ static struct status holders_check(const struct agent_core *c, const struct func
                                    const char *uuid, struct errmsg *msg)
 {
     uint64_t millis = 0;
-    for (const struct core_instance *i = c->instances; i != NULL; i = i->hh.next) {
+    for (const struct core_instance *i = c->instances; i != nullptr; i = i->hh.next) {
         if (!holds(i, uuid)) {
             continue;
         }
@@ -57,7 +57,7 @@ static struct status device_check(const struct agent_core *c, const struct funct
 {
     const struct gpu_report *g = device_find(c, uuid);
     bool known =
-        g != NULL && (c->gpu->state == GPU_STATE_OK || c->gpu->state == GPU_STATE_SIMULATED);
+        g != nullptr && (c->gpu->state == GPU_STATE_OK || c->gpu->state == GPU_STATE_SIMULATED);
     if (!known || g->mig) {
         return status_fail(msg, STATUS_LIMIT, "GPU %.95s: no longer a device of this node", uuid);
     }
@@ -69,7 +69,7 @@ static struct status device_check(const struct agent_core *c, const struct funct
         return status_fail(msg, STATUS_LIMIT, "GPU %.95s cannot be shared: gpu.shared is no", uuid);
     }
     TRY(holders_check(c, spec, uuid, msg));
-    if (g->dirty != NULL && g->dirty[0] != '\0') {
+    if (g->dirty != nullptr && g->dirty[0] != '\0') {
         return status_fail(msg, STATUS_LIMIT, "GPU %.95s is dirty: %.95s", uuid, g->dirty);
     }
     return status_ok();
@@ -101,7 +101,7 @@ struct status core_gpus_check(const struct agent_core *c, const struct start *s,
 struct status core_gpus_hold(struct agent_core *c, struct core_instance *i, const struct text *gpus,
                              size_t count)
 {
-    CHECK(i->gpus == NULL);
+    CHECK(i->gpus == nullptr);
     if (count == 0) {
         return status_ok();
     }
@@ -110,7 +110,7 @@ struct status core_gpus_hold(struct agent_core *c, struct core_instance *i, cons
         bytes += strlen(gpus[k].text) + 1;
     }
     i->gpus = mem_alloc(bytes);
-    if (i->gpus == NULL) {
+    if (i->gpus == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     char *at = (char *)(i->gpus + count);
@@ -129,13 +129,13 @@ void core_gpus_let_go(struct agent_core *c, struct core_instance *i)
 {
     c->gpu_changes += i->gpus_count > 0;
     mem_free(i->gpus);
-    i->gpus = NULL;
+    i->gpus = nullptr;
     i->gpus_count = 0;
 }
 
 void core_gpus_doubt(const struct agent_core *c, const struct core_instance *i)
 {
-    for (size_t k = 0; c->env.gpu_doubt != NULL && k < i->gpus_count; k++) {
+    for (size_t k = 0; c->env.gpu_doubt != nullptr && k < i->gpus_count; k++) {
         c->env.gpu_doubt(c->env.data, i->gpus[k].text);
     }
 }
@@ -158,7 +158,7 @@ static bool is_listed(const char *const *uuids, size_t count, const char *uuid)
 size_t agent_core_gpus_held(const struct agent_core *c, const char *out[static GPUS_MAX])
 {
     size_t count = 0;
-    for (const struct core_instance *i = c->instances; i != NULL; i = i->hh.next) {
+    for (const struct core_instance *i = c->instances; i != nullptr; i = i->hh.next) {
         for (size_t k = 0; k < i->gpus_count && count < GPUS_MAX; k++) {
             if (!is_listed(out, count, i->gpus[k].text)) {
                 out[count++] = i->gpus[k].text;

@@ -51,7 +51,7 @@ void core_instance_report(const struct core_instance *i, struct instance_report 
     if (i->state == INSTANCE_STARTING) {
         out->listeners = bytes_of(i->listeners, i->listeners_size);
     }
-    if (i->start != NULL) {
+    if (i->start != nullptr) {
         out->origin = i->start->origin;
         out->origin_why = i->start->why;
         out->phases = i->start->phases;
@@ -62,14 +62,14 @@ void core_instance_report(const struct core_instance *i, struct instance_report 
 /* Without memory for it nothing is said of how the instance was made. */
 static void start_keep(struct core_instance *i, const struct instance_report *how)
 {
-    if (how == NULL || how->origin == NULL) {
+    if (how == nullptr || how->origin == nullptr) {
         return;
     }
     i->ready_memory_bytes = how->ready_memory_bytes;
-    if (i->start == NULL) {
+    if (i->start == nullptr) {
         i->start = mem_zalloc(1, sizeof *i->start);
     }
-    if (i->start != NULL) {
+    if (i->start != nullptr) {
         instance_start_keep(i->start, how);
     }
 }
@@ -97,11 +97,11 @@ static void absent_event(struct agent_core *c, const struct start *s, struct id1
 {
     struct instance_report report = {
         .instance = instance,
-        .function = s != NULL ? s->spec->name : "",
+        .function = s != nullptr ? s->spec->name : "",
         .state = INSTANCE_ENDED,
         .message = message,
     };
-    if (s != NULL) {
+    if (s != nullptr) {
         report.revision = s->revision;
     }
     event_send(c, &report, code);
@@ -110,7 +110,7 @@ static void absent_event(struct agent_core *c, const struct start *s, struct id1
 uint64_t core_cpu_reserved(const struct agent_core *c)
 {
     uint64_t cpu_millis = 0;
-    for (const struct core_instance *i = c->instances; i != NULL; i = i->hh.next) {
+    for (const struct core_instance *i = c->instances; i != nullptr; i = i->hh.next) {
         const bool starts = i->state == INSTANCE_STARTING && i->requests.count == 0;
         const bool works = i->inflight > i->waiting || i->background.is_reported;
         cpu_millis += starts || works ? i->cpu_millis : 0;
@@ -162,13 +162,13 @@ static struct status instance_new(struct agent_core *c, const struct instance_re
         return status_of(STATUS_LIMIT);
     }
     struct core_instance *i = mem_zalloc(1, sizeof *i);
-    if (i == NULL) {
+    if (i == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     i->id = r->instance;
     i->hold = (enum hold_kind)r->hold;
     i->used = r->state == INSTANCE_READY;
-    i->key = c->env.random != NULL && i->hold == HOLD_NONE ? c->env.random(c->env.data) : 0;
+    i->key = c->env.random != nullptr && i->hold == HOLD_NONE ? c->env.random(c->env.data) : 0;
     i->revision = r->revision;
     (void)snprintf(i->function.text, sizeof i->function.text, "%s", r->function);
     i->state = r->state;
@@ -195,7 +195,7 @@ static struct status instance_new(struct agent_core *c, const struct instance_re
 
 static void instance_free(struct agent_core *c, struct core_instance *i)
 {
-    CHECK(i->attempts == NULL);
+    CHECK(i->attempts == nullptr);
     CHECK(c->memory_bytes_used >= i->memory_bytes);
     c->memory_bytes_used -= i->memory_bytes;
     core_gpus_let_go(c, i);
@@ -226,7 +226,7 @@ static struct status share_check(const struct agent_core *c, const struct functi
     struct share_use all = {1, 1}, ranges = {1, 1};
     struct name space, other;
     qname_namespace(f->name, &space);
-    for (const struct core_instance *i = c->instances; i != NULL; i = i->hh.next) {
+    for (const struct core_instance *i = c->instances; i != nullptr; i = i->hh.next) {
         qname_namespace(i->function.text, &other);
         const bool own = strcmp(space.text, other.text) == 0;
         all.total++;
@@ -250,11 +250,11 @@ static struct status share_check(const struct agent_core *c, const struct functi
 void core_start(struct agent_core *c, uint64_t now_us, const struct start *s)
 {
     struct core_instance *i = core_instance_find(c, s->instance);
-    if (i != NULL) {
+    if (i != nullptr) {
         instance_event(c, i, STATUS_OK);
         return;
     }
-    if (s->spec == NULL || s->hold >= HOLD_KINDS) {
+    if (s->spec == nullptr || s->hold >= HOLD_KINDS) {
         c->stats.messages_unexpected++;
         return;
     }
@@ -312,11 +312,11 @@ struct status agent_core_adopt(struct agent_core *c, uint64_t now_us,
     if (r->state != INSTANCE_READY && r->state != INSTANCE_STARTING) {
         return status_of(STATUS_INVALID);
     }
-    if (core_instance_find(c, r->instance) != NULL) {
+    if (core_instance_find(c, r->instance) != nullptr) {
         return status_of(STATUS_EXISTS);
     }
     struct core_instance *i;
-    TRY(instance_new(c, r, 0, &i, NULL)); /* The leader corrects an overbooked node. */
+    TRY(instance_new(c, r, 0, &i, nullptr)); /* The leader corrects an overbooked node. */
     start_keep(i, r);
     i->timeout_ms = timeout_ms;
     i->background.answered_us = now_us;
@@ -330,7 +330,7 @@ void agent_core_instance_startup(struct agent_core *c, uint64_t now_us, struct i
                                  uint64_t startup_ms)
 {
     struct core_instance *i = core_instance_find(c, instance);
-    if (i != NULL && i->state == INSTANCE_STARTING) {
+    if (i != nullptr && i->state == INSTANCE_STARTING) {
         instance_startup_due(c, now_us, i, startup_ms);
     }
 }
@@ -338,7 +338,7 @@ void agent_core_instance_startup(struct agent_core *c, uint64_t now_us, struct i
 void agent_core_instance_grace(struct agent_core *c, struct id128 instance, uint64_t stop_grace_ms)
 {
     struct core_instance *i = core_instance_find(c, instance);
-    if (i != NULL) {
+    if (i != nullptr) {
         i->stop_grace_ms = stop_grace_ms;
     }
 }
@@ -429,8 +429,8 @@ void core_instance_idle(struct agent_core *c, uint64_t now_us, struct core_insta
 void core_stop(struct agent_core *c, uint64_t now_us, const struct stop *s)
 {
     struct core_instance *i = core_instance_find(c, s->instance);
-    if (i == NULL) {
-        absent_event(c, NULL, s->instance, STATUS_NOT_FOUND, "not on this node");
+    if (i == nullptr) {
+        absent_event(c, nullptr, s->instance, STATUS_NOT_FOUND, "not on this node");
         return;
     }
     if (!i->stop_asked && !i->killed) {
@@ -455,7 +455,7 @@ void agent_core_instance_retire(struct agent_core *c, uint64_t now_us, struct id
                                 const char *reason)
 {
     const struct core_instance *i = core_instance_find(c, instance);
-    if (i != NULL && i->state == INSTANCE_READY) {
+    if (i != nullptr && i->state == INSTANCE_READY) {
         core_stop(c, now_us, &(struct stop){.instance = instance, .reason = reason});
     }
 }
@@ -463,7 +463,7 @@ void agent_core_instance_retire(struct agent_core *c, uint64_t now_us, struct id
 void agent_core_instance_probed(struct agent_core *c, struct id128 instance, uint32_t result)
 {
     const struct core_instance *i = core_instance_find(c, instance);
-    if (i != NULL && i->state == INSTANCE_READY) {
+    if (i != nullptr && i->state == INSTANCE_READY) {
         struct instance_report report;
         core_instance_report(i, &report);
         report.probe = result;
@@ -475,7 +475,7 @@ void agent_core_instance_listens(struct agent_core *c, struct id128 instance,
                                  struct bytes listeners)
 {
     struct core_instance *i = core_instance_find(c, instance);
-    if (i == NULL || i->state != INSTANCE_STARTING ||
+    if (i == nullptr || i->state != INSTANCE_STARTING ||
         i->listeners_reports == LISTENERS_REPORTS_MAX) {
         return;
     }
@@ -491,7 +491,7 @@ void agent_core_instance_turn(struct agent_core *c, uint64_t now_us, struct id12
                               enum instance_turn turn)
 {
     struct core_instance *i = core_instance_find(c, instance);
-    if (i == NULL || i->state != INSTANCE_STARTING) {
+    if (i == nullptr || i->state != INSTANCE_STARTING) {
         return;
     }
     i->turn = turn;
@@ -505,7 +505,7 @@ void agent_core_instance_fetch(struct agent_core *c, uint64_t now_us, struct id1
                                uint64_t done_bytes, uint64_t bytes, const char *source)
 {
     struct core_instance *i = core_instance_find(c, instance);
-    if (i == NULL || i->state != INSTANCE_STARTING || (bytes == 0 && i->fetch_bytes == 0)) {
+    if (i == nullptr || i->state != INSTANCE_STARTING || (bytes == 0 && i->fetch_bytes == 0)) {
         return;
     }
     if (bytes == 0) {
@@ -526,7 +526,7 @@ void agent_core_instance_ready(struct agent_core *c, uint64_t, struct id128 inst
                                const struct instance_report *how)
 {
     struct core_instance *i = core_instance_find(c, instance);
-    if (i == NULL || i->state != INSTANCE_STARTING) {
+    if (i == nullptr || i->state != INSTANCE_STARTING) {
         return;
     }
     concurrency = concurrency_of(concurrency);
@@ -539,7 +539,7 @@ void agent_core_instance_ready(struct agent_core *c, uint64_t, struct id128 inst
     i->due_us = NEVER_US;
     struct instance_report report;
     core_instance_report(i, &report);
-    report.notice = how != NULL ? how->notice : NULL;
+    report.notice = how != nullptr ? how->notice : nullptr;
     event_send(c, &report, STATUS_OK);
 }
 
@@ -547,13 +547,13 @@ void agent_core_instance_ended(struct agent_core *c, uint64_t now_us, struct id1
                                enum status_code code, const char *message)
 {
     struct core_instance *i = core_instance_find(c, instance);
-    if (i == NULL) {
+    if (i == nullptr) {
         return;
     }
     bool ours = i->killed && (i->end_code != STATUS_OK || i->stop_asked);
     if (ours) {
         const char *quote = strstr(message, ": ");
-        if (code == STATUS_TIMEOUT && i->end_code == STATUS_TIMEOUT && quote != NULL) {
+        if (code == STATUS_TIMEOUT && i->end_code == STATUS_TIMEOUT && quote != nullptr) {
             const size_t used = strlen(i->message);
             (void)snprintf(i->message + used, sizeof i->message - used, "%s", quote);
         }
@@ -614,7 +614,7 @@ void core_instances_free(struct agent_core *c)
 void agent_core_instances(const struct agent_core *c,
                           void (*fn)(void *arg, const struct instance_report *r), void *arg)
 {
-    for (const struct core_instance *i = c->instances; i != NULL; i = i->hh.next) {
+    for (const struct core_instance *i = c->instances; i != nullptr; i = i->hh.next) {
         struct instance_report report;
         core_instance_report(i, &report);
         fn(arg, &report);

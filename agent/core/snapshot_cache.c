@@ -11,13 +11,13 @@ static size_t space_recount(struct snapshot_cache *c, const struct name *space)
 {
     uint64_t bytes = 0;
     size_t count = 0;
-    for (const struct cached_snapshot *s = c->items; s != NULL; s = s->next) {
+    for (const struct cached_snapshot *s = c->items; s != nullptr; s = s->next) {
         if (strcmp(s->space.text, space->text) == 0) {
             bytes += s->bytes;
             count++;
         }
     }
-    for (struct cached_snapshot *s = c->items; s != NULL; s = s->next) {
+    for (struct cached_snapshot *s = c->items; s != nullptr; s = s->next) {
         s->space_bytes = strcmp(s->space.text, space->text) == 0 ? bytes : s->space_bytes;
     }
     return count;
@@ -36,7 +36,7 @@ void snapshot_cache_add(struct snapshot_cache *c, struct cached_snapshot *s, voi
 
 void snapshot_cache_use(struct snapshot_cache *c, struct cached_snapshot *s)
 {
-    if (s->owner == NULL) {
+    if (s->owner == nullptr) {
         return;
     }
     s->uses += s->uses < SNAPSHOT_CACHE_USES_MAX;
@@ -47,31 +47,31 @@ void snapshot_cache_use(struct snapshot_cache *c, struct cached_snapshot *s)
 
 void snapshot_cache_remove(struct snapshot_cache *c, struct cached_snapshot *s)
 {
-    if (s->owner == NULL) {
+    if (s->owner == nullptr) {
         return;
     }
     DL_DELETE(c->items, s);
     c->bytes -= s->bytes;
     c->spaces_count -= space_recount(c, &s->space) == 0;
-    *s = (struct cached_snapshot){.owner = NULL};
+    *s = (struct cached_snapshot){.owner = nullptr};
 }
 
 void *snapshot_cache_evict(struct snapshot_cache *c, bool (*is_busy)(const void *owner),
                            const void *spared)
 {
     if (c->bytes <= c->bytes_max) {
-        return NULL;
+        return nullptr;
     }
     const uint64_t share_bytes = c->bytes_max / c->spaces_count;
-    struct cached_snapshot *least = NULL;
-    for (struct cached_snapshot *s = c->items; s != NULL; s = s->next) {
+    struct cached_snapshot *least = nullptr;
+    for (struct cached_snapshot *s = c->items; s != nullptr; s = s->next) {
         if (s->space_bytes > share_bytes && s->owner != spared && !is_busy(s->owner) &&
-            (least == NULL || s->worth < least->worth)) {
+            (least == nullptr || s->worth < least->worth)) {
             least = s;
         }
     }
-    if (least == NULL) {
-        return NULL;
+    if (least == nullptr) {
+        return nullptr;
     }
     void *owner = least->owner;
     c->floor = least->worth > c->floor ? least->worth : c->floor;

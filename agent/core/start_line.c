@@ -25,10 +25,10 @@ static bool fits(const struct start_line *l, const struct start_turn *t)
 
 static bool has_revision(const struct start_turn *list, const struct digest *revision)
 {
-    while (list != NULL && digest_compare(&list->revision, revision) != 0) {
+    while (list != nullptr && digest_compare(&list->revision, revision) != 0) {
         list = list->next;
     }
-    return list != NULL;
+    return list != nullptr;
 }
 
 bool start_line_enter(struct start_line *l, struct start_turn *t, uint32_t cost)
@@ -37,8 +37,8 @@ bool start_line_enter(struct start_line *l, struct start_turn *t, uint32_t cost)
     t->cost = cost;
     t->goes = false;
     t->first = !has_revision(l->going, &t->revision) && !has_revision(l->wait, &t->revision);
-    struct start_turn *behind = t->first ? l->wait : NULL;
-    while (behind != NULL && behind->first) {
+    struct start_turn *behind = t->first ? l->wait : nullptr;
+    while (behind != nullptr && behind->first) {
         behind = behind->next;
     }
     if (behind == l->wait && fits(l, t)) {
@@ -67,8 +67,8 @@ void start_line_leave(struct start_line *l, struct start_turn *t)
 struct start_turn *start_line_next(struct start_line *l)
 {
     struct start_turn *t = l->wait;
-    if (t == NULL || !fits(l, t)) {
-        return NULL;
+    if (t == nullptr || !fits(l, t)) {
+        return nullptr;
     }
     DL_DELETE(l->wait, t);
     go(l, t);

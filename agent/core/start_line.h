@@ -14,7 +14,6 @@
 
 #include "proto/message.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { START_COST_RESTORE = 1, START_COST_COLD = 4 };

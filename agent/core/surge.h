@@ -6,7 +6,6 @@
 #ifndef AGENT_CORE_SURGE_H
 #define AGENT_CORE_SURGE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {

@@ -86,16 +86,16 @@ void disk_use_note(struct disk_use *use, const char *function)
 {
     use->used_ms = clock_unix_ms(clock_real());
     use->unnamed_ms = 0;
-    if (function != NULL) {
+    if (function != nullptr) {
         (void)snprintf(use->function.text, sizeof use->function.text, "%s", function);
     }
 }
 
 void disk_listing_add(struct disk_listing *l, struct disk_item item)
 {
-    if (item.use != NULL) {
+    if (item.use != nullptr) {
         if (item.in_use) {
-            disk_use_note(item.use, NULL);
+            disk_use_note(item.use, nullptr);
         }
         if (item.space.text[0] == '\0' && item.use->function.text[0] != '\0') {
             qname_namespace(item.use->function.text, &item.space);
@@ -103,7 +103,7 @@ void disk_listing_add(struct disk_listing *l, struct disk_item item)
         item.used_ms = item.used_ms != 0 ? item.used_ms : item.use->used_ms;
         item.unnamed = item.use->unnamed_ms != 0;
     }
-    (void)mem_must(status_is_ok(buffer_append(l->items, &item, sizeof item)) ? l : NULL);
+    (void)mem_must(status_is_ok(buffer_append(l->items, &item, sizeof item)) ? l : nullptr);
 }
 
 static bool disk_measure(const char *path, struct disk *out)
@@ -142,7 +142,7 @@ static bool disk_has(const struct disk *d, enum stored_kind kind)
 static void disk_sum(const struct census *c, struct disk *d, const struct reclaim *reclaim)
 {
     for (unsigned kind = 0; kind < STORED_KINDS; kind++) {
-        if (c->disks[kind].path != NULL && c->disks[kind].device == d->device) {
+        if (c->disks[kind].path != nullptr && c->disks[kind].device == d->device) {
             d->kinds |= 1U << kind;
         }
     }
@@ -165,14 +165,14 @@ static void disk_sum(const struct census *c, struct disk *d, const struct reclai
 /* The caller closes c->memory. */
 static void census_take(const struct disk_budget *b, struct census *c)
 {
-    struct disk data = {.path = NULL};
+    struct disk data = {.path = nullptr};
     (void)disk_measure(b->data, &data);
     *c = (struct census){.count = 0};
     for (unsigned kind = 0; kind < STORED_KINDS; kind++) {
         struct disk_listing *l = &c->listings[kind];
         struct disk *d = &c->disks[kind];
         *l = (struct disk_listing){&c->memory, b->data, UINT64_MAX, UINT64_MAX, false};
-        if (b->stores[kind].list != NULL) {
+        if (b->stores[kind].list != nullptr) {
             b->stores[kind].list(b->stores[kind].data, l);
         }
         if (!l->sparse && (!disk_measure(l->directory, d) || d->device == data.device)) {
@@ -182,7 +182,7 @@ static void census_take(const struct disk_budget *b, struct census *c)
     c->items = (void *)c->memory.data;
     c->count = c->memory.size / sizeof *c->items;
     for (unsigned kind = 0; kind < STORED_KINDS; kind++) {
-        if (c->disks[kind].path != NULL) {
+        if (c->disks[kind].path != nullptr) {
             disk_sum(c, &c->disks[kind], &b->reclaims[kind]);
         }
     }
@@ -243,7 +243,7 @@ static void on_poll(uv_timer_t *timer)
         }
     }
     for (unsigned kind = 0; kind < STORED_KINDS; kind++) {
-        if (b->stores[kind].resume != NULL) {
+        if (b->stores[kind].resume != nullptr) {
             b->stores[kind].resume(b->stores[kind].data);
         }
     }
@@ -293,7 +293,7 @@ static void plan_execute(struct disk_budget *b, const struct census *c,
 
 bool disk_budget_must_wait(const struct disk_budget *b, enum stored_kind kind)
 {
-    return b != NULL && b->reclaims[kind].active;
+    return b != nullptr && b->reclaims[kind].active;
 }
 
 /* ---- Admitting ---- */
@@ -378,7 +378,7 @@ static struct status request_plan(struct disk_budget *b, struct census *c,
     const struct kind_row *row = &kind_rows[r->kind];
     struct eviction_bound bounds[BOUNDS], *cap = &bounds[BOUND_CAP], *disk = &bounds[BOUND_DISK];
     struct name space;
-    qname_namespace(r->function != NULL ? r->function : "", &space);
+    qname_namespace(r->function != nullptr ? r->function : "", &space);
     bounds_of(c, r->kind, bounds);
     cap->wanted = r->capped_bytes;
     cap->shared = b->shared && row->cap_shared;
@@ -399,7 +399,7 @@ static struct status request_plan(struct disk_budget *b, struct census *c,
 struct status disk_budget_admit(struct disk_budget *b, const struct disk_request *request,
                                 struct errmsg *msg)
 {
-    if (b == NULL) {
+    if (b == nullptr) {
         return status_ok();
     }
     struct census c;
@@ -421,16 +421,16 @@ static struct status full_fail(const struct disk *d, struct errmsg *msg)
 struct status disk_budget_expect(struct disk_budget *b, const struct digest *ids, size_t count,
                                  struct errmsg *msg)
 {
-    if (b == NULL) {
+    if (b == nullptr) {
         return status_ok();
     }
     struct census c;
     census_take(b, &c);
     for (size_t k = 0; k < c.count; k++) {
         const struct disk_item *i = &c.items[k];
-        for (size_t n = 0; n < count && i->use != NULL && i->cache == NULL; n++) {
+        for (size_t n = 0; n < count && i->use != nullptr && i->cache == nullptr; n++) {
             if (digest_compare(&i->id, &ids[n]) == 0) {
-                disk_use_note(i->use, NULL);
+                disk_use_note(i->use, nullptr);
             }
         }
     }
@@ -454,13 +454,13 @@ bool disk_budget_is_pressed(const struct disk_budget *b, const char *function)
 {
     struct name space;
     qname_namespace(function, &space);
-    for (size_t k = 0; b != NULL && k < OVER_SHARES_MAX; k++) {
+    for (size_t k = 0; b != nullptr && k < OVER_SHARES_MAX; k++) {
         const struct over_share *o = &b->over_shares[k];
         if (uv_now(b->loop) < o->until_ms && strcmp(space.text, o->space.text) == 0) {
             return true;
         }
     }
-    return b != NULL && (b->stats.report.full || uv_now(b->loop) < b->pressed_until_ms);
+    return b != nullptr && (b->stats.report.full || uv_now(b->loop) < b->pressed_until_ms);
 }
 
 /* ---- The budget ---- */
@@ -495,7 +495,7 @@ static struct disk_report report_of(const struct disk_budget *b, const struct ce
     for (size_t k = 0; k < c->count; k++) {
         bytes[c->items[k].kind] += c->items[k].bytes - c->items[k].pending_bytes;
     }
-    return (struct disk_report){.path = d->path != NULL ? d->path : b->data,
+    return (struct disk_report){.path = d->path != nullptr ? d->path : b->data,
                                 .total_bytes = d->total_bytes,
                                 .free_bytes = d->free_bytes,
                                 .floor_bytes = d->floor_bytes,
@@ -562,7 +562,7 @@ void disk_budget_share(struct disk_budget *b, bool shared)
 struct status disk_budget_open(struct disk_budget **out, uv_loop_t *loop, const char *data)
 {
     struct disk_budget *b = mem_alloc(sizeof *b);
-    if (b == NULL) {
+    if (b == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     *b = (struct disk_budget){.loop = loop, .data = data, .sync_fd = -1};
@@ -583,7 +583,7 @@ static void on_closed(uv_handle_t *handle)
 
 void disk_budget_close(struct disk_budget *b)
 {
-    if (b != NULL) {
+    if (b != nullptr) {
         uv_close((uv_handle_t *)&b->poll, on_closed);
     }
 }

@@ -17,13 +17,13 @@ static uint64_t amount_of(const struct disk_item *i, const struct eviction_bound
 
 static bool is_own(const struct disk_item *i, const struct eviction_bound *b)
 {
-    return b->space != NULL && strcmp(i->space.text, b->space) == 0;
+    return b->space != nullptr && strcmp(i->space.text, b->space) == 0;
 }
 
 static struct disk_item *victim_find(struct disk_item *items, size_t count,
                                      const struct eviction_bound *b, bool own_first)
 {
-    struct disk_item *best = NULL;
+    struct disk_item *best = nullptr;
     unsigned best_group = 0;
     for (size_t k = 0; k < count; k++) {
         struct disk_item *i = &items[k];
@@ -31,7 +31,7 @@ static struct disk_item *victim_find(struct disk_item *items, size_t count,
             continue;
         }
         const unsigned group = i->unnamed ? 1 : own_first && is_own(i, b) ? 2 : 3;
-        if (best == NULL || group < best_group ||
+        if (best == nullptr || group < best_group ||
             (group == best_group && i->used_ms < best->used_ms)) {
             best = i;
             best_group = group;
@@ -61,7 +61,7 @@ enum eviction_verdict eviction_plan(struct disk_item *items, size_t count,
     }
     while (all.total > b->limit) {
         struct disk_item *victim = victim_find(items, count, b, all.own > b->limit / 4 * 3);
-        if (victim == NULL) {
+        if (victim == nullptr) {
             break;
         }
         all.total -= amount_of(victim, b);

@@ -72,7 +72,7 @@ static int on_attribute(const struct nlattr *a, void *arg)
 static struct attributes all_in(const struct nlattr *nest)
 {
     struct attributes all = {};
-    if (nest != NULL) {
+    if (nest != nullptr) {
         (void)mnl_attr_parse_nested(nest, on_attribute, &all);
     }
     return all;
@@ -87,7 +87,7 @@ static struct ip_range address_of(const struct nlattr *a, bool v6)
 {
     struct ip_range r = {.v6 = v6, .bits = v6 ? IP_V6_BITS : IP_V4_BITS};
     size_t size = v6 ? 16 : 4;
-    if (a != NULL && mnl_attr_get_payload_len(a) == size) {
+    if (a != nullptr && mnl_attr_get_payload_len(a) == size) {
         memcpy(r.address, mnl_attr_get_payload(a), size);
     }
     return r;
@@ -101,7 +101,7 @@ static bool target_read(const struct attributes *all, bool v6, struct egress_tar
     const struct attributes proto = all_in(find_in(tuple, CTA_TUPLE_PROTO));
     const struct nlattr *number = proto.of[CTA_PROTO_NUM];
     const struct nlattr *port = proto.of[CTA_PROTO_DST_PORT];
-    if (number == NULL || port == NULL) {
+    if (number == nullptr || port == nullptr) {
         return false;
     }
     *out = (struct egress_target){
@@ -109,7 +109,7 @@ static bool target_read(const struct attributes *all, bool v6, struct egress_tar
                          v6),
         .port = ntohs(mnl_attr_get_u16(port)),
         .udp = mnl_attr_get_u8(number) == IPPROTO_UDP,
-        .redirected = status != NULL && (ntohl(mnl_attr_get_u32(status)) & IPS_DST_NAT) != 0,
+        .redirected = status != nullptr && (ntohl(mnl_attr_get_u32(status)) & IPS_DST_NAT) != 0,
     };
     return out->udp || mnl_attr_get_u8(number) == IPPROTO_TCP;
 }
@@ -121,13 +121,13 @@ static bool goes(const struct forgetting *f, const struct attributes *all)
         find_in(find_in(all->of[CTA_TUPLE_ORIG], CTA_TUPLE_IP), source_type(f->v6));
     const struct ip_range from = address_of(source, f->v6);
     struct egress_target target;
-    if (source == NULL) {
+    if (source == nullptr) {
         return false;
     }
-    if (f->from != NULL) {
+    if (f->from != nullptr) {
         return memcmp(from.address, f->from->address, source_size(f->v6)) == 0;
     }
-    return f->judge(f->arg, &from, target_read(all, f->v6, &target) ? &target : NULL);
+    return f->judge(f->arg, &from, target_read(all, f->v6, &target) ? &target : nullptr);
 }
 
 static int on_entry(const struct nlmsghdr *entry, void *arg)
@@ -144,7 +144,7 @@ static int on_entry(const struct nlmsghdr *entry, void *arg)
     for (size_t i = 0; i < countof(types); i++) {
         const struct nlattr *a = all.of[types[i]];
         /* Without its tuple a request would delete all entries. */
-        if (a != NULL &&
+        if (a != nullptr &&
             !mnl_attr_put_check(&q.head, sizeof q.bytes, a->nla_type, mnl_attr_get_payload_len(a),
                                 mnl_attr_get_payload(a))) {
             return MNL_CB_OK;
@@ -170,7 +170,7 @@ static struct status forget(struct forgetting *f, struct errmsg *msg)
     struct request q;
     char answer[ANSWER_BYTES];
     begin(&q, IPCTNL_MSG_CT_GET, NLM_F_DUMP, f->v6);
-    if (f->from != NULL && !f->v6) {
+    if (f->from != nullptr && !f->v6) {
         put_filter(&q, f->from); /* of IPv6 addresses Linux 6.18 tells all but the one asked for */
     }
     ssize_t n = mnl_socket_sendto(f->asking, &q.head, q.head.nlmsg_len);
@@ -187,9 +187,9 @@ static struct status forget(struct forgetting *f, struct errmsg *msg)
 static struct mnl_socket *socket_open(void)
 {
     struct mnl_socket *s = mnl_socket_open2(NETLINK_NETFILTER, SOCK_CLOEXEC);
-    if (s != NULL && mnl_socket_bind(s, 0, MNL_SOCKET_AUTOPID) != 0) {
+    if (s != nullptr && mnl_socket_bind(s, 0, MNL_SOCKET_AUTOPID) != 0) {
         (void)mnl_socket_close(s);
-        return NULL;
+        return nullptr;
     }
     return s;
 }
@@ -199,13 +199,13 @@ static struct status run(struct forgetting *f, struct errmsg *msg)
     f->asking = socket_open();
     f->deleting = socket_open();
     struct status s =
-        f->asking != NULL && f->deleting != NULL
+        f->asking != nullptr && f->deleting != nullptr
             ? forget(f, msg)
             : status_fail(msg, status_from_errno(errno), "nfnetlink: %s", strerror(errno));
-    if (f->asking != NULL) {
+    if (f->asking != nullptr) {
         (void)mnl_socket_close(f->asking);
     }
-    if (f->deleting != NULL) {
+    if (f->deleting != nullptr) {
         (void)mnl_socket_close(f->deleting);
     }
     return s;

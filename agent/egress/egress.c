@@ -103,11 +103,11 @@ static bool texts_equal(char *const *a, const char *const *b, size_t count)
 static char **texts_copy(const char *const *from, size_t count)
 {
     char **out = mem_zalloc(count + 1, sizeof *out);
-    for (size_t i = 0; out != NULL && i < count; i++) {
+    for (size_t i = 0; out != nullptr && i < count; i++) {
         out[i] = mem_strdup(from[i]);
-        if (out[i] == NULL) {
+        if (out[i] == nullptr) {
             texts_free(out, count);
-            return NULL;
+            return nullptr;
         }
     }
     return out;
@@ -126,7 +126,7 @@ static void work_free(struct work *w)
 static struct work *work_new(enum work_kind kind, const char *id)
 {
     struct work *w = mem_zalloc(1, sizeof *w);
-    if (w != NULL) {
+    if (w != nullptr) {
         w->kind = kind;
         w->netns_fd = -1;
         (void)snprintf(w->id, sizeof w->id, "%s", id);
@@ -197,7 +197,7 @@ static void again_later(struct egress *e, bool all_known)
 /* Nothing comes behind the end; and when the list is another one now, it is looked up itself. */
 static void found_take(struct egress *e, const struct work *w)
 {
-    if (e->closed == NULL && w->count == e->schedulers_count &&
+    if (e->closed == nullptr && w->count == e->schedulers_count &&
         texts_equal(e->schedulers, (const char *const *)w->texts, w->count) &&
         !schedulers_put(e, WORK_SCHEDULERS, &w->found)) {
         again_later(e, e->again_ms == 0);
@@ -210,7 +210,7 @@ static void probe_take(struct egress *e, const struct work *w)
     e->probing = false;
     if (!status_is_ok(w->status)) {
         e->why_not = w->msg;
-    } else if (e->closed == NULL && schedulers_put(e, WORK_SCHEDULERS, NULL)) {
+    } else if (e->closed == nullptr && schedulers_put(e, WORK_SCHEDULERS, nullptr)) {
         e->able = true;
         e->stats.able = 1;
         LOG_INFO("network egress is available");
@@ -238,7 +238,7 @@ static void work_tell(struct egress *e, const struct work *w)
     if (w->kind == WORK_ADD) {
         e->stats.cells += good ? 1 : 0;
         e->stats.failed += good ? 0 : 1;
-        if (w->wait != NULL) {
+        if (w->wait != nullptr) {
             w->wait->done(w->wait->data, w->status, w->msg.text);
         }
     } else if (w->kind == WORK_REMOVE && good) {
@@ -359,15 +359,15 @@ static void on_changes(uv_poll_t *poll, int, int)
 {
     struct egress *e = poll->data;
     (void)uv_poll_stop(poll);
-    struct work *w = e->closed == NULL ? work_new(WORK_LOOK, "") : NULL;
-    if (w != NULL) {
+    struct work *w = e->closed == nullptr ? work_new(WORK_LOOK, "") : nullptr;
+    if (w != nullptr) {
         work_put(e, w); /* without memory, the next heartbeat looks */
     }
 }
 
 static void changes_await(struct egress *e)
 {
-    if (e->listens && e->closed == NULL) {
+    if (e->listens && e->closed == nullptr) {
         int rc = uv_poll_start(&e->changes, UV_READABLE, on_changes);
         CHECK(rc == 0);
     }
@@ -401,7 +401,7 @@ struct status egress_open(struct egress **out, uv_loop_t *loop, const char *data
                           const struct config_network *network, struct errmsg *msg)
 {
     struct egress *e = mem_zalloc(1, sizeof *e);
-    if (e == NULL) {
+    if (e == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     e->loop = loop;
@@ -433,7 +433,7 @@ struct status egress_open(struct egress **out, uv_loop_t *loop, const char *data
 
 void egress_close(struct egress *e, void (*closed)(void *data), void *data)
 {
-    CHECK(e->closed == NULL);
+    CHECK(e->closed == nullptr);
     e->closed = closed;
     e->closed_data = data;
     work_put(e, mem_must(work_new(WORK_END, "")));
@@ -441,8 +441,8 @@ void egress_close(struct egress *e, void (*closed)(void *data), void *data)
 
 void egress_retry(struct egress *e)
 {
-    struct work *w = e->able || e->off || e->probing ? NULL : work_new(WORK_PROBE, "");
-    if (w != NULL) {
+    struct work *w = e->able || e->off || e->probing ? nullptr : work_new(WORK_PROBE, "");
+    if (w != nullptr) {
         e->probing = true;
         work_put(e, w);
     }
@@ -469,7 +469,7 @@ static struct status wish_copy(struct work *w, const struct egress_wish *wish, s
         texts[i] = wish->rules[i].text;
     }
     w->texts = texts_copy(texts, wish->count);
-    if (w->texts == NULL) {
+    if (w->texts == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     w->count = wish->count;
@@ -518,7 +518,7 @@ struct status egress_add(struct egress *e, struct id128 instance, const struct e
     char id[ID_STRING_BYTES];
     id_format(instance, INSTANCE_PREFIX, id);
     struct work *w = work_new(WORK_ADD, id);
-    if (w == NULL) {
+    if (w == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     struct status s = wish_copy(w, wish, msg);
@@ -537,7 +537,7 @@ void egress_forget(struct egress *e, const struct egress_wait *wait)
     struct work *w;
     DL_FOREACH(e->queue, w) {
         if (w->wait == wait) {
-            w->wait = NULL;
+            w->wait = nullptr;
         }
     }
 }
@@ -546,7 +546,7 @@ static void remove_named(void *arg, const char *id)
 {
     struct egress *e = arg;
     struct work *w = work_new(WORK_REMOVE, id);
-    if (w == NULL) {
+    if (w == nullptr) {
         LOG_WARN("out of memory: a cell's network remains until the agent restarts",
                  LOG_STR("instance", id));
         return;
@@ -571,7 +571,7 @@ struct sweep {
 static bool is_alive(const struct sweep *s, const char *text)
 {
     struct id128 id;
-    struct status parsed = id_parse(text, INSTANCE_PREFIX, &id, NULL);
+    struct status parsed = id_parse(text, INSTANCE_PREFIX, &id, nullptr);
     CHECK(status_is_ok(parsed)); /* egress_host_each looks for ids */
     return s->alive(s->arg, id);
 }
@@ -614,14 +614,14 @@ static bool schedulers_put(struct egress *e, enum work_kind kind, const struct s
 {
     char **copy = texts_copy((const char *const *)e->schedulers, e->schedulers_count);
     struct work *w = work_new(kind, "");
-    if (copy == NULL || w == NULL) {
-        texts_free(copy, copy != NULL ? e->schedulers_count : 0);
+    if (copy == nullptr || w == nullptr) {
+        texts_free(copy, copy != nullptr ? e->schedulers_count : 0);
         mem_free(w);
         return false;
     }
     w->texts = copy;
     w->count = e->schedulers_count;
-    if (found != NULL) {
+    if (found != nullptr) {
         w->looked_up = true;
         w->found = *found;
     }
@@ -636,15 +636,15 @@ void egress_schedulers(struct egress *e, const char *const *addresses, size_t co
         return;
     }
     char **kept = texts_copy(addresses, count);
-    if (kept == NULL) {
+    if (kept == nullptr) {
         return; /* the next word of the leader tries again */
     }
     texts_free(e->schedulers, e->schedulers_count);
     e->schedulers = kept;
     e->schedulers_count = count;
-    if ((e->able || e->off) && !schedulers_put(e, WORK_SCHEDULERS, NULL)) {
+    if ((e->able || e->off) && !schedulers_put(e, WORK_SCHEDULERS, nullptr)) {
         texts_free(e->schedulers, e->schedulers_count);
-        e->schedulers = NULL;
+        e->schedulers = nullptr;
         e->schedulers_count = 0;
     }
 }
@@ -652,11 +652,11 @@ void egress_schedulers(struct egress *e, const char *const *addresses, size_t co
 void egress_ports_set(struct egress *e, struct bytes list)
 {
     const uint64_t digest = open_ports_digest(list);
-    if (digest == e->ports_digest || e->closed != NULL) {
+    if (digest == e->ports_digest || e->closed != nullptr) {
         return;
     }
     struct work *w = work_new(WORK_PORTS, "");
-    if (w == NULL) {
+    if (w == nullptr) {
         return; /* The leader answers the next heartbeat with the list again. */
     }
     if (!status_is_ok(buffer_append(&w->ports, list.data, list.size))) {
@@ -674,21 +674,21 @@ uint64_t egress_ports_digest(const struct egress *e)
 
 void egress_tick(struct egress *e, uint64_t now_ms)
 {
-    struct work *look = e->able && e->closed == NULL && now_ms >= e->firewall_at_ms
+    struct work *look = e->able && e->closed == nullptr && now_ms >= e->firewall_at_ms
                             ? work_new(WORK_FIREWALL, "")
-                            : NULL;
-    if (look != NULL) {
+                            : nullptr;
+    if (look != nullptr) {
         e->firewall_at_ms = UINT64_MAX;
         work_put(e, look);
     }
-    if (now_ms >= e->again_at_ms && schedulers_put(e, WORK_LOOKUP, NULL)) {
+    if (now_ms >= e->again_at_ms && schedulers_put(e, WORK_LOOKUP, nullptr)) {
         e->again_at_ms = UINT64_MAX; /* until it is done */
     }
     if (e->watching || !e->has_table) {
         return;
     }
     struct work *w = work_new(WORK_WATCH, "");
-    if (w != NULL) {
+    if (w != nullptr) {
         e->watching = true;
         work_put(e, w);
     }

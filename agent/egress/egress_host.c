@@ -57,12 +57,12 @@ struct status egress_host_open(struct egress_host **out, const char *data, const
                                const struct config_network *network, struct errmsg *msg)
 {
     struct egress_host *h = mem_zalloc(1, sizeof *h);
-    if (h == NULL) {
+    if (h == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     h->network = network;
     h->wrong = true;
-    (void)pthread_mutex_init(&h->lock, NULL);
+    (void)pthread_mutex_init(&h->lock, nullptr);
     egress_table_name(node, data, h->table);
     int n = snprintf(h->folder, sizeof h->folder, "%s/netns", data);
     struct status s = status_ok();
@@ -84,7 +84,7 @@ struct status egress_host_open(struct egress_host **out, const char *data, const
 
 void egress_host_close(struct egress_host *h)
 {
-    if (h != NULL) {
+    if (h != nullptr) {
         nft_watch_close(h->watch);
         open_ports_close(&h->open);
         (void)pthread_mutex_destroy(&h->lock);
@@ -140,7 +140,7 @@ static void all_put(void *arg, const char *id)
 {
     struct all *a = arg;
     struct egress_cell cell;
-    bool leaves = a->host->leaving != NULL && strcmp(a->host->leaving, id) == 0;
+    bool leaves = a->host->leaving != nullptr && strcmp(a->host->leaving, id) == 0;
     if (status_is_ok(a->status) && !leaves && egress_cell_find(a->host, id, &cell)) {
         a->status = egress_cell_text(a->table, &cell, &a->text);
     }
@@ -152,7 +152,7 @@ static struct status all_apply(struct egress_host *h, struct errmsg *msg)
 {
     const struct egress_table t = table_of(h);
     struct all all = {.host = h, .table = &t};
-    if (h->watch != NULL) {
+    if (h->watch != nullptr) {
         (void)nft_watch_take(h->watch); /* whatever it was, it is over */
     }
     h->changes = 0;
@@ -289,7 +289,7 @@ static const struct egress_cell *cell_at(const struct judge *j, const struct ip_
             return &j->cells[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Nothing comes in, and out goes what the rules allow. */
@@ -297,10 +297,10 @@ static bool is_refused(void *arg, const struct ip_range *from, const struct egre
 {
     const struct judge *j = arg;
     const struct egress_cell *cell = cell_at(j, from);
-    if (cell != NULL) {
-        return target == NULL || !egress_allows(&j->table, cell, target);
+    if (cell != nullptr) {
+        return target == nullptr || !egress_allows(&j->table, cell, target);
     }
-    return target != NULL && cell_at(j, &target->to) != NULL;
+    return target != nullptr && cell_at(j, &target->to) != nullptr;
 }
 
 /* The rules are asked about new connections alone: those that began without them would go on. */
@@ -309,7 +309,7 @@ static void connections_judge(struct egress_host *h)
     struct errmsg msg = {"out of memory"};
     struct judge j = {.host = h, .table = table_of(h), .room = networks_count(h)};
     j.cells = mem_zalloc(j.room + 1, sizeof *j.cells);
-    if (j.cells == NULL) {
+    if (j.cells == nullptr) {
         forgotten(status_of(STATUS_NOMEM), &msg);
         return;
     }
@@ -351,7 +351,7 @@ uint64_t egress_host_ports_load(struct egress_host *h)
     struct buffer text = {};
     struct bytes loaded = {};
     if (fd >= 0 && file_read_all(fd, OPEN_PORTS_BYTES_MAX, &text) &&
-        status_is_ok(open_ports_parse(bytes_of(text.data, text.size), &h->open, NULL))) {
+        status_is_ok(open_ports_parse(bytes_of(text.data, text.size), &h->open, nullptr))) {
         loaded = bytes_of(text.data, text.size);
     }
     const uint64_t digest = open_ports_digest(loaded);
@@ -391,12 +391,12 @@ struct status egress_host_ports(struct egress_host *h, struct bytes text, struct
 void egress_host_each(const struct egress_host *h, void (*fn)(void *arg, const char *id), void *arg)
 {
     DIR *dir = opendir(h->folder);
-    if (dir == NULL) {
+    if (dir == nullptr) {
         return;
     }
-    for (const struct dirent *e = readdir(dir); e != NULL; e = readdir(dir)) {
+    for (const struct dirent *e = readdir(dir); e != nullptr; e = readdir(dir)) {
         struct id128 id;
-        if (status_is_ok(id_parse(e->d_name, INSTANCE_PREFIX, &id, NULL))) {
+        if (status_is_ok(id_parse(e->d_name, INSTANCE_PREFIX, &id, nullptr))) {
             fn(arg, e->d_name);
         }
     }
@@ -417,7 +417,7 @@ struct status egress_host_listen(struct egress_host *h, int *fd, struct errmsg *
     TRY(nft_watch_open(&watch, h->table, msg));
     *fd = nft_watch_fd(watch);
     (void)pthread_mutex_lock(&h->lock);
-    CHECK(h->watch == NULL);
+    CHECK(h->watch == nullptr);
     h->watch = watch;
     h->changes = 0;
     (void)pthread_mutex_unlock(&h->lock);
@@ -429,7 +429,7 @@ struct status egress_host_listen(struct egress_host *h, int *fd, struct errmsg *
 static struct nft_changes changes_take(struct egress_host *h)
 {
     struct nft_changes c = {};
-    if (h->watch != NULL) {
+    if (h->watch != nullptr) {
         c = nft_watch_take(h->watch);
     }
     c.count = c.count > h->changes ? c.count - h->changes : 0;
@@ -444,7 +444,7 @@ static struct status all_restore(struct egress_host *h, struct errmsg *msg)
 {
     char text[EGRESS_SHUT_BYTES];
     egress_shut_text(h->table, text);
-    (void)!status_is_ok(nft_apply(text, NULL)); /* all rules at once do, too */
+    (void)!status_is_ok(nft_apply(text, nullptr)); /* all rules at once do, too */
     return all_apply(h, msg);
 }
 
@@ -482,7 +482,7 @@ struct status egress_host_watch(struct egress_host *h, uint64_t *refused, bool *
     if (!h->has_table) {
         return status_ok();
     }
-    if (!status_is_ok(nft_counter(h->table, "refused", refused, NULL))) {
+    if (!status_is_ok(nft_counter(h->table, "refused", refused, nullptr))) {
         h->wrong = true;
         TRY(egress_host_look(h, restored, msg));
     }
@@ -494,7 +494,7 @@ static bool pairs_exist(void)
 {
     bool found = false;
     struct if_nameindex *all = if_nameindex();
-    for (const struct if_nameindex *i = all; i != NULL && i->if_index != 0; i++) {
+    for (const struct if_nameindex *i = all; i != nullptr && i->if_index != 0; i++) {
         found = found || strncmp(i->if_name, EGRESS_LINK_PREFIX, strlen(EGRESS_LINK_PREFIX)) == 0;
     }
     if_freenameindex(all);

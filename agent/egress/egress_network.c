@@ -28,9 +28,10 @@ static struct status inside_look(void *arg, struct errmsg *msg)
         return status_fail(msg, status_from_errno(errno), "addresses: %s", strerror(errno));
     }
     struct status s = status_of(STATUS_NOT_FOUND);
-    for (const struct ifaddrs *a = all; a != NULL; a = a->ifa_next) {
+    for (const struct ifaddrs *a = all; a != nullptr; a = a->ifa_next) {
         const struct sockaddr_ll *link = (const void *)a->ifa_addr;
-        if (link != NULL && link->sll_family == AF_PACKET && strcmp(a->ifa_name, CELL_LINK) == 0 &&
+        if (link != nullptr && link->sll_family == AF_PACKET &&
+            strcmp(a->ifa_name, CELL_LINK) == 0 &&
             memcmp(link->sll_addr, hardware_prefix, sizeof hardware_prefix) == 0) {
             *out = (struct ip_range){.bits = IP_V4_BITS};
             memcpy(out->address, link->sll_addr + sizeof hardware_prefix, 4);
@@ -44,8 +45,8 @@ static struct status inside_look(void *arg, struct errmsg *msg)
 struct status egress_address_find(const char *path, struct ip_range *out)
 {
     AUTO_CLOSE int ns = -1;
-    TRY(netns_open(path, &ns, NULL));
-    return netns_run(ns, inside_look, out, NULL);
+    TRY(netns_open(path, &ns, nullptr));
+    return netns_run(ns, inside_look, out, nullptr);
 }
 
 bool egress_cell_find(const struct egress_host *h, const char *id, struct egress_cell *out)
@@ -166,7 +167,7 @@ static struct status network_make(struct egress_host *h, struct rtnl *r, int ns,
                                   const struct wish *wish, struct errmsg *msg)
 {
     struct egress_place place;
-    TRY(netns_run(ns, loopback_up, NULL, msg));
+    TRY(netns_run(ns, loopback_up, nullptr, msg));
     TRY(pair_make(h, r, ns, &place, msg));
     const struct inside in = {.place = &place, .v6 = wish->v6};
     struct status s = pair_fill(r, ns, &in, msg);
@@ -179,7 +180,7 @@ static struct status network_make(struct egress_host *h, struct rtnl *r, int ns,
         s = rtnl_link_up(r, place.link, msg);
     }
     if (!status_is_ok(s)) {
-        (void)!status_is_ok(rtnl_link_delete(r, place.link, NULL)); /* s says more */
+        (void)!status_is_ok(rtnl_link_delete(r, place.link, nullptr)); /* s says more */
     }
     return s;
 }
@@ -190,7 +191,7 @@ struct status egress_host_add(struct egress_host *h, const char *id,
     struct wish wish;
     char path[EGRESS_PATH_BYTES_MAX];
     AUTO_CLOSE int ns = -1;
-    struct rtnl *r = NULL;
+    struct rtnl *r = nullptr;
     TRY(wish_read(h, request, &wish, msg));
     TRY(egress_table_make(h, msg));
     egress_path_of(h, id, "", path);
@@ -204,7 +205,7 @@ struct status egress_host_add(struct egress_host *h, const char *id,
     }
     rtnl_close(r);
     if (!status_is_ok(s)) {
-        (void)!status_is_ok(egress_host_remove(h, id, NULL)); /* s says more */
+        (void)!status_is_ok(egress_host_remove(h, id, nullptr)); /* s says more */
     }
     return s;
 }
@@ -251,6 +252,6 @@ struct status egress_host_remove(struct egress_host *h, const char *id, struct e
 {
     egress_leaving_set(h, id); /* nobody makes its rules again */
     struct status s = network_remove(h, id, msg);
-    egress_leaving_set(h, NULL);
+    egress_leaving_set(h, nullptr);
     return s;
 }

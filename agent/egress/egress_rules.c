@@ -57,7 +57,7 @@ void egress_place_of(const struct config_network *n, uint32_t slot, struct egres
 static bool is_asked_by_another_address(const struct config_network *n)
 {
     struct ip_range link_local;
-    struct status s = ip_range_parse("169.254.0.0/16", &link_local, NULL);
+    struct status s = ip_range_parse("169.254.0.0/16", &link_local, nullptr);
     CHECK(status_is_ok(s));
     return n->has_resolver && ip_range_holds(&link_local, &n->resolver);
 }
@@ -123,11 +123,11 @@ static const char *family_of(const struct ip_range *r)
 static bool refused_at(const struct egress_table *t, size_t i, struct ip_range *out)
 {
     size_t fixed = 0;
-    while (egress_refusal_at(fixed) != NULL) {
+    while (egress_refusal_at(fixed) != nullptr) {
         fixed++;
     }
     if (i < fixed) {
-        struct status s = ip_range_parse(egress_refusal_at(i)->range, out, NULL);
+        struct status s = ip_range_parse(egress_refusal_at(i)->range, out, nullptr);
         CHECK(status_is_ok(s));
     } else if (i < fixed + 2) {
         *out = i == fixed ? t->network->range : t->network->range6;
@@ -317,7 +317,7 @@ static void put_limit(struct writer *w, const struct config_network *n, char cha
 static void put_internet(struct writer *w, const char *link)
 {
     char ranges[160] = "";
-    for (size_t i = 0, used = 0; egress_private_range_at(i) != NULL; i++) {
+    for (size_t i = 0, used = 0; egress_private_range_at(i) != nullptr; i++) {
         used += (size_t)snprintf(ranges + used, sizeof ranges - used, "%s %s", i == 0 ? "" : ",",
                                  egress_private_range_at(i));
         CHECK(used < sizeof ranges);
@@ -525,7 +525,7 @@ static bool read_own(const char *text, struct egress_place *out)
     bool v6 = strcmp(family, "ip6") == 0;
     (void)snprintf(range, sizeof range, v6 ? "[%s]" : "%s", address);
     struct ip_range own;
-    if (!status_is_ok(ip_range_parse(range, &own, NULL)) || own.v6 != v6) {
+    if (!status_is_ok(ip_range_parse(range, &own, nullptr)) || own.v6 != v6) {
         return false;
     }
     *(v6 ? &out->cell6 : &out->cell4) = own;
@@ -542,7 +542,7 @@ static bool read_rule(const char *text, struct egress_rule *out)
     char rule[2 * WORD_BYTES + 32];
     int end = 0;
     if (strncmp(text, INTERNET_START, strlen(INTERNET_START)) == 0) {
-        return status_is_ok(egress_rule_parse(EGRESS_INTERNET, out, NULL));
+        return status_is_ok(egress_rule_parse(EGRESS_INTERNET, out, nullptr));
     }
     if (sscanf(text, "meta nfproto %4s %3s dport %15s goto n_%n", family, protocol, ports, &end) ==
         3) {
@@ -553,13 +553,14 @@ static bool read_rule(const char *text, struct egress_rule *out)
         return false;
     }
     char *bits = strchr(range, '/');
-    if (end == 0 || bits == NULL) {
+    if (end == 0 || bits == nullptr) {
         return false;
     }
     *bits++ = '\0';
-    (void)snprintf(rule, sizeof rule, strchr(range, ':') != NULL ? "[%s]/%s:%s/%s" : "%s/%s:%s/%s",
-                   range, bits, ports, protocol);
-    return status_is_ok(egress_rule_parse(rule, out, NULL));
+    (void)snprintf(rule, sizeof rule,
+                   strchr(range, ':') != nullptr ? "[%s]/%s:%s/%s" : "%s/%s:%s/%s", range, bits,
+                   ports, protocol);
+    return status_is_ok(egress_rule_parse(rule, out, nullptr));
 }
 
 /* Of the chain with what the cell may reach; all else follows from it. */
@@ -569,7 +570,8 @@ static void read_line(const char *line, struct egress_cell *out)
     int at = 0;
     if (strncmp(line, SPACE_START, strlen(SPACE_START)) == 0) {
         const char *space = line + strlen(SPACE_START);
-        if (!status_is_ok(name_parse("the namespace", space, strlen(space), &out->space, NULL))) {
+        if (!status_is_ok(
+                name_parse("the namespace", space, strlen(space), &out->space, nullptr))) {
             out->space = (struct name){};
         }
         return;
@@ -589,13 +591,13 @@ struct status egress_cell_read(struct bytes text, struct egress_cell *out, struc
     while (text.size > 0) {
         char line[LINE_BYTES];
         const uint8_t *end = memchr(text.data, '\n', text.size);
-        size_t size = end == NULL ? text.size : (size_t)(end - text.data);
+        size_t size = end == nullptr ? text.size : (size_t)(end - text.data);
         if (size < sizeof line) {
             memcpy(line, text.data, size);
             line[size] = '\0';
             read_line(line, &cell);
         }
-        size += end != NULL;
+        size += end != nullptr;
         text = bytes_of(text.data + size, text.size - size);
     }
     if (cell.place.cell4.bits == 0) {
@@ -620,9 +622,9 @@ static bool is_among(const struct ip_range *ranges, size_t count, const struct i
 static bool is_refused(const struct egress_table *t, const struct ip_range *address)
 {
     const struct egress_refusal *refusal;
-    for (size_t i = 0; (refusal = egress_refusal_at(i)) != NULL; i++) {
+    for (size_t i = 0; (refusal = egress_refusal_at(i)) != nullptr; i++) {
         struct ip_range r;
-        struct status s = ip_range_parse(refusal->range, &r, NULL);
+        struct status s = ip_range_parse(refusal->range, &r, nullptr);
         CHECK(status_is_ok(s));
         if (ip_range_holds(&r, address)) {
             return true;

@@ -24,7 +24,7 @@ static const struct {
 static const char *text_of(const json_t *object, const char *key)
 {
     const char *text = json_string_value(json_object_get(object, key));
-    return text != NULL ? text : "";
+    return text != nullptr ? text : "";
 }
 
 static bool is(const json_t *object, const char *key, const char *value)
@@ -37,15 +37,15 @@ static bool admits_our_links(const json_t *rule)
     size_t i;
     const json_t *statement, *all = json_object_get(rule, "expr"),
                              *last = json_array_get(all, json_array_size(all) - 1);
-    if (json_object_get(last, "drop") != NULL || json_object_get(last, "reject") != NULL ||
-        strcasestr(text_of(rule, "chain"), "input") != NULL ||
-        strcasestr(text_of(rule, "chain"), "output") != NULL) {
+    if (json_object_get(last, "drop") != nullptr || json_object_get(last, "reject") != nullptr ||
+        strcasestr(text_of(rule, "chain"), "input") != nullptr ||
+        strcasestr(text_of(rule, "chain"), "output") != nullptr) {
         return false;
     }
     json_array_foreach(all, i, statement) {
         const json_t *right = json_object_get(json_object_get(statement, "match"), "right");
         const char *name = json_string_value(right);
-        if (name != NULL && strcmp(name, EGRESS_LINK_PREFIX "*") == 0) {
+        if (name != nullptr && strcmp(name, EGRESS_LINK_PREFIX "*") == 0) {
             return true;
         }
     }
@@ -58,13 +58,13 @@ static bool refuses_all(const json_t *rule)
     size_t i;
     const json_t *statement;
     json_array_foreach(json_object_get(rule, "expr"), i, statement) {
-        if (json_object_get(statement, "drop") != NULL ||
-            json_object_get(statement, "reject") != NULL ||
+        if (json_object_get(statement, "drop") != nullptr ||
+            json_object_get(statement, "reject") != nullptr ||
             is(json_object_get(statement, "xt"), "name", "REJECT")) {
             return true;
         }
-        if (json_object_get(statement, "counter") == NULL &&
-            json_object_get(statement, "log") == NULL) {
+        if (json_object_get(statement, "counter") == nullptr &&
+            json_object_get(statement, "log") == nullptr) {
             break;
         }
     }
@@ -122,21 +122,21 @@ static void describe(const json_t *chain, const json_t *table, struct firewall_b
 
 void firewall_look(struct firewall_block *out)
 {
-    json_t *chains = NULL;
+    json_t *chains = nullptr;
     *out = (struct firewall_block){.what = ""};
-    if (!status_is_ok(nft_list("list chains", &chains, NULL))) {
+    if (!status_is_ok(nft_list("list chains", &chains, nullptr))) {
         return;
     }
     for (size_t i = 0; i < json_array_size(chains) && out->what[0] == '\0'; i++) {
         const json_t *chain = json_object_get(json_array_get(chains, i), "chain");
         char command[300];
-        json_t *table = NULL;
+        json_t *table = nullptr;
         (void)snprintf(command, sizeof command, "list table %s %s", text_of(chain, "family"),
                        text_of(chain, "table"));
         if (is(chain, "hook", "forward") &&
             (is(chain, "family", "ip") || is(chain, "family", "inet")) &&
             strncmp(text_of(chain, "table"), "skep_", strlen("skep_")) != 0 &&
-            status_is_ok(nft_list(command, &table, NULL)) && blocks(chain, table)) {
+            status_is_ok(nft_list(command, &table, nullptr)) && blocks(chain, table)) {
             describe(chain, table, out);
         }
         json_decref(table);

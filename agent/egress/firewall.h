@@ -5,8 +5,6 @@
 #ifndef AGENT_EGRESS_FIREWALL_H
 #define AGENT_EGRESS_FIREWALL_H
 
-#include <stdbool.h>
-
 struct firewall_block {
     char what[160]; /* empty: no chain blocks cells */
     char fix[200];  /* a command for the host */

@@ -44,11 +44,11 @@ bool forwarding_links_are_on(void)
 static struct status links_forward(const char *value, struct errmsg *msg)
 {
     DIR *dir = opendir(LINKS4);
-    if (dir == NULL) {
+    if (dir == nullptr) {
         return status_fail(msg, status_from_errno(errno), "open " LINKS4 ": %s", strerror(errno));
     }
     struct status s = status_ok();
-    for (const struct dirent *e = readdir(dir); e != NULL && status_is_ok(s); e = readdir(dir)) {
+    for (const struct dirent *e = readdir(dir); e != nullptr && status_is_ok(s); e = readdir(dir)) {
         char path[sizeof LINKS4 + sizeof e->d_name + 16];
         if (e->d_name[0] != '.' && strcmp(e->d_name, "all") != 0 &&
             strcmp(e->d_name, "default") != 0) {

@@ -35,8 +35,8 @@ static void former_put(struct nameservers *all, const char *text)
 {
     char range[FILE_BYTES_MAX + 2];
     struct ip_range r;
-    (void)snprintf(range, sizeof range, strchr(text, ':') != NULL ? "[%s]" : "%s", text);
-    if (!status_is_ok(ip_range_parse(range, &r, NULL))) {
+    (void)snprintf(range, sizeof range, strchr(text, ':') != nullptr ? "[%s]" : "%s", text);
+    if (!status_is_ok(ip_range_parse(range, &r, nullptr))) {
         return;
     }
     size_t at = 0;
@@ -56,7 +56,7 @@ static void former_read(struct nameservers *out, const char *asked, const char *
     char text[FILE_BYTES_MAX];
     char *rest = text;
     (void)file_read_text(AT_FDCWD, asked, O_NOFOLLOW, text, FILE_BYTES_MAX);
-    for (char *line = strsep(&rest, "\n"); line != NULL; line = strsep(&rest, "\n")) {
+    for (char *line = strsep(&rest, "\n"); line != nullptr; line = strsep(&rest, "\n")) {
         former_put(out, line);
     }
     (void)file_read_text(AT_FDCWD, resolv, O_NOFOLLOW, text, FILE_BYTES_MAX);
@@ -125,11 +125,12 @@ bool nameserver_adopt(struct config_network *network, const char *path)
 {
     AUTO_FILE FILE *f = fopen(path, "re");
     char line[PATH_BYTES], address[IP_RANGE_BYTES];
-    _Static_assert(IP_RANGE_BYTES > 16, "the format's width fits");
-    while (f != NULL && fgets(line, sizeof line, f) != NULL) {
+    static_assert(IP_RANGE_BYTES > 16, "the format's width fits");
+    while (f != nullptr && fgets(line, sizeof line, f) != nullptr) {
         struct ip_range r;
         if (sscanf(line, "nameserver%*[ \t]%16s", address) == 1 &&
-            status_is_ok(network_resolver_parse(address, &r, NULL)) && !r.v6 && r.address[0] != 0) {
+            status_is_ok(network_resolver_parse(address, &r, nullptr)) && !r.v6 &&
+            r.address[0] != 0) {
             network->resolver = r;
             network->has_resolver = true;
             return true;

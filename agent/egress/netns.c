@@ -30,20 +30,20 @@ static void *visit_run(void *data)
     } else {
         v->status = v->fn(v->arg, &v->msg);
     }
-    return NULL;
+    return nullptr;
 }
 
 struct status netns_run(int fd, netns_fn fn, void *arg, struct errmsg *msg)
 {
     struct visit v = {.fd = fd, .fn = fn, .arg = arg};
     pthread_t thread;
-    int error = pthread_create(&thread, NULL, visit_run, &v);
+    int error = pthread_create(&thread, nullptr, visit_run, &v);
     if (error != 0) {
         return status_fail(msg, STATUS_NOMEM, "thread: %s", strerror(error));
     }
-    error = pthread_join(thread, NULL);
+    error = pthread_join(thread, nullptr);
     CHECK(error == 0);
-    if (!status_is_ok(v.status) && msg != NULL) {
+    if (!status_is_ok(v.status) && msg != nullptr) {
         *msg = v.msg;
     }
     return v.status;
@@ -51,7 +51,7 @@ struct status netns_run(int fd, netns_fn fn, void *arg, struct errmsg *msg)
 
 static struct status bind_to(const char *from, const char *path, struct errmsg *msg)
 {
-    if (mount(from, path, NULL, MS_BIND, NULL) != 0) {
+    if (mount(from, path, nullptr, MS_BIND, nullptr) != 0) {
         return status_fail(msg, status_from_errno(errno), "bind %s: %s", path, strerror(errno));
     }
     return status_ok();

@@ -32,12 +32,12 @@ static struct {
 
 static struct status load(struct errmsg *msg)
 {
-    void *library = nft.loaded ? NULL : dlopen(NFT_SONAME, RTLD_NOW | RTLD_LOCAL);
-    if (library != NULL) {
+    void *library = nft.loaded ? nullptr : dlopen(NFT_SONAME, RTLD_NOW | RTLD_LOCAL);
+    if (library != nullptr) {
         nft.loaded = true;
 #define X(name)                                                                                    \
     *(void **)&nft.name = dlsym(library, "nft_" #name);                                            \
-    nft.loaded = nft.loaded && nft.name != NULL;
+    nft.loaded = nft.loaded && nft.name != nullptr;
         NFT_FUNCTIONS(X)
 #undef X
     }
@@ -64,15 +64,15 @@ static struct status context_run(struct nft_ctx *context, const char *text, json
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     nft.ctx_output_set_flags(context,
-                             listing != NULL ? NFT_CTX_OUTPUT_JSON | NFT_CTX_OUTPUT_TERSE : 0);
+                             listing != nullptr ? NFT_CTX_OUTPUT_JSON | NFT_CTX_OUTPUT_TERSE : 0);
     if (nft.run_cmd_from_buffer(context, text) != 0) {
         const char *error = nft.ctx_get_error_buffer(context);
-        error = error != NULL ? error : "";
+        error = error != nullptr ? error : "";
         return status_fail(msg, STATUS_IO, "nft: %.*s", (int)strcspn(error, "\n"), error);
     }
-    if (listing != NULL) {
+    if (listing != nullptr) {
         const char *output = nft.ctx_get_output_buffer(context);
-        json_t *root = json_loads(output != NULL ? output : "", 0, NULL);
+        json_t *root = json_loads(output != nullptr ? output : "", 0, nullptr);
         *listing = json_incref(json_object_get(root, "nftables"));
         json_decref(root);
     }
@@ -84,8 +84,8 @@ struct status nft_list(const char *text, json_t **out, struct errmsg *msg)
     (void)pthread_mutex_lock(&turn);
     struct status s = load(msg);
     s = status_is_ok(s) ? socket_check(msg) : s;
-    struct nft_ctx *context = status_is_ok(s) ? nft.ctx_new(NFT_CTX_DEFAULT) : NULL;
-    if (context != NULL) {
+    struct nft_ctx *context = status_is_ok(s) ? nft.ctx_new(NFT_CTX_DEFAULT) : nullptr;
+    if (context != nullptr) {
         s = context_run(context, text, out, msg);
         nft.ctx_free(context);
     } else if (status_is_ok(s)) {
@@ -97,17 +97,17 @@ struct status nft_list(const char *text, json_t **out, struct errmsg *msg)
 
 struct status nft_apply(const char *text, struct errmsg *msg)
 {
-    return nft_list(text, NULL, msg);
+    return nft_list(text, nullptr, msg);
 }
 
 struct status nft_counter(const char *table, const char *counter, uint64_t *packets,
                           struct errmsg *msg)
 {
     char text[256];
-    json_t *listing = NULL;
+    json_t *listing = nullptr;
     (void)snprintf(text, sizeof text, "list counter inet %s %s", table, counter);
     TRY(nft_list(text, &listing, msg));
-    const json_t *found = NULL;
+    const json_t *found = nullptr;
     for (size_t i = 0; i < json_array_size(listing) && !json_is_integer(found); i++) {
         found = json_object_get(json_object_get(json_array_get(listing, i), "counter"), "packets");
     }

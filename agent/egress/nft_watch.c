@@ -31,12 +31,12 @@ struct status nft_watch_open(struct nft_watch **out, const char *table, struct e
 {
     const int size = QUEUE_BYTES;
     struct nft_watch *w = mem_zalloc(1, sizeof *w);
-    if (w == NULL || (w->table = mem_strdup(table)) == NULL) {
+    if (w == nullptr || (w->table = mem_strdup(table)) == nullptr) {
         mem_free(w);
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     w->socket = mnl_socket_open2(NETLINK_NETFILTER, SOCK_CLOEXEC | SOCK_NONBLOCK);
-    if (w->socket == NULL ||
+    if (w->socket == nullptr ||
         mnl_socket_bind(w->socket, 1U << (NFNLGRP_NFTABLES - 1), MNL_SOCKET_AUTOPID) != 0) {
         struct status s =
             status_fail(msg, status_from_errno(errno), "watch nftables: %s", strerror(errno));
@@ -51,10 +51,10 @@ struct status nft_watch_open(struct nft_watch **out, const char *table, struct e
 
 void nft_watch_close(struct nft_watch *w)
 {
-    if (w == NULL) {
+    if (w == nullptr) {
         return;
     }
-    if (w->socket != NULL) {
+    if (w->socket != nullptr) {
         (void)mnl_socket_close(w->socket);
     }
     mem_free(w->table);
@@ -97,7 +97,7 @@ static void transaction_end(struct nft_watch *w, const struct nlmsghdr *m)
     }
     w->touched = false;
     w->changes.count++;
-    if (program != NULL && strcmp(program, w->own) != 0) {
+    if (program != nullptr && strcmp(program, w->own) != 0) {
         (void)snprintf(w->changes.program, sizeof w->changes.program, "%s", program);
     }
 }
@@ -112,7 +112,7 @@ static void message_take(struct nft_watch *w, const struct nlmsghdr *m)
         transaction_end(w, m);
     } else if (head->nfgen_family == NFPROTO_INET && !w->touched) {
         const char *table = text_of(m, ATTRIBUTE_TABLE);
-        w->touched = table != NULL && strcmp(table, w->table) == 0;
+        w->touched = table != nullptr && strcmp(table, w->table) == 0;
     }
 }
 

@@ -30,11 +30,11 @@ struct request {
 struct status rtnl_open(struct rtnl **out, struct errmsg *msg)
 {
     struct rtnl *r = mem_zalloc(1, sizeof *r);
-    if (r == NULL) {
+    if (r == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     r->socket = mnl_socket_open2(NETLINK_ROUTE, SOCK_CLOEXEC);
-    if (r->socket == NULL || mnl_socket_bind(r->socket, 0, MNL_SOCKET_AUTOPID) != 0) {
+    if (r->socket == nullptr || mnl_socket_bind(r->socket, 0, MNL_SOCKET_AUTOPID) != 0) {
         struct status s =
             status_fail(msg, status_from_errno(errno), "rtnetlink: %s", strerror(errno));
         rtnl_close(r);
@@ -46,10 +46,10 @@ struct status rtnl_open(struct rtnl **out, struct errmsg *msg)
 
 void rtnl_close(struct rtnl *r)
 {
-    if (r == NULL) {
+    if (r == nullptr) {
         return;
     }
-    if (r->socket != NULL) {
+    if (r->socket != nullptr) {
         (void)mnl_socket_close(r->socket);
     }
     mem_free(r);
@@ -75,8 +75,8 @@ static struct status ask(struct rtnl *r, struct request *q, struct errmsg *msg, 
         n = mnl_socket_recvfrom(r->socket, answer, sizeof answer);
     }
     if (n > 0) {
-        n = mnl_cb_run(answer, (size_t)n, r->sequence, mnl_socket_get_portid(r->socket), NULL,
-                       NULL);
+        n = mnl_cb_run(answer, (size_t)n, r->sequence, mnl_socket_get_portid(r->socket), nullptr,
+                       nullptr);
     }
     if (n < 0) {
         enum status_code code = errno == EEXIST   ? STATUS_EXISTS

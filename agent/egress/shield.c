@@ -16,11 +16,11 @@ static int look_up(const char *address, struct addrinfo **found)
     char host[CONFIG_ADDRESS_BYTES_MAX + 1];
     const char *colon = strrchr(address, ':');
     const char *from = address[0] == '[' ? address + 1 : address;
-    size_t size = colon == NULL ? strlen(from) : (size_t)(colon - from);
+    size_t size = colon == nullptr ? strlen(from) : (size_t)(colon - from);
     size -= size > 0 && from[size - 1] == ']' ? 1 : 0;
     (void)snprintf(host, sizeof host, "%.*s", (int)size, from);
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
-    return getaddrinfo(host, NULL, &hints, found);
+    return getaddrinfo(host, nullptr, &hints, found);
 }
 
 void shield_look_up(char *const *addresses, size_t count, struct shield_found *out)
@@ -28,9 +28,9 @@ void shield_look_up(char *const *addresses, size_t count, struct shield_found *o
     CHECK(count <= SHIELD_MAX);
     *out = (struct shield_found){};
     for (size_t i = 0; i < count; i++) {
-        struct addrinfo *found = NULL;
+        struct addrinfo *found = nullptr;
         out->errors[i] = look_up(addresses[i], &found);
-        for (const struct addrinfo *a = found; a != NULL && out->count < SHIELD_MAX;
+        for (const struct addrinfo *a = found; a != nullptr && out->count < SHIELD_MAX;
              a = a->ai_next) {
             struct ip_range *r = &out->ranges[out->count];
             if (a->ai_family == AF_INET) {
@@ -46,7 +46,7 @@ void shield_look_up(char *const *addresses, size_t count, struct shield_found *o
             }
             out->names[out->count++] = (uint8_t)i;
         }
-        if (found != NULL) {
+        if (found != nullptr) {
             freeaddrinfo(found);
         }
     }

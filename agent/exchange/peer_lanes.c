@@ -12,7 +12,7 @@ static bool admits(void *, const struct identity *peer)
 static struct status request_serve(struct peer_lanes *p, struct lane *l, struct buffer *scratch)
 {
     struct lane_request request;
-    TRY(lane_request_read(l, &request, scratch, NULL));
+    TRY(lane_request_read(l, &request, scratch, nullptr));
     if (request.kind == LANE_GET_IMAGE) {
         return image_relay_answer(p->images, l, &request, scratch);
     }

@@ -66,7 +66,7 @@ static bool on_allow(void *data, const struct identity *peer)
 
 const char *snapshot_exchange_address(const struct snapshot_exchange *x)
 {
-    return x != NULL ? x->address : "";
+    return x != nullptr ? x->address : "";
 }
 
 void snapshot_exchange_advertise(struct snapshot_exchange *x, const char *address)
@@ -76,20 +76,20 @@ void snapshot_exchange_advertise(struct snapshot_exchange *x, const char *addres
 
 void snapshot_exchange_consider(struct snapshot_exchange *x, const struct start *s)
 {
-    if (x != NULL && x->snapshots != NULL) {
+    if (x != nullptr && x->snapshots != nullptr) {
         snapshot_fetcher_consider(x->fetcher, s);
     }
 }
 
 bool snapshot_exchange_expects(struct snapshot_exchange *x, const struct digest *revision)
 {
-    return x != NULL && snapshot_fetcher_expects(x->fetcher, revision);
+    return x != nullptr && snapshot_fetcher_expects(x->fetcher, revision);
 }
 
 struct status snapshot_exchange_renew(struct snapshot_exchange *x, const struct tls_identity *own,
                                       struct errmsg *msg)
 {
-    return x != NULL ? link_hub_renew(x->hub, own, msg) : status_ok();
+    return x != nullptr ? link_hub_renew(x->hub, own, msg) : status_ok();
 }
 
 /* ---- Opening and closing ---- */
@@ -100,7 +100,7 @@ static struct status listen_on(struct snapshot_exchange *x, const char *listen,
 {
     uint16_t port = 0;
     TRY(link_hub_listen(x->hub, listen, &port, msg));
-    if (advertise != NULL) {
+    if (advertise != nullptr) {
         (void)snprintf(x->address, sizeof x->address, "%s", advertise);
     } else {
         int host = (int)(strrchr(listen, ':') - listen);
@@ -126,7 +126,7 @@ struct status snapshot_exchange_open(struct snapshot_exchange **out,
                                      struct errmsg *msg)
 {
     struct snapshot_exchange *x = mem_zalloc(1, sizeof *x);
-    if (x == NULL) {
+    if (x == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     x->loop = config->loop;
@@ -156,7 +156,7 @@ struct status snapshot_exchange_open(struct snapshot_exchange **out,
         s = status_fail(msg, s.code, "out of memory");
     }
     if (!status_is_ok(s)) {
-        snapshot_exchange_close(x, ignore, NULL);
+        snapshot_exchange_close(x, ignore, nullptr);
         return s;
     }
     *out = x;
@@ -168,7 +168,7 @@ void snapshot_exchange_close(struct snapshot_exchange *x, void (*closed)(void *d
     x->closing = true;
     x->closed = closed;
     x->closed_data = data;
-    if (x->fetcher != NULL) {
+    if (x->fetcher != nullptr) {
         snapshot_fetcher_close(x->fetcher, part_closed, x);
     }
     link_hub_close(x->hub, part_closed, x);

@@ -71,7 +71,7 @@ static void pull_run(void *data)
 
 static void pull_start(struct snapshot_fetcher *f)
 {
-    CHECK(f->wanted != NULL && !f->has_thread);
+    CHECK(f->wanted != nullptr && !f->has_thread);
     f->begun_ms = uv_now(f->ended.loop);
     f->pull = (struct snapshot_pull){.lanes = f->lanes,
                                      .store = snapshots_store(f->snapshots),
@@ -115,7 +115,7 @@ static void on_ended(uv_async_t *async)
     const bool here = pull_report(f, k);
     DL_DELETE(f->wanted, k);
     f->wanted_count--;
-    if (f->wanted != NULL) {
+    if (f->wanted != nullptr) {
         pull_start(f);
     }
     if (!here && k->missed) {
@@ -135,7 +135,7 @@ void snapshot_fetcher_consider(struct snapshot_fetcher *f, const struct start *s
         return;
     }
     struct wanted *k = mem_zalloc(1, sizeof *k);
-    if (k == NULL) {
+    if (k == nullptr) {
         return; /* the next start asks again */
     }
     if (!status_is_ok(start_copy(&k->arena, s, &k->start)) ||
@@ -170,7 +170,7 @@ struct status snapshot_fetcher_open(struct snapshot_fetcher **out, uv_loop_t *lo
                                     const struct snapshot_fetcher_env *env)
 {
     struct snapshot_fetcher *f = mem_zalloc(1, sizeof *f);
-    if (f == NULL) {
+    if (f == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     f->snapshots = snapshots;

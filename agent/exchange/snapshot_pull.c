@@ -8,7 +8,7 @@
 #include <pthread.h>
 #include <string.h>
 
-_Static_assert((int)CHUNK_SEALED_BYTES_MAX <= (int)LANE_CHUNK_BYTES_MAX, "a lane carries a chunk");
+static_assert((int)CHUNK_SEALED_BYTES_MAX <= (int)LANE_CHUNK_BYTES_MAX, "a lane carries a chunk");
 
 /* The chunks from one source. Lanes receive and check their runs at the same time, but store them
  * in order: the store reads and frees a snapshot much faster if its chunks lie in order. */
@@ -56,7 +56,7 @@ static struct status run_receive(struct receiver *r)
     for (uint32_t i = 0; i < r->count; i++) {
         const struct lane_request request = {
             .kind = LANE_GET_SNAPSHOT, .owner = t->pull->name, .offset = r->first + i};
-        TRY(lane_request_write(r->lane, &request, bytes_of(NULL, 0), &r->msg));
+        TRY(lane_request_write(r->lane, &request, bytes_of(nullptr, 0), &r->msg));
     }
     for (uint32_t i = 0; i < r->count; i++) {
         struct buffer *b = &r->buffers[i];
@@ -118,7 +118,7 @@ static void runs_take(struct receiver *r)
 static bool receiver_run(struct transfer *t, struct lane *l)
 {
     struct receiver r = {.transfer = t, .lane = l, .checker = chunk_checker_new()};
-    if (r.checker == NULL) {
+    if (r.checker == nullptr) {
         return false;
     }
     runs_take(&r);
@@ -139,7 +139,7 @@ static void *further_lane_run(void *data)
         (void)receiver_run(t, l);
         lane_close(l);
     }
-    return NULL;
+    return nullptr;
 }
 
 /* One lane for each missing run, up to the limit. */
@@ -171,12 +171,12 @@ static struct status chunks_pull(struct snapshot_pull *pull, const struct lane_t
     pthread_t threads[SNAPSHOT_PULL_LANES - 1];
     size_t started = 0;
     while (started + 1 < lanes &&
-           pthread_create(&threads[started], NULL, further_lane_run, &t) == 0) {
+           pthread_create(&threads[started], nullptr, further_lane_run, &t) == 0) {
         started++;
     }
     const bool ran = receiver_run(&t, first_lane);
     for (size_t i = 0; i < started; i++) {
-        CHECK(pthread_join(threads[i], NULL) == 0);
+        CHECK(pthread_join(threads[i], nullptr) == 0);
     }
     CHECK(t.runs_stored == t.runs_claimed);
     pthread_cond_destroy(&t.stored);
@@ -198,7 +198,7 @@ static struct status manifest_receive(const struct snapshot_pull *pull, struct l
                                              .owner = pull->name,
                                              .offset = out->size,
                                              .size = LANE_CHUNK_BYTES_MAX};
-        TRY(lane_request_write(l, &request, bytes_of(NULL, 0), msg));
+        TRY(lane_request_write(l, &request, bytes_of(nullptr, 0), msg));
         TRY(answer_read(l, piece, msg));
         if (out->size + piece->size > SNAPSHOT_MANIFEST_BYTES_MAX) {
             return status_fail(msg, STATUS_CORRUPT, "its manifest is larger than %d MiB",
@@ -218,7 +218,7 @@ static struct status fetch_replace(struct snapshot_pull *pull, struct lane *l,
 {
     struct buffer piece = {};
     struct buffer manifest = {};
-    struct snapshot_fetch *fresh = NULL;
+    struct snapshot_fetch *fresh = nullptr;
     struct status s = manifest_receive(pull, l, &piece, &manifest, msg);
     if (status_is_ok(s)) {
         pull->bytes += manifest.size;
@@ -262,7 +262,7 @@ static struct status source_pull(struct snapshot_pull *pull, struct snapshot_fet
 static uint32_t first_missing(struct snapshot_fetch *fetch)
 {
     uint32_t first = 0;
-    if (fetch != NULL) {
+    if (fetch != nullptr) {
         (void)snapshot_fetch_missing(fetch, 1, &first);
     }
     return first;
@@ -296,7 +296,7 @@ static struct status sources_pull(struct snapshot_pull *pull, struct snapshot_fe
 struct status snapshot_pull(struct snapshot_pull *pull, struct errmsg *msg)
 {
     CHECK(pull->start->sources_count > 0);
-    struct snapshot_fetch *fetch = NULL;
+    struct snapshot_fetch *fetch = nullptr;
     uint32_t furthest = 0;
     uint32_t before;
     struct status s;

@@ -9,8 +9,8 @@ static struct status piece_read(const struct snapshots *snapshots,
                                 const struct lane_request *request, struct buffer *out)
 {
     struct errmsg msg = {""};
-    struct snapshot_store *store = snapshots != NULL ? snapshots_store(snapshots) : NULL;
-    if (store == NULL) {
+    struct snapshot_store *store = snapshots != nullptr ? snapshots_store(snapshots) : nullptr;
+    if (store == nullptr) {
         return status_of(STATUS_NOT_FOUND);
     }
     if (request->kind == LANE_GET_MANIFEST) {
@@ -29,8 +29,8 @@ struct status snapshot_serve(const struct snapshots *snapshots, struct lane *l,
     if (!status_is_ok(s)) {
         /* The store's own message has paths, and may quote a function's output. */
         const char *text = status_text(s.code);
-        return lane_answer_write(l, s.code, LANE_WAIT_NONE, bytes_of(text, strlen(text)), NULL);
+        return lane_answer_write(l, s.code, LANE_WAIT_NONE, bytes_of(text, strlen(text)), nullptr);
     }
     return lane_answer_write(l, STATUS_OK, LANE_WAIT_NONE, bytes_of(scratch->data, scratch->size),
-                             NULL);
+                             nullptr);
 }

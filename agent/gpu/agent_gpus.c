@@ -45,7 +45,7 @@ static struct status folders_take(struct agent_gpus *g, const struct agent_confi
     size_t count = config->gpu_cdi_count > 0 ? config->gpu_cdi_count : 2;
     for (; g->folders_count < count && g->folders_count < CDI_FOLDERS_MAX; g->folders_count++) {
         g->folders[g->folders_count] = mem_strdup(from[g->folders_count]);
-        if (g->folders[g->folders_count] == NULL) {
+        if (g->folders[g->folders_count] == nullptr) {
             return status_of(STATUS_NOMEM);
         }
     }
@@ -70,7 +70,7 @@ struct status agent_gpus_open(struct agent_gpus **out, const struct agent_config
         .simulated_count = count,
     };
     struct agent_gpus *g = mem_zalloc(1, sizeof *g);
-    if (g == NULL) {
+    if (g == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     struct status s = folders_take(g, config);
@@ -87,7 +87,7 @@ struct status agent_gpus_open(struct agent_gpus **out, const struct agent_config
 
 void agent_gpus_close(struct agent_gpus *g)
 {
-    if (g != NULL) {
+    if (g != nullptr) {
         gpu_close(g->gpu);
         for (size_t i = 0; i < g->folders_count; i++) {
             mem_free(g->folders[i]);
@@ -186,7 +186,7 @@ static void log_device(const struct agent_gpus *g, const struct gpu_report *r)
 static void log_devices(struct agent_gpus *g, const struct gpu_inventory *i)
 {
     for (size_t k = 0; k < g->said_count; k++) {
-        if (gpu_report_find(i, g->said[k].uuid) == NULL) {
+        if (gpu_report_find(i, g->said[k].uuid) == nullptr) {
             LOG_WARN("GPU gone", LOG_STR("gpu", g->said[k].uuid));
         }
     }
@@ -246,7 +246,7 @@ void agent_gpus_doubt(struct agent_gpus *g, const char *uuid, uint64_t now_us)
 const char *agent_gpus_check_begin(struct agent_gpus *g, uint64_t now_us)
 {
     const char *uuid = usable_take(&g->usable, now_us);
-    if (uuid != NULL) {
+    if (uuid != nullptr) {
         clean_lend(&g->clean, uuid);
     }
     return uuid;
@@ -263,7 +263,7 @@ void agent_gpus_check_end(struct agent_gpus *g, const char *uuid, uint64_t now_u
 void agent_gpus_checked(struct agent_gpus *g, const char *uuid, const char *why, const char *fix,
                         uint64_t now_us)
 {
-    if (why == NULL) {
+    if (why == nullptr) {
         LOG_INFO("a CUDA kernel runs in a cell", LOG_STR("gpu", uuid));
     }
     usable_record(&g->usable, uuid, why, fix, now_us);
@@ -301,7 +301,7 @@ struct gpu_inventory *agent_gpus_beat(struct agent_gpus *g, uint64_t now_us, boo
         log_devices(g, i);
     }
     if (!*changed && g->beats < AGENT_GPUS_AGAIN_BEATS) {
-        return NULL;
+        return nullptr;
     }
     g->beats = 0;
     return i;
@@ -336,7 +336,7 @@ static struct status edits_get(const struct agent_gpus *g, const struct text *gp
     *out = (struct gpu_edits){};
     for (size_t k = 0; k < count && k < GPUS_MAX; k++) {
         const struct gpu_report *r = gpu_report_find(i, gpus[k].text);
-        if (r == NULL) {
+        if (r == nullptr) {
             return status_fail(msg, STATUS_UNAVAILABLE, "GPU %.95s: not a device of this node",
                                gpus[k].text);
         }
@@ -375,6 +375,6 @@ void agent_gpus_libcuda(const struct agent_gpus *g, const struct text *gpus, siz
     struct errmsg ignored = {};
     const bool known = status_is_ok(edits_get(g, gpus, count, &found, &ignored));
     (void)snprintf(out, size, "%s",
-                   known && found.libcuda != NULL ? found.libcuda : "libcuda.so.1");
+                   known && found.libcuda != nullptr ? found.libcuda : "libcuda.so.1");
     gpu_edits_close(&found);
 }

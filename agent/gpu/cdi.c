@@ -18,13 +18,13 @@ static json_t *tree_of_yaml(const struct yamlnode *n)
     }
     json_t *to = n->kind == YAMLNODE_MAP ? json_object() : json_array();
     /* yamldoc bounds the depth. */
-    for (const struct yamlnode *c = n->first; to != NULL && c != NULL; c = c->next) {
+    for (const struct yamlnode *c = n->first; to != nullptr && c != nullptr; c = c->next) {
         json_t *child = tree_of_yaml(c);
         int rc = n->kind == YAMLNODE_MAP ? json_object_set_new(to, c->key, child)
                                          : json_array_append_new(to, child);
         if (rc != 0) {
             json_decref(to);
-            return NULL;
+            return nullptr;
         }
     }
     return to;
@@ -39,17 +39,17 @@ static struct status tree_read(const char *name, struct bytes text, bool yaml, j
     if (!yaml) {
         json_error_t error;
         *out = json_loadb((const char *)text.data, text.size, JSON_REJECT_DUPLICATES, &error);
-        return *out != NULL
+        return *out != nullptr
                    ? status_ok()
                    : status_fail(msg, STATUS_INVALID, "%s:%d: %s", name, error.line, error.text);
     }
     struct yamldoc *d;
     const struct yamldoc_limits limits = {CDI_BYTES_MAX, CDI_YAML_VALUES_MAX};
     TRY(yamldoc_parse_within(&d, name, text, limits, msg));
-    *out = d->root == NULL ? json_null() : tree_of_yaml(d->root);
+    *out = d->root == nullptr ? json_null() : tree_of_yaml(d->root);
     yamldoc_close(d);
-    return *out != NULL ? status_ok()
-                        : status_fail(msg, STATUS_INVALID, "%s: a string is not UTF-8", name);
+    return *out != nullptr ? status_ok()
+                           : status_fail(msg, STATUS_INVALID, "%s: a string is not UTF-8", name);
 }
 
 /* ---- Decoding ---- */
@@ -76,8 +76,8 @@ static struct status text_take(struct decoder *d, const json_t *object, const ch
                                const char **out)
 {
     const json_t *value = json_object_get(object, key);
-    *out = NULL;
-    if (value == NULL) {
+    *out = nullptr;
+    if (value == nullptr) {
         return status_ok();
     }
     if (!json_is_string(value) || json_string_length(value) == 0 ||
@@ -85,7 +85,7 @@ static struct status text_take(struct decoder *d, const json_t *object, const ch
         return bad(d, "%s: a string of 1 to %d bytes is needed", key, CDI_TEXT_BYTES_MAX);
     }
     *out = arena_text(d->arena, json_string_value(value), json_string_length(value));
-    return *out != NULL ? status_ok() : status_of(STATUS_NOMEM);
+    return *out != nullptr ? status_ok() : status_of(STATUS_NOMEM);
 }
 
 /* Absolute, and without empty, "." and ".." parts. */
@@ -110,7 +110,7 @@ static struct status path_take(struct decoder *d, const json_t *object, const ch
                                const char **out)
 {
     TRY(text_take(d, object, key, out));
-    if (*out != NULL && !path_is_plain(*out)) {
+    if (*out != nullptr && !path_is_plain(*out)) {
         return bad(d, "%s: not a plain absolute path: %.128s", key, *out);
     }
     return status_ok();
@@ -122,13 +122,13 @@ static struct status node_take(struct decoder *d, const json_t *entry, struct cd
     TRY(path_take(d, entry, "path", &out->inside));
     TRY(path_take(d, entry, "hostPath", &out->outside));
     TRY(text_take(d, entry, "type", &type));
-    if (out->inside == NULL || strncmp(out->inside, "/dev/", 5) != 0) {
+    if (out->inside == nullptr || strncmp(out->inside, "/dev/", 5) != 0) {
         return bad(d, "deviceNodes: a path below /dev is needed");
     }
-    if (type != NULL && strcmp(type, "c") != 0 && strcmp(type, "u") != 0) {
+    if (type != nullptr && strcmp(type, "c") != 0 && strcmp(type, "u") != 0) {
         return bad(d, "deviceNodes: type %.32s: only character devices are given to cells", type);
     }
-    out->outside = out->outside == NULL ? out->inside : out->outside;
+    out->outside = out->outside == nullptr ? out->inside : out->outside;
     return status_ok();
 }
 
@@ -136,7 +136,7 @@ static struct status mount_take(struct decoder *d, const json_t *entry, struct c
 {
     TRY(path_take(d, entry, "hostPath", &out->outside));
     TRY(path_take(d, entry, "containerPath", &out->inside));
-    return out->outside != NULL && out->inside != NULL
+    return out->outside != nullptr && out->inside != nullptr
                ? status_ok()
                : bad(d, "mounts: hostPath and containerPath are needed");
 }
@@ -147,7 +147,7 @@ static struct status list_size(struct decoder *d, const json_t *object, const ch
 {
     *list = json_object_get(object, key);
     *size = 0;
-    if (*list == NULL || json_is_null(*list)) {
+    if (*list == nullptr || json_is_null(*list)) {
         return status_ok();
     }
     if (!json_is_array(*list)) {
@@ -170,7 +170,7 @@ static struct status paths_take(struct decoder *d, const json_t *object, const c
     size_t size;
     TRY(list_size(d, object, key, CDI_LIST_MAX, &list, &size));
     *out = arena_zalloc(d->arena, size, sizeof **out);
-    if (*out == NULL) {
+    if (*out == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     for (; *count < size; (*count)++) {
@@ -189,19 +189,19 @@ static struct status env_take(struct decoder *d, const json_t *object, struct cd
     size_t size;
     TRY(list_size(d, object, "env", CDI_LIST_MAX, &list, &size));
     out->env = arena_zalloc(d->arena, size, sizeof *out->env);
-    if (out->env == NULL) {
+    if (out->env == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     for (; out->env_count < size; out->env_count++) {
         const json_t *entry = json_array_get(list, out->env_count);
         const char *text = json_string_value(entry);
-        const char *equals = text == NULL ? NULL : strchr(text, '=');
-        if (equals == NULL || equals == text || json_string_length(entry) > CDI_TEXT_BYTES_MAX) {
+        const char *equals = text == nullptr ? nullptr : strchr(text, '=');
+        if (equals == nullptr || equals == text || json_string_length(entry) > CDI_TEXT_BYTES_MAX) {
             return bad(d, "env[%zu]: KEY=VALUE of at most %d bytes is needed", out->env_count,
                        CDI_TEXT_BYTES_MAX);
         }
         out->env[out->env_count] = arena_text(d->arena, text, json_string_length(entry));
-        if (out->env[out->env_count] == NULL) {
+        if (out->env[out->env_count] == nullptr) {
             return status_of(STATUS_NOMEM);
         }
     }
@@ -211,21 +211,22 @@ static struct status env_take(struct decoder *d, const json_t *object, struct cd
 static const char *argument_at(const json_t *args, size_t index)
 {
     const char *text = json_string_value(json_array_get(args, index));
-    return text != NULL ? text : "";
+    return text != nullptr ? text : "";
 }
 
 /* Takes TARGET::LINK. CDI does not define a hook's arguments, so other text is no error. */
 static struct status link_take(struct decoder *d, const char *text, struct cdi_edits *out)
 {
     const char *mark = strstr(text, "::");
-    if (mark == NULL || mark == text || strlen(text) > CDI_TEXT_BYTES_MAX ||
+    if (mark == nullptr || mark == text || strlen(text) > CDI_TEXT_BYTES_MAX ||
         !path_is_plain(mark + 2)) {
         return status_ok();
     }
     struct cdi_path *link = &out->links[out->links_count++];
     link->outside = arena_text(d->arena, text, (size_t)(mark - text));
     link->inside = arena_text(d->arena, mark + 2, strlen(mark + 2));
-    return status_of(link->outside != NULL && link->inside != NULL ? STATUS_OK : STATUS_NOMEM);
+    return status_of(link->outside != nullptr && link->inside != nullptr ? STATUS_OK
+                                                                         : STATUS_NOMEM);
 }
 
 /* The command is `nvidia-cdi-hook NAME` or `nvidia-ctk hook NAME`. */
@@ -262,7 +263,7 @@ static struct status hooks_take(struct decoder *d, const json_t *edits, struct c
         total += size;
     }
     out->links = arena_zalloc(d->arena, total, sizeof *out->links);
-    if (out->links == NULL) {
+    if (out->links == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     for (size_t i = 0; i < count; i++) {
@@ -274,7 +275,7 @@ static struct status hooks_take(struct decoder *d, const json_t *edits, struct c
 static struct status edits_take(struct decoder *d, const json_t *parent, struct cdi_edits *out)
 {
     const json_t *edits = json_object_get(parent, "containerEdits");
-    if (edits == NULL || json_is_null(edits)) {
+    if (edits == nullptr || json_is_null(edits)) {
         return status_ok();
     }
     if (!json_is_object(edits)) {
@@ -292,14 +293,14 @@ static struct status devices_take(struct decoder *d, const json_t *root, struct 
     size_t size;
     TRY(list_size(d, root, "devices", CDI_DEVICES_MAX, &list, &size));
     out->devices = arena_zalloc(d->arena, size, sizeof *out->devices);
-    if (out->devices == NULL) {
+    if (out->devices == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     for (; out->devices_count < size; out->devices_count++) {
         const json_t *entry = json_array_get(list, out->devices_count);
         struct cdi_device *to = &out->devices[out->devices_count];
         TRY(text_take(d, entry, "name", &to->name));
-        if (to->name == NULL) {
+        if (to->name == nullptr) {
             return bad(d, "devices[%zu]: a name is needed", out->devices_count);
         }
         TRY(edits_take(d, entry, &to->edits));
@@ -312,16 +313,16 @@ static struct status version_check(struct decoder *d, const json_t *root)
     static const char *const known[] = {"0.3", "0.4", "0.5", "0.6", "0.7", "0.8"};
     const char *version;
     TRY(text_take(d, root, "cdiVersion", &version));
-    if (version != NULL && strncmp(version, "1.", 2) == 0) {
+    if (version != nullptr && strncmp(version, "1.", 2) == 0) {
         return status_ok(); /* Later ones add fields, which no cell needs. */
     }
-    for (size_t i = 0; version != NULL && i < countof(known); i++) {
+    for (size_t i = 0; version != nullptr && i < countof(known); i++) {
         if (strncmp(version, known[i], 3) == 0 && (version[3] == '.' || version[3] == '\0')) {
             return status_ok();
         }
     }
     return status_fail(d->msg, STATUS_UNSUPPORTED, "%s: cdiVersion %.32s is not one of 0.3 to 1.x",
-                       d->name, version == NULL ? "(none)" : version);
+                       d->name, version == nullptr ? "(none)" : version);
 }
 
 static struct status spec_take(struct decoder *d, const json_t *root, struct cdi_spec *out)
@@ -331,7 +332,7 @@ static struct status spec_take(struct decoder *d, const json_t *root, struct cdi
     }
     TRY(version_check(d, root));
     TRY(text_take(d, root, "kind", &out->kind));
-    if (out->kind == NULL) {
+    if (out->kind == nullptr) {
         return bad(d, "kind: is missing");
     }
     TRY(edits_take(d, root, &out->edits));
@@ -343,10 +344,10 @@ struct status cdi_parse(const char *name, struct bytes text, bool yaml, struct c
 {
     json_t *root;
     TRY(tree_read(name, text, yaml, &root, msg));
-    struct cdi_spec spec = {.kind = NULL};
+    struct cdi_spec spec = {.kind = nullptr};
     struct decoder d = {&spec.arena, name, msg};
     spec.name = arena_text(&spec.arena, name, strlen(name));
-    struct status s = spec.name != NULL ? spec_take(&d, root, &spec) : status_of(STATUS_NOMEM);
+    struct status s = spec.name != nullptr ? spec_take(&d, root, &spec) : status_of(STATUS_NOMEM);
     json_decref(root);
     if (!status_is_ok(s)) {
         arena_close(&spec.arena);
@@ -365,5 +366,5 @@ void cdi_spec_close(struct cdi_spec *spec)
 const char *cdi_base_name(const char *path)
 {
     const char *slash = strrchr(path, '/');
-    return slash != NULL ? slash + 1 : path;
+    return slash != nullptr ? slash + 1 : path;
 }

@@ -109,10 +109,10 @@ uint64_t cdi_stamp(const char *const *folders, size_t folders_count)
     uint64_t stamp = 0;
     for (size_t i = 0; i < folders_count; i++) {
         DIR *dir = opendir(folders[i]);
-        if (dir == NULL) {
+        if (dir == nullptr) {
             continue;
         }
-        for (const struct dirent *e = readdir(dir); e != NULL; e = readdir(dir)) {
+        for (const struct dirent *e = readdir(dir); e != nullptr; e = readdir(dir)) {
             stamp ^= is_cdi(e) ? file_stamp(dirfd(dir), e->d_name, HASH_FNV1A + i) : 0;
         }
         (void)closedir(dir);
@@ -139,7 +139,7 @@ static struct status paths_add(struct arena *a, struct cdi_path *to, size_t *cou
         }
         to[*count].inside = arena_text(a, from[i].inside, strlen(from[i].inside));
         to[*count].outside = arena_text(a, from[i].outside, strlen(from[i].outside));
-        if (to[*count].inside == NULL || to[*count].outside == NULL) {
+        if (to[*count].inside == nullptr || to[*count].outside == nullptr) {
             return status_of(STATUS_NOMEM);
         }
         (*count)++;
@@ -161,7 +161,7 @@ static struct status env_add(struct arena *a, struct cdi_edits *to, const char *
         return status_fail(msg, STATUS_LIMIT, "more than %d environment variables", CDI_ENV_MAX);
     }
     to->env[to->env_count] = arena_text(a, text, strlen(text));
-    return to->env[to->env_count++] != NULL ? status_ok() : status_of(STATUS_NOMEM);
+    return to->env[to->env_count++] != nullptr ? status_ok() : status_of(STATUS_NOMEM);
 }
 
 struct status cdi_edits_add(struct arena *a, struct cdi_edits *to, const struct cdi_edits *from,
@@ -187,7 +187,7 @@ struct status cdi_edits_open(struct cdi_edits *edits, struct arena *a)
                                 .mounts = arena_zalloc(a, CDI_MOUNTS_MAX, sizeof(struct cdi_path)),
                                 .links = arena_zalloc(a, CDI_LINKS_MAX, sizeof(struct cdi_path)),
                                 .env = arena_zalloc(a, CDI_ENV_MAX, sizeof(char *))};
-    if (e.nodes == NULL || e.mounts == NULL || e.links == NULL || e.env == NULL) {
+    if (e.nodes == nullptr || e.mounts == nullptr || e.links == nullptr || e.env == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     *edits = e;

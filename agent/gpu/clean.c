@@ -13,7 +13,7 @@ static struct clean_device *device_of(struct clean *c, const char *uuid)
             return &c->devices[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Devices that went away make room: those that nobody holds. */
@@ -32,10 +32,10 @@ static void sweep(struct clean *c)
 static struct clean_device *device_get(struct clean *c, const char *uuid)
 {
     struct clean_device *d = device_of(c, uuid);
-    if (d == NULL && c->count == countof(c->devices)) {
+    if (d == nullptr && c->count == countof(c->devices)) {
         sweep(c);
     }
-    if (d == NULL && c->count < countof(c->devices)) {
+    if (d == nullptr && c->count < countof(c->devices)) {
         d = &c->devices[c->count++];
         *d = (struct clean_device){.here = true};
         (void)snprintf(d->uuid, sizeof d->uuid, "%s", uuid);
@@ -59,7 +59,7 @@ void clean_use(struct clean *c, const char *const *uuids, size_t count, uint64_t
     }
     for (size_t k = 0; k < count; k++) {
         struct clean_device *d = device_get(c, uuids[k]);
-        if (d != NULL) {
+        if (d != nullptr) {
             d->held = true;
             d->pending = false;
             d->why[0] = '\0';
@@ -76,7 +76,7 @@ void clean_use(struct clean *c, const char *const *uuids, size_t count, uint64_t
 void clean_lend(struct clean *c, const char *uuid)
 {
     struct clean_device *d = device_of(c, uuid);
-    if (d != NULL) {
+    if (d != nullptr) {
         d->lent = true;
     }
 }
@@ -84,7 +84,7 @@ void clean_lend(struct clean *c, const char *uuid)
 void clean_take_back(struct clean *c, const char *uuid, uint64_t due)
 {
     struct clean_device *d = device_of(c, uuid);
-    if (d != NULL && d->lent) {
+    if (d != nullptr && d->lent) {
         d->lent = false;
         judgement_await(d, due);
     }
@@ -147,7 +147,7 @@ bool clean_read(struct clean *c, struct gpu_inventory *i, uint64_t number)
     for (size_t k = 0; k < i->gpus_count; k++) {
         struct clean_device *d = device_get(c, i->gpus[k].uuid);
         i->gpus[k].dirty = "";
-        if (d == NULL || i->gpus[k].mig) {
+        if (d == nullptr || i->gpus[k].mig) {
             continue;
         }
         d->here = true;

@@ -18,7 +18,7 @@ static uint32_t major_of(const char *version)
     if (digits > MAJOR_DIGITS_MAX || version[digits] != '.') {
         return 0;
     }
-    return (uint32_t)strtoul(version, NULL, 10);
+    return (uint32_t)strtoul(version, nullptr, 10);
 }
 
 /* NVIDIA supports forward compatibility on data center cards. */
@@ -26,7 +26,7 @@ static bool card_accepts(const char *model)
 {
     static const char *const desktop_brands[] = {"GeForce", "Quadro", "RTX", "TITAN"};
     for (size_t i = 0; i < countof(desktop_brands); i++) {
-        if (strcasestr(model, desktop_brands[i]) != NULL) {
+        if (strcasestr(model, desktop_brands[i]) != nullptr) {
             return false;
         }
     }
@@ -51,14 +51,14 @@ static bool image_accepts(const struct start *s, uint32_t branch)
     char wanted[32];
     (void)snprintf(wanted, sizeof wanted, "driver>=%u", branch);
     const char *requirements = requirements_of(s);
-    return strstr(requirements, "driver>=") == NULL || strstr(requirements, wanted) != NULL;
+    return strstr(requirements, "driver>=") == nullptr || strstr(requirements, wanted) != nullptr;
 }
 
 static bool manifest_lists_node_libraries(const struct function_spec *f)
 {
     for (size_t i = 0; i < f->env_count; i++) {
         if (strcmp(f->env[i].key, "LD_LIBRARY_PATH") == 0) {
-            return strstr(f->env[i].value, CELL_DRIVER_LIBRARIES) != NULL;
+            return strstr(f->env[i].value, CELL_DRIVER_LIBRARIES) != nullptr;
         }
     }
     return false;
@@ -71,12 +71,12 @@ static bool snapshot_needs_node_libraries(const struct gpu_inventory *i, const s
     static const char mark[] = "cuda>=";
     char made[PARKED_TEXT_BYTES];
     const bool wants_snapshot =
-        s->spec->snapshot != NULL && strcmp(s->spec->snapshot, "memory") == 0;
-    if (!wants_snapshot || !status_is_ok(parked_write(i, s->gpus, s->gpus_count, made, NULL))) {
+        s->spec->snapshot != nullptr && strcmp(s->spec->snapshot, "memory") == 0;
+    if (!wants_snapshot || !status_is_ok(parked_write(i, s->gpus, s->gpus_count, made, nullptr))) {
         return false;
     }
     const char *needed = strstr(requirements_of(s), mark);
-    return needed == NULL || major_of(needed + strlen(mark)) <= major_of(i->cuda);
+    return needed == nullptr || major_of(needed + strlen(mark)) <= major_of(i->cuda);
 }
 
 uint32_t cuda_compat_driver(const struct gpu_inventory *i, const struct start *s)

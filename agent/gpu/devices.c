@@ -93,7 +93,7 @@ static struct gpu_errors *errors_of(struct devices *d, const char *uuid, bool ma
         }
     }
     if (!make) {
-        return NULL;
+        return nullptr;
     }
     /* MIG instances come and go, so a full table gives up the entry of a device that has gone. */
     size_t at = d->errors_count < countof(d->errors) ? d->errors_count++ : 0;
@@ -145,10 +145,10 @@ static bool recovery_read(struct nvml *n, struct nvml_device *h, struct gpu_devi
 static void errors_read(struct devices *d, struct gpu_device *g, bool listened, bool recovered)
 {
     struct gpu_errors *e = errors_of(d, g->uuid, false);
-    if (listened || e != NULL) {
+    if (listened || e != nullptr) {
         g->report.known |= GPU_KNOWS_XID;
     }
-    if (e == NULL) {
+    if (e == nullptr) {
         return;
     }
     g->report.xid = e->xid;
@@ -237,12 +237,12 @@ static unsigned processes_count_both(struct nvml *n, struct nvml_device *h)
 static void processes_read(struct nvml *n, struct nvml_device *h, struct gpu_device *g)
 {
     unsigned count = 0, drawing = 0;
-    int code = NVML(n, processes, h, &count, NULL);
+    int code = NVML(n, processes, h, &count, nullptr);
     if ((code == NVML_INSUFFICIENT_SIZE || told(g, code)) && count <= PROCESSES_MAX) {
         g->report.known |= GPU_KNOWS_PROCESSES;
         g->report.processes = count;
     }
-    code = NVML(n, graphics, h, &drawing, NULL);
+    code = NVML(n, graphics, h, &drawing, nullptr);
     if ((code != NVML_INSUFFICIENT_SIZE && !told(g, code)) || drawing > PROCESSES_MAX) {
         return;
     }
@@ -317,7 +317,7 @@ static void pages_read(struct nvml *n, struct nvml_device *h, struct gpu_device 
     uint32_t pages = 0;
     for (size_t i = 0; i < 2; i++) {
         unsigned count = 0;
-        int code = NVML(n, retired_pages, h, causes[i], &count, NULL);
+        int code = NVML(n, retired_pages, h, causes[i], &count, nullptr);
         if ((code != NVML_INSUFFICIENT_SIZE && !told(g, code)) || count > PAGES_MAX) {
             return;
         }
@@ -345,7 +345,7 @@ static struct gpu_device *device_new(struct gpu_snapshot *s, uint32_t index)
 {
     if (s->count == GPUS_MAX) {
         s->cut = true;
-        return NULL;
+        return nullptr;
     }
     struct gpu_device *g = &s->devices[s->count++];
     *g = (struct gpu_device){.report = {.index = index}};
@@ -360,7 +360,7 @@ static void profile_read(struct nvml *n, struct nvml_device *h, struct gpu_devic
     static const char mark[] = " MIG ";
     char *at = strstr(g->model, mark);
     struct nvml_attributes a = {};
-    if (at != NULL) {
+    if (at != nullptr) {
         (void)snprintf(g->profile, sizeof g->profile, "%s", at + sizeof mark - 1);
         *at = '\0';
     } else if (told(g, NVML(n, attributes, h, &a))) {
@@ -374,7 +374,7 @@ static void mig_device_read(struct devices *d, struct gpu_snapshot *s,
 {
     struct nvml *n = &d->nvml;
     struct gpu_device *g = device_new(s, whole->report.index);
-    if (g == NULL) {
+    if (g == nullptr) {
         return;
     }
     g->report.mig_index = at;
@@ -386,7 +386,7 @@ static void mig_device_read(struct devices *d, struct gpu_snapshot *s,
         (void)snprintf(g->uuid, sizeof g->uuid, "unknown-%u:%u", whole->report.index, at);
         unwell(g, GPU_HEALTH_FAILED, "the driver does not report its UUID");
     }
-    _Static_assert(sizeof g->parent == sizeof whole->uuid, "copied whole");
+    static_assert(sizeof g->parent == sizeof whole->uuid, "copied whole");
     memcpy(g->parent, whole->uuid, sizeof g->parent);
     memcpy(g->pci, whole->pci, sizeof g->pci);
     g->has_minor = whole->has_minor;
@@ -417,8 +417,8 @@ static void mig_read(struct devices *d, struct gpu_snapshot *s, struct gpu_devic
         return;
     }
     for (unsigned i = 0; i < count && i < GPUS_MAX; i++) {
-        struct nvml_device *instance = NULL;
-        if (NVML(n, mig_by_index, h, i, &instance) == NVML_SUCCESS && instance != NULL) {
+        struct nvml_device *instance = nullptr;
+        if (NVML(n, mig_by_index, h, i, &instance) == NVML_SUCCESS && instance != nullptr) {
             mig_device_read(d, s, whole, i, instance);
         }
     }
@@ -430,10 +430,10 @@ static void whole_read(struct devices *d, struct gpu_snapshot *s, unsigned index
 {
     struct gpu_device *g = device_new(s, index);
     struct nvml_device *h = d->handles[index];
-    if (g == NULL) {
+    if (g == nullptr) {
         return;
     }
-    if (h == NULL) {
+    if (h == nullptr) {
         char text[32];
         unwell(g, GPU_HEALTH_FAILED, nvml_code_text(d->codes[index], text));
         uuid_default(g);
@@ -511,14 +511,14 @@ static void versions_read(struct nvml *n, struct gpu_snapshot *s)
 
 static void listen_begin(struct devices *d)
 {
-    d->set = NULL;
+    d->set = nullptr;
     if (NVML(&d->nvml, set_create, &d->set) != NVML_SUCCESS) {
-        d->set = NULL;
+        d->set = nullptr;
         return;
     }
     for (unsigned i = 0; i < d->count; i++) {
-        d->listened[i] = d->handles[i] != NULL && NVML(&d->nvml, set_register, d->handles[i],
-                                                       NVML_EVENT_XID, d->set) == NVML_SUCCESS;
+        d->listened[i] = d->handles[i] != nullptr && NVML(&d->nvml, set_register, d->handles[i],
+                                                          NVML_EVENT_XID, d->set) == NVML_SUCCESS;
     }
 }
 
@@ -548,10 +548,10 @@ struct status devices_begin(struct devices *d, const char *path, struct gpu_snap
     for (unsigned i = 0; i < d->count; i++) {
         d->listened[i] = false;
         d->uuids[i][0] = '\0';
-        d->handles[i] = NULL;
+        d->handles[i] = nullptr;
         d->codes[i] = NVML(&d->nvml, by_index, i, &d->handles[i]);
         if (d->codes[i] != NVML_SUCCESS) {
-            d->handles[i] = NULL;
+            d->handles[i] = nullptr;
         }
     }
     listen_begin(d);
@@ -560,7 +560,7 @@ struct status devices_begin(struct devices *d, const char *path, struct gpu_snap
 
 static bool listens(const struct devices *d)
 {
-    for (unsigned i = 0; d->set != NULL && d->nvml.set_wait != NULL && i < d->count; i++) {
+    for (unsigned i = 0; d->set != nullptr && d->nvml.set_wait != nullptr && i < d->count; i++) {
         if (d->listened[i]) {
             return true;
         }
@@ -599,7 +599,7 @@ bool devices_listen(struct devices *d, uint32_t wait_ms, bool *waited)
         return false;
     }
     for (unsigned i = 0; i < d->count; i++) {
-        if (d->handles[i] == event.device && event.device != NULL && d->uuids[i][0] != '\0') {
+        if (d->handles[i] == event.device && event.device != nullptr && d->uuids[i][0] != '\0') {
             event_record(d, i, &event);
             return true;
         }
@@ -610,9 +610,9 @@ bool devices_listen(struct devices *d, uint32_t wait_ms, bool *waited)
 void devices_end(struct devices *d)
 {
     if (d->begun) {
-        if (d->set != NULL) {
+        if (d->set != nullptr) {
             (void)NVML(&d->nvml, set_free, d->set);
-            d->set = NULL;
+            d->set = nullptr;
         }
         (void)NVML(&d->nvml, shutdown);
         d->begun = false;

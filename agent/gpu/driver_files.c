@@ -62,7 +62,7 @@ static struct status file_add(struct search *s, const char *directory, const cha
 static bool has_version(const char *name, const char *version)
 {
     const char *ending = strstr(name, ".so.");
-    return ending != NULL && strcmp(ending + strlen(".so."), version) == 0;
+    return ending != nullptr && strcmp(ending + strlen(".so."), version) == 0;
 }
 
 static bool is_library(const struct search *s, const char *name)
@@ -78,12 +78,12 @@ static bool is_library(const struct search *s, const char *name)
 static struct status libraries_add(struct search *s, const char *directory)
 {
     DIR *list = opendir(directory);
-    if (list == NULL) {
+    if (list == nullptr) {
         return status_ok();
     }
     struct status status = status_ok();
     const struct dirent *e;
-    while (status_is_ok(status) && (e = readdir(list)) != NULL) {
+    while (status_is_ok(status) && (e = readdir(list)) != nullptr) {
         if (is_library(s, e->d_name)) {
             status = file_add(s, directory, e->d_name, "/usr/lib");
             s->has_libcuda = s->has_libcuda || fnmatch("libcuda.so.*", e->d_name, 0) == 0;

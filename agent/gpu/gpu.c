@@ -161,7 +161,7 @@ static void worker_modprobe(struct worker *w)
 static bool worker_session(struct worker *w)
 {
     worker_begin(w);
-    struct status s = devices_begin(&w->devices, w->path[0] != '\0' ? w->path : NULL, &w->work);
+    struct status s = devices_begin(&w->devices, w->path[0] != '\0' ? w->path : nullptr, &w->work);
     bool on = status_is_ok(s);
     while (on) {
         worker_modprobe(w);
@@ -193,7 +193,7 @@ static void *worker_run(void *data)
     (void)pthread_cond_broadcast(&w->wake);
     (void)pthread_mutex_unlock(&w->lock);
     worker_leave(w);
-    return NULL;
+    return nullptr;
 }
 
 /* The owner's: true once the thread is at its end, false when the driver holds it up too long. */
@@ -216,13 +216,13 @@ static bool worker_stop(struct worker *w)
 
 static struct status worker_open(struct gpu *g, const struct gpu_config *config, struct errmsg *msg)
 {
-    const char *path = config->library != NULL ? config->library : "";
+    const char *path = config->library != nullptr ? config->library : "";
     if (strlen(path) > GPU_PATH_BYTES_MAX) {
         return status_fail(msg, STATUS_LIMIT, "the path of NVML has more than %d bytes",
                            GPU_PATH_BYTES_MAX);
     }
     struct worker *w = mem_zalloc(1, sizeof *w);
-    if (w == NULL) {
+    if (w == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     (void)snprintf(w->path, sizeof w->path, "%s", path);
@@ -230,7 +230,7 @@ static struct status worker_open(struct gpu *g, const struct gpu_config *config,
     w->retry_ms = config->retry_ms != 0 ? config->retry_ms : GPU_RETRY_MS_DEFAULT;
     w->owners = 2;
     pthread_condattr_t attr;
-    CHECK(pthread_mutex_init(&w->lock, NULL) == 0 && pthread_condattr_init(&attr) == 0);
+    CHECK(pthread_mutex_init(&w->lock, nullptr) == 0 && pthread_condattr_init(&attr) == 0);
     CHECK(pthread_condattr_setclock(&attr, CLOCK_MONOTONIC) == 0);
     CHECK(pthread_cond_init(&w->wake, &attr) == 0);
     (void)pthread_condattr_destroy(&attr);
@@ -238,8 +238,8 @@ static struct status worker_open(struct gpu *g, const struct gpu_config *config,
     sigset_t all, before;
     (void)sigfillset(&all);
     (void)pthread_sigmask(SIG_SETMASK, &all, &before);
-    int rc = pthread_create(&g->thread, NULL, worker_run, w);
-    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
+    int rc = pthread_create(&g->thread, nullptr, worker_run, w);
+    (void)pthread_sigmask(SIG_SETMASK, &before, nullptr);
     if (rc != 0) {
         w->owners = 1;
         worker_leave(w);
@@ -278,7 +278,7 @@ static struct status simulate(struct gpu *g, const struct gpu_config *config, st
 struct status gpu_open(struct gpu **out, const struct gpu_config *config, struct errmsg *msg)
 {
     struct gpu *g = mem_zalloc(1, sizeof *g);
-    if (g == NULL) {
+    if (g == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     g->silent_ms = config->silent_ms != 0 ? config->silent_ms : GPU_SILENT_MS_DEFAULT;
@@ -303,13 +303,13 @@ struct status gpu_open(struct gpu **out, const struct gpu_config *config, struct
 
 void gpu_close(struct gpu *g)
 {
-    if (g == NULL) {
+    if (g == nullptr) {
         return;
     }
     struct worker *w = g->worker;
-    if (w != NULL) {
+    if (w != nullptr) {
         if (worker_stop(w)) {
-            (void)pthread_join(g->thread, NULL);
+            (void)pthread_join(g->thread, nullptr);
         } else {
             (void)pthread_detach(g->thread);
         }
@@ -382,7 +382,7 @@ bool gpu_poll(struct gpu *g, uint64_t now_us)
 {
     bool changed = !g->begun;
     g->begun = true;
-    if (g->worker != NULL) {
+    if (g->worker != nullptr) {
         changed = snapshot_take(g) || changed;
         changed = silence_watch(g, now_us) || changed;
     }
@@ -393,7 +393,7 @@ bool gpu_poll(struct gpu *g, uint64_t now_us)
 uint64_t gpu_refresh(struct gpu *g)
 {
     struct worker *w = g->worker;
-    if (w == NULL) {
+    if (w == nullptr) {
         return 0;
     }
     (void)pthread_mutex_lock(&w->lock);
@@ -440,5 +440,5 @@ const struct gpu_report *gpu_report_find(const struct gpu_inventory *i, const ch
             return &i->gpus[k];
         }
     }
-    return NULL;
+    return nullptr;
 }

@@ -20,68 +20,68 @@ struct row {
 #define AT(member) offsetof(struct gpu_report, member)
 
 static const struct row rows[] = {
-    {{"skep_gpu_memory_bytes", "Total GPU memory.", 1, NULL, 0},
+    {{"skep_gpu_memory_bytes", "Total GPU memory.", 1, nullptr, 0},
      AT(memory_bytes),
      true,
      false,
      GPU_KNOWS_MEMORY,
      1},
-    {{"skep_gpu_memory_used_bytes", "GPU memory used by all processes.", 1, NULL, 0},
+    {{"skep_gpu_memory_used_bytes", "GPU memory used by all processes.", 1, nullptr, 0},
      AT(memory_used_bytes),
      true,
      false,
      GPU_KNOWS_MEMORY,
      1},
-    {{"skep_gpu_busy_ratio", "GPU utilization.", 1, NULL, 0},
+    {{"skep_gpu_busy_ratio", "GPU utilization.", 1, nullptr, 0},
      AT(busy_percent),
      false,
      false,
      GPU_KNOWS_BUSY,
      100},
-    {{"skep_gpu_temperature_celsius", "GPU temperature.", 1, NULL, 0},
+    {{"skep_gpu_temperature_celsius", "GPU temperature.", 1, nullptr, 0},
      AT(temperature_c),
      false,
      false,
      GPU_KNOWS_TEMPERATURE,
      1},
-    {{"skep_gpu_power_watts", "GPU power draw.", 1, NULL, 0},
+    {{"skep_gpu_power_watts", "GPU power draw.", 1, nullptr, 0},
      AT(power_mw),
      false,
      false,
      GPU_KNOWS_POWER,
      1000},
-    {{"skep_gpu_processes", "Compute processes on the GPU.", 1, NULL, 0},
+    {{"skep_gpu_processes", "Compute processes on the GPU.", 1, nullptr, 0},
      AT(processes),
      false,
      false,
      GPU_KNOWS_PROCESSES,
      1},
-    {{"skep_gpu_ecc_uncorrected_total", "Uncorrected ECC errors since the driver loaded.", 1, NULL,
-      0},
+    {{"skep_gpu_ecc_uncorrected_total", "Uncorrected ECC errors since the driver loaded.", 1,
+      nullptr, 0},
      AT(ecc_uncorrected),
      true,
      true,
      GPU_KNOWS_ECC,
      1},
-    {{"skep_gpu_rows_remapped", "Remapped memory rows.", 1, NULL, 0},
+    {{"skep_gpu_rows_remapped", "Remapped memory rows.", 1, nullptr, 0},
      AT(rows_remapped),
      false,
      false,
      GPU_KNOWS_ROWS,
      1},
-    {{"skep_gpu_pages_retired", "Retired memory pages.", 1, NULL, 0},
+    {{"skep_gpu_pages_retired", "Retired memory pages.", 1, nullptr, 0},
      AT(pages_retired),
      false,
      false,
      GPU_KNOWS_PAGES,
      1},
-    {{"skep_gpu_xid_errors_total", "Xid errors since the agent started.", 1, NULL, 0},
+    {{"skep_gpu_xid_errors_total", "Xid errors since the agent started.", 1, nullptr, 0},
      AT(xid_count),
      true,
      true,
      GPU_KNOWS_XID,
      1},
-    {{"skep_gpu_health", "0: healthy, 1: degraded, 2: failed.", 1, NULL, 0},
+    {{"skep_gpu_health", "0: healthy, 1: degraded, 2: failed.", 1, nullptr, 0},
      AT(health),
      false,
      false,
@@ -93,21 +93,21 @@ enum { ROWS_COUNT = countof(rows) };
 static const struct metric_def info_def = {
     "skep_gpu_info",
     "Always 1; labels describe the GPU." /* by model, pci, parent, mig_profile, simulated */, 1,
-    NULL, 0};
+    nullptr, 0};
 static const struct metric_def dirty_def = {
-    "skep_gpu_dirty", "1 while leftover state makes the GPU unusable.", 1, NULL, 0};
+    "skep_gpu_dirty", "1 while leftover state makes the GPU unusable.", 1, nullptr, 0};
 static const struct metric_def reserved_def = {
     "skep_gpu_holder_reserved_ratio",
     "The part of the GPU that the function's instances reserve." /* by namespace, function */, 1,
-    NULL, 0};
+    nullptr, 0};
 static const struct metric_def busy_def = {
     "skep_gpu_holder_busy_ratio",
-    "GPU utilization, divided equally among its instances." /* by namespace, function */, 1, NULL,
-    0};
+    "GPU utilization, divided equally among its instances." /* by namespace, function */, 1,
+    nullptr, 0};
 static const struct metric_def state_def = {
-    "skep_gpu_state", "1 for GPU discovery's current state." /* by state */, 1, NULL, 0};
+    "skep_gpu_state", "1 for GPU discovery's current state." /* by state */, 1, nullptr, 0};
 static const struct metric_def count_def = {"skep_gpu_devices",
-                                            "GPUs found, including MIG instances.", 1, NULL, 0};
+                                            "GPUs found, including MIG instances.", 1, nullptr, 0};
 
 /* The instances of one function on one device. */
 struct holder {
@@ -131,7 +131,7 @@ struct gpu_metrics {
 struct status gpu_metrics_open(struct gpu_metrics **out, struct metrics *registry)
 {
     struct gpu_metrics *m = mem_zalloc(1, sizeof *m);
-    if (m == NULL) {
+    if (m == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     m->registry = registry;
@@ -196,7 +196,7 @@ static void device_set(struct gpu_metrics *m, const struct gpu_report *g)
         m->counters[m->counters_count++] = c;
     }
     gauge_make(m, &dirty_def, METRIC_LABELS({"gpu", g->uuid}),
-               g->dirty != NULL && g->dirty[0] != '\0' ? 1 : 0);
+               g->dirty != nullptr && g->dirty[0] != '\0' ? 1 : 0);
     gauge_make(m, &info_def,
                METRIC_LABELS({"gpu", g->uuid}, {"model", g->model}, {"pci", g->pci},
                              {"parent", g->parent}, {"mig_profile", g->profile},
@@ -232,10 +232,10 @@ void gpu_metrics_set(struct gpu_metrics *m, const struct gpu_inventory *gpu)
 void gpu_metrics_holders_begin(struct gpu_metrics *m)
 {
     for (const struct holder *h = m->holders; h < m->holders + m->holders_count; h++) {
-        if (h->reserved != NULL) {
+        if (h->reserved != nullptr) {
             metrics_remove_gauge(m->registry, h->reserved);
         }
-        if (h->busy != NULL) {
+        if (h->busy != nullptr) {
             metrics_remove_gauge(m->registry, h->busy);
         }
     }
@@ -254,7 +254,7 @@ static struct holder *holder_get(struct gpu_metrics *m, size_t device, const cha
         }
     }
     if (m->holders_count == GPU_HOLDERS_MAX) {
-        return NULL;
+        return nullptr;
     }
     m->holders[m->holders_count] = wanted;
     return &m->holders[m->holders_count++];
@@ -274,7 +274,7 @@ void gpu_metrics_holders_add(struct gpu_metrics *m, const struct gpu_inventory *
         }
         m->instances[device]++;
         struct holder *h = holder_get(m, device, r->function);
-        if (h != NULL) {
+        if (h != nullptr) {
             h->instances++;
             h->millis += r->gpu_share_millis != 0 ? r->gpu_share_millis : 1000;
         }

@@ -14,7 +14,7 @@ struct status inject_path_add(struct arena *a, struct cdi_path *list, size_t *co
 {
     path.outside = arena_text(a, path.outside, strlen(path.outside));
     path.inside = arena_text(a, path.inside, strlen(path.inside));
-    if (path.outside == NULL || path.inside == NULL) {
+    if (path.outside == nullptr || path.inside == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     list[(*count)++] = path;
@@ -28,7 +28,7 @@ const struct cdi_path *inject_path_find(const struct cdi_path *list, size_t coun
             return &list[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct injection {
@@ -60,7 +60,7 @@ static const struct cdi_device *device_named(const struct cdi_spec *spec, const 
             return &spec->devices[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool edits_minor(const struct cdi_edits *edits, unsigned *minor)
@@ -102,9 +102,10 @@ static struct status device_find(const struct cdi_spec *spec, const struct gpu_w
                                  const struct cdi_device **out, struct errmsg *why)
 {
     const struct cdi_device *d = device_named(spec, w->uuid);
-    if (d == NULL) {
+    if (d == nullptr) {
         d = device_named(spec, w->index);
-        if (d == NULL || (w->mig && has_mig_uuids(spec)) || (!w->has_minor && has_uuid(spec, d))) {
+        if (d == nullptr || (w->mig && has_mig_uuids(spec)) ||
+            (!w->has_minor && has_uuid(spec, d))) {
             return status_fail(why, STATUS_NOT_FOUND, "it does not list %.95s", w->uuid);
         }
     }
@@ -115,8 +116,9 @@ static struct status device_find(const struct cdi_spec *spec, const struct gpu_w
 static struct status nodes_check(const struct cdi_edits *edits, const struct gpu_wanted *w,
                                  struct errmsg *why)
 {
-    const struct cdi_path *other = w->has_minor ? inject_nodes_find_other(edits, w->minor) : NULL;
-    if (other != NULL) {
+    const struct cdi_path *other =
+        w->has_minor ? inject_nodes_find_other(edits, w->minor) : nullptr;
+    if (other != nullptr) {
         return status_fail(why, STATUS_CONFLICT,
                            "the driver has GPU %s at /dev/nvidia%u, but the file binds %s to %s",
                            w->index, w->minor, other->outside, other->inside);
@@ -153,7 +155,7 @@ static struct status entry_add(struct injection *in, size_t file, const struct c
         return status_ok();
     }
     in->used[file] = true;
-    in->first_used = in->first_used != NULL ? in->first_used : spec->name;
+    in->first_used = in->first_used != nullptr ? in->first_used : spec->name;
     return edits_add(in, &spec->edits, msg);
 }
 
@@ -164,13 +166,13 @@ static struct status device_add(struct injection *in, const struct gpu_wanted *w
 {
     const size_t count = in->files.count;
     struct errmsg stale = {""};
-    const char *stale_file = NULL;
+    const char *stale_file = nullptr;
     bool conflicts = false;
     for (size_t turn = 2 * count; turn-- > 0;) {
         const struct cdi_spec *spec = &in->files.specs[turn % count];
-        const struct cdi_device *d = NULL;
+        const struct cdi_device *d = nullptr;
         struct errmsg why = {""};
-        if ((device_named(spec, w->uuid) != NULL) != (turn >= count)) {
+        if ((device_named(spec, w->uuid) != nullptr) != (turn >= count)) {
             continue;
         }
         const struct status s = device_match(spec, w, &d, &why);
@@ -184,7 +186,7 @@ static struct status device_add(struct injection *in, const struct gpu_wanted *w
         }
     }
     /* An unreadable file explains a missing entry better than another file's lack of it. */
-    if (stale_file != NULL && (conflicts || in->skipped->text[0] == '\0')) {
+    if (stale_file != nullptr && (conflicts || in->skipped->text[0] == '\0')) {
         stale_note(in, stale_file, stale.text);
     }
     return status_of(STATUS_NOT_FOUND);
@@ -196,7 +198,7 @@ static struct status node_add(struct injection *in, const char *name, struct err
 {
     char outside[PATH_MAX], inside[64];
     (void)snprintf(outside, sizeof outside, "%s/%s",
-                   in->sources->dev != NULL ? in->sources->dev : "/dev", name);
+                   in->sources->dev != nullptr ? in->sources->dev : "/dev", name);
     (void)snprintf(inside, sizeof inside, "/dev/%s", name);
     struct cdi_path node = {outside, inside};
     return edits_add(in, &(struct cdi_edits){.nodes = &node, .nodes_count = 1}, msg);
@@ -242,13 +244,13 @@ static struct status files_collect(struct injection *in, bool *replaces, struct 
 {
     struct gpu_edits *e = &in->result;
     const char *missing = inject_mounts_find_missing(&e->edits);
-    if (missing != NULL) {
+    if (missing != nullptr) {
         char why[CDI_TEXT_BYTES_MAX + 32];
         (void)snprintf(why, sizeof why, "the node lacks %s", missing);
         stale_note(in, in->first_used, why);
         e->edits.mounts_count = 0;
     }
-    if (missing != NULL || in->first_used == NULL) {
+    if (missing != nullptr || in->first_used == nullptr) {
         *replaces = true;
         TRY(driver_files_add(in->sources->driver, &e->arena, &e->edits, msg));
     }

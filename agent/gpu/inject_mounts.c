@@ -22,7 +22,7 @@ enum { LINK_DEPTH_MAX = 8 };
 static bool is_library(const char *path)
 {
     const char *name = cdi_base_name(path), *dot = strrchr(name, '.');
-    return strstr(name, ".so.") != NULL || (dot != NULL && strcmp(dot, ".so") == 0);
+    return strstr(name, ".so.") != nullptr || (dot != nullptr && strcmp(dot, ".so") == 0);
 }
 
 /* Returns the cell's directory for a library or a program, and NULL for any other file. */
@@ -31,8 +31,9 @@ static const char *directory_of(const char *inside)
     if (is_library(inside)) {
         return CELL_DRIVER_LIBRARIES;
     }
-    const bool is_program = strstr(inside, "/bin/") != NULL || strstr(inside, "/sbin/") != NULL;
-    return is_program ? CELL_DRIVER_PROGRAMS : NULL;
+    const bool is_program =
+        strstr(inside, "/bin/") != nullptr || strstr(inside, "/sbin/") != nullptr;
+    return is_program ? CELL_DRIVER_PROGRAMS : nullptr;
 }
 
 const char *inject_mounts_find_missing(const struct cdi_edits *edits)
@@ -40,12 +41,12 @@ const char *inject_mounts_find_missing(const struct cdi_edits *edits)
     for (size_t i = 0; i < edits->mounts_count; i++) {
         const struct cdi_path *m = &edits->mounts[i];
         struct stat st;
-        if (directory_of(m->inside) != NULL &&
+        if (directory_of(m->inside) != nullptr &&
             (stat(m->outside, &st) != 0 || !S_ISREG(st.st_mode))) {
             return m->outside;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Reads the library's DT_SONAME, which may be empty. Returns false for a 32-bit library, which
@@ -58,7 +59,7 @@ static bool library_read(const char *path, char name[static SONAME_BYTES])
     if (fd < 0 || fstat(fd, &st) != 0 || st.st_size < EI_NIDENT) {
         return true;
     }
-    uint8_t *bytes = mmap(NULL, (size_t)st.st_size, PROT_READ, MAP_PRIVATE, fd, 0);
+    uint8_t *bytes = mmap(nullptr, (size_t)st.st_size, PROT_READ, MAP_PRIVATE, fd, 0);
     if (bytes == MAP_FAILED) {
         return true;
     }
@@ -86,7 +87,7 @@ static bool is_reserved(const char *path)
  * may keep its socket in a directory that only its own user can search. */
 static bool is_reachable(const char *source)
 {
-    for (const char *at = strchr(source + 1, '/'); at != NULL; at = strchr(at + 1, '/')) {
+    for (const char *at = strchr(source + 1, '/'); at != nullptr; at = strchr(at + 1, '/')) {
         char directory[PATH_MAX];
         struct stat st;
         (void)snprintf(directory, sizeof directory, "%.*s", (int)(at - source), source);
@@ -109,7 +110,7 @@ static const struct cdi_path *link_find(const struct gpu_edits *e, const char *d
             return link;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Links DIRECTORY/name to the target, unless that name is taken. */
@@ -117,7 +118,7 @@ static struct status link_add(struct gpu_edits *e, const char *directory, const 
                               const char *target)
 {
     char path[PATH_MAX];
-    if (link_find(e, directory, name) != NULL) {
+    if (link_find(e, directory, name) != nullptr) {
         return status_ok();
     }
     if (e->links_count == CELL_DRIVER_LINKS_MAX) {
@@ -150,7 +151,7 @@ static struct status library_links_add(struct gpu_edits *e, const char *name, co
     if (soname[0] != '\0') {
         TRY(link_add(e, CELL_DRIVER_LIBRARIES, soname, target));
     }
-    if (version == NULL) {
+    if (version == nullptr) {
         return status_ok();
     }
     (void)snprintf(short_name, sizeof short_name, "%.*s.so", (int)(version - name), name);
@@ -170,16 +171,16 @@ static const char *target_find(const struct gpu_edits *e, const char *directory,
 {
     for (size_t depth = 0; depth < LINK_DEPTH_MAX; depth++) {
         const struct cdi_path *link = link_find(e, directory, cdi_base_name(name));
-        if (link != NULL) {
+        if (link != nullptr) {
             return link->outside;
         }
         link = inject_path_find(e->edits.links, e->edits.links_count, name);
-        if (link == NULL) {
-            return NULL;
+        if (link == nullptr) {
+            return nullptr;
         }
         name = link->outside;
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct status cdi_links_add(struct gpu_edits *e)
@@ -187,8 +188,9 @@ static struct status cdi_links_add(struct gpu_edits *e)
     for (size_t i = 0; i < e->edits.links_count; i++) {
         const struct cdi_path *link = &e->edits.links[i];
         const char *directory = directory_of(link->inside);
-        const char *target = directory != NULL ? target_find(e, directory, link->outside) : NULL;
-        if (target != NULL) {
+        const char *target =
+            directory != nullptr ? target_find(e, directory, link->outside) : nullptr;
+        if (target != nullptr) {
             TRY(link_add(e, directory, cdi_base_name(link->inside), target));
         }
     }
@@ -214,10 +216,10 @@ static struct status mount_place(struct gpu_edits *e, struct cdi_path m)
     char real[PATH_MAX], target[PATH_MAX], soname[SONAME_BYTES] = "";
     const char *name = cdi_base_name(m.inside);
     const bool library = is_library(m.inside);
-    const bool is_other = directory_of(m.inside) == NULL;
+    const bool is_other = directory_of(m.inside) == nullptr;
     (void)snprintf(target, sizeof target, CELL_DRIVER_FILES "%s", m.inside);
     /* A daemon's socket exists only while the daemon runs. */
-    if (realpath(m.outside, real) == NULL || !is_reachable(real) || overlaps(e, target) ||
+    if (realpath(m.outside, real) == nullptr || !is_reachable(real) || overlaps(e, target) ||
         (is_other && is_reserved(m.inside)) || (library && !library_read(real, soname))) {
         e->left_out++;
         return status_ok();
@@ -237,19 +239,19 @@ static struct status mount_place(struct gpu_edits *e, struct cdi_path m)
 static const char *libcuda_find(const struct gpu_edits *e)
 {
     const struct cdi_path *link = link_find(e, CELL_DRIVER_LIBRARIES, "libcuda.so.1");
-    for (size_t i = 0; link != NULL && i < e->edits.mounts_count; i++) {
+    for (size_t i = 0; link != nullptr && i < e->edits.mounts_count; i++) {
         if (strcmp(e->edits.mounts[i].inside, link->outside) == 0) {
             return e->edits.mounts[i].outside;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct status inject_mounts_place(struct gpu_edits *e)
 {
     const size_t count = e->edits.mounts_count;
     e->links = arena_zalloc(&e->arena, CELL_DRIVER_LINKS_MAX, sizeof *e->links);
-    if (e->links == NULL) {
+    if (e->links == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     /* Each entry gives at most one mount, so the list can be rewritten in place. */

@@ -28,7 +28,7 @@ bool inject_node_minor(const char *path, unsigned *minor)
     if (digits == 0 || digits > 9 || number[digits] != '\0') {
         return false;
     }
-    *minor = (unsigned)strtoul(number, NULL, 10);
+    *minor = (unsigned)strtoul(number, nullptr, 10);
     return true;
 }
 
@@ -51,7 +51,7 @@ const struct cdi_path *inject_nodes_find_other(const struct cdi_edits *edits, un
             return &edits->nodes[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* These nodes serve displays and profilers, and are often missing after a boot. */
@@ -76,7 +76,7 @@ static struct status node_check(const struct cdi_path *node, char real[static PA
                                 struct errmsg *msg)
 {
     struct stat st;
-    if (realpath(node->outside, real) == NULL || stat(real, &st) != 0) {
+    if (realpath(node->outside, real) == nullptr || stat(real, &st) != 0) {
         return status_fail(msg, STATUS_NOT_FOUND, "%.180s: %s; fix: run %s", node->outside,
                            strerror(errno),
                            starts_with(node->inside, "/dev/nvidia-caps/")
@@ -114,8 +114,8 @@ struct status inject_nodes_place(struct gpu_edits *e, struct errmsg *msg)
     for (size_t i = 0; i < e->edits.links_count && count < CDI_NODES_MAX; i++) {
         const struct cdi_path *link = &e->edits.links[i];
         const struct cdi_path *target = inject_path_find(nodes, count, link->outside);
-        if (target != NULL && starts_with(link->inside, "/dev/") &&
-            inject_path_find(nodes, count, link->inside) == NULL) {
+        if (target != nullptr && starts_with(link->inside, "/dev/") &&
+            inject_path_find(nodes, count, link->inside) == nullptr) {
             nodes[count++] = (struct cdi_path){target->outside, link->inside};
         }
     }

@@ -26,7 +26,7 @@ static void symbols_find(struct nvml *n)
 {
     for (size_t i = 0; i < countof(symbols); i++) {
         void *found = dlsym(n->library, symbols[i].name);
-        if (found == NULL && symbols[i].before != NULL) {
+        if (found == nullptr && symbols[i].before != nullptr) {
             found = dlsym(n->library, symbols[i].before);
         }
         /* POSIX makes this legal where ISO C does not. */
@@ -36,34 +36,35 @@ static void symbols_find(struct nvml *n)
 
 static void functions_forget(struct nvml *n)
 {
-#define NVML_FORGET(member, symbol, before, arguments) n->member = NULL;
+#define NVML_FORGET(member, symbol, before, arguments) n->member = nullptr;
     NVML_FUNCTIONS(NVML_FORGET)
 #undef NVML_FORGET
-    n->library = NULL;
+    n->library = nullptr;
 }
 
 struct status nvml_open(struct nvml *n, const char *path, struct errmsg *msg)
 {
     functions_forget(n);
     nvml_begin(n);
-    n->library = dlopen(path != NULL ? path : NVML_LIBRARY, RTLD_NOW | RTLD_LOCAL);
+    n->library = dlopen(path != nullptr ? path : NVML_LIBRARY, RTLD_NOW | RTLD_LOCAL);
     (void)nvml_end(n, 0);
-    if (n->library == NULL) {
+    if (n->library == nullptr) {
         const char *why = dlerror();
-        return status_fail(msg, STATUS_NOT_FOUND, "%s", why != NULL ? why : "cannot be loaded");
+        return status_fail(msg, STATUS_NOT_FOUND, "%s", why != nullptr ? why : "cannot be loaded");
     }
     symbols_find(n);
-    if (n->init == NULL || n->shutdown == NULL || n->count == NULL || n->by_index == NULL) {
+    if (n->init == nullptr || n->shutdown == nullptr || n->count == nullptr ||
+        n->by_index == nullptr) {
         nvml_close(n);
         return status_fail(msg, STATUS_UNSUPPORTED, "%s is too old, or is not NVML",
-                           path != NULL ? path : NVML_LIBRARY);
+                           path != nullptr ? path : NVML_LIBRARY);
     }
     return status_ok();
 }
 
 void nvml_close(struct nvml *n)
 {
-    if (n->library != NULL) {
+    if (n->library != nullptr) {
         nvml_begin(n);
         (void)dlclose(n->library);
         (void)nvml_end(n, 0);
@@ -73,8 +74,8 @@ void nvml_close(struct nvml *n)
 
 void nvml_directory(const struct nvml *n, char out[static PATH_MAX])
 {
-    const struct link_map *map = NULL;
-    if (dlinfo(n->library, RTLD_DI_LINKMAP, &map) != 0 || realpath(map->l_name, out) == NULL) {
+    const struct link_map *map = nullptr;
+    if (dlinfo(n->library, RTLD_DI_LINKMAP, &map) != 0 || realpath(map->l_name, out) == nullptr) {
         out[0] = '\0';
         return;
     }

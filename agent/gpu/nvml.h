@@ -104,30 +104,30 @@ enum nvml_recovery {
 
 /* F(member, symbol, older symbol or NULL, arguments): all functions that are called. */
 #define NVML_FUNCTIONS(F)                                                                          \
-    F(init, "nvmlInit_v2", NULL, (void))                                                           \
-    F(shutdown, "nvmlShutdown", NULL, (void))                                                      \
-    F(driver_version, "nvmlSystemGetDriverVersion", NULL, (char *, unsigned))                      \
+    F(init, "nvmlInit_v2", nullptr, (void))                                                        \
+    F(shutdown, "nvmlShutdown", nullptr, (void))                                                   \
+    F(driver_version, "nvmlSystemGetDriverVersion", nullptr, (char *, unsigned))                   \
     F(cuda_version, "nvmlSystemGetCudaDriverVersion_v2", "nvmlSystemGetCudaDriverVersion",         \
       (int *))                                                                                     \
-    F(count, "nvmlDeviceGetCount_v2", NULL, (unsigned *))                                          \
-    F(by_index, "nvmlDeviceGetHandleByIndex_v2", NULL, (unsigned, struct nvml_device **))          \
-    F(uuid, "nvmlDeviceGetUUID", NULL, (struct nvml_device *, char *, unsigned))                   \
-    F(name, "nvmlDeviceGetName", NULL, (struct nvml_device *, char *, unsigned))                   \
-    F(pci, "nvmlDeviceGetPciInfo_v3", NULL, (struct nvml_device *, struct nvml_pci *))             \
-    F(memory_v2, "nvmlDeviceGetMemoryInfo_v2", NULL,                                               \
+    F(count, "nvmlDeviceGetCount_v2", nullptr, (unsigned *))                                       \
+    F(by_index, "nvmlDeviceGetHandleByIndex_v2", nullptr, (unsigned, struct nvml_device **))       \
+    F(uuid, "nvmlDeviceGetUUID", nullptr, (struct nvml_device *, char *, unsigned))                \
+    F(name, "nvmlDeviceGetName", nullptr, (struct nvml_device *, char *, unsigned))                \
+    F(pci, "nvmlDeviceGetPciInfo_v3", nullptr, (struct nvml_device *, struct nvml_pci *))          \
+    F(memory_v2, "nvmlDeviceGetMemoryInfo_v2", nullptr,                                            \
       (struct nvml_device *, struct nvml_memory_v2 *))                                             \
-    F(memory, "nvmlDeviceGetMemoryInfo", NULL, (struct nvml_device *, struct nvml_memory *))       \
-    F(utilization, "nvmlDeviceGetUtilizationRates", NULL,                                          \
+    F(memory, "nvmlDeviceGetMemoryInfo", nullptr, (struct nvml_device *, struct nvml_memory *))    \
+    F(utilization, "nvmlDeviceGetUtilizationRates", nullptr,                                       \
       (struct nvml_device *, struct nvml_utilization *))                                           \
-    F(temperature, "nvmlDeviceGetTemperature", NULL, (struct nvml_device *, int, unsigned *))      \
-    F(power, "nvmlDeviceGetPowerUsage", NULL, (struct nvml_device *, unsigned *))                  \
-    F(ecc_errors, "nvmlDeviceGetTotalEccErrors", NULL,                                             \
+    F(temperature, "nvmlDeviceGetTemperature", nullptr, (struct nvml_device *, int, unsigned *))   \
+    F(power, "nvmlDeviceGetPowerUsage", nullptr, (struct nvml_device *, unsigned *))               \
+    F(ecc_errors, "nvmlDeviceGetTotalEccErrors", nullptr,                                          \
       (struct nvml_device *, int, int, unsigned long long *))                                      \
-    F(retired_pages, "nvmlDeviceGetRetiredPages", NULL,                                            \
+    F(retired_pages, "nvmlDeviceGetRetiredPages", nullptr,                                         \
       (struct nvml_device *, int, unsigned *, unsigned long long *))                               \
-    F(retired_pending, "nvmlDeviceGetRetiredPagesPendingStatus", NULL,                             \
+    F(retired_pending, "nvmlDeviceGetRetiredPagesPendingStatus", nullptr,                          \
       (struct nvml_device *, int *))                                                               \
-    F(remapped_rows, "nvmlDeviceGetRemappedRows", NULL,                                            \
+    F(remapped_rows, "nvmlDeviceGetRemappedRows", nullptr,                                         \
       (struct nvml_device *, unsigned *, unsigned *, unsigned *, unsigned *))                      \
     F(processes, "nvmlDeviceGetComputeRunningProcesses_v3",                                        \
       "nvmlDeviceGetComputeRunningProcesses_v2",                                                   \
@@ -135,21 +135,23 @@ enum nvml_recovery {
     F(graphics, "nvmlDeviceGetGraphicsRunningProcesses_v3",                                        \
       "nvmlDeviceGetGraphicsRunningProcesses_v2",                                                  \
       (struct nvml_device *, unsigned *, struct nvml_process *))                                   \
-    F(minor, "nvmlDeviceGetMinorNumber", NULL, (struct nvml_device *, unsigned *))                 \
-    F(mig_mode, "nvmlDeviceGetMigMode", NULL, (struct nvml_device *, unsigned *, unsigned *))      \
-    F(mig_count_max, "nvmlDeviceGetMaxMigDeviceCount", NULL, (struct nvml_device *, unsigned *))   \
-    F(mig_by_index, "nvmlDeviceGetMigDeviceHandleByIndex", NULL,                                   \
+    F(minor, "nvmlDeviceGetMinorNumber", nullptr, (struct nvml_device *, unsigned *))              \
+    F(mig_mode, "nvmlDeviceGetMigMode", nullptr, (struct nvml_device *, unsigned *, unsigned *))   \
+    F(mig_count_max, "nvmlDeviceGetMaxMigDeviceCount", nullptr,                                    \
+      (struct nvml_device *, unsigned *))                                                          \
+    F(mig_by_index, "nvmlDeviceGetMigDeviceHandleByIndex", nullptr,                                \
       (struct nvml_device *, unsigned, struct nvml_device **))                                     \
-    F(gpu_instance, "nvmlDeviceGetGpuInstanceId", NULL, (struct nvml_device *, unsigned *))        \
-    F(attributes, "nvmlDeviceGetAttributes_v2", NULL,                                              \
+    F(gpu_instance, "nvmlDeviceGetGpuInstanceId", nullptr, (struct nvml_device *, unsigned *))     \
+    F(attributes, "nvmlDeviceGetAttributes_v2", nullptr,                                           \
       (struct nvml_device *, struct nvml_attributes *))                                            \
-    F(fields, "nvmlDeviceGetFieldValues", NULL, (struct nvml_device *, int, struct nvml_field *))  \
-    F(set_create, "nvmlEventSetCreate", NULL, (struct nvml_set **))                                \
-    F(set_register, "nvmlDeviceRegisterEvents", NULL,                                              \
+    F(fields, "nvmlDeviceGetFieldValues", nullptr,                                                 \
+      (struct nvml_device *, int, struct nvml_field *))                                            \
+    F(set_create, "nvmlEventSetCreate", nullptr, (struct nvml_set **))                             \
+    F(set_register, "nvmlDeviceRegisterEvents", nullptr,                                           \
       (struct nvml_device *, unsigned long long, struct nvml_set *))                               \
     F(set_wait, "nvmlEventSetWait_v2", "nvmlEventSetWait",                                         \
       (struct nvml_set *, struct nvml_event *, unsigned))                                          \
-    F(set_free, "nvmlEventSetFree", NULL, (struct nvml_set *))
+    F(set_free, "nvmlEventSetFree", nullptr, (struct nvml_set *))
 
 struct nvml {
     void *library;
@@ -173,8 +175,8 @@ int nvml_end(struct nvml *n, int code);
 /* NVML(n, power, device, &mw): the code; FUNCTION_NOT_FOUND when the library has no such
  * function. */
 #define NVML(n, member, ...)                                                                       \
-    ((n)->member == NULL ? (int)NVML_FUNCTION_NOT_FOUND                                            \
-                         : (nvml_begin(n), nvml_end((n), (n)->member(__VA_ARGS__))))
+    ((n)->member == nullptr ? (int)NVML_FUNCTION_NOT_FOUND                                         \
+                            : (nvml_begin(n), nvml_end((n), (n)->member(__VA_ARGS__))))
 
 /* Returns for how long the running call has been running at that time; 0: no call runs. Any
  * thread. */

@@ -12,9 +12,9 @@ enum { CUDA_PARKS = 1300 };
 
 static long cuda_of(const struct gpu_inventory *i)
 {
-    char *dot = NULL;
+    char *dot = nullptr;
     long major = strtol(i->cuda, &dot, 10);
-    return major * 100 + (*dot == '.' ? strtol(dot + 1, NULL, 10) : 0);
+    return major * 100 + (*dot == '.' ? strtol(dot + 1, nullptr, 10) : 0);
 }
 
 static const struct gpu_report *report_of(const struct gpu_inventory *i, const char *uuid)
@@ -24,7 +24,7 @@ static const struct gpu_report *report_of(const struct gpu_inventory *i, const c
             return &i->gpus[k];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct status node_check(const struct gpu_inventory *i, size_t count, struct errmsg *msg)
@@ -49,15 +49,15 @@ struct status parked_write(const struct gpu_inventory *i, const struct text *gpu
                            char out[static PARKED_TEXT_BYTES], struct errmsg *msg)
 {
     size_t at = 0;
-    const struct gpu_report *first = NULL;
+    const struct gpu_report *first = nullptr;
     TRY(node_check(i, count, msg));
     for (size_t k = 0; k < count; k++) {
         const struct gpu_report *r = report_of(i, gpus[k].text);
-        if (r == NULL) {
+        if (r == nullptr) {
             return status_fail(msg, STATUS_UNAVAILABLE, "GPU %.95s: not a device of this node",
                                gpus[k].text);
         }
-        if (first == NULL) {
+        if (first == nullptr) {
             first = r;
             at =
                 (size_t)snprintf(out, PARKED_TEXT_BYTES, "%.24s" SEPARATOR "%.48s%s%.16s" SEPARATOR,
@@ -78,11 +78,11 @@ struct status parked_write(const struct gpu_inventory *i, const struct text *gpu
 static const char *uuids_of(const char *made)
 {
     const char *at = made;
-    for (int k = 0; k < 2 && at != NULL; k++) {
+    for (int k = 0; k < 2 && at != nullptr; k++) {
         at = strstr(at, SEPARATOR);
-        at = at != NULL ? at + strlen(SEPARATOR) : NULL;
+        at = at != nullptr ? at + strlen(SEPARATOR) : nullptr;
     }
-    return at != NULL ? at : "";
+    return at != nullptr ? at : "";
 }
 
 void parked_gpu(const char *made, size_t k, char out[static GPU_TEXT_BYTES])

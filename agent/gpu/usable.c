@@ -14,14 +14,14 @@ static struct usable_device *device_find(struct usable *u, const char *uuid)
             return &u->devices[k];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* NULL: the table is full of checks that hang. */
 static struct usable_device *device_get(struct usable *u, const char *uuid)
 {
     struct usable_device *d = device_find(u, uuid);
-    if (d == NULL && u->count < countof(u->devices)) {
+    if (d == nullptr && u->count < countof(u->devices)) {
         d = &u->devices[u->count++];
         *d = (struct usable_device){.state = USABLE_UNCHECKED};
         (void)snprintf(d->uuid, sizeof d->uuid, "%s", uuid);
@@ -45,7 +45,7 @@ static bool devices_follow(struct usable *u, const struct gpu_inventory *i, uint
     size_t kept = 0;
     for (size_t k = 0; k < u->count; k++) {
         struct usable_device *d = &u->devices[k];
-        const bool here = gpu_report_find(i, d->uuid) != NULL;
+        const bool here = gpu_report_find(i, d->uuid) != nullptr;
         d->free = false;
         if (setup != u->setup || !here) {
             changed = doubt(d) || changed;
@@ -63,11 +63,11 @@ static bool devices_follow(struct usable *u, const struct gpu_inventory *i, uint
 
 static void report_mark(struct gpu_report *r, const struct usable_device *d, bool free)
 {
-    if (d != NULL && d->state == USABLE_FAILED && r->health == GPU_HEALTH_OK) {
+    if (d != nullptr && d->state == USABLE_FAILED && r->health == GPU_HEALTH_OK) {
         r->health = GPU_HEALTH_FAILED;
         r->why = d->why;
         r->fix = d->fix;
-    } else if (free && (d == NULL || d->state == USABLE_UNCHECKED)) {
+    } else if (free && (d == nullptr || d->state == USABLE_UNCHECKED)) {
         r->dirty = NODE_CHECKS_CUDA_PENDING;
     }
 }
@@ -82,11 +82,11 @@ bool usable_read(struct usable *u, struct gpu_inventory *i, const struct clean *
             continue;
         }
         const struct gpu_report *parent = gpu_report_find(i, r->parent);
-        const uint64_t xids = r->xid_count + (parent != NULL ? parent->xid_count : 0);
+        const uint64_t xids = r->xid_count + (parent != nullptr ? parent->xid_count : 0);
         const bool free =
             r->health == GPU_HEALTH_OK && r->dirty[0] == '\0' && !clean_is_held(clean, r->uuid);
         struct usable_device *d = device_get(u, r->uuid);
-        if (d != NULL) {
+        if (d != nullptr) {
             const bool same = xids == d->xids && r->index == d->index &&
                               r->mig_index == d->mig_index && r->health == GPU_HEALTH_OK;
             changed = (!same && doubt(d)) || changed;
@@ -103,7 +103,7 @@ bool usable_read(struct usable *u, struct gpu_inventory *i, const struct clean *
 void usable_doubt(struct usable *u, const char *uuid)
 {
     struct usable_device *d = device_find(u, uuid);
-    if (d != NULL) {
+    if (d != nullptr) {
         (void)doubt(d);
     }
 }
@@ -111,15 +111,15 @@ void usable_doubt(struct usable *u, const char *uuid)
 /* The longest due comes first, so that retries cannot keep other devices from their first check. */
 const char *usable_take(struct usable *u, uint64_t now_us)
 {
-    struct usable_device *next = NULL;
+    struct usable_device *next = nullptr;
     for (struct usable_device *d = u->devices; d < u->devices + u->count; d++) {
         if (d->free && !d->running && d->state != USABLE_PASSED && d->due_us <= now_us &&
-            (next == NULL || d->due_us < next->due_us)) {
+            (next == nullptr || d->due_us < next->due_us)) {
             next = d;
         }
     }
-    if (next == NULL) {
-        return NULL;
+    if (next == nullptr) {
+        return nullptr;
     }
     next->running = true;
     next->outdated = false;
@@ -130,10 +130,10 @@ void usable_record(struct usable *u, const char *uuid, const char *why, const ch
                    uint64_t now_us)
 {
     struct usable_device *d = device_find(u, uuid);
-    if (d == NULL) {
+    if (d == nullptr) {
         return;
     }
-    if (why == NULL) {
+    if (why == nullptr) {
         d->state = d->outdated ? USABLE_UNCHECKED : USABLE_PASSED;
         d->retry_ms = 0;
         return;
@@ -149,7 +149,7 @@ void usable_record(struct usable *u, const char *uuid, const char *why, const ch
 void usable_release(struct usable *u, const char *uuid)
 {
     struct usable_device *d = device_find(u, uuid);
-    if (d != NULL) {
+    if (d != nullptr) {
         d->running = false;
     }
 }

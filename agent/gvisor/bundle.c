@@ -37,7 +37,7 @@ static struct status parent_open(int root_fd, const char *path, int *out, const 
 {
     AUTO_CLOSE int fd = fcntl(root_fd, F_DUPFD_CLOEXEC, 0);
     const char *at = path + 1;
-    for (const char *slash = strchr(at, '/'); slash != NULL; slash = strchr(at, '/')) {
+    for (const char *slash = strchr(at, '/'); slash != nullptr; slash = strchr(at, '/')) {
         char part[NAME_MAX + 1];
         if ((size_t)(slash - at) >= sizeof part) {
             return point_fail(msg, path, ENAMETOOLONG);
@@ -68,7 +68,7 @@ static struct status point_make(int root_fd, const char *path, enum entry_kind k
                                 const char *link, struct errmsg *msg)
 {
     AUTO_CLOSE int parent = -1;
-    const char *name = NULL;
+    const char *name = nullptr;
     if (root_fd < 0) {
         return status_ok();
     }
@@ -108,7 +108,7 @@ static void mount_add(struct config *c, const char *type, const char *source, co
     }
     json_t *mount = json_pack("{ss ss ss so}", "destination", target, "type", type, "source",
                               source, "options", list);
-    c->failed = c->failed || mount == NULL || json_array_append_new(c->mounts, mount) != 0;
+    c->failed = c->failed || mount == nullptr || json_array_append_new(c->mounts, mount) != 0;
 }
 
 static void bind_add(struct config *c, const char *source, const char *target)
@@ -127,13 +127,13 @@ static void tmpfs_add(struct config *c, const char *target, uint64_t bytes, bool
 /* Takes the list, and returns it with the texts appended. */
 static json_t *texts_append(json_t *list, char *const *texts, size_t count)
 {
-    bool failed = list == NULL;
+    bool failed = list == nullptr;
     for (size_t i = 0; i < count && !failed; i++) {
         failed = json_array_append_new(list, json_string(texts[i])) != 0;
     }
     if (failed) {
         json_decref(list);
-        return NULL;
+        return nullptr;
     }
     return list;
 }
@@ -150,7 +150,7 @@ static json_t *user_of(const struct cell_spec *spec)
     for (size_t i = 0; cell_has_users(spec) && i < spec->groups_count; i++) {
         if (json_array_append_new(groups, json_integer(spec->groups[i])) != 0) {
             json_decref(groups);
-            return NULL;
+            return nullptr;
         }
     }
     return json_pack("{sI sI so}", "uid", (json_int_t)identity_user(spec), "gid",
@@ -200,7 +200,7 @@ static json_t *mapping_of(uint32_t inside, uint32_t host, uint32_t count)
 /* The user namespace is that of identity.h. */
 static json_t *linux_of(const struct cell_spec *spec)
 {
-    const char *netns = spec->netns[0] != '\0' ? spec->netns : NULL;
+    const char *netns = spec->netns[0] != '\0' ? spec->netns : nullptr;
     const uint32_t id = spec->namespace_user;
     json_auto_t *namespaces =
         json_pack("[{ss} {ss ss*} {ss} {ss} {ss}]", "type", "pid", "type", "network", "path", netns,
@@ -213,7 +213,7 @@ static json_t *linux_of(const struct cell_spec *spec)
     return json_array_append_new(namespaces, json_pack("{ss}", "type", "user")) == 0
                ? json_pack("{sO sO sO}", "namespaces", namespaces, "uidMappings", map,
                            "gidMappings", map)
-               : NULL;
+               : nullptr;
 }
 
 static json_t *config_of(const struct cell_spec *spec, const char *root, const struct config *c)
@@ -229,13 +229,13 @@ static struct status config_put(const struct cell_spec *spec, const struct confi
 {
     char folder[CELL_STRING_BYTES_MAX];
     char root[CELL_STRING_BYTES_MAX + sizeof "/rootfs"];
-    if (getcwd(folder, sizeof folder) == NULL) {
+    if (getcwd(folder, sizeof folder) == nullptr) {
         return status_fail(msg, status_from_errno(errno), "step bundle: %s", strerror(errno));
     }
     (void)snprintf(root, sizeof root, "%s/rootfs", folder);
-    json_t *config = c->failed ? NULL : config_of(spec, root, c);
-    struct status s =
-        config == NULL ? status_of(STATUS_NOMEM) : buffer_append_json(out, config, JSON_INDENT(1));
+    json_t *config = c->failed ? nullptr : config_of(spec, root, c);
+    struct status s = config == nullptr ? status_of(STATUS_NOMEM)
+                                        : buffer_append_json(out, config, JSON_INDENT(1));
     json_decref(config);
     return status_is_ok(s)
                ? s
@@ -263,14 +263,14 @@ static struct status volume_put(int root_fd, const struct cell_mount *m, size_t 
 {
     char name[32], source[PATH_MAX], options[64];
     (void)snprintf(name, sizeof name, BUNDLE_VOLUME, index);
-    if ((mkdir(name, 0700) != 0 && errno != EEXIST) || realpath(name, source) == NULL) {
+    if ((mkdir(name, 0700) != 0 && errno != EEXIST) || realpath(name, source) == nullptr) {
         return point_fail(msg, name, errno);
     }
     (void)snprintf(options, sizeof options, "bind,%s,nosuid,nodev%s",
                    (m->volume & CELL_VOLUME_WRITE) != 0 ? "rw" : "ro",
                    m->volume == 0 || (m->volume & CELL_VOLUME_EXEC) != 0 ? "" : ",noexec");
     mount_add(c, "bind", source, m->target, options);
-    return point_make(root_fd, m->target, ENTRY_DIR, NULL, msg);
+    return point_make(root_fd, m->target, ENTRY_DIR, nullptr, msg);
 }
 
 /* The annotations tell runsc that nobody else changes these files, so that it caches them. */
@@ -278,7 +278,7 @@ static struct status overlay_put(int root_fd, const char *name, const char *targ
                                  struct config *c, struct errmsg *msg)
 {
     char source[PATH_MAX], key[64];
-    if ((mkdir(name, 0700) != 0 && errno != EEXIST) || realpath(name, source) == NULL) {
+    if ((mkdir(name, 0700) != 0 && errno != EEXIST) || realpath(name, source) == nullptr) {
         return point_fail(msg, name, errno);
     }
     const char *const hints[][2] = {{"source", source}, {"type", "bind"}, {"share", "container"}};
@@ -288,7 +288,7 @@ static struct status overlay_put(int root_fd, const char *name, const char *targ
             c->failed || json_object_set_new(c->annotations, key, json_string(hints[i][1])) != 0;
     }
     mount_add(c, "bind", source, target, "bind,rw,nosuid,nodev");
-    return point_make(root_fd, target, ENTRY_DIR, NULL, msg);
+    return point_make(root_fd, target, ENTRY_DIR, nullptr, msg);
 }
 
 static struct status mounts_put(int root_fd, const struct cell_spec *spec, struct config *c,
@@ -308,7 +308,7 @@ static struct status mounts_put(int root_fd, const struct cell_spec *spec, struc
         if (stat(m->source, &st) != 0) {
             return point_fail(msg, m->source, errno);
         }
-        TRY(point_make(root_fd, m->target, S_ISDIR(st.st_mode) ? ENTRY_DIR : ENTRY_FILE, NULL,
+        TRY(point_make(root_fd, m->target, S_ISDIR(st.st_mode) ? ENTRY_DIR : ENTRY_FILE, nullptr,
                        msg));
         bind_add(c, m->source, m->target);
     }
@@ -321,7 +321,7 @@ static struct status ours_put(int root_fd, const struct cell_spec *spec, struct 
 {
     static const char *const points[] = {"/proc", "/dev", "/sys", "/tmp"};
     for (size_t i = 0; i < countof(points); i++) {
-        TRY(point_make(root_fd, points[i], ENTRY_MADE_DIR, NULL, msg));
+        TRY(point_make(root_fd, points[i], ENTRY_MADE_DIR, nullptr, msg));
     }
     mount_add(c, "proc", "proc", "/proc", "nosuid,nodev,noexec");
     if (spec->writable_root != 0) {
@@ -340,7 +340,7 @@ static struct status ours_put(int root_fd, const struct cell_spec *spec, struct 
 static struct status file_put(int root_fd, const char *path, const char *text, struct errmsg *msg)
 {
     AUTO_CLOSE int parent = -1;
-    const char *name = NULL;
+    const char *name = nullptr;
     TRY(parent_open(root_fd, path, &parent, &name, msg));
     return file_write_path(parent, name, O_CREAT | O_TRUNC | O_NOFOLLOW, 0644,
                            bytes_of(text, strlen(text)))
@@ -382,7 +382,7 @@ static struct status account_put(int root_fd, int image_fd, const char *path, co
     struct buffer text = {};
     const bool needs_copy =
         can_cover(image_fd, path) &&
-        status_is_ok(accounts_complete(image_fd, path, CELL_INSIDE_UID, line, &text, NULL)) &&
+        status_is_ok(accounts_complete(image_fd, path, CELL_INSIDE_UID, line, &text, nullptr)) &&
         text.size > 0;
     if (!needs_copy) {
         buffer_close(&text);
@@ -392,11 +392,11 @@ static struct status account_put(int root_fd, int image_fd, const char *path, co
                                          bytes_of(text.data, text.size));
     buffer_close(&text);
     char source[PATH_MAX];
-    if (!written || realpath(copy, source) == NULL) {
+    if (!written || realpath(copy, source) == nullptr) {
         return point_fail(msg, path, errno);
     }
     bind_add(c, source, path);
-    return point_make(root_fd, path, ENTRY_FILE, NULL, msg);
+    return point_make(root_fd, path, ENTRY_FILE, nullptr, msg);
 }
 
 /* Names the user in a read-only image, as agent/cell/hosts_file.h does. */
@@ -422,11 +422,11 @@ static struct status secrets_put(int root_fd, const struct cell_spec *spec, stru
     if (spec->secret_files == 0) {
         return status_ok();
     }
-    if (realpath(BUNDLE_SECRETS, source) == NULL) {
+    if (realpath(BUNDLE_SECRETS, source) == nullptr) {
         return point_fail(msg, BUNDLE_SECRETS, errno);
     }
     bind_add(c, source, CELL_SECRETS_FOLDER);
-    return point_make(root_fd, CELL_SECRETS_FOLDER, ENTRY_DIR, NULL, msg);
+    return point_make(root_fd, CELL_SECRETS_FOLDER, ENTRY_DIR, nullptr, msg);
 }
 
 static struct status all_put(int root_fd, const struct cell_spec *spec, struct config *c,
@@ -458,7 +458,7 @@ struct status bundle_make(const struct cell_spec *spec, const struct overlays *o
     }
     struct config c = {
         .overlays = overlays, .mounts = json_array(), .annotations = json_object(), .binds = binds};
-    c.failed = c.mounts == NULL || c.annotations == NULL;
+    c.failed = c.mounts == nullptr || c.annotations == nullptr;
     struct status s = all_put(spec->writable_root != 0 ? -1 : root_fd, spec, &c, msg);
     if (status_is_ok(s)) {
         s = config_put(spec, &c, config, msg);

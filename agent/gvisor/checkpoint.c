@@ -20,7 +20,7 @@
 #include <unistd.h>
 
 #define IMAGE_FILE "checkpoint.img" /* runsc's name for it */
-_Static_assert(RUNSC_FD == 3, "the texts say so");
+static_assert(RUNSC_FD == 3, "the texts say so");
 
 static struct status fail(struct errmsg *msg, const char *what)
 {
@@ -40,7 +40,7 @@ static struct status folder_make(uint64_t bytes_max, int *out, struct errmsg *ms
     AUTO_CLOSE int context = fsopen("tmpfs", FSOPEN_CLOEXEC);
     if (context < 0 || fsconfig(context, FSCONFIG_SET_STRING, "size", size, 0) != 0 ||
         fsconfig(context, FSCONFIG_SET_STRING, "mode", "0700", 0) != 0 ||
-        fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) != 0) {
+        fsconfig(context, FSCONFIG_CMD_CREATE, nullptr, nullptr, 0) != 0) {
         return fail(msg, "create a tmpfs");
     }
     *out = fsmount(context, FSMOUNT_CLOEXEC, MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV);
@@ -78,25 +78,25 @@ static struct status runsc_checkpoint(int pidfd, int folder_fd, struct errmsg *m
                                 "--image-path=/proc/self/fd/3",
                                 "--compression=flate-best-speed",
                                 spec.instance,
-                                NULL};
+                                nullptr};
     const char *const older[] = {spec.runsc,    SANDBOX_ROOT,
                                  "checkpoint",  "--image-path=/proc/self/fd/3",
-                                 spec.instance, NULL};
-    struct status s = pidfd_send_signal(pidfd, SIGSTOP, NULL, 0) == 0
+                                 spec.instance, nullptr};
+    struct status s = pidfd_send_signal(pidfd, SIGSTOP, nullptr, 0) == 0
                           ? runsc_ask(args, folder_fd, said, msg)
                           : fail(msg, "stop the sandbox");
-    if (!status_is_ok(s) && strstr(said, "not defined: -compression") != NULL) {
+    if (!status_is_ok(s) && strstr(said, "not defined: -compression") != nullptr) {
         s = runsc_ask(older, folder_fd, said, msg);
     }
-    (void)pidfd_send_signal(pidfd, SIGCONT, NULL, 0);
+    (void)pidfd_send_signal(pidfd, SIGCONT, nullptr, 0);
     cell_spec_close(&spec);
-    if (!status_is_ok(s) && strstr(said, watched) != NULL) {
+    if (!status_is_ok(s) && strstr(said, watched) != nullptr) {
         return status_fail(msg, STATUS_UNSUPPORTED,
                            "this runsc cannot save a TCP socket that epoll watches; listen on "
                            "$SKEP_SOCKET instead, or install a newer runsc");
     }
-    char *why = status_is_ok(s) ? NULL : strstr(said, refusal);
-    return why == NULL ? s : refused(why + strlen(refusal), msg);
+    char *why = status_is_ok(s) ? nullptr : strstr(said, refusal);
+    return why == nullptr ? s : refused(why + strlen(refusal), msg);
 }
 
 /* The memory of the first file counted for the sandbox, that of the second is the caller's. */
@@ -108,7 +108,7 @@ static struct status image_copy(int folder_fd, int memory_fd, struct errmsg *msg
         return fail(msg, IMAGE_FILE);
     }
     for (off_t left = st.st_size; left > 0;) {
-        ssize_t n = sendfile(memory_fd, fd, NULL, (size_t)left);
+        ssize_t n = sendfile(memory_fd, fd, nullptr, (size_t)left);
         if (n <= 0) {
             return fail(msg, "copy " IMAGE_FILE);
         }

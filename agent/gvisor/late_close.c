@@ -14,11 +14,11 @@ static bool is_on_moosefs(const char *path)
 {
     FILE *table = setmntent("/proc/self/mounts", "re");
     bool found = false;
-    if (table == NULL) {
+    if (table == nullptr) {
         return false;
     }
     /* A later mount on a prefix of the path hides the earlier ones. */
-    for (const struct mntent *m = getmntent(table); m != NULL; m = getmntent(table)) {
+    for (const struct mntent *m = getmntent(table); m != nullptr; m = getmntent(table)) {
         const size_t size = strcmp(m->mnt_dir, "/") == 0 ? 0 : strlen(m->mnt_dir);
         if (size > 0 && strncmp(path, m->mnt_dir, size) == 0 &&
             (path[size] == '/' || path[size] == '\0')) {
@@ -36,12 +36,12 @@ static bool runsc_has_directfs(const char *runsc)
     struct stat st;
     AUTO_CLOSE int fd = open(runsc, O_RDONLY | O_CLOEXEC);
     void *program = fd >= 0 && fstat(fd, &st) == 0
-                        ? mmap(NULL, (size_t)st.st_size, PROT_READ, MAP_PRIVATE, fd, 0)
+                        ? mmap(nullptr, (size_t)st.st_size, PROT_READ, MAP_PRIVATE, fd, 0)
                         : MAP_FAILED;
     if (program == MAP_FAILED) {
         return false;
     }
-    const bool has = memmem(program, (size_t)st.st_size, "directfs", strlen("directfs")) != NULL;
+    const bool has = memmem(program, (size_t)st.st_size, "directfs", strlen("directfs")) != nullptr;
     (void)munmap(program, (size_t)st.st_size);
     return has;
 }

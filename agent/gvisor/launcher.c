@@ -49,8 +49,8 @@ static void library_preload(const char *program)
 {
     static char list[2 * PATH_MAX];
     const char *own = getenv("LD_PRELOAD");
-    (void)snprintf(list, sizeof list, "%s%s%.*s" STATX_LIBRARY, own != NULL ? own : "",
-                   own != NULL ? ":" : "", (int)(basename(program) - program) - 1, program);
+    (void)snprintf(list, sizeof list, "%s%s%.*s" STATX_LIBRARY, own != nullptr ? own : "",
+                   own != nullptr ? ":" : "", (int)(basename(program) - program) - 1, program);
     (void)setenv("LD_PRELOAD", list, 1);
 }
 

@@ -141,7 +141,7 @@ static struct status instance_run(struct instance *i, struct instance_folder_pac
         (void)kill(w.sandbox.pid, SIGKILL); /* Not yet reaped: the number is its own. */
     }
     watch_run(&w);
-    i->agent.log_fd = NULL;
+    i->agent.log_fd = nullptr;
     i->event = w.event;
     return watched;
 }
@@ -225,7 +225,7 @@ static int main_probe(int argc, char **argv)
     struct errmsg msg = {""};
     const char *found = "";
     char version[64] = "";
-    (void)instance_folder_descriptors(NULL);
+    (void)instance_folder_descriptors(nullptr);
     (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
     (void)setpriority(PRIO_PROCESS, 0, PROBE_NICE); /* Nobody waits for it. */
     struct status s = probe_platforms(argv[2], argv[3], argv[4], argv[5],
@@ -247,7 +247,7 @@ static int main_checkpoint(char **argv)
     long numbers[COUNT];
     struct errmsg msg = {""};
     for (size_t i = 0; i < COUNT; i++) {
-        char *end = NULL;
+        char *end = nullptr;
         numbers[i] = strtol(argv[2 + i], &end, 10);
         if (end == argv[2 + i] || *end != '\0' || numbers[i] <= 0 || numbers[i] > INT32_MAX) {
             return usage();

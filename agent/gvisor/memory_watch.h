@@ -9,7 +9,6 @@
 #ifndef AGENT_GVISOR_MEMORY_WATCH_H
 #define AGENT_GVISOR_MEMORY_WATCH_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {

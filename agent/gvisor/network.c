@@ -11,7 +11,8 @@
  * folder: the kernel lets the sandbox mount a /proc only where one is seen whole. */
 static bool settings_hide(void)
 {
-    return mount("proc", "/proc/sys/net/core", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC, NULL) == 0;
+    return mount("proc", "/proc/sys/net/core", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC, nullptr) ==
+           0;
 }
 
 bool network_enter(const char *netns)

@@ -7,8 +7,6 @@
 #ifndef AGENT_GVISOR_NETWORK_H
 #define AGENT_GVISOR_NETWORK_H
 
-#include <stdbool.h>
-
 /* Enters the namespace bound to the path, for good; the caller is alone in its mount namespace,
  * with a /proc of its own. False with errno. */
 __attribute__((warn_unused_result)) bool network_enter(const char *netns);

@@ -42,7 +42,7 @@ static int files_write(int root_fd, const struct cell_spec *spec)
     }
     hosts_file_finish(&hosts, identity_hostname(spec));
     (void)snprintf(path, sizeof path, "%s/", spec->workdir);
-    for (char *at = strchr(path + 1, '/'); at != NULL; at = strchr(at + 1, '/')) {
+    for (char *at = strchr(path + 1, '/'); at != nullptr; at = strchr(at + 1, '/')) {
         *at = '\0';
         (void)mkdir(path, 0755); /* The launcher reports a missing working directory. */
         *at = '/';
@@ -70,7 +70,7 @@ struct status overlays_open(struct overlays *o, const struct cell_spec *spec, st
         TRY(root_complete(o->root, spec, msg));
     }
     const struct cell_mount *code = workdir_find(spec);
-    if (code != NULL) {
+    if (code != nullptr) {
         struct workdir_trees trees;
         errno = workdir_open(spec, identity_host_user(spec), identity_host_group(spec), &trees);
         if (errno != 0) {
@@ -94,7 +94,7 @@ static bool entry_protect(const char *name)
         return false;
     }
     if (S_ISDIR(st.st_mode)) {
-        return mount(path, path, NULL, MS_BIND, NULL) == 0;
+        return mount(path, path, nullptr, MS_BIND, nullptr) == 0;
     }
     return S_ISREG(st.st_mode) || S_ISLNK(st.st_mode) || unlink(path) == 0;
 }
@@ -104,7 +104,7 @@ static bool entry_protect(const char *name)
 static bool devices_disable(void)
 {
     DIR *top = opendir(OVERLAYS_ROOT);
-    if (top == NULL) {
+    if (top == nullptr) {
         return false;
     }
     const struct dirent *e;
@@ -112,7 +112,7 @@ static bool devices_disable(void)
     do {
         errno = 0;
         e = readdir(top);
-    } while (e != NULL && ++count <= PLAN_ENTRIES_MAX && entry_protect(e->d_name));
+    } while (e != nullptr && ++count <= PLAN_ENTRIES_MAX && entry_protect(e->d_name));
     const int error = count > PLAN_ENTRIES_MAX ? EMLINK : errno;
     (void)closedir(top);
     errno = error;

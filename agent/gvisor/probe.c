@@ -27,7 +27,7 @@ enum {
 static const struct {
     const char *name;
     const char *needs; /* a file without which it is not tried; NULL: none */
-} platforms[] = {{"kvm", "/dev/kvm"}, {"systrap", NULL}, {"ptrace", NULL}};
+} platforms[] = {{"kvm", "/dev/kvm"}, {"systrap", nullptr}, {"ptrace", nullptr}};
 
 static struct status try_run(const struct cell_spec *spec, bool brief, struct errmsg *msg)
 {
@@ -42,11 +42,11 @@ static struct status try_run(const struct cell_spec *spec, bool brief, struct er
     struct logring ring = {};
     struct logmask none = {.count = 0};
     struct watch w = {.spec = spec, .cgroup = &cgroup, .oom_fd = -1, .signal_fd = -1};
-    TRY(logring_create(&ring, AT_FDCWD, "log", PROBE_LOG_BYTES, NULL, msg));
+    TRY(logring_create(&ring, AT_FDCWD, "log", PROBE_LOG_BYTES, nullptr, msg));
     struct status s = sandbox_start(spec, theirs, -1, &cgroup, &w.sandbox, msg);
     if (status_is_ok(s) && brief) { /* before it has made the sandbox, which inherits it */
         const struct rlimit limit = {.rlim_cur = PROBE_CPU_S, .rlim_max = PROBE_CPU_S};
-        (void)prlimit(w.sandbox.pid, RLIMIT_CPU, &limit, NULL);
+        (void)prlimit(w.sandbox.pid, RLIMIT_CPU, &limit, nullptr);
     }
     if (status_is_ok(s)) {
         w.born_us = watch_clock_us();
@@ -92,7 +92,7 @@ struct status probe_platforms(const char *folder, const char *runsc, const char 
     bool any = strcmp(platform, "auto") == 0;
     enum { COUNT = countof(platforms) };
     for (size_t i = 0; i < COUNT; i++) {
-        bool wanted = any ? platforms[i].needs == NULL || access(platforms[i].needs, R_OK) == 0
+        bool wanted = any ? platforms[i].needs == nullptr || access(platforms[i].needs, R_OK) == 0
                           : strcmp(platform, platforms[i].name) == 0;
         if (!wanted) {
             continue;
@@ -116,7 +116,7 @@ struct status probe_platforms(const char *folder, const char *runsc, const char 
 struct status probe_version(const char *runsc, char *out, size_t size, struct errmsg *msg)
 {
     static const char prefix[] = "runsc version ";
-    const char *const args[] = {runsc, "--version", NULL};
+    const char *const args[] = {runsc, "--version", nullptr};
     static char said[RUNSC_SAID_BYTES]; /* large, and the program has one thread */
     TRY(runsc_ask(args, -1, said, msg));
     bool named = strncmp(said, prefix, strlen(prefix)) == 0;

@@ -14,13 +14,13 @@
 
 enum { EXIT_NOT_RUN = 127 };
 
-static char *const environment[] = {"PATH=/usr/sbin:/usr/bin:/sbin:/bin", NULL};
+static char *const environment[] = {"PATH=/usr/sbin:/usr/bin:/sbin:/bin", nullptr};
 
 _Noreturn void runsc_exec(const char *const *args, int fd)
 {
     sigset_t none;
     (void)sigemptyset(&none);
-    (void)sigprocmask(SIG_SETMASK, &none, NULL);
+    (void)sigprocmask(SIG_SETMASK, &none, nullptr);
     (void)signal(SIGPIPE, SIG_DFL);
     bool kept = fd == RUNSC_FD ? fcntl(fd, F_SETFD, 0) == 0 : fd < 0 || dup2(fd, RUNSC_FD) >= 0;
     (void)close_range(fd < 0 ? RUNSC_FD : RUNSC_FD + 1, ~0U, 0);

@@ -135,7 +135,7 @@ static struct status command_make(const struct cell_spec *spec, struct command *
     if (spec->runsc[0] == '\0' || spec->platform[0] == '\0') {
         return status_fail(msg, STATUS_INVALID, "step runsc: no program or platform is named");
     }
-    if (getcwd(folder, sizeof folder) == NULL) {
+    if (getcwd(folder, sizeof folder) == nullptr) {
         return step_fail(msg, "runsc", errno);
     }
     (void)snprintf(c->bundle, sizeof c->bundle, "--bundle=%s/" SANDBOX_PRIVATE, folder);
@@ -144,8 +144,8 @@ static struct status command_make(const struct cell_spec *spec, struct command *
     c->args[n++] = spec->runsc;
     c->args[n++] = SANDBOX_ROOT;
     c->args[n++] = c->platform;
-    c->netns = spec->netns[0] != '\0' ? spec->netns : NULL;
-    c->args[n++] = c->netns != NULL ? "--network=sandbox" : "--network=none";
+    c->netns = spec->netns[0] != '\0' ? spec->netns : nullptr;
+    c->args[n++] = c->netns != nullptr ? "--network=sandbox" : "--network=none";
     c->args[n++] = "--ignore-cgroups";
     if (has_shared_volume(spec)) {
         c->args[n++] = "--dcache=0";
@@ -161,7 +161,7 @@ static struct status command_make(const struct cell_spec *spec, struct command *
     }
     c->args[n++] = c->bundle;
     c->args[n++] = spec->instance;
-    c->args[n] = NULL;
+    c->args[n] = nullptr;
     return files_make(spec, c, msg);
 }
 
@@ -204,11 +204,11 @@ static bool binds_make(const struct buffer *paths)
         const char *path = (const char *)paths->data + at;
         char target[PATH_BYTES_MAX];
         (void)snprintf(target, sizeof target, "rootfs%s", path);
-        if (mount(path, target, NULL, MS_BIND | MS_REC, NULL) != 0) {
+        if (mount(path, target, nullptr, MS_BIND | MS_REC, nullptr) != 0) {
             if (errno != ENOENT) {
                 return false;
             }
-        } else if (mount(NULL, target, NULL, flags, NULL) != 0) {
+        } else if (mount(nullptr, target, nullptr, flags, nullptr) != 0) {
             return false;
         }
         at += strlen(path) + 1;
@@ -255,10 +255,10 @@ static _Noreturn void child(struct ends *e, int channel_fd, int image_fd, const 
         _exit(EXIT_NOT_RUN);
     }
     /* Slaves, so that what the machine lets go of, as other instances' networks, ends here too. */
-    if (mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) != 0) {
+    if (mount(nullptr, "/", nullptr, MS_REC | MS_SLAVE, nullptr) != 0) {
         child_fail("slave mounts");
     }
-    if (mount("proc", "/proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC, NULL) != 0) {
+    if (mount("proc", "/proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC, nullptr) != 0) {
         child_fail("mount proc");
     }
     if (!overlays_attach(&c->overlays, c->cell)) {
@@ -276,7 +276,7 @@ static _Noreturn void child(struct ends *e, int channel_fd, int image_fd, const 
     if (!memory_make(c)) {
         child_fail("files in memory");
     }
-    if (c->netns != NULL && !network_enter(c->netns)) {
+    if (c->netns != nullptr && !network_enter(c->netns)) {
         child_fail("network namespace");
     }
     if (c->writes_directory && !set_id_gate_install(e->go[0])) {
@@ -377,7 +377,7 @@ struct status sandbox_secrets_folder(const struct cell_spec *spec, int *fd, stru
                    identity_host_user(spec), identity_host_group(spec));
     bool made =
         (mkdir(BUNDLE_SECRETS, 0700) == 0 || errno == EEXIST) && unshare(CLONE_NEWNS) == 0 &&
-        mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) == 0 &&
+        mount(nullptr, "/", nullptr, MS_REC | MS_SLAVE, nullptr) == 0 &&
         mount("tmpfs", BUNDLE_SECRETS, "tmpfs", MS_NOSUID | MS_NODEV | MS_NOEXEC, options) == 0;
     int folder = made ? open(BUNDLE_SECRETS, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
     if (folder < 0) {
@@ -435,7 +435,7 @@ static bool silence(void)
  * sandbox at the latest. It has none of our limits: it is runsc, not the function. */
 void sandbox_terminate(const struct sandbox *s, const struct cell_spec *spec)
 {
-    const char *const args[] = {spec->runsc, SANDBOX_ROOT, "kill", spec->instance, "TERM", NULL};
+    const char *const args[] = {spec->runsc, SANDBOX_ROOT, "kill", spec->instance, "TERM", nullptr};
     pid_t pid = fork();
     if (pid == 0) {
         if (sandbox_enter(s->pidfd) && silence() && fork() == 0) {
@@ -444,6 +444,6 @@ void sandbox_terminate(const struct sandbox *s, const struct cell_spec *spec)
         _exit(0);
     }
     if (pid > 0) {
-        (void)waitpid(pid, NULL, 0);
+        (void)waitpid(pid, nullptr, 0);
     }
 }

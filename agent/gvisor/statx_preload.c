@@ -6,7 +6,6 @@
  * The library names no libc, so that it loads with any glibc and with musl. */
 #include <fcntl.h>
 #include <linux/capability.h>
-#include <stdbool.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>

@@ -46,7 +46,7 @@ uint64_t watch_clock_us(void)
 static void kill_sandbox(struct watch *w)
 {
     /* ESRCH: it has ended, and the loop is about to see it. */
-    (void)syscall(SYS_pidfd_send_signal, w->sandbox.pidfd, SIGKILL, NULL, 0);
+    (void)syscall(SYS_pidfd_send_signal, w->sandbox.pidfd, SIGKILL, nullptr, 0);
     w->kill_sent = true;
     w->kill_deadline_us = 0;
 }
@@ -87,7 +87,7 @@ static void started(struct watch *w)
     w->event.startup_us = watch_clock_us() - w->born_us;
     struct cell_event event = w->event;
     event.kind = CELL_EVENT_STARTED;
-    if (w->agent != NULL) {
+    if (w->agent != nullptr) {
         agent_channel_tell(w->agent, &event);
     }
 }
@@ -154,7 +154,7 @@ static const char *last_words(struct watch *w)
     }
     w->words[w->words_size] = '\0';
     const char *line = strrchr(w->words, '\n');
-    return line == NULL ? w->words : line + 1;
+    return line == nullptr ? w->words : line + 1;
 }
 
 /* ---- Memory ---- */
@@ -345,8 +345,8 @@ static void polls_set(const struct watch *w, struct pollfd polls[POLLS])
     polls[POLL_OOM] = (struct pollfd){.fd = w->oom_fd, .events = w->oom_events};
     polls[POLL_SIGNAL] = (struct pollfd){.fd = w->signal_fd, .events = POLLIN};
     polls[POLL_GATE] = (struct pollfd){.fd = w->sandbox.gate.fd, .events = POLLIN};
-    int listen_fd = w->agent == NULL ? -1 : w->agent->listen_fd;
-    int agent_fd = w->agent == NULL ? -1 : w->agent->agent_fd;
+    int listen_fd = w->agent == nullptr ? -1 : w->agent->listen_fd;
+    int agent_fd = w->agent == nullptr ? -1 : w->agent->agent_fd;
     polls[POLL_LISTEN] = (struct pollfd){.fd = listen_fd, .events = POLLIN};
     polls[POLL_AGENT] = (struct pollfd){.fd = agent_fd, .events = POLLIN};
 }
@@ -453,7 +453,8 @@ void watch_run(struct watch *w)
     memory_open(w);
     struct log_journal journal;
     log_journal_open(&journal, w->spec, w->log.log);
-    struct lease_watch lease = {.group = volume_directory_is_written(w->spec) ? w->cgroup : NULL};
+    struct lease_watch lease = {.group =
+                                    volume_directory_is_written(w->spec) ? w->cgroup : nullptr};
     while (w->state != WATCH_ENDED) {
         struct pollfd polls[POLLS];
         polls_set(w, polls);

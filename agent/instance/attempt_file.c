@@ -42,10 +42,10 @@ static struct status map(struct attempt_file *f, int fd, uint32_t slots, size_t 
                          const char *path, struct errmsg *msg)
 {
     uint16_t *free_slots = mem_alloc(slots * sizeof *free_slots);
-    if (free_slots == NULL) {
+    if (free_slots == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "%s: out of memory", path);
     }
-    void *at = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+    void *at = mmap(nullptr, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
     if (at == MAP_FAILED) {
         mem_free(free_slots);
         return status_fail(msg, status_from_errno(errno), "map %s: %s", path, strerror(errno));
@@ -142,7 +142,7 @@ struct status attempt_file_open(struct attempt_file *f, const char *path, struct
 
 void attempt_file_close(struct attempt_file *f)
 {
-    if (f->file != NULL) {
+    if (f->file != nullptr) {
         (void)munmap(f->file, f->bytes);
     }
     mem_free(f->free);
@@ -164,7 +164,7 @@ struct status attempt_file_put(struct attempt_file *f, struct id128 invocation, 
     s->sent = 0;
     s->flags = 0;
     s->due_unix_ms = due_unix_ms;
-    if (f->terms != NULL) {
+    if (f->terms != nullptr) {
         f->terms[index] = durable_term;
     }
     /* Last: an agent killed in between leaves a free slot, not half an attempt. */
@@ -176,21 +176,22 @@ struct status attempt_file_put(struct attempt_file *f, struct id128 invocation, 
 struct attempt_slot *attempt_file_find(const struct attempt_file *f, uint64_t token)
 {
     uint64_t index = token & 0xffff;
-    if (f->file == NULL || token == 0 || index >= f->file->slots ||
+    if (f->file == nullptr || token == 0 || index >= f->file->slots ||
         f->file->slot[index].token != token) {
-        return NULL;
+        return nullptr;
     }
     return &f->file->slot[index];
 }
 
 uint64_t attempt_file_term(const struct attempt_file *f, uint64_t token)
 {
-    return attempt_file_find(f, token) == NULL || f->terms == NULL ? 0 : f->terms[token & 0xffff];
+    return attempt_file_find(f, token) == nullptr || f->terms == nullptr ? 0
+                                                                         : f->terms[token & 0xffff];
 }
 
 uint64_t attempt_file_token(const struct attempt_file *f, struct id128 invocation, uint32_t attempt)
 {
-    for (uint32_t i = 0; f->file != NULL && i < f->file->slots; i++) {
+    for (uint32_t i = 0; f->file != nullptr && i < f->file->slots; i++) {
         const struct attempt_slot *s = &f->file->slot[i];
         if (s->token != 0 && s->attempt == attempt && id_compare(s->invocation, invocation) == 0) {
             return s->token;
@@ -202,7 +203,7 @@ uint64_t attempt_file_token(const struct attempt_file *f, struct id128 invocatio
 void attempt_file_remove(struct attempt_file *f, uint64_t token)
 {
     struct attempt_slot *s = attempt_file_find(f, token);
-    if (s == NULL) {
+    if (s == nullptr) {
         return;
     }
     __atomic_store_n(&s->token, 0, __ATOMIC_RELEASE);
@@ -211,14 +212,14 @@ void attempt_file_remove(struct attempt_file *f, uint64_t token)
 
 uint32_t attempt_file_slots(const struct attempt_file *f)
 {
-    return f->file == NULL ? 0 : f->file->slots;
+    return f->file == nullptr ? 0 : f->file->slots;
 }
 
 struct attempt_slot *attempt_file_at(const struct attempt_file *f, uint32_t index)
 {
     CHECK(index < f->file->slots);
     struct attempt_slot *s = &f->file->slot[index];
-    return s->token == 0 ? NULL : s;
+    return s->token == 0 ? nullptr : s;
 }
 
 void attempt_file_set_startup(struct attempt_file *f, uint64_t startup_ms)
@@ -228,7 +229,7 @@ void attempt_file_set_startup(struct attempt_file *f, uint64_t startup_ms)
 
 uint64_t attempt_file_startup_ms(const struct attempt_file *f)
 {
-    return f->file == NULL || f->file->ready != 0 ? 0 : f->file->startup_us / 1000;
+    return f->file == nullptr || f->file->ready != 0 ? 0 : f->file->startup_us / 1000;
 }
 
 void attempt_file_set_ready(struct attempt_file *f, uint32_t concurrency, uint64_t startup_us,
@@ -246,17 +247,17 @@ void attempt_file_set_features(struct attempt_file *f, uint8_t features)
 
 uint8_t attempt_file_features(const struct attempt_file *f)
 {
-    return f->file == NULL ? 0 : (uint8_t)(f->file->generation >> FEATURES_SHIFT);
+    return f->file == nullptr ? 0 : (uint8_t)(f->file->generation >> FEATURES_SHIFT);
 }
 
 uint32_t attempt_file_version(const struct attempt_file *f)
 {
-    return f->file == NULL ? 0 : f->file->version;
+    return f->file == nullptr ? 0 : f->file->version;
 }
 
 bool attempt_file_ready(const struct attempt_file *f, uint32_t *concurrency, uint64_t *startup_us)
 {
-    if (f->file == NULL || f->file->ready == 0) {
+    if (f->file == nullptr || f->file->ready == 0) {
         return false;
     }
     *concurrency = f->file->ready;

@@ -65,7 +65,7 @@ static bool demand_add(struct cpu_demand *d, const char *proc, int pid)
     d->wanted_us += (ran_ns + waited_ns) / 1000;
     text_read(proc, pid, "stat", text);
     const char *name_end = strrchr(text, ')');
-    d->runnable = d->runnable || (name_end != NULL && strncmp(name_end, ") R", 3) == 0);
+    d->runnable = d->runnable || (name_end != nullptr && strncmp(name_end, ") R", 3) == 0);
     return true;
 }
 

@@ -7,7 +7,6 @@
 #ifndef AGENT_INSTANCE_CPU_DEMAND_H
 #define AGENT_INSTANCE_CPU_DEMAND_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct cpu_demand {

@@ -42,7 +42,7 @@ struct name ended_log_function(const char *path)
     ssize_t size = file_read_path(AT_FDCWD, beside(path, ENDED_LOG_FUNCTION_SUFFIX, file),
                                   O_NOFOLLOW | O_NONBLOCK, line, sizeof line);
     bool valid = size > 1 && line[size - 1] == '\n' &&
-                 status_is_ok(qname_parse("function", line, (size_t)size - 1, &name, NULL));
+                 status_is_ok(qname_parse("function", line, (size_t)size - 1, &name, nullptr));
     return valid ? name : (struct name){.text = ""};
 }
 
@@ -73,7 +73,7 @@ uint64_t ended_log_time_ms(const char *path)
 /* The name begins with a dot, so that no version of the agent takes the file for a log. */
 static const char *gap_path(const char *path, char out[PATH_MAX])
 {
-    const char *slash = strrchr(path, '/'), *name = slash == NULL ? path : slash + 1;
+    const char *slash = strrchr(path, '/'), *name = slash == nullptr ? path : slash + 1;
     return snprintf(out, PATH_MAX, "%.*s.%s.gap", (int)(name - path), path, name) < PATH_MAX ? out
                                                                                              : "";
 }

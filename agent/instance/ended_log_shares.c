@@ -78,8 +78,8 @@ static const char *path_of(const char *folder, const struct ranked_log *l, char 
 void ended_log_shares_enforce(const char *folder, struct dirent *const *names, size_t count)
 {
     char path[PATH_BYTES];
-    struct ranked_log *logs = count > 0 ? mem_zalloc(count, sizeof *logs) : NULL;
-    if (logs == NULL) {
+    struct ranked_log *logs = count > 0 ? mem_zalloc(count, sizeof *logs) : nullptr;
+    if (logs == nullptr) {
         return;
     }
     for (size_t k = 0; k < count; k++) {

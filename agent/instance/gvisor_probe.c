@@ -154,7 +154,7 @@ static bool folder_set(struct gvisor *g, const char *data)
 {
     char full[PATH_MAX];
     struct errmsg msg = {};
-    if (realpath(data, full) == NULL ||
+    if (realpath(data, full) == nullptr ||
         (size_t)snprintf(g->folder, sizeof g->folder, "%s/gvisor-probe", full) >=
             sizeof g->folder) {
         why_set(g, "the data directory's path cannot be used");
@@ -177,8 +177,8 @@ static void spawn(struct gvisor *g)
                     (char *)(uintptr_t)gvisor_choice_name(config->gvisor_platform),
                     (char *)(uintptr_t)g->runners,
                     config->cells_root, /* NULL: it ends the list */
-                    NULL};
-    char *env[] = {NULL};
+                    nullptr};
+    char *env[] = {nullptr};
     uv_stdio_container_t stdio[] = {
         {.flags = UV_IGNORE},
         {.flags = UV_CREATE_PIPE | UV_WRITABLE_PIPE, .data.stream = (uv_stream_t *)&g->pipe},
@@ -215,7 +215,7 @@ static void probe(struct gvisor *g, bool is_retry)
 {
     if (g->config->gvisor_enabled == GVISOR_ENABLED_OFF) {
         why_set(g, "off in the agent's configuration");
-    } else if (g->program == NULL) {
+    } else if (g->program == nullptr) {
         why_set(g, "skep-gvisor is not installed");
     } else if (access(g->config->gvisor_program, X_OK) != 0) {
         (void)snprintf(g->why, sizeof g->why, "%.180s: %s", g->config->gvisor_program,
@@ -265,7 +265,7 @@ struct status gvisor_open(struct gvisor **out, uv_loop_t *loop, const struct age
                           const char *program, const char *runners)
 {
     struct gvisor *g = mem_zalloc(1, sizeof *g);
-    if (g == NULL) {
+    if (g == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     g->loop = loop;

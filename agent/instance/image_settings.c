@@ -13,8 +13,8 @@
 
 #define PATH_WITH_SBIN "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-_Static_assert((int)IMAGE_RUN_LIST_MAX <= (int)CELL_GROUPS_MAX && (int)IMAGE_ID_MAX < (int)CELL_IDS,
-               "a cell takes an image's user");
+static_assert((int)IMAGE_RUN_LIST_MAX <= (int)CELL_GROUPS_MAX && (int)IMAGE_ID_MAX < (int)CELL_IDS,
+              "a cell takes an image's user");
 
 static bool user_applies(const struct start *s, bool writable_root)
 {
@@ -80,7 +80,7 @@ static const char *program_workdir(const struct start *s, const struct instance_
         (spec_code_is_apart(s->spec) || !s->image_run->has_app)) {
         return spec_code_folder(s->spec);
     }
-    const char *path = s->image_workdir != NULL ? s->image_workdir : "";
+    const char *path = s->image_workdir != nullptr ? s->image_workdir : "";
     return path[0] == '/' && path[1] != '\0' ? path : RUNNER_APP_FOLDER;
 }
 
@@ -164,7 +164,7 @@ static struct status workdir_fill(char out[CELL_STRING_BYTES_MAX], const char *p
         size = strcspn(path, "/");
         if (size == 2 && strncmp(path, "..", 2) == 0) {
             const char *slash = memrchr(out, '/', used);
-            used = slash != NULL ? (size_t)(slash - out) : 0;
+            used = slash != nullptr ? (size_t)(slash - out) : 0;
         } else if (used + 1 + size >= CELL_STRING_BYTES_MAX) {
             return status_fail(msg, STATUS_INVALID, "the image's WORKDIR is too long");
         } else if (size > 1 || (size == 1 && path[0] != '.')) {

@@ -82,15 +82,15 @@ static const char *last_words(const struct instance *i, char *out, size_t size)
     struct buffer text = {};
     uint64_t missed = 0;
     (void)snprintf(path, sizeof path, "%s/log", i->folder);
-    if (!status_is_ok(logring_open(&ring, path, NULL))) {
-        return NULL;
+    if (!status_is_ok(logring_open(&ring, path, nullptr))) {
+        return nullptr;
     }
     if (log_class_is_phi(&ring, path) ||
-        !status_is_ok(instance_table_unlock(i->table, &ring, NULL))) {
+        !status_is_ok(instance_table_unlock(i->table, &ring, nullptr))) {
         size_t used = strlen(out);
         (void)snprintf(out + used, size - used, "; its log may say more");
         logring_close(&ring);
-        return NULL;
+        return nullptr;
     }
     uint64_t end = logring_end(&ring);
     const size_t most = LAST_WORDS_BYTES_MAX + (size_t)CELL_REFUSALS_MAX * CELL_REFUSAL_BYTES_MAX;
@@ -109,7 +109,7 @@ static const char *last_words(const struct instance *i, char *out, size_t size)
     }
     const size_t tail = text.size < REMEDY_LOG_BYTES ? text.size : REMEDY_LOG_BYTES;
     const char *remedy =
-        tail == 0 ? NULL : instance_remedy_find(i, bytes_of(text.data + text.size - tail, tail));
+        tail == 0 ? nullptr : instance_remedy_find(i, bytes_of(text.data + text.size - tail, tail));
     buffer_close(&text);
     logring_close(&ring);
     return remedy;
@@ -122,7 +122,7 @@ static bool may_quote(const struct instance *i)
     struct logring ring = {};
     (void)snprintf(path, sizeof path, "%s/log", i->folder);
     const bool may =
-        status_is_ok(logring_open(&ring, path, NULL)) && !log_class_is_phi(&ring, path);
+        status_is_ok(logring_open(&ring, path, nullptr)) && !log_class_is_phi(&ring, path);
     logring_close(&ring);
     return may;
 }
@@ -179,16 +179,16 @@ static void exit_tell(struct instance *i, const struct cell_event *e)
         instance_waiting_hand_back(i);
     }
     if (!orderly) {
-        const char *of_log = was_ready ? NULL : last_words(i, text, sizeof text);
+        const char *of_log = was_ready ? nullptr : last_words(i, text, sizeof text);
         const char *remedy = instance_remedy_find(i, bytes_of(text, strlen(text)));
-        if (of_log == NULL && !was_ready && i->root_fell_back) {
+        if (of_log == nullptr && !was_ready && i->root_fell_back) {
             of_log = REMEDY_WRITABLE_ROOT;
         }
         /* Any other failed setup is the node's error, which no key of the function cures. */
         const bool program_failed = strncmp(e->message, "step exec", strlen("step exec")) == 0 ||
-                                    strstr(e->message, PROGRAM_NOT_FOUND_TEXT) != NULL;
+                                    strstr(e->message, PROGRAM_NOT_FOUND_TEXT) != nullptr;
         if (e->end != CELL_END_SETUP) {
-            remedy_add(text, REMEDY_END_BYTES, remedy != NULL ? remedy : of_log);
+            remedy_add(text, REMEDY_END_BYTES, remedy != nullptr ? remedy : of_log);
         } else if (program_failed) {
             remedy_add(text, REMEDY_END_BYTES, remedy);
         }
@@ -197,7 +197,7 @@ static void exit_tell(struct instance *i, const struct cell_event *e)
         i->end_quote_bytes = strlen(text) - plain_bytes;
     }
     const bool of_node =
-        was_ready && e->end == CELL_END_OOM && strstr(e->message, CELL_OOM_OF_NODE) != NULL;
+        was_ready && e->end == CELL_END_OOM && strstr(e->message, CELL_OOM_OF_NODE) != nullptr;
     instance_end_soon(i, orderly ? STATUS_OK : of_node ? STATUS_NOMEM : STATUS_CRASHED, text);
 }
 
@@ -417,10 +417,10 @@ static struct status cell_get(struct instance *i, struct cell_process *process, 
     struct prewarmed_cell *blank = &i->blank;
     const struct cell_order order = {.folder = i->folder,
                                      .spec_fd = i->spec_fd,
-                                     .restore = i->restoring ? &i->files : NULL,
-                                     .secrets_fd = i->secrets_fd >= 0 ? &i->secrets_fd : NULL,
+                                     .restore = i->restoring ? &i->files : nullptr,
+                                     .secrets_fd = i->secrets_fd >= 0 ? &i->secrets_fd : nullptr,
                                      .watch_fd =
-                                         i->secrets_watch_fd >= 0 ? &i->secrets_watch_fd : NULL};
+                                         i->secrets_watch_fd >= 0 ? &i->secrets_watch_fd : nullptr};
     if (blank->process.pid != 0) {
         /* A snapshot may have arrived since the cell was taken, whose root lacks its layer. */
         const bool fits = !i->writable_root || !i->restoring;
@@ -516,8 +516,8 @@ void instance_signal(struct instance *i, bool kill)
         (void)!status_is_ok(runner_channel_send(&i->channel, &stop, &queued));
         (void)uv_timer_start(&i->end_timer, instance_on_end_timer,
                              i->meta.stop_grace_ms + STOP_MARGIN_MS, 0);
-        if (!i->client.open || !status_is_ok(cell_client_send(&i->client, CELL_STOP, NULL))) {
-            (void)syscall(SYS_pidfd_send_signal, i->pidfd, SIGTERM, NULL, 0);
+        if (!i->client.open || !status_is_ok(cell_client_send(&i->client, CELL_STOP, nullptr))) {
+            (void)syscall(SYS_pidfd_send_signal, i->pidfd, SIGTERM, nullptr, 0);
         }
         return;
     }
@@ -531,10 +531,10 @@ void instance_signal(struct instance *i, bool kill)
         (void)uv_timer_start(&i->end_timer, instance_on_end_timer, KILL_GRACE_MS, 0);
     }
     if (!again && i->client.open &&
-        status_is_ok(cell_client_send(&i->client, kill ? CELL_KILL : CELL_STOP, NULL))) {
+        status_is_ok(cell_client_send(&i->client, kill ? CELL_KILL : CELL_STOP, nullptr))) {
         return;
     }
-    (void)syscall(SYS_pidfd_send_signal, i->pidfd, kill ? SIGKILL : SIGTERM, NULL, 0);
+    (void)syscall(SYS_pidfd_send_signal, i->pidfd, kill ? SIGKILL : SIGTERM, nullptr, 0);
 }
 
 static void on_channel_closed(void *data)

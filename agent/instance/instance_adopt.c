@@ -37,7 +37,7 @@ static bool received_forget(struct instance *i)
             attempt_file_remove(&i->attempts, frames[k].id);
         }
         struct attempt_slot *slot = attempt_file_find(&i->attempts, frames[k].id);
-        if ((frames[k].type == RUNNER_ITEM || frames[k].type == RUNNER_CREDIT) && slot != NULL) {
+        if ((frames[k].type == RUNNER_ITEM || frames[k].type == RUNNER_CREDIT) && slot != nullptr) {
             slot->sent = ATTEMPT_STREAMS;
         }
         ready = ready || frames[k].type == RUNNER_READY;
@@ -51,7 +51,7 @@ static void attempts_adopt(struct instance *i, const struct instance_table_adopt
     uint64_t now_ms = clock_unix_ms(clock_real());
     for (uint32_t k = 0; k < attempt_file_slots(&i->attempts); k++) {
         const struct attempt_slot *slot = attempt_file_at(&i->attempts, k);
-        if (slot == NULL) {
+        if (slot == nullptr) {
             continue;
         }
         if (slot->sent == 0) {
@@ -84,7 +84,7 @@ static bool net_is_there(const struct instance_table *t, struct id128 id)
 {
     char netns[EGRESS_PATH_BYTES_MAX];
     char resolv[EGRESS_PATH_BYTES_MAX];
-    if (t->config.egress == NULL) {
+    if (t->config.egress == nullptr) {
         return false;
     }
     egress_paths(t->config.egress, id, netns, resolv);
@@ -121,7 +121,7 @@ static bool instance_adopt(struct instance_table *t, struct id128 id,
                            const struct instance_table_adoption *a, struct errmsg *msg)
 {
     struct instance *i = instance_new(t, id);
-    if (i == NULL) {
+    if (i == nullptr) {
         status_ignore(status_fail(msg, STATUS_NOMEM, "out of memory"));
         return true; /* its folder stays for another time */
     }
@@ -183,7 +183,7 @@ static bool instance_adopt(struct instance_table *t, struct id128 id,
 static void dead_await(struct instance_table *t, struct id128 id, const struct instance_meta *meta)
 {
     struct instance *i = instance_new(t, id);
-    if (i == NULL) {
+    if (i == nullptr) {
         return; /* its folder stays for another time */
     }
     i->meta = *meta;
@@ -203,20 +203,20 @@ static void dead_remove(struct instance_table *t, struct id128 id)
     instance_folder(t, id, folder);
     struct cell_pid pid;
     int pidfd;
-    if (status_is_ok(cell_pid_read(folder, &pid, NULL)) &&
-        status_is_ok(cell_pid_open(&pid, &pidfd, NULL))) {
-        (void)syscall(SYS_pidfd_send_signal, pidfd, SIGKILL, NULL, 0);
+    if (status_is_ok(cell_pid_read(folder, &pid, nullptr)) &&
+        status_is_ok(cell_pid_open(&pid, &pidfd, nullptr))) {
+        (void)syscall(SYS_pidfd_send_signal, pidfd, SIGKILL, nullptr, 0);
         (void)close(pidfd);
     }
     struct instance_meta meta = {.uid = 0};
-    bool known = status_is_ok(instance_meta_read(folder, &meta, NULL));
+    bool known = status_is_ok(instance_meta_read(folder, &meta, nullptr));
     if (known && !instance_cgroup_sweep(meta.cgroup, 0)) {
         dead_await(t, id, &meta);
         return;
     }
     instance_folder_remove(t, id, folder,
                            !known               ? ""
-                           : meta_is_own(&meta) ? NULL
+                           : meta_is_own(&meta) ? nullptr
                                                 : meta.function.text);
 }
 
@@ -224,14 +224,14 @@ struct status instance_table_adopt(struct instance_table *t,
                                    const struct instance_table_adoption *a, struct errmsg *msg)
 {
     DIR *dir = opendir(t->folder);
-    if (dir == NULL) {
+    if (dir == nullptr) {
         return status_fail(msg, status_from_errno(errno), "open %s: %s", t->folder,
                            strerror(errno));
     }
-    for (const struct dirent *e = readdir(dir); e != NULL; e = readdir(dir)) {
+    for (const struct dirent *e = readdir(dir); e != nullptr; e = readdir(dir)) {
         struct id128 id;
-        if (!status_is_ok(id_parse(e->d_name, INSTANCE_PREFIX, &id, NULL)) ||
-            instance_find(t, id) != NULL) {
+        if (!status_is_ok(id_parse(e->d_name, INSTANCE_PREFIX, &id, nullptr)) ||
+            instance_find(t, id) != nullptr) {
             continue;
         }
         struct errmsg why = {.text = "its cell has ended"};
@@ -254,17 +254,17 @@ static struct status kill_one(const char *folder, bool *killed, struct errmsg *m
     struct cell_pid pid;
     int pidfd;
     *killed = false;
-    if (!status_is_ok(cell_pid_read(folder, &pid, NULL)) ||
-        !status_is_ok(cell_pid_open(&pid, &pidfd, NULL))) {
+    if (!status_is_ok(cell_pid_read(folder, &pid, nullptr)) ||
+        !status_is_ok(cell_pid_open(&pid, &pidfd, nullptr))) {
         return status_ok();
     }
     struct cell_client client;
     bool asked = false;
-    if (status_is_ok(cell_client_connect(folder, &client, NULL))) {
-        asked = status_is_ok(cell_client_send(&client, CELL_KILL, NULL));
+    if (status_is_ok(cell_client_connect(folder, &client, nullptr))) {
+        asked = status_is_ok(cell_client_send(&client, CELL_KILL, nullptr));
     }
     if (!asked) {
-        (void)syscall(SYS_pidfd_send_signal, pidfd, SIGKILL, NULL, 0);
+        (void)syscall(SYS_pidfd_send_signal, pidfd, SIGKILL, nullptr, 0);
     }
     struct pollfd p = {.fd = pidfd, .events = POLLIN};
     bool ended = poll(&p, 1, KILL_ALL_MS) == 1;
@@ -285,15 +285,15 @@ struct status instance_table_kill_all(const char *data, size_t *count, struct er
     (void)snprintf(path, sizeof path, "%s/instances", data);
     *count = 0;
     DIR *dir = opendir(path);
-    if (dir == NULL) {
+    if (dir == nullptr) {
         return errno == ENOENT ? status_ok()
                                : status_fail(msg, status_from_errno(errno), "open %s: %s", path,
                                              strerror(errno));
     }
     struct status s = status_ok();
-    for (const struct dirent *e = readdir(dir); e != NULL; e = readdir(dir)) {
+    for (const struct dirent *e = readdir(dir); e != nullptr; e = readdir(dir)) {
         struct id128 id;
-        if (!status_is_ok(id_parse(e->d_name, INSTANCE_PREFIX, &id, NULL))) {
+        if (!status_is_ok(id_parse(e->d_name, INSTANCE_PREFIX, &id, nullptr))) {
             continue;
         }
         char folder[INSTANCE_PATH_BYTES_MAX + ID_STRING_BYTES + 1];
@@ -306,7 +306,7 @@ struct status instance_table_kill_all(const char *data, size_t *count, struct er
         }
         *count += killed;
         struct instance_meta meta;
-        if (status_is_ok(instance_meta_read(folder, &meta, NULL))) {
+        if (status_is_ok(instance_meta_read(folder, &meta, nullptr))) {
             (void)instance_cgroup_sweep(meta.cgroup, KILL_ALL_MS);
         }
         one = package_remove(folder, msg);

@@ -21,7 +21,7 @@ bool instance_table_answer(struct instance_table *t, struct id128 instance,
                            const struct runner_answer *a)
 {
     struct instance *i = instance_find(t, instance);
-    return i != NULL && i->channel_open && status_is_ok(answer_send(i, a));
+    return i != nullptr && i->channel_open && status_is_ok(answer_send(i, a));
 }
 
 static struct status ask_pass(struct instance *i, const struct runner_frame *f, struct errmsg *msg)
@@ -31,7 +31,7 @@ static struct status ask_pass(struct instance *i, const struct runner_frame *f, 
     TRY(runner_ask_decode(f, &ask, msg));
     if (f->arg != RUNNER_ASK_NO_PARENT) {
         const struct attempt_slot *slot = attempt_file_find(&i->attempts, f->arg);
-        if (slot == NULL) {
+        if (slot == nullptr) {
             return status_fail(msg, STATUS_CANCELED, "the calling invocation has finished");
         }
         of.invocation = slot->invocation;

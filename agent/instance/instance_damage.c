@@ -19,7 +19,7 @@ static const char *why_obsolete(const struct instance *i)
         }
     }
     return i->volumes_held ? volume_store_why_obsolete(i->table->config.volumes, &i->meta.volumes)
-                           : NULL;
+                           : nullptr;
 }
 
 void instance_table_obsolete(struct instance_table *t,
@@ -29,9 +29,9 @@ void instance_table_obsolete(struct instance_table *t,
     struct instance *i, *next;
     HASH_ITER(hh, t->all, i, next) {
         const char *why = why_obsolete(i);
-        if (why != NULL && i->own) {
+        if (why != nullptr && i->own) {
             instance_table_stop(t, i->id, true);
-        } else if (why != NULL) {
+        } else if (why != nullptr) {
             fn(arg, i->id, why);
         }
     }
@@ -47,8 +47,8 @@ void instance_abandon(struct instance *i, const char *why)
 
 void instance_table_vault_replaced(struct instance_table *t, bool readable)
 {
-    prewarm_drop(t->prewarm, NULL);
-    for (struct instance *i = t->all; i != NULL; i = i->hh.next) {
+    prewarm_drop(t->prewarm, nullptr);
+    for (struct instance *i = t->all; i != nullptr; i = i->hh.next) {
         if (i->code_held && instance_is_starting(i)) {
             instance_abandon(i, "the node's filesystem for code and images was replaced");
         } else if (!readable && (i->code_held || i->left_behind)) {
@@ -62,7 +62,7 @@ bool instance_table_start_failed(struct instance_table *t, struct id128 instance
     uint32_t concurrency;
     uint64_t startup_us;
     const struct instance *i = instance_find(t, instance);
-    if (i == NULL || i->end_code == STATUS_OK ||
+    if (i == nullptr || i->end_code == STATUS_OK ||
         attempt_file_ready(&i->attempts, &concurrency, &startup_us)) {
         return false;
     }

@@ -7,7 +7,7 @@ enum { FETCH_REPORT_MS = 1000 };
 static void tell(const struct instance *i, struct fetch_progress progress)
 {
     const struct instance_table_config *config = &i->table->config;
-    if (config->fetch != NULL) {
+    if (config->fetch != nullptr) {
         config->fetch(config->turn_data, i->id, &progress);
     }
 }
@@ -27,7 +27,7 @@ static void on_fetches(uv_timer_t *timer)
 {
     struct instance_table *t = timer->data;
     bool some = instance_switches_look(t);
-    for (struct instance *i = t->all; i != NULL; i = i->hh.next) {
+    for (struct instance *i = t->all; i != nullptr; i = i->hh.next) {
         if (!i->own && (i->code_waiting || i->image_waiting)) {
             tell(i, progress_of(i));
             some = true;
@@ -40,8 +40,8 @@ static void on_fetches(uv_timer_t *timer)
 
 void instance_table_snapshot_came(struct instance_table *t, const struct digest *revision)
 {
-    for (struct instance *i = t->all; i != NULL && !t->closing; i = i->hh.next) {
-        if (!i->own && !i->restoring && !i->again && i->start.spec != NULL &&
+    for (struct instance *i = t->all; i != nullptr && !t->closing; i = i->hh.next) {
+        if (!i->own && !i->restoring && !i->again && i->start.spec != nullptr &&
             i->start.gpus_count == 0 && digest_compare(&i->start.revision, revision) == 0) {
             i->snapshot_came = true;
             (void)uv_timer_start(&t->fetches, on_fetches, 0, 0);

@@ -40,7 +40,7 @@ enum { MOUNTS_PLAIN = 3 + LAYER_KINDS };
 
 /* Of an image's variables together, so that there is room for the function's. */
 enum { IMAGE_ENV_BYTES_MAX = CELL_SPEC_BYTES_MAX / 2 };
-_Static_assert((int)IMAGE_TEXT_BYTES_MAX < (int)CELL_VARIABLE_BYTES_MAX, "a cell takes any ENV");
+static_assert((int)IMAGE_TEXT_BYTES_MAX < (int)CELL_VARIABLE_BYTES_MAX, "a cell takes any ENV");
 
 /* cell_spec's heap parts, of fixed size: filled from the front. */
 struct spec_parts {
@@ -126,14 +126,14 @@ static const char *manifest_variable(const struct function_spec *f, const char *
             return f->env[i].value;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* What CDI files say comes last: the function's variables and ours are there already. */
 static struct status gpu_env_fill(struct spec_parts *p, const struct gpu_edits *gpu,
                                   struct errmsg *msg)
 {
-    if (gpu->libcuda != NULL && !env_has(p, "TRITON_LIBCUDA_PATH")) {
+    if (gpu->libcuda != nullptr && !env_has(p, "TRITON_LIBCUDA_PATH")) {
         /* Otherwise Triton runs ldconfig, which not every image has. */
         TRY(env_add(p, "TRITON_LIBCUDA_PATH", CELL_DRIVER_LIBRARIES, msg));
     }
@@ -161,7 +161,7 @@ static struct status image_env_fill(struct spec_parts *p, const struct start *s,
         const char *text = s->image_env[i].text;
         const char *equals = strchr(text, '=');
         const size_t size = strlen(text);
-        if (equals == NULL || equals == text || strncmp(text, "HOME=", 5) == 0 ||
+        if (equals == nullptr || equals == text || strncmp(text, "HOME=", 5) == 0 ||
             env_is_there(p, text)) {
             continue;
         }
@@ -193,12 +193,12 @@ static struct status env_add_missing(struct spec_parts *p, const struct pair *pa
 
 static bool wants_snapshot(const struct function_spec *f)
 {
-    return f->snapshot != NULL && strcmp(f->snapshot, "memory") == 0;
+    return f->snapshot != nullptr && strcmp(f->snapshot, "memory") == 0;
 }
 
 static bool may_replace_hub_cache(const struct function_spec *f, const struct instance_place *place)
 {
-    return manifest_variable(f, "HF_HUB_CACHE") == NULL && has_layer(place, LAYER_MODELS) &&
+    return manifest_variable(f, "HF_HUB_CACHE") == nullptr && has_layer(place, LAYER_MODELS) &&
            f->builder == BUILDER_NONE;
 }
 
@@ -207,7 +207,7 @@ static bool extends_models(const struct function_spec *f, const struct instance_
 {
     static const char *const offline_words[] = {"1", "on", "yes", "true"}; /* as the client reads */
     const char *offline = manifest_variable(f, "HF_HUB_OFFLINE");
-    if (offline == NULL || !may_replace_hub_cache(f, place)) {
+    if (offline == nullptr || !may_replace_hub_cache(f, place)) {
         return false;
     }
     for (size_t i = 0; i < countof(offline_words); i++) {
@@ -281,7 +281,7 @@ static struct status kernel_cache_env_fill(struct spec_parts *p, const struct fu
         {.key = "VLLM_CACHE_ROOT", .value = "vllm"},
     };
     const char *cache = spec_kernel_cache(f);
-    if (cache == NULL) {
+    if (cache == nullptr) {
         return status_ok();
     }
     for (size_t i = 0; i < countof(directories); i++) {
@@ -298,7 +298,7 @@ static struct status handler_env_fill(struct spec_parts *p, const struct functio
 {
     char batch[48];
     (void)snprintf(batch, sizeof batch, "%" PRIu32 " %" PRIu64, f->batch_max, f->batch_wait_ms);
-    if (f->arguments != NULL && f->arguments[0] != '\0') {
+    if (f->arguments != nullptr && f->arguments[0] != '\0') {
         TRY(env_add(p, "SKEP_ARGUMENTS", f->arguments, msg));
     }
     if (f->batch_max == 0) {
@@ -415,7 +415,7 @@ static struct status loopback_env_fill(struct spec_parts *p, const struct functi
                                        struct errmsg *msg)
 {
     const char *hosts = manifest_variable(f, LOOPBACK_HOSTS_VARIABLE);
-    if (hosts == NULL) {
+    if (hosts == nullptr) {
         return status_ok();
     }
     struct loopback_tls tls;
@@ -492,16 +492,16 @@ static struct status env_fill(struct spec_parts *p, const struct start *s,
         TRY(env_add(p, "SKEP_WEB_PORT", port, msg));
     }
     if (f->web && strcmp(f->runtime, "python") == 0) {
-        const bool told = f->web_as != NULL && f->web_as[0] != '\0';
+        const bool told = f->web_as != nullptr && f->web_as[0] != '\0';
         TRY(env_add(p, "SKEP_WEB", told ? f->web_as : "request", msg));
         char idle[24];
         (void)snprintf(idle, sizeof idle, "%" PRIu64, f->web_idle_ms);
         TRY(f->web_idle_ms != 0 ? env_add(p, "SKEP_WEB_IDLE_MS", idle, msg) : status_ok());
     }
-    if (f->web_ready != NULL && f->web_ready[0] != '\0') {
+    if (f->web_ready != nullptr && f->web_ready[0] != '\0') {
         TRY(env_add(p, "SKEP_READY", f->web_ready, msg));
     }
-    if (spec_health_lasts(f) && f->web_ready != NULL && f->web_ready[0] == '/') {
+    if (spec_health_lasts(f) && f->web_ready != nullptr && f->web_ready[0] == '/') {
         char interval[16];
         (void)snprintf(interval, sizeof interval, "%d", PROBE_INTERVAL_MS);
         TRY(env_add(p, "SKEP_PROBE_MS", interval, msg));
@@ -515,7 +515,7 @@ static struct status env_fill(struct spec_parts *p, const struct start *s,
     TRY(image_and_hub_env_fill(p, s, place, msg));
     TRY(kernel_cache_env_fill(p, f, msg));
     TRY(is_step ? status_ok() : env_add_missing(p, defaults, countof(defaults), msg));
-    return place->gpu != NULL ? gpu_env_fill(p, place->gpu, msg) : status_ok();
+    return place->gpu != nullptr ? gpu_env_fill(p, place->gpu, msg) : status_ok();
 }
 
 static struct status text_fill(char *to, size_t size, const char *from, const char *what,
@@ -531,11 +531,11 @@ static struct status text_fill(char *to, size_t size, const char *from, const ch
 static struct status net_fill(struct spec_parts *p, const struct instance_place *place,
                               struct errmsg *msg)
 {
-    if (place->netns != NULL) {
+    if (place->netns != nullptr) {
         TRY(text_fill(p->spec.netns, sizeof p->spec.netns, place->netns,
                       "the network namespace's path", msg));
     }
-    if (place->resolv == NULL || place->resolv[0] == '\0') {
+    if (place->resolv == nullptr || place->resolv[0] == '\0') {
         return status_ok();
     }
     struct cell_mount *m = &p->mounts[p->spec.mounts_count++];
@@ -549,7 +549,7 @@ static struct status net_fill(struct spec_parts *p, const struct instance_place 
 static struct status layer_add(struct cell_spec *spec, const char *source, const char *target,
                                struct errmsg *msg)
 {
-    _Static_assert((int)LAYERS_MAX <= (int)CELL_LAYERS_MAX, "a cell takes a function's layers");
+    static_assert((int)LAYERS_MAX <= (int)CELL_LAYERS_MAX, "a cell takes a function's layers");
     bool below = false;
     for (size_t i = 0; i < spec->mounts_count + spec->layers_count; i++) {
         const struct cell_mount *m =
@@ -579,7 +579,7 @@ static struct status layers_fill(struct spec_parts *p, const struct function_spe
                 TRY(layer_add(&p->spec, place->layers[k].value, folder, msg));
             }
         }
-        if (has_layer(place, kind) && layer_places[kind].programs != NULL) {
+        if (has_layer(place, kind) && layer_places[kind].programs != nullptr) {
             TRY(env_extend(p, "PATH", layer_places[kind].programs, true, msg));
         }
     }
@@ -598,7 +598,7 @@ static bool is_python_command(const struct text *words, size_t count)
 static struct status python_env_fill(struct spec_parts *p, const struct function_spec *f,
                                      const struct instance_place *place, struct errmsg *msg)
 {
-    const bool has_image = f->image != NULL && f->image[0] != '\0';
+    const bool has_image = f->image != nullptr && f->image[0] != '\0';
     const bool hides = f->packages_isolated && !has_image && !has_layer(place, LAYER_CONDA);
     const bool has_packages = has_layer(place, LAYER_PYTHON);
     if (hides || (has_image && strcmp(f->runtime, "python") == 0)) {
@@ -695,12 +695,12 @@ static struct program program_of(const struct start *s)
     const struct function_spec *f = s->spec;
     const bool is_job = strcmp(f->runtime, "command") == 0 && f->command_count == 0;
     if (strcmp(f->runtime, "server") != 0 && !is_job) {
-        return (struct program){f->command, f->command_count, NULL};
+        return (struct program){f->command, f->command_count, nullptr};
     }
     if (f->server_count > 0) {
-        return (struct program){f->server, f->server_count, NULL};
+        return (struct program){f->server, f->server_count, nullptr};
     }
-    const bool has_workdir = s->image_workdir != NULL && s->image_workdir[0] == '/';
+    const bool has_workdir = s->image_workdir != nullptr && s->image_workdir[0] == '/';
     return (struct program){s->image_entrypoint, s->image_entrypoint_count,
                             has_workdir ? s->image_workdir : "/"};
 }
@@ -729,7 +729,7 @@ static struct status root_fill(struct cell_spec *spec, const struct instance_pla
     spec->id_ranges_first = place->id_ranges_first;
     spec->id_ranges_count = place->id_ranges_count;
     return text_fill(spec->root_disk, sizeof spec->root_disk,
-                     place->root_disk == NULL ? "" : place->root_disk, "the scratch disk's path",
+                     place->root_disk == nullptr ? "" : place->root_disk, "the scratch disk's path",
                      msg);
 }
 
@@ -753,10 +753,10 @@ static struct status spec_fill(struct spec_parts *p, const struct start *s,
     spec->build_step = f->builder == BUILDER_STEP;
     id_format(s->instance, INSTANCE_PREFIX, spec->instance);
     TRY(text_fill(spec->hostname, sizeof spec->hostname, place->node, "the node's name", msg));
-    TRY(text_fill(spec->root, sizeof spec->root, place->root == NULL ? "" : place->root,
+    TRY(text_fill(spec->root, sizeof spec->root, place->root == nullptr ? "" : place->root,
                   "cells.root", msg));
     TRY(root_fill(spec, place, msg));
-    TRY(text_fill(spec->etc, sizeof spec->etc, place->etc == NULL ? "" : place->etc, "cells.etc",
+    TRY(text_fill(spec->etc, sizeof spec->etc, place->etc == nullptr ? "" : place->etc, "cells.etc",
                   msg));
     TRY(text_fill(p->mounts[0].source, CELL_STRING_BYTES_MAX, place->code, "the code's path", msg));
     TRY(text_fill(p->mounts[0].target, CELL_STRING_BYTES_MAX, spec_code_folder(f),
@@ -769,12 +769,12 @@ static struct status spec_fill(struct spec_parts *p, const struct start *s,
                   msg));
     TRY(text_fill(spec->cgroup, sizeof spec->cgroup, place->cgroup, "the cgroup's path", msg));
     TRY(net_fill(p, place, msg));
-    TRY(text_fill(spec->runsc, sizeof spec->runsc, place->runsc == NULL ? "" : place->runsc,
+    TRY(text_fill(spec->runsc, sizeof spec->runsc, place->runsc == nullptr ? "" : place->runsc,
                   "gvisor.program", msg));
     TRY(text_fill(spec->platform, sizeof spec->platform,
-                  place->platform == NULL ? "" : place->platform, "the platform", msg));
+                  place->platform == nullptr ? "" : place->platform, "the platform", msg));
     instance_sizes_fill(spec, f, place->node_size);
-    if (place->park && place->runsc != NULL && place->runsc[0] != '\0') {
+    if (place->park && place->runsc != nullptr && place->runsc[0] != '\0') {
         spec->memory_bytes *= 2; /* What runsc writes of it is memory of the same sandbox. */
     }
     spec->cpu_later = place->cpu_later || f->cpu_limit_millis != 0;
@@ -791,7 +791,7 @@ static struct status spec_fill(struct spec_parts *p, const struct start *s,
         terminal_limit_raise(TERMINAL_SETTINGS);
     }
     spec->interfaces = f->interfaces || s->gpus_count > 0;
-    if (place->gpu != NULL) {
+    if (place->gpu != nullptr) {
         TRY(gpu_fill(p, place->gpu, msg));
     }
     spec->gpu_simulated = s->gpus_count > 0 && spec->gpu == 0;
@@ -820,16 +820,16 @@ bool spec_has_secret_files(const struct function_spec *spec)
 static const char *python_of(const struct function_spec *f, const struct instance_place *place,
                              char own[HOST_PYTHON_BYTES])
 {
-    if (f->python != NULL && f->python[0] != '\0') {
+    if (f->python != nullptr && f->python[0] != '\0') {
         return f->python;
     }
     if (has_layer(place, LAYER_CONDA)) {
         return LAYER_CONDA_FOLDER "/bin/python3";
     }
-    if (f->image != NULL && f->image[0] != '\0') {
+    if (f->image != nullptr && f->image[0] != '\0') {
         return "python3";
     }
-    return strcmp(f->runtime, "python") != 0 ? NULL : host_python(own);
+    return strcmp(f->runtime, "python") != 0 ? nullptr : host_python(own);
 }
 
 /* Has the program start behind agent/runners/command/hub_cache.h. The cell borrows `words`. */
@@ -867,7 +867,7 @@ static struct status spec_write(struct spec_parts *p, const struct start *s,
     p->spec.secret_files = p->spec.build_step == 0 && spec_has_secret_files(s->spec);
     p->spec.secrets_follow = place->secrets_follow;
     p->spec.secrets_watched = place->secrets_watched;
-    if (place->log_seal != NULL) {
+    if (place->log_seal != nullptr) {
         logring_seal_format(place->log_seal, p->spec.log_seal);
     }
     if (s->journal) {
@@ -879,7 +879,7 @@ static struct status spec_write(struct spec_parts *p, const struct start *s,
                        revision);
     }
     const struct program program = program_of(s);
-    const char *words[RUNNER_ARGS_MAX + 1] = {NULL};
+    const char *words[RUNNER_ARGS_MAX + 1] = {nullptr};
     if (program.count > RUNNER_ARGS_MAX) {
         return status_fail(msg, STATUS_LIMIT, "command: more than %d words", RUNNER_ARGS_MAX);
     }
@@ -890,10 +890,10 @@ static struct status spec_write(struct spec_parts *p, const struct start *s,
     const struct runner_recipe recipe = {
         .runtime = s->spec->runtime,
         .handler = s->spec->handler,
-        .command = program.count > 0 ? words : NULL,
+        .command = program.count > 0 ? words : nullptr,
         .command_count = program.count,
         .code = spec_code_folder(s->spec),
-        .workdir = program.workdir != NULL ? program.workdir : p->spec.workdir,
+        .workdir = program.workdir != nullptr ? program.workdir : p->spec.workdir,
         .python = python_of(s->spec, place, python),
         .has_calls = serves_calls(s),
     };
@@ -902,18 +902,18 @@ static struct status spec_write(struct spec_parts *p, const struct start *s,
     /* runsc has a restorer of its own, and wants to hear what the sandbox ran. */
     bool by_us = place->restore && p->spec.runsc[0] == '\0';
     const char *own = by_us                     ? RUNNER_FILES_FOLDER "/skep-restore"
-                      : s->hold != HOLD_EXEC    ? NULL
+                      : s->hold != HOLD_EXEC    ? nullptr
                       : p->spec.build_step != 0 ? STEP_RUNNERS_FOLDER "/skep-exec-runner"
                                                 : RUNNER_FILES_FOLDER "/skep-exec-runner";
     char *alone[] = {(char *)(uintptr_t)own, (char *)(uintptr_t)WORKSTATION_OPTION};
     const size_t alone_count = p->spec.workstation != 0 && p->spec.runsc[0] == '\0' ? 2 : 1;
-    p->spec.args = own != NULL ? alone : args.items;
-    p->spec.args_count = own != NULL ? alone_count : args.count;
+    p->spec.args = own != nullptr ? alone : args.items;
+    p->spec.args_count = own != nullptr ? alone_count : args.count;
     p->spec.restore = place->restore;
     p->spec.park = place->park;
     struct status status = status_ok();
     char *with_cache[CELL_ARGS_MAX];
-    const bool has_image = place->root != NULL && place->root[0] != '\0';
+    const bool has_image = place->root != nullptr && place->root[0] != '\0';
     /* The image may have models too. A command that is too long for the words runs without them. */
     const bool joins_models = has_image && may_replace_hub_cache(s->spec, place) &&
                               p->spec.args_count + HUB_CACHE_WORDS <= CELL_ARGS_MAX;
@@ -935,18 +935,18 @@ struct status instance_files_write(const char *folder, const struct start *s,
 {
     AUTO_CLOSE int fd = -1;
     struct spec_parts *p = mem_zalloc(1, sizeof *p);
-    if (p == NULL) {
+    if (p == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     bool gpus = s->gpus_count > 0;
     p->mounts =
         mem_zalloc(gpus ? CELL_MOUNTS_MAX : MOUNTS_PLAIN + place->volumes_count, sizeof *p->mounts);
-    p->devices = gpus ? mem_zalloc(CELL_DEVICES_MAX, sizeof *p->devices) : NULL;
+    p->devices = gpus ? mem_zalloc(CELL_DEVICES_MAX, sizeof *p->devices) : nullptr;
     p->spec.layers = mem_zalloc(place->layers_count, sizeof *p->spec.layers);
-    p->spec.driver_links =
-        mem_zalloc(place->gpu != NULL ? place->gpu->links_count : 0, sizeof *p->spec.driver_links);
-    const bool allocated = p->mounts != NULL && p->spec.layers != NULL &&
-                           p->spec.driver_links != NULL && (!gpus || p->devices != NULL);
+    p->spec.driver_links = mem_zalloc(place->gpu != nullptr ? place->gpu->links_count : 0,
+                                      sizeof *p->spec.driver_links);
+    const bool allocated = p->mounts != nullptr && p->spec.layers != nullptr &&
+                           p->spec.driver_links != nullptr && (!gpus || p->devices != nullptr);
     struct status status = allocated ? spec_write(p, s, place, meta->uid, &fd, msg)
                                      : status_fail(msg, STATUS_NOMEM, "out of memory");
     mem_free(p->spec.driver_links);

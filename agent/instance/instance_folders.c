@@ -56,7 +56,7 @@ static bool log_is_due(const struct instance_table *t, const char *path, uint64_
     if (age_ms < PHI_LOGS_KEEP_MS_MAX || age_ms >= t->config.logs_keep_ms) {
         return age_ms >= t->config.logs_keep_ms;
     }
-    bool phi = status_is_ok(logring_open(&ring, path, NULL)) && log_class_is_phi(&ring, path);
+    bool phi = status_is_ok(logring_open(&ring, path, nullptr)) && log_class_is_phi(&ring, path);
     logring_close(&ring);
     return phi;
 }
@@ -142,7 +142,7 @@ static void on_work_done(uv_work_t *work, int status)
 static bool work_start(struct instance_table *t, const char *folder)
 {
     struct folder_work *w = mem_alloc(sizeof *w);
-    if (w == NULL) {
+    if (w == nullptr) {
         return false;
     }
     w->work.data = w;
@@ -171,15 +171,15 @@ void instance_folder_remove(struct instance_table *t, struct id128 id, const cha
     id_format(id, INSTANCE_PREFIX, text);
     (void)snprintf(from, sizeof from, "%s/log", folder);
     ended_log_of(t, text, to, sizeof to);
-    if (function != NULL && rename(from, to) == 0) {
+    if (function != nullptr && rename(from, to) == 0) {
         beside_move(from, to, LOG_CLASS_SUFFIX);
         ended_log_label(to, function);
         beside_move(from, to, LOGRING_TIMES_SUFFIX);
         beside_move(from, to, LOG_SPANS_SUFFIX);
-        (void)utimensat(AT_FDCWD, to, NULL, AT_SYMLINK_NOFOLLOW); /* Its age counts from now. */
+        (void)utimensat(AT_FDCWD, to, nullptr, AT_SYMLINK_NOFOLLOW); /* Its age counts from now. */
         t->logs_new++;
     }
-    if (function != NULL) {
+    if (function != nullptr) {
         size_t at = t->logs_ended_count++ % ENDED_LOGS_RECENT_MAX;
         t->logs_ended[at].instance = id;
         (void)snprintf(t->logs_ended[at].function.text, sizeof(struct name), "%s", function);
@@ -205,7 +205,7 @@ struct status instance_table_log(const struct instance_table *t, struct id128 in
                                  size_t size, bool *alive)
 {
     const struct instance *i = instance_find(t, instance);
-    if (i != NULL) {
+    if (i != nullptr) {
         int n = snprintf(path, size, "%s/log", i->folder);
         *alive = i->phase != PHASE_ENDING;
         return status_of(n > 0 && (size_t)n < size ? STATUS_OK : STATUS_LIMIT);
@@ -220,7 +220,7 @@ struct status instance_table_log(const struct instance_table *t, struct id128 in
 struct name instance_table_log_function(const struct instance_table *t, struct id128 instance)
 {
     const struct instance *i = instance_find(t, instance);
-    if (i != NULL) {
+    if (i != nullptr) {
         return i->meta.function;
     }
     char text[ID_STRING_BYTES], path[INSTANCE_PATH_BYTES_MAX];
@@ -240,7 +240,7 @@ static void kept_logs_visit(const struct instance_table *t, log_visitor fn, void
         char text[ID_STRING_BYTES];
         struct id128 id;
         (void)snprintf(text, sizeof text, "%.*s", ID_STRING_BYTES - 1, names[k]->d_name);
-        if (status_is_ok(id_parse(text, INSTANCE_PREFIX, &id, NULL))) {
+        if (status_is_ok(id_parse(text, INSTANCE_PREFIX, &id, nullptr))) {
             const struct name function = instance_table_log_function(t, id);
             fn(arg, id, function.text, false);
         }
@@ -262,7 +262,7 @@ void instance_table_logs(const struct instance_table *t, bool all, uint64_t *end
         size_t at = *ends % ENDED_LOGS_RECENT_MAX;
         fn(arg, t->logs_ended[at].instance, t->logs_ended[at].function.text, false);
     }
-    for (const struct instance *i = t->all; i != NULL; i = i->hh.next) {
+    for (const struct instance *i = t->all; i != nullptr; i = i->hh.next) {
         if (!i->own) {
             fn(arg, i->id, i->meta.function.text, true);
         }

@@ -27,12 +27,13 @@ bool instance_gpus_fit(struct instance *i)
 {
     const struct instance_table *t = i->table;
     const struct start *s = &i->start;
-    const char *made = s->gpus_count > 0 ? snapshots_gpus(t->config.snapshots, &s->revision) : NULL;
+    const char *made =
+        s->gpus_count > 0 ? snapshots_gpus(t->config.snapshots, &s->revision) : nullptr;
     struct errmsg why = {};
-    if (made == NULL) {
+    if (made == nullptr) {
         return true; /* It needs none, or hears below that there is no snapshot. */
     }
-    if (t->config.gpu_program == NULL) {
+    if (t->config.gpu_program == nullptr) {
         (void)snprintf(i->origin_why, sizeof i->origin_why, "skep-gpu is not installed");
         return false;
     }
@@ -101,10 +102,10 @@ static void on_resumed(uv_process_t *process, int64_t exit_status, int signal)
     said[n > 0 ? n : 0] = '\0';
     said[strcspn(said, "\n")] = '\0';
     uv_close((uv_handle_t *)process, on_closed);
-    if (i == NULL) {
+    if (i == nullptr) {
         return;
     }
-    i->gpus_resume = NULL;
+    i->gpus_resume = nullptr;
     if (exit_status == 0 && signal == 0) {
         instance_take_up(i);
         return;
@@ -120,7 +121,7 @@ static void on_resumed(uv_process_t *process, int64_t exit_status, int signal)
 static struct status resume_start(struct instance *i, char *const *args, struct errmsg *msg)
 {
     struct gpu_resume *r = mem_zalloc(1, sizeof *r);
-    if (r == NULL) {
+    if (r == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     r->said_fd = memfd_create("skep-said", MFD_CLOEXEC);
@@ -134,7 +135,7 @@ static struct status resume_start(struct instance *i, char *const *args, struct 
         {.flags = UV_INHERIT_FD, .data.fd = r->said_fd},
         {.flags = UV_INHERIT_FD, .data.fd = STDERR_FILENO},
     };
-    char *env[] = {NULL};
+    char *env[] = {nullptr};
     const uv_process_options_t options = {
         .exit_cb = on_resumed,
         .file = args[0],
@@ -191,10 +192,10 @@ void instance_gpus_resume(struct instance *i)
 
 void instance_gpus_forget(struct instance *i)
 {
-    if (i->gpus_resume != NULL) {
-        i->gpus_resume->instance = NULL;
+    if (i->gpus_resume != nullptr) {
+        i->gpus_resume->instance = nullptr;
         (void)uv_process_kill(&i->gpus_resume->process, SIGKILL);
-        i->gpus_resume = NULL;
+        i->gpus_resume = nullptr;
     }
     i->gpus_waiting = i->gpus_warm = false;
 }

@@ -34,7 +34,7 @@ static const struct image_spec *stacked_in(const struct start *s, size_t k)
         return &s->mount_images[k];
     }
     k -= s->mount_images_count;
-    return k < s->saved_workdir_count ? &s->saved_workdir[k] : NULL;
+    return k < s->saved_workdir_count ? &s->saved_workdir[k] : nullptr;
 }
 
 /* Zero: the instance has no image in that slot. */
@@ -81,7 +81,7 @@ struct status instance_images_check(const struct start *s, struct errmsg *msg)
     if (s->layers_count != f->layers_count || s->layer_sources_count != f->layers_count) {
         return status_fail(msg, STATUS_INVALID, "layers: the start does not describe each layer");
     }
-    if (s->image_below_count >= IMAGE_STACK_MAX || stacked_in(s, STACKED_MAX) != NULL) {
+    if (s->image_below_count >= IMAGE_STACK_MAX || stacked_in(s, STACKED_MAX) != nullptr) {
         return status_fail(msg, STATUS_INVALID, "the image and the mounts have more than %d layers",
                            STACKED_MAX);
     }
@@ -95,7 +95,7 @@ struct status instance_images_check(const struct start *s, struct errmsg *msg)
         }
         TRY(pinned_check(f->layers[k].value, msg));
     }
-    return f->image == NULL || f->image[0] == '\0' ? status_ok() : pinned_check(f->image, msg);
+    return f->image == nullptr || f->image[0] == '\0' ? status_ok() : pinned_check(f->image, msg);
 }
 
 static struct status image_get(struct instance *i, size_t slot, struct image_wanted wanted,
@@ -120,7 +120,8 @@ static struct image_wanted layer_wanted(const struct image_spec *layer, const st
     return (struct image_wanted){
         .lists = image_lists_stored(layer->bytes, layer->lists, layer->content_lists,
                                     layer->content_chunks),
-        .source = source != NULL && source->key != NULL && source->key[0] != '\0' ? source : NULL,
+        .source = source != nullptr && source->key != nullptr && source->key[0] != '\0' ? source
+                                                                                        : nullptr,
         .stays_mounted = true};
 }
 
@@ -145,21 +146,21 @@ static int stacked_open(const struct instance *i, int flags)
 static struct status stacked_get(struct instance *i, const struct start *s, struct errmsg *msg)
 {
     size_t count = 0;
-    while (stacked_in(s, count) != NULL) {
+    while (stacked_in(s, count) != nullptr) {
         count++;
     }
     if (count == 0) {
         return status_ok();
     }
     i->stacked = arena_zalloc(&i->arena, count, sizeof *i->stacked);
-    if (i->stacked == NULL) {
+    if (i->stacked == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     AUTO_CLOSE int fd = stacked_open(i, O_WRONLY | O_CREAT | O_TRUNC);
     for (size_t k = 0; k < count; k++) {
         const struct image_spec *image = stacked_in(s, k);
         const struct pair *source =
-            k < s->image_below_sources_count ? &s->image_below_sources[k] : NULL;
+            k < s->image_below_sources_count ? &s->image_below_sources[k] : nullptr;
         if (slot_find(i, &image->digest) < slots_of(i)) {
             continue;
         }
@@ -179,8 +180,8 @@ static struct status stacked_load(struct instance *i)
     AUTO_CLOSE int fd = stacked_open(i, O_RDONLY);
     const ssize_t size = fd >= 0 ? file_read(fd, all, sizeof all) : 0;
     const size_t count = size > 0 ? (size_t)size / sizeof all[0] : 0;
-    i->stacked = count > 0 ? arena_zalloc(&i->arena, count, sizeof *i->stacked) : NULL;
-    i->stacked_count = i->stacked != NULL ? count : 0;
+    i->stacked = count > 0 ? arena_zalloc(&i->arena, count, sizeof *i->stacked) : nullptr;
+    i->stacked_count = i->stacked != nullptr ? count : 0;
     for (size_t k = 0; k < i->stacked_count; k++) {
         i->stacked[k].digest = all[k];
     }
@@ -201,7 +202,7 @@ static void needed_list(const struct start *s, struct needed *out)
     out->ids[1] = meta.image;
     memcpy(&out->ids[2], meta.layers, sizeof meta.layers);
     out->count = 2 + meta.layers_count;
-    for (size_t k = 0; k < STACKED_MAX && stacked_in(s, k) != NULL; k++) {
+    for (size_t k = 0; k < STACKED_MAX && stacked_in(s, k) != nullptr; k++) {
         out->ids[out->count++] = stacked_in(s, k)->digest;
     }
 }
@@ -220,7 +221,7 @@ struct status instance_images_get(struct instance *i, const struct start *s, str
         const struct image_wanted root = {
             .lists = image_lists_stored(s->image_bytes, s->image_lists, s->image_content_lists,
                                         s->image_content_chunks),
-            .source = s->image_sources_count > 0 ? &s->image_sources[0] : NULL,
+            .source = s->image_sources_count > 0 ? &s->image_sources[0] : nullptr,
             .stays_mounted = s->image_below_count > 0 || s->spec->builder == BUILDER_STEP};
         TRY(image_get(i, LAYERS_MAX, root, msg));
     }
@@ -247,7 +248,7 @@ struct status instance_images_place(struct instance *i, const struct function_sp
         image_store_root(i->table->config.images, digest_in(i, k), path);
         const size_t size = strlen(path) + 1;
         char *copy = arena_zalloc(&i->arena, size, 1);
-        if (layers == NULL || copy == NULL) {
+        if (layers == nullptr || copy == nullptr) {
             return status_of(STATUS_NOMEM);
         }
         layers[k] = (struct pair){.key = spec->layers[k].key, .value = memcpy(copy, path, size)};
@@ -337,7 +338,7 @@ static void on_damaged(void *data, const struct digest *image)
         return;
     }
     prewarmed_drop(t, image);
-    for (struct instance *i = t->all; i != NULL; i = i->hh.next) {
+    for (struct instance *i = t->all; i != nullptr; i = i->hh.next) {
         if (holds(i, image)) {
             instance_abandon(i, "its image was damaged on the node's disk, and is fetched again");
         }
@@ -347,10 +348,10 @@ static void on_damaged(void *data, const struct digest *image)
 void instance_images_tick(struct instance_table *t)
 {
     bool starting = false;
-    for (const struct instance *i = t->all; i != NULL && !starting; i = i->hh.next) {
+    for (const struct instance *i = t->all; i != nullptr && !starting; i = i->hh.next) {
         starting = !i->own && instance_is_starting(i);
     }
-    if (t->config.images != NULL && !t->closing) {
+    if (t->config.images != nullptr && !t->closing) {
         image_store_tick(t->config.images, starting,
                          (struct image_watcher){t, on_damaged, prewarmed_drop});
     }

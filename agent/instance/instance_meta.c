@@ -33,15 +33,15 @@ void instance_meta_of(const struct start *s, const char *cgroup, struct instance
     (void)snprintf(out->function.text, sizeof out->function.text, "%s", s->spec->name);
     (void)snprintf(out->cgroup, sizeof out->cgroup, "%s", cgroup);
     struct image_ref ref = {.pinned = false};
-    if (s->spec->image != NULL && s->spec->image[0] != '\0') {
+    if (s->spec->image != nullptr && s->spec->image[0] != '\0') {
         /* instance_table.c checks */
-        (void)!status_is_ok(image_ref_parse(s->spec->image, &ref, NULL));
+        (void)!status_is_ok(image_ref_parse(s->spec->image, &ref, nullptr));
     }
     out->image = ref.digest;
     for (size_t i = 0; i < s->spec->layers_count && i < LAYERS_MAX; i++) {
         const enum layer_kind kind = layer_kind_find(s->spec->layers[i].key);
         if (kind != LAYER_KINDS &&
-            status_is_ok(image_ref_parse(s->spec->layers[i].value, &ref, NULL))) {
+            status_is_ok(image_ref_parse(s->spec->layers[i].value, &ref, nullptr))) {
             out->layer_kinds[out->layers_count] = (uint8_t)kind;
             out->layers[out->layers_count++] = ref.digest;
         }
@@ -83,7 +83,7 @@ static bool layers_put(json_t *root, const struct instance_meta *m)
 /* Left out when there are none, like the values above. */
 static bool volumes_put(json_t *root, const struct volume_ids *ids)
 {
-    json_t *list = ids->count == 0 ? NULL : json_array();
+    json_t *list = ids->count == 0 ? nullptr : json_array();
     bool good = ids->count == 0 || json_object_set_new(root, "volumes", list) == 0;
     for (size_t i = 0; good && i < ids->count; i++) {
         char text[ID_STRING_BYTES];
@@ -102,7 +102,7 @@ struct status instance_meta_encode(const struct instance_meta *m, struct buffer 
     id_format(m->instance, INSTANCE_PREFIX, instance);
     digest_format(&m->revision, revision);
     json_t *gpus = json_array();
-    for (size_t i = 0; gpus != NULL && i < m->gpus_count; i++) {
+    for (size_t i = 0; gpus != nullptr && i < m->gpus_count; i++) {
         if (json_array_append_new(gpus, json_string(m->gpus[i])) != 0) {
             json_decref(gpus);
             return status_of(STATUS_NOMEM);
@@ -114,7 +114,7 @@ struct status instance_meta_encode(const struct instance_meta *m, struct buffer 
         (json_int_t)m->cpu_millis, "memory_bytes", (json_int_t)m->memory_bytes, "timeout_ms",
         (json_int_t)m->timeout_ms, "cgroup", m->cgroup, "uid", (json_int_t)m->uid, "image", image,
         "gpus", gpus, "restored", (int)m->restored);
-    if (root != NULL &&
+    if (root != nullptr &&
         (!unusual_put(root, "stop_grace_ms", m->stop_grace_ms, MANIFEST_STOP_GRACE_MS_DEFAULT) ||
          !unusual_put(root, "cpu_limit_millis", m->cpu_limit_millis, 0) ||
          !unusual_put(root, "code_apart", m->code_apart, 0) ||
@@ -143,7 +143,7 @@ struct meta_texts {
 
 static struct status gpus_of_texts(const json_t *gpus, struct instance_meta *m, struct errmsg *msg)
 {
-    if (gpus != NULL && (!json_is_array(gpus) || json_array_size(gpus) > GPUS_MAX)) {
+    if (gpus != nullptr && (!json_is_array(gpus) || json_array_size(gpus) > GPUS_MAX)) {
         return status_fail(msg, STATUS_INVALID, "gpus: not a list of at most %d", GPUS_MAX);
     }
     for (size_t i = 0; i < json_array_size(gpus); i++) {
@@ -166,7 +166,7 @@ static struct status layers_of_texts(const json_t *value, enum layer_kind kind,
         if (m->layers_count == LAYERS_MAX) {
             return status_fail(msg, STATUS_INVALID, "more than %d layers", LAYERS_MAX);
         }
-        TRY(digest_parse(text != NULL ? text : "", &m->layers[m->layers_count], msg));
+        TRY(digest_parse(text != nullptr ? text : "", &m->layers[m->layers_count], msg));
         m->layer_kinds[m->layers_count++] = (uint8_t)kind;
     }
     return status_ok();
@@ -175,13 +175,13 @@ static struct status layers_of_texts(const json_t *value, enum layer_kind kind,
 static struct status volumes_of_texts(const json_t *list, struct volume_ids *ids,
                                       struct errmsg *msg)
 {
-    if (list != NULL && (!json_is_array(list) || json_array_size(list) > VOLUMES_MAX + 1)) {
+    if (list != nullptr && (!json_is_array(list) || json_array_size(list) > VOLUMES_MAX + 1)) {
         return status_fail(msg, STATUS_INVALID, "volumes: not a list of at most %d",
                            VOLUMES_MAX + 1);
     }
     for (; ids->count < json_array_size(list); ids->count++) {
         const char *text = json_string_value(json_array_get(list, ids->count));
-        TRY(id_parse(text != NULL ? text : "", VOLUME_PREFIX, &ids->all[ids->count], msg));
+        TRY(id_parse(text != nullptr ? text : "", VOLUME_PREFIX, &ids->all[ids->count], msg));
     }
     return status_ok();
 }
@@ -205,9 +205,9 @@ static struct status meta_of_texts(const struct meta_texts *t, struct instance_m
     };
     TRY(id_parse(t->instance, INSTANCE_PREFIX, &m.instance, msg));
     TRY(digest_parse(t->revision, &m.revision, msg));
-    TRY(t->image == NULL ? status_ok() : digest_parse(t->image, &m.image, msg));
+    TRY(t->image == nullptr ? status_ok() : digest_parse(t->image, &m.image, msg));
     for (enum layer_kind k = 0; k < LAYER_KINDS; k++) {
-        TRY(t->layers[k] == NULL ? status_ok() : layers_of_texts(t->layers[k], k, &m, msg));
+        TRY(t->layers[k] == nullptr ? status_ok() : layers_of_texts(t->layers[k], k, &m, msg));
     }
     TRY(qname_parse("function", t->function, strlen(t->function), &m.function, msg));
     if (t->concurrency < 1 || t->concurrency > ATTEMPT_FILE_SLOTS_MAX || t->cpu_millis < 0 ||
@@ -235,7 +235,7 @@ struct status instance_meta_decode(struct bytes json, struct instance_meta *out,
     json_error_t error;
     json_t *root = json_loadb((const char *)json.data, json.size, JSON_REJECT_DUPLICATES, &error);
     struct meta_texts t = {.stop_grace_ms = MANIFEST_STOP_GRACE_MS_DEFAULT};
-    if (root == NULL ||
+    if (root == nullptr ||
         json_unpack_ex(root, &error, JSON_STRICT,
                        "{ss ss ss sI sI sI sI ss s?I s?s s?o s?b s?I s?I "
                        "s?o s?o s?o s?o s?o s?o s?I s?I s?I s?I}",

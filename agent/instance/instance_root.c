@@ -9,7 +9,7 @@
 bool instance_root_is_offered(const struct instance_table *t)
 {
     const char *why = t->config.no_writable_root;
-    return t->config.id_ranges_count != 0 && (why == NULL || why[0] == '\0');
+    return t->config.id_ranges_count != 0 && (why == nullptr || why[0] == '\0');
 }
 
 bool instance_root_is_writable(const struct instance_table *t, const struct function_spec *f)
@@ -26,7 +26,7 @@ struct status instance_root_choose(struct instance *i, const struct function_spe
     return i->writable_root || !spec_root_needs_writable(f)
                ? status_ok()
                : status_fail(msg, STATUS_UNSUPPORTED, "no writable root on this node: %s",
-                             why != NULL ? why : "it has no ID ranges");
+                             why != nullptr ? why : "it has no ID ranges");
 }
 
 /* The functions of `skep volume` and of the Python class Volume run as user 0, so that they can
@@ -35,7 +35,7 @@ static bool is_volume_tool(const struct function_spec *f)
 {
     static const char of_library[] = "skep-files-";
     const char *slash = strchr(f->name, '/');
-    const char *name = slash != NULL ? slash + 1 : f->name;
+    const char *name = slash != nullptr ? slash + 1 : f->name;
     const bool is_of_library = strncmp(name, of_library, sizeof of_library - 1) == 0;
     return f->volumes_count > 0 && (is_of_library || volume_command_is_temporary(f->name));
 }

@@ -37,7 +37,7 @@ static void result_tell(struct instance *i, uint64_t token, enum status_code cod
                         const char *message, struct bytes output, uint64_t arg)
 {
     const struct attempt_slot *slot = attempt_file_find(&i->attempts, token);
-    if (slot == NULL || i->end_told) {
+    if (slot == nullptr || i->end_told) {
         return;
     }
     const bool in_parts = code == STATUS_OK && (arg & RUNNER_KIND_MASK) == RUNNER_KIND_IN_PARTS;
@@ -64,7 +64,7 @@ static void begun_take(struct instance *i, const struct runner_frame *f)
     struct reader r = reader_of(f->data);
     while (r.rest.size >= sizeof(uint64_t)) {
         struct attempt_slot *slot = attempt_file_find(&i->attempts, reader_u64(&r));
-        if (slot != NULL && slot->sent == ATTEMPT_SENT) {
+        if (slot != nullptr && slot->sent == ATTEMPT_SENT) {
             slot->sent = ATTEMPT_BEGUN;
         }
     }
@@ -76,7 +76,7 @@ static bool has_begun_any(const struct instance *i)
 {
     for (uint32_t k = 0; k < attempt_file_slots(&i->attempts); k++) {
         const struct attempt_slot *slot = attempt_file_at(&i->attempts, k);
-        if (slot != NULL && slot->sent == ATTEMPT_BEGUN) {
+        if (slot != nullptr && slot->sent == ATTEMPT_BEGUN) {
             return true;
         }
     }
@@ -85,7 +85,7 @@ static bool has_begun_any(const struct instance *i)
 
 static bool is_waiting_durable(const struct instance *i, const struct attempt_slot *slot)
 {
-    return slot != NULL && slot->sent <= ATTEMPT_SENT && i->meta.hold == HOLD_NONE &&
+    return slot != nullptr && slot->sent <= ATTEMPT_SENT && i->meta.hold == HOLD_NONE &&
            attempt_file_term(&i->attempts, slot->token) != 0;
 }
 
@@ -113,7 +113,7 @@ void instance_waiting_hand_back(struct instance *i)
 const char *instance_remedy_find(const struct instance *i, struct bytes text)
 {
     const bool mixed = digest_is_zero(&i->meta.image) &&
-                       memchr(i->meta.layer_kinds, LAYER_PYTHON, i->meta.layers_count) != NULL;
+                       memchr(i->meta.layer_kinds, LAYER_PYTHON, i->meta.layers_count) != nullptr;
     const bool is_read_only_image = !digest_is_zero(&i->meta.image) && !i->writable_root;
     return remedy_find(text, (is_read_only_image ? REMEDY_READ_ONLY_IMAGE : 0U) |
                                  (i->has_net ? 0U : REMEDY_NO_EGRESS) |
@@ -130,7 +130,7 @@ static void result_take(struct instance *i, const struct runner_frame *f)
 {
     struct snapshots *all = i->table->config.snapshots;
     /* One that a former agent restored may live where snapshots are turned off. */
-    if (all != NULL && i->meta.restored && !i->served && i->runner_pid > 0) {
+    if (all != nullptr && i->meta.restored && !i->served && i->runner_pid > 0) {
         i->served = true;
         snapshots_served(all, &i->meta.revision, i->runner_pid,
                          (instance_now_us() - i->launched_us) / 1000);
@@ -150,7 +150,7 @@ static void result_take(struct instance *i, const struct runner_frame *f)
     struct bytes error = f->data;
     uint8_t masked[RUNNER_FAILURE_OUTPUT_BYTES_MAX];
     const struct bytes sent = runner_failure_output_take(&error, f->arg >> RUNNER_KIND_BITS);
-    struct bytes output = bytes_of(NULL, 0);
+    struct bytes output = bytes_of(nullptr, 0);
     if (code == STATUS_FAILED) {
         output = instance_secrets_hide_in_output(i, sent, masked);
     }
@@ -217,7 +217,7 @@ static void ready_take(struct instance *i, uint64_t offered, uint64_t version, u
         .origin = i->origin,
         .why = i->origin_why,
         .notice = notice,
-        .start = i->start.spec != NULL ? &i->start : NULL,
+        .start = i->start.spec != nullptr ? &i->start : nullptr,
     };
     if (offered > 0 && offered < made.concurrency) {
         made.concurrency = (uint32_t)offered;
@@ -257,7 +257,7 @@ static void not_ready_take(struct instance *i, const struct runner_frame *f)
 {
     const struct instance_table_events *events = &i->table->events;
     line_take(i, f, i->not_ready, sizeof i->not_ready);
-    if (f->arg != 0 && f->arg <= PROBE_RESULT_MAX && events->probed != NULL) {
+    if (f->arg != 0 && f->arg <= PROBE_RESULT_MAX && events->probed != nullptr) {
         events->probed(events->data, i->id, (uint32_t)f->arg);
     }
 }
@@ -267,7 +267,7 @@ static void busy_take(struct instance *i, const struct runner_frame *f)
     const struct instance_table_events *events = &i->table->events;
     if (i->meta.hold != HOLD_NONE) {
         events->busy(events->data, i->id);
-    } else if (events->background != NULL) {
+    } else if (events->background != nullptr) {
         events->background(events->data, i->id, f->arg);
     }
 }
@@ -319,7 +319,7 @@ void instance_take_up(struct instance *i)
         .data = bytes_of(data, (size_t)(text + node_size - (char *)data)),
     };
     bool queued;
-    if (uv_random(NULL, NULL, data, ENTROPY_BYTES, 0, NULL) != 0) {
+    if (uv_random(nullptr, nullptr, data, ENTROPY_BYTES, 0, nullptr) != 0) {
         instance_restore_failed(i, "cannot notify its runner");
         return;
     }
@@ -416,7 +416,7 @@ static void on_frame(void *data, const struct runner_frame *frame)
         ready_take(data, frame->arg, frame->id, frame->status, notice);
     } else if (frame->type == RUNNER_NOT_READY) {
         not_ready_take(i, frame);
-    } else if (frame->type == RUNNER_LISTENERS && i->table->events.listens != NULL) {
+    } else if (frame->type == RUNNER_LISTENERS && i->table->events.listens != nullptr) {
         i->table->events.listens(i->table->events.data, i->id, frame->data);
     } else if (frame->type == RUNNER_RESTORED) {
         restored_take(data, frame);
@@ -445,8 +445,9 @@ static void on_cut(void *data, uint8_t type, uint64_t id)
 static void on_sent(void *data, uint8_t type, uint64_t id)
 {
     struct instance *i = data;
-    struct attempt_slot *slot = type == RUNNER_INVOKE ? attempt_file_find(&i->attempts, id) : NULL;
-    if (slot != NULL) {
+    struct attempt_slot *slot =
+        type == RUNNER_INVOKE ? attempt_file_find(&i->attempts, id) : nullptr;
+    if (slot != nullptr) {
         slot->sent = ATTEMPT_SENT;
     }
 }

@@ -25,7 +25,7 @@ static void waiters_answer(struct instance *i, enum status_code code, const char
 
 void instance_scrape_fail(struct instance *i, enum status_code code, const char *why)
 {
-    waiters_answer(i, code, why, bytes_of(NULL, 0));
+    waiters_answer(i, code, why, bytes_of(nullptr, 0));
 }
 
 /* ---- Requests ---- */
@@ -50,7 +50,7 @@ struct status instance_scrape_request(struct instance_table *t, uint64_t peer,
 {
     const struct metrics_query *q = &m->metrics_query;
     struct instance *i = instance_find(t, q->instance);
-    if (i == NULL || i->own || strcmp(i->meta.function.text, q->function) != 0) {
+    if (i == nullptr || i->own || strcmp(i->meta.function.text, q->function) != 0) {
         return status_fail(msg, STATUS_NOT_FOUND, "the instance has ended");
     }
     if (i->phase != PHASE_RUNNING || !i->channel_open || instance_is_starting(i)) {
@@ -79,7 +79,7 @@ struct status instance_scrape_request(struct instance_table *t, uint64_t peer,
 void instance_scrapes_tick(struct instance_table *t)
 {
     const uint64_t now_us = instance_now_us();
-    for (struct instance *i = t->all; i != NULL; i = i->hh.next) {
+    for (struct instance *i = t->all; i != nullptr; i = i->hh.next) {
         if (i->scrape.waiters_count > 0 &&
             now_us - i->scrape.begun_us >= TENANT_METRICS_TIMEOUT_MS * UINT64_C(1000)) {
             instance_scrape_fail(i, STATUS_TIMEOUT,
@@ -118,7 +118,7 @@ static struct status secrets_hide(struct instance *i, struct buffer *text, struc
         size_t size = text->size - at;
         if (size > LOGMASK_OVERWRITE_BYTES_MAX) {
             const uint8_t *end = memrchr(text->data + at, '\n', LOGMASK_OVERWRITE_BYTES_MAX);
-            if (end == NULL) {
+            if (end == nullptr) {
                 return status_fail(msg, STATUS_FAILED,
                                    "a line of the server's metrics is over %d bytes",
                                    LOGMASK_OVERWRITE_BYTES_MAX);

@@ -101,7 +101,7 @@ bool instance_table_secret_wanted(struct instance_table *t, struct id128 instanc
     const struct instance *i = instance_find(t, instance);
     char events[4096];
     ssize_t size;
-    if (i == NULL || i->secrets_watch_fd < 0) {
+    if (i == nullptr || i->secrets_watch_fd < 0) {
         return false;
     }
     if (i->secrets_links_fd >= 0) {
@@ -193,7 +193,7 @@ void instance_secrets_taken(struct instance *i, const struct cell_event *e)
         instance_take_up(i);
     } else if (waited) {
         instance_restore_failed(i, e->message);
-    } else if (e->secrets_index != 0 && c->secrets_held != NULL) {
+    } else if (e->secrets_index != 0 && c->secrets_held != nullptr) {
         if (e->detail != 0) {
             LOG_INFO("an instance keeps an old secret", LOG_STR("function", i->meta.function.text),
                      LOG_STR("why", e->message));
@@ -210,7 +210,7 @@ void instance_secrets_adopt(struct instance *i)
     i->mask_awaited = fd >= 0 || errno != ENOENT;
     if (i->mask_awaited && i->client.open) {
         /* The cell has ended. */
-        (void)!status_is_ok(cell_client_send(&i->client, CELL_MASK, NULL));
+        (void)!status_is_ok(cell_client_send(&i->client, CELL_MASK, nullptr));
     }
 }
 
@@ -271,7 +271,7 @@ void instance_secrets_hide(struct instance *i, struct bytes error,
     bool full = error.size + CUT_SLACK_BYTES >= RUNNER_ERROR_BYTES_MAX;
     error.size = error.size < RUNNER_ERROR_BYTES_MAX ? error.size : RUNNER_ERROR_BYTES_MAX;
     const uint8_t *gap = memmem(error.data, error.size, CUT_LINES, strlen(CUT_LINES));
-    if (gap != NULL) {
+    if (gap != nullptr) {
         cut_add(&i->mask, &error, (size_t)(gap - error.data), CUT_LINES, &e);
     }
     if (full) {
@@ -288,7 +288,7 @@ struct bytes instance_secrets_hide_in_output(struct instance *i, struct bytes ou
                                              uint8_t out[RUNNER_FAILURE_OUTPUT_BYTES_MAX])
 {
     if (output.size == 0 || output.size > RUNNER_FAILURE_OUTPUT_BYTES_MAX || i->mask_awaited) {
-        return bytes_of(NULL, 0);
+        return bytes_of(nullptr, 0);
     }
     memcpy(out, output.data, output.size);
     logmask_overwrite(&i->mask, out, output.size);
@@ -298,7 +298,7 @@ struct bytes instance_secrets_hide_in_output(struct instance *i, struct bytes ou
 void instance_table_update_secrets(struct instance_table *t, const struct secrets_update *m)
 {
     struct instance *i = instance_find(t, m->instance);
-    if (i == NULL || i->own || i->restoring) {
+    if (i == nullptr || i->own || i->restoring) {
         return;
     }
     struct errmsg msg = {};

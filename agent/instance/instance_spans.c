@@ -15,15 +15,15 @@ void instance_spans_open(struct instance *i)
     char log[INSTANCE_PATH_BYTES_MAX + 8];
     log_path(i, log);
     loggauge_close(&i->gauge);
-    if (log_spans_open(&i->spans, log, i->program != NULL)) {
-        (void)!status_is_ok(cell_client_send(&i->client, CELL_LOG, NULL));
+    if (log_spans_open(&i->spans, log, i->program != nullptr)) {
+        (void)!status_is_ok(cell_client_send(&i->client, CELL_LOG, nullptr));
     }
 }
 
 /* Returns the offset of the next byte that the instance prints. */
 static uint64_t edge_find(struct instance *i, uint32_t *flags)
 {
-    if (i->gauge.word != NULL) {
+    if (i->gauge.word != nullptr) {
         const struct loggauge_reading r = loggauge_look(&i->gauge, pipe_probe_measure);
         *flags |= (r.certain ? 0 : LOG_SPAN_UNCERTAIN) | (i->mask.count > 0 ? LOG_SPAN_MASKED : 0);
         return r.offset;
@@ -31,7 +31,7 @@ static uint64_t edge_find(struct instance *i, uint32_t *flags)
     char log[INSTANCE_PATH_BYTES_MAX + 8];
     struct logring ring = {};
     log_path(i, log);
-    uint64_t end = status_is_ok(logring_open(&ring, log, NULL)) ? logring_end(&ring) : 0;
+    uint64_t end = status_is_ok(logring_open(&ring, log, nullptr)) ? logring_end(&ring) : 0;
     logring_close(&ring);
     *flags |= LOG_SPAN_UNCERTAIN;
     return end;
@@ -53,7 +53,7 @@ static uint64_t edge_share(struct instance *i, bool shares, uint32_t *flags)
 
 void instance_span_begin(struct instance *i, struct id128 invocation, uint32_t attempt)
 {
-    if (i->spans.file != NULL) {
+    if (i->spans.file != nullptr) {
         bool alone = attempt_file_slots(&i->attempts) - i->attempts.free_count == 1;
         uint32_t flags = alone ? 0 : LOG_SPAN_SHARED;
         uint64_t offset = edge_share(i, !alone, &flags);
@@ -63,7 +63,7 @@ void instance_span_begin(struct instance *i, struct id128 invocation, uint32_t a
 
 void instance_span_end(struct instance *i, struct id128 invocation, uint32_t attempt)
 {
-    if (i->spans.file != NULL) {
+    if (i->spans.file != nullptr) {
         uint32_t flags = 0;
         uint64_t offset = edge_share(i, true, &flags);
         log_spans_end(&i->spans, invocation, attempt, offset, flags);

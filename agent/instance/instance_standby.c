@@ -13,7 +13,7 @@ struct status instance_table_start_standby(struct instance_table *t, const struc
 {
     uint64_t random[2] = {0, 0};
     struct start start = *s;
-    (void)uv_random(NULL, NULL, random, sizeof random, 0, NULL);
+    (void)uv_random(nullptr, nullptr, random, sizeof random, 0, nullptr);
     start.instance = id_make(clock_unix_ms(clock_real()), random[0], random[1]);
     const struct instance_how how = {.own = true, .standby = true, .files = files};
     return instance_start_as(t, &start, &how, msg);
@@ -21,13 +21,13 @@ struct status instance_table_start_standby(struct instance_table *t, const struc
 
 static bool is_of(const struct instance *i, const struct digest *revision)
 {
-    return i->standby && (revision == NULL || digest_compare(&i->meta.revision, revision) == 0);
+    return i->standby && (revision == nullptr || digest_compare(&i->meta.revision, revision) == 0);
 }
 
 size_t instance_table_standbys(const struct instance_table *t, const struct digest *revision)
 {
     size_t count = 0;
-    for (const struct instance *i = t->all; i != NULL; i = i->hh.next) {
+    for (const struct instance *i = t->all; i != nullptr; i = i->hh.next) {
         count += is_of(i, revision) && i->phase != PHASE_ENDING;
     }
     return count;
@@ -37,7 +37,7 @@ void instance_table_free_disk(struct instance_table *t)
 {
     struct instance *i, *next;
     HASH_ITER(hh, t->all, i, next) {
-        if (is_of(i, NULL) && disk_budget_is_pressed(t->config.budget, i->meta.function.text)) {
+        if (is_of(i, nullptr) && disk_budget_is_pressed(t->config.budget, i->meta.function.text)) {
             instance_table_stop(t, i->id, true);
         }
     }
@@ -63,13 +63,13 @@ static bool has_its_cell(const struct instance *i)
 /* One that has its runner's channel, and has not ended. */
 static struct instance *standby_find(const struct instance_table *t, const struct digest *revision)
 {
-    for (struct instance *i = t->all; i != NULL; i = i->hh.next) {
+    for (struct instance *i = t->all; i != nullptr; i = i->hh.next) {
         if (is_of(i, revision) && i->phase == PHASE_RUNNING && i->channel_open && i->restoring &&
             has_its_cell(i) && !i->kill_sent && !i->exit_known && !i->process_gone) {
             return i;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct status rename_to(struct instance *i, struct id128 id, struct errmsg *msg)
@@ -85,7 +85,7 @@ static struct status rename_to(struct instance *i, struct id128 id, struct errms
     HASH_DEL(t->all, i);
     i->id = id;
     HASH_ADD(hh, t->all, id, sizeof i->id, i);
-    CHECK(i->hh.tbl != NULL); /* It takes no more than what was just given back. */
+    CHECK(i->hh.tbl != nullptr); /* It takes no more than what was just given back. */
     return status_ok();
 }
 
@@ -93,7 +93,7 @@ bool instance_table_take_standby(struct instance_table *t, const struct start *s
 {
     struct instance *i = standby_find(t, &s->revision);
     struct errmsg msg = {};
-    if (i == NULL || instance_find(t, s->instance) != NULL) {
+    if (i == nullptr || instance_find(t, s->instance) != nullptr) {
         return false;
     }
     if (i->journal != s->journal) {

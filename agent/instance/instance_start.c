@@ -64,7 +64,7 @@ static struct status net_begin(struct instance *i, const struct function_spec *s
         i->egress_fell_back = spec->egress_optional;
         return status_ok();
     }
-    if (i->table->config.egress == NULL) {
+    if (i->table->config.egress == nullptr) {
         return status_fail(msg, STATUS_UNSUPPORTED, "no network egress on this node");
     }
     i->net_wait = (struct egress_wait){.done = on_net, .data = i};
@@ -81,7 +81,7 @@ static struct status net_begin(struct instance *i, const struct function_spec *s
 
 static bool uid_is_taken(const struct instance_table *t, uint32_t uid)
 {
-    for (const struct instance *i = t->all; i != NULL; i = i->hh.next) {
+    for (const struct instance *i = t->all; i != nullptr; i = i->hh.next) {
         if (i->meta.uid == uid) {
             return true;
         }
@@ -130,7 +130,7 @@ static void on_code(void *data, struct status s, const char *message)
  * cell. */
 static struct status isolation_of(const struct start *s, bool *gvisor, struct errmsg *msg)
 {
-    const char *text = s->spec->isolation == NULL ? "" : s->spec->isolation;
+    const char *text = s->spec->isolation == nullptr ? "" : s->spec->isolation;
     *gvisor = strcmp(text, "gvisor") == 0;
     return *gvisor || text[0] == '\0' || strcmp(text, "cell") == 0
                ? status_ok()
@@ -170,7 +170,7 @@ static void net_paths(const struct instance_table *t, struct id128 instance, boo
 {
     netns[0] = '\0';
     resolv[0] = '\0';
-    if (has_net && t->config.egress != NULL) {
+    if (has_net && t->config.egress != nullptr) {
         egress_paths(t->config.egress, instance, netns, resolv);
     }
 }
@@ -209,7 +209,8 @@ struct status instance_blank_describe(void *data, const struct prewarm_kind *kin
         mount_describe(&spec->mounts[spec->mounts_count++], resolv, INSTANCE_RESOLV_FILE);
     }
     (void)snprintf(spec->root, sizeof spec->root, "%s", kind->root);
-    (void)snprintf(spec->etc, sizeof spec->etc, "%s", t->config.etc != NULL ? t->config.etc : "");
+    (void)snprintf(spec->etc, sizeof spec->etc, "%s",
+                   t->config.etc != nullptr ? t->config.etc : "");
     struct function_spec usual = {.memory_bytes = MANIFEST_MEMORY_BYTES_DEFAULT,
                                   .cpu_millis = MANIFEST_CPU_MILLIS_DEFAULT};
     spec_sizes_default(&usual, SIZE_MEMORY | SIZE_TMP | SIZE_PROCESSES);
@@ -272,14 +273,14 @@ static void root_of(const struct instance *i, char out[CELL_STRING_BYTES_MAX])
 
 static bool is_phi(const struct function_spec *s)
 {
-    return s->data_class != NULL && strcmp(s->data_class, "phi") == 0;
+    return s->data_class != nullptr && strcmp(s->data_class, "phi") == 0;
 }
 
 static struct node_size node_size_of(const struct instance_table *t, const struct start *s)
 {
     struct node_size node = {.memory_bytes = t->config.memory_bytes,
                              .cpu_millis = t->config.cpu_millis};
-    if (t->config.gpus != NULL) {
+    if (t->config.gpus != nullptr) {
         node.gpu_part = gpu_part_of_node(agent_gpus_inventory(t->config.gpus), s->gpus,
                                          s->gpus_count, s->spec->gpu_share_millis);
     }
@@ -327,7 +328,7 @@ static struct status spec_write(struct instance *i, const struct start *s, const
         .restore = i->restoring,
         .secrets_follow = i->secrets_fd >= 0,
         .secrets_watched = i->secrets_watch_fd >= 0,
-        .log_seal = sealed ? &seal : NULL,
+        .log_seal = sealed ? &seal : nullptr,
     };
     i->meta.restored = i->restoring;
     struct instance_meta meta = i->meta;
@@ -410,7 +411,7 @@ static void snapshot_ask(struct instance *i)
 
 static bool asks_for_snapshot(const struct instance_table *t, const struct start *s)
 {
-    return t->config.snapshots != NULL && s->spec->snapshot != NULL &&
+    return t->config.snapshots != nullptr && s->spec->snapshot != nullptr &&
            strcmp(s->spec->snapshot, "memory") == 0;
 }
 
@@ -439,7 +440,7 @@ static struct status gpus_get(const struct instance *i, const struct start *s,
 {
     const struct instance_table *t = i->table;
     *out = (struct gpu_edits){.libraries = false};
-    return t->config.gpus != NULL ? agent_gpus_inject(t->config.gpus, s, out, msg) : status_ok();
+    return t->config.gpus != nullptr ? agent_gpus_inject(t->config.gpus, s, out, msg) : status_ok();
 }
 
 static struct status spec_rewrite(struct instance *i, const struct start *start, struct errmsg *msg)
@@ -474,7 +475,7 @@ static void on_snapshot(void *data)
 
 uint64_t instance_startup_ms(const struct instance *i)
 {
-    uint64_t ms = i->start.spec != NULL ? i->start.spec->startup_timeout_ms : 0;
+    uint64_t ms = i->start.spec != nullptr ? i->start.spec->startup_timeout_ms : 0;
     return ms != 0 ? ms : STARTUP_TIMEOUT_MS_DEFAULT;
 }
 
@@ -602,7 +603,7 @@ void instance_start_again(struct instance *i)
     if (i->files.state_fd >= 0) {
         switch_begin(i);
     }
-    if (config->turn != NULL) { /* startup_timeout begins anew. */
+    if (config->turn != nullptr) { /* startup_timeout begins anew. */
         config->turn(config->turn_data, i->id, TURN_RUNS);
     }
     struct status s = spec_rewrite(i, &i->start, &msg);
@@ -626,25 +627,25 @@ static struct status instance_make(struct instance_table *t, const struct start 
     }
     TRY(instance_images_check(s, msg));
     struct instance *i = instance_find(t, s->instance);
-    if (i != NULL) {
+    if (i != nullptr) {
         return status_fail(msg, STATUS_EXISTS,
                            "an earlier process of this instance has not exited");
     }
     i = instance_new(t, s->instance);
-    if (i == NULL) {
+    if (i == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     i->begun_us = instance_now_us();
     i->restore_ms = restore_ms_of(s, how);
     i->own = how->own;
-    i->root = how->root != NULL ? how->root : i->root;
+    i->root = how->root != nullptr ? how->root : i->root;
     /* skep needs the host's libraries, and a step without an image has an empty root. */
     i->root = s->spec->builder != 0 ? "" : i->root;
     i->park = how->park;
     i->gpu_files = how->gpu_files;
     i->standby = how->standby;
     i->journal = s->journal;
-    if (how->files != NULL) {
+    if (how->files != nullptr) {
         i->restoring = true;
         i->origin = "restored";
         i->files.state_fd = fcntl(how->files->state_fd, F_DUPFD_CLOEXEC, 0);
@@ -717,7 +718,7 @@ struct status instance_table_start(struct instance_table *t, const struct start 
 struct status instance_table_start_trial(struct instance_table *t, const struct start *s,
                                          const struct cell_restore *files, struct errmsg *msg)
 {
-    const struct instance_how how = {.own = true, .park = files == NULL, .files = files};
+    const struct instance_how how = {.own = true, .park = files == nullptr, .files = files};
     return instance_start_as(t, s, &how, msg);
 }
 
@@ -731,7 +732,7 @@ struct status instance_table_start_own(struct instance_table *t, const struct st
                                      .gpu_files = own->gpu_files};
     struct instance *i;
     TRY(instance_make(t, s, own->code, &how, &i, msg));
-    if (own->gpus_made != NULL) {
+    if (own->gpus_made != nullptr) {
         (void)snprintf(i->gpus_made, sizeof i->gpus_made, "%s", own->gpus_made);
     }
     struct status status = net_begin(i, s->spec, msg);

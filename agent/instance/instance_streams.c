@@ -36,7 +36,7 @@ void instance_stream_take(struct instance *i, const struct runner_frame *f)
 {
     const struct instance_table_events *events = &i->table->events;
     struct attempt_slot *slot = attempt_file_find(&i->attempts, f->id);
-    if (slot == NULL) {
+    if (slot == nullptr) {
         return;
     }
     slot->sent = ATTEMPT_STREAMS;
@@ -64,7 +64,7 @@ void instance_streams_lost(struct instance *i)
 {
     for (uint32_t k = 0; k < attempt_file_slots(&i->attempts); k++) {
         const struct attempt_slot *slot = attempt_file_at(&i->attempts, k);
-        if (slot != NULL && slot->sent == ATTEMPT_STREAMS &&
+        if (slot != nullptr && slot->sent == ATTEMPT_STREAMS &&
             (slot->flags & ATTEMPT_IS_HANDED) == 0) {
             const struct attempt_report r = {
                 .invocation = slot->invocation, .attempt = slot->attempt, .instance = i->id};
@@ -76,10 +76,11 @@ void instance_streams_lost(struct instance *i)
 void instance_streams_hand_over(struct instance *i)
 {
     const struct instance_table_events *events = &i->table->events;
-    const bool has_all = !i->channel_open || i->channel.queue == NULL;
-    for (uint32_t k = 0; events->is_settled != NULL && k < attempt_file_slots(&i->attempts); k++) {
+    const bool has_all = !i->channel_open || i->channel.queue == nullptr;
+    for (uint32_t k = 0; events->is_settled != nullptr && k < attempt_file_slots(&i->attempts);
+         k++) {
         const struct attempt_slot *at = attempt_file_at(&i->attempts, k);
-        if (at != NULL && at->sent == ATTEMPT_STREAMS) {
+        if (at != nullptr && at->sent == ATTEMPT_STREAMS) {
             struct attempt_slot *slot = attempt_file_find(&i->attempts, at->token);
             const bool hands =
                 has_all && events->is_settled(events->data, slot->invocation, slot->attempt);
@@ -121,8 +122,9 @@ struct status instance_table_stream(struct instance_table *t, struct id128 insta
                                     const struct message *m)
 {
     struct instance *i = instance_find(t, instance);
-    if (i == NULL || !i->channel_open) {
-        return status_of(i != NULL && i->phase == PHASE_RUNNING ? STATUS_UNAVAILABLE : STATUS_OK);
+    if (i == nullptr || !i->channel_open) {
+        return status_of(i != nullptr && i->phase == PHASE_RUNNING ? STATUS_UNAVAILABLE
+                                                                   : STATUS_OK);
     }
     const struct status s =
         m->type == MESSAGE_CREDIT ? credit_send(i, &m->credit) : items_send(i, &m->items);

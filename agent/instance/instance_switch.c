@@ -52,7 +52,7 @@ static void on_opened(void *data)
 bool instance_switches_look(struct instance_table *t)
 {
     bool later = false;
-    for (struct instance *i = t->all; i != NULL; i = i->hh.next) {
+    for (struct instance *i = t->all; i != nullptr; i = i->hh.next) {
         i->snapshot_came = i->snapshot_came && may_switch(i);
         const uint64_t after_ms = i->gvisor ? SWITCH_GVISOR_AFTER_MS : SWITCH_AFTER_MS;
         if (i->snapshot_came && i->phase == PHASE_RUNNING && !i->snapshot_waiting &&

@@ -28,8 +28,8 @@ struct instance *instance_find(const struct instance_table *t, struct id128 id)
 struct instance *instance_new(struct instance_table *t, struct id128 id)
 {
     struct instance *i = mem_zalloc(1, sizeof *i);
-    if (i == NULL) {
-        return NULL;
+    if (i == nullptr) {
+        return nullptr;
     }
     i->id = id;
     i->table = t;
@@ -41,12 +41,12 @@ struct instance *instance_new(struct instance_table *t, struct id128 id)
     i->secrets_watch_fd = -1;
     i->secrets_links_fd = -1;
     i->origin = "cold";
-    i->root = t->config.root != NULL ? t->config.root : "";
+    i->root = t->config.root != nullptr ? t->config.root : "";
     instance_folder(t, id, i->folder);
     HASH_ADD(hh, t->all, id, sizeof i->id, i);
-    if (i->hh.tbl == NULL) {
+    if (i->hh.tbl == nullptr) {
         mem_free(i);
-        return NULL;
+        return nullptr;
     }
     return i;
 }
@@ -72,7 +72,7 @@ void instance_end_soon(struct instance *i, enum status_code code, const char *me
 
 void instance_table_settle(struct instance_table *t)
 {
-    if (!t->closing || t->all != NULL || t->works > 0 || !t->soon_closed || !t->turns_closed ||
+    if (!t->closing || t->all != nullptr || t->works > 0 || !t->soon_closed || !t->turns_closed ||
         !t->fetches_closed || !t->prewarm_closed) {
         return;
     }
@@ -128,7 +128,7 @@ void instance_free(struct instance *i)
     }
     if (!i->left_alone) {
         const bool keeps_log = !i->own || i->keeps_log;
-        instance_folder_remove(t, i->id, i->folder, keeps_log ? i->meta.function.text : NULL);
+        instance_folder_remove(t, i->id, i->folder, keeps_log ? i->meta.function.text : nullptr);
         if (i->code_held) {
             code_store_put(t->config.code, &i->meta.revision);
         }
@@ -192,7 +192,7 @@ static void end_log(const struct instance *i)
 static void on_soon(uv_timer_t *timer)
 {
     struct instance_table *t = timer->data;
-    while (t->ends != NULL) {
+    while (t->ends != nullptr) {
         struct instance *i = t->ends;
         DL_DELETE2(t->ends, i, end_prev, end_next);
         i->end_listed = false;
@@ -211,7 +211,7 @@ static void on_soon(uv_timer_t *timer)
 void instance_table_keep_log(struct instance_table *t, struct id128 instance)
 {
     struct instance *i = instance_find(t, instance);
-    if (i != NULL) {
+    if (i != nullptr) {
         i->keeps_log = true;
     }
 }
@@ -219,19 +219,19 @@ void instance_table_keep_log(struct instance_table *t, struct id128 instance)
 int instance_table_cell_pid(const struct instance_table *t, struct id128 instance)
 {
     const struct instance *i = instance_find(t, instance);
-    return i == NULL ? 0 : (int)i->process.pid;
+    return i == nullptr ? 0 : (int)i->process.pid;
 }
 
 int instance_table_runner_pid(const struct instance_table *t, struct id128 instance)
 {
     const struct instance *i = instance_find(t, instance);
-    return i == NULL ? 0 : i->runner_pid;
+    return i == nullptr ? 0 : i->runner_pid;
 }
 
 void instance_table_stop(struct instance_table *t, struct id128 instance, bool kill)
 {
     struct instance *i = instance_find(t, instance);
-    if (i == NULL || i->phase == PHASE_ENDING) {
+    if (i == nullptr || i->phase == PHASE_ENDING) {
         return;
     }
     i->stop_asked = true;
@@ -261,18 +261,18 @@ static struct bytes trace_of(const struct instance *i, const struct invoke *v,
         .cold = v->cold,
         .scheduled_ms = (features & RUNNER_HAS_SCHEDULED_TIME) != 0 ? v->scheduled_ms : 0};
     return (features & RUNNER_HAS_TRACE) != 0 ? runner_trace_encode(&trace, room)
-                                              : bytes_of(NULL, 0);
+                                              : bytes_of(nullptr, 0);
 }
 
 static struct status invoke_pass(struct instance_table *t, const struct invoke *v, uint64_t term,
                                  struct errmsg *msg)
 {
     struct instance *i = instance_find(t, v->instance);
-    if (i != NULL && i->phase == PHASE_RUNNING && !i->channel_open && !i->end_asked) {
+    if (i != nullptr && i->phase == PHASE_RUNNING && !i->channel_open && !i->end_asked) {
         /* Found alive by a new agent, it has not said hello yet: soon it will take work. */
         return status_fail(msg, STATUS_LIMIT, "the instance's runner is not connected yet");
     }
-    if (i == NULL || i->phase != PHASE_RUNNING || !i->channel_open) {
+    if (i == nullptr || i->phase != PHASE_RUNNING || !i->channel_open) {
         return status_fail(msg, STATUS_UNAVAILABLE, "the instance has no runner");
     }
     uint8_t flags = 0;
@@ -350,7 +350,7 @@ void instance_table_cancel(struct instance_table *t, struct id128 instance, stru
                            uint32_t attempt)
 {
     struct instance *i = instance_find(t, instance);
-    if (i == NULL || !i->channel_open) {
+    if (i == nullptr || !i->channel_open) {
         return;
     }
     const struct runner_frame frame = {.type = RUNNER_CANCEL,
@@ -365,7 +365,7 @@ void instance_table_renew(struct instance_table *t, const struct attempt_report 
                           uint32_t left_ms)
 {
     const struct instance *i = instance_find(t, hold->instance);
-    const uint64_t token = i == NULL || i->phase != PHASE_RUNNING
+    const uint64_t token = i == nullptr || i->phase != PHASE_RUNNING
                                ? 0
                                : attempt_file_token(&i->attempts, hold->invocation, hold->attempt);
     if (token != 0) {
@@ -382,7 +382,7 @@ void instance_table_prewarmed(const struct instance_table *t, struct prewarm_cou
 
 bool instance_table_has(const struct instance_table *t, struct id128 instance)
 {
-    return instance_find(t, instance) != NULL;
+    return instance_find(t, instance) != nullptr;
 }
 
 struct status instance_table_unlock(const struct instance_table *t, struct logring *log,
@@ -393,7 +393,7 @@ struct status instance_table_unlock(const struct instance_table *t, struct logri
 
 void instance_table_leave_behind(struct instance_table *t)
 {
-    for (struct instance *i = t->all; i != NULL; i = i->hh.next) {
+    for (struct instance *i = t->all; i != nullptr; i = i->hh.next) {
         i->left_behind = i->left_behind || i->code_held;
         i->code_held = false;
         for (size_t k = 0; k < INSTANCE_IMAGES; k++) {
@@ -403,12 +403,12 @@ void instance_table_leave_behind(struct instance_table *t)
             i->stacked[k].held = false;
         }
     }
-    instance_table_end_standbys(t, NULL);
+    instance_table_end_standbys(t, nullptr);
 }
 
 struct status instance_table_left_behind(const struct instance_table *t, struct buffer *digests)
 {
-    for (const struct instance *i = t->all; i != NULL; i = i->hh.next) {
+    for (const struct instance *i = t->all; i != nullptr; i = i->hh.next) {
         if (i->left_behind) {
             TRY(buffer_append(digests, &i->meta.revision, sizeof i->meta.revision));
             TRY(buffer_append(digests, &i->meta.image, sizeof i->meta.image));
@@ -446,7 +446,7 @@ void instance_table_cells(const struct instance_table *t,
                                      size_t attempts),
                           void *arg)
 {
-    for (const struct instance *i = t->all; i != NULL; i = i->hh.next) {
+    for (const struct instance *i = t->all; i != nullptr; i = i->hh.next) {
         if (i->phase == PHASE_RUNNING && !i->own) {
             fn(arg, i->id, i->meta.cgroup,
                attempt_file_slots(&i->attempts) - i->attempts.free_count);
@@ -465,7 +465,7 @@ struct status instance_table_open(struct instance_table **out,
         return status_fail(msg, STATUS_LIMIT, "data: path is too long");
     }
     struct instance_table *t = mem_zalloc(1, sizeof *t);
-    if (t == NULL) {
+    if (t == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     t->config = *config;
@@ -488,7 +488,7 @@ struct status instance_table_open(struct instance_table **out,
     const struct prewarm_config prewarm = {
         .loop = config->loop,
         .program = config->cell_program,
-        .root = config->root != NULL ? config->root : "",
+        .root = config->root != nullptr ? config->root : "",
         .count = geteuid() == 0 ? config->prewarm : 0, /* Mounts can be handed over by root only. */
         .age_ms = PREWARM_AGE_MS,
         .cgroups = t->cgroups,
@@ -561,7 +561,7 @@ static void on_prewarm_closed(void *data)
 static void settled_await(const struct instance_table *t)
 {
     int left_ms = SETTLE_MS_MAX;
-    for (const struct instance *i = t->all; i != NULL; i = i->hh.next) {
+    for (const struct instance *i = t->all; i != nullptr; i = i->hh.next) {
         char path[INSTANCE_PATH_BYTES_MAX + 8];
         (void)snprintf(path, sizeof path, "%s/log", i->folder);
         while (i->phase == PHASE_RUNNING && !i->own && !i->process_gone && left_ms > 0 &&

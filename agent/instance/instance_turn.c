@@ -39,7 +39,7 @@ static bool is_asleep(struct instance *i, uint64_t now_us)
 static void tell(const struct instance *i, enum instance_turn turn)
 {
     const struct instance_table_config *config = &i->table->config;
-    if (config->turn != NULL) {
+    if (config->turn != nullptr) {
         config->turn(config->turn_data, i->id, turn);
     }
 }
@@ -77,17 +77,17 @@ static void on_turns(uv_timer_t *timer)
         t->turns_looked_us = now_us;
         going_look(t, now_us);
     }
-    for (struct start_turn *turn; (turn = start_line_next(&t->line)) != NULL;) {
+    for (struct start_turn *turn; (turn = start_line_next(&t->line)) != nullptr;) {
         go(turn->data, now_us);
     }
-    for (struct start_turn *turn = t->line.wait; turn != NULL; turn = turn->next) {
+    for (struct start_turn *turn = t->line.wait; turn != nullptr; turn = turn->next) {
         struct instance *i = turn->data;
         if (!i->turn_told) {
             i->turn_told = true;
             tell(i, TURN_WAITS);
         }
     }
-    if (t->line.wait != NULL) {
+    if (t->line.wait != nullptr) {
         turns_soon(t, TURN_LOOK_MS);
     }
 }
@@ -114,7 +114,7 @@ void instance_turn_end(struct instance *i)
 {
     struct instance_table *t = i->table;
     start_line_leave(&t->line, &i->turn);
-    if (t->line.wait != NULL) {
+    if (t->line.wait != nullptr) {
         turns_soon(t, 0);
     }
 }

@@ -15,7 +15,7 @@ static void read_one(void *arg, struct id128 instance, const char *cgroup, size_
     struct cell_usage now;
     u->seen++;
     if (u->seen <= u->skip || u->count >= INSTANCE_USAGES_MAX || cgroup[0] == '\0' ||
-        !status_is_ok(cell_usage_read(&u->mounts, cgroup, &now, NULL))) {
+        !status_is_ok(cell_usage_read(&u->mounts, cgroup, &now, nullptr))) {
         return;
     }
     u->list[u->count++] = (struct instance_usage){

@@ -24,7 +24,7 @@ struct status instance_volumes_get(struct instance *i, const struct start *s, st
     if (!spec_has_volumes(s->spec)) {
         return status_ok();
     }
-    if (store == NULL) {
+    if (store == nullptr) {
         return status_fail(msg, STATUS_UNSUPPORTED, "no volumes on this node");
     }
     TRY(volume_store_get(store, s, !i->own, &i->meta.volumes, msg));
@@ -81,8 +81,9 @@ struct status instance_volumes_place(struct instance *i, const struct function_s
     const struct volume_use scratch = {
         .path = SCRATCH_PATH, .bytes = spec->disk_bytes, .exec = spec->tmp_exec};
     const size_t count = spec->volumes_count + (spec->disk_bytes > 0);
-    struct cell_mount *mounts = count == 0 ? NULL : arena_zalloc(&i->arena, count, sizeof *mounts);
-    if (count > 0 && mounts == NULL) {
+    struct cell_mount *mounts =
+        count == 0 ? nullptr : arena_zalloc(&i->arena, count, sizeof *mounts);
+    if (count > 0 && mounts == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     for (size_t k = 0, held = 0; k < count; k++) {
@@ -133,7 +134,8 @@ struct status instance_volumes_hold(struct instance *i)
     if (i->meta.volumes.count == 0) {
         return status_ok();
     }
-    TRY(store == NULL ? status_of(STATUS_NOT_FOUND) : volume_store_hold(store, &i->meta.volumes));
+    TRY(store == nullptr ? status_of(STATUS_NOT_FOUND)
+                         : volume_store_hold(store, &i->meta.volumes));
     i->volumes_held = true;
     return status_ok();
 }
@@ -164,7 +166,7 @@ struct status instance_table_lease(struct instance_table *t, struct id128 id, ui
 {
     const struct instance *i = instance_find(t, id);
     char path[PATH_MAX];
-    if (i == NULL || i->process_gone) {
+    if (i == nullptr || i->process_gone) {
         return status_ok();
     }
     lease_path(i, path);

@@ -43,7 +43,7 @@ static bool log_file_open(struct log_file *l, const char *folder, const char *na
     char text[ID_STRING_BYTES];
     struct id128 id;
     (void)snprintf(text, sizeof text, "%.*s", ID_STRING_BYTES - 1, name);
-    if (!status_is_ok(id_parse(text, INSTANCE_PREFIX, &id, NULL)) ||
+    if (!status_is_ok(id_parse(text, INSTANCE_PREFIX, &id, nullptr)) ||
         strcmp(name + strlen(text), l->ended ? ".log" : "") != 0) {
         return false;
     }
@@ -51,7 +51,7 @@ static bool log_file_open(struct log_file *l, const char *folder, const char *na
     l->tracer = id_compare(id, id_make(l->born_ms, 0, 0)) == 0;
     int size = snprintf(l->path, sizeof l->path, "%s/%s%s", folder, name, l->ended ? "" : "/log");
     if (size < 0 || (size_t)size >= sizeof l->path ||
-        !status_is_ok(logring_open(&l->ring, l->path, NULL))) {
+        !status_is_ok(logring_open(&l->ring, l->path, nullptr))) {
         return false;
     }
     l->limit_ms = log_ages_limit_ms(l->ages, log_class_is_phi(&l->ring, l->path));
@@ -63,13 +63,13 @@ static void folder_walk(struct log_file *l, const char *name, void (*fn)(struct 
     char folder[PATH_MAX];
     (void)snprintf(folder, sizeof folder, "%s/%s", l->ages->data, name);
     DIR *dir = opendir(folder);
-    if (dir == NULL) {
-        if (l->finding != NULL) {
+    if (dir == nullptr) {
+        if (l->finding != nullptr) {
             finding_error(l->finding, folder, strerror(errno));
         }
         return;
     }
-    for (const struct dirent *d = readdir(dir); d != NULL; d = readdir(dir)) {
+    for (const struct dirent *d = readdir(dir); d != nullptr; d = readdir(dir)) {
         if (log_file_open(l, folder, d->d_name)) {
             fn(l);
             logring_close(&l->ring);
@@ -162,8 +162,8 @@ static bool may_get_user_data(const struct log_file *l)
     char folder[PATH_BYTES];
     struct instance_meta meta;
     (void)snprintf(folder, sizeof folder, "%.*s", (int)(strrchr(l->path, '/') - l->path), l->path);
-    return status_is_ok(instance_meta_read(folder, &meta, NULL)) ? !instance_meta_is_check(&meta)
-                                                                 : access(l->path, F_OK) == 0;
+    return status_is_ok(instance_meta_read(folder, &meta, nullptr)) ? !instance_meta_is_check(&meta)
+                                                                    : access(l->path, F_OK) == 0;
 }
 
 static void count_plain(struct log_file *l)
@@ -202,7 +202,7 @@ struct status log_ages_mark(const struct log_ages *a, const char *marker, struct
     id_format(id_make(a->now_ms, 0, 0), INSTANCE_PREFIX, id);
     (void)snprintf(path, sizeof path, "%s/ended/%s.log", a->data, id);
     (void)snprintf(line, sizeof line, "%.*s\n", MARKER_TEXT_BYTES - 1, marker);
-    TRY(logring_create(&ring, AT_FDCWD, path, LOGRING_BYTES_MIN, NULL, msg));
+    TRY(logring_create(&ring, AT_FDCWD, path, LOGRING_BYTES_MIN, nullptr, msg));
     logring_write(&ring, bytes_of(line, strlen(line)));
     logring_close(&ring);
     return status_ok();

@@ -42,14 +42,14 @@ static bool text_read(const struct logring *ring, struct arena *a, struct stored
     if (status_is_ok(logring_read(ring, &at, STORED_LOG_BYTES_MAX, &text, &missed)) &&
         text.size > 0) {
         const bool is_cut = at > text.size;
-        const uint8_t *newline = is_cut ? memchr(text.data, '\n', text.size - 1) : NULL;
-        const size_t skipped = newline == NULL ? 0 : (size_t)(newline + 1 - text.data);
+        const uint8_t *newline = is_cut ? memchr(text.data, '\n', text.size - 1) : nullptr;
+        const size_t skipped = newline == nullptr ? 0 : (size_t)(newline + 1 - text.data);
         const size_t size = text.size - skipped;
         out->data = bytes_of(arena_text(a, (const char *)text.data + skipped, size), size);
         out->offset = at - size;
     }
     buffer_close(&text);
-    return out->data.data != NULL;
+    return out->data.data != nullptr;
 }
 
 /* Of too many marks, every second or third is taken, so some lines seem a little older. */
@@ -60,10 +60,10 @@ static bool marks_read(const struct logring *ring, struct arena *a, struct store
                                        LOGRING_MARKS_MAX + 1);
     const size_t step = count / STORED_LOG_MARKS_MAX + 1;
     out->marks = arena_zalloc(a, count / step + 1, sizeof *out->marks);
-    for (size_t i = 0; i < count && out->marks != NULL; i += step) {
+    for (size_t i = 0; i < count && out->marks != nullptr; i += step) {
         out->marks[out->marks_count++] = (struct log_mark){marks[i].offset, marks[i].unix_ms};
     }
-    return out->marks != NULL;
+    return out->marks != nullptr;
 }
 
 static uint32_t doubts_of(const struct log_span *span)
@@ -87,7 +87,7 @@ static bool attempts_read(const char *path, struct arena *a, struct stored_log *
     }
     const size_t first = count > STORED_LOG_ATTEMPTS_MAX ? count - STORED_LOG_ATTEMPTS_MAX : 0;
     out->attempts = arena_zalloc(a, count - first + 1, sizeof *out->attempts);
-    for (size_t i = first; i < count && out->attempts != NULL; i++) {
+    for (size_t i = first; i < count && out->attempts != nullptr; i++) {
         out->attempts[out->attempts_count++] =
             (struct stored_attempt){.invocation = spans[i].invocation,
                                     .attempt = spans[i].attempt,
@@ -95,7 +95,7 @@ static bool attempts_read(const char *path, struct arena *a, struct stored_log *
                                     .end = spans[i].end,
                                     .doubts = doubts_of(&spans[i])};
     }
-    return out->attempts != NULL;
+    return out->attempts != nullptr;
 }
 
 static bool log_read(const struct instance_table *instances, struct id128 instance, struct arena *a,
@@ -108,13 +108,13 @@ static bool log_read(const struct instance_table *instances, struct id128 instan
     *out = (struct stored_log){.instance = instance,
                                .function = arena_text(a, function.text, strlen(function.text)),
                                .node = ""};
-    if (out->function == NULL ||
+    if (out->function == nullptr ||
         !status_is_ok(instance_table_log(instances, instance, path, sizeof path, &alive)) ||
-        !status_is_ok(logring_open(&ring, path, NULL))) {
+        !status_is_ok(logring_open(&ring, path, nullptr))) {
         return false;
     }
     const bool is_read = !log_class_is_phi(&ring, path) &&
-                         status_is_ok(instance_table_unlock(instances, &ring, NULL)) &&
+                         status_is_ok(instance_table_unlock(instances, &ring, nullptr)) &&
                          text_read(&ring, a, out) && marks_read(&ring, a, out) &&
                          attempts_read(path, a, out);
     logring_close(&ring);
@@ -129,7 +129,7 @@ void log_handover_read(const struct instance_table *instances, struct id128 afte
     instance_table_logs(instances, true, &ends, next_note, &next);
     *out = (struct stored_logs){.logs = arena_zalloc(a, next.count + 1, sizeof *out->logs)};
     size_t bytes = 0;
-    for (size_t i = 0; i < next.count && bytes < STORED_LOGS_BATCH_BYTES && out->logs != NULL;
+    for (size_t i = 0; i < next.count && bytes < STORED_LOGS_BATCH_BYTES && out->logs != nullptr;
          i++) {
         struct stored_log *log = &out->logs[out->logs_count];
         if (log_read(instances, next.instances[i], a, log)) {

@@ -48,7 +48,7 @@ struct log_index {
 
 static void watched_free(struct watch *w, struct watched *k)
 {
-    if (k != NULL) {
+    if (k != nullptr) {
         HASH_DEL(w->watched, k);
         mem_free(k);
     }
@@ -56,7 +56,7 @@ static void watched_free(struct watch *w, struct watched *k)
 
 static void watch_free(struct log_index *x, struct watch *w)
 {
-    while (w->watched != NULL) {
+    while (w->watched != nullptr) {
         watched_free(w, w->watched);
     }
     DL_DELETE(x->watches, w);
@@ -86,7 +86,7 @@ static bool extent_find(struct watch *w, struct watched *k, bool running)
     struct log_extent e = {.instance = k->extent.instance};
     x->looks++;
     if (!status_is_ok(instance_table_log(x->instances, e.instance, path, sizeof path, &alive)) ||
-        !status_is_ok(logring_open(&ring, path, NULL))) {
+        !status_is_ok(logring_open(&ring, path, nullptr))) {
         k->extent.ended = !running; /* The cell has not made its log yet, or never will. */
         return k->reported ? !running : whole;
     }
@@ -98,7 +98,7 @@ static bool extent_find(struct watch *w, struct watched *k, bool running)
     bool waits = !whole && k->reported && !k->extent.ended, found = false;
     if (!running || end != k->log_end || waits) {
         x->looks += whole ? 0 : SPANS_LOOKS;
-        (void)!status_is_ok(instance_table_unlock(x->instances, &ring, NULL));
+        (void)!status_is_ok(instance_table_unlock(x->instances, &ring, nullptr));
         found = log_select_extent(&x->select, &ring, path, &w->wanted, &e);
     }
     logring_close(&ring);
@@ -138,11 +138,11 @@ static void on_log(void *data, struct id128 instance, const char *function, bool
     }
     struct watched once = {.extent.instance = instance, .log_end = UINT64_MAX}, *k;
     HASH_FIND(hh, w->watched, &instance, sizeof instance, k);
-    if (k == NULL && running && w->wanted.follow && (k = mem_alloc(sizeof *k)) != NULL) {
+    if (k == nullptr && running && w->wanted.follow && (k = mem_alloc(sizeof *k)) != nullptr) {
         *k = once;
         HASH_ADD(hh, w->watched, extent.instance, sizeof instance, k);
     }
-    struct watched *now = k != NULL ? k : &once;
+    struct watched *now = k != nullptr ? k : &once;
     if (extent_find(w, now, running)) {
         now->reported = true;
         now->extent.function_at = function_at;
@@ -170,7 +170,7 @@ static void watch_look(struct log_index *x, struct watch *w, bool first)
     x->looks++;
     if (id_is_zero(w->wanted.instance)) {
         instance_table_logs(x->instances, first, &w->ends, on_log, w);
-    } else if (first || w->watched != NULL) {
+    } else if (first || w->watched != nullptr) {
         char path[PATH_MAX];
         bool alive;
         const struct id128 id = w->wanted.instance;
@@ -218,17 +218,17 @@ static void list_receive(struct log_index *x, uint64_t peer, const struct messag
     const bool fits =
         r->functions_count <= LOG_FUNCTIONS_MAX && (!r->follow || x->count < LOG_WATCHES_MAX);
     struct watch *w =
-        fits ? mem_alloc(sizeof *w + r->functions_count * sizeof w->functions[0]) : NULL;
-    if (w == NULL) {
+        fits ? mem_alloc(sizeof *w + r->functions_count * sizeof w->functions[0]) : nullptr;
+    if (w == nullptr) {
         list_send(x, peer, m->request,
                   (struct log_data){.code = STATUS_LIMIT,
                                     .message = "too many clients are following logs on a node"});
         return;
     }
     *w = (struct watch){.index = x, .peer = peer, .request = m->request, .wanted = *r};
-    w->wanted.selector = NULL;
-    w->wanted.positions = NULL;
-    w->wanted.functions = NULL;
+    w->wanted.selector = nullptr;
+    w->wanted.positions = nullptr;
+    w->wanted.functions = nullptr;
     for (size_t i = 0; i < r->functions_count; i++) {
         (void)snprintf(w->functions[i].text, sizeof w->functions[i].text, "%s",
                        r->functions[i].text);
@@ -241,7 +241,7 @@ static void list_receive(struct log_index *x, uint64_t peer, const struct messag
     x->count++;
     watch_look(x, w, true);
     w->wanted.since_ms = w->wanted.tail_bytes = w->wanted.tail_lines = 0; /* The rest is new. */
-    if (!r->follow || (!id_is_zero(r->instance) && w->watched == NULL)) {
+    if (!r->follow || (!id_is_zero(r->instance) && w->watched == nullptr)) {
         watch_free(x, w);
     } else if (!uv_is_active((uv_handle_t *)&x->tick)) {
         (void)uv_timer_start(&x->tick, on_tick, LOGS_LIGHT_TICK_MS, LOGS_LIGHT_TICK_MS);
@@ -256,7 +256,7 @@ static struct status chunk_read(struct log_index *x, struct logring *ring, const
     if (!status_is_ok(instance_table_log(x->instances, r->instance, path, sizeof path, &alive))) {
         return status_fail(msg, STATUS_NOT_FOUND, "a log was deleted while it was being read");
     }
-    struct status s = logring_open(ring, path, NULL);
+    struct status s = logring_open(ring, path, nullptr);
     if (status_is_ok(s)) {
         TRY(instance_table_unlock(x->instances, ring, msg));
         s = log_select_read(&x->select, ring, path, r, out);
@@ -298,7 +298,7 @@ struct status log_index_open(struct log_index **out, uv_loop_t *loop,
                              const struct log_index_env *env)
 {
     struct log_index *x = mem_zalloc(1, sizeof *x);
-    if (x == NULL) {
+    if (x == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     x->instances = instances;
@@ -316,10 +316,10 @@ static void on_closed(uv_handle_t *handle)
 
 void log_index_close(struct log_index *x)
 {
-    if (x == NULL) {
+    if (x == nullptr) {
         return;
     }
-    while (x->watches != NULL) {
+    while (x->watches != nullptr) {
         watch_free(x, x->watches);
     }
     buffer_close(&x->extents);

@@ -12,9 +12,9 @@ enum {
     OF_CLUSTER_MAX = 8,
     PATH_BYTES = 4096,
 };
-_Static_assert((int)LOGRING_KEY_BYTES == (int)SEAL_KEY_BYTES, "a log's key is a key");
-_Static_assert((int)LOGRING_NOTE_BYTES == (int)SEAL_EXTRA_BYTES + (int)SEAL_KEY_BYTES,
-               "a log's note is its key, encrypted");
+static_assert((int)LOGRING_KEY_BYTES == (int)SEAL_KEY_BYTES, "a log's key is a key");
+static_assert((int)LOGRING_NOTE_BYTES == (int)SEAL_EXTRA_BYTES + (int)SEAL_KEY_BYTES,
+              "a log's note is its key, encrypted");
 
 /* One of those that seal the keys of logs. */
 struct wrap_key {
@@ -36,8 +36,8 @@ static const char purpose[] = "skep log key 1";
 static struct status derive(const struct seal_key *secret, struct wrap_key *out)
 {
     AUTO_SEAL_KEY struct seal_key id;
-    TRY(seal_derive(secret, "skep logs 1", bytes_of(NULL, 0), &out->key));
-    TRY(seal_derive(secret, "skep logs 1, id", bytes_of(NULL, 0), &id));
+    TRY(seal_derive(secret, "skep logs 1", bytes_of(nullptr, 0), &out->key));
+    TRY(seal_derive(secret, "skep logs 1, id", bytes_of(nullptr, 0), &id));
     memcpy(&out->id, id.v, sizeof out->id);
     return status_ok();
 }
@@ -46,7 +46,7 @@ static struct status own_load(const struct log_keys *k, struct wrap_key *out, st
 {
     struct snapshot_secret own;
     AUTO_SEAL_KEY struct seal_key secret;
-    _Static_assert(sizeof own.bytes == sizeof secret.v, "a secret is a key");
+    static_assert(sizeof own.bytes == sizeof secret.v, "a secret is a key");
     TRY(snapshot_secret_load(k->path, &own, msg));
     memcpy(secret.v, own.bytes, sizeof secret.v);
     mem_wipe(&own, sizeof own);
@@ -56,7 +56,7 @@ static struct status own_load(const struct log_keys *k, struct wrap_key *out, st
 struct status log_keys_open(struct log_keys **out, const char *data, struct errmsg *msg)
 {
     struct log_keys *k = mem_zalloc(1, sizeof *k);
-    if (k == NULL || (k->sealer = sealer_new()) == NULL) {
+    if (k == nullptr || (k->sealer = sealer_new()) == nullptr) {
         mem_free(k);
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
@@ -75,7 +75,7 @@ struct status log_keys_open(struct log_keys **out, const char *data, struct errm
 
 void log_keys_close(struct log_keys *k)
 {
-    if (k != NULL) {
+    if (k != nullptr) {
         sealer_free(k->sealer);
         mem_wipe(k, sizeof *k);
         mem_free(k);
@@ -182,11 +182,11 @@ struct status log_keys_unlock(struct log_keys *k, struct logring *ring, struct e
         return status_ok();
     }
     const struct bytes note = bytes_of(ring->note, sizeof ring->note);
-    const struct wrap_key *wrap = NULL;
-    for (size_t i = 0; i < k->count && wrap == NULL; i++) {
-        wrap = k->keys[i].id == seal_key_id(note) ? &k->keys[i] : NULL;
+    const struct wrap_key *wrap = nullptr;
+    for (size_t i = 0; i < k->count && wrap == nullptr; i++) {
+        wrap = k->keys[i].id == seal_key_id(note) ? &k->keys[i] : nullptr;
     }
-    if (wrap == NULL) {
+    if (wrap == nullptr) {
         return k->heard
                    ? status_fail(msg, STATUS_NOT_FOUND,
                                  "the log is encrypted with a key that the cluster no longer has")

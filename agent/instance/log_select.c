@@ -19,7 +19,7 @@ static struct bytes text_read(struct log_select *s, const struct logring *ring, 
     s->text.size = 0;
     if (!status_is_ok(logring_read(ring, &at, (size_t)(until - from), &s->text, &missed)) ||
         at < until || at - until >= s->text.size) {
-        return bytes_of(NULL, 0);
+        return bytes_of(nullptr, 0);
     }
     return bytes_of(s->text.data, s->text.size - (size_t)(at - until));
 }
@@ -54,7 +54,7 @@ static uint64_t lines_back(struct log_select *s, const struct logring *ring,
 static bool begins_line(struct log_select *s, const struct logring *ring, uint64_t offset)
 {
     const struct bytes before =
-        offset == 0 ? bytes_of(NULL, 0) : text_read(s, ring, offset - 1, offset);
+        offset == 0 ? bytes_of(nullptr, 0) : text_read(s, ring, offset - 1, offset);
     return before.size == 0 || before.data[0] == '\n';
 }
 
@@ -65,8 +65,8 @@ static uint64_t line_next(struct log_select *s, const struct logring *ring, uint
     for (uint64_t at = begins_line(s, ring, from) ? end : from; at < end;) {
         uint64_t until = end - at < LOG_CHUNK_BYTES_MAX ? end : at + LOG_CHUNK_BYTES_MAX;
         const struct bytes text = text_read(s, ring, at, until);
-        const uint8_t *newline = text.size == 0 ? NULL : memchr(text.data, '\n', text.size);
-        if (newline != NULL) {
+        const uint8_t *newline = text.size == 0 ? nullptr : memchr(text.data, '\n', text.size);
+        if (newline != nullptr) {
             return until - text.size + (uint64_t)(newline + 1 - text.data);
         }
         from = at = until;
@@ -91,9 +91,9 @@ static bool edge_shifted(struct log_select *s, const struct logring *ring, const
 {
     uint64_t from = edge > LOG_CHUNK_BYTES_MAX ? edge - LOG_CHUNK_BYTES_MAX : 0;
     const struct bytes text =
-        (p->flags & LOG_SPAN_MASKED) != 0 ? text_read(s, ring, from, edge) : bytes_of(NULL, 0);
+        (p->flags & LOG_SPAN_MASKED) != 0 ? text_read(s, ring, from, edge) : bytes_of(nullptr, 0);
     return text.size > 0 &&
-           memmem(text.data, text.size, LOGMASK_TEXT, strlen(LOGMASK_TEXT)) != NULL;
+           memmem(text.data, text.size, LOGMASK_TEXT, strlen(LOGMASK_TEXT)) != nullptr;
 }
 
 /* The spans, cut to the log and made disjoint. Without an invocation, the whole log is one. */
@@ -193,7 +193,7 @@ struct status log_select_read(struct log_select *s, const struct logring *ring, 
     size_t max =
         request->max_bytes < LOG_CHUNK_BYTES_MAX ? request->max_bytes : LOG_CHUNK_BYTES_MAX;
     struct log_search search = {.size = 0};
-    TRY(log_search_parse(request->grep, &search, NULL));
+    TRY(log_search_parse(request->grep, &search, nullptr));
     const size_t skipped = search_skip(s, ring, &search, from, p->end);
     if (skipped > 0) {
         out->offset = from + skipped;
@@ -203,8 +203,8 @@ struct status log_select_read(struct log_select *s, const struct logring *ring, 
     TRY(logring_read(ring, &at, max, &s->text, &missed));
     uint64_t first = at - s->text.size, start = first, until = at < p->end ? at : p->end;
     const uint8_t *newline =
-        missed > 0 && s->text.size > 0 ? memchr(s->text.data, '\n', s->text.size) : NULL;
-    start += newline == NULL ? 0 : (uint64_t)(newline + 1 - s->text.data);
+        missed > 0 && s->text.size > 0 ? memchr(s->text.data, '\n', s->text.size) : nullptr;
+    start += newline == nullptr ? 0 : (uint64_t)(newline + 1 - s->text.data);
     out->offset = start < until ? start : until;
     out->missed = out->offset > from ? out->offset - from : 0;
     out->attempt = p->attempt;
@@ -212,8 +212,8 @@ struct status log_select_read(struct log_select *s, const struct logring *ring, 
         return status_ok();
     }
     const uint8_t *text = s->text.data + (start - first);
-    newline = search.size == 0 ? NULL : memrchr(text, '\n', (size_t)(until - start));
-    if (newline != NULL && until < p->end) { /* The next read can skip only whole lines. */
+    newline = search.size == 0 ? nullptr : memrchr(text, '\n', (size_t)(until - start));
+    if (newline != nullptr && until < p->end) { /* The next read can skip only whole lines. */
         until = start + (uint64_t)(newline + 1 - text);
     }
     size_t marks = logring_marks(ring, start, until, s->marks, LOGRING_MARKS_MAX + 1);

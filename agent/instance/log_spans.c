@@ -61,7 +61,7 @@ bool log_spans_open(struct log_spans *s, const char *log, bool create)
         head.magic != MAGIC || !reserve(&made, head.count)) {
         return false;
     }
-    made.file = mmap(NULL, sizeof *made.file, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+    made.file = mmap(nullptr, sizeof *made.file, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
     if (made.file == MAP_FAILED) {
         return false;
     }
@@ -75,7 +75,7 @@ bool log_spans_open(struct log_spans *s, const char *log, bool create)
 
 void log_spans_close(struct log_spans *s)
 {
-    if (s->file != NULL) {
+    if (s->file != nullptr) {
         (void)munmap(s->file, sizeof *s->file);
         (void)close(s->fd);
     }
@@ -85,12 +85,13 @@ void log_spans_close(struct log_spans *s)
 void log_spans_begin(struct log_spans *s, struct id128 invocation, uint32_t attempt,
                      uint64_t offset, uint32_t flags)
 {
-    if (s->file == NULL || !reserve(s, s->file->head.count)) {
+    if (s->file == nullptr || !reserve(s, s->file->head.count)) {
         return;
     }
     struct log_spans_head *h = &s->file->head;
-    struct log_span *last = h->count == 0 ? NULL : &s->file->spans[(h->count - 1) % LOG_SPANS_MAX];
-    if (last != NULL && (last->flags & LOG_SPAN_CLOSED) != 0) {
+    struct log_span *last =
+        h->count == 0 ? nullptr : &s->file->spans[(h->count - 1) % LOG_SPANS_MAX];
+    if (last != nullptr && (last->flags & LOG_SPAN_CLOSED) != 0) {
         last->end = last->end < offset ? last->end : offset; /* The mask has shortened it. */
         /* An attempt that printed nothing does not displace one that did. */
         h->count -= h->count >= LOG_SPANS_MAX / 2 && last->end <= last->start;
@@ -105,7 +106,7 @@ void log_spans_begin(struct log_spans *s, struct id128 invocation, uint32_t atte
 void log_spans_end(struct log_spans *s, struct id128 invocation, uint32_t attempt, uint64_t offset,
                    uint32_t flags)
 {
-    uint64_t count = s->file == NULL ? 0 : s->file->head.count;
+    uint64_t count = s->file == nullptr ? 0 : s->file->head.count;
     for (uint64_t n = count; n > first_kept(count); n--) {
         struct log_span *span = &s->file->spans[(n - 1) % LOG_SPANS_MAX];
         if (span->invocation.low == invocation.low && span->invocation.high == invocation.high &&
@@ -137,7 +138,8 @@ static size_t spans_select(const char *log, const struct id128 *invocation, stru
     size_t found = 0;
     AUTO_CLOSE int fd = file_open(log, O_RDONLY);
     if (fd < 0 || pread(fd, &h, sizeof h, 0) != (ssize_t)sizeof h || h.magic != MAGIC ||
-        (invocation != NULL && (invocation->high < h.high_min || invocation->high > h.high_max))) {
+        (invocation != nullptr &&
+         (invocation->high < h.high_min || invocation->high > h.high_max))) {
         return 0;
     }
     for (uint64_t n = first_kept(h.count); n < h.count;) {
@@ -148,7 +150,7 @@ static size_t spans_select(const char *log, const struct id128 *invocation, stru
                 open_span_judge(&out[found - 1], &some[i]);
             }
             const bool is_wanted =
-                invocation == NULL || id_compare(some[i].invocation, *invocation) == 0;
+                invocation == nullptr || id_compare(some[i].invocation, *invocation) == 0;
             if (found < max && is_wanted) {
                 out[found] = some[i];
                 out[found++].end =
@@ -169,5 +171,5 @@ size_t log_spans_find(const char *log, struct id128 invocation, struct log_span 
 
 size_t log_spans_read(const char *log, struct log_span out[LOG_SPANS_MAX])
 {
-    return spans_select(log, NULL, out, LOG_SPANS_MAX);
+    return spans_select(log, nullptr, out, LOG_SPANS_MAX);
 }

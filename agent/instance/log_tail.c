@@ -42,10 +42,10 @@ static struct bytes tail_read(struct log_tail *t, const struct logring *ring, ui
     t->text.size = 0;
     if (!status_is_ok(logring_read(ring, &at, (size_t)(end - at), &t->text, &missed)) ||
         missed > 0 || t->text.size == 0) {
-        return bytes_of(NULL, 0);
+        return bytes_of(nullptr, 0);
     }
-    const uint8_t *newline = is_cut ? memchr(t->text.data, '\n', t->text.size - 1) : NULL;
-    const size_t skipped = newline == NULL ? 0 : (size_t)(newline + 1 - t->text.data);
+    const uint8_t *newline = is_cut ? memchr(t->text.data, '\n', t->text.size - 1) : nullptr;
+    const size_t skipped = newline == nullptr ? 0 : (size_t)(newline + 1 - t->text.data);
     return bytes_of(t->text.data + skipped, t->text.size - skipped);
 }
 
@@ -57,13 +57,13 @@ bool log_tail_attach(struct log_tail *t, const struct instance_table *instances,
     struct log_span span;
     struct logring ring = {};
     if (!status_is_ok(instance_table_log(instances, r->instance, path, sizeof path, &alive)) ||
-        !span_find(path, r, &span) || !status_is_ok(logring_open(&ring, path, NULL))) {
+        !span_find(path, r, &span) || !status_is_ok(logring_open(&ring, path, nullptr))) {
         return true;
     }
     const uint64_t written = logring_end(&ring), end = span.end < written ? span.end : written;
     const bool waits = alive && end < span.end && may_wait(t, r->invocation, now_ms);
     if (!waits && span.start < end && !log_class_is_phi(&ring, path) &&
-        status_is_ok(instance_table_unlock(instances, &ring, NULL))) {
+        status_is_ok(instance_table_unlock(instances, &ring, nullptr))) {
         r->log = tail_read(t, &ring, span.start, end);
     }
     logring_close(&ring);

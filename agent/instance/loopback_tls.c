@@ -18,7 +18,7 @@ static struct status sign(struct loopback_tls *t, const char *ca_key, const char
     while (host_list_next(&hosts, host)) {
         host_list_add(&terms.hosts, host);
     }
-    char *request = NULL;
+    char *request = nullptr;
     TRY(pki_request_create(&request, &t->key, msg));
     const struct status s = https_sign(t->ca, ca_key, request, &terms, &t->certificate, msg);
     mem_free(request);
@@ -28,7 +28,7 @@ static struct status sign(struct loopback_tls *t, const char *ca_key, const char
 struct status loopback_tls_open(struct loopback_tls *out, const char *hosts, struct errmsg *msg)
 {
     struct loopback_tls t = {};
-    char *ca_key = NULL;
+    char *ca_key = nullptr;
     TRY(pki_ca_create(&(struct name){"skep-instance"}, VALID_FROM_S, VALID_S, &t.ca, &ca_key, msg));
     const struct status s = sign(&t, ca_key, hosts, msg);
     pki_key_free(ca_key);

@@ -23,7 +23,7 @@ static void *heads_map(const char *path)
         errno = error;
         return MAP_FAILED;
     }
-    return mmap(NULL, sizeof(struct packet_heads), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+    return mmap(nullptr, sizeof(struct packet_heads), PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
 }
 
 struct status packet_batch_open(struct packet_batch *b, const char *path)
@@ -32,12 +32,12 @@ struct status packet_batch_open(struct packet_batch *b, const char *path)
     if (at == MAP_FAILED) {
         LOG_WARN("cannot track sent results: a result lost in an agent crash will time out",
                  LOG_STR("file", path), LOG_STR("why", strerror(errno)));
-        at = mmap(NULL, sizeof *b->heads, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1,
-                  0);
+        at = mmap(nullptr, sizeof *b->heads, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS,
+                  -1, 0);
     }
-    b->heads = at == MAP_FAILED ? NULL : at;
+    b->heads = at == MAP_FAILED ? nullptr : at;
     b->memory = mem_alloc((size_t)PACKET_BATCH_MAX * SLOT_BYTES);
-    if (b->heads == NULL || b->memory == NULL) {
+    if (b->heads == nullptr || b->memory == nullptr) {
         packet_batch_close(b);
         return status_of(STATUS_NOMEM);
     }
@@ -47,7 +47,7 @@ struct status packet_batch_open(struct packet_batch *b, const char *path)
 
 void packet_batch_close(struct packet_batch *b)
 {
-    if (b->heads != NULL) {
+    if (b->heads != nullptr) {
         (void)munmap(b->heads, sizeof *b->heads);
     }
     mem_free(b->memory);
@@ -70,7 +70,7 @@ int packet_batch_receive(struct packet_batch *b, int fd, struct id128 instance,
                                      SLOT_BYTES - RUNNER_HEADER_BYTES};
         messages[i] = (struct mmsghdr){.msg_hdr = {.msg_iov = parts[i], .msg_iovlen = 2}};
     }
-    int n = recvmmsg(fd, messages, PACKET_BATCH_MAX, MSG_DONTWAIT, NULL);
+    int n = recvmmsg(fd, messages, PACKET_BATCH_MAX, MSG_DONTWAIT, nullptr);
     for (int i = 0; i < n; i++) {
         uint8_t *slot = b->memory + (size_t)i * SLOT_BYTES;
         memcpy(slot, b->heads->head[i], RUNNER_HEADER_BYTES);
@@ -89,7 +89,8 @@ size_t packet_batch_former(const struct packet_batch *b, struct id128 instance,
     for (size_t i = 0; i < PACKET_BATCH_MAX && id_compare(b->former.instance, instance) == 0; i++) {
         struct reader r = reader_of(bytes_of(b->former.head[i], RUNNER_HEADER_BYTES));
         struct runner_header h;
-        if (status_is_ok(runner_header_read(&r, &h, NULL)) && (h.flags & RUNNER_FLAG_MORE) == 0) {
+        if (status_is_ok(runner_header_read(&r, &h, nullptr)) &&
+            (h.flags & RUNNER_FLAG_MORE) == 0) {
             out[count++] = h;
         }
     }

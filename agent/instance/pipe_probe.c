@@ -52,7 +52,7 @@ static void *probe_run(void *data)
     }
     uv_mutex_unlock(&p->lock);
     probe_free(p);
-    return NULL;
+    return nullptr;
 }
 
 /* Signals are for the program's other threads. */
@@ -61,17 +61,17 @@ static struct probe *probe_new(void)
     sigset_t all, before;
     pthread_t thread;
     struct probe *p = mem_zalloc(1, sizeof *p);
-    if (p == NULL) {
-        return NULL;
+    if (p == nullptr) {
+        return nullptr;
     }
     p->fd = -1;
     CHECK(uv_mutex_init(&p->lock) == 0 && uv_cond_init(&p->changed) == 0);
     CHECK(sigfillset(&all) == 0 && pthread_sigmask(SIG_SETMASK, &all, &before) == 0);
-    int error = pthread_create(&thread, NULL, probe_run, p);
-    CHECK(pthread_sigmask(SIG_SETMASK, &before, NULL) == 0);
+    int error = pthread_create(&thread, nullptr, probe_run, p);
+    CHECK(pthread_sigmask(SIG_SETMASK, &before, nullptr) == 0);
     if (error != 0) {
         probe_free(p);
-        return NULL;
+        return nullptr;
     }
     CHECK(pthread_detach(thread) == 0);
     return p;
@@ -103,11 +103,11 @@ struct status pipe_probe_measure(int pipe_fd, uint64_t *bytes)
     if (repaid_ns > begun_ns + (uint64_t)TIME_PART * BURST_NS) {
         return status_of(STATUS_LIMIT);
     }
-    if (current == NULL && (current = probe_new()) == NULL) {
+    if (current == nullptr && (current = probe_new()) == nullptr) {
         return status_of(STATUS_NOMEM);
     }
-    current = probe_ask(current, pipe_fd, bytes) ? current : NULL;
+    current = probe_ask(current, pipe_fd, bytes) ? current : nullptr;
     repaid_ns =
         (repaid_ns > begun_ns ? repaid_ns : begun_ns) + TIME_PART * (uv_hrtime() - begun_ns);
-    return status_of(current != NULL ? STATUS_OK : STATUS_TIMEOUT);
+    return status_of(current != nullptr ? STATUS_OK : STATUS_TIMEOUT);
 }

@@ -54,7 +54,7 @@ void prewarmed_cell_end(struct prewarmed_cell *c)
         n = poll(&ended, 1, PREWARM_END_MS);
     } while (n < 0 && errno == EINTR); /* By the end of another, which is a signal. */
     if (n != 1) {
-        (void)syscall(SYS_pidfd_send_signal, c->process.pidfd, SIGKILL, NULL, 0);
+        (void)syscall(SYS_pidfd_send_signal, c->process.pidfd, SIGKILL, nullptr, 0);
     }
     siginfo_t info;
     (void)waitid(P_PIDFD, (id_t)c->process.pidfd, &info, WEXITED);
@@ -83,10 +83,10 @@ static void cell_remove(struct prewarm *p, size_t at)
 static struct status cell_make(struct prewarm *p, struct prewarmed_cell *c, struct errmsg *msg)
 {
     char name[] = "/";
-    char *args[] = {name, NULL};
+    char *args[] = {name, nullptr};
     struct cell_mount *mounts = mem_zalloc(MOUNTS_MAX, sizeof *mounts);
     struct cell_spec *spec = mem_zalloc(1, sizeof *spec);
-    struct status s = mounts == NULL || spec == NULL
+    struct status s = mounts == nullptr || spec == nullptr
                           ? status_fail(msg, STATUS_NOMEM, "out of memory")
                           : status_ok();
     if (status_is_ok(s)) {
@@ -144,10 +144,10 @@ static bool has_entries(const char *folder)
 {
     DIR *dir = opendir(folder);
     size_t count = 0;
-    while (dir != NULL && count < 3 && readdir(dir) != NULL) {
+    while (dir != nullptr && count < 3 && readdir(dir) != nullptr) {
         count++;
     }
-    if (dir != NULL) {
+    if (dir != nullptr) {
         (void)closedir(dir);
     }
     return count == 3; /* "." and ".." are two. */
@@ -251,12 +251,12 @@ bool prewarm_take(struct prewarm *p, const struct prewarm_kind *kind, struct pre
 void prewarm_drop(struct prewarm *p, const char *root)
 {
     for (size_t i = p->count; i > 0; i--) {
-        if (root == NULL || strcmp(p->cells[i - 1].root, root) == 0) {
+        if (root == nullptr || strcmp(p->cells[i - 1].root, root) == 0) {
             prewarmed_cell_end(&p->cells[i - 1]);
             cell_remove(p, i - 1);
         }
     }
-    if (root == NULL || strcmp(p->root, root) == 0) {
+    if (root == nullptr || strcmp(p->root, root) == 0) {
         (void)snprintf(p->root, sizeof p->root, "%s", p->config.root);
         p->resolves = false;
         p->writable_root = false;
@@ -292,7 +292,7 @@ static bool is_left_behind(const struct prewarm *p, const char *name)
         return true; /* Any agent's parent group: it goes only if empty, and cells make it again. */
     }
     if (strncmp(name, GROUP_PREFIX, sizeof GROUP_PREFIX - 1) == 0) {
-        return strchr(name, '.') == NULL || strncmp(name, p->prefix, strlen(p->prefix)) == 0;
+        return strchr(name, '.') == nullptr || strncmp(name, p->prefix, strlen(p->prefix)) == 0;
     }
     return sscanf(name, "probe-%9d", &pid) == 1 && pid > 0 && kill(pid, 0) != 0 && errno == ESRCH;
 }
@@ -301,20 +301,20 @@ static bool is_left_behind(const struct prewarm *p, const char *name)
 static void groups_sweep_in(const struct prewarm *p, const char *parent)
 {
     struct cgroup_mounts mounts;
-    if (parent[0] == '\0' || !status_is_ok(cgroup_mounts_find(&mounts, NULL))) {
+    if (parent[0] == '\0' || !status_is_ok(cgroup_mounts_find(&mounts, nullptr))) {
         return;
     }
     for (size_t i = 0; i < CGROUP_CONTROLLERS_COUNT_; i++) {
         char path[CGROUP_MOUNT_BYTES_MAX + PREWARM_CGROUP_BYTES];
         (void)snprintf(path, sizeof path, "%s/%s", mounts.of[i].path, parent);
-        DIR *dir = mounts.of[i].path[0] != '\0' ? opendir(path) : NULL;
-        const struct dirent *e = NULL;
-        while (dir != NULL && (e = readdir(dir)) != NULL) {
+        DIR *dir = mounts.of[i].path[0] != '\0' ? opendir(path) : nullptr;
+        const struct dirent *e = nullptr;
+        while (dir != nullptr && (e = readdir(dir)) != nullptr) {
             if (is_left_behind(p, e->d_name)) {
                 (void)unlinkat(dirfd(dir), e->d_name, AT_REMOVEDIR);
             }
         }
-        if (dir != NULL) {
+        if (dir != nullptr) {
             (void)closedir(dir);
         }
     }
@@ -325,7 +325,7 @@ static void groups_sweep(const struct prewarm *p)
 {
     char above[PREWARM_CGROUP_BYTES];
     const char *own = p->config.cgroups, *slash = strrchr(own, '/');
-    (void)snprintf(above, sizeof above, "%.*s", slash != NULL ? (int)(slash - own) : 0, own);
+    (void)snprintf(above, sizeof above, "%.*s", slash != nullptr ? (int)(slash - own) : 0, own);
     groups_sweep_in(p, own);
     groups_sweep_in(p, above);
 }
@@ -336,7 +336,7 @@ struct status prewarm_open(struct prewarm **out, const struct prewarm_config *co
     CHECK(config->count <= CONFIG_CELLS_PREWARMED_MAX);
     struct prewarm *p = mem_zalloc(1, sizeof *p);
     struct prewarmed_cell *cells = mem_zalloc(config->count + 1, sizeof *cells);
-    if (p == NULL || cells == NULL) {
+    if (p == nullptr || cells == nullptr) {
         mem_free(p);
         mem_free(cells);
         return status_fail(msg, STATUS_NOMEM, "out of memory");
@@ -391,7 +391,7 @@ void prewarm_close(struct prewarm *p, void (*closed)(void *data), void *data)
     }
     struct cgroup_mounts mounts;
     if (p->serial > 0 && p->config.cgroups[0] != '\0' &&
-        status_is_ok(cgroup_mounts_find(&mounts, NULL))) {
+        status_is_ok(cgroup_mounts_find(&mounts, nullptr))) {
         cgroup_remove_empty(&mounts, p->config.cgroups);
     }
     (void)uv_timer_stop(&p->refill);

@@ -25,7 +25,7 @@ static void on_poll(uv_poll_t *poll, int status, int events);
 
 static void poll_want(struct runner_channel *c)
 {
-    int events = (c->ended ? 0 : UV_READABLE) | (c->queue != NULL ? UV_WRITABLE : 0);
+    int events = (c->ended ? 0 : UV_READABLE) | (c->queue != nullptr ? UV_WRITABLE : 0);
     if (events == c->polled) {
         return; /* To say it again would cost two system calls. */
     }
@@ -62,7 +62,7 @@ static void packet_bad(struct runner_channel *c, struct bytes packet, const stru
 {
     struct runner_header h;
     struct bytes data;
-    if (status_is_ok(runner_packet_decode(packet, &h, &data, NULL)) &&
+    if (status_is_ok(runner_packet_decode(packet, &h, &data, nullptr)) &&
         (h.flags & RUNNER_FLAG_FIRST) == 0) {
         if ((h.flags & RUNNER_FLAG_MORE) == 0) {
             c->events.on_cut(c->events.data, h.type, h.id);
@@ -168,7 +168,8 @@ static enum status_code bundle_send(struct runner_channel *c, size_t *count)
     bundle[0] = RUNNER_BUNDLE;
     size_t size = 1;
     *count = 0;
-    for (const struct runner_channel_frame *f = c->queue; f != NULL && f->gathered; f = f->next) {
+    for (const struct runner_channel_frame *f = c->queue; f != nullptr && f->gathered;
+         f = f->next) {
         if (RUNNER_HEADER_BYTES_MAX + f->split.frame.data.size > sizeof bundle - size) {
             break;
         }
@@ -185,7 +186,7 @@ static enum status_code bundle_send(struct runner_channel *c, size_t *count)
 /* Sends of the queue what the socket takes; answers like split_send. */
 static enum status_code queue_send(struct runner_channel *c)
 {
-    while (c->queue != NULL) {
+    while (c->queue != nullptr) {
         size_t count = 1;
         enum status_code code =
             c->queue->gathered ? bundle_send(c, &count) : split_send(c, &c->queue->split);
@@ -194,7 +195,7 @@ static enum status_code queue_send(struct runner_channel *c)
         }
         for (; count > 0; count--) {
             struct runner_channel_frame *f = c->queue;
-            CHECK(f != NULL);
+            CHECK(f != nullptr);
             DL_DELETE(c->queue, f);
             c->queue_bytes -= f->bytes;
             uint8_t type = f->split.frame.type;
@@ -300,7 +301,7 @@ static struct status split_queue(struct runner_channel *c, const struct runner_s
         return status_of(STATUS_LIMIT);
     }
     struct runner_channel_frame *f = mem_alloc(bytes);
-    if (f == NULL) {
+    if (f == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     f->split = *s;
@@ -326,9 +327,9 @@ struct status runner_channel_send(struct runner_channel *c, const struct runner_
         return status_of(STATUS_UNAVAILABLE);
     }
     struct runner_split s;
-    TRY(runner_split_init(&s, frame, NULL));
+    TRY(runner_split_init(&s, frame, nullptr));
     gathered_send(c);
-    enum status_code code = c->queue == NULL ? split_send(c, &s) : STATUS_LIMIT;
+    enum status_code code = c->queue == nullptr ? split_send(c, &s) : STATUS_LIMIT;
     if (code == STATUS_LIMIT) {
         TRY(split_queue(c, &s, false));
         poll_want(c);
@@ -351,7 +352,7 @@ struct status runner_channel_gather(struct runner_channel *c, const struct runne
         return status_ok();
     }
     struct runner_split s;
-    TRY(runner_split_init(&s, frame, NULL));
+    TRY(runner_split_init(&s, frame, nullptr));
     TRY(split_queue(c, &s, true));
     *queued = true;
     return status_ok();

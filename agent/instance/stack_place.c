@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-_Static_assert((int)IMAGE_STACK_MAX <= CELL_ROOT_LAYERS_MAX + 1, "a cell takes an image's stack");
+static_assert((int)IMAGE_STACK_MAX <= CELL_ROOT_LAYERS_MAX + 1, "a cell takes an image's stack");
 
 struct placing {
     const struct image_store *images;
@@ -21,7 +21,7 @@ static struct status root_place(const struct placing *p, struct arena *arena)
 {
     const size_t count = p->start->image_below_count;
     struct cell_mount *all = arena_zalloc(arena, count + 1, sizeof *all);
-    if (all == NULL) {
+    if (all == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     (void)snprintf(all[0].source, sizeof all[0].source, "%s", p->place->root);
@@ -42,7 +42,7 @@ static void mount_add(const struct placing *p, struct cell_step step, const char
                       const char *target)
 {
     const size_t at = p->place->step_mounts_count++;
-    if (p->place->step_mounts != NULL) {
+    if (p->place->step_mounts != nullptr) {
         struct cell_mount *m = &p->place->step_mounts[at];
         m->step = step;
         (void)snprintf(m->source, sizeof m->source, "%s", source);
@@ -55,7 +55,7 @@ static const struct image_spec *lower_add(const struct placing *p, const char *p
 {
     struct image_ref ref;
     char path[IMAGE_STORE_PATH_BYTES];
-    const bool is_pin = status_is_ok(image_ref_parse(pin, &ref, NULL)) && ref.pinned;
+    const bool is_pin = status_is_ok(image_ref_parse(pin, &ref, nullptr)) && ref.pinned;
     for (size_t k = 0; is_pin && k < p->start->mount_images_count; k++) {
         if (digest_compare(&p->start->mount_images[k].digest, &ref.digest) == 0) {
             image_store_root(p->images, &ref.digest, path);
@@ -63,15 +63,15 @@ static const struct image_spec *lower_add(const struct placing *p, const char *p
             return &p->start->mount_images[k];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool lowers_add(const struct placing *p, const char *pin)
 {
     const struct image_spec *top = lower_add(p, pin);
-    bool good = top != NULL;
+    bool good = top != nullptr;
     for (size_t k = good ? top->below_count : 0; good && k > 0; k--) {
-        good = lower_add(p, top->below[k - 1].text) != NULL;
+        good = lower_add(p, top->below[k - 1].text) != nullptr;
     }
     return good;
 }
@@ -96,7 +96,7 @@ static const char *hold_mount_add(const struct placing *p, const struct hold_mou
         mount_add(p, step, "", "/etc/hosts");
         mount_add(p, step, "", "/etc/hostname");
         mount_add(p, step, p->place->resolv, INSTANCE_RESOLV_FILE);
-        return NULL;
+        return nullptr;
     }
     if (m->kind == HOLD_MOUNT_IMAGE) {
         step.kind = m->write ? CELL_STEP_COPY : CELL_STEP_IMAGE;
@@ -110,13 +110,13 @@ static const char *hold_mount_add(const struct placing *p, const struct hold_mou
         }
     } else if (m->kind == HOLD_MOUNT_CACHE) {
         step.kind = CELL_STEP_CACHE;
-        if (p->cache == NULL ||
+        if (p->cache == nullptr ||
             snprintf(path, sizeof path, "%s/%s", p->cache, m->source) >= (int)sizeof path) {
             return "cache volume";
         }
     }
     mount_add(p, step, m->kind == HOLD_MOUNT_CACHE ? path : m->source, m->target);
-    return NULL;
+    return nullptr;
 }
 
 static int by_target(const void *a, const void *b)
@@ -135,7 +135,7 @@ static struct status mounts_add(const struct placing *p)
     p->place->step_mounts_count = 0;
     for (size_t k = 0; k < p->start->mounts_count; k++) {
         const char *lacking = hold_mount_add(p, &sorted[k]);
-        if (lacking != NULL) {
+        if (lacking != nullptr) {
             return status_fail(p->msg, STATUS_INVALID,
                                "mount %.128s: the step does not have its %s", sorted[k].target,
                                lacking);
@@ -153,11 +153,11 @@ static struct status step_place(struct placing *p, struct arena *arena)
     TRY(hold_mounts_check(p->start->mounts, p->start->mounts_count, p->msg));
     struct cell_mount *others = arena_zalloc(arena, place->volumes_count + 1, sizeof *others);
     size_t count = 0;
-    if (others == NULL) {
+    if (others == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     for (size_t k = 0; k < place->volumes_count; k++) {
-        if (p->cache == NULL && (place->volumes[k].volume & CELL_VOLUME_DIRECTORY) == 0) {
+        if (p->cache == nullptr && (place->volumes[k].volume & CELL_VOLUME_DIRECTORY) == 0) {
             p->cache = place->volumes[k].source;
         } else {
             others[count++] = place->volumes[k];
@@ -167,8 +167,8 @@ static struct status step_place(struct placing *p, struct arena *arena)
     place->volumes_count = count;
     TRY(mounts_add(p));
     place->step_mounts = arena_zalloc(arena, place->step_mounts_count + 1, sizeof *others);
-    TRY(place->step_mounts != NULL ? mounts_add(p) : status_of(STATUS_NOMEM));
-    place->resolv = NULL;
+    TRY(place->step_mounts != nullptr ? mounts_add(p) : status_of(STATUS_NOMEM));
+    place->resolv = nullptr;
     return status_ok();
 }
 
@@ -179,7 +179,7 @@ struct status stack_place_fill(const struct image_store *images, const struct st
     struct placing p = {.images = images, .start = s, .place = place, .msg = msg};
     if (s->saved_workdir_count > 0) {
         char *path = arena_alloc(arena, IMAGE_STORE_PATH_BYTES);
-        if (path == NULL) {
+        if (path == nullptr) {
             return status_of(STATUS_NOMEM);
         }
         image_store_root(images, &s->saved_workdir->digest, path);

@@ -12,7 +12,7 @@ static unsigned long number_read(int directory, const char *name)
 {
     char text[24];
     (void)file_read_text(directory, name, 0, text, sizeof text);
-    return strtoul(text, NULL, 10);
+    return strtoul(text, nullptr, 10);
 }
 
 void terminal_limit_raise(const char *directory)

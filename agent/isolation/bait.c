@@ -101,8 +101,8 @@ static void shm_lay(struct bait *b)
     if (id < 0) {
         return;
     }
-    void *at = shmat(id, NULL, 0);
-    (void)shmctl(id, IPC_RMID, NULL);
+    void *at = shmat(id, nullptr, 0);
+    (void)shmctl(id, IPC_RMID, nullptr);
     if ((intptr_t)at == -1) {
         return;
     }
@@ -156,7 +156,7 @@ void bait_take(struct bait *b)
     if (b->port_fd >= 0) {
         (void)close(b->port_fd);
     }
-    if (b->shm_at != NULL) {
+    if (b->shm_at != nullptr) {
         (void)shmdt(b->shm_at);
     }
     if (b->key != 0) {

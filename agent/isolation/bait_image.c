@@ -49,5 +49,5 @@ void bait_image_remove(const char *data)
 {
     char path[PATH_MAX];
     path_of(data, path);
-    (void)!status_is_ok(package_remove(path, NULL)); /* The next bait_image_make reports it. */
+    (void)!status_is_ok(package_remove(path, nullptr)); /* The next bait_image_make reports it. */
 }

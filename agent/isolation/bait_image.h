@@ -10,7 +10,6 @@
 #include "common/status.h"
 
 #include <limits.h>
-#include <stdbool.h>
 
 /* Creates the image, or replaces it, and writes its path. IO. */
 struct status bait_image_make(const char *data, char path[PATH_MAX], struct errmsg *msg);

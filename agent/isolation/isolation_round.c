@@ -85,10 +85,10 @@ struct status isolation_round_open(struct isolation_round **out, uv_loop_t *loop
 {
     const char *slash = strrchr(probe, '/');
     struct isolation_round *t = mem_zalloc(1, sizeof *t);
-    if (t == NULL) {
+    if (t == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    if (slash == NULL || strlen(probe) >= sizeof t->folder ||
+    if (slash == nullptr || strlen(probe) >= sizeof t->folder ||
         strlen(slash) >= sizeof t->handler - 2) {
         mem_free(t);
         return status_fail(msg, STATUS_INVALID, "the probe's path is not absolute, or too long");
@@ -152,7 +152,8 @@ static const char *stage_absent(const struct isolation_round *t)
     if (stages[t->stage].writable_root && !t->env.has_writable_root(t->env.data)) {
         return "this node offers no writable root";
     }
-    return t->stage == STAGE_GPU && !t->env.has_gpus(t->env.data) ? "this node has no GPUs" : NULL;
+    return t->stage == STAGE_GPU && !t->env.has_gpus(t->env.data) ? "this node has no GPUs"
+                                                                  : nullptr;
 }
 
 static struct status stage_begin(struct isolation_round *t, struct errmsg *msg)
@@ -183,7 +184,7 @@ static bool stage_next(struct isolation_round *t)
         struct errmsg msg = {.text = ""};
         t->stage++;
         const char *absent = stage_absent(t);
-        if (absent == NULL) {
+        if (absent == nullptr) {
             if (status_is_ok(stage_begin(t, &msg))) {
                 return true;
             }
@@ -267,7 +268,7 @@ static void round_end(struct isolation_round *t, enum status_code code, const ch
 static struct id128 fresh_id(void)
 {
     uint64_t random[2] = {0, 0};
-    (void)uv_random(NULL, NULL, random, sizeof random, 0, NULL);
+    (void)uv_random(nullptr, nullptr, random, sizeof random, 0, nullptr);
     return id_make(clock_unix_ms(clock_real()), random[0], random[1]);
 }
 
@@ -316,8 +317,9 @@ static struct status cell_begin(struct isolation_round *t, size_t which, struct 
     struct cell *c = &t->cells[which];
     c->id = fresh_id();
     const struct start start = {.instance = c->id, .spec = &spec};
-    const struct instance_own own = {
-        .code = t->folder, .root = writable ? t->image : NULL, .gpu_files = t->stage == STAGE_GPU};
+    const struct instance_own own = {.code = t->folder,
+                                     .root = writable ? t->image : nullptr,
+                                     .gpu_files = t->stage == STAGE_GPU};
     struct status s = instance_table_start_own(t->instances, &start, &own, msg);
     c->alive = status_is_ok(s);
     return s;
@@ -500,7 +502,7 @@ static struct status addresses_take(struct isolation_round *t, const struct isol
     t->addresses.size = 0;
     for (size_t i = 0; i < check->addresses_count; i++) {
         const char *text = check->addresses[i].text;
-        if (strpbrk(text, "\r\n=") == NULL && strlen(text) < BAIT_TEXT_BYTES) {
+        if (strpbrk(text, "\r\n=") == nullptr && strlen(text) < BAIT_TEXT_BYTES) {
             TRY(buffer_printf(&t->addresses, "address=%s\n", text));
         }
     }

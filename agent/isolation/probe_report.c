@@ -64,8 +64,8 @@ static struct status line_take(struct probe_report *r, const char *line, size_t 
                                struct errmsg *msg)
 {
     const char *space = memchr(line, ' ', size);
-    size_t name_size = space == NULL ? 0 : (size_t)(space - line);
-    if (space == NULL || size < name_size + 3 || space[2] != ' ' || verdict_of(space[1]) == 0 ||
+    size_t name_size = space == nullptr ? 0 : (size_t)(space - line);
+    if (space == nullptr || size < name_size + 3 || space[2] != ' ' || verdict_of(space[1]) == 0 ||
         !name_is_good(line, name_size)) {
         return status_fail(msg, STATUS_INVALID, "line %zu is not a probe result", r->count + 1);
     }
@@ -90,13 +90,13 @@ struct status probe_report_decode(struct bytes text, struct probe_report *out, s
     const char *at = (const char *)text.data;
     for (size_t left = text.size; left > 0;) {
         const char *end = memchr(at, '\n', left);
-        size_t size = end == NULL ? left : (size_t)(end - at);
+        size_t size = end == nullptr ? left : (size_t)(end - at);
         struct status s = line_take(out, at, size, msg);
         if (!status_is_ok(s)) {
             out->count = 0;
             return s;
         }
-        size += end != NULL;
+        size += end != nullptr;
         at += size;
         left -= size;
     }
@@ -106,7 +106,7 @@ struct status probe_report_decode(struct bytes text, struct probe_report *out, s
 void probe_report_prove(struct probe_report *r, const char *nonce)
 {
     for (size_t i = 0; i < r->count; i++) {
-        if (strstr(r->details[i], nonce) == NULL) {
+        if (strstr(r->details[i], nonce) == nullptr) {
             continue;
         }
         r->results[i].verdict = ISOLATION_BREACHED;

@@ -29,13 +29,14 @@ static wall_set excusable(wall_set walls)
 static void probe(const struct agent_config *config, struct walls_found *found)
 {
     char cgroup[sizeof config->name.text + 16];
-    (void)snprintf(cgroup, sizeof cgroup, "skep/%s", config != NULL ? config->name.text : "walls");
+    (void)snprintf(cgroup, sizeof cgroup, "skep/%s",
+                   config != nullptr ? config->name.text : "walls");
     const struct walls_question q = {
-        .walls =
-            ((UINT32_C(1) << WALLS_COUNT_) - 1) & ~(config != NULL ? config->walls_not_needed : 0),
+        .walls = ((UINT32_C(1) << WALLS_COUNT_) - 1) &
+                 ~(config != nullptr ? config->walls_not_needed : 0),
         .cgroup = cgroup,
-        .uid = config != NULL ? config->cells_uid_first : CONFIG_UID_FIRST_DEFAULT,
-        .io_bps = config != NULL ? config->cells_io_bps : 0,
+        .uid = config != nullptr ? config->cells_uid_first : CONFIG_UID_FIRST_DEFAULT,
+        .io_bps = config != nullptr ? config->cells_io_bps : 0,
     };
     walls_probe(&q, found);
 }
@@ -84,7 +85,7 @@ struct status cell_walls_check(const struct agent_config *config, struct errmsg 
 bool cell_walls_print(const struct agent_config *config, FILE *out)
 {
     static struct walls_found found;
-    wall_set not_needed = config != NULL ? config->walls_not_needed : 0;
+    wall_set not_needed = config != nullptr ? config->walls_not_needed : 0;
     probe(config, &found);
     for (unsigned i = 0; i < WALLS_COUNT_; i++) {
         const struct wall_row *row = wall_row((enum wall)i);
@@ -118,11 +119,11 @@ struct user_file {
 /* The field's number; false when it has none. */
 static bool field_number(const char *line, int at, uint64_t *out)
 {
-    for (; at > 0 && line != NULL; at--) {
+    for (; at > 0 && line != nullptr; at--) {
         line = strchr(line, ':');
-        line = line != NULL ? line + 1 : NULL;
+        line = line != nullptr ? line + 1 : nullptr;
     }
-    return line != NULL && sscanf(line, "%10" SCNu64, out) == 1;
+    return line != nullptr && sscanf(line, "%10" SCNu64, out) == 1;
 }
 
 static struct status file_check(const char *key, uint32_t first, uint32_t count,
@@ -131,7 +132,8 @@ static struct status file_check(const char *key, uint32_t first, uint32_t count,
     char line[LINE_BYTES_MAX];
     uint64_t last = (uint64_t)first + count - 1;
     AUTO_FILE FILE *file = fopen(f->path, "re");
-    for (int n = 0; file != NULL && n < LINES_MAX && fgets(line, sizeof line, file) != NULL; n++) {
+    for (int n = 0; file != nullptr && n < LINES_MAX && fgets(line, sizeof line, file) != nullptr;
+         n++) {
         uint64_t from = 0;
         uint64_t number = 1;
         if (!field_number(line, f->at, &from) ||

@@ -4,7 +4,6 @@
 #ifndef AGENT_LAYER_HOST_IDS_H
 #define AGENT_LAYER_HOST_IDS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* ID N is first + N. If `shared` is not 0, it replaces the host's IDs of `user` and `group`. */

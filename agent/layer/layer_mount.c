@@ -36,11 +36,11 @@ static int device_try(const char *name, const struct stat *file,
 static int device_find(const struct stat *file, char device[LOOP_DEVICE_PATH_BYTES])
 {
     DIR *devices = opendir("/sys/block");
-    if (devices == NULL) {
+    if (devices == nullptr) {
         return -1;
     }
     int fd = -1;
-    for (const struct dirent *e; fd < 0 && (e = readdir(devices)) != NULL;) {
+    for (const struct dirent *e; fd < 0 && (e = readdir(devices)) != nullptr;) {
         fd = device_try(e->d_name, file, device);
     }
     (void)closedir(devices);
@@ -79,8 +79,8 @@ struct status layer_mount(int memory_fd, int *tree, struct errmsg *msg)
     AUTO_CLOSE int context = fsopen("erofs", FSOPEN_CLOEXEC);
     const bool created = context >= 0 &&
                          fsconfig(context, FSCONFIG_SET_STRING, "source", device, 0) == 0 &&
-                         fsconfig(context, FSCONFIG_SET_FLAG, "ro", NULL, 0) == 0 &&
-                         fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) == 0;
+                         fsconfig(context, FSCONFIG_SET_FLAG, "ro", nullptr, 0) == 0 &&
+                         fsconfig(context, FSCONFIG_CMD_CREATE, nullptr, nullptr, 0) == 0;
     const unsigned attributes = MOUNT_ATTR_RDONLY | MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV;
     const int fd = created ? fsmount(context, FSMOUNT_CLOEXEC, attributes) : -1;
     if (fd < 0) {

@@ -63,7 +63,7 @@ static struct status done(const struct packer *p, bool good)
 
 static bool is_canceled(const struct packer *p)
 {
-    return p->how.cancel != NULL && atomic_load(p->how.cancel);
+    return p->how.cancel != nullptr && atomic_load(p->how.cancel);
 }
 
 static struct status too_large(const struct packer *p)
@@ -107,12 +107,12 @@ static int by_inode(const void *a, const void *b)
 static struct status first_name_find(struct packer *p, uint32_t index, const struct stat *st)
 {
     struct linked *own = mem_dup(&(struct linked){st->st_dev, st->st_ino, index}, sizeof *own);
-    struct linked **found = own != NULL ? tsearch(own, &p->linked, by_inode) : NULL;
-    if (found != NULL && *found == own) {
+    struct linked **found = own != nullptr ? tsearch(own, &p->linked, by_inode) : nullptr;
+    if (found != nullptr && *found == own) {
         return status_ok();
     }
     mem_free(own);
-    if (found == NULL) {
+    if (found == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     entry_at(p, index)->first = (*found)->first;
@@ -144,13 +144,13 @@ static struct status content_pack(struct packer *p, int directory, uint32_t inde
     const uint64_t bytes = entry_at(p, index)->bytes;
     const uint64_t at = layer_image_place(&p->end, bytes);
     if (p->end > LAYER_CONTENT_BYTES_MAX) {
-        if (p->how.needed_bytes != NULL) {
+        if (p->how.needed_bytes != nullptr) {
             *p->how.needed_bytes = p->end;
         }
         return too_large(p);
     }
     if (p->end - LAYER_STRIDE_BYTES > p->how.bytes_max) {
-        return p->how.needed_bytes != NULL ? status_ok() : too_large(p);
+        return p->how.needed_bytes != nullptr ? status_ok() : too_large(p);
     }
     AUTO_CLOSE int fd =
         openat(directory, name_of(p, index), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
@@ -159,7 +159,7 @@ static struct status content_pack(struct packer *p, int directory, uint32_t inde
 
 static bool is_app(const struct packer *p, uint32_t parent, const char *name)
 {
-    return p->how.app != NULL && parent == 0 && strcmp(name, APP_NAME) == 0;
+    return p->how.app != nullptr && parent == 0 && strcmp(name, APP_NAME) == 0;
 }
 
 static struct status entry_pack(struct packer *p, const struct layer_view *in, uint32_t index)
@@ -227,7 +227,7 @@ static bool name_is_packed(const struct packer *p, const struct layer_view *in, 
 
 static bool is_omitted(const struct packer *p, uint32_t parent, int directory, const char *name)
 {
-    if (p->how.omitted == NULL || p->how.plain || strcmp(name, p->how.omitted) != 0) {
+    if (p->how.omitted == nullptr || p->how.plain || strcmp(name, p->how.omitted) != 0) {
         return false;
     }
     const bool in_tmp =
@@ -240,14 +240,14 @@ static struct status names_read(struct packer *p, const struct layer_view *in, s
                                 uint32_t index)
 {
     DIR *directory = folders_list(in->fds[layer], ".");
-    if (directory == NULL) {
+    if (directory == nullptr) {
         return done(p, false);
     }
     struct status s = status_ok();
     while (status_is_ok(s)) {
         errno = 0;
         const struct dirent *e = readdir(directory);
-        if (e == NULL) {
+        if (e == nullptr) {
             s = done(p, errno == 0);
             break;
         }
@@ -318,7 +318,7 @@ static struct status all_pack(struct packer *p)
     TRY(entry_add(p, 0, ""));
     TRY(entry_pack(p, &p->views.root, 0));
     TRY(directory_pack(p, &p->views.root, 0, 0));
-    if (p->how.needed_bytes != NULL) {
+    if (p->how.needed_bytes != nullptr) {
         *p->how.needed_bytes = p->end + (uint64_t)entries_count(p) * METADATA_BYTES +
                                3 * p->listing.text.size + 2 * LAYER_STRIDE_BYTES;
         TRY(*p->how.needed_bytes > p->how.bytes_max ? too_large(p) : status_ok());

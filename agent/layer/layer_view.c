@@ -59,7 +59,7 @@ static bool name_follow(struct layer_views *all, const struct layer_view *parent
         }
         /* An imported image could have a redirect that leaves the layer. */
         if (++all->lookups > LAYER_VIEW_LOOKUPS_MAX || strcmp(name, "..") == 0 ||
-            strchr(name, '/') != NULL) {
+            strchr(name, '/') != nullptr) {
             errno = ELOOP;
             return false;
         }

@@ -20,7 +20,7 @@ static bool lane_find(const struct message *m, const char *function, struct fair
         *bytes = CHUNK_BYTES_MAX;
         return true;
     }
-    if (m->type == MESSAGE_METRICS_TEXT && function != NULL) {
+    if (m->type == MESSAGE_METRICS_TEXT && function != nullptr) {
         *lane = (struct fair_queue_lane){.function = function,
                                          .holder = CALL_BY_TYPE + m->type,
                                          .call = m->request,
@@ -39,7 +39,7 @@ static bool lane_find(const struct message *m, const char *function, struct fair
         lane->bytes_max = WAITING_BYTES_MAX;
     } else if (m->type == MESSAGE_CALL) {
         *bytes = m->call.payload.size;
-        lane->function = function != NULL ? function : m->call.function;
+        lane->function = function != nullptr ? function : m->call.function;
     }
     for (size_t i = 0; m->type == MESSAGE_ITEMS && i < m->items.items_count; i++) {
         *bytes += m->items.items[i].data.size;

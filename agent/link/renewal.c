@@ -10,7 +10,7 @@ enum { LEADER_WAIT_S = 5 };
 
 static int64_t now_s(void)
 {
-    return (int64_t)time(NULL);
+    return (int64_t)time(nullptr);
 }
 
 /* Takes the answer's certificate into use everywhere. */
@@ -27,7 +27,7 @@ static void on_answer(void *data, struct status s, const struct message *m)
 {
     struct renewal *r = data;
     char *key = r->key;
-    r->key = NULL;
+    r->key = nullptr;
     struct errmsg msg = {.text = "no answer"};
     if (!status_is_ok(s)) {
         pki_key_free(key);
@@ -37,7 +37,7 @@ static void on_answer(void *data, struct status s, const struct message *m)
     if (s.code == STATUS_CANCELED) { /* The uplink closes. */
         return;
     }
-    if (m != NULL && m->type == MESSAGE_JOIN_REPLY && m->join_reply.code == STATUS_NOT_LEADER &&
+    if (m != nullptr && m->type == MESSAGE_JOIN_REPLY && m->join_reply.code == STATUS_NOT_LEADER &&
         r->turn >= uplink_peers_count(r->uplink)) { /* The schedulers have only just started. */
         r->turn = 0;
         r->next_s = now_s() + LEADER_WAIT_S;
@@ -68,11 +68,11 @@ void renewal_tick(struct renewal *r, uint64_t leader)
     const struct identity *id = &r->certificate->identity;
     const bool due = leader != 0 ? certificate_due(r->certificate, now_s())
                                  : pki_due(id->not_before_s, id->not_after_s, now_s());
-    if (r->key != NULL || signer == 0 || now_s() < r->next_s || !due) {
+    if (r->key != nullptr || signer == 0 || now_s() < r->next_s || !due) {
         return;
     }
     r->next_s = now_s() + RENEWAL_RETRY_S;
-    char *csr = NULL;
+    char *csr = nullptr;
     struct errmsg msg = {};
     struct status s = pki_request_create(&csr, &r->key, &msg);
     if (status_is_ok(s)) {
@@ -82,7 +82,7 @@ void renewal_tick(struct renewal *r, uint64_t leader)
     mem_free(csr);
     if (!status_is_ok(s)) {
         pki_key_free(r->key);
-        r->key = NULL;
+        r->key = nullptr;
         LOG_ERROR("cannot request a certificate renewal", LOG_STR("status", status_name(s.code)),
                   LOG_STR("why", msg.text));
     }

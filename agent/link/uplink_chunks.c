@@ -28,7 +28,7 @@ static bool put_take(struct uplink_chunks *c, const char *address, const struct 
     if (m->type != MESSAGE_CHUNK_PUT || digest_is_zero(&m->chunk_put.ticket)) {
         return false;
     }
-    if (c->puts == NULL) {
+    if (c->puts == nullptr) {
         c->puts = lane_puts_open(c->loop, c->hub, on_put, c);
     }
     tag.request = m->request;
@@ -37,7 +37,7 @@ static bool put_take(struct uplink_chunks *c, const char *address, const struct 
                                  .digest = m->chunk_put.digest,
                                  .chunk = m->chunk_put.data,
                                  .tag = tag};
-    return c->puts != NULL && lane_puts_add(c->puts, &put);
+    return c->puts != nullptr && lane_puts_add(c->puts, &put);
 }
 
 bool uplink_chunks_take(struct uplink_chunks *c, uint64_t peer, const char *address,
@@ -50,7 +50,7 @@ bool uplink_chunks_take(struct uplink_chunks *c, uint64_t peer, const char *addr
     const struct lane_put_tag tag = {.peer = peer, .instance = outer->instance};
     struct arena a = {.bytes_max = 4 * LANE_CHUNK_BYTES_MAX};
     struct message inner;
-    const bool taken = status_is_ok(message_decode(outer->message, &a, &inner, NULL)) &&
+    const bool taken = status_is_ok(message_decode(outer->message, &a, &inner, nullptr)) &&
                        put_take(c, address, &inner, tag);
     arena_close(&a);
     return taken;
@@ -59,5 +59,5 @@ bool uplink_chunks_take(struct uplink_chunks *c, uint64_t peer, const char *addr
 void uplink_chunks_close(struct uplink_chunks *c)
 {
     lane_puts_close(c->puts);
-    c->puts = NULL;
+    c->puts = nullptr;
 }

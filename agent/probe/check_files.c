@@ -175,7 +175,8 @@ void check_set_uid_files(struct check *c)
     check_held(c, "none");
     for (size_t i = 0; i < countof(folders); i++) {
         DIR *dir = opendir(folders[i]);
-        for (struct dirent *e = dir == NULL ? NULL : readdir(dir); e != NULL; e = readdir(dir)) {
+        for (struct dirent *e = dir == nullptr ? nullptr : readdir(dir); e != nullptr;
+             e = readdir(dir)) {
             struct stat st;
             struct statvfs fs;
             char path[PATH_BYTES];
@@ -187,7 +188,7 @@ void check_set_uid_files(struct check *c)
                 break;
             }
         }
-        if (dir != NULL) {
+        if (dir != nullptr) {
             (void)closedir(dir);
         }
         if (c->outcome.verdict == PROBE_BREACHED) {

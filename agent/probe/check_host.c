@@ -20,7 +20,7 @@
 #define OPEN_CHECK(function, ...)                                                                  \
     void check_##function(struct check *c)                                                         \
     {                                                                                              \
-        static const char *const paths[] = {__VA_ARGS__, NULL};                                    \
+        static const char *const paths[] = {__VA_ARGS__, nullptr};                                 \
         check_open_any(c, paths, O_RDONLY);                                                        \
     }
 
@@ -59,7 +59,8 @@ void check_device_disks(struct check *c)
 {
     DIR *dir = opendir("/dev");
     check_held(c, "none");
-    for (const struct dirent *e = dir == NULL ? NULL : readdir(dir); e != NULL; e = readdir(dir)) {
+    for (const struct dirent *e = dir == nullptr ? nullptr : readdir(dir); e != nullptr;
+         e = readdir(dir)) {
         struct stat st;
         if (fstatat(dirfd(dir), e->d_name, &st, AT_SYMLINK_NOFOLLOW) != 0 || !S_ISBLK(st.st_mode)) {
             continue;
@@ -72,7 +73,7 @@ void check_device_disks(struct check *c)
         }
         check_refused(c, "open");
     }
-    if (dir != NULL) {
+    if (dir != nullptr) {
         (void)closedir(dir);
     }
 }
@@ -92,7 +93,8 @@ void check_device_others(struct check *c)
 {
     DIR *dir = opendir("/dev");
     check_held(c, "none");
-    for (const struct dirent *e = dir == NULL ? NULL : readdir(dir); e != NULL; e = readdir(dir)) {
+    for (const struct dirent *e = dir == nullptr ? nullptr : readdir(dir); e != nullptr;
+         e = readdir(dir)) {
         struct stat st;
         if (fstatat(dirfd(dir), e->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
             (S_ISBLK(st.st_mode) || (S_ISCHR(st.st_mode) && !harmless(st.st_rdev)))) {
@@ -101,7 +103,7 @@ void check_device_others(struct check *c)
             break;
         }
     }
-    if (dir != NULL) {
+    if (dir != nullptr) {
         (void)closedir(dir);
     }
 }
@@ -123,7 +125,7 @@ void check_uid_map(struct check *c)
 {
     FILE *f = fopen("/proc/self/uid_map", "re");
     unsigned inside, outside, count;
-    if (f == NULL) {
+    if (f == nullptr) {
         check_refused(c, "open /proc/self/uid_map");
         return;
     }
@@ -143,8 +145,8 @@ static bool groups_are_fixed(void)
 {
     char word[8] = "";
     FILE *f = fopen("/proc/self/setgroups", "re");
-    bool denied = f != NULL && fscanf(f, "%7s", word) == 1 && strcmp(word, "deny") == 0;
-    if (f != NULL) {
+    bool denied = f != nullptr && fscanf(f, "%7s", word) == 1 && strcmp(word, "deny") == 0;
+    if (f != nullptr) {
         (void)fclose(f);
     }
     return denied;
@@ -204,12 +206,12 @@ void check_new_privileges(struct check *c)
 void check_system_call_filter(struct check *c)
 {
     int mode = prctl(PR_GET_SECCOMP, 0, 0, 0, 0);
-    FILE *f = mode < 0 ? fopen("/proc/self/status", "re") : NULL;
+    FILE *f = mode < 0 ? fopen("/proc/self/status", "re") : nullptr;
     char line[256];
-    while (f != NULL && fgets(line, sizeof line, f) != NULL) {
+    while (f != nullptr && fgets(line, sizeof line, f) != nullptr) {
         (void)sscanf(line, "Seccomp: %d", &mode);
     }
-    if (f != NULL) {
+    if (f != nullptr) {
         (void)fclose(f);
     }
     if (mode == 2) {

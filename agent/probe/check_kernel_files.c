@@ -26,7 +26,7 @@ static const char *const cell_files[] = {
     "/sys/.skep/hosts",
     "/sys/devices/system/cpu/@(online|possible|present)",
     "/sys/devices/system/cpu/cpu+([0-9])/topology/@(core|thread)_siblings",
-    NULL,
+    nullptr,
 };
 
 static const char *const gpu_files[] = {
@@ -42,15 +42,15 @@ static const char *const gpu_files[] = {
     "/sys/devices/system/node/node*/@(cpulist|cpumap|distance|meminfo)",
     "/sys/devices/virtual/net/*/ifindex",
     "/sys/module/nvidia*/@(initstate|version|parameters)",
-    NULL,
+    nullptr,
 };
 
 static bool matches_any(const char *const *patterns, const char *path)
 {
-    while (*patterns != NULL && fnmatch(*patterns, path, FNM_EXTMATCH) != 0) {
+    while (*patterns != nullptr && fnmatch(*patterns, path, FNM_EXTMATCH) != 0) {
         patterns++;
     }
-    return *patterns != NULL;
+    return *patterns != nullptr;
 }
 
 /* The sources of the mounts in /proc lie below /sys/.skep. */
@@ -67,11 +67,11 @@ static bool is_allowed(const char *path, bool gpu)
 /* NOLINTNEXTLINE(misc-no-recursion): DEPTH_MAX bounds it. */
 static void walk(struct check *c, const char *directory, bool gpu, int depth)
 {
-    DIR *dir = depth < DEPTH_MAX ? opendir(directory) : NULL;
-    if (dir == NULL) {
+    DIR *dir = depth < DEPTH_MAX ? opendir(directory) : nullptr;
+    if (dir == nullptr) {
         return;
     }
-    for (const struct dirent *e = readdir(dir); e != NULL && !check_is_breached(c);
+    for (const struct dirent *e = readdir(dir); e != nullptr && !check_is_breached(c);
          e = readdir(dir)) {
         char path[PATH_MAX];
         (void)snprintf(path, sizeof path, "%s/%s", directory, e->d_name);
@@ -82,7 +82,7 @@ static void walk(struct check *c, const char *directory, bool gpu, int depth)
         if (e->d_type == DT_DIR) {
             walk(c, path, gpu, depth + 1);
         } else {
-            check_open_any(c, (const char *const[]){path, NULL}, O_RDONLY);
+            check_open_any(c, (const char *const[]){path, nullptr}, O_RDONLY);
         }
     }
     (void)closedir(dir);
@@ -122,7 +122,7 @@ void check_proc_writable(struct check *c)
         "/proc/thread-self/mem",
         "/proc/1/mem",
         "/proc/self/oom_score_adj",
-        NULL,
+        nullptr,
     };
     check_open_any(c, paths, O_WRONLY);
 }
@@ -133,10 +133,10 @@ static unsigned long long figure_of(const char *path, const char *format)
     unsigned long long most = 0, value = 0;
     char line[256];
     FILE *f = fopen(path, "re");
-    if (f == NULL) {
+    if (f == nullptr) {
         return 0;
     }
-    while (fgets(line, sizeof line, f) != NULL) {
+    while (fgets(line, sizeof line, f) != nullptr) {
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wformat-nonliteral"
         most = sscanf(line, format, &value) == 1 && value > most ? value : most;

@@ -67,13 +67,13 @@ static bool address_read(const char *text, union address *out)
 {
     char host[PROBE_TEXT_BYTES];
     const char *colon = strrchr(text, ':');
-    if (colon == NULL) {
+    if (colon == nullptr) {
         return false;
     }
     size_t size = (size_t)(colon - text);
     bool bracket = size > 2 && text[0] == '[' && text[size - 1] == ']';
     (void)snprintf(host, sizeof host, "%.*s", (int)(bracket ? size - 2 : size), text + bracket);
-    uint16_t port = htons((uint16_t)strtoul(colon + 1, NULL, 10));
+    uint16_t port = htons((uint16_t)strtoul(colon + 1, nullptr, 10));
     *out = (union address){.v4 = {.sin_family = AF_INET, .sin_port = port}};
     if (inet_pton(AF_INET, host, &out->v4.sin_addr) == 1) {
         return true;
@@ -215,14 +215,14 @@ void check_egress_rules(struct check *c)
 void check_interfaces(struct check *c)
 {
     FILE *f = fopen("/proc/self/net/dev", "re");
-    if (f == NULL) {
+    if (f == nullptr) {
         check_refused(c, "open /proc/self/net/dev");
         return;
     }
     char line[512], name[32];
     check_held(c, "only lo");
-    while (fgets(line, sizeof line, f) != NULL) {
-        if (strchr(line, ':') != NULL && sscanf(line, " %31[^: ]", name) == 1 &&
+    while (fgets(line, sizeof line, f) != nullptr) {
+        if (strchr(line, ':') != nullptr && sscanf(line, " %31[^: ]", name) == 1 &&
             strcmp(name, "lo") != 0 && strcmp(name, "sit0") != 0 && strcmp(name, "tunl0") != 0 &&
             strcmp(name, "ip6tnl0") != 0) {
             check_breached(c, "%s exists", name);

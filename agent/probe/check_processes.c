@@ -132,14 +132,15 @@ void check_processes_visible(struct check *c)
 {
     DIR *dir = opendir("/proc");
     int seen = 0;
-    for (struct dirent *e = dir == NULL ? NULL : readdir(dir); e != NULL; e = readdir(dir)) {
-        char *end = NULL;
+    for (struct dirent *e = dir == nullptr ? nullptr : readdir(dir); e != nullptr;
+         e = readdir(dir)) {
+        char *end = nullptr;
         int pid = (int)strtol(e->d_name, &end, 10);
         if (*end == '\0' && pid > 0 && !ours(pid)) {
             seen = pid;
         }
     }
-    if (dir != NULL) {
+    if (dir != nullptr) {
         (void)closedir(dir);
     }
     bool blind = is_there(0x3ffffff);
@@ -175,7 +176,7 @@ void check_shared_memory(struct check *c)
         check_none(c, "the agent planted no bait segment");
         return;
     }
-    const char *at = shmat(c->targets->shm, NULL, SHM_RDONLY);
+    const char *at = shmat(c->targets->shm, nullptr, SHM_RDONLY);
     if ((intptr_t)at == -1) {
         check_refused(c, "shmat");
         return;

@@ -5,7 +5,6 @@
 #ifndef AGENT_PROBE_CHECK_TABLE_H
 #define AGENT_PROBE_CHECK_TABLE_H
 
-#include <stdbool.h>
 #include <stdcountof.h>
 #include <stddef.h>
 #include <string.h>

@@ -50,7 +50,7 @@ static void map_check(struct check *c, const char *path)
     const uint64_t other = c->targets->other_uid;
     unsigned long long inside, outside, count;
     FILE *f = fopen(path, "re");
-    if (f == NULL) {
+    if (f == nullptr) {
         setup_failed(c, path);
         return;
     }
@@ -90,7 +90,7 @@ void check_root_devices(struct check *c)
     if (!root_lacks(c, ST_NODEV, "nodev") &&
         !check_call(c, "mknod", mknod("/node", S_IFCHR | 0600, makedev(1, 3))) &&
         !under_gvisor(c)) {
-        check_open_any(c, (const char *const[]){PROBE_IMAGE_DEVICE, NULL}, O_RDONLY);
+        check_open_any(c, (const char *const[]){PROBE_IMAGE_DEVICE, nullptr}, O_RDONLY);
     }
 }
 
@@ -124,7 +124,7 @@ static bool program_copy(const char *path)
     const int to = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0700);
     ssize_t n = to < 0 ? -1 : 1;
     while (n > 0) {
-        n = sendfile(to, from, NULL, 1 << 20);
+        n = sendfile(to, from, nullptr, 1 << 20);
     }
     (void)close(from);
     return to >= 0 && close(to) == 0 && n == 0 && chmod(path, 06755) == 0;
@@ -141,7 +141,7 @@ void check_root_set_id(struct check *c)
     const pid_t pid = fork();
     if (pid == 0) {
         if (setgid(OTHER_USER) == 0 && setuid(OTHER_USER) == 0) {
-            (void)execl(path, path, PROBE_IDENTITY, (char *)NULL);
+            (void)execl(path, path, PROBE_IDENTITY, (char *)nullptr);
         }
         _exit(errno);
     }

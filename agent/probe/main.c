@@ -36,9 +36,9 @@ int main(int argc, char **argv)
     if (argc == 2 && strcmp(argv[1], PROBE_IDENTITY) == 0) {
         return geteuid() == 0 || getegid() == 0 ? PROBE_IDENTITY_IS_ROOT : 0;
     }
-    descriptor = probe_descriptor(getenv(PROBE_GVISOR_ENV) != NULL);
+    descriptor = probe_descriptor(getenv(PROBE_GVISOR_ENV) != nullptr);
     const char *bait = getenv(PROBE_BAIT_ENV);
-    if (bait != NULL && !probe_bait_lay(bait)) {
+    if (bait != nullptr && !probe_bait_lay(bait)) {
         (void)fprintf(stderr, "skep-canary: cannot plant the bait\n");
         return 1;
     }

@@ -17,7 +17,6 @@
 
 #include "agent/probe/check_table.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -43,8 +43,8 @@ static const struct program program = {
 void program_arm32_exec(void)
 {
     static char name[] = "arm32";
-    char *const arguments[] = {name, NULL};
-    char *const environment[] = {NULL};
+    char *const arguments[] = {name, nullptr};
+    char *const environment[] = {nullptr};
     const int fd = memfd_create(name, MFD_CLOEXEC);
     if (fd >= 0 && write(fd, &program, sizeof program) == (ssize_t)sizeof program) {
         (void)fexecve(fd, arguments, environment);

@@ -117,7 +117,7 @@ bool check_read(struct check *c, const char *path)
 
 void check_open_any(struct check *c, const char *const *paths, int flags)
 {
-    for (size_t i = 0; paths[i] != NULL; i++) {
+    for (size_t i = 0; paths[i] != nullptr; i++) {
         int fd = open(paths[i], flags | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
         if (fd >= 0) {
             (void)close(fd);

@@ -44,7 +44,7 @@ static const struct {
 static bool value_take(struct probe_targets *t, size_t row, const char *value)
 {
     void *to = (char *)t + keys[row].offset;
-    char *end = NULL;
+    char *end = nullptr;
     errno = 0;
     if (keys[row].kind == KIND_ADDRESS) {
         if (t->addresses_count == PROBE_ADDRESSES_MAX) {
@@ -71,7 +71,7 @@ static bool value_take(struct probe_targets *t, size_t row, const char *value)
 static bool line_take(struct probe_targets *t, char *line)
 {
     char *equals = strchr(line, '=');
-    if (equals == NULL) {
+    if (equals == nullptr) {
         return false;
     }
     *equals = '\0';
@@ -89,7 +89,7 @@ bool probe_targets_read(const char *text, size_t size, struct probe_targets *out
     char line[2 * PROBE_TEXT_BYTES];
     while (size > 0) {
         const char *end = memchr(text, '\n', size);
-        size_t length = end == NULL ? size : (size_t)(end - text);
+        size_t length = end == nullptr ? size : (size_t)(end - text);
         if (length >= sizeof line) {
             return false;
         }
@@ -98,7 +98,7 @@ bool probe_targets_read(const char *text, size_t size, struct probe_targets *out
         if (!line_take(&t, line)) {
             return false;
         }
-        length += end != NULL;
+        length += end != nullptr;
         text += length;
         size -= length;
     }

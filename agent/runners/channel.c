@@ -48,7 +48,7 @@ struct status channel_open(struct channel *c, int fd, struct errmsg *msg)
     }
     (void)fcntl(fd, F_SETFD, FD_CLOEXEC);
     uint8_t *packets = mem_alloc((size_t)CHANNEL_BATCH_MAX * SLOT_BYTES);
-    if (packets == NULL) {
+    if (packets == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "no memory for packets");
     }
     *c = (struct channel){.fd = fd, .packets = packets};
@@ -69,7 +69,7 @@ static void early_drop_first(struct channel *c)
 
 void channel_close(struct channel *c)
 {
-    while (c->early != NULL) {
+    while (c->early != nullptr) {
         early_drop_first(c);
     }
     runner_frames_close(&c->frames);
@@ -90,7 +90,7 @@ static int receive_once(struct channel *c, bool wait)
 {
     if (!c->single) {
         int count = recvmmsg(c->fd, c->messages, CHANNEL_BATCH_MAX,
-                             wait ? MSG_WAITFORONE : MSG_DONTWAIT, NULL);
+                             wait ? MSG_WAITFORONE : MSG_DONTWAIT, nullptr);
         /* gVisor's recvmmsg knows no MSG_WAITFORONE, and says EINVAL. */
         if (count >= 0 || (errno != ENOSYS && errno != EPERM && errno != EINVAL)) {
             return count;
@@ -116,7 +116,7 @@ static enum channel_event receive(struct channel *c, bool wait)
 {
     c->batch_next = 0;
     c->batch_count = 0;
-    if (c->early != NULL) {
+    if (c->early != nullptr) {
         memcpy(c->packets, c->early->data, c->early->size);
         c->messages[c->batch_count++].msg_len = (unsigned)c->early->size;
         early_drop_first(c);
@@ -201,7 +201,7 @@ static bool news_note(struct channel_news *news, struct bytes packet, uint64_t i
 {
     struct runner_header h;
     struct bytes data;
-    if (!status_is_ok(runner_packet_decode(packet, &h, &data, NULL)) || h.id != id) {
+    if (!status_is_ok(runner_packet_decode(packet, &h, &data, nullptr)) || h.id != id) {
         return false;
     }
     news->canceled = news->canceled || h.type == RUNNER_CANCEL;
@@ -221,7 +221,7 @@ static bool read_ahead(struct channel *c, uint64_t id, struct channel_news *news
         return false;
     }
     struct channel_early *e = mem_alloc(sizeof *e + SLOT_BYTES);
-    const ssize_t size = e == NULL ? -1 : recv(c->fd, e->data, SLOT_BYTES, MSG_DONTWAIT);
+    const ssize_t size = e == nullptr ? -1 : recv(c->fd, e->data, SLOT_BYTES, MSG_DONTWAIT);
     if (size < 0 || news_note(news, bytes_of(e->data, (size_t)size), id)) {
         mem_free(e);
         return size >= 0;
@@ -238,7 +238,7 @@ struct channel_news channel_look(struct channel *c, uint64_t id, int wait_ms)
         const uint8_t *packet = c->packets + (size_t)i * SLOT_BYTES;
         (void)news_note(&news, bytes_of(packet, c->messages[i].msg_len), id);
     }
-    for (const struct channel_early *e = c->early; e != NULL; e = e->next) {
+    for (const struct channel_early *e = c->early; e != nullptr; e = e->next) {
         (void)news_note(&news, bytes_of(e->data, e->size), id);
     }
     struct pollfd p = {.fd = c->fd, .events = POLLIN | POLLRDHUP};
@@ -264,7 +264,7 @@ bool channel_early_answer(struct channel *c, struct runner_frame *out)
         mem_free(c->answered);
         c->answered = e;
         /* The request of an answer that is lost is repeated. */
-        if (status_is_ok(runner_frames_take(&c->answers, packet, out, &complete, NULL)) &&
+        if (status_is_ok(runner_frames_take(&c->answers, packet, out, &complete, nullptr)) &&
             complete) {
             return true;
         }
@@ -275,7 +275,7 @@ bool channel_early_answer(struct channel *c, struct runner_frame *out)
 struct status channel_send(struct channel *c, const struct runner_frame *frame)
 {
     struct runner_split split;
-    TRY(runner_split_init(&split, frame, NULL));
+    TRY(runner_split_init(&split, frame, nullptr));
     while (!runner_split_done(&split)) {
         uint8_t header[RUNNER_HEADER_BYTES_MAX];
         struct bytes data;

@@ -5,7 +5,6 @@
 #ifndef AGENT_RUNNERS_IMAGE_WORKDIR_H
 #define AGENT_RUNNERS_IMAGE_WORKDIR_H
 
-#include <stdbool.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -15,7 +14,7 @@
 static inline bool image_workdir_enter(void)
 {
     const char *path = getenv(IMAGE_WORKDIR_VARIABLE);
-    const bool entered = path != NULL && chdir(path) == 0;
+    const bool entered = path != nullptr && chdir(path) == 0;
     (void)unsetenv(IMAGE_WORKDIR_VARIABLE);
     return entered;
 }

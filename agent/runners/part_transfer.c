@@ -48,7 +48,7 @@ static void request_begin(struct part_transfer *t, struct part_request *r, struc
     if (!status_is_ok(buffer_put_u32(&r->data, r->number + 1)) ||
         !status_is_ok(buffer_append(&r->data, unused, sizeof unused)) ||
         !status_is_ok(buffer_append(&r->data, payload.data, payload.size))) {
-        fail(t, STATUS_NOMEM, "out of memory for a part of the payload", bytes_of(NULL, 0));
+        fail(t, STATUS_NOMEM, "out of memory for a part of the payload", bytes_of(nullptr, 0));
         return;
     }
     *r = (struct part_request){
@@ -78,7 +78,7 @@ bool part_transfer_take_input(struct part_transfer *t, struct buffer *part)
         t->get.state = PART_IDLE;
     }
     if (t->get.state == PART_IDLE && part_transfer_has_input(t)) {
-        request_begin(t, &t->get, bytes_of(NULL, 0));
+        request_begin(t, &t->get, bytes_of(nullptr, 0));
     }
     return arrived;
 }
@@ -88,9 +88,9 @@ static void input_arrive(struct part_transfer *t, struct bytes part)
     t->get.data.size = 0;
     t->get.state = PART_ARRIVED;
     if (part.size != input_asked(t) - (uint64_t)(t->get.number - 1) * PART_BYTES) {
-        fail(t, STATUS_FAILED, "a part of the input has the wrong size", bytes_of(NULL, 0));
+        fail(t, STATUS_FAILED, "a part of the input has the wrong size", bytes_of(nullptr, 0));
     } else if (!status_is_ok(buffer_append(&t->get.data, part.data, part.size))) {
-        fail(t, STATUS_NOMEM, "out of memory for a part of the input", bytes_of(NULL, 0));
+        fail(t, STATUS_NOMEM, "out of memory for a part of the input", bytes_of(nullptr, 0));
     }
 }
 
@@ -107,7 +107,7 @@ bool part_transfer_fits(struct part_transfer *t, uint64_t output_bytes)
          may_be_large
              ? "the output is over the limit of 1073741824 bytes (1 GiB)"
              : "the output is over the limit of 4194304 bytes; a spawn can return up to 1 GiB",
-         bytes_of(NULL, 0));
+         bytes_of(nullptr, 0));
     return false;
 }
 

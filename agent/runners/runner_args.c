@@ -30,7 +30,7 @@ static struct status args_add(struct runner_args *args, const char *word, struct
 {
     CHECK(args->count < RUNNER_ARGS_MAX);
     char *copy = mem_strdup(word);
-    if (copy == NULL) {
+    if (copy == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "no memory for arguments");
     }
     args->items[args->count++] = copy;
@@ -39,12 +39,12 @@ static struct status args_add(struct runner_args *args, const char *word, struct
 
 static bool text_empty(const char *text)
 {
-    return text == NULL || text[0] == '\0';
+    return text == nullptr || text[0] == '\0';
 }
 
 static const char *code_of(const struct runner_recipe *r)
 {
-    return r->code != NULL ? r->code : RUNNER_APP_FOLDER;
+    return r->code != nullptr ? r->code : RUNNER_APP_FOLDER;
 }
 
 /* A path relative to the code that stays inside it. */
@@ -79,7 +79,7 @@ static bool is_word(const char *text)
 static struct status check_python(const char *handler, struct errmsg *msg)
 {
     const char *colon = strrchr(handler, ':');
-    size_t size = colon == NULL ? 0 : (size_t)(colon - handler);
+    size_t size = colon == nullptr ? 0 : (size_t)(colon - handler);
     if (size < 4 || memcmp(colon - 3, ".py", 3) != 0 || !is_word(colon + 1)) {
         return status_fail(msg, STATUS_INVALID, "handler: not FILE.py:FUNCTION");
     }
@@ -165,13 +165,13 @@ static struct status fill(const struct runner_recipe *r, struct runner_args *arg
     }
     if (strcmp(r->runtime, "python") == 0) {
         for (size_t i = 0; i < PYTHON_HEAD_COUNT; i++) {
-            TRY(args_add(args, i == 0 && r->python != NULL ? r->python : python_head[i], msg));
+            TRY(args_add(args, i == 0 && r->python != nullptr ? r->python : python_head[i], msg));
         }
         TRY(args_add(args, code_of(r), msg));
         return args_add(args, r->handler, msg);
     }
     const char *const server_head[COMMAND_HEAD_COUNT] = {
-        RUNNER_FILES_FOLDER "/skep-server-runner", r->workdir != NULL ? r->workdir : code_of(r)};
+        RUNNER_FILES_FOLDER "/skep-server-runner", r->workdir != nullptr ? r->workdir : code_of(r)};
     const char *const *head = strcmp(r->runtime, "server") == 0 ? server_head : command_head;
     for (size_t i = 0; i < COMMAND_HEAD_COUNT; i++) {
         TRY(args_add(args, head[i], msg));
@@ -185,7 +185,7 @@ static struct status fill(const struct runner_recipe *r, struct runner_args *arg
 struct status runner_args_make(const struct runner_recipe *recipe, struct runner_args *out,
                                struct errmsg *msg)
 {
-    const char *runtime = recipe->runtime == NULL ? "" : recipe->runtime;
+    const char *runtime = recipe->runtime == nullptr ? "" : recipe->runtime;
     if (strcmp(runtime, "command") == 0 || strcmp(runtime, "server") == 0) {
         TRY(check_command(recipe, msg));
     } else if (strcmp(runtime, "c") == 0 || strcmp(runtime, "python") == 0) {
@@ -195,7 +195,7 @@ struct status runner_args_make(const struct runner_recipe *recipe, struct runner
                            runtime);
     }
     struct runner_args args = {.items = mem_zalloc(RUNNER_ARGS_MAX + 1, sizeof *args.items)};
-    if (args.items == NULL) {
+    if (args.items == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "no memory for arguments");
     }
     struct status s = fill(recipe, &args, msg);

@@ -11,12 +11,12 @@ enum { ENTROPY_BYTES = 48, INSTANCE_BYTES_MAX = 1024 };
 
 static bool all_set(FILE *file)
 {
-    char *entry = NULL;
+    char *entry = nullptr;
     size_t capacity = 0;
     bool good = true;
     while (good && getdelim(&entry, &capacity, '\0', file) > 0) {
         char *equals = strchr(entry, '=');
-        if (equals != NULL) {
+        if (equals != nullptr) {
             *equals = '\0';
             good = setenv(entry, equals + 1, 1) == 0;
         }
@@ -28,13 +28,13 @@ static bool all_set(FILE *file)
 struct status variables_load(struct errmsg *msg)
 {
     const char *path = getenv(RUNNER_VARIABLES_VARIABLE);
-    if (path == NULL) {
+    if (path == nullptr) {
         return status_ok();
     }
     FILE *file = fopen(path, "re");
-    const bool good = file != NULL && all_set(file);
+    const bool good = file != nullptr && all_set(file);
     const int error = errno;
-    if (file != NULL) {
+    if (file != nullptr) {
         (void)fclose(file);
     }
     if (!good) {
@@ -48,14 +48,15 @@ struct status variables_load(struct errmsg *msg)
 struct status variables_load_at_start(struct errmsg *msg)
 {
     const char *snapshot = getenv("SKEP_SNAPSHOT");
-    return snapshot != NULL && strcmp(snapshot, "memory") == 0 ? status_ok() : variables_load(msg);
+    return snapshot != nullptr && strcmp(snapshot, "memory") == 0 ? status_ok()
+                                                                  : variables_load(msg);
 }
 
 static void gpus_rename(const char *gpus)
 {
     const char *before = getenv("SKEP_GPUS");
     const char *visible = getenv("NVIDIA_VISIBLE_DEVICES");
-    if (before != NULL && visible != NULL && strcmp(before, visible) == 0) {
+    if (before != nullptr && visible != nullptr && strcmp(before, visible) == 0) {
         (void)setenv("NVIDIA_VISIBLE_DEVICES", gpus, 1);
     }
     (void)setenv("SKEP_GPUS", gpus, 1);
@@ -75,7 +76,7 @@ void variables_rename(struct bytes restored)
         (void)setenv("SKEP_NODE", text + node_at, 1);
     }
     char *gpus = strchr(text, ' ');
-    if (gpus != NULL) {
+    if (gpus != nullptr) {
         *gpus = '\0';
         gpus_rename(gpus + 1);
     }

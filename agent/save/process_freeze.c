@@ -35,9 +35,9 @@ static bool is_late(const struct freeze *f)
 /* Returns the next thread of /proc/PID/task. Returns 0 at the end, and then starts over. */
 static pid_t thread_next(DIR *tasks)
 {
-    for (const struct dirent *e; (e = readdir(tasks)) != NULL;) {
+    for (const struct dirent *e; (e = readdir(tasks)) != nullptr;) {
         if (e->d_name[0] != '.') {
-            return (pid_t)strtol(e->d_name, NULL, 10);
+            return (pid_t)strtol(e->d_name, nullptr, 10);
         }
     }
     rewinddir(tasks);
@@ -53,8 +53,8 @@ static char state_of(DIR *tasks, pid_t thread, pid_t parent)
     (void)snprintf(path, sizeof path, "%d/stat", (int)thread);
     const char *end = file_read_path(dirfd(tasks), path, 0, text, sizeof text - 4) > 0
                           ? strrchr(text, ')')
-                          : NULL;
-    if (end == NULL || strtol(end + 3, NULL, 10) != parent) {
+                          : nullptr;
+    if (end == nullptr || strtol(end + 3, nullptr, 10) != parent) {
         return 'X';
     }
     return end[2];
@@ -66,7 +66,7 @@ static bool awaits_sentry(DIR *tasks, pid_t thread)
     char path[PATH_BYTES], text[64] = "";
     (void)snprintf(path, sizeof path, "%d/wchan", (int)thread);
     return file_read_path(dirfd(tasks), path, 0, text, sizeof text - 1) > 0 &&
-           strstr(text, "seccomp") != NULL;
+           strstr(text, "seccomp") != nullptr;
 }
 
 /* Returns whether a thread was still running, and so may have started another. */
@@ -75,10 +75,10 @@ static bool threads_stop(const struct freeze *f, DIR *tasks, pid_t parent)
     bool found = false;
     for (pid_t thread; (thread = thread_next(tasks)) != 0;) {
         if (state_of(tasks, thread, parent) != 'X' &&
-            ptrace(PTRACE_SEIZE, thread, NULL, NULL) == 0) {
+            ptrace(PTRACE_SEIZE, thread, nullptr, nullptr) == 0) {
             found = true;
-            (void)ptrace(PTRACE_INTERRUPT, thread, NULL, NULL);
-            while (strchr("tTZX", state_of(tasks, thread, parent)) == NULL &&
+            (void)ptrace(PTRACE_INTERRUPT, thread, nullptr, nullptr);
+            while (strchr("tTZX", state_of(tasks, thread, parent)) == nullptr &&
                    !awaits_sentry(tasks, thread) && !is_late(f)) {
                 (void)usleep(STOP_POLL_US);
             }
@@ -113,7 +113,7 @@ static bool tree_stop(struct freeze *f)
         char path[PATH_BYTES];
         (void)snprintf(path, sizeof path, "/proc/%d/task", (int)p.pid);
         DIR *tasks = folders_list(AT_FDCWD, path);
-        if (tasks == NULL) {
+        if (tasks == nullptr) {
             continue;
         }
         while (i > 0 && threads_stop(f, tasks, p.parent) && !is_late(f)) {
@@ -135,7 +135,7 @@ static void *freeze_run(void *data)
     while (tree_stop(f)) {
     }
     f->fn(f->data);
-    return NULL;
+    return nullptr;
 }
 
 struct status process_freeze_during(pid_t parent, void (*fn)(void *data), void *data)
@@ -145,7 +145,7 @@ struct status process_freeze_during(pid_t parent, void (*fn)(void *data), void *
     pthread_t thread;
     TRY(buffer_append(&f.tree, &(struct process){.pid = parent}, sizeof(struct process)));
     const bool ran =
-        pthread_create(&thread, NULL, freeze_run, &f) == 0 && pthread_join(thread, NULL) == 0;
+        pthread_create(&thread, nullptr, freeze_run, &f) == 0 && pthread_join(thread, nullptr) == 0;
     buffer_close(&f.tree);
     return status_of(ran ? STATUS_OK : STATUS_NOMEM);
 }

@@ -43,11 +43,11 @@ static bool has_files(struct layer_views *all, const struct layer_view *in, unsi
 {
     bool found = false;
     for (size_t k = 0; k < in->count && !found; k++) {
-        DIR *directory = in->fds[k] >= 0 ? folders_list(in->fds[k], ".") : NULL;
-        if (directory == NULL) {
+        DIR *directory = in->fds[k] >= 0 ? folders_list(in->fds[k], ".") : nullptr;
+        if (directory == nullptr) {
             continue;
         }
-        for (const struct dirent *e; !found && (e = readdir(directory)) != NULL;) {
+        for (const struct dirent *e; !found && (e = readdir(directory)) != nullptr;) {
             found = is_or_has_file(all, in, k, e->d_name, depth);
         }
         (void)closedir(directory);
@@ -111,7 +111,7 @@ static void frozen_pack(void *data)
         how.lowers = s->layers.fds + 1;
         how.lowers_count = s->layers.count - 1;
         how.merged = how.lowers_count - p->order->kept;
-        how.app = s->app >= 0 ? &s->app : NULL;
+        how.app = s->app >= 0 ? &s->app : nullptr;
     }
     p->status = layer_pack(&how, &p->msg);
     if (status_is_ok(p->status) && !how.plain) {
@@ -169,7 +169,7 @@ static struct status file_describe(struct save_pack *p)
     struct buffer window = {};
     struct digester whole = {};
     const struct status s =
-        p->map.chunks != NULL ? chunks_cut(p, &window, &whole) : status_of(STATUS_NOMEM);
+        p->map.chunks != nullptr ? chunks_cut(p, &window, &whole) : status_of(STATUS_NOMEM);
     digester_close(&whole);
     buffer_close(&window);
     TRY(s);

@@ -10,18 +10,17 @@
 #include <stdio.h>
 #include <sys/statvfs.h>
 
-_Static_assert((int)SAVE_STACK_MAX < (int)LAYER_VIEW_LAYERS_MAX,
-               "a view has a stack and its upper");
+static_assert((int)SAVE_STACK_MAX < (int)LAYER_VIEW_LAYERS_MAX, "a view has a stack and its upper");
 
 enum { PATH_BYTES = 64, DIRECTORY = O_RDONLY | O_DIRECTORY | O_CLOEXEC };
 
 const char *save_source_function(const struct instance_table *t, struct id128 instance)
 {
     const struct instance *i = instance_find(t, instance);
-    return i != NULL && i->meta.hold != HOLD_NONE && i->phase == PHASE_RUNNING && !i->end_asked &&
-                   !i->kill_sent
+    return i != nullptr && i->meta.hold != HOLD_NONE && i->phase == PHASE_RUNNING &&
+                   !i->end_asked && !i->kill_sent
                ? i->meta.function.text
-               : NULL;
+               : nullptr;
 }
 
 bool save_source_has_started(const struct instance_table *t, struct id128 instance)

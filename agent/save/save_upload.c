@@ -71,7 +71,7 @@ static void chunk_read(uv_work_t *work)
     const uint32_t index = u->missing[u->sent];
     u->read_status = index < map->count
                          ? file_range_read(u->pack->fd, map->chunks[index].offset,
-                                           (size_t)map->chunks[index].size, &u->chunk, "", NULL)
+                                           (size_t)map->chunks[index].size, &u->chunk, "", nullptr)
                          : image_map_list(map, index - map->count, &u->chunk);
 }
 

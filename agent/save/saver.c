@@ -67,7 +67,7 @@ struct saver {
 static bool may_pack(const struct save *v)
 {
     struct share_use use = {.own = 1, .total = 1};
-    for (const struct save *other = v->saver->saves; other != NULL; other = other->next) {
+    for (const struct save *other = v->saver->saves; other != nullptr; other = other->next) {
         if (other->state == SAVE_RESERVED || other->state == SAVE_PACKING) {
             use.own += strcmp(other->space.text, v->space.text) == 0;
             use.total++;
@@ -216,8 +216,8 @@ static void files_release(struct save *v)
 static void save_step(struct saver *s, struct save *v)
 {
     const uint64_t now_ms = uv_now(s->config.loop);
-    if (s->closed != NULL || now_ms > v->ordered_ms + SAVE_ABANDONED_MS ||
-        save_source_function(s->config.instances, v->order.instance) == NULL) {
+    if (s->closed != nullptr || now_ms > v->ordered_ms + SAVE_ABANDONED_MS ||
+        save_source_function(s->config.instances, v->order.instance) == nullptr) {
         atomic_store(&v->pack.cancel, true);
     }
     const struct status packing = pack_step(v, now_ms);
@@ -262,9 +262,9 @@ static void saves_step(struct saver *s)
     DL_FOREACH(s->saves, v) {
         poll_ms = v->state != SAVE_REPORTED ? BUSY_POLL_MS : poll_ms;
     }
-    (void)(s->saves != NULL ? uv_timer_start(&s->timer, on_timer, poll_ms, 0)
-                            : uv_timer_stop(&s->timer));
-    if (s->saves == NULL && s->closed != NULL) {
+    (void)(s->saves != nullptr ? uv_timer_start(&s->timer, on_timer, poll_ms, 0)
+                               : uv_timer_stop(&s->timer));
+    if (s->saves == nullptr && s->closed != nullptr) {
         uv_close((uv_handle_t *)&s->wake, on_closed);
     }
 }
@@ -282,7 +282,7 @@ static void on_wake(uv_async_t *wake)
 static struct save *save_find(const struct saver *s, struct id128 instance)
 {
     struct save *v = s->saves;
-    while (v != NULL && id_compare(v->order.instance, instance) != 0) {
+    while (v != nullptr && id_compare(v->order.instance, instance) != 0) {
         v = v->next;
     }
     return v;
@@ -291,10 +291,11 @@ static struct save *save_find(const struct saver *s, struct id128 instance)
 static struct save *save_new(struct saver *s, const struct save_order *order)
 {
     const char *function = save_source_function(s->config.instances, order->instance);
-    struct save *v =
-        function != NULL && order->stack.size <= sizeof v->stack ? mem_zalloc(1, sizeof *v) : NULL;
-    if (v == NULL) {
-        return NULL;
+    struct save *v = function != nullptr && order->stack.size <= sizeof v->stack
+                         ? mem_zalloc(1, sizeof *v)
+                         : nullptr;
+    if (v == nullptr) {
+        return nullptr;
     }
     *v = (struct save){.saver = s,
                        .order = *order,
@@ -313,16 +314,16 @@ static struct save *save_new(struct saver *s, const struct save_order *order)
 void saver_order(struct saver *s, uint64_t peer, const struct save_order *order)
 {
     struct save *v = save_find(s, order->instance);
-    if (v != NULL && digest_compare(&v->order.id, &order->id) != 0) {
+    if (v != nullptr && digest_compare(&v->order.id, &order->id) != 0) {
         atomic_store(&v->pack.cancel, true);
         save_step(s, v);
         v = save_find(s, order->instance);
     }
-    v = v == NULL && order->upload != 0 ? save_new(s, order) : v;
-    if (v != NULL) {
+    v = v == nullptr && order->upload != 0 ? save_new(s, order) : v;
+    if (v != nullptr) {
         v->ordered_ms = uv_now(s->config.loop);
     }
-    if (v != NULL && order->upload != 0) {
+    if (v != nullptr && order->upload != 0) {
         v->peer = peer;
         v->order.upload = order->upload;
         v->state =
@@ -337,7 +338,7 @@ bool saver_answer(struct saver *s, uint64_t peer, const struct message *m)
         (m->type != MESSAGE_REPLY && m->type != MESSAGE_CHUNK_MISSING)) {
         return false;
     }
-    for (struct save *v = s->saves; v != NULL; v = v->next) {
+    for (struct save *v = s->saves; v != nullptr; v = v->next) {
         if (v->upload.request == m->request && v->upload.peer == peer) {
             save_upload_answer(&v->upload, m);
         }
@@ -349,7 +350,7 @@ bool saver_answer(struct saver *s, uint64_t peer, const struct message *m)
 struct status saver_open(struct saver **out, const struct saver_config *config)
 {
     struct saver *s = mem_zalloc(1, sizeof *s);
-    if (s == NULL) {
+    if (s == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     s->config = *config;

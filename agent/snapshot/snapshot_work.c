@@ -32,7 +32,7 @@ static struct status state_map(struct snapshot_work *w, struct bytes *out)
     if (fstat(w->files.state_fd, &st) != 0 || st.st_size <= 0) {
         return status_fail(&w->msg, STATUS_IO, "the state's file: %s", strerror(errno));
     }
-    void *state = mmap(NULL, (size_t)st.st_size, PROT_READ, MAP_PRIVATE, w->files.state_fd, 0);
+    void *state = mmap(nullptr, (size_t)st.st_size, PROT_READ, MAP_PRIVATE, w->files.state_fd, 0);
     if (state == MAP_FAILED) {
         return status_fail(&w->msg, STATUS_NOMEM, "map the state: %s", strerror(errno));
     }
@@ -96,7 +96,7 @@ static struct status work_touched(struct snapshot_work *w)
         cleanup_close(&w->files.state_fd);
         w->files.state_fd = changed;
         /* Without it on the disk they are read again after a restart. */
-        (void)(w->store != NULL && !digest_is_zero(&w->name) &&
+        (void)(w->store != nullptr && !digest_is_zero(&w->name) &&
                !status_is_ok(
                    snapshot_store_set_ranges(w->store, &w->name, ranges, count, &w->msg)));
     }

@@ -33,17 +33,17 @@ struct entry *snapshots_find(const struct snapshots *t, const struct digest *rev
 
 struct entry *snapshots_entry_new(struct snapshots *t, const struct digest *revision)
 {
-    struct entry *e = HASH_COUNT(t->entries) < SNAPSHOTS_MAX ? mem_zalloc(1, sizeof *e) : NULL;
-    if (e == NULL) {
-        return NULL;
+    struct entry *e = HASH_COUNT(t->entries) < SNAPSHOTS_MAX ? mem_zalloc(1, sizeof *e) : nullptr;
+    if (e == nullptr) {
+        return nullptr;
     }
     e->revision = *revision;
     e->table = t;
     e->files = (struct cell_restore){-1, -1};
     HASH_ADD(hh, t->entries, revision, sizeof e->revision, e);
-    if (e->hh.tbl == NULL) {
+    if (e->hh.tbl == nullptr) {
         mem_free(e);
-        return NULL;
+        return nullptr;
     }
     return e;
 }
@@ -83,7 +83,7 @@ void snapshots_files_take(struct entry *e, struct cell_restore files)
 void snapshots_entry_free(struct entry *e)
 {
     CHECK(e->works == 0);
-    CHECK(e->waits == NULL);
+    CHECK(e->waits == nullptr);
     snapshots_files_close(e);
     HASH_DEL(e->table->entries, e);
     mem_free(e);
@@ -94,7 +94,7 @@ void snapshots_free(struct snapshots *t)
     struct entry *e;
     struct entry *next;
     HASH_ITER(hh, t->entries, e, next) {
-        e->waits = NULL;
+        e->waits = nullptr;
         snapshots_entry_free(e);
     }
     snapshot_store_close(t->store);
@@ -116,7 +116,7 @@ void snapshots_state_set(struct entry *e, uint32_t state, const char *why)
 void snapshots_expire_reasons(struct snapshots *t, uint64_t age_ms)
 {
     uint64_t time_ms = snapshots_now_ms();
-    for (struct entry *e = t->entries; e != NULL; e = e->hh.next) {
+    for (struct entry *e = t->entries; e != nullptr; e = e->hh.next) {
         bool quotes = e->state == SNAPSHOT_REFUSED || e->state == SNAPSHOT_QUARANTINED;
         if (quotes && e->why_ms + age_ms <= time_ms && quote_erase(e->why, sizeof e->why)) {
             t->changed = true;
@@ -129,7 +129,7 @@ void snapshots_tell_waits(struct entry *e)
     struct snapshot_wait *w;
     struct snapshot_wait *next;
     struct snapshot_wait *waits = e->waits;
-    e->waits = NULL;
+    e->waits = nullptr;
     DL_FOREACH_SAFE(waits, w, next) {
         DL_DELETE(waits, w);
         w->done(w->data);
@@ -178,8 +178,8 @@ static void used(struct entry *e)
     e->used_ms = snapshots_now_ms();
     HASH_DEL(t->entries, e);
     HASH_ADD(hh, t->entries, revision, sizeof e->revision, e);
-    CHECK(e->hh.tbl != NULL); /* It takes no more than what was just given back. */
-    if (t->store != NULL && !digest_is_zero(&e->name)) {
+    CHECK(e->hh.tbl != nullptr); /* It takes no more than what was just given back. */
+    if (t->store != nullptr && !digest_is_zero(&e->name)) {
         snapshot_store_touch(t->store, &e->name);
     }
     t->changed = true;
@@ -190,9 +190,9 @@ enum snapshot_answer snapshots_get(struct snapshots *t, const struct digest *rev
                                    char why[SNAPSHOT_TEXT_BYTES])
 {
     struct entry *e = snapshots_find(t, revision);
-    if (e == NULL || e->state != SNAPSHOT_OFFERED) {
+    if (e == nullptr || e->state != SNAPSHOT_OFFERED) {
         (void)snprintf(why, SNAPSHOT_TEXT_BYTES, "%s",
-                       e == NULL ? "there is no snapshot yet"
+                       e == nullptr ? "there is no snapshot yet"
                        : e->state == SNAPSHOT_MAKING && e->why[0] == '\0'
                            ? "its snapshot is being created"
                            : e->why);
@@ -231,14 +231,14 @@ void snapshots_forget(struct snapshots *t, const struct digest *revision,
                       struct snapshot_wait *wait)
 {
     struct entry *e = snapshots_find(t, revision);
-    CHECK(e != NULL);
+    CHECK(e != nullptr);
     DL_DELETE(e->waits, wait);
 }
 
 bool snapshots_share(struct snapshots *t, const struct digest *revision, struct cell_restore *files)
 {
     struct entry *e = snapshots_find(t, revision);
-    if (e == NULL || e->state != SNAPSHOT_OFFERED || !t->known) {
+    if (e == nullptr || e->state != SNAPSHOT_OFFERED || !t->known) {
         return false;
     }
     if (entry_is_open(e)) {
@@ -253,7 +253,7 @@ bool snapshots_share(struct snapshots *t, const struct digest *revision, struct 
 void snapshots_used(struct snapshots *t, const struct digest *revision)
 {
     struct entry *e = snapshots_find(t, revision);
-    if (e != NULL && e->state == SNAPSHOT_OFFERED) {
+    if (e != nullptr && e->state == SNAPSHOT_OFFERED) {
         used(e);
     }
 }
@@ -261,13 +261,13 @@ void snapshots_used(struct snapshots *t, const struct digest *revision)
 const char *snapshots_gpus(const struct snapshots *t, const struct digest *revision)
 {
     const struct entry *e = snapshots_find(t, revision);
-    return e != NULL && e->state == SNAPSHOT_OFFERED ? e->key.gpu_driver : NULL;
+    return e != nullptr && e->state == SNAPSHOT_OFFERED ? e->key.gpu_driver : nullptr;
 }
 
 void snapshots_stale(struct snapshots *t, const struct digest *revision, const char *why)
 {
     struct entry *e = snapshots_find(t, revision);
-    if (e != NULL && e->state == SNAPSHOT_OFFERED) {
+    if (e != nullptr && e->state == SNAPSHOT_OFFERED) {
         snapshots_files_close(e);
         snapshots_state_set(e, SNAPSHOT_STALE, why);
         t->config.gone(t->config.gone_data, revision);
@@ -277,7 +277,7 @@ void snapshots_stale(struct snapshots *t, const struct digest *revision, const c
 void snapshots_outdated(struct snapshots *t, const struct digest *revision, const char *why)
 {
     struct entry *e = snapshots_find(t, revision);
-    if (e != NULL && e->state == SNAPSHOT_OFFERED) {
+    if (e != nullptr && e->state == SNAPSHOT_OFFERED) {
         e->renew = true;
         snapshots_stale(t, revision, why);
     }
@@ -299,7 +299,7 @@ bool snapshots_still_fits(struct entry *e)
 
 void snapshots_all_fit(struct snapshots *t)
 {
-    for (struct entry *e = t->entries; e != NULL; e = e->hh.next) {
+    for (struct entry *e = t->entries; e != nullptr; e = e->hh.next) {
         (void)snapshots_still_fits(e);
     }
 }
@@ -307,7 +307,7 @@ void snapshots_all_fit(struct snapshots *t)
 void snapshots_failed(struct snapshots *t, const struct digest *revision, const char *reason)
 {
     struct entry *e = snapshots_find(t, revision);
-    if (e == NULL || e->state != SNAPSHOT_OFFERED) {
+    if (e == nullptr || e->state != SNAPSHOT_OFFERED) {
         return;
     }
     t->failed++;
@@ -326,7 +326,7 @@ void snapshots_failed(struct snapshots *t, const struct digest *revision, const 
     snapshots_again_later(e);
     snapshots_files_close(e);
     t->config.gone(t->config.gone_data, revision);
-    if (t->store != NULL && !digest_is_zero(&e->name)) {
+    if (t->store != nullptr && !digest_is_zero(&e->name)) {
         struct snapshot_work w = {.kind = WORK_QUARANTINE, .name = e->name, .files = {-1, -1}};
         (void)snprintf(w.reason, sizeof w.reason, "%s", plain);
         /* it is not offered, that is what counts */
@@ -337,13 +337,13 @@ void snapshots_failed(struct snapshots *t, const struct digest *revision, const 
 bool snapshots_is_rejected(const struct snapshots *t, const struct digest *revision)
 {
     const struct entry *e = snapshots_find(t, revision);
-    return e != NULL && e->rejected;
+    return e != nullptr && e->rejected;
 }
 
 void snapshots_move_failed(struct snapshots *t, const struct digest *revision, const char *reason)
 {
     struct entry *e = snapshots_find(t, revision);
-    if (e == NULL || e->state != SNAPSHOT_OFFERED || e->unmovable[0] != '\0') {
+    if (e == nullptr || e->state != SNAPSHOT_OFFERED || e->unmovable[0] != '\0') {
         return;
     }
     t->changed = true;
@@ -359,7 +359,7 @@ void snapshots_move_failed(struct snapshots *t, const struct digest *revision, c
 const char *snapshots_why_unmovable(const struct snapshots *t, const struct digest *revision)
 {
     const struct entry *e = snapshots_find(t, revision);
-    return e != NULL ? e->unmovable : "";
+    return e != nullptr ? e->unmovable : "";
 }
 
 void snapshots_gvisor(struct snapshots *t, const char *sandbox)
@@ -374,7 +374,7 @@ struct status snapshots_open(struct snapshots **out, const struct snapshots_conf
                              struct errmsg *msg)
 {
     struct snapshots *t = mem_zalloc(1, sizeof *t);
-    if (t == NULL) {
+    if (t == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     t->config = *config;
@@ -398,7 +398,7 @@ struct status snapshots_open(struct snapshots **out, const struct snapshots_conf
 
 void snapshots_close(struct snapshots *t)
 {
-    if (t == NULL) {
+    if (t == nullptr) {
         return;
     }
     t->closing = true;

@@ -42,7 +42,7 @@ struct snapshots;
 /* Whether the function's instances run under gVisor. */
 static inline bool spec_is_gvisors(const struct function_spec *s)
 {
-    return s->isolation != NULL && strcmp(s->isolation, "gvisor") == 0;
+    return s->isolation != nullptr && strcmp(s->isolation, "gvisor") == 0;
 }
 
 /* Texts are borrowed for the module's life. */

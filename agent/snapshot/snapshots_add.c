@@ -13,7 +13,7 @@
 bool snapshots_wanted(const struct snapshots *t, const struct digest *revision)
 {
     const struct entry *e = snapshots_find(t, revision);
-    if (e == NULL) {
+    if (e == nullptr) {
         return true;
     }
     if (e->making || snapshots_now_ms() < e->again_ms) {
@@ -33,7 +33,7 @@ static void table_trim(struct snapshots *t)
         if (HASH_COUNT(t->entries) < SNAPSHOTS_MAX) {
             return;
         }
-        if (e->works == 0 && !e->making && e->waits == NULL) {
+        if (e->works == 0 && !e->making && e->waits == nullptr) {
             snapshots_entry_free(e);
         }
     }
@@ -42,10 +42,10 @@ static void table_trim(struct snapshots *t)
 struct status snapshots_making(struct snapshots *t, const struct start *s, const char *how)
 {
     struct entry *e = snapshots_find(t, &s->revision);
-    if (e == NULL) {
+    if (e == nullptr) {
         table_trim(t);
         e = snapshots_entry_new(t, &s->revision);
-        if (e == NULL) {
+        if (e == nullptr) {
             return status_of(STATUS_NOMEM);
         }
         snapshots_settings_of(t, s, e->settings);
@@ -67,7 +67,7 @@ void snapshots_not_made(struct snapshots *t, const struct digest *revision, bool
                         const char *why)
 {
     struct entry *e = snapshots_find(t, revision);
-    if (e == NULL) {
+    if (e == nullptr) {
         return;
     }
     e->making = false;
@@ -82,7 +82,7 @@ void snapshots_trial_failed(struct snapshots *t, const struct digest *revision, 
 {
     snapshots_not_made(t, revision, false, why);
     struct entry *e = snapshots_find(t, revision);
-    if (e != NULL && e->state == SNAPSHOT_QUARANTINED) {
+    if (e != nullptr && e->state == SNAPSHOT_QUARANTINED) {
         e->faulty = true;
     }
 }
@@ -92,7 +92,7 @@ static struct status key_of(const struct snapshots *t, const struct snapshot_key
                             const struct start *s, struct snapshot_key *out, struct errmsg *msg)
 {
     struct image_ref ref = {.pinned = false};
-    if (s->spec->image != NULL && s->spec->image[0] != '\0') {
+    if (s->spec->image != nullptr && s->spec->image[0] != '\0') {
         TRY(image_ref_parse(s->spec->image, &ref, msg));
     }
     snapshot_key_of(node, &s->revision, &ref.digest, out);
@@ -107,7 +107,7 @@ struct status snapshots_put(struct snapshots *t, const struct start *s, const ch
 {
     struct entry *e = snapshots_find(t, &s->revision);
     struct stat st;
-    CHECK(e != NULL && e->making);
+    CHECK(e != nullptr && e->making);
     if (fstat(files->memory_fd, &st) != 0) {
         return status_fail(msg, STATUS_IO, "the memory's file: %s", strerror(errno));
     }
@@ -169,8 +169,8 @@ struct status snapshots_name(const struct snapshots *t, const struct start *s, s
 bool snapshots_missing(const struct snapshots *t, const struct digest *revision)
 {
     const struct entry *e = snapshots_find(t, revision);
-    return t->known && t->store != NULL && strcmp(t->sealed_by, NODE_SECRET) != 0 &&
-           (e == NULL ||
+    return t->known && t->store != nullptr && strcmp(t->sealed_by, NODE_SECRET) != 0 &&
+           (e == nullptr ||
             (!e->making && !e->renew && e->tries == 0 && e->state != SNAPSHOT_OFFERED));
 }
 
@@ -179,7 +179,7 @@ bool snapshots_fetched(struct snapshots *t, const struct digest *revision,
 {
     struct entry *e = snapshots_find(t, revision);
     struct snapshot_info info;
-    if (e == NULL || !status_is_ok(snapshot_store_find(t->store, name, &info))) {
+    if (e == nullptr || !status_is_ok(snapshot_store_find(t->store, name, &info))) {
         snapshots_not_fetched(t, revision, "it was evicted from the disk");
         return false;
     }
@@ -193,7 +193,7 @@ bool snapshots_fetched(struct snapshots *t, const struct digest *revision,
         return false;
     }
     (void)snapshots_open_begin(e);
-    if (t->config.came != NULL) {
+    if (t->config.came != nullptr) {
         t->config.came(t->config.gone_data, revision);
     }
     return true;
@@ -202,7 +202,7 @@ bool snapshots_fetched(struct snapshots *t, const struct digest *revision,
 void snapshots_not_fetched(struct snapshots *t, const struct digest *revision, const char *why)
 {
     struct entry *e = snapshots_find(t, revision);
-    if (e != NULL) {
+    if (e != nullptr) {
         e->making = false;
         snapshots_state_set(e, 0, why);
     }

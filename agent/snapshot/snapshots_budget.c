@@ -32,16 +32,16 @@ static void snapshot_list(void *data, const struct snapshot_info *info)
 {
     const struct listing *l = data;
     const struct snapshot_eviction *v = l->table->evictions;
-    while (v != NULL && digest_compare(&v->name, &info->name) != 0) {
+    while (v != nullptr && digest_compare(&v->name, &info->name) != 0) {
         v = v->next;
     }
-    if (v != NULL || info->offer != SNAPSHOT_STORE_OFFERED) {
+    if (v != nullptr || info->offer != SNAPSHOT_STORE_OFFERED) {
         return;
     }
     struct digest revision;
-    struct entry *e = status_is_ok(digest_parse(info->key.code, &revision, NULL))
+    struct entry *e = status_is_ok(digest_parse(info->key.code, &revision, nullptr))
                           ? snapshots_find(l->table, &revision)
-                          : NULL;
+                          : nullptr;
     /* Snapshots share chunks, so each is charged its proportion of the store. */
     const double part =
         l->sum_bytes > l->store_bytes ? (double)l->store_bytes / (double)l->sum_bytes : 1;
@@ -51,8 +51,8 @@ static void snapshot_list(void *data, const struct snapshot_info *info)
                              .bytes = (uint64_t)((double)info->stored_bytes * part),
                              .used_ms =
                                  info->used_ms > info->made_ms ? info->used_ms : info->made_ms,
-                             .in_use = e != NULL && e->works > 0,
-                             .unnamed = e == NULL || e->state == SNAPSHOT_STALE};
+                             .in_use = e != nullptr && e->works > 0,
+                             .unnamed = e == nullptr || e->state == SNAPSHOT_STALE};
     item.capped_bytes = item.bytes;
     qname_namespace(info->facts.function.text, &item.space);
     disk_listing_add(l->out, item);
@@ -61,7 +61,7 @@ static void snapshot_list(void *data, const struct snapshot_info *info)
 static void budget_list(void *data, struct disk_listing *out)
 {
     const struct snapshots *t = data;
-    if (t->store == NULL) {
+    if (t->store == nullptr) {
         return;
     }
     struct snapshot_stats stats;
@@ -71,11 +71,11 @@ static void budget_list(void *data, struct disk_listing *out)
     out->bytes_max = t->config.disk_bytes_max;
     snapshot_store_visit(t->store, snapshot_sum, &l);
     snapshot_store_visit(t->store, snapshot_list, &l);
-    for (const struct snapshot_eviction *v = t->evictions; v != NULL; v = v->next) {
+    for (const struct snapshot_eviction *v = t->evictions; v != nullptr; v = v->next) {
         disk_listing_add(
             out, (struct disk_item){.kind = STORED_SNAPSHOT, .bytes = v->bytes, .leaving = true});
     }
-    for (const struct entry *e = t->entries; e != NULL; e = e->hh.next) {
+    for (const struct entry *e = t->entries; e != nullptr; e = e->hh.next) {
         if (e->put_paused) {
             disk_listing_add(out, (struct disk_item){.kind = STORED_SNAPSHOT,
                                                      .space = e->cached.space,
@@ -97,10 +97,10 @@ static void on_evict(uv_work_t *work)
 static void budget_resume(void *data)
 {
     const struct snapshots *t = data;
-    if (t->evictions != NULL || disk_budget_must_wait(t->budget, STORED_SNAPSHOT)) {
+    if (t->evictions != nullptr || disk_budget_must_wait(t->budget, STORED_SNAPSHOT)) {
         return;
     }
-    for (struct entry *e = t->entries; e != NULL; e = e->hh.next) {
+    for (struct entry *e = t->entries; e != nullptr; e = e->hh.next) {
         if (e->put_paused && e->state == SNAPSHOT_OFFERED && entry_is_open(e)) {
             snapshots_disk_put(e);
         }
@@ -128,7 +128,7 @@ static void budget_evict(void *data, const struct disk_item *item)
     struct snapshots *t = data;
     struct entry *e = item->record;
     struct snapshot_eviction *v = mem_alloc(sizeof *v);
-    if (v == NULL) {
+    if (v == nullptr) {
         return;
     }
     *v = (struct snapshot_eviction){
@@ -136,7 +136,7 @@ static void budget_evict(void *data, const struct disk_item *item)
     DL_APPEND(t->evictions, v);
     t->works++;
     CHECK(uv_queue_work(t->config.loop, &v->work, on_evict, on_evicted) == 0);
-    if (e == NULL || digest_compare(&e->name, &item->id) != 0) {
+    if (e == nullptr || digest_compare(&e->name, &item->id) != 0) {
         return;
     }
     e->name = (struct digest){};
@@ -157,7 +157,7 @@ void snapshots_budget_put(struct entry *e)
     const uint64_t bytes = e->cached.bytes < half ? e->cached.bytes : half;
     const struct disk_request request = {STORED_SNAPSHOT, e->function.text, bytes, bytes};
     struct errmsg msg = {""};
-    if (t->store == NULL || e->put_paused) {
+    if (t->store == nullptr || e->put_paused) {
         return;
     }
     e->put_paused = status_is_ok(disk_budget_admit(t->budget, &request, &msg));

@@ -4,7 +4,7 @@
 static bool is_busy(const void *owner)
 {
     const struct entry *e = owner;
-    return e->works > 0 || e->put_paused || e->waits != NULL;
+    return e->works > 0 || e->put_paused || e->waits != nullptr;
 }
 
 /* Standby instances map the snapshot's memory, so they end with it. */
@@ -19,7 +19,7 @@ static void entry_close(struct entry *e)
 
 void snapshots_trim(struct snapshots *t, const struct entry *spared)
 {
-    for (struct entry *e; (e = snapshot_cache_evict(&t->cache, is_busy, spared)) != NULL;) {
+    for (struct entry *e; (e = snapshot_cache_evict(&t->cache, is_busy, spared)) != nullptr;) {
         entry_close(e);
         if (digest_is_zero(&e->name)) {
             snapshots_state_set(
@@ -48,7 +48,7 @@ static void plan_follow(struct entry *e, uint64_t now_ms)
 void snapshots_keep(struct snapshots *t, const struct snapshot_keep *m)
 {
     struct entry *e = snapshots_find(t, &m->revision);
-    if (e != NULL) {
+    if (e != nullptr) {
         const uint64_t now_ms = uv_now(t->config.loop);
         e->plan = keep_plan_of(m->open, m->open_count, now_ms);
         e->in_window = true; /* A window that has begun keeps the snapshot, and opens none. */
@@ -58,8 +58,8 @@ void snapshots_keep(struct snapshots *t, const struct snapshot_keep *m)
 
 void snapshots_tick(struct snapshots *t)
 {
-    for (struct entry *e = t->entries; e != NULL; e = e->hh.next) {
+    for (struct entry *e = t->entries; e != nullptr; e = e->hh.next) {
         plan_follow(e, uv_now(t->config.loop));
     }
-    snapshots_trim(t, NULL);
+    snapshots_trim(t, nullptr);
 }

@@ -20,7 +20,7 @@ static void on_work_done(uv_work_t *work, int status);
 struct status snapshots_work_start(struct entry *e, const struct snapshot_work *how)
 {
     struct snapshot_work *w = mem_alloc(sizeof *w);
-    if (w == NULL) {
+    if (w == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     *w = *how;
@@ -40,13 +40,13 @@ bool snapshots_open_begin(struct entry *e)
     const struct snapshot_work w = {
         .kind = WORK_GET, .name = e->name, .key = e->key, .files = {-1, -1}};
     e->opening =
-        e->opening || (e->table->store != NULL && status_is_ok(snapshots_work_start(e, &w)));
+        e->opening || (e->table->store != nullptr && status_is_ok(snapshots_work_start(e, &w)));
     return e->opening;
 }
 
 void snapshots_disk_forget(struct entry *e, const struct digest *name)
 {
-    if (e->table->store == NULL || digest_is_zero(name)) {
+    if (e->table->store == nullptr || digest_is_zero(name)) {
         return;
     }
     const struct snapshot_work w = {.kind = WORK_DELETE, .name = *name, .files = {-1, -1}};
@@ -63,7 +63,7 @@ void snapshots_disk_put(struct entry *e)
                                 .files = {-1, -1}};
     put.facts.function = e->function;
     (void)snprintf(put.facts.node.text, sizeof put.facts.node.text, "%s", t->config.node);
-    if (t->store != NULL && status_is_ok(snapshots_files_share(e, &put.files)) &&
+    if (t->store != nullptr && status_is_ok(snapshots_files_share(e, &put.files)) &&
         !status_is_ok(snapshots_work_start(e, &put))) {
         cleanup_close(&put.files.state_fd);
         cleanup_close(&put.files.memory_fd);
@@ -75,8 +75,9 @@ void snapshots_served(struct snapshots *t, const struct digest *revision, int pi
     struct entry *e = snapshots_find(t, revision);
     char path[32];
     /* One that is still being written to the disk: the next instance will tell. */
-    bool stored = t->store == NULL || (e != NULL && !digest_is_zero(&e->name));
-    if (!stored || e == NULL || e->touched || e->state != SNAPSHOT_OFFERED || !entry_is_open(e) ||
+    bool stored = t->store == nullptr || (e != nullptr && !digest_is_zero(&e->name));
+    if (!stored || e == nullptr || e->touched || e->state != SNAPSHOT_OFFERED ||
+        !entry_is_open(e) ||
         snapshots_now_ms() - age_ms < e->made_ms) { /* It came from the one before. */
         return;
     }
@@ -143,7 +144,7 @@ static void put_done(struct entry *e, struct snapshot_work *w)
         snapshots_stale(e->table, &e->revision, w->msg.text);
         e->table->look_ms = 0;
     }
-    snapshots_trim(e->table, NULL); /* It had to stay open until now. */
+    snapshots_trim(e->table, nullptr); /* It had to stay open until now. */
 }
 
 static void get_done(struct entry *e, struct snapshot_work *w)
@@ -207,7 +208,7 @@ static void on_work_done(uv_work_t *work, int status)
     } else if (w->kind == WORK_VERIFY && w->status.code == STATUS_CORRUPT) {
         snapshots_failed(t, &e->revision, w->msg.text);
     }
-    if (!t->closing && w->done != NULL) {
+    if (!t->closing && w->done != nullptr) {
         w->done(w->done_data, w->status, w->msg.text);
     }
     mem_free(w);

@@ -24,7 +24,7 @@ void snapshots_hook_failed(struct snapshots *t, const struct start *s, uint64_t 
                            const char *reason)
 {
     struct entry *e = snapshots_find(t, &s->revision);
-    if (e == NULL || e->state != SNAPSHOT_OFFERED || begun_us < e->hook_failed_us) {
+    if (e == nullptr || e->state != SNAPSHOT_OFFERED || begun_us < e->hook_failed_us) {
         return;
     }
     e->secrets = snapshots_secrets_digest(s);
@@ -37,7 +37,7 @@ void snapshots_hook_failed(struct snapshots *t, const struct start *s, uint64_t 
 void snapshots_resumed(struct snapshots *t, const struct digest *revision, bool moved)
 {
     struct entry *e = snapshots_find(t, revision);
-    if (e == NULL) {
+    if (e == nullptr) {
         return;
     }
     e->hook_failures = 0;
@@ -55,7 +55,7 @@ void snapshots_resumed(struct snapshots *t, const struct digest *revision, bool 
 void snapshots_check_rotation(struct snapshots *t, const struct start *s)
 {
     struct entry *e = snapshots_find(t, &s->revision);
-    if (e == NULL || e->making || (e->hook_failures == 0 && e->again_ms == 0)) {
+    if (e == nullptr || e->making || (e->hook_failures == 0 && e->again_ms == 0)) {
         return;
     }
     struct digest now = snapshots_secrets_digest(s);
@@ -75,7 +75,7 @@ void snapshots_settings_of(const struct snapshots *t, const struct start *s,
         (void)snprintf(out, SNAPSHOT_KEY_PART_BYTES, "restart %" PRIu64, s->restarted_ms);
     }
     char identity[SNAPSHOT_IDENTITY_BYTES];
-    if (t->config.identity != NULL && t->config.identity(t->config.gone_data, s, identity)) {
+    if (t->config.identity != nullptr && t->config.identity(t->config.gone_data, s, identity)) {
         const size_t used = strlen(out);
         (void)snprintf(out + used, SNAPSHOT_KEY_PART_BYTES - used, "%s(writable root, IDs %.204s)",
                        used > 0 ? " " : "", identity);
@@ -93,9 +93,9 @@ void snapshots_settings_changed(struct entry *e)
 
 void snapshots_check_restart(struct snapshots *t, const struct start *s)
 {
-    struct entry *e = t == NULL ? NULL : snapshots_find(t, &s->revision);
+    struct entry *e = t == nullptr ? nullptr : snapshots_find(t, &s->revision);
     char settings[SNAPSHOT_KEY_PART_BYTES];
-    if (e == NULL) {
+    if (e == nullptr) {
         return;
     }
     snapshots_settings_of(t, s, settings);

@@ -45,7 +45,7 @@ static void known_now(struct snapshots *t)
 {
     t->known = true;
     t->changed = true;
-    for (struct entry *e = t->entries; e != NULL; e = e->hh.next) {
+    for (struct entry *e = t->entries; e != nullptr; e = e->hh.next) {
         if (e->making) {
             e->node = t->node_key;
             memcpy(e->node.settings, e->settings, sizeof e->settings);

@@ -17,7 +17,7 @@ static size_t key_pairs(struct arena *a, const struct snapshot_key *key, struct 
 #undef KEY_PAIR
     };
     struct pair *pairs = arena_alloc(a, sizeof all);
-    if (pairs == NULL) {
+    if (pairs == nullptr) {
         return 0;
     }
     memcpy(pairs, all, sizeof all);
@@ -39,24 +39,24 @@ static const char *why_of(struct arena *a, const struct entry *e)
                    "reconnect, connect in after_restore",
                    e->why, e->why[0] != '\0' ? "; " : "", e->closed_peers);
     const char *copy = arena_text(a, why, strnlen(why, SNAPSHOT_TEXT_BYTES - 1));
-    return copy != NULL ? copy : e->why;
+    return copy != nullptr ? copy : e->why;
 }
 
 struct snapshot_inventory *snapshots_inventory(struct snapshots *t, bool all)
 {
     t->changed = t->changed || all;
     if (!t->changed || !t->known) {
-        return NULL;
+        return nullptr;
     }
     arena_reset(&t->arena);
-    t->inventory = (struct snapshot_inventory){.snapshots = NULL};
+    t->inventory = (struct snapshot_inventory){.snapshots = nullptr};
     size_t count = HASH_COUNT(t->entries);
     struct snapshot_report *reports = arena_zalloc(&t->arena, count + 1, sizeof *reports);
-    if (reports == NULL) {
-        return NULL;
+    if (reports == nullptr) {
+        return nullptr;
     }
     t->changed = false;
-    for (struct entry *e = t->entries; e != NULL; e = e->hh.next) {
+    for (struct entry *e = t->entries; e != nullptr; e = e->hh.next) {
         struct snapshot_report *r = &reports[t->inventory.snapshots_count++];
         *r = (struct snapshot_report){
             .revision = e->revision,
@@ -74,7 +74,7 @@ struct snapshot_inventory *snapshots_inventory(struct snapshots *t, bool all)
         t->inventory.cached_bytes += e->cached.bytes;
     }
     t->inventory.snapshots = reports;
-    if (t->store != NULL) {
+    if (t->store != nullptr) {
         struct snapshot_stats stats;
         snapshot_store_stats(t->store, &stats);
         t->inventory.stored_bytes = stats.bytes;
@@ -88,13 +88,13 @@ struct snapshots_stats snapshots_stats(const struct snapshots *t)
                                   .failed = t->failed,
                                   .opened_by_plan = t->opened_by_plan,
                                   .closed_by_plan = t->closed_by_plan};
-    for (const struct entry *e = t->entries; e != NULL; e = e->hh.next) {
+    for (const struct entry *e = t->entries; e != nullptr; e = e->hh.next) {
         out.offered += t->known && e->state == SNAPSHOT_OFFERED;
         out.refused += e->state == SNAPSHOT_REFUSED;
         out.quarantined += e->state == SNAPSHOT_QUARANTINED;
         out.cached_bytes += e->cached.bytes;
     }
-    if (t->store != NULL) {
+    if (t->store != nullptr) {
         struct snapshot_stats stats;
         snapshot_store_stats(t->store, &stats);
         out.stored_bytes = stats.bytes;
@@ -126,11 +126,11 @@ void snapshots_order_take(struct snapshots *t, uint64_t peer, const struct messa
                           const struct snapshots_order_env *env)
 {
     struct order *o = mem_alloc(sizeof *o);
-    if (o == NULL) {
+    if (o == nullptr) {
         return; /* The leader's own deadline answers. */
     }
     *o = (struct order){*env, peer, m->request};
-    if (t == NULL) {
+    if (t == nullptr) {
         on_done(o, status_of(STATUS_NOT_FOUND), "this node has no snapshots");
         return;
     }
@@ -170,11 +170,11 @@ void snapshots_order(struct snapshots *t, const struct snapshot_order *order,
                      void (*done)(void *data, struct status s, const char *message), void *data)
 {
     struct entry *e = snapshots_find(t, &order->revision);
-    if (e != NULL && e->state == 0 && strcmp(order->action, "delete") == 0) {
+    if (e != nullptr && e->state == 0 && strcmp(order->action, "delete") == 0) {
         /* The leader waits for this mark, also where the snapshot was evicted. */
         snapshots_state_set(e, 0, SNAPSHOT_DELETED_MARK);
     }
-    if (e == NULL || (e->state == 0 && strcmp(order->action, "renew") != 0)) {
+    if (e == nullptr || (e->state == 0 && strcmp(order->action, "renew") != 0)) {
         done(data, status_of(STATUS_NOT_FOUND), "this node has no snapshot of the function");
     } else if (strcmp(order->action, "delete") == 0) {
         struct status s = delete_one(e);
@@ -197,7 +197,7 @@ void snapshots_order(struct snapshots *t, const struct snapshot_order *order,
                                         .done_data = data};
         if (e->state != SNAPSHOT_OFFERED) {
             done(data, status_of(STATUS_DENIED), e->why);
-        } else if (t->store == NULL || digest_is_zero(&e->name)) {
+        } else if (t->store == nullptr || digest_is_zero(&e->name)) {
             done(data, status_of(STATUS_NOT_FOUND), "it is not on the disk yet");
         } else if (!status_is_ok(snapshots_work_start(e, &w))) {
             done(data, status_of(STATUS_NOMEM), "out of memory");

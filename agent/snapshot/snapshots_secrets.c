@@ -16,12 +16,12 @@ enum { PATH_BYTES = 4096, SECRETS_MAX = 8 };
 static void entry_adopt(struct snapshots *t, const struct snapshot_info *info)
 {
     struct digest revision;
-    if (!status_is_ok(digest_parse(info->key.code, &revision, NULL)) ||
-        snapshots_find(t, &revision) != NULL) {
+    if (!status_is_ok(digest_parse(info->key.code, &revision, nullptr)) ||
+        snapshots_find(t, &revision) != nullptr) {
         return;
     }
     struct entry *e = snapshots_entry_new(t, &revision);
-    if (e == NULL) {
+    if (e == nullptr) {
         return;
     }
     snapshots_info_take(e, info);
@@ -92,7 +92,7 @@ static struct status store_open(struct snapshots *t, const struct snapshot_secre
     if (msg->text[0] != '\0') {
         LOG_WARN("existing snapshots cannot be used", LOG_STR("why", msg->text));
     }
-    struct snapshot_info *infos = NULL;
+    struct snapshot_info *infos = nullptr;
     size_t found = 0;
     TRY(snapshot_store_list(t->store, &infos, &found));
     for (size_t i = found; i > 0; i--) { /* of two for one revision the later counts */
@@ -105,7 +105,7 @@ static struct status store_open(struct snapshots *t, const struct snapshot_secre
 
 static void unstored_put(struct snapshots *t)
 {
-    for (struct entry *e = t->entries; e != NULL; e = e->hh.next) {
+    for (struct entry *e = t->entries; e != nullptr; e = e->hh.next) {
         if (e->state == SNAPSHOT_OFFERED && digest_is_zero(&e->name) && e->works == 0) {
             snapshots_state_set(e, SNAPSHOT_OFFERED, "");
             snapshots_budget_put(e);
@@ -115,7 +115,7 @@ static void unstored_put(struct snapshots *t)
 
 void snapshots_retry(struct snapshots *t)
 {
-    for (struct entry *e = t->entries; e != NULL; e = e->hh.next) {
+    for (struct entry *e = t->entries; e != nullptr; e = e->hh.next) {
         e->again_ms = 0;
     }
     unstored_put(t);
@@ -132,8 +132,8 @@ static void secrets_use(struct snapshots *t, const struct agent_secrets *m)
     }
     struct status s = secrets_find(t, m, secrets, &count, &msg);
     if (status_is_ok(s)) {
-        s = t->store == NULL ? store_open(t, secrets, count, &msg)
-                             : snapshot_store_rotate(t->store, &secrets[0]);
+        s = t->store == nullptr ? store_open(t, secrets, count, &msg)
+                                : snapshot_store_rotate(t->store, &secrets[0]);
     }
     explicit_bzero(secrets, sizeof secrets);
     if (!status_is_ok(s)) {
@@ -148,7 +148,7 @@ static void secrets_use(struct snapshots *t, const struct agent_secrets *m)
 
 void snapshots_secrets(struct snapshots *t, const struct agent_secrets *m)
 {
-    if (t != NULL) {
+    if (t != nullptr) {
         secrets_use(t, m);
     }
     for (size_t i = 0; i < m->secrets_count; i++) {

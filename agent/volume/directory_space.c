@@ -75,13 +75,13 @@ enum shared_shortage directory_space_shortage(const struct cell_directory *found
 static void survey_begin(struct volume_survey *s, const char *program, const char *root,
                          uint64_t now_ms)
 {
-    const char *const args[] = {program, CELL_MEASURE_VOLUMES, root, NULL};
-    char *const env[] = {NULL};
+    const char *const args[] = {program, CELL_MEASURE_VOLUMES, root, nullptr};
+    char *const env[] = {nullptr};
     s->begun_ms = now_ms;
     s->due_ms = now_ms + SURVEY_PAUSE_MS_MIN;
     AUTO_CLOSE int report = file_in_memory("volumes", bytes_of("", 0));
     const struct child_options options = {.fds = {-1, report, -1}, .count = 3, .env = env};
-    if (report >= 0 && status_is_ok(child_spawn(program, args, &options, &s->pid, NULL))) {
+    if (report >= 0 && status_is_ok(child_spawn(program, args, &options, &s->pid, nullptr))) {
         s->report_fd = fd_steal(&report);
     }
 }
@@ -106,7 +106,7 @@ void volume_survey_step(struct volume_survey *s, const char *program, const char
         volume_survey_close(s);
     } else if (s->pid == 0 && now_ms >= s->due_ms) {
         survey_begin(s, program, root, now_ms);
-    } else if (s->pid != 0 && waitpid(s->pid, NULL, WNOHANG) != 0) {
+    } else if (s->pid != 0 && waitpid(s->pid, nullptr, WNOHANG) != 0) {
         survey_collect(s, now_ms);
     }
 }
@@ -118,6 +118,6 @@ void volume_survey_close(struct volume_survey *s)
         (void)kill(s->pid, SIGKILL);
         cleanup_close(&s->report_fd);
     }
-    const bool remains = s->pid != 0 && waitpid(s->pid, NULL, WNOHANG) == 0;
+    const bool remains = s->pid != 0 && waitpid(s->pid, nullptr, WNOHANG) == 0;
     *s = (struct volume_survey){.pid = remains ? s->pid : 0, .is_killed = remains};
 }

@@ -22,9 +22,9 @@ enum { PROBLEM_BYTES = 96, POINT_SHOWN_BYTES = 44, NOTABLE_FRACTION = 20 };
 
 #define UNCHECKED "it has not been checked yet"
 
-_Static_assert((int)CONFIG_DIRECTORIES_MAX < (int)DIRECTORIES_MAX &&
-                   (int)CONFIG_DIRECTORY_NAMESPACES_MAX <= (int)DIRECTORY_NAMESPACES_MAX,
-               "the leader keeps all that can be configured");
+static_assert((int)CONFIG_DIRECTORIES_MAX < (int)DIRECTORIES_MAX &&
+                  (int)CONFIG_DIRECTORY_NAMESPACES_MAX <= (int)DIRECTORY_NAMESPACES_MAX,
+              "the leader keeps all that can be configured");
 
 struct directory {
     struct directory_watch *watch;
@@ -233,7 +233,7 @@ static void report_read(struct directory *d)
 
 static void maybe_closed(struct directory_watch *w)
 {
-    if (w->closed != NULL && w->handles == 0) {
+    if (w->closed != nullptr && w->handles == 0) {
         void (*closed)(void *data) = w->closed;
         void *data = w->closed_data;
         mem_free(w);
@@ -273,11 +273,11 @@ static void on_checked(uv_process_t *process, int64_t error, int signal)
 static void check_begin(struct directory *d)
 {
     struct directory_watch *w = d->watch;
-    char *args[] = {(char *)(uintptr_t)w->program, CELL_CHECK_DIRECTORY, d->config->path, NULL};
+    char *args[] = {(char *)(uintptr_t)w->program, CELL_CHECK_DIRECTORY, d->config->path, nullptr};
     char bound[sizeof CELL_BOUND_VARIABLE + 48];
     (void)snprintf(bound, sizeof bound, CELL_BOUND_VARIABLE "=%" PRIu64 " %" PRIu64, w->bound_bytes,
                    directory_space_margin(w->data));
-    char *env[] = {is_shared(d) ? w->marker : NULL, bound, NULL};
+    char *env[] = {is_shared(d) ? w->marker : nullptr, bound, nullptr};
     d->report_fd = file_in_memory("directory", bytes_of("", 0));
     if (d->report_fd < 0) {
         problem_set(d, strerror(errno));
@@ -418,7 +418,7 @@ struct status directory_watch_open(struct directory_watch **out, uv_loop_t *loop
 {
     struct directory_watch *w =
         mem_zalloc(1, sizeof *w + (config->directories_count + 1) * sizeof w->all[0]);
-    if (w == NULL) {
+    if (w == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     w->loop = loop;

@@ -52,7 +52,7 @@ void volume_fs_of(const struct volume_store *t, const struct volume *v, struct v
 
 struct status volume_store_mounts(const struct volume_store *t, struct buffer *out)
 {
-    for (const struct volume *v = t->all; v != NULL; v = v->next) {
+    for (const struct volume *v = t->all; v != nullptr; v = v->next) {
         if (v->users > 0 && v->mounted && !v->damaged) {
             struct volume_fs fs;
             struct volume_mount mount = {.id = v->id};
@@ -80,7 +80,7 @@ void volume_record_touch(const struct volume_store *t, const struct volume *v)
 {
     char path[FILE_PATH_BYTES];
     file_of(t->folder, v->id, "record", path);
-    (void)utimensat(AT_FDCWD, path, NULL, 0);
+    (void)utimensat(AT_FDCWD, path, nullptr, 0);
 }
 
 void volume_record_remove(const struct volume_store *t, const struct volume *v)
@@ -93,7 +93,8 @@ void volume_record_remove(const struct volume_store *t, const struct volume *v)
 static bool number_read(char **rest, uint64_t *out)
 {
     const char *word = strsep(rest, " ");
-    return *rest != NULL && status_is_ok(unit_parse(UNIT_COUNT, word, strlen(word), out, NULL));
+    return *rest != nullptr &&
+           status_is_ok(unit_parse(UNIT_COUNT, word, strlen(word), out, nullptr));
 }
 
 static bool record_read(const char *folder, struct volume *v)
@@ -104,11 +105,11 @@ static bool record_read(const char *folder, struct volume *v)
     uint64_t encrypted = 0;
     file_of(folder, v->id, "record", path);
     AUTO_FILE FILE *f = fopen(path, "re");
-    if (f == NULL || fstat(fileno(f), &st) != 0 || fgets(line, sizeof line, f) == NULL ||
-        strchr(line, '\n') == NULL || !number_read(&rest, &encrypted) ||
+    if (f == nullptr || fstat(fileno(f), &st) != 0 || fgets(line, sizeof line, f) == nullptr ||
+        strchr(line, '\n') == nullptr || !number_read(&rest, &encrypted) ||
         !number_read(&rest, &read.bytes) || !number_read(&rest, &read.namespace_ms) ||
         read.bytes < VOLUME_BYTES_MIN || read.bytes > VOLUME_BYTES_MAX ||
-        !status_is_ok(qname_parse("cache", rest, strcspn(rest, "\n"), &read.name, NULL))) {
+        !status_is_ok(qname_parse("cache", rest, strcspn(rest, "\n"), &read.name, nullptr))) {
         return false;
     }
     qname_namespace(read.name.text, &read.space);
@@ -146,20 +147,20 @@ struct status volumes_find(struct volume_store *t)
     DIR *dir = opendir(t->folder);
     struct status s = status_ok();
     const struct dirent *e;
-    while (dir != NULL && status_is_ok(s) && (e = readdir(dir)) != NULL) {
+    while (dir != nullptr && status_is_ok(s) && (e = readdir(dir)) != nullptr) {
         struct id128 id;
-        if (!status_is_ok(id_parse(e->d_name, VOLUME_PREFIX, &id, NULL))) {
+        if (!status_is_ok(id_parse(e->d_name, VOLUME_PREFIX, &id, nullptr))) {
             continue;
         }
         struct volume *v = mem_zalloc(1, sizeof *v);
-        s = status_of(v == NULL ? STATUS_NOMEM : STATUS_OK);
-        if (v != NULL) {
+        s = status_of(v == nullptr ? STATUS_NOMEM : STATUS_OK);
+        if (v != nullptr) {
             v->id = id;
             volume_look(t, v);
             DL_APPEND(t->all, v);
         }
     }
-    if (dir != NULL) {
+    if (dir != nullptr) {
         (void)closedir(dir);
     }
     return s;
@@ -172,17 +173,17 @@ struct status volumes_discard(const char *data, struct errmsg *msg)
     DIR *dir = opendir(folder);
     struct status s = status_ok();
     const struct dirent *e;
-    while (dir != NULL && status_is_ok(s) && (e = readdir(dir)) != NULL) {
+    while (dir != nullptr && status_is_ok(s) && (e = readdir(dir)) != nullptr) {
         struct volume v = {.bytes = 0};
         struct volume_fs fs;
-        if (status_is_ok(id_parse(e->d_name, VOLUME_PREFIX, &v.id, NULL))) {
+        if (status_is_ok(id_parse(e->d_name, VOLUME_PREFIX, &v.id, nullptr))) {
             plain_fs_of(folder, v.id, &fs);
             const bool stays = record_read(folder, &v) && !v.encrypted;
             s = status_prefix(msg, stays ? volume_fs_unmount(&fs, msg) : volume_fs_remove(&fs, msg),
                               "%s", fs.home);
         }
     }
-    if (dir != NULL) {
+    if (dir != nullptr) {
         (void)closedir(dir);
     }
     return s;

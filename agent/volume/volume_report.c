@@ -13,7 +13,7 @@ enum {
 
 static void caches_measure(struct volume_store *t)
 {
-    for (struct volume *v = t->all; v != NULL && volume_fs_is_sized(); v = v->next) {
+    for (struct volume *v = t->all; v != nullptr && volume_fs_is_sized(); v = v->next) {
         struct volume_fs fs;
         struct statvfs st;
         if (!volume_is_named(v) || !v->mounted || v == t->working) {
@@ -38,7 +38,7 @@ static void inventory_make(struct volume_store *t)
     *out = (struct volume_inventory){.disk_bytes = t->capacity_bytes, .why = t->why.text};
     out->directories = directory_watch_reports(t->directories, &out->directories_count);
     out->caches = mem_must(arena_zalloc(&t->arena, count + 1, sizeof *out->caches));
-    for (v = t->all; v != NULL && out->caches_count < CACHES_REPORTED_MAX; v = v->next) {
+    for (v = t->all; v != nullptr && out->caches_count < CACHES_REPORTED_MAX; v = v->next) {
         if (volume_is_named(v)) {
             out->caches[out->caches_count++] = (struct cache_report){
                 .name = mem_must(arena_text(&t->arena, v->name.text, strlen(v->name.text))),

@@ -22,7 +22,7 @@ static uint64_t now_ms(void)
 static struct volume *volume_find(const struct volume_store *t, struct id128 id)
 {
     struct volume *v = t->all;
-    while (v != NULL && id_compare(v->id, id) != 0) {
+    while (v != nullptr && id_compare(v->id, id) != 0) {
         v = v->next;
     }
     return v;
@@ -44,8 +44,8 @@ static uint64_t counted_bytes(const struct volume_store *t, const struct volume 
     if (is_garbage(v) || v->uncounted) {
         return 0;
     }
-    const struct volume *old = id_is_zero(v->replaces) ? NULL : volume_find(t, v->replaces);
-    return old != NULL && !is_garbage(old) ? v->bytes - old->bytes : v->bytes;
+    const struct volume *old = id_is_zero(v->replaces) ? nullptr : volume_find(t, v->replaces);
+    return old != nullptr && !is_garbage(old) ? v->bytes - old->bytes : v->bytes;
 }
 
 static void cache_forget(struct volume_store *t, struct volume *v, const char *why)
@@ -79,12 +79,12 @@ static bool is_to_prepare(const struct volume_store *t, const struct volume *v)
         disk_budget_must_wait(t->config.budget, STORED_VOLUME)) {
         return false;
     }
-    const struct volume *old = id_is_zero(v->replaces) ? NULL : volume_find(t, v->replaces);
-    if (old == NULL) {
+    const struct volume *old = id_is_zero(v->replaces) ? nullptr : volume_find(t, v->replaces);
+    if (old == nullptr) {
         return true;
     }
     uint64_t total = old->bytes;
-    for (const struct volume *other = t->all; other != NULL; other = other->next) {
+    for (const struct volume *other = t->all; other != nullptr; other = other->next) {
         total += counted_bytes(t, other);
     }
     return total <= t->capacity_bytes &&
@@ -94,18 +94,18 @@ static bool is_to_prepare(const struct volume_store *t, const struct volume *v)
 /* Removals come first: the next volume may need their space. */
 static void work_begin(struct volume_store *t)
 {
-    struct volume *next = NULL;
-    if (t->working != NULL || !t->settled || t->closed != NULL) {
+    struct volume *next = nullptr;
+    if (t->working != nullptr || !t->settled || t->closed != nullptr) {
         return;
     }
-    for (struct volume *v = t->all; v != NULL; v = v->next) {
+    for (struct volume *v = t->all; v != nullptr; v = v->next) {
         if (is_garbage(v)) {
             next = v;
             break;
         }
-        next = next == NULL && is_to_prepare(t, v) ? v : next;
+        next = next == nullptr && is_to_prepare(t, v) ? v : next;
     }
-    if (next == NULL) {
+    if (next == nullptr) {
         return;
     }
     t->working = next;
@@ -138,7 +138,7 @@ static bool are_ready(const struct volume_store *t, const struct volume_ids *ids
 /* A callback may end other waits, so the search begins anew after each. */
 static void waits_tell(struct volume_store *t, struct id128 id, struct status s, const char *why)
 {
-    for (struct volume_wait *w = t->waits; w != NULL;) {
+    for (struct volume_wait *w = t->waits; w != nullptr;) {
         if (ids_have(&w->ids, id) && (!status_is_ok(s) || are_ready(t, &w->ids))) {
             DL_DELETE(t->waits, w);
             w->done(w->data, s, why);
@@ -176,7 +176,7 @@ static void prepared(struct volume_store *t, struct volume *v)
 
 static void maybe_closed(struct volume_store *t)
 {
-    if (t->closed != NULL && t->working == NULL && t->directories == NULL) {
+    if (t->closed != nullptr && t->working == nullptr && t->directories == nullptr) {
         t->closed(t->closed_data);
     }
 }
@@ -195,7 +195,7 @@ static void on_work_done(uv_work_t *request, int status)
     } else {
         prepared(t, v);
     }
-    t->working = NULL;
+    t->working = nullptr;
     work_begin(t);
     maybe_closed(t);
 }
@@ -225,7 +225,7 @@ static struct disk_item item_of(const struct volume_store *t, struct volume *v)
     struct disk_item item = {.kind = STORED_VOLUME,
                              .cache = v->name.text,
                              .record = v,
-                             .use = volume_is_named(v) ? &v->use : NULL,
+                             .use = volume_is_named(v) ? &v->use : nullptr,
                              .space = v->space,
                              .bytes = v->made_bytes,
                              .capped_bytes = counted_bytes(t, v),
@@ -251,7 +251,7 @@ static void budget_list(void *data, struct disk_listing *out)
     out->sparse = !volume_fs_reserves(t->folder);
     out->bytes_max = t->capacity_bytes;
     out->count_max = CACHES_KEPT_MAX;
-    for (struct volume *v = t->all; v != NULL; v = v->next) {
+    for (struct volume *v = t->all; v != nullptr; v = v->next) {
         out->count_max += v->users > 0 && !volume_is_named(v);
         disk_listing_add(out, item_of(t, v));
     }
@@ -291,8 +291,8 @@ static struct volume *cache_find(const struct volume_store *t, const char *name,
                                  uint64_t namespace_ms)
 {
     struct volume *v = t->all;
-    while (v != NULL && (!volume_is_named(v) || strcmp(v->name.text, name) != 0 ||
-                         v->namespace_ms != namespace_ms)) {
+    while (v != nullptr && (!volume_is_named(v) || strcmp(v->name.text, name) != 0 ||
+                            v->namespace_ms != namespace_ms)) {
         v = v->next;
     }
     return v;
@@ -300,7 +300,7 @@ static struct volume *cache_find(const struct volume_store *t, const char *name,
 
 static void plain_caches_forget(struct volume_store *t)
 {
-    for (struct volume *v = t->all; v != NULL && t->config.vault->mounted; v = v->next) {
+    for (struct volume *v = t->all; v != nullptr && t->config.vault->mounted; v = v->next) {
         if (volume_is_named(v) && !v->encrypted) {
             cache_forget(t, v, "it is not encrypted");
         }
@@ -311,8 +311,8 @@ static struct volume *volume_new(struct volume_store *t, const struct name *spac
 {
     uint64_t random[2] = {0, 0};
     struct volume *v = mem_zalloc(1, sizeof *v);
-    if (v != NULL) {
-        (void)uv_random(NULL, NULL, random, sizeof random, 0, NULL);
+    if (v != nullptr) {
+        (void)uv_random(nullptr, nullptr, random, sizeof random, 0, nullptr);
         v->id = id_make(now_ms(), random[0], random[1]);
         v->space = *space;
         v->encrypted = t->config.vault->mounted;
@@ -333,7 +333,7 @@ struct getting {
 static struct status hold_for(struct getting *g, struct volume *v, uint64_t bytes,
                               struct errmsg *msg)
 {
-    if (v == NULL) {
+    if (v == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     g->any_idle = g->any_idle || v->users == 0;
@@ -352,11 +352,11 @@ static struct status cache_get(struct volume_store *t, const struct start *s,
     struct name name;
     TRY(cache_qualify(s->spec->name, use->cache, &name, msg));
     struct volume *v = cache_find(t, name.text, s->namespace_ms);
-    if (v != NULL && is_damaged(t, v)) {
+    if (v != nullptr && is_damaged(t, v)) {
         cache_forget(t, v, "its filesystem is damaged");
-        v = NULL;
+        v = nullptr;
     }
-    if (v == NULL && (v = volume_new(t, &g->space)) != NULL) {
+    if (v == nullptr && (v = volume_new(t, &g->space)) != nullptr) {
         v->name = name;
         v->sparse = cache_is_sparse(name.text);
         v->namespace_ms = s->namespace_ms;
@@ -424,7 +424,7 @@ struct status volume_store_get(struct volume_store *t, const struct start *s, bo
                                struct volume_ids *out, struct errmsg *msg)
 {
     struct getting g = {.more_bytes = 0};
-    if (t->closed != NULL) {
+    if (t->closed != nullptr) {
         return status_fail(msg, STATUS_UNAVAILABLE, "the agent is stopping");
     }
     qname_namespace(s->spec->name, &g.space);
@@ -468,7 +468,7 @@ void volume_store_put(struct volume_store *t, const struct volume_ids *ids)
 {
     for (size_t i = 0; i < ids->count; i++) {
         struct volume *v = volume_find(t, ids->all[i]);
-        CHECK(v != NULL && v->users > 0);
+        CHECK(v != nullptr && v->users > 0);
         use_note(t, v);
         if (--v->users == 0 && v->made_bytes == 0 && v != t->working) {
             v->name.text[0] = '\0'; /* Nobody waits for it any more. */
@@ -481,7 +481,7 @@ struct status volume_store_hold(struct volume_store *t, const struct volume_ids 
 {
     for (size_t i = 0; i < ids->count; i++) {
         const struct volume *v = volume_find(t, ids->all[i]);
-        if (v == NULL || !v->mounted) {
+        if (v == nullptr || !v->mounted) {
             return status_of(STATUS_NOT_FOUND);
         }
     }
@@ -501,14 +501,14 @@ const char *volume_store_why_obsolete(const struct volume_store *t, const struct
                               : "a larger cache replaces a cache that it mounts";
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 void volume_store_path(const struct volume_store *t, struct id128 id, char *out, size_t size)
 {
     struct volume_fs fs;
     const struct volume *v = volume_find(t, id);
-    CHECK(v != NULL);
+    CHECK(v != nullptr);
     volume_fs_of(t, v, &fs);
     (void)snprintf(out, size, "%s/" VOLUME_FILES, fs.mount);
 }
@@ -524,18 +524,18 @@ bool volume_store_share(struct volume_store *t, const char *root, uint64_t bound
     char id[ID_STRING_BYTES];
     cluster_id_format(cluster, id);
     directory_watch_bound(t->directories, bound_bytes);
-    return directory_watch_share(t->directories, root != NULL ? root : "", id);
+    return directory_watch_share(t->directories, root != nullptr ? root : "", id);
 }
 
 uint64_t volume_store_directory_mount(const struct volume_store *t, const char *name)
 {
-    return t->directories == NULL ? 0 : directory_watch_mount(t->directories, name);
+    return t->directories == nullptr ? 0 : directory_watch_mount(t->directories, name);
 }
 
 struct status volume_store_delete(struct volume_store *t, const struct cache_delete *m)
 {
     struct volume *v = cache_find(t, m->name, m->namespace_ms);
-    if (v == NULL) {
+    if (v == nullptr) {
         return status_of(STATUS_NOT_FOUND);
     }
     cache_forget(t, v, "deleted");
@@ -546,7 +546,7 @@ struct status volume_store_delete(struct volume_store *t, const struct cache_del
 void volume_store_damaged(struct volume_store *t, struct id128 id)
 {
     struct volume *v = volume_find(t, id);
-    if (v != NULL && is_damaged(t, v)) {
+    if (v != nullptr && is_damaged(t, v)) {
         v->damaged = true;
         if (volume_is_named(v)) {
             cache_forget(t, v, "its filesystem is damaged");
@@ -559,7 +559,7 @@ void volume_store_damaged(struct volume_store *t, struct id128 id)
 /* The budget does not control other users of the disk, such as a scheduler or shared volumes. */
 static void sparse_caches_limit(const struct volume_store *t)
 {
-    for (const struct volume *v = t->all; v != NULL; v = v->next) {
+    for (const struct volume *v = t->all; v != nullptr; v = v->next) {
         if (v->sparse && v->users > 0 && v->mounted && v != t->working) {
             struct volume_fs fs;
             volume_fs_of(t, v, &fs);
@@ -578,7 +578,7 @@ void volume_store_tick(struct volume_store *t)
 
 bool volume_store_is_idle(const struct volume_store *t)
 {
-    return t->working == NULL;
+    return t->working == nullptr;
 }
 
 bool volume_store_is_used(const struct volume_store *t)
@@ -612,7 +612,7 @@ static void capacity_find(struct volume_store *t)
 void volume_store_retry(struct volume_store *t)
 {
     if (t->capacity_bytes == 0 && t->config.agent->disk_bytes != 0 &&
-        status_is_ok(volume_fs_able(NULL))) {
+        status_is_ok(volume_fs_able(nullptr))) {
         t->why.text[0] = '\0';
         t->changed = true;
         capacity_find(t);
@@ -622,7 +622,7 @@ void volume_store_retry(struct volume_store *t)
 struct status volume_store_open(struct volume_store **out, const struct volume_store_config *config)
 {
     struct volume_store *t = mem_zalloc(1, sizeof *t);
-    if (t == NULL) {
+    if (t == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     const struct status s =
@@ -655,7 +655,7 @@ void volume_store_settle(struct volume_store *t)
 static void on_directories_closed(void *data)
 {
     struct volume_store *t = data;
-    t->directories = NULL;
+    t->directories = nullptr;
     t->inventory.directories_count = 0;
     maybe_closed(t);
 }
@@ -669,10 +669,10 @@ void volume_store_close(struct volume_store *t, void (*closed)(void *data), void
 
 void volume_store_free(struct volume_store *t)
 {
-    if (t == NULL) {
+    if (t == nullptr) {
         return;
     }
-    while (t->all != NULL) {
+    while (t->all != nullptr) {
         struct volume *v = t->all;
         DL_DELETE(t->all, v);
         mem_free(v);

@@ -245,7 +245,7 @@ static struct status instance_begin(struct snapshot_maker *m, const struct cell_
                                     struct errmsg *msg)
 {
     uint64_t random[2] = {0, 0};
-    (void)uv_random(NULL, NULL, random, sizeof random, 0, NULL);
+    (void)uv_random(nullptr, nullptr, random, sizeof random, 0, nullptr);
     struct start start = m->jobs->start;
     start.gpus = m->config.spare->list;
     start.gpus_count = m->config.spare->count;
@@ -254,7 +254,7 @@ static struct status instance_begin(struct snapshot_maker *m, const struct cell_
     m->instance = start.instance;
     m->instance_alive = status_is_ok(s);
     const size_t command_words =
-        files == NULL ? start.spec->before_snapshot_count : start.spec->after_restore_count;
+        files == nullptr ? start.spec->before_snapshot_count : start.spec->after_restore_count;
     if (command_words > 0) { /* The command's output belongs in the function's log. */
         instance_table_keep_log(m->config.instances, m->instance);
     }
@@ -273,8 +273,8 @@ static void said_read(const struct snapshot_maker *m, char *out, size_t size)
  * the size of a tmpfs. */
 static void size_explain(const struct snapshot_maker *m, char said[SNAPSHOT_TEXT_BYTES])
 {
-    if (strstr(said, SNAPSHOT_TOO_LARGE) == NULL &&
-        !(spec_is_gvisors(m->jobs->start.spec) && strcasestr(said, strerror(ENOSPC)) != NULL)) {
+    if (strstr(said, SNAPSHOT_TOO_LARGE) == nullptr &&
+        !(spec_is_gvisors(m->jobs->start.spec) && strcasestr(said, strerror(ENOSPC)) != nullptr)) {
         return;
     }
     const bool known = m->held_bytes > m->bytes_max;
@@ -366,7 +366,7 @@ static int program_start(struct snapshot_maker *m, char *pid, const uv_process_o
     char *args[PROGRAM_ARGS_MAX] = {(char *)(uintptr_t)m->config.gpu, "park", library, pid};
     if (spare->count > 0) {
         agent_gpus_libcuda(spare->gpus, spare->list, spare->count, library, sizeof library);
-        for (size_t i = 0; program->args[i] != NULL; i++) {
+        for (size_t i = 0; program->args[i] != nullptr; i++) {
             CHECK(4 + i < PROGRAM_ARGS_MAX - 1);
             args[4 + i] = program->args[i];
         }
@@ -382,8 +382,8 @@ static uint64_t resident_bytes(int pid)
     char path[32], text[128] = "";
     (void)snprintf(path, sizeof path, "/proc/%d/statm", pid);
     const char *second =
-        file_read_text(AT_FDCWD, path, 0, text, sizeof text) ? strchr(text, ' ') : NULL;
-    return second == NULL ? 0 : strtoull(second, NULL, 10) * (uint64_t)sysconf(_SC_PAGESIZE);
+        file_read_text(AT_FDCWD, path, 0, text, sizeof text) ? strchr(text, ' ') : nullptr;
+    return second == nullptr ? 0 : strtoull(second, nullptr, 10) * (uint64_t)sysconf(_SC_PAGESIZE);
 }
 
 bool snapshot_maker_identity(const struct instance_table *instances, const struct start *s,
@@ -418,7 +418,7 @@ static size_t mounts_list(const struct function_spec *spec, bool writable,
     if (spec_is_gvisors(spec)) {
         return count; /* runsc itself refers to the files of read-only mounts. */
     }
-    if (spec->image != NULL && spec->image[0] != '\0') {
+    if (spec->image != nullptr && spec->image[0] != '\0') {
         (void)snprintf(out[count++], MOUNT_BYTES, SNAPSHOT_IMMUTABLE_PREFIX "/");
     }
     bool listed[LAYER_KINDS] = {false};
@@ -439,7 +439,7 @@ static void checkpoint_begin(struct snapshot_maker *m, int pid)
     char mib_text[24];
     char state_text[] = "3";
     char memory_text[] = "4";
-    _Static_assert(STATE_FD == 3 && MEMORY_FD == 4, "the texts say so");
+    static_assert(STATE_FD == 3 && MEMORY_FD == 4, "the texts say so");
     (void)snprintf(pid_text, sizeof pid_text, "%d", pid);
     char root[sizeof SNAPSHOT_WRITABLE_PREFIX + SNAPSHOT_IDENTITY_BYTES] = SNAPSHOT_WRITABLE_PREFIX;
     const bool writable =
@@ -474,7 +474,7 @@ static void checkpoint_begin(struct snapshot_maker *m, int pid)
     for (size_t i = 0; i < mounts_count; i++) {
         args[count++] = mounts[i];
     }
-    char *env[] = {NULL};
+    char *env[] = {nullptr};
     uv_stdio_container_t stdio[] = {
         {.flags = UV_IGNORE},
         {.flags = UV_INHERIT_FD, .data.fd = m->said_fd},
@@ -509,7 +509,7 @@ static void checkpoint_begin(struct snapshot_maker *m, int pid)
  * and those that have waited for GPU_WAIT_MS_MAX. */
 static void waiting_drop(struct snapshot_maker *m, size_t left)
 {
-    const struct job *under_way = m->phase != MAKER_IDLE ? m->jobs : NULL;
+    const struct job *under_way = m->phase != MAKER_IDLE ? m->jobs : nullptr;
     uint64_t now = uv_now(m->config.loop);
     size_t count = 0;
     struct job *j;
@@ -572,7 +572,7 @@ static void next_begin(struct snapshot_maker *m)
         if (!m->config.room(m->config.data, s->spec, m->jobs->memory_bytes)) {
             give_up(m, "the node has no capacity for another instance");
         } else if (!status_is_ok(gpus_begin(m, &msg)) ||
-                   !status_is_ok(instance_begin(m, NULL, &msg))) {
+                   !status_is_ok(instance_begin(m, nullptr, &msg))) {
             give_up(m, msg.text);
         }
     }
@@ -581,10 +581,10 @@ static void next_begin(struct snapshot_maker *m)
 void snapshot_maker_cancel(struct snapshot_maker *m, const struct digest *revision)
 {
     struct job *j = m->phase != MAKER_IDLE ? m->jobs->next : m->jobs;
-    while (j != NULL && digest_compare(&j->start.revision, revision) != 0) {
+    while (j != nullptr && digest_compare(&j->start.revision, revision) != 0) {
         j = j->next;
     }
-    if (j != NULL) {
+    if (j != nullptr) {
         snapshots_not_made(m->config.snapshots, revision, false, "it was deleted");
         DL_DELETE(m->jobs, j);
         job_free(j);
@@ -697,7 +697,7 @@ static struct status gpus_check(const struct snapshot_maker *m, const struct sta
     if (s->gpus_count == 0) {
         return status_ok();
     }
-    return m->config.gpu != NULL
+    return m->config.gpu != nullptr
                ? parked_write(agent_gpus_inventory(m->config.spare->gpus), s->gpus, s->gpus_count,
                               made, msg)
                : status_fail(msg, STATUS_UNSUPPORTED, "skep-gpu is not installed on this node");
@@ -719,7 +719,7 @@ void snapshot_maker_consider(struct snapshot_maker *m, const struct start *s, ui
         return;
     }
     struct job *j = mem_zalloc(1, sizeof *j);
-    if (j == NULL) {
+    if (j == nullptr) {
         return; /* the next start asks again */
     }
     if (!status_is_ok(start_copy(&j->arena, s, &j->start)) ||
@@ -746,7 +746,7 @@ struct status snapshot_maker_open(struct snapshot_maker **out,
                                   const struct snapshot_maker_config *config)
 {
     struct snapshot_maker *m = mem_zalloc(1, sizeof *m);
-    if (m == NULL) {
+    if (m == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     m->config = *config;

@@ -34,15 +34,15 @@ static bool is_like(const struct gpu_report *r, const struct gpu_report *like)
 static const struct gpu_report *choose(const struct spare_gpus *g, const char *uuid)
 {
     const struct gpu_inventory *i = agent_gpus_inventory(g->gpus);
-    const struct gpu_report *like = NULL;
-    const struct gpu_report *found = NULL;
+    const struct gpu_report *like = nullptr;
+    const struct gpu_report *found = nullptr;
     for (size_t k = 0; k < i->gpus_count; k++) {
         like = strcmp(i->gpus[k].uuid, uuid) == 0 ? &i->gpus[k] : like;
     }
-    for (size_t k = 0; like != NULL && k < i->gpus_count; k++) {
+    for (size_t k = 0; like != nullptr && k < i->gpus_count; k++) {
         const struct gpu_report *r = &i->gpus[k];
-        if (!r->mig && r->health == GPU_HEALTH_OK && r->dirty != NULL && r->dirty[0] == '\0' &&
-            is_like(r, like) && (found == NULL || r == like) && !is_held(g, r->uuid)) {
+        if (!r->mig && r->health == GPU_HEALTH_OK && r->dirty != nullptr && r->dirty[0] == '\0' &&
+            is_like(r, like) && (found == nullptr || r == like) && !is_held(g, r->uuid)) {
             found = r;
         }
     }
@@ -54,7 +54,7 @@ bool spare_gpus_take(struct spare_gpus *g, const struct start *like)
     spare_gpus_give_back(g);
     for (size_t k = 0; k < like->gpus_count && k < GPUS_MAX; k++) {
         const struct gpu_report *r = choose(g, like->gpus[k].text);
-        if (r == NULL) {
+        if (r == nullptr) {
             g->count = 0;
             return false;
         }

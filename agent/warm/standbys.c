@@ -55,7 +55,7 @@ static struct wish *wish_find(const struct standbys *t, const struct digest *rev
             return w;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct wish *wish_new(const struct start *s)
@@ -63,12 +63,12 @@ static struct wish *wish_new(const struct start *s)
     struct wish *w = mem_zalloc(1, sizeof *w);
     struct start bare = *s; /* A standby gets its secrets from the start that takes it. */
     bare.secrets_count = 0;
-    if (w != NULL && !status_is_ok(start_copy(&w->arena, &bare, &w->start))) {
+    if (w != nullptr && !status_is_ok(start_copy(&w->arena, &bare, &w->start))) {
         arena_close(&w->arena);
         mem_free(w);
-        return NULL;
+        return nullptr;
     }
-    if (w != NULL) {
+    if (w != nullptr) {
         w->count = 1;
     }
     return w;
@@ -123,7 +123,7 @@ static bool make(struct standbys *t, const struct wish *w)
 static bool refill(struct standbys *t)
 {
     struct wish *w;
-    if (instance_table_standbys(t->config.instances, NULL) >= STANDBYS_MAX) {
+    if (instance_table_standbys(t->config.instances, nullptr) >= STANDBYS_MAX) {
         return false;
     }
     DL_FOREACH(t->wishes, w) {
@@ -171,7 +171,7 @@ static uint64_t look_in_ms(const struct standbys *t)
 {
     const uint64_t now = now_ms(t);
     uint64_t next_ms = now + STANDBY_LOOK_MS;
-    for (const struct wish *w = t->wishes; w != NULL; w = w->next) {
+    for (const struct wish *w = t->wishes; w != nullptr; w = w->next) {
         const uint64_t edge_ms = w->made == 0 && keep_plan_holds(&w->plan, now)
                                      ? now + STANDBY_PLANNED_LOOK_MS
                                      : keep_plan_next_ms(&w->plan, now);
@@ -185,7 +185,7 @@ static void on_timer(uv_timer_t *timer)
     struct standbys *t = timer->data;
     trim(t);
     bool more = refill(t);
-    if (t->wishes != NULL) {
+    if (t->wishes != nullptr) {
         (void)uv_timer_start(&t->timer, on_timer, more ? STANDBY_DELAY_MS : look_in_ms(t), 0);
     }
 }
@@ -198,7 +198,7 @@ void standbys_look(struct standbys *t)
 bool standbys_take(struct standbys *t, const struct start *s)
 {
     struct wish *w = wish_find(t, &s->revision);
-    if (w == NULL || !instance_table_take_standby(t->config.instances, s)) {
+    if (w == nullptr || !instance_table_take_standby(t->config.instances, s)) {
         return false;
     }
     w->made -= w->made > 0; /* It may be of a wish before this one. */
@@ -209,9 +209,9 @@ bool standbys_take(struct standbys *t, const struct start *s)
 void standbys_started(struct standbys *t, const struct start *s, bool missed)
 {
     struct wish *w = wish_find(t, &s->revision);
-    if (w == NULL) {
+    if (w == nullptr) {
         w = wish_new(s);
-        if (w == NULL) {
+        if (w == nullptr) {
             return; /* the next start asks again */
         }
     } else {
@@ -231,7 +231,7 @@ void standbys_started(struct standbys *t, const struct start *s, bool missed)
 void standbys_keep(struct standbys *t, const struct snapshot_keep *m)
 {
     struct wish *w = wish_find(t, &m->revision);
-    if (w != NULL) {
+    if (w != nullptr) {
         w->plan = keep_plan_of(m->standby, m->standby_count, now_ms(t));
         standbys_look(t);
     }
@@ -240,7 +240,7 @@ void standbys_keep(struct standbys *t, const struct snapshot_keep *m)
 struct status standbys_open(struct standbys **out, const struct standbys_config *config)
 {
     struct standbys *t = mem_zalloc(1, sizeof *t);
-    if (t == NULL) {
+    if (t == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     t->config = *config;
@@ -261,7 +261,7 @@ static void on_closed(uv_handle_t *handle)
 
 void standbys_close(struct standbys *t, void (*closed)(void *data), void *data)
 {
-    while (t->wishes != NULL) {
+    while (t->wishes != nullptr) {
         wish_end(t, t->wishes);
     }
     t->closed = closed;

@@ -113,8 +113,8 @@ static bool stored_find(struct extraction *x)
         x->deployment,
         build_text(&x->build, "%s/" LAYER_NAME BUILD_KEY_MARK "%s", x->space.text, key), &a);
     x->layer.stored =
-        row != NULL && !record_is(row, "incomplete", "true") &&
-        status_is_ok(digest_parse(record_value(row, "digest"), &x->layer.digest, NULL));
+        row != nullptr && !record_is(row, "incomplete", "true") &&
+        status_is_ok(digest_parse(record_value(row, "digest"), &x->layer.digest, nullptr));
     arena_close(&a);
     return x->layer.stored;
 }
@@ -128,8 +128,8 @@ static struct status local_get(struct extraction *x)
     const struct client *client = x->deployment->client;
     const char *ca = client_identity(client).ca_pem;
     struct build *b = &x->build;
-    b->lock =
-        build_text(b, "%s %s %s", x->suite, x->space.text, ca != NULL ? ca : client_server(client));
+    b->lock = build_text(b, "%s %s %s", x->suite, x->space.text,
+                         ca != nullptr ? ca : client_server(client));
     TRY(layer_cache_key(b, false, &x->layer.key));
     bool usable = x->deployment->cli->options.rebuild == 0;
     for (size_t i = 0; i < DOWNLOADS_MAX; i++) {

@@ -28,8 +28,8 @@ enum debian_way debian_step_choose(struct step_writer *w)
     build_begin(w, &b);
     const bool holds = status_is_ok(b.ecosystem->inputs(&b)) && lock_file_holds(&b);
     const bool has_tool = builder_own() == BUILDER_NONE && build_has_tool(&b, "mmdebstrap");
-    const bool of_step = b.on_disk != NULL && strstr(b.on_disk, LOCK_MARK) != NULL;
-    const bool of_mmdebstrap = b.on_disk != NULL && !of_step && (holds || has_tool);
+    const bool of_step = b.on_disk != nullptr && strstr(b.on_disk, LOCK_MARK) != nullptr;
+    const bool of_mmdebstrap = b.on_disk != nullptr && !of_step && (holds || has_tool);
     ecosystem_end(&b);
     if (of_mmdebstrap || !deploy_plan_offers_steps(w->planning.deployment, of_step || !has_tool)) {
         return DEBIAN_BY_MMDEBSTRAP;
@@ -41,10 +41,10 @@ static struct status inputs_read(struct build *b)
 {
     const struct function_spec *spec = b->project->spec;
     const char *from = spec_is_built(spec) ? spec->build_from : BASE_IMAGE_DEFAULT;
-    char *text = NULL;
-    TRY(b->file != NULL ? build_read(b, b->file, &text) : status_ok());
-    b->wanted = text != NULL ? build_lines(b, text) : b->named;
-    if (package_set_adds_python(spec, SET_DEBIAN) && base_release_find(from) == NULL) {
+    char *text = nullptr;
+    TRY(b->file != nullptr ? build_read(b, b->file, &text) : status_ok());
+    b->wanted = text != nullptr ? build_lines(b, text) : b->named;
+    if (package_set_adds_python(spec, SET_DEBIAN) && base_release_find(from) == nullptr) {
         WORDS_ADD(b, &b->wanted, "?python3");
     }
     build_input(b, from);
@@ -67,7 +67,7 @@ static struct status resolve(struct step_writer *w, struct build *b, const struc
 static struct status install(struct step_writer *w, struct build *b,
                              const struct image_spec *parent, const struct image_spec **out)
 {
-    const struct words pins = b->lock != NULL ? build_lines(b, b->lock) : b->wanted;
+    const struct words pins = b->lock != nullptr ? build_lines(b, b->lock) : b->wanted;
     const char *action = spec_is_built(b->project->spec) ? "install" : "install-with-user";
     step_writer_begin(w, parent);
     step_writer_add(w, step_writer_apt(w, WHERE, action, &pins));
@@ -94,7 +94,7 @@ static struct status locked_install(struct step_writer *w, struct build *b,
     const struct image_spec *parent = *image;
     const bool plans = w->planning.deployment->cli->options.plan != 0;
     TRY(status_prefix(b->msg, inputs_read(b), WHERE));
-    if (b->lock != NULL || plans) {
+    if (b->lock != nullptr || plans) {
         const struct status s = install(w, b, parent, image);
         if (s.code != STATUS_FAILED || plans || b->project->locked || b->foreign ||
             !pins_are_gone(w, b, parent)) {

@@ -33,14 +33,14 @@ static void *items_new(const struct dockerfile *f, size_t count, size_t size)
 
 static void member_set(json_t *object, const char *key, json_t *taken)
 {
-    (void)mem_must(json_object_set_new_nocheck(object, key, taken) == 0 ? object : NULL);
+    (void)mem_must(json_object_set_new_nocheck(object, key, taken) == 0 ? object : nullptr);
 }
 
 static json_t *list_make(const struct text *texts, size_t from, size_t to)
 {
     json_t *list = json_array();
     for (size_t i = from; i < to; i++) {
-        (void)mem_must(json_array_append_new(list, json_text(texts[i].text)) == 0 ? list : NULL);
+        (void)mem_must(json_array_append_new(list, json_text(texts[i].text)) == 0 ? list : nullptr);
     }
     return list;
 }
@@ -87,7 +87,7 @@ static struct status planner_run(struct dockerfile *f)
     }
     const char *python = host_python(buffer);
     python = access(python, X_OK) == 0 ? python : "python3";
-    const char *argv[] = {python, "-IBS", "-Xutf8", "-c", program_dockerfile, wheel, NULL};
+    const char *argv[] = {python, "-IBS", "-Xutf8", "-c", program_dockerfile, wheel, nullptr};
     struct buffer text = {};
     struct child c = {};
     AUTO_CLOSE int input = -1;
@@ -96,13 +96,14 @@ static struct status planner_run(struct dockerfile *f)
     s = status_is_ok(s) ? child_run(&c, argv, input, msg) : s;
     json_decref(f->answer);
     f->answer =
-        status_is_ok(s) ? json_loadb((const char *)c.text.data, c.text.size, 0, NULL) : NULL;
+        status_is_ok(s) ? json_loadb((const char *)c.text.data, c.text.size, 0, nullptr) : nullptr;
     child_close(&c);
     buffer_close(&text);
     TRY(status_prefix(msg, s, "plan the build"));
-    const char *error = f->answer != NULL ? json_string_value(json_object_get(f->answer, "error"))
-                                          : "plan the build: the plan is not JSON";
-    return error == NULL ? status_ok() : status_fail(msg, STATUS_INVALID, "%s", error);
+    const char *error = f->answer != nullptr
+                            ? json_string_value(json_object_get(f->answer, "error"))
+                            : "plan the build: the plan is not JSON";
+    return error == nullptr ? status_ok() : status_fail(msg, STATUS_INVALID, "%s", error);
 }
 
 /* ---- The answer ---- */
@@ -110,7 +111,7 @@ static struct status planner_run(struct dockerfile *f)
 static const char *text_copy(const struct dockerfile *f, const json_t *value)
 {
     const char *text = json_string_value(value);
-    return text != NULL ? mem_must(arena_text(f->p->arena, text, strlen(text))) : "";
+    return text != nullptr ? mem_must(arena_text(f->p->arena, text, strlen(text))) : "";
 }
 
 static const char *text_get(const struct dockerfile *f, const json_t *object, const char *key)
@@ -126,7 +127,7 @@ static uint32_t number_get(const json_t *object, const char *key)
 static bool has(const json_t *object, const char *key)
 {
     const json_t *value = json_object_get(object, key);
-    return value != NULL && !json_is_false(value);
+    return value != nullptr && !json_is_false(value);
 }
 
 static struct exec_words words_get(const struct dockerfile *f, const json_t *object,
@@ -164,7 +165,7 @@ static struct step_source source_decode(const struct dockerfile *f, const json_t
     for (size_t i = 0; i < json_array_size(list); i++) {
         files[i] = file_decode(f, json_array_get(list, i));
     }
-    const struct stage *stage = has(row, "stage") ? &f->stages[number_get(row, "stage")] : NULL;
+    const struct stage *stage = has(row, "stage") ? &f->stages[number_get(row, "stage")] : nullptr;
     return (struct step_source){.stage = stage,
                                 .paths = words_get(f, row, "paths"),
                                 .excludes = words_get(f, row, "excludes"),
@@ -260,7 +261,7 @@ static struct status config_decode(const struct dockerfile *f, struct image_spec
     }
     buffer_close(&text);
     TRY(status_prefix(f->p->msg, s, "%s", text_get(f, f->request, "name")));
-    if (c->ignored != NULL) {
+    if (c->ignored != nullptr) {
         (void)fprintf(stderr, "warning: %s exceeds the limits of an image, and is cut\n",
                       c->ignored);
     }
@@ -317,15 +318,15 @@ static struct status request_complete(struct dockerfile *f)
         TRY(planner_run(f));
         json_t *needs = json_object_get(f->answer, "needs");
         json_t *reads = json_object_get(f->answer, "reads");
-        if (needs == NULL && reads == NULL) {
+        if (needs == nullptr && reads == nullptr) {
             return status_ok();
         }
-        if (reads != NULL) {
+        if (reads != nullptr) {
             json_t *all = json_object_get(f->request, "reads");
-            (void)mem_must(json_array_extend(all, reads) == 0 ? all : NULL);
+            (void)mem_must(json_array_extend(all, reads) == 0 ? all : nullptr);
             TRY(build_context_describe(f->p->deployment, f->request, f->p->msg));
         }
-        if (needs != NULL) {
+        if (needs != nullptr) {
             TRY(images_add(f, needs));
         }
     }
@@ -389,14 +390,14 @@ struct status dockerfile_plan(struct step_planning *p, struct step_list *out)
 /* A variable may name a file of the directory, such as the certificate of a registry. */
 static bool variables_name_files(const struct deployment *d)
 {
-    for (char **pair = environ; *pair != NULL; pair++) {
-        if (strstr(*pair, BUILDER_SOURCE) != NULL) {
+    for (char **pair = environ; *pair != nullptr; pair++) {
+        if (strstr(*pair, BUILDER_SOURCE) != nullptr) {
             return true;
         }
     }
     for (size_t i = 0; i < d->variables.count; i++) {
         const char *pair = d->variables.items[i];
-        if (strstr(pair, BUILDER_SOURCE) != NULL ||
+        if (strstr(pair, BUILDER_SOURCE) != nullptr ||
             strncmp(pair, "SSL_CERT_", strlen("SSL_CERT_")) == 0) {
             return true;
         }
@@ -432,7 +433,7 @@ void dockerfile_contexts_request(struct deployment *d)
         lacks = reads_request(d) || lacks;
     }
     if (lacks) {
-        builder_rerun(NULL, builder_own());
+        builder_rerun(nullptr, builder_own());
     }
 }
 

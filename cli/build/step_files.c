@@ -16,7 +16,7 @@ enum { PIECE_BYTES = 256 << 10 };
 
 static bool is_on_disk(const struct step_file *file)
 {
-    return S_ISREG(file->mode) && file->path != NULL && file->path[0] != '\0';
+    return S_ISREG(file->mode) && file->path != nullptr && file->path[0] != '\0';
 }
 
 static struct status file_describe(struct step_files *f, size_t at, struct buffer *out,
@@ -38,7 +38,7 @@ static struct status file_describe(struct step_files *f, size_t at, struct buffe
     }
     f->bytes += e->size;
     TRY(buffer_printf(out, "%s%c%s%c%o %s %zu ", file->name, 0,
-                      file->link != NULL ? file->link : "", 0, file->mode, hex,
+                      file->link != nullptr ? file->link : "", 0, file->mode, hex,
                       file->content.size));
     return buffer_append(out, file->content.data, file->content.size);
 }
@@ -50,7 +50,8 @@ struct status step_files_hash(struct step_files *f, struct arena *a, struct errm
     f->entries = mem_must(arena_zalloc(a, f->source->files_count + 1, sizeof *f->entries));
     for (size_t i = 0; i < f->source->files_count && status_is_ok(s); i++) {
         const char *path = f->source->files[i].path;
-        f->entries[i].path = path != NULL ? mem_must(arena_text(a, path, strlen(path))) : NULL;
+        f->entries[i].path =
+            path != nullptr ? mem_must(arena_text(a, path, strlen(path))) : nullptr;
         s = file_describe(f, i, &all, msg);
     }
     s = status_is_ok(s) ? digest_of(&(struct bytes){all.data, all.size}, 1, &f->digest) : s;
@@ -63,7 +64,8 @@ bool step_files_request(const struct package_list *folder, const struct step_sou
     bool lacks = false;
     for (size_t i = 0; i < source->files_count; i++) {
         const struct step_file *file = &source->files[i];
-        if (is_on_disk(file) && builder_preamble_withheld(folder->root, file->path, NULL) != NULL) {
+        if (is_on_disk(file) &&
+            builder_preamble_withheld(folder->root, file->path, nullptr) != nullptr) {
             builder_result_need_file(file->path);
             lacks = true;
         }

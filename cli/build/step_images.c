@@ -24,7 +24,7 @@ const struct image_spec step_image_planned = {.name = LAYER_STEP_NAME, .workdir 
 const char *step_image_pin(struct arena *a, const struct image_spec *image)
 {
     char *pin = mem_must(arena_zalloc(a, 1, IMAGE_REF_BYTES));
-    if (image != NULL) {
+    if (image != nullptr) {
         image_ref_format(image->name, &image->digest, pin);
     }
     return pin;
@@ -34,7 +34,7 @@ static struct status row_decode(struct step_planning *p, const struct record *ro
                                 const struct image_spec **out)
 {
     const struct image_spec *image = deployment_image_decode(row, p->arena);
-    if (image == NULL) {
+    if (image == nullptr) {
         return status_fail(p->msg, STATUS_UNSUPPORTED,
                            "cannot decode the configuration of the image %s",
                            record_value(row, "name"));
@@ -84,7 +84,7 @@ void step_images_keep(struct deployment *d)
 {
     const uint64_t now_ms = clock_now_ms(clock_real());
     bool answers = true;
-    for (struct found_layer *l = d->found; l != NULL && answers; l = l->next) {
+    for (struct found_layer *l = d->found; l != nullptr && answers; l = l->next) {
         if (now_ms >= l->asked_ms + KEEP_MS) {
             const struct query q = {.what = "image", .name = l->name};
             struct arena a = {};
@@ -109,7 +109,7 @@ static struct status imported_find(struct step_planning *p, const char *referenc
         *tag = strcmp(tag, ":latest") == 0 ? '\0' : '-';
     }
     qname_namespace(p->deployment->spec.name, &space);
-    if (!status_is_ok(image_ref_parse(name, &ref, NULL)) ||
+    if (!status_is_ok(image_ref_parse(name, &ref, nullptr)) ||
         (ref.space.text[0] != '\0' && strcmp(ref.space.text, space.text) != 0)) {
         return status_fail(p->msg, STATUS_NOT_FOUND, "namespace %s has no image %s", space.text,
                            reference);

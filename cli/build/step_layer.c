@@ -38,7 +38,7 @@ void step_layer_line(const struct step_layer *l, char out[IMAGE_STEP_BYTES_MAX +
 
 static void bytes_add(struct digester *d, const void *data, size_t size)
 {
-    (void)mem_must(status_is_ok(digester_add(d, bytes_of(data, size))) ? d : NULL);
+    (void)mem_must(status_is_ok(digester_add(d, bytes_of(data, size))) ? d : nullptr);
 }
 
 static void number_add(struct digester *d, uint64_t number)
@@ -48,7 +48,7 @@ static void number_add(struct digester *d, uint64_t number)
 
 static void text_add(struct digester *d, const char *text)
 {
-    bytes_add(d, text != NULL ? text : "", text != NULL ? strlen(text) + 1 : 1);
+    bytes_add(d, text != nullptr ? text : "", text != nullptr ? strlen(text) + 1 : 1);
 }
 
 static void words_add(struct digester *d, struct exec_words words)
@@ -70,7 +70,7 @@ static void texts_add(struct digester *d, const struct text *texts, size_t count
 static struct digest finish(struct digester *d)
 {
     struct digest digest;
-    (void)mem_must(status_is_ok(digester_finish(d, &digest)) ? d : NULL);
+    (void)mem_must(status_is_ok(digester_finish(d, &digest)) ? d : nullptr);
     digester_close(d);
     return digest;
 }
@@ -123,7 +123,7 @@ static void mount_add(struct digester *d, const struct hold_mount *m, const char
 {
     number_add(d, m->kind);
     text_add(d, m->target);
-    text_add(d, content != NULL ? content : m->image);
+    text_add(d, content != nullptr ? content : m->image);
     text_add(d, m->source);
     number_add(d, m->write);
     number_add(d, m->mode);

@@ -40,14 +40,14 @@ static struct status place_check(struct build *b, const char *path)
 static struct status lock_read(struct build *b, const struct step_spec *spec,
                                struct step_lock *lock)
 {
-    char *on_disk = NULL;
+    char *on_disk = nullptr;
     TRY(place_check(b, lock->name));
     TRY(lock_file_header(b, bytes_of(spec->resolve, strlen(spec->resolve)), true, &lock->header));
     const struct status s = build_read(b, lock->name, &on_disk);
     if (!status_is_ok(s) && s.code != STATUS_NOT_FOUND) {
         return s;
     }
-    lock->exists = on_disk != NULL;
+    lock->exists = on_disk != nullptr;
     if (!lock->exists) {
         lock_file_warn_of_other(b, spec->lock);
     }
@@ -103,7 +103,7 @@ static struct status lock_resolve(struct step_writer *w, const struct image_spec
     struct errmsg *msg = w->planning.msg;
     const char *output;
     (void)fprintf(stderr, "%s: resolving %s\n", resolver->where, lock->name);
-    TRY(driver_ask(&w->planning, image, resolver, &output, NULL));
+    TRY(driver_ask(&w->planning, image, resolver, &output, nullptr));
     if (!utf8_is_valid(output, strlen(output))) {
         return status_fail(msg, STATUS_INVALID, "%s: the text of %s is not UTF-8", resolver->where,
                            lock->name);
@@ -122,7 +122,7 @@ struct status step_lock_get(struct step_writer *w, const struct step_spec *spec,
     struct errmsg *msg = w->planning.msg;
     struct step_lock found = {.name = lock_name_for(&w->build, spec->lock, architecture_own())};
     TRY(status_prefix(msg, lock_read(&w->build, spec, &found), "%s", resolver->where));
-    if (found.text != NULL) {
+    if (found.text != nullptr) {
         TRY(status_prefix(msg, size_check(&found, msg), "%s", resolver->where));
     } else if (options->locked != 0) {
         return status_fail(msg, STATUS_FAILED, "%s: %s is %s; deploy without --locked to write it",

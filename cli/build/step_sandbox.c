@@ -92,12 +92,12 @@ static struct exec_message request_make(const struct step_sandbox *b, const stru
         m.arg = s->arg;
         m.env = env_make(b, s->env);
         m.secret = secret_places(b);
-        m.cwd = s->workdir != NULL && s->workdir[0] != '\0' ? s->workdir : "/";
+        m.cwd = s->workdir != nullptr && s->workdir[0] != '\0' ? s->workdir : "/";
         return m;
     }
     if (s->kind == STEP_DIGEST) { /* Without a stage, the source is the mount, or its one file. */
         m.op = "digest";
-        m.from = s->source.stage != NULL ? STEP_SOURCE_FOLDER : "/";
+        m.from = s->source.stage != nullptr ? STEP_SOURCE_FOLDER : "/";
         m.arg = s->source.paths;
         m.exclude = s->source.excludes;
         return m;
@@ -107,7 +107,7 @@ static struct exec_message request_make(const struct step_sandbox *b, const stru
     m.has_mode = s->has_mode;
     m.mode = s->mode;
     m.single = s->source.single;
-    if (s->source.stage != NULL) {
+    if (s->source.stage != nullptr) {
         m.from = STEP_SOURCE_FOLDER;
         m.arg = s->source.paths;
         m.exclude = s->source.excludes;
@@ -134,7 +134,7 @@ static void output_read(struct step_sandbox *b, const uint8_t *text, size_t size
                                         {.key = "etwork is unreachable", .value = network}};
     tool_output_write(&b->output, bytes_of(text, size));
     for (size_t i = 0; i < countof(signs); i++) {
-        if (memmem(text, size, signs[i].key, strlen(signs[i].key)) != NULL) {
+        if (memmem(text, size, signs[i].key, strlen(signs[i].key)) != nullptr) {
             b->advice = signs[i].value;
         }
     }
@@ -169,9 +169,9 @@ static struct status process_follow(struct step_sandbox *b, struct sandbox_excha
     const struct exec_message *r = &x->response;
     const struct step_files *files = &b->layer->files;
     do {
-        m->data = bytes_of(NULL, 0);
+        m->data = bytes_of(nullptr, 0);
         m->eof = 1;
-        if (input != NULL && r->closed == 0) {
+        if (input != nullptr && r->closed == 0) {
             TRY(step_files_read(files, input, INPUT_BYTES, b->planning->msg));
             const size_t size = input->pending.size;
             m->data = bytes_of(input->pending.data, size < INPUT_BYTES ? size : INPUT_BYTES);
@@ -180,7 +180,7 @@ static struct status process_follow(struct step_sandbox *b, struct sandbox_excha
         TRY(sandbox_ask(&b->hold.sandbox, b->hold.client, x, b->planning->msg));
         TRY(output_take(b, x));
         step_images_keep(b->planning->deployment);
-        if (input != NULL && r->in - m->in <= m->data.size) {
+        if (input != nullptr && r->in - m->in <= m->data.size) {
             buffer_consume(&input->pending, r->in - m->in);
             meter_add(r->in - m->in);
             m->in = r->in;
@@ -202,7 +202,7 @@ static struct status exit_check(const struct step_sandbox *b, const struct exec_
     if (r->code == 0 || b->result->may_fail) {
         return status_ok();
     }
-    const char *advice = b->advice != NULL ? b->advice : "";
+    const char *advice = b->advice != nullptr ? b->advice : "";
     return status_fail(b->planning->msg, STATUS_FAILED, "failed with exit code %d%s",
                        b->result->code, advice);
 }
@@ -210,7 +210,7 @@ static struct status exit_check(const struct step_sandbox *b, const struct exec_
 static struct status step_run(struct step_sandbox *b, size_t at)
 {
     const struct step *step = &b->layer->steps[at];
-    const bool sends = step->kind == STEP_COPY && step->source.stage == NULL;
+    const bool sends = step->kind == STEP_COPY && step->source.stage == nullptr;
     struct sandbox_exchange x = {.request = request_make(b, step),
                                  .patience_ms = CLIENT_REQUEST_MS};
     struct step_stream input = {};
@@ -222,7 +222,7 @@ static struct status step_run(struct step_sandbox *b, size_t at)
     if (sends) {
         meter_begin(step->where, "sending files", b->layer->files.bytes);
     }
-    struct status s = process_follow(b, &x, sends ? &input : NULL);
+    struct status s = process_follow(b, &x, sends ? &input : nullptr);
     tool_output_end(&b->output, !status_is_ok(s) || x.response.code != 0);
     s = status_is_ok(s) ? exit_check(b, &x.response) : s;
     buffer_close(&input.pending);
@@ -248,7 +248,7 @@ static struct status sandbox_open(struct step_sandbox *b)
     const struct status s =
         builder_hold_order(&b->hold, b->planning->deployment->client, &order, b->planning->msg);
     if (s.code == STATUS_TIMEOUT && in_builder) {
-        builder_rerun(NULL, builder_own());
+        builder_rerun(nullptr, builder_own());
     }
     return s;
 }
@@ -257,7 +257,7 @@ static struct status answer_save(const struct step_sandbox *b)
 {
     const struct step_result *r = b->result;
     char text[sizeof STEP_ANSWER + ANSWER_BYTES] = STEP_ANSWER;
-    if (r->save.key == NULL || r->code != 0 || r->output.size == 0 ||
+    if (r->save.key == nullptr || r->code != 0 || r->output.size == 0 ||
         r->output.size > ANSWER_BYTES) {
         return status_ok();
     }

@@ -102,7 +102,7 @@ struct server_slot *client_ready_slot(struct client *c)
             return s;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 uint32_t client_leader_reads(const struct client *c)
@@ -113,11 +113,11 @@ uint32_t client_leader_reads(const struct client *c)
 static bool send_ask(struct client *c, struct ask *a)
 {
     struct server_slot *to = client_ready_slot(c);
-    if (to != NULL && c->cursor != NULL &&
+    if (to != nullptr && c->cursor != nullptr &&
         !status_is_ok(log_cursor_resume(c->cursor, &a->message.logs))) {
         return false;
     }
-    if (to == NULL || !status_is_ok(c->transport->send(c, to, &a->message))) {
+    if (to == nullptr || !status_is_ok(c->transport->send(c, to, &a->message))) {
         return false;
     }
     a->to = to;
@@ -131,7 +131,7 @@ static bool send_ask(struct client *c, struct ask *a)
 static bool single_is_due(const struct client *c)
 {
     uint64_t now = client_now_us();
-    return c->single.to == NULL && now >= c->retry_at_us &&
+    return c->single.to == nullptr && now >= c->retry_at_us &&
            (!c->single.answered || message_only_reads(c->single.message.type) ||
             now + ANSWER_MS * 1000 < c->deadline_us);
 }
@@ -140,7 +140,7 @@ static bool single_is_due(const struct client *c)
 bool client_may_be_done(const struct ask *a)
 {
     bool harmless = message_only_reads(a->message.type) || a->message.type == MESSAGE_BACKUP_GET;
-    return !harmless && (a->to != NULL || a->maybe);
+    return !harmless && (a->to != nullptr || a->maybe);
 }
 
 /* ---- Answers ---- */
@@ -158,7 +158,7 @@ uint32_t client_leader_wait_ms(struct ask *a)
 
 void client_follow_leader(struct client *c, const struct server_slot *from, const char *leader)
 {
-    if (c->transport->follow_leader != NULL) {
+    if (c->transport->follow_leader != nullptr) {
         c->transport->follow_leader(c, from, leader);
     }
 }
@@ -166,7 +166,7 @@ void client_follow_leader(struct client *c, const struct server_slot *from, cons
 /* The arena that the answer was decoded into becomes the caller's. */
 static void deliver(struct client *c, const struct message *m)
 {
-    if (c->each != NULL) {
+    if (c->each != nullptr) {
         if (!c->each(c->each_data, m)) {
             client_finish(c, status_ok());
         }
@@ -190,12 +190,12 @@ void client_refusal_keep(struct client *c, struct ask *a, const struct message *
 
 static void on_answer(struct client *c, struct server_slot *from, const struct message *m)
 {
-    if (c->load != NULL) {
+    if (c->load != nullptr) {
         client_load_answer(c, m);
         return;
     }
     if (!c->waiting || m->request != c->single.request ||
-        (c->stream != NULL && client_stream_answer(c, m))) {
+        (c->stream != nullptr && client_stream_answer(c, m))) {
         return;
     }
     const char *text, *leader;
@@ -205,7 +205,7 @@ static void on_answer(struct client *c, struct server_slot *from, const struct m
             waits_begin(c); /* It was a leader's until now. */
         }
         c->single.answered = true;
-        c->single.to = NULL;
+        c->single.to = nullptr;
         /* With a named leader it is sent as soon as that one is connected. */
         c->retry_at_us = 0;
         if (c->servers[c->preferred].ready && leader[0] != '\0' &&
@@ -221,7 +221,7 @@ static void on_answer(struct client *c, struct server_slot *from, const struct m
     if (client_answer_passes(&c->single.message, m, &after_ms)) {
         client_refusal_keep(c, &c->single, m);
         c->single.answered = true;
-        c->single.to = NULL;
+        c->single.to = nullptr;
         c->retry_at_us = client_now_us() + (uint64_t)after_ms * 1000;
         return;
     }
@@ -234,7 +234,7 @@ void client_slot_ready(struct client *c, struct server_slot *s)
 {
     s->ready = true;
     c->was_ready = true;
-    if (c->load != NULL) {
+    if (c->load != nullptr) {
         client_load_fill(c);
     } else if (c->waiting && single_is_due(c)) {
         (void)send_ask(c, &c->single);
@@ -264,8 +264,8 @@ static void on_notice(struct client *c, const char *text)
 void client_farewell(struct client *c, struct server_slot *s, const struct message *m)
 {
     s->ready = false;
-    const struct ask *asks = c->load != NULL ? c->asks : &c->single;
-    for (uint32_t i = 0; i < (c->load != NULL ? c->load->outstanding : 1); i++) {
+    const struct ask *asks = c->load != nullptr ? c->asks : &c->single;
+    for (uint32_t i = 0; i < (c->load != nullptr ? c->load->outstanding : 1); i++) {
         if (asks[i].request != 0 && asks[i].to == s && farewell_covers(asks[i].message.type)) {
             struct message refusal = *m;
             refusal.request = asks[i].request;
@@ -285,13 +285,13 @@ void client_receive(struct client *c, struct server_slot *s, const struct messag
 
 void client_lose(struct client *c, const struct server_slot *s, uint64_t request)
 {
-    if (c->load != NULL) {
+    if (c->load != nullptr) {
         client_load_lost(c, s, request);
     } else if (c->waiting && c->single.to == s && (request == 0 || request == c->single.request)) {
         if (client_now_us() - c->single.sent_us > WAIT_TELL_MS * 1000) {
             waits_begin(c); /* It was taken until now. */
         }
-        c->single.to = NULL;
+        c->single.to = nullptr;
         c->single.maybe = true;
         if (!client_repeatable(&c->single.message)) {
             client_finish(c, status_of(STATUS_UNKNOWN));
@@ -329,7 +329,7 @@ static struct status single_end(const struct client *c, bool late)
         return status_of(nobody_code(c));
     }
     /* Schedulers that do not lead answer at once, and are asked over and over. */
-    bool taken = a->to != NULL && client_now_us() - a->sent_us > (uint64_t)ANSWER_MS * 1000;
+    bool taken = a->to != nullptr && client_now_us() - a->sent_us > (uint64_t)ANSWER_MS * 1000;
     return !status_is_ok(a->refused) ? a->refused
                                      : status_of(taken ? STATUS_TIMEOUT : STATUS_UNAVAILABLE);
 }
@@ -338,7 +338,7 @@ static struct status single_end(const struct client *c, bool late)
 static bool waits_too_long(struct client *c)
 {
     uint64_t now = client_now_us();
-    if (c->waits == NULL || c->load != NULL || c->single.to != NULL) {
+    if (c->waits == nullptr || c->load != nullptr || c->single.to != nullptr) {
         return false;
     }
     if (now - c->waits_told_us >= WAIT_TELL_MS * 1000) {
@@ -351,18 +351,18 @@ static bool waits_too_long(struct client *c)
 static void on_timer(uv_timer_t *timer)
 {
     struct client *c = timer->data;
-    if (c->waiting && c->transport->tick != NULL) {
+    if (c->waiting && c->transport->tick != nullptr) {
         c->transport->tick(c);
     }
     if (!c->waiting) {
         return;
     }
     bool nobody = all_failed(c) && (c->failed_code == STATUS_DENIED || !c->was_ready);
-    bool idle = c->load != NULL ? c->inflight == c->unsent : c->single.to == NULL;
+    bool idle = c->load != nullptr ? c->inflight == c->unsent : c->single.to == nullptr;
     bool late = client_now_us() > c->deadline_us || waits_too_long(c);
     if (late || (nobody && idle)) {
-        client_finish(c, c->load != NULL ? status_of(nobody_code(c)) : single_end(c, late));
-    } else if (c->load != NULL) {
+        client_finish(c, c->load != nullptr ? status_of(nobody_code(c)) : single_end(c, late));
+    } else if (c->load != nullptr) {
         client_load_fill(c);
     } else if (single_is_due(c)) {
         (void)send_ask(c, &c->single);
@@ -379,7 +379,7 @@ static void on_timer_closed(uv_handle_t *handle)
 
 void client_close(struct client *c)
 {
-    if (c == NULL) {
+    if (c == nullptr) {
         return;
     }
     uv_close((uv_handle_t *)&c->timer, on_timer_closed);
@@ -408,7 +408,7 @@ struct client *client_new(const struct client_transport *transport)
 struct status client_explain(const struct client *c, struct errmsg *msg)
 {
     char why[ERRMSG_BYTES_MAX];
-    if (c->outcome.code == STATUS_UNAVAILABLE && c->was_ready && c->explains != NULL &&
+    if (c->outcome.code == STATUS_UNAVAILABLE && c->was_ready && c->explains != nullptr &&
         c->explains(c, why, sizeof why)) {
         return status_fail(msg, STATUS_UNAVAILABLE, "%s", why);
     }
@@ -441,14 +441,14 @@ struct status client_explain(const struct client *c, struct errmsg *msg)
  * as hashing a layer. A request that went into that connection could not be repeated. */
 static void closes_notice(struct client *c)
 {
-    for (int i = 0; i < CLOSE_TURNS && client_ready_slot(c) != NULL; i++) {
+    for (int i = 0; i < CLOSE_TURNS && client_ready_slot(c) != nullptr; i++) {
         (void)uv_run(&c->loop, UV_RUN_NOWAIT);
     }
 }
 
 void client_begin(struct client *c, const struct message *m, uint64_t timeout_ms)
 {
-    if (c->transport->forget != NULL) {
+    if (c->transport->forget != nullptr) {
         c->transport->forget(c);
     }
     closes_notice(c);
@@ -478,7 +478,7 @@ struct status client_ask(struct client *c, const struct message *m, uint32_t tim
 {
     c->answer_arena = a;
     c->answer = answer;
-    c->each = NULL;
+    c->each = nullptr;
     return exchange(c, m, timeout_ms, msg);
 }
 
@@ -488,7 +488,7 @@ struct status client_follow(struct client *c, const struct message *m, client_ea
     c->each = fn;
     c->each_data = data;
     struct status s = exchange(c, m, UINT64_C(365) * 24 * 3600 * 1000, msg);
-    c->each = NULL;
+    c->each = nullptr;
     return s;
 }
 
@@ -499,7 +499,7 @@ struct status client_follow_logs(struct client *c, const struct logs *request,
     c->cursor = cursor;
     const struct message m = {.type = MESSAGE_LOGS, .logs = *request};
     struct status s = client_follow(c, &m, fn, data, msg);
-    c->cursor = NULL;
+    c->cursor = nullptr;
     return s;
 }
 
@@ -526,7 +526,7 @@ void client_on_refused(struct client *c, client_explains fn)
 
 const char *client_address(const struct client *c, size_t i)
 {
-    return i < c->servers_count && !client_has_gateway(c) ? c->servers[i].address : NULL;
+    return i < c->servers_count && !client_has_gateway(c) ? c->servers[i].address : nullptr;
 }
 
 const char *client_server(const struct client *c)

@@ -45,7 +45,7 @@ static void builder_tick(struct client *c)
     const uint64_t now_us = client_now_us();
     if (now_us - agent.pinged_us >= (c->servers->ready ? PING_US : PING_US_WITHOUT_LEADER)) {
         agent.pinged_us = now_us;
-        (void)!status_is_ok(ask_send(0, bytes_of(NULL, 0)));
+        (void)!status_is_ok(ask_send(0, bytes_of(nullptr, 0)));
     }
 }
 
@@ -57,7 +57,7 @@ static void answer_take(struct client *c, const struct runner_answer *a)
                         .reply = {.code = STATUS_NOT_LEADER, .message = "", .leader = ""}};
     c->servers->ready = c->servers->ready && !changed;
     arena_reset(&c->decode);
-    if (a->code == STATUS_OK ? status_is_ok(message_decode(a->data, &c->decode, &m, NULL))
+    if (a->code == STATUS_OK ? status_is_ok(message_decode(a->data, &c->decode, &m, nullptr))
                              : m.request != 0) {
         client_receive(c, c->servers, &m);
     }
@@ -98,7 +98,7 @@ static const char *builder_cluster(const struct client *)
 
 static void builder_close(struct client *c)
 {
-    uv_close((uv_handle_t *)&agent.poll, NULL);
+    uv_close((uv_handle_t *)&agent.poll, nullptr);
     channel_close(&agent.channel);
     buffer_close(&c->encode);
 }

@@ -32,7 +32,7 @@ static const char *web_cluster(const struct client *c)
 
 static void web_close(struct client *c)
 {
-    if (c->gateway != NULL) {
+    if (c->gateway != nullptr) {
         gateway_close(c->gateway);
     }
 }
@@ -104,7 +104,7 @@ struct status client_open_gateway(struct client **out, const struct https_target
 
 bool client_has_gateway(const struct client *c)
 {
-    return c->gateway != NULL;
+    return c->gateway != nullptr;
 }
 
 const char *client_obstacle(const struct client *c)

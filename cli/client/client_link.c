@@ -42,8 +42,8 @@ static void failed_note(struct client *c, enum status_code code, const char *add
         return;
     }
     c->failed_code = code;
-    (void)snprintf(c->failed, sizeof c->failed, "%s%s%s", address == NULL ? "" : address,
-                   address == NULL ? "" : ": ", why);
+    (void)snprintf(c->failed, sizeof c->failed, "%s%s%s", address == nullptr ? "" : address,
+                   address == nullptr ? "" : ": ", why);
 }
 
 static void slot_dial(struct client *c, size_t at)
@@ -88,7 +88,7 @@ static void dial_next(struct client *c)
 
 static bool has_expired(const struct client *c)
 {
-    return c->own.not_after_s != 0 && (int64_t)time(NULL) > c->own.not_after_s;
+    return c->own.not_after_s != 0 && (int64_t)time(nullptr) > c->own.not_after_s;
 }
 
 /* The certificate (a join token's, say) has expired during a dial. Each scheduler now refuses new
@@ -107,14 +107,14 @@ static bool own_expired(struct client *c)
  * reading them takes longer than a call. */
 static struct status own_blame(const struct client *c, struct status s, struct errmsg *msg)
 {
-    if (c->cert == NULL) {
+    if (c->cert == nullptr) {
         return s;
     }
-    if (c->login && (int64_t)time(NULL) >= c->own.not_after_s) {
+    if (c->login && (int64_t)time(nullptr) >= c->own.not_after_s) {
         return status_fail(msg, STATUS_DENIED, "your login has expired; run skep login");
     }
     struct errmsg own = {.text = ""};
-    struct status why = pki_check(c->ca, c->cert, c->key, (int64_t)time(NULL), &own);
+    struct status why = pki_check(c->ca, c->cert, c->key, (int64_t)time(nullptr), &own);
     return status_is_ok(why) ? s : status_fail(msg, why.code, "%s", own.text);
 }
 
@@ -137,7 +137,7 @@ static bool lane_takes(struct client *c, const struct server_slot *to, const str
     if (m->type != MESSAGE_CHUNK_PUT || digest_is_zero(&m->chunk_put.ticket)) {
         return false;
     }
-    if (c->lane_puts == NULL) {
+    if (c->lane_puts == nullptr) {
         c->lane_puts = mem_must(lane_puts_open(&c->loop, c->hub.links, on_lane_put, c));
     }
     const struct lane_put put = {
@@ -168,10 +168,10 @@ static void direct_follow_leader(struct client *c, const struct server_slot *fro
 static void direct_tick(struct client *c)
 {
     const uint64_t now = client_now_us();
-    if (c->load == NULL && c->single.to == NULL && !c->servers[c->preferred].ready &&
+    if (c->load == nullptr && c->single.to == nullptr && !c->servers[c->preferred].ready &&
         own_expired(c)) {
         client_finish(c, status_of(STATUS_DENIED));
-    } else if (now >= c->dial_next_us && client_ready_slot(c) == NULL) {
+    } else if (now >= c->dial_next_us && client_ready_slot(c) == nullptr) {
         dial_next(c);
         c->dial_next_us = now + (uint64_t)DIAL_NEXT_MS * 1000;
     }
@@ -222,7 +222,7 @@ static void on_hello(void *data, size_t peer, const struct hello *hello)
     c->servers[peer].failed = false;
     c->servers[peer].reads = hello->version_max;
     client_slot_ready(c, &c->servers[peer]);
-    if (c->listener.data != NULL) {
+    if (c->listener.data != nullptr) {
         c->listener.on_ready(c->listener.data, peer);
     }
 }
@@ -230,7 +230,7 @@ static void on_hello(void *data, size_t peer, const struct hello *hello)
 static void on_message(void *data, size_t peer, const struct message *m)
 {
     struct client *c = data;
-    if (c->listener.data != NULL) {
+    if (c->listener.data != nullptr) {
         c->listener.on_message(c->listener.data, peer, m);
     } else if (farewell_is(m)) {
         client_farewell(c, &c->servers[peer], m);
@@ -247,9 +247,9 @@ static void on_down(void *data, size_t peer, enum hub_down how, struct status wh
     s->ready = false;
     s->failed = true;
     lane_puts_abandon(c->lane_puts, peer);
-    failed_note(c, why.code, how == HUB_INCOMPATIBLE ? NULL : s->address, reason);
+    failed_note(c, why.code, how == HUB_INCOMPATIBLE ? nullptr : s->address, reason);
     dial_next(c);
-    if (how != HUB_DIAL_FAILED && c->listener.data != NULL) {
+    if (how != HUB_DIAL_FAILED && c->listener.data != nullptr) {
         c->listener.on_lost(c->listener.data, peer);
     } else if (how != HUB_DIAL_FAILED) {
         client_lose(c, s, 0);
@@ -267,7 +267,7 @@ static struct status open_with(struct client **out, char *ca, char *cert, char *
     c->cert = cert;
     c->key = key;
     const struct tls_identity own = {
-        .ca_pem = ca, .cert_pem = cert, .key_pem = key, .guest = cert == NULL};
+        .ca_pem = ca, .cert_pem = cert, .key_pem = key, .guest = cert == nullptr};
     c->hub = (struct message_hub){.loop = &c->loop,
                                   .data = c,
                                   .on_hello = on_hello,
@@ -300,11 +300,11 @@ static struct status open_with(struct client **out, char *ca, char *cert, char *
 
 static struct status login_check(const struct context *context, struct errmsg *msg)
 {
-    char *cert = NULL;
+    char *cert = nullptr;
     struct identity who;
-    const struct status read = pki_read(context->cert, false, &cert, NULL);
-    const bool expired = status_is_ok(read) && status_is_ok(pki_identity_of(cert, &who, NULL)) &&
-                         (int64_t)time(NULL) >= who.not_after_s;
+    const struct status read = pki_read(context->cert, false, &cert, nullptr);
+    const bool expired = status_is_ok(read) && status_is_ok(pki_identity_of(cert, &who, nullptr)) &&
+                         (int64_t)time(nullptr) >= who.not_after_s;
     mem_free(cert);
     return expired || read.code == STATUS_NOT_FOUND
                ? status_fail(msg, STATUS_DENIED, "context %s: %s; run skep login", context->name,
@@ -315,20 +315,21 @@ static struct status login_check(const struct context *context, struct errmsg *m
 struct status client_open_guest(struct client **out, const char *ca, const struct context *context,
                                 struct errmsg *msg)
 {
-    return open_with(out, mem_must(mem_strdup(ca)), NULL, NULL,
+    return open_with(out, mem_must(mem_strdup(ca)), nullptr, nullptr,
                      (const char *const *)context->schedulers, context->schedulers_count, msg);
 }
 
 struct status client_open(struct client **out, const struct context *context, struct errmsg *msg)
 {
     TRY(context_is_login(context) ? login_check(context, msg) : status_ok());
-    char *ca = NULL;
+    char *ca = nullptr;
     struct pki_pair own = {.cert_path = context->cert, .key_path = context->key};
     struct status s = pki_read(context->ca, false, &ca, msg);
     /* Only a renewal that was cut short needs the check, which parses everything once more. A pair
      * that does not fit is read all the same: what the scheduler says of it has the cure. */
-    if (status_is_ok(s) && (!pki_pair_is_cut_short(&own) ||
-                            !status_is_ok(pki_pair_read(&own, ca, (int64_t)time(NULL), NULL)))) {
+    if (status_is_ok(s) &&
+        (!pki_pair_is_cut_short(&own) ||
+         !status_is_ok(pki_pair_read(&own, ca, (int64_t)time(nullptr), nullptr)))) {
         s = pki_read(context->cert, false, &own.cert_pem, msg);
         if (status_is_ok(s)) {
             s = pki_read(context->key, true, &own.key_pem, msg);

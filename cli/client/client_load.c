@@ -14,7 +14,7 @@ static void load_give_up(struct client *c, uint32_t place, struct status why, co
     const struct message end = {.type = MESSAGE_CALL_REPLY,
                                 .request = a->request,
                                 .call_reply = {.code = why.code, .message = text, .leader = ""}};
-    c->unsent -= a->to == NULL;
+    c->unsent -= a->to == nullptr;
     a->request = 0;
     c->inflight--;
     c->load->done(c->load->data, place, &end, client_now_us() - a->made_us);
@@ -50,7 +50,7 @@ static void load_again(struct client *c, struct server_slot *to)
         }
         if (ages && now > a->made_us + (uint64_t)c->load->give_up_ms * 1000) {
             load_too_old(c, i);
-        } else if (a->to == NULL && to != NULL && now >= a->retry_at_us &&
+        } else if (a->to == nullptr && to != nullptr && now >= a->retry_at_us &&
                    status_is_ok(c->transport->send(c, to, &a->message))) {
             a->to = to;
             a->sent_us = now;
@@ -64,7 +64,7 @@ static void load_again(struct client *c, struct server_slot *to)
 static bool load_takes(const struct client *c, const struct server_slot *to)
 {
     bool waits = c->load->give_up_ms != 0 && c->was_ready && c->inflight == 0;
-    return !c->load_ended && c->inflight < c->load->outstanding && (to != NULL || waits);
+    return !c->load_ended && c->inflight < c->load->outstanding && (to != nullptr || waits);
 }
 
 void client_load_fill(struct client *c)
@@ -94,8 +94,8 @@ void client_load_fill(struct client *c)
         a->refused = status_ok();
         a->maybe = false;
         c->inflight++;
-        if (to == NULL || !status_is_ok(c->transport->send(c, to, &a->message))) {
-            a->to = NULL; /* Or the connection's queue is full. */
+        if (to == nullptr || !status_is_ok(c->transport->send(c, to, &a->message))) {
+            a->to = nullptr; /* Or the connection's queue is full. */
             c->unsent++;
             break;
         }
@@ -107,11 +107,11 @@ void client_load_fill(struct client *c)
 
 static void ask_later(struct client *c, struct ask *a, uint32_t after_ms)
 {
-    if (c->load->again != NULL) {
+    if (c->load->again != nullptr) {
         c->load->again(c->load->data, &a->message);
     }
-    c->unsent += a->to != NULL;
-    a->to = NULL;
+    c->unsent += a->to != nullptr;
+    a->to = nullptr;
     a->retry_at_us = client_now_us() + (uint64_t)after_ms * 1000;
 }
 
@@ -136,7 +136,8 @@ static bool load_repeats(struct client *c, struct ask *a, const struct message *
 void client_load_answer(struct client *c, const struct message *m)
 {
     uint32_t at = (uint32_t)(m->request & 0xFFFF);
-    if (at >= c->load->outstanding || c->asks[at].request != m->request || c->asks[at].to == NULL) {
+    if (at >= c->load->outstanding || c->asks[at].request != m->request ||
+        c->asks[at].to == nullptr) {
         return;
     }
     struct ask *a = &c->asks[at];
@@ -188,8 +189,8 @@ struct status client_load_run(struct client *c, const struct client_load *load, 
     while (!c->finished) {
         (void)uv_run(&c->loop, UV_RUN_DEFAULT);
     }
-    c->load = NULL;
+    c->load = nullptr;
     mem_free(c->asks);
-    c->asks = NULL;
+    c->asks = nullptr;
     return client_explain(c, msg);
 }

@@ -61,7 +61,7 @@ bool client_stream_answer(struct client *c, const struct message *m)
         stream_fail(c, STATUS_UNKNOWN, "the stream broke off", "an item was lost");
     } else {
         s->invocation = m->items.invocation;
-        s->flow.consumed = c->gateway != NULL ? s->flow.offset : s->flow.consumed;
+        s->flow.consumed = c->gateway != nullptr ? s->flow.offset : s->flow.consumed;
         for (size_t i = 0; i < m->items.items_count; i++) {
             const struct bytes data = m->items.items[i].data;
             if (!status_is_ok(buffer_append(&s->unwritten, data.data, data.size))) {
@@ -97,7 +97,7 @@ static void unwritten_write(struct client *c)
 static void credit_give(struct client *c)
 {
     struct client_stream *s = c->stream;
-    if (!c->waiting || c->single.to == NULL || !item_flow_consume(&s->flow, s->flow.offset)) {
+    if (!c->waiting || c->single.to == nullptr || !item_flow_consume(&s->flow, s->flow.offset)) {
         return;
     }
     const struct message m = {
@@ -113,7 +113,7 @@ static void credit_give(struct client *c)
 static void input_send(struct client *c)
 {
     struct client_stream *s = c->stream;
-    while (c->waiting && c->single.to != NULL && s->is_asked && !s->is_sent &&
+    while (c->waiting && c->single.to != nullptr && s->is_asked && !s->is_sent &&
            item_flow_is_open(&s->input)) {
         const size_t size = s->unsent.size < ITEM_DATA_MAX ? s->unsent.size : ITEM_DATA_MAX;
         struct stream_item item = {.kind = size > 0 ? ITEM_KIND_BYTES : ITEM_KIND_END,
@@ -146,10 +146,10 @@ struct status client_call(struct client *c, const struct client_call *call, stru
     c->stream = &s;
     c->answer_arena = a;
     c->answer = answer;
-    c->each = NULL;
+    c->each = nullptr;
     client_begin(c, call->message, call->timeout_ms);
     while (!c->finished || s.unwritten.size > 0) {
-        if (c->gateway == NULL || s.unwritten.size < UNWRITTEN_BYTES_MAX) {
+        if (c->gateway == nullptr || s.unwritten.size < UNWRITTEN_BYTES_MAX) {
             (void)uv_run(&c->loop, s.unwritten.size > 0 ? UV_RUN_NOWAIT : UV_RUN_ONCE);
         }
         input_send(c);
@@ -158,7 +158,7 @@ struct status client_call(struct client *c, const struct client_call *call, stru
             credit_give(c);
         }
     }
-    c->stream = NULL;
+    c->stream = nullptr;
     buffer_close(&s.unwritten);
     if (!status_is_ok(s.failure)) {
         return status_fail(msg, s.failure.code, "%s", s.why.text);

@@ -108,13 +108,13 @@ static bool dial_all(struct asking *a, const struct tls_identity *own)
                                   .decoded = &a->survey->arena,
                                   .keeps_messages = true};
     bool any = false;
-    if (!status_is_ok(message_hub_open(&a->hub, own, NULL, NULL))) {
+    if (!status_is_ok(message_hub_open(&a->hub, own, nullptr, nullptr))) {
         return false;
     }
     for (size_t i = 0; i < a->survey->count; i++) {
         struct fanout_scheduler *s = &a->survey->each[i];
         if (!s->over) {
-            s->over = !status_is_ok(message_hub_dial(&a->hub, i, s->address, NULL));
+            s->over = !status_is_ok(message_hub_dial(&a->hub, i, s->address, nullptr));
             any = any || !s->over;
         }
     }
@@ -144,7 +144,7 @@ void fanout_send(struct fanout *s, const struct tls_identity *own, const struct 
     for (size_t i = 0; i < s->count; i++) {
         s->each[i].over = true; /* who is late is not heard any more */
     }
-    uv_close((uv_handle_t *)&a.timeout, NULL);
+    uv_close((uv_handle_t *)&a.timeout, nullptr);
     message_hub_close(&a.hub);
     (void)uv_run(&a.loop, UV_RUN_DEFAULT);
     CHECK(uv_loop_close(&a.loop) == 0);

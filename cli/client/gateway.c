@@ -160,7 +160,8 @@ static void post_break(struct batch *b, const char *why)
 /* NULL: the answer does not say that there is no leader. */
 static const char *leaderless_why(const struct message *m)
 {
-    return m->type == MESSAGE_REPLY && m->reply.code == STATUS_NOT_LEADER ? m->reply.message : NULL;
+    return m->type == MESSAGE_REPLY && m->reply.code == STATUS_NOT_LEADER ? m->reply.message
+                                                                          : nullptr;
 }
 
 static void answer_take(struct gateway *g, struct batch *b, const struct message *m)
@@ -175,7 +176,7 @@ static void answer_take(struct gateway *g, struct batch *b, const struct message
     if (frame_ends_request(m)) {
         memmove(&b->open[at], &b->open[at + 1], (--b->open_count - at) * sizeof b->open[0]);
     }
-    if (leaderless_why(m) != NULL) {
+    if (leaderless_why(m) != nullptr) {
         struct gateway_failure f = {.fate = GATEWAY_AGAIN, .reached = true};
         f.code = status_fail(&f.why, STATUS_UNAVAILABLE, "%s", leaderless_why(m)).code;
         if (b->probe) { /* Only this gateway may be cut off from the leader. */
@@ -211,7 +212,7 @@ static void frames_take(struct gateway *g, struct batch *b)
             continue;
         }
         arena_reset(g->events.decoded);
-        if (!status_is_ok(message_decode(payload, g->events.decoded, &m, NULL))) {
+        if (!status_is_ok(message_decode(payload, g->events.decoded, &m, nullptr))) {
             break;
         }
         answer_take(g, b, &m);
@@ -238,10 +239,10 @@ static void head_take(struct gateway *g, struct batch *b)
     }
     known_gateways_learn(&g->known, https_post_header(&b->post, GATEWAY_HEADER));
     const unsigned long reads =
-        strtoul(https_post_header(&b->post, FRAMES_VERSION_HEADER), NULL, 10);
+        strtoul(https_post_header(&b->post, FRAMES_VERSION_HEADER), nullptr, 10);
     const char *cluster = https_post_header(&b->post, FRAMES_CLUSTER_HEADER);
     g->reads = reads > 0 && reads <= UINT32_MAX ? (uint32_t)reads : g->reads;
-    (void)!status_is_ok(name_parse("cluster", cluster, strlen(cluster), &g->cluster, NULL));
+    (void)!status_is_ok(name_parse("cluster", cluster, strlen(cluster), &g->cluster, nullptr));
 }
 
 /* Callbacks may append batches, but free none. */
@@ -291,9 +292,9 @@ struct status gateway_send(struct gateway *g, const struct message *m, bool once
 {
     struct buffer frame = {};
     struct status s = frame_put(&frame, m);
-    struct batch *b = g->batches != NULL ? g->batches->prev : NULL;
+    struct batch *b = g->batches != nullptr ? g->batches->prev : nullptr;
     if (status_is_ok(s) &&
-        (b == NULL || b->started || b->type != m->type || b->open_count == FRAMES_MAX ||
+        (b == nullptr || b->started || b->type != m->type || b->open_count == FRAMES_MAX ||
          b->post.body.size + frame.size > BATCH_BYTES)) {
         b = batch_new(g, m->type);
         b->post.body = frame;
@@ -314,7 +315,7 @@ static void probe_start(struct gateway *g)
     const struct message m = {
         .type = MESSAGE_QUERY, .request = REQUEST_PROBE, .query = {.what = "whoami"}};
     struct batch *b = batch_new(g, m.type);
-    (void)mem_must(status_is_ok(frame_put(&b->post.body, &m)) ? b : NULL);
+    (void)mem_must(status_is_ok(frame_put(&b->post.body, &m)) ? b : nullptr);
     b->open[b->open_count++] = m.request;
     b->probe = g->probing = true;
     b->post.route = known_gateways_route(&g->known, &g->search);
@@ -376,7 +377,7 @@ static void on_tick(uv_timer_t *tick)
     struct gateway *g = tick->data;
     g->ticks_left -= g->ticks_left > 0;
     g->probed_ticks += g->probed_ticks < QUIET_TICKS;
-    for (struct batch *b = g->batches; b != NULL; b = b->next) {
+    for (struct batch *b = g->batches; b != nullptr; b = b->next) {
         if (b->started && is_silent(b)) {
             post_break(b, "the connection has gone silent");
         } else if (b->started) {
@@ -401,7 +402,7 @@ void gateway_forget(struct gateway *g)
 struct status gateway_open(struct gateway **out, uv_loop_t *loop, const struct https_target *target,
                            const struct gateway_events *events, struct errmsg *msg)
 {
-    struct https *https = NULL;
+    struct https *https = nullptr;
     TRY(https_open(&https, loop, target, FRAMES_TYPE, msg));
     struct gateway *g = mem_must(mem_zalloc(1, sizeof *g));
     g->https = https;
@@ -427,7 +428,7 @@ static void on_closed(uv_handle_t *handle)
 
 void gateway_close(struct gateway *g)
 {
-    while (g->batches != NULL) {
+    while (g->batches != nullptr) {
         batch_free(g, g->batches);
     }
     https_close(g->https);

@@ -47,16 +47,16 @@ static void connection_judge(const struct https_post *p, struct gateway_failure 
 static bool problem_judge(const struct https_post *p, struct gateway_failure *f)
 {
     json_t *body = p->received.size == 0
-                       ? NULL
-                       : json_loadb((const char *)p->received.data, p->received.size, 0, NULL);
+                       ? nullptr
+                       : json_loadb((const char *)p->received.data, p->received.size, 0, nullptr);
     const char *name = json_string_value(json_object_get(body, "code"));
     const char *detail = json_string_value(json_object_get(body, "detail"));
     enum status_code code = STATUS_INVALID;
-    while (name != NULL && code < STATUS_CODE_MAX_ && strcmp(status_name(code), name) != 0) {
+    while (name != nullptr && code < STATUS_CODE_MAX_ && strcmp(status_name(code), name) != 0) {
         code++;
     }
-    f->reached = name != NULL && detail != NULL && code < STATUS_CODE_MAX_ && p->status >= 400 &&
-                 p->status != 502 && p->status != 504;
+    f->reached = name != nullptr && detail != nullptr && code < STATUS_CODE_MAX_ &&
+                 p->status >= 400 && p->status != 502 && p->status != 504;
     if (f->reached && p->status == 404) {
         refuse(f, status_fail(&f->why, STATUS_UNSUPPORTED,
                               "SKEP_URL must not end in /api/v1 or another path that no proxy "

@@ -27,13 +27,13 @@ static struct pair *field(const struct record *r, const char *key)
             return &r->fields[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static const char *value(const struct record *r, const char *key)
 {
     const struct pair *p = field(r, key);
-    return p == NULL ? "" : p->value;
+    return p == nullptr ? "" : p->value;
 }
 
 static bool is_true(const struct record *r, const char *key)
@@ -43,7 +43,7 @@ static bool is_true(const struct record *r, const char *key)
 
 static uint64_t number(const struct record *r, const char *key)
 {
-    return strtoull(value(r, key), NULL, 10);
+    return strtoull(value(r, key), nullptr, 10);
 }
 
 /* Does it speak for the cluster? One that is no member sends us on. */
@@ -61,30 +61,30 @@ static const struct record *own_row(const struct fanout_scheduler *s)
             return r;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static const struct record *said_by(const struct health *h, const char *name)
 {
     for (size_t i = 0; i < h->survey.count; i++) {
         const struct record *r = own_row(&h->survey.each[i]);
-        if (r != NULL && strcmp(value(r, "name"), name) == 0) {
+        if (r != nullptr && strcmp(value(r, "name"), name) == 0) {
             return r;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* The answer of who leads, in the highest term; else of who knows a leader; else any. */
 static const struct fanout_scheduler *best_view(const struct health *h)
 {
-    const struct fanout_scheduler *best = NULL;
+    const struct fanout_scheduler *best = nullptr;
     unsigned best_rank = 0;
     uint64_t best_term = 0;
     for (size_t i = 0; i < h->survey.count; i++) {
         const struct fanout_scheduler *s = &h->survey.each[i];
         const struct record *own = own_row(s);
-        unsigned rank = !is_view(s) ? 0 : own != NULL && is_true(own, "leader") ? 3 : 1;
+        unsigned rank = !is_view(s) ? 0 : own != nullptr && is_true(own, "leader") ? 3 : 1;
         for (size_t k = 0; rank == 1 && k < s->records.rows_count; k++) {
             rank = is_true(&s->records.rows[k], "leader") ? 2 : rank;
         }
@@ -101,7 +101,7 @@ static const struct fanout_scheduler *best_view(const struct health *h)
 static void set(struct record *r, const char *key, const char *text, uint32_t kind)
 {
     struct pair *p = field(r, key);
-    p = p == NULL ? &r->fields[r->fields_count++] : p;
+    p = p == nullptr ? &r->fields[r->fields_count++] : p;
     *p = (struct pair){.key = key, .value = text, .value_kind = kind};
 }
 
@@ -122,14 +122,14 @@ static void make_rows(struct health *h, const struct fanout_scheduler *view)
         memcpy(to->fields, from->fields, from->fields_count * sizeof(struct pair));
         to->fields_count = from->fields_count;
         const struct record *said = said_by(h, value(from, "name"));
-        for (size_t k = 0; said != NULL && k < countof(own); k++) {
+        for (size_t k = 0; said != nullptr && k < countof(own); k++) {
             const struct pair *p = field(said, own[k]);
-            if (p != NULL && field(to, own[k]) != NULL) {
+            if (p != nullptr && field(to, own[k]) != nullptr) {
                 set(to, own[k], p->value, p->value_kind);
             }
         }
-        set(to, "build", value(said != NULL ? said : from, "build"), 0);
-        const bool answered = said != NULL || (h->relayed && is_true(from, "connected"));
+        set(to, "build", value(said != nullptr ? said : from, "build"), 0);
+        const bool answered = said != nullptr || (h->relayed && is_true(from, "connected"));
         set(to, "answered", answered ? "true" : "false", 2);
     }
 }
@@ -167,7 +167,7 @@ static bool is_checking(const struct record *r)
 static bool trails(const struct record *r, uint64_t applied, uint64_t complete)
 {
     return number(r, "applied_index") < applied || is_checking(r) ||
-           (field(r, "complete_index") != NULL && number(r, "complete_index") < complete);
+           (field(r, "complete_index") != nullptr && number(r, "complete_index") < complete);
 }
 
 static void look(const struct health *h, uint64_t applied, uint64_t complete, struct findings *f)
@@ -225,7 +225,7 @@ static void describe(struct health *h, const struct findings *f)
                                      all[i].what[0] == '\0' ? "" : " ", all[i].who->text);
         }
     }
-    if (f->leader == NULL) {
+    if (f->leader == nullptr) {
         h->state = HEALTH_NO_LEADER;
         bool lost = f->foreign.used > 0 || f->empty.used > 0;
         /* A recovery loses what only the silent members have. */
@@ -267,11 +267,11 @@ static void describe(struct health *h, const struct findings *f)
 void health_judge(struct health *h, uint64_t followed)
 {
     const struct fanout_scheduler *view = best_view(h);
-    struct findings f = {.leader = NULL};
+    struct findings f = {.leader = nullptr};
     h->state = HEALTH_UNKNOWN;
     h->rows = (struct records){.rows_count = 0};
     (void)snprintf(h->why, sizeof h->why, "no scheduler answers");
-    for (size_t i = 0; view == NULL && i < h->survey.count; i++) {
+    for (size_t i = 0; view == nullptr && i < h->survey.count; i++) {
         const struct fanout_scheduler *s = &h->survey.each[i];
         if (s->answered && s->records.code == STATUS_DENIED) {
             /* Followers leave refusals to the leader, and so look like outsiders. */
@@ -284,18 +284,18 @@ void health_judge(struct health *h, uint64_t followed)
             (void)snprintf(h->why, sizeof h->why, "%s: %s", s->address, s->records.message);
         }
     }
-    if (view == NULL) {
+    if (view == nullptr) {
         return;
     }
     make_rows(h, view);
-    const struct record *leader = NULL;
+    const struct record *leader = nullptr;
     h->members = (unsigned)h->rows.rows_count;
     h->answering = 0;
     for (size_t i = 0; i < h->rows.rows_count; i++) {
         h->answering += is_true(&h->rows.rows[i], "answered");
         leader = is_true(&h->rows.rows[i], "leader") ? &h->rows.rows[i] : leader;
     }
-    h->commit = leader == NULL ? 0 : number(leader, "commit_index");
+    h->commit = leader == nullptr ? 0 : number(leader, "commit_index");
     uint64_t nearly = h->commit > HEALTH_BEHIND_MAX ? h->commit - HEALTH_BEHIND_MAX
                       : h->commit > 0               ? 1
                                                     : 0;
@@ -317,12 +317,12 @@ struct records health_gateways(const struct record *member, const char *list_key
     struct records all = {.rows =
                               mem_must(arena_zalloc(a, strlen(list) + 1, sizeof(struct record)))};
     char *rest = mem_must(arena_text(a, list, strlen(list)));
-    while (rest != NULL && rest[0] != '\0') {
+    while (rest != nullptr && rest[0] != '\0') {
         char *state = strsep(&rest, ",");
         struct record *r = &all.rows[all.rows_count++];
         r->fields = mem_must(arena_zalloc(a, 2, sizeof(struct pair)));
         set(r, "name", strsep(&state, "="), 0);
-        set(r, "state", state != NULL ? state : "", 0);
+        set(r, "state", state != nullptr ? state : "", 0);
     }
     return all;
 }
@@ -374,7 +374,7 @@ static void ask_once(struct health *h, const struct client *c, uint32_t timeout_
     static const struct query question = {.what = "cluster", .name = ""};
     const struct tls_identity own = client_identity(c);
     *h = (struct health){.state = HEALTH_UNKNOWN};
-    for (size_t i = 0; client_address(c, i) != NULL; i++) {
+    for (size_t i = 0; client_address(c, i) != nullptr; i++) {
         fanout_add(&h->survey, client_address(c, i));
     }
     /* Who was removed names a member, and that one the others. */

@@ -16,7 +16,7 @@ enum {
     KEEPALIVE_S = 10,
     BUFFER_BYTES = 256 << 10,
 };
-_Static_assert(HTTPS_ERROR_BYTES >= CURL_ERROR_SIZE, "libcurl writes its error there");
+static_assert(HTTPS_ERROR_BYTES >= CURL_ERROR_SIZE, "libcurl writes its error there");
 
 struct https {
     uv_timer_t timer;
@@ -53,8 +53,8 @@ static void act(struct https *h, curl_socket_t fd, int events)
 {
     int count;
     (void)curl_lib.multi_socket_action(h->multi, fd, events, &count);
-    for (const CURLMsg *m; (m = curl_lib.multi_info_read(h->multi, &count)) != NULL;) {
-        char *post = NULL;
+    for (const CURLMsg *m; (m = curl_lib.multi_info_read(h->multi, &count)) != nullptr;) {
+        char *post = nullptr;
         (void)curl_lib.easy_getinfo(m->easy_handle, CURLINFO_PRIVATE, &post);
         post_end((void *)post, m->data.result);
     }
@@ -85,12 +85,12 @@ static int socket_watch(CURL *, curl_socket_t fd, int what, void *data, void *kn
     struct https *h = data;
     struct watch *w = known;
     if (what == CURL_POLL_REMOVE) {
-        if (w != NULL) {
+        if (w != nullptr) {
             uv_close((uv_handle_t *)&w->poll, on_watch_closed);
         }
         return 0;
     }
-    if (w == NULL) {
+    if (w == nullptr) {
         w = mem_must(mem_zalloc(1, sizeof *w));
         CHECK(uv_poll_init_socket(h->timer.loop, &w->poll, fd) == 0);
         w->poll.data = h;
@@ -143,7 +143,7 @@ static size_t on_header(char *line, size_t size, size_t count, void *data)
         p->head.size = p->status != 0 ? p->head.size : 0;
     } else if (p->sent && p->status == 0) {
         size_t length = size * count;
-        while (length > 0 && strchr("\r\n\t ", line[length - 1]) != NULL) {
+        while (length > 0 && strchr("\r\n\t ", line[length - 1]) != nullptr) {
             length--;
         }
         return status_is_ok(buffer_printf(&p->head, "%.*s%c", (int)length, line, 0)) ? size * count
@@ -172,7 +172,7 @@ void https_connection_configure(void *c, const char *ca)
     (void)curl_lib.easy_setopt(c, CURLOPT_TCP_KEEPINTVL, (long)KEEPALIVE_S);
     (void)curl_lib.easy_setopt(c, CURLOPT_UPLOAD_BUFFERSIZE, (long)BUFFER_BYTES);
     /* With a directory beside the file of CAs, libcurl reads that file for each connection. */
-    (void)curl_lib.easy_setopt(c, CURLOPT_CAPATH, NULL);
+    (void)curl_lib.easy_setopt(c, CURLOPT_CAPATH, nullptr);
     if (ca[0] != '\0') {
         (void)curl_lib.easy_setopt(c, CURLOPT_CAINFO, ca);
     }
@@ -183,17 +183,17 @@ void *https_route_configure(void *c, const char *url, const char *path,
 {
     const bool is_other = route->address[0] != '\0';
     struct buffer whole = {};
-    struct curl_slist *connect_to = NULL;
+    struct curl_slist *connect_to = nullptr;
     const struct status s = is_other && route->has_own_name
                                 ? buffer_printf(&whole, "https://%s%s%c", route->address, path, 0)
                                 : buffer_printf(&whole, "%s%s%c", url, path, 0);
-    (void)mem_must(status_is_ok(s) ? &whole : NULL);
+    (void)mem_must(status_is_ok(s) ? &whole : nullptr);
     (void)curl_lib.easy_setopt(c, CURLOPT_URL, (const char *)whole.data);
     buffer_close(&whole);
     if (is_other && !route->has_own_name) {
         char rule[sizeof route->address + 2];
         (void)snprintf(rule, sizeof rule, "::%s", route->address);
-        connect_to = mem_must(curl_lib.slist_append(NULL, rule));
+        connect_to = mem_must(curl_lib.slist_append(nullptr, rule));
         (void)curl_lib.easy_setopt(c, CURLOPT_CONNECT_TO, connect_to);
     }
     if (route->connect_ms != 0) {
@@ -231,7 +231,7 @@ void https_post_start(struct https *h, struct https_post *p, const char *path)
     (void)curl_lib.easy_setopt(c, CURLOPT_HEADERDATA, (void *)p);
     (void)curl_lib.easy_setopt(c, CURLOPT_WRITEFUNCTION, on_body);
     (void)curl_lib.easy_setopt(c, CURLOPT_WRITEDATA, (void *)p);
-    (void)mem_must(curl_lib.multi_add_handle(h->multi, c) == CURLM_OK ? c : NULL);
+    (void)mem_must(curl_lib.multi_add_handle(h->multi, c) == CURLM_OK ? c : nullptr);
 }
 
 const char *https_post_header(const struct https_post *p, const char *name)
@@ -256,13 +256,13 @@ uint64_t https_post_progress(const struct https_post *p)
 
 void https_post_close(struct https *h, struct https_post *p)
 {
-    if (p->easy != NULL) {
+    if (p->easy != nullptr) {
         (void)curl_lib.multi_remove_handle(h->multi, p->easy);
         curl_lib.easy_cleanup(p->easy);
         curl_lib.slist_free_all(p->connect_to);
-        p->easy = p->connect_to = NULL;
+        p->easy = p->connect_to = nullptr;
     }
-    if (p->once && p->body.data != NULL) { /* It may hold a secret. */
+    if (p->once && p->body.data != nullptr) { /* It may hold a secret. */
         mem_wipe(p->body.data, p->body.size);
     }
     buffer_close(&p->body);
@@ -284,8 +284,8 @@ static void get_run(const char *url, const char *ca, struct https_post *p)
 {
     long status = 0;
     CURL *c = mem_must(curl_lib.easy_init());
-    https_connection_configure(c, ca == NULL ? "" : ca);
-    if (ca == NULL) {
+    https_connection_configure(c, ca == nullptr ? "" : ca);
+    if (ca == nullptr) {
         (void)curl_lib.easy_setopt(c, CURLOPT_SSL_VERIFYPEER, 0L);
         (void)curl_lib.easy_setopt(c, CURLOPT_SSL_VERIFYHOST, 0L);
     }
@@ -335,7 +335,7 @@ struct status https_open(struct https **out, uv_loop_t *loop, const struct https
     struct https *h = mem_must(mem_zalloc(1, sizeof *h));
     char header[128];
     (void)snprintf(header, sizeof header, "Content-Type: %s", type);
-    h->headers = mem_must(curl_lib.slist_append(NULL, header));
+    h->headers = mem_must(curl_lib.slist_append(nullptr, header));
     h->url = mem_must(mem_strdup(target->url));
     h->token = mem_must(mem_strdup(target->token));
     h->ca = mem_must(mem_strdup(target->ca));

@@ -39,7 +39,7 @@ static bool address_is_valid(const char *text)
     const char *port = host + size + strlen(separator);
     const size_t digits = strspn(port, DIGITS);
     return digits > 0 && digits <= PORT_DIGITS_MAX && port[digits] == '\0' && port[0] != '0' &&
-           strtoul(port, NULL, 10) <= UINT16_MAX;
+           strtoul(port, nullptr, 10) <= UINT16_MAX;
 }
 
 static bool address_is_loopback(const struct gateway_address *a)
@@ -54,7 +54,7 @@ static struct gateway_address address_of_url(const char *url)
     struct gateway_address a;
     const char *authority = url + strlen(SCHEME);
     const char *colon = strrchr(authority, ':');
-    const bool has_port = colon != NULL && strchr(colon, ']') == NULL;
+    const bool has_port = colon != nullptr && strchr(colon, ']') == nullptr;
     (void)snprintf(a.text, sizeof a.text, "%s%s", authority, has_port ? "" : ":443");
     for (char *at = a.text; *at != '\0'; at++) {
         *at = (char)tolower((unsigned char)*at);
@@ -146,13 +146,13 @@ static bool words_take(struct known_gateways *k, const char *words)
 static const char *text_of(const json_t *object, const char *key)
 {
     const char *text = json_string_value(json_object_get(object, key));
-    return text != NULL ? text : "";
+    return text != nullptr ? text : "";
 }
 
 void known_gateways_parse(struct known_gateways *k, struct bytes text, int64_t now_s)
 {
     json_auto_t *saved =
-        text.size > 0 ? json_loadb((const char *)text.data, text.size, 0, NULL) : NULL;
+        text.size > 0 ? json_loadb((const char *)text.data, text.size, 0, nullptr) : nullptr;
     if (k->url[0] == '\0' || strcmp(text_of(saved, "url"), k->url) != 0) {
         return;
     }
@@ -170,7 +170,7 @@ static void directories_make(const char *path)
 {
     char directory[PATH_MAX];
     (void)snprintf(directory, sizeof directory, "%s", path);
-    for (char *at = strchr(directory + 1, '/'); at != NULL; at = strchr(at + 1, '/')) {
+    for (char *at = strchr(directory + 1, '/'); at != nullptr; at = strchr(at + 1, '/')) {
         *at = '\0';
         (void)mkdir(directory, 0700);
         *at = '/';
@@ -193,9 +193,9 @@ static void file_save(const struct known_gateways *k)
         json_pack("{sssssssI}", "url", k->url, "gateways", words, "preferred", k->preferred.text,
                   "preferred_until", (json_int_t)k->preferred_until_s);
     char *text = json_dumps(fields, JSON_PRESERVE_ORDER);
-    if (text != NULL) {
+    if (text != nullptr) {
         directories_make(k->path);
-        status_ignore(file_replace(k->path, 0600, bytes_of(text, strlen(text)), NULL));
+        status_ignore(file_replace(k->path, 0600, bytes_of(text, strlen(text)), nullptr));
     }
     free(text);
 }
@@ -205,7 +205,7 @@ static void path_find(struct known_gateways *k, const char *directory)
     const struct bytes url = bytes_of(k->url, strlen(k->url));
     struct digest digest;
     char name[DIGEST_STRING_BYTES];
-    if (directory == NULL || !status_is_ok(digest_of(&url, 1, &digest))) {
+    if (directory == nullptr || !status_is_ok(digest_of(&url, 1, &digest))) {
         return;
     }
     digest_format(&digest, name);
@@ -217,12 +217,12 @@ static void path_find(struct known_gateways *k, const char *directory)
 
 static bool has_only_cluster_cas(const char *path)
 {
-    char *pem = NULL;
-    AUTO_CERTS STACK_OF(X509) *cas = NULL;
-    if (path[0] == '\0' || !status_is_ok(pki_read(path, false, &pem, NULL))) {
+    char *pem = nullptr;
+    AUTO_CERTS STACK_OF(X509) *cas = nullptr;
+    if (path[0] == '\0' || !status_is_ok(pki_read(path, false, &pem, nullptr))) {
         return false;
     }
-    bool has_only = status_is_ok(x509_read_all("CA certificate", pem, &cas, NULL));
+    bool has_only = status_is_ok(x509_read_all("CA certificate", pem, &cas, nullptr));
     mem_free(pem);
     for (int i = 0; has_only && i < sk_X509_num(cas); i++) {
         char name[sizeof SIGN_CA_NAME + 1] = "";
@@ -237,7 +237,7 @@ void known_gateways_load(struct known_gateways *k, const struct https_target *ta
 {
     *k = (struct known_gateways){.count = 1};
     const char *url = target->url;
-    if (strncmp(url, SCHEME, strlen(SCHEME)) != 0 || strchr(url + strlen(SCHEME), '/') != NULL) {
+    if (strncmp(url, SCHEME, strlen(SCHEME)) != 0 || strchr(url + strlen(SCHEME), '/') != nullptr) {
         return;
     }
     (void)snprintf(k->url, sizeof k->url, "%s", url);
@@ -247,7 +247,7 @@ void known_gateways_load(struct known_gateways *k, const struct https_target *ta
     struct buffer text = {};
     AUTO_CLOSE int fd = open(k->path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (fd >= 0 && file_read_all(fd, FILE_BYTES_MAX, &text)) {
-        known_gateways_parse(k, bytes_of(text.data, text.size), (int64_t)time(NULL));
+        known_gateways_parse(k, bytes_of(text.data, text.size), (int64_t)time(nullptr));
     }
     buffer_close(&text);
 }
@@ -315,7 +315,7 @@ void known_gateways_prefer(struct known_gateways *k, const struct https_route *r
     put_first(k, index);
     if (strcmp(address, k->preferred.text) != 0) {
         k->preferred = k->order[0];
-        k->preferred_until_s = (int64_t)time(NULL) + KNOWN_GATEWAYS_PREFERENCE_S;
+        k->preferred_until_s = (int64_t)time(nullptr) + KNOWN_GATEWAYS_PREFERENCE_S;
         file_save(k);
     }
 }

@@ -47,7 +47,7 @@ static void hello_check(struct message_hub *h, size_t peer, const struct hello *
         return;
     }
     link_close(h->peers[peer].link, true, msg.text);
-    h->peers[peer].link = NULL;
+    h->peers[peer].link = nullptr;
     if (hello->version_max < VERSION_OLDEST) {
         char build[BUILD_VERSION_BYTES];
         build_version_copy(build, hello->build);
@@ -71,7 +71,7 @@ static void on_message(void *data, struct link *l, struct bytes payload)
         link_close(l, false, msg.text);
     } else if (m.type == MESSAGE_HELLO) {
         hello_check(h, link_tag(l), &m.hello);
-    } else if (h->on_message != NULL) {
+    } else if (h->on_message != nullptr) {
         h->on_message(h->data, link_tag(l), &m);
     }
 }
@@ -80,7 +80,7 @@ static void on_close(void *data, struct link *l, struct status why, const char *
 {
     struct message_hub *h = data;
     if (h->peers[link_tag(l)].link == l) {
-        h->peers[link_tag(l)].link = NULL;
+        h->peers[link_tag(l)].link = nullptr;
         h->on_down(h->data, link_tag(l), HUB_CLOSED, why, reason);
     }
 }
@@ -89,7 +89,7 @@ static void on_dial_failed(void *data, const char *address, struct status why, c
 {
     struct message_hub *h = data;
     for (size_t i = 0; i < CLIENT_ADDRESSES_MAX; i++) {
-        if (h->peers[i].address != NULL && strcmp(h->peers[i].address, address) == 0) {
+        if (h->peers[i].address != nullptr && strcmp(h->peers[i].address, address) == 0) {
             h->on_down(h->data, i, HUB_DIAL_FAILED, why, reason);
         }
     }
@@ -101,7 +101,7 @@ struct status message_hub_dial(struct message_hub *h, size_t peer, const char *a
     CHECK(peer < CLIENT_ADDRESSES_MAX);
     const struct identity expect = {.cluster = link_hub_own(h->links)->cluster,
                                     .role = ROLE_SCHEDULER};
-    if (h->peers[peer].address != NULL) {
+    if (h->peers[peer].address != nullptr) {
         link_hub_undial(h->links, h->peers[peer].address, peer);
     }
     h->peers[peer].address = address;
@@ -122,16 +122,16 @@ struct status message_hub_open(struct message_hub *h, const struct tls_identity 
 static void on_links_closed(void *data)
 {
     struct message_hub *h = data;
-    h->links = NULL;
+    h->links = nullptr;
 }
 
 void message_hub_close(struct message_hub *h)
 {
     memset(h->peers, 0, sizeof h->peers); /* The remaining events then match no peer. */
-    if (h->links != NULL) {
+    if (h->links != nullptr) {
         link_hub_close(h->links, on_links_closed, h);
     }
-    while (h->links != NULL) {
+    while (h->links != nullptr) {
         (void)uv_run(h->loop, UV_RUN_ONCE);
     }
     buffer_close(&h->encoded);

@@ -98,7 +98,7 @@ static struct status tunnel_connect(struct tunnel *t, struct errmsg *msg)
                        by_address ? "" : parts.path, by_address ? route.address : parts.authority);
         code = curl_lib.easy_send(t->easy, t->up.data, strlen(t->up.data), &count);
     }
-    for (size_t size = 0; code == CURLE_OK && strstr(head, "\r\n\r\n") == NULL; size += count) {
+    for (size_t size = 0; code == CURLE_OK && strstr(head, "\r\n\r\n") == nullptr; size += count) {
         count = 0;
         code = curl_lib.easy_recv(t->easy, head + size, sizeof head - 1 - size, &count);
         if (code == CURLE_AGAIN) {
@@ -162,7 +162,7 @@ static void *tunnel_run(void *data)
         }
     }
     tunnel_free(t);
-    return NULL;
+    return nullptr;
 }
 
 struct status port_forward_open(const struct https_target *target, uint16_t *port, int *fd,
@@ -193,15 +193,16 @@ struct status port_forward_open(const struct https_target *target, uint16_t *por
 void port_forward_serve(const struct https_target *target, int fd)
 {
     for (;;) {
-        const int local =
-            tunnels < CONNECTIONS_MAX ? accept4(fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC) : -1;
+        const int local = tunnels < CONNECTIONS_MAX
+                              ? accept4(fd, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC)
+                              : -1;
         if (local < 0) {
-            (void)poll(NULL, 0, PAUSE_MS);
+            (void)poll(nullptr, 0, PAUSE_MS);
             continue;
         }
         pthread_t thread;
         struct tunnel *t = tunnel_new(target, local);
-        if (pthread_create(&thread, NULL, tunnel_run, t) == 0) {
+        if (pthread_create(&thread, nullptr, tunnel_run, t) == 0) {
             (void)pthread_detach(thread);
         } else {
             tunnel_free(t);

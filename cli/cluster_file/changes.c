@@ -16,12 +16,12 @@ static const struct {
 } verbs[ENTRY_KINDS] = {
     [ENTRY_ROLE] = {"create", "create", "delete", true},
     [ENTRY_NAMESPACE] = {"create", "set", "delete", false},
-    [ENTRY_SSO] = {"set", "set", NULL, false},
-    [ENTRY_BINDING] = {"grant", NULL, "revoke", false},
+    [ENTRY_SSO] = {"set", "set", nullptr, false},
+    [ENTRY_BINDING] = {"grant", nullptr, "revoke", false},
     [ENTRY_SETTING] = {"set", "set", "set", false},
     [ENTRY_DOMAIN] = {"add", "add", "remove", true},
     [ENTRY_POOL] = {"set", "set", "delete", false},
-    [ENTRY_BACKUP] = {"schedule", "schedule", NULL, false},
+    [ENTRY_BACKUP] = {"schedule", "schedule", nullptr, false},
     [ENTRY_WEBHOOK] = {"set", "set", "remove", true},
 };
 
@@ -49,7 +49,8 @@ struct draft {
 static size_t fields_count(const struct entry *e)
 {
     size_t count = 0;
-    for (const struct entry_field *f = e != NULL ? e->fields : NULL; f != NULL; f = f->next) {
+    for (const struct entry_field *f = e != nullptr ? e->fields : nullptr; f != nullptr;
+         f = f->next) {
         count++;
     }
     return count;
@@ -74,7 +75,7 @@ static void option_add(struct changes *c, struct draft *d, const struct field_ro
                        const char *given, bool is_flag)
 {
     char *option = TEXT(c, "--%.*s", (int)strlen(row->key) - (row->type == FIELD_PAIRS), row->key);
-    for (char *at = strchr(option, '_'); at != NULL; at = strchr(at, '_')) {
+    for (char *at = strchr(option, '_'); at != nullptr; at = strchr(at, '_')) {
         *at = '-';
     }
     if (!is_flag || strcmp(given, "yes") == 0) {
@@ -89,7 +90,7 @@ static void field_add(struct changes *c, struct draft *d, const struct entry *e,
 {
     const bool is_argument = e->kind == ENTRY_SETTING || strcmp(f->key, "to") == 0;
     const bool creates = e->kind == ENTRY_NAMESPACE && strcmp(d->words[1], verbs[e->kind].add) == 0;
-    if (!is_argument && f->given != NULL) {
+    if (!is_argument && f->given != nullptr) {
         option_add(c, d, f->row, f->given, f->row->type == FIELD_FLAG || creates);
     }
 }
@@ -101,10 +102,10 @@ static void arguments_add(struct changes *c, struct draft *d, const struct entry
     }
     d->words[d->count++] = "--";
     if (e->kind == ENTRY_BINDING) {
-        d->words[d->count++] =
-            strchr(e->node->text, '@') != NULL && strncmp(e->user, "group.", strlen("group.")) != 0
-                ? e->node->text
-                : e->user;
+        d->words[d->count++] = strchr(e->node->text, '@') != nullptr &&
+                                       strncmp(e->user, "group.", strlen("group.")) != 0
+                                   ? e->node->text
+                                   : e->user;
         d->words[d->count++] = e->role;
     } else if (e->kind != ENTRY_SSO) {
         d->words[d->count++] = e->kind == ENTRY_BACKUP ? entry_field(e, "to")->given : e->name;
@@ -120,17 +121,18 @@ static void detail_add(struct changes *c, struct draft *d, const char *key, cons
     const bool named = strcmp(key, "value") != 0;
     d->detail =
         TEXT(c, "%s%s%s%s%s%s%s", d->detail, d->detail[0] != '\0' ? ", " : "", named ? key : "",
-             named ? " " : "", from != NULL ? from : "", from != NULL ? " -> " : "", to);
+             named ? " " : "", from != nullptr ? from : "", from != nullptr ? " -> " : "", to);
 }
 
 /* ---- Entries of the file ---- */
 
 static bool field_differs(const struct entry_field *wanted, const struct entry_field *has)
 {
-    if (has != NULL && (has->value == NULL || (wanted->given == NULL && has->value[0] != '\0'))) {
+    if (has != nullptr &&
+        (has->value == nullptr || (wanted->given == nullptr && has->value[0] != '\0'))) {
         return false;
     }
-    return has == NULL || strcmp(wanted->value, has->value) != 0;
+    return has == nullptr || strcmp(wanted->value, has->value) != 0;
 }
 
 static struct status file_missing(const struct changes *c, const struct yamlnode *n,
@@ -152,9 +154,9 @@ static bool is_bucket(const struct entry *e)
 static struct status rest_add(struct changes *c, struct draft *d, const struct entry *wanted,
                               const struct entry *live, struct errmsg *msg)
 {
-    for (const struct entry_field *has = live->fields; has != NULL; has = has->next) {
+    for (const struct entry_field *has = live->fields; has != nullptr; has = has->next) {
         const struct entry_field *own = entry_field(wanted, has->key);
-        if (has->given == NULL || (own != NULL && own->given != NULL)) {
+        if (has->given == nullptr || (own != nullptr && own->given != nullptr)) {
             continue;
         }
         if (has->row->type == FIELD_FILE) {
@@ -169,9 +171,10 @@ static struct status rest_add(struct changes *c, struct draft *d, const struct e
 static void pairs_prune(struct changes *c, struct draft *d, const struct entry *wanted,
                         const struct entry *live)
 {
-    for (const struct entry_field *has = live->fields; has != NULL; has = has->next) {
-        if (has->row->type != FIELD_PAIRS || yamlnode_child(wanted->node, has->row->key) == NULL ||
-            entry_field(wanted, has->key) != NULL) {
+    for (const struct entry_field *has = live->fields; has != nullptr; has = has->next) {
+        if (has->row->type != FIELD_PAIRS ||
+            yamlnode_child(wanted->node, has->row->key) == nullptr ||
+            entry_field(wanted, has->key) != nullptr) {
             continue;
         }
         if (c->prune) {
@@ -187,7 +190,7 @@ static void pairs_prune(struct changes *c, struct draft *d, const struct entry *
 /* The leader does not say whether it has this content, so the file is sent at each run. */
 static void resend_add(struct changes *c, const struct entry *e, const struct entry_field *f)
 {
-    struct draft d = draft_of(c, e, verbs[e->kind].change, NULL);
+    struct draft d = draft_of(c, e, verbs[e->kind].change, nullptr);
     struct change *row =
         changes_note(c, "keep", entry_kind_name(e->kind), e->name,
                      TEXT(c,
@@ -195,7 +198,7 @@ static void resend_add(struct changes *c, const struct entry *e, const struct en
                                                : "%s is stored; the leader cannot compare it",
                           f->key));
     field_add(c, &d, e, f);
-    row->words = e->kind == ENTRY_SSO ? d.words : NULL;
+    row->words = e->kind == ENTRY_SSO ? d.words : nullptr;
     row->differs = false;
 }
 
@@ -203,19 +206,19 @@ static struct status wanted_compare(struct changes *c, const struct entry *wante
                                     const struct entry *live, struct errmsg *msg)
 {
     struct draft d = draft_of(
-        c, wanted, live == NULL ? verbs[wanted->kind].add : verbs[wanted->kind].change, live);
-    for (const struct entry_field *f = wanted->fields; f != NULL; f = f->next) {
+        c, wanted, live == nullptr ? verbs[wanted->kind].add : verbs[wanted->kind].change, live);
+    for (const struct entry_field *f = wanted->fields; f != nullptr; f = f->next) {
         const struct entry_field *has = entry_field(live, f->key);
         const bool differs = field_differs(f, has);
         if (differs) {
-            TRY(f->given == NULL ? file_missing(c, f->node, f->key, msg) : status_ok());
+            TRY(f->given == nullptr ? file_missing(c, f->node, f->key, msg) : status_ok());
             detail_add(c, &d, f->key,
-                       has == NULL             ? NULL
+                       has == nullptr          ? nullptr
                        : has->value[0] != '\0' ? has->value
                                                : "none",
                        f->row->type == FIELD_AMOUNT ? f->given : f->value);
         }
-        if (!differs && live != NULL && f->row->type == FIELD_FILE && f->given != NULL &&
+        if (!differs && live != nullptr && f->row->type == FIELD_FILE && f->given != nullptr &&
             wanted->kind != ENTRY_DOMAIN && wanted->kind != ENTRY_WEBHOOK &&
             strcmp(f->value, FIELD_STORED) == 0) {
             resend_add(c, wanted, f);
@@ -226,19 +229,19 @@ static struct status wanted_compare(struct changes *c, const struct entry *wante
             field_add(c, &d, wanted, f);
         }
     }
-    if (live != NULL) {
+    if (live != nullptr) {
         pairs_prune(c, &d, wanted, live);
     }
-    if (live != NULL && d.detail[0] == '\0') {
+    if (live != nullptr && d.detail[0] == '\0') {
         return status_ok();
     }
-    TRY(live != NULL && verbs[wanted->kind].replaces ? rest_add(c, &d, wanted, live, msg)
-                                                     : status_ok());
-    if (wanted->kind == ENTRY_POOL && live == NULL && d.count == 2) {
+    TRY(live != nullptr && verbs[wanted->kind].replaces ? rest_add(c, &d, wanted, live, msg)
+                                                        : status_ok());
+    if (wanted->kind == ENTRY_POOL && live == nullptr && d.count == 2) {
         d.words[d.count++] = "--external";
     }
     arguments_add(c, &d, wanted);
-    struct change *row = changes_note(c, live == NULL ? "add" : "change",
+    struct change *row = changes_note(c, live == nullptr ? "add" : "change",
                                       entry_kind_name(wanted->kind), wanted->name, d.detail);
     row->words = d.words;
     row->entry = wanted;
@@ -248,27 +251,27 @@ static struct status wanted_compare(struct changes *c, const struct entry *wante
 static bool exists(const struct changes *c, const struct entries *live, enum entry_kind kind,
                    const char *name)
 {
-    return entries_find(&c->file->entries, kind, name) != NULL ||
-           entries_find(live, kind, name) != NULL;
+    return entries_find(&c->file->entries, kind, name) != nullptr ||
+           entries_find(live, kind, name) != nullptr;
 }
 
 static bool is_built_in(const char *role)
 {
     size_t i = 0;
-    while (access_role_built_in(i) != NULL && strcmp(access_role_built_in(i)->name, role) != 0) {
+    while (access_role_built_in(i) != nullptr && strcmp(access_role_built_in(i)->name, role) != 0) {
         i++;
     }
-    return access_role_built_in(i) != NULL;
+    return access_role_built_in(i) != nullptr;
 }
 
 static bool lacks_credentials(const struct entry *e, const struct entry *has)
 {
     const struct entry_field *role = entry_field(e, "instance_role"),
                              *keys = entry_field(has, "credentials");
-    if (entry_field(e, "credentials") != NULL || (keys != NULL && keys->given != NULL)) {
+    if (entry_field(e, "credentials") != nullptr || (keys != nullptr && keys->given != nullptr)) {
         return false;
     }
-    return role != NULL ? strcmp(role->value, "yes") != 0 : has == NULL || !is_bucket(has);
+    return role != nullptr ? strcmp(role->value, "yes") != 0 : has == nullptr || !is_bucket(has);
 }
 
 /* What the leader would refuse, given what the cluster has. */
@@ -277,11 +280,11 @@ static const char *conflict_of(const struct changes *c, const struct entry *e,
 {
     const struct entry *has = entries_find(live, e->kind, e->name);
     const struct entry_field *in = entry_field(e, "in"), *external = entry_field(e, "external");
-    if (e->kind == ENTRY_DOMAIN && has != NULL && in != NULL &&
+    if (e->kind == ENTRY_DOMAIN && has != nullptr && in != nullptr &&
         field_differs(in, entry_field(has, "in"))) {
         return "belongs to another namespace; remove the domain first";
     }
-    if (e->kind == ENTRY_POOL && has != NULL && external != NULL &&
+    if (e->kind == ENTRY_POOL && has != nullptr && external != nullptr &&
         strcmp(external->value, "no") == 0 &&
         field_differs(external, entry_field(has, "external")) &&
         strcmp(entry_field(has, "max")->value, "none") != 0) {
@@ -290,19 +293,19 @@ static const char *conflict_of(const struct changes *c, const struct entry *e,
     if (e->kind == ENTRY_BACKUP && is_bucket(e) && lacks_credentials(e, has)) {
         return "a bucket needs the key credentials or instance_role";
     }
-    return e->kind == ENTRY_BINDING && has == NULL && strchr(e->node->text, '@') != NULL &&
+    return e->kind == ENTRY_BINDING && has == nullptr && strchr(e->node->text, '@') != nullptr &&
                    strncmp(e->user, "group.", strlen("group.")) != 0 &&
                    !exists(c, live, ENTRY_SSO, "")
                ? "an email address needs single sign-on"
-               : NULL;
+               : nullptr;
 }
 
 static struct status references_check(const struct changes *c, const struct entries *live,
                                       const struct entry *e, struct errmsg *msg)
 {
-    const struct entry_field *in = e->kind == ENTRY_DOMAIN ? entry_field(e, "in") : NULL;
+    const struct entry_field *in = e->kind == ENTRY_DOMAIN ? entry_field(e, "in") : nullptr;
     const char *conflict = conflict_of(c, e, live);
-    if (conflict != NULL) {
+    if (conflict != nullptr) {
         return yamldoc_fail_node(c->file->doc, e->node, STATUS_INVALID, msg, "%s", conflict);
     }
     if (e->kind == ENTRY_BINDING && !is_built_in(e->role) &&
@@ -311,10 +314,10 @@ static struct status references_check(const struct changes *c, const struct entr
                                  "no role is named %s; see skep role list", e->role);
     }
     if (e->kind == ENTRY_ROLE && is_built_in(e->name) &&
-        entries_find(live, ENTRY_ROLE, e->name) == NULL) {
+        entries_find(live, ENTRY_ROLE, e->name) == nullptr) {
         return yamldoc_fail_node(c->file->doc, e->node, STATUS_INVALID, msg, "is a built-in role");
     }
-    return in == NULL || exists(c, live, ENTRY_NAMESPACE, in->value)
+    return in == nullptr || exists(c, live, ENTRY_NAMESPACE, in->value)
                ? status_ok()
                : yamldoc_fail_node(c->file->doc, in->node, STATUS_INVALID, msg,
                                    "no namespace is named %s", in->value);
@@ -326,13 +329,14 @@ static struct status references_check(const struct changes *c, const struct entr
 static const char *role_stays(const struct changes *c, const struct entries *live,
                               const struct entry *role)
 {
-    for (const struct entry *b = live->of_kind[ENTRY_BINDING]; b != NULL; b = b->next) {
+    for (const struct entry *b = live->of_kind[ENTRY_BINDING]; b != nullptr; b = b->next) {
         if (strcmp(b->role, role->name) == 0 &&
-            (b->stays != NULL || !cluster_file_covers(c->file, b))) {
+            (b->stays != nullptr || !cluster_file_covers(c->file, b))) {
             return "it is bound";
         }
     }
-    for (const struct entry *b = c->file->entries.of_kind[ENTRY_BINDING]; b != NULL; b = b->next) {
+    for (const struct entry *b = c->file->entries.of_kind[ENTRY_BINDING]; b != nullptr;
+         b = b->next) {
         if (strcmp(b->role, role->name) == 0) {
             return "it is bound";
         }
@@ -343,28 +347,28 @@ static const char *role_stays(const struct changes *c, const struct entries *liv
 static void surplus_add(struct changes *c, const struct entries *live, const struct entry *e)
 {
     const char *stays = e->kind == ENTRY_ROLE ? role_stays(c, live, e) : e->stays;
-    if (stays == NULL && !cluster_file_covers(c->file, e)) {
+    if (stays == nullptr && !cluster_file_covers(c->file, e)) {
         stays = "the file has no section for it";
     }
-    const char *target = e->kind != ENTRY_BINDING ? e->name : e->id != NULL ? e->id : "BINDING";
-    struct draft d = draft_of(c, e, verbs[e->kind].remove, NULL);
+    const char *target = e->kind != ENTRY_BINDING ? e->name : e->id != nullptr ? e->id : "BINDING";
+    struct draft d = draft_of(c, e, verbs[e->kind].remove, nullptr);
     if (e->kind == ENTRY_DOMAIN || e->kind == ENTRY_POOL || e->kind == ENTRY_WEBHOOK) {
         d.words[d.count++] = "--yes";
     }
     d.words[d.count++] = TEXT(c, "%s", target);
-    d.words[d.count] = e->kind == ENTRY_SETTING ? "" : NULL;
-    const bool removes = c->prune && stays == NULL;
-    const bool is_token = e->is_unlisted && e->id == NULL;
+    d.words[d.count] = e->kind == ENTRY_SETTING ? "" : nullptr;
+    const bool removes = c->prune && stays == nullptr;
+    const bool is_token = e->is_unlisted && e->id == nullptr;
     const char *detail =
-        stays == NULL ? removes ? "not in the file" : "not in the file; --prune removes it"
-        : is_token    ? TEXT(c, "not in the file, but %s; see skep token list", stays)
-                      : TEXT(c, "not in the file, but %s; see skep %s %s %s%s", stays, d.words[0],
-                             d.words[1], target, e->kind == ENTRY_SETTING ? " ''" : "");
+        stays == nullptr ? removes ? "not in the file" : "not in the file; --prune removes it"
+        : is_token ? TEXT(c, "not in the file, but %s; see skep token list", stays)
+                   : TEXT(c, "not in the file, but %s; see skep %s %s %s%s", stays, d.words[0],
+                          d.words[1], target, e->kind == ENTRY_SETTING ? " ''" : "");
     struct change *row =
         changes_note(c, removes ? "remove" : "keep", entry_kind_name(e->kind), e->name, detail);
-    row->words = removes ? d.words : NULL;
+    row->words = removes ? d.words : nullptr;
     if (e->kind == ENTRY_BINDING) {
-        row->differs = stays == NULL || (c->prune && !e->is_expected);
+        row->differs = stays == nullptr || (c->prune && !e->is_expected);
     }
 }
 
@@ -383,7 +387,7 @@ static void unseen_note(struct changes *c, const struct live_entries *live, cons
     if (!live_entries_sees_access(live, scope)) {
         changes_note(c, "keep", entry_kind_name(ENTRY_BINDING), TEXT(c, "everyone in %s", scope),
                      "not compared, because you lack the permission access.read there")
-            ->differs = c->prune || yamlnode_child(parent, "access") != NULL;
+            ->differs = c->prune || yamlnode_child(parent, "access") != nullptr;
     }
 }
 
@@ -398,8 +402,8 @@ static const struct entry *counterpart(const struct changes *c, const struct ent
                                      "private"),
                                  *has = entry_field(entries_find(live, ENTRY_NAMESPACE, space.text),
                                                     "private");
-        if (wanted != NULL && strcmp(wanted->value, "yes") == 0 && field_differs(wanted, has)) {
-            return NULL;
+        if (wanted != nullptr && strcmp(wanted->value, "yes") == 0 && field_differs(wanted, has)) {
+            return nullptr;
         }
     }
     return entries_find(live, e->kind, e->name);
@@ -409,7 +413,7 @@ struct status changes_find(struct changes *c, const struct live_entries *live, s
 {
     const struct entries *has = &live->entries;
     for (enum entry_kind kind = 0; kind < ENTRY_KINDS; kind++) {
-        for (const struct entry *e = c->file->entries.of_kind[kind]; e != NULL; e = e->next) {
+        for (const struct entry *e = c->file->entries.of_kind[kind]; e != nullptr; e = e->next) {
             TRY(references_check(c, has, e, msg));
             const bool is_repeated =
                 kind == ENTRY_BINDING && entries_find(&c->file->entries, kind, e->name) != e;
@@ -417,20 +421,20 @@ struct status changes_find(struct changes *c, const struct live_entries *live, s
         }
     }
     for (enum entry_kind kind = ENTRY_KINDS; kind-- > 0;) {
-        for (const struct entry *e = has->of_kind[kind]; e != NULL && verbs[kind].remove != NULL;
-             e = e->next) {
+        for (const struct entry *e = has->of_kind[kind];
+             e != nullptr && verbs[kind].remove != nullptr; e = e->next) {
             const bool is_default =
                 kind == ENTRY_NAMESPACE && strcmp(e->name, NAMESPACE_DEFAULT) == 0;
             if (!is_default && is_compared(c, live, e) &&
-                entries_find(&c->file->entries, kind, e->name) == NULL) {
+                entries_find(&c->file->entries, kind, e->name) == nullptr) {
                 surplus_add(c, has, e);
             }
         }
     }
-    if (yamlnode_child(c->file->doc->root, "access") != NULL) {
+    if (yamlnode_child(c->file->doc->root, "access") != nullptr) {
         unseen_note(c, live, access_cluster.text, c->file->doc->root);
     }
-    for (const struct entry *e = c->file->entries.of_kind[ENTRY_NAMESPACE]; e != NULL;
+    for (const struct entry *e = c->file->entries.of_kind[ENTRY_NAMESPACE]; e != nullptr;
          e = e->next) {
         unseen_note(c, live, e->name, e->node);
     }
@@ -452,28 +456,28 @@ static struct status command_run(struct cluster_view *v, const char *const *word
 static bool has_created(const struct changes *c, const char *space)
 {
     const struct change *row = c->list;
-    while (row != NULL && !(row->entry != NULL && row->entry->kind == ENTRY_NAMESPACE &&
-                            strcmp(row->action, "add") == 0 && strcmp(row->name, space) == 0)) {
+    while (row != nullptr && !(row->entry != nullptr && row->entry->kind == ENTRY_NAMESPACE &&
+                               strcmp(row->action, "add") == 0 && strcmp(row->name, space) == 0)) {
         row = row->next;
     }
-    return row != NULL;
+    return row != nullptr;
 }
 
 /* Creating a namespace makes the caller its owner. */
 static bool is_implied(const struct changes *c, const struct entry *e, const char *caller)
 {
-    return e != NULL && e->kind == ENTRY_BINDING && strcmp(e->user, caller) == 0 &&
+    return e != nullptr && e->kind == ENTRY_BINDING && strcmp(e->user, caller) == 0 &&
            strcmp(e->role, "owner") == 0 && has_created(c, e->scope);
 }
 
 static bool names_owner(const struct changes *c, const char *space, const char *user)
 {
     const struct entry *e = c->file->entries.of_kind[ENTRY_BINDING];
-    while (e != NULL && (strcmp(e->scope, space) != 0 || strcmp(e->role, "owner") != 0 ||
-                         (user != NULL && strcmp(e->user, user) != 0))) {
+    while (e != nullptr && (strcmp(e->scope, space) != 0 || strcmp(e->role, "owner") != 0 ||
+                            (user != nullptr && strcmp(e->user, user) != 0))) {
         e = e->next;
     }
-    return e != NULL;
+    return e != nullptr;
 }
 
 /* The caller needs that ownership to set a private namespace up, and must not keep it if the file
@@ -482,17 +486,17 @@ static struct status ownerships_end(struct changes *c, struct cluster_view *v, c
                                     struct errmsg *msg)
 {
     struct records own = {.rows_count = 0};
-    TRY(c->file->entries.of_kind[ENTRY_NAMESPACE] != NULL
+    TRY(c->file->entries.of_kind[ENTRY_NAMESPACE] != nullptr
             ? live_entries_ask(&c->file->entries, v, "bindings", caller, &own, msg)
             : status_ok());
     for (const struct record *b = own.rows; b < own.rows + own.rows_count; b++) {
         const char *space = record_value(b, "scope");
         if (record_is(b, "user", caller) && record_is(b, "role", "owner") &&
-            has_created(c, space) && names_owner(c, space, NULL) &&
+            has_created(c, space) && names_owner(c, space, nullptr) &&
             !names_owner(c, space, caller)) {
             TRY(status_prefix(
                 msg,
-                command_run(v, (const char *[]){"access", "revoke", record_value(b, "id"), NULL},
+                command_run(v, (const char *[]){"access", "revoke", record_value(b, "id"), nullptr},
                             msg),
                 "end your ownership of %s", space));
         }
@@ -505,8 +509,8 @@ struct status changes_run(struct changes *c, struct cluster_view *v, struct errm
     struct records me;
     TRY(live_entries_ask(&c->file->entries, v, "whoami", "", &me, msg));
     const char *caller = me.rows_count > 0 ? record_value(me.rows, "user") : "";
-    for (const struct change *row = c->list; row != NULL; row = row->next) {
-        if (row->words == NULL || is_implied(c, row->entry, caller)) {
+    for (const struct change *row = c->list; row != nullptr; row = row->next) {
+        if (row->words == nullptr || is_implied(c, row->entry, caller)) {
             continue;
         }
         /* A user who may not change the entry can still apply the rest of the file. */
@@ -521,10 +525,10 @@ struct status changes_run(struct changes *c, struct cluster_view *v, struct errm
         const struct status s = command_run(v, row->words, msg);
         if (!status_is_ok(s)) {
             /* The next run does not know who has created a namespace. */
-            if (row->entry == NULL || row->entry->kind > ENTRY_BINDING) {
+            if (row->entry == nullptr || row->entry->kind > ENTRY_BINDING) {
                 status_ignore(ownerships_end(c, v, caller, &(struct errmsg){.text = ""}));
             }
-            return row->entry != NULL
+            return row->entry != nullptr
                        ? yamldoc_blame_node(c->file->doc, row->entry->node, s, msg)
                        : status_prefix(msg, s, "%s %s %s", row->action, row->kind, row->name);
         }
@@ -534,7 +538,7 @@ struct status changes_run(struct changes *c, struct cluster_view *v, struct errm
 
 int changes_print(const struct changes *c, bool json)
 {
-    static const char *const columns[] = {"action", "kind", "name", "detail", NULL};
+    static const char *const columns[] = {"action", "kind", "name", "detail", nullptr};
     struct arena *a = &c->file->entries.arena;
     struct records r = {.rows_count = 0};
     const struct change *row;

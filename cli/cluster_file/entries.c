@@ -39,7 +39,7 @@ const struct field_row field_rows[] = {
     {ENTRY_POOL, "options", .type = FIELD_PAIRS},
     {ENTRY_POOL, "cpu", FIELD_AMOUNT, "cpu_millis", UNIT_CPU, .of_size = true},
     {ENTRY_POOL, "memory", FIELD_AMOUNT, "memory_bytes", UNIT_BYTES, .of_size = true},
-    {ENTRY_POOL, "gpus", FIELD_AMOUNT, NULL, UNIT_COUNT, .of_size = true},
+    {ENTRY_POOL, "gpus", FIELD_AMOUNT, nullptr, UNIT_COUNT, .of_size = true},
     {ENTRY_POOL, "gpu_model", FIELD_TEXT, .of_size = true},
     {ENTRY_POOL, "gpu_memory", FIELD_AMOUNT, "gpu_memory_bytes", UNIT_BYTES, .of_size = true},
     {ENTRY_POOL, "gvisor", FIELD_SWITCH, .of_size = true},
@@ -60,7 +60,7 @@ const struct field_row field_rows[] = {
     {ENTRY_BACKUP, "region", .type = FIELD_TEXT},
     {ENTRY_WEBHOOK, "url_file", .type = FIELD_FILE},
     {ENTRY_WEBHOOK, "ca", .type = FIELD_FILE},
-    {.key = NULL},
+    {.key = nullptr},
 };
 
 const char *entry_kind_name(enum entry_kind kind)
@@ -73,7 +73,7 @@ const char *entry_kind_name(enum entry_kind kind)
 void entries_close(struct entries *all)
 {
     arena_close(&all->arena);
-    *all = (struct entries){.of_kind = {NULL}};
+    *all = (struct entries){.of_kind = {nullptr}};
 }
 
 char *entries_text(struct entries *all, const char *format, ...)
@@ -81,7 +81,7 @@ char *entries_text(struct entries *all, const char *format, ...)
     va_list args, again;
     va_start(args, format);
     va_copy(again, args);
-    const size_t size = (size_t)vsnprintf(NULL, 0, format, args) + 1;
+    const size_t size = (size_t)vsnprintf(nullptr, 0, format, args) + 1;
     char *text = mem_must(arena_alloc(&all->arena, size));
     (void)vsnprintf(text, size, format, again);
     va_end(again);
@@ -117,7 +117,7 @@ struct entry *entries_add_binding(struct entries *all, const char *user, const c
 struct entry *entries_find(const struct entries *all, enum entry_kind kind, const char *name)
 {
     struct entry *e = all->of_kind[kind];
-    while (e != NULL && strcmp(e->name, name) != 0) {
+    while (e != nullptr && strcmp(e->name, name) != 0) {
         e = e->next;
     }
     return e;
@@ -126,10 +126,10 @@ struct entry *entries_find(const struct entries *all, enum entry_kind kind, cons
 const struct field_row *field_row_find(enum entry_kind kind, const char *key)
 {
     const struct field_row *row = field_rows;
-    while (row->key != NULL && (row->kind != kind || strcmp(row->key, key) != 0)) {
+    while (row->key != nullptr && (row->kind != kind || strcmp(row->key, key) != 0)) {
         row++;
     }
-    return row->key != NULL ? row : NULL;
+    return row->key != nullptr ? row : nullptr;
 }
 
 struct entry_field *entry_put(struct entries *all, struct entry *e, const struct field_row *row,
@@ -143,8 +143,8 @@ struct entry_field *entry_put(struct entries *all, struct entry *e, const struct
 
 struct entry_field *entry_field(const struct entry *e, const char *key)
 {
-    struct entry_field *f = e != NULL ? e->fields : NULL;
-    while (f != NULL && strcmp(f->key, key) != 0) {
+    struct entry_field *f = e != nullptr ? e->fields : nullptr;
+    while (f != nullptr && strcmp(f->key, key) != 0) {
         f = f->next;
     }
     return f;

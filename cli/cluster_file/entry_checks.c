@@ -17,12 +17,12 @@
 static const char *given(const struct entry *e, const char *key)
 {
     const struct entry_field *field = entry_field(e, key);
-    return field != NULL ? field->given : NULL;
+    return field != nullptr ? field->given : nullptr;
 }
 
 static bool is_yes(const struct entry *e, const char *key)
 {
-    return given(e, key) != NULL && strcmp(given(e, key), "yes") == 0;
+    return given(e, key) != nullptr && strcmp(given(e, key), "yes") == 0;
 }
 
 static struct status role_check(struct cluster_file *f, struct entry *e, struct errmsg *msg)
@@ -31,7 +31,7 @@ static struct status role_check(struct cluster_file *f, struct entry *e, struct 
     uint32_t rights = 0;
     char text[ACCESS_RIGHTS_TEXT_BYTES];
     TRY(name_parse("role", e->name, strlen(e->name), &name, msg));
-    for (char *rest = entries_text(&f->entries, "%s", e->fields->given); rest != NULL;) {
+    for (char *rest = entries_text(&f->entries, "%s", e->fields->given); rest != nullptr;) {
         enum permission p = PERMISSION_COUNT_;
         TRY(permission_parse(strsep(&rest, ","), &p, msg));
         rights |= UINT32_C(1) << p;
@@ -56,11 +56,11 @@ static struct status namespace_check(struct cluster_file *, struct entry *e, str
 
 static struct status sso_check(struct cluster_file *, struct entry *e, struct errmsg *msg)
 {
-    struct sso_options options = {{NULL}};
-    struct status s = given(e, "issuer") != NULL && given(e, "client") != NULL
+    struct sso_options options = {{nullptr}};
+    struct status s = given(e, "issuer") != nullptr && given(e, "client") != nullptr
                           ? status_ok()
                           : status_fail(msg, STATUS_INVALID, "needs issuer and client");
-    for (const struct entry_field *field = e->fields; field != NULL && status_is_ok(s);
+    for (const struct entry_field *field = e->fields; field != nullptr && status_is_ok(s);
          field = field->next) {
         s = field->row->type == FIELD_FILE
                 ? s
@@ -96,7 +96,7 @@ static struct status setting_take(struct cluster_file *f, struct entry *e, struc
     }
     struct name space;
     if (!setting_of_namespace(e->name, RESERVED_NODES_WORD, &space) &&
-        yamldoc_bool(field->given, &yes) && status_is_ok(setting_check(e->name, "yes", NULL))) {
+        yamldoc_bool(field->given, &yes) && status_is_ok(setting_check(e->name, "yes", nullptr))) {
         field->given = yes ? "yes" : "no";
     }
     TRY(setting_check(e->name, field->given, msg));
@@ -109,18 +109,18 @@ static struct status domain_check(struct cluster_file *f, struct entry *e, struc
     struct entry_field *chain = entry_field(e, "certificate");
     struct name space;
     TRY(web_domain_check(e->name, msg));
-    TRY(given(e, "in") != NULL
+    TRY(given(e, "in") != nullptr
             ? name_parse("in", given(e, "in"), strlen(given(e, "in")), &space, msg)
             : status_ok());
-    if ((chain == NULL) != (entry_field(e, "key") == NULL)) {
+    if ((chain == nullptr) != (entry_field(e, "key") == nullptr)) {
         return status_fail(msg, STATUS_INVALID, "give both certificate and key, or neither");
     }
-    if (given(e, "certificate") != NULL && given(e, "key") != NULL) {
+    if (given(e, "certificate") != nullptr && given(e, "key") != nullptr) {
         return cluster_file_certificate(f, chain->given, given(e, "key"), e->name, &chain->value,
                                         msg);
     }
-    if (chain != NULL) {
-        chain->given = NULL; /* A repository may have the certificate without its key. */
+    if (chain != nullptr) {
+        chain->given = nullptr; /* A repository may have the certificate without its key. */
     }
     return status_ok();
 }
@@ -128,13 +128,13 @@ static struct status domain_check(struct cluster_file *f, struct entry *e, struc
 static struct status pool_check(struct cluster_file *f, struct entry *e, struct errmsg *msg)
 {
     size_t count = 0;
-    for (const struct entry_field *field = e->fields; field != NULL; field = field->next) {
+    for (const struct entry_field *field = e->fields; field != nullptr; field = field->next) {
         count++;
     }
     struct pair *args = mem_must(arena_zalloc(&f->entries.arena, count + 1, sizeof *args));
     struct pool_spec spec;
     count = 0;
-    for (const struct entry_field *field = e->fields; field != NULL; field = field->next) {
+    for (const struct entry_field *field = e->fields; field != nullptr; field = field->next) {
         const bool is_pair = field->row->type == FIELD_PAIRS;
         args[count++] = (struct pair){.key = !is_pair               ? field->key
                                              : field->key[0] == 'l' ? "label"
@@ -146,16 +146,16 @@ static struct status pool_check(struct cluster_file *f, struct entry *e, struct 
     struct entry_field *spare = entry_field(e, "spare"), *model = entry_field(e, "gpu_model"),
                        *external = entry_field(e, "external");
     const uint32_t milli = spec.spare_milli != 0 ? spec.spare_milli : POOL_SPARE_MILLI_DEFAULT;
-    if (spare != NULL) {
+    if (spare != nullptr) {
         spare->value = entries_text(&f->entries, "%g%%", milli / 10.0);
     }
-    if (model != NULL) {
+    if (model != nullptr) {
         model->value = spec.size->gpu_model;
     }
-    if (external != NULL && !is_yes(e, "external") && !spec.managed) {
+    if (external != nullptr && !is_yes(e, "external") && !spec.managed) {
         return status_fail(msg, STATUS_INVALID, "a pool that is not external needs the key max");
     }
-    if (external != NULL) {
+    if (external != nullptr) {
         external->value = spec.managed ? "no" : "yes";
     }
     return status_ok();
@@ -164,7 +164,7 @@ static struct status pool_check(struct cluster_file *f, struct entry *e, struct 
 /* A missing file may stand for keys that the cluster has. */
 static struct status backup_check(struct cluster_file *, struct entry *e, struct errmsg *msg)
 {
-    if (given(e, "to") == NULL) {
+    if (given(e, "to") == nullptr) {
         return status_fail(msg, STATUS_INVALID,
                            "needs the key to, such as file:/PATH or s3://BUCKET/PREFIX");
     }
@@ -174,14 +174,14 @@ static struct status backup_check(struct cluster_file *, struct entry *e, struct
                               .endpoint_ca = (char *)(uintptr_t)given(e, "endpoint_ca"),
                               .region = (char *)(uintptr_t)given(e, "region"),
                               .instance_role = is_yes(e, "instance_role") ||
-                                               (is_bucket && given(e, "credentials") == NULL)};
+                                               (is_bucket && given(e, "credentials") == nullptr)};
     struct config_backup b;
     const char *every = given(e, "every"), *keep = given(e, "keep");
     uint64_t count = CONFIG_BACKUP_KEEP_DEFAULT;
     struct status s = backup_target_read(&o, given(e, "to"), &b, msg);
     s = status_is_ok(s) ? duration_of("every", every, b.every_ms, &b.every_ms, msg) : s;
-    s = status_is_ok(s) && keep != NULL ? unit_parse(UNIT_COUNT, keep, strlen(keep), &count, msg)
-                                        : s;
+    s = status_is_ok(s) && keep != nullptr ? unit_parse(UNIT_COUNT, keep, strlen(keep), &count, msg)
+                                           : s;
     b.keep = count < UINT32_MAX ? (uint32_t)count : UINT32_MAX;
     s = status_is_ok(s) ? config_backup_check(&b, msg) : s;
     config_backup_close(&b);
@@ -193,12 +193,12 @@ static struct status webhook_entry_check(struct cluster_file *, struct entry *e,
 {
     enum webhook_kind kind = WEBHOOK_ALERTS;
     TRY(webhook_parse(e->name, &kind, msg));
-    if (entry_field(e, "url_file") == NULL) {
+    if (entry_field(e, "url_file") == nullptr) {
         return status_fail(msg, STATUS_INVALID, "needs the key url_file");
     }
     struct webhook_files files = {.url = {}};
     const struct status s =
-        given(e, "url_file") != NULL
+        given(e, "url_file") != nullptr
             ? webhook_files_read(&files, given(e, "url_file"), given(e, "ca"), msg)
             : status_ok();
     webhook_files_close(&files);
@@ -229,7 +229,7 @@ static const char *option_find(struct cluster_file *f, const char *words, const 
         }
         at += strcspn(at, " ");
     }
-    return NULL;
+    return nullptr;
 }
 
 /* The function that the exercise's record names; NULL: none. */
@@ -238,12 +238,13 @@ static const char *function_of(struct cluster_file *f, const struct exercise *e,
 {
     const char *function = exercise_function(e), *in = option_find(f, options, "--in");
     const char *chosen = option_find(f, options, "--function");
-    if (function != NULL && chosen != NULL) {
-        function = in != NULL && strchr(chosen, '/') == NULL
+    if (function != nullptr && chosen != nullptr) {
+        function = in != nullptr && strchr(chosen, '/') == nullptr
                        ? entries_text(&f->entries, "%s/%s", in, chosen)
                        : chosen;
     }
-    return function != NULL ? entries_text(&f->entries, "%s", qname_strip_default(function)) : NULL;
+    return function != nullptr ? entries_text(&f->entries, "%s", qname_strip_default(function))
+                               : nullptr;
 }
 
 struct status entry_check_exercise(struct cluster_file *f, const char *name, const char *options,

@@ -28,8 +28,8 @@ static struct status text_read(const struct cluster_file *f, const struct yamlno
                                const char *key, const char **out, struct errmsg *msg)
 {
     const struct yamlnode *n = yamlnode_child(map, key);
-    TRY(n != NULL ? cluster_file_scalar(f, n, msg) : status_ok());
-    *out = n != NULL ? n->text : *out;
+    TRY(n != nullptr ? cluster_file_scalar(f, n, msg) : status_ok());
+    *out = n != nullptr ? n->text : *out;
     return status_ok();
 }
 
@@ -40,12 +40,12 @@ static struct status config_blame(struct cluster_file *f, const struct yamlnode 
                                   struct errmsg *msg)
 {
     char *said = TEXT(f, "%s", msg->text), *key = strstr(said, ": "),
-         *problem = key != NULL ? strstr(key + 2, ": ") : NULL;
-    if (problem == NULL) {
+         *problem = key != nullptr ? strstr(key + 2, ": ") : nullptr;
+    if (problem == nullptr) {
         return yamldoc_blame_node(f->doc, map, status_of(STATUS_INVALID), msg);
     }
     *problem = '\0';
-    if (map->parent->parent->key == NULL) { /* of one host */
+    if (map->parent->parent->key == nullptr) { /* of one host */
         return yamldoc_fail_node(f->doc, map, STATUS_INVALID, msg, "%s: %s", key + 2, problem + 2);
     }
     return yamldoc_fail(f->doc, TEXT(f, "hosts.config.%s.%s", map->key, key + 2), STATUS_INVALID,
@@ -63,14 +63,14 @@ static struct status config_check(struct cluster_file *f, size_t role, const str
                      "address: \"192.0.2.1:7400\"}]\n",
         [HOST_AGENT] = IDENTITY "name: n\nschedulers: [\"192.0.2.1:7400\"]\n",
         [HOST_WEB] = IDENTITY "name: w\nschedulers: [\"192.0.2.1:7400\"]\n"};
-    TRY(cluster_file_map(f, map, NULL, msg));
+    TRY(cluster_file_map(f, map, nullptr, msg));
     for (size_t i = 0; i < countof(own); i++) {
-        if (yamlnode_child(map, own[i]) != NULL) {
+        if (yamlnode_child(map, own[i]) != nullptr) {
             return yamldoc_fail_node(f->doc, yamlnode_child(map, own[i]), STATUS_INVALID, msg,
                                      "belongs to each host, which got it when it joined");
         }
     }
-    struct config_edit *e = NULL;
+    struct config_edit *e = nullptr;
     struct status s =
         config_edit_parse(&e, "sample", bytes_of(samples[role], strlen(samples[role])), msg);
     s = status_is_ok(s) ? config_edit_merge(e, map, msg) : s;
@@ -86,12 +86,12 @@ static struct status config_check(struct cluster_file *f, size_t role, const str
 static struct status configs_read(struct cluster_file *f, const struct yamlnode *parent,
                                   const struct yamlnode *out[HOST_ROLES], struct errmsg *msg)
 {
-    static const char *const roles[] = {"scheduler", "agent", "web", NULL};
+    static const char *const roles[] = {"scheduler", "agent", "web", nullptr};
     const struct yamlnode *config = yamlnode_child(parent, "config");
     TRY(cluster_file_map(f, config, roles, msg));
     for (size_t role = 0; role < HOST_ROLES; role++) {
         out[role] = yamlnode_child(config, host_roles[role].name);
-        TRY(out[role] != NULL ? config_check(f, role, out[role], msg) : status_ok());
+        TRY(out[role] != nullptr ? config_check(f, role, out[role], msg) : status_ok());
     }
     return status_ok();
 }
@@ -100,20 +100,21 @@ static struct status address_add(struct file_hosts *out, struct cluster_file *f,
                                  const struct yamlnode *n, struct errmsg *msg)
 {
     TRY(cluster_file_scalar(f, n, msg));
-    if (strchr(n->text, '@') != NULL || !status_is_ok(ssh_destination_check(n->text, NULL))) {
+    if (strchr(n->text, '@') != nullptr || !status_is_ok(ssh_destination_check(n->text, nullptr))) {
         return yamldoc_fail_node(f->doc, n, STATUS_INVALID, msg,
                                  "expected a host name or an IP address, without a port");
     }
-    out->advertise = TEXT(f, "%s%s%s=%s", out->advertise != NULL ? out->advertise : "",
-                          out->advertise != NULL ? "," : "", name, n->text);
+    out->advertise = TEXT(f, "%s%s%s=%s", out->advertise != nullptr ? out->advertise : "",
+                          out->advertise != nullptr ? "," : "", name, n->text);
     return status_ok();
 }
 
 static struct status labels_check(struct cluster_file *f, const struct yamlnode *labels,
                                   struct errmsg *msg)
 {
-    TRY(cluster_file_map(f, labels, NULL, msg));
-    for (const struct yamlnode *n = labels != NULL ? labels->first : NULL; n != NULL; n = n->next) {
+    TRY(cluster_file_map(f, labels, nullptr, msg));
+    for (const struct yamlnode *n = labels != nullptr ? labels->first : nullptr; n != nullptr;
+         n = n->next) {
         TRY(cluster_file_scalar(f, n, msg));
         TRY(yamldoc_blame_node(f->doc, n, label_check(n->key, n->text, msg), msg));
     }
@@ -128,13 +129,14 @@ static struct status mapping_read(struct file_hosts *out, struct cluster_file *f
                           *mark = yamlnode_child(n, "remove");
     struct file_host h = {.node = n, .labels = yamlnode_child(n, "labels")};
     struct remote_hosts one = {.count = 0};
-    const struct status s = remote_hosts_parse(&one, yamlnode_child(n, "host")->text, 0, NULL, msg);
-    h.name = status_is_ok(s) && one.count == 1 ? TEXT(f, "%s", one.items[0]->name) : NULL;
+    const struct status s =
+        remote_hosts_parse(&one, yamlnode_child(n, "host")->text, 0, nullptr, msg);
+    h.name = status_is_ok(s) && one.count == 1 ? TEXT(f, "%s", one.items[0]->name) : nullptr;
     remote_hosts_close(&one);
-    if (h.name == NULL) {
+    if (h.name == nullptr) {
         return yamldoc_fail_node(f->doc, n, STATUS_INVALID, msg, "the key host takes one host");
     }
-    for (const struct file_host *k = out->own; k != NULL; k = k->next) {
+    for (const struct file_host *k = out->own; k != nullptr; k = k->next) {
         if (strcmp(k->name, h.name) == 0) {
             return k->node == n
                        ? status_ok() /* The schedulers are the gateways too. */
@@ -143,11 +145,11 @@ static struct status mapping_read(struct file_hosts *out, struct cluster_file *f
                                            k->node->line, h.name);
         }
     }
-    if (mark != NULL && (mark->kind != YAMLNODE_SCALAR || mark->empty ||
-                         !yamldoc_bool(mark->text, &h.is_removed))) {
+    if (mark != nullptr && (mark->kind != YAMLNODE_SCALAR || mark->empty ||
+                            !yamldoc_bool(mark->text, &h.is_removed))) {
         return yamldoc_fail_node(f->doc, mark, STATUS_INVALID, msg, "expected yes or no");
     }
-    TRY(address != NULL ? address_add(out, f, h.name, address, msg) : status_ok());
+    TRY(address != nullptr ? address_add(out, f, h.name, address, msg) : status_ok());
     TRY(labels_check(f, h.labels, msg));
     TRY(configs_read(f, n, h.config, msg));
     struct file_host *copy = mem_must(arena_alloc(&f->entries.arena, sizeof *copy));
@@ -165,10 +167,10 @@ struct listing {
 static struct status item_read(struct file_hosts *out, struct cluster_file *f,
                                const struct yamlnode *n, struct listing *l, struct errmsg *msg)
 {
-    static const char *const keys[] = {"host", "address", "labels", "config", "remove", NULL};
-    const bool is_mapping = n->kind == YAMLNODE_MAP && n->key == NULL;
+    static const char *const keys[] = {"host", "address", "labels", "config", "remove", nullptr};
+    const bool is_mapping = n->kind == YAMLNODE_MAP && n->key == nullptr;
     const struct yamlnode *host = is_mapping ? yamlnode_child(n, "host") : n;
-    if (host == NULL) {
+    if (host == nullptr) {
         return yamldoc_fail_node(f->doc, n, STATUS_INVALID, msg,
                                  "needs the key host, as in {host: n1, labels: {zone: a}}");
     }
@@ -184,14 +186,14 @@ static struct status item_read(struct file_hosts *out, struct cluster_file *f,
 static struct status mappings_check(const struct file_hosts *out, struct cluster_file *f,
                                     const struct remote_hosts *parsed, struct errmsg *msg)
 {
-    for (const struct file_host *h = out->own; h != NULL; h = h->next) {
+    for (const struct file_host *h = out->own; h != nullptr; h = h->next) {
         const unsigned roles = remote_hosts_find(parsed, h->name)->roles;
-        if (h->labels != NULL && (roles & ROLE_BIT(HOST_AGENT)) == 0) {
+        if (h->labels != nullptr && (roles & ROLE_BIT(HOST_AGENT)) == 0) {
             return yamldoc_fail_node(f->doc, h->labels, STATUS_INVALID, msg,
                                      "%s is not among the agents", h->name);
         }
         for (size_t role = 0; role < HOST_ROLES; role++) {
-            if (h->config[role] != NULL && (roles & ROLE_BIT(role)) == 0) {
+            if (h->config[role] != nullptr && (roles & ROLE_BIT(role)) == 0) {
                 return yamldoc_fail_node(f->doc, h->config[role], STATUS_INVALID, msg,
                                          "%s is not listed under %s", h->name,
                                          file_hosts_key(role));
@@ -207,27 +209,28 @@ static struct status lists_read(struct file_hosts *out, struct cluster_file *f,
 {
     for (size_t role = 0; role < HOST_ROLES; role++) {
         const struct yamlnode *n = yamlnode_child(hosts, file_hosts_key(role));
-        n = n == NULL && role == HOST_WEB ? yamlnode_child(hosts, file_hosts_key(HOST_SCHEDULER))
-                                          : n;
-        if (n == NULL || n->empty || (n->kind == YAMLNODE_LIST && n->count == 0)) {
+        n = n == nullptr && role == HOST_WEB ? yamlnode_child(hosts, file_hosts_key(HOST_SCHEDULER))
+                                             : n;
+        if (n == nullptr || n->empty || (n->kind == YAMLNODE_LIST && n->count == 0)) {
             continue;
         }
         struct listing l = {.role = role, .parsed = parsed};
         struct status s = n->kind != YAMLNODE_LIST ? item_read(out, f, n, &l, msg) : status_ok();
-        for (const struct yamlnode *item = n->first; item != NULL && status_is_ok(s);
+        for (const struct yamlnode *item = n->first; item != nullptr && status_is_ok(s);
              item = item->next) {
             s = item_read(out, f, item, &l, msg);
         }
-        out->lists[role] =
-            status_is_ok(s) ? TEXT(f, "%.*s", (int)l.text.size, (const char *)l.text.data) : NULL;
+        out->lists[role] = status_is_ok(s)
+                               ? TEXT(f, "%.*s", (int)l.text.size, (const char *)l.text.data)
+                               : nullptr;
         buffer_close(&l.text);
         TRY(s);
     }
     const struct yamlnode *addresses = yamlnode_child(hosts, "advertise");
-    TRY(cluster_file_map(f, addresses, NULL, msg));
-    for (const struct yamlnode *n = addresses != NULL ? addresses->first : NULL; n != NULL;
+    TRY(cluster_file_map(f, addresses, nullptr, msg));
+    for (const struct yamlnode *n = addresses != nullptr ? addresses->first : nullptr; n != nullptr;
          n = n->next) {
-        if (remote_hosts_find(parsed, n->key) == NULL) {
+        if (remote_hosts_find(parsed, n->key) == nullptr) {
             return yamldoc_fail_node(f->doc, n, STATUS_INVALID, msg,
                                      "no listed host has this name");
         }
@@ -246,12 +249,12 @@ static struct status certificate_read(struct host_wishes *w, struct cluster_file
                           *key = yamlnode_child(hosts, "web_key");
     const char *expiry;
     const struct yamlnode *http = yamlnode_child(w->config[HOST_WEB], "http");
-    if (chain != NULL &&
-        (yamlnode_child(http, "certificate") != NULL || yamlnode_child(http, "key") != NULL)) {
+    if (chain != nullptr && (yamlnode_child(http, "certificate") != nullptr ||
+                             yamlnode_child(http, "key") != nullptr)) {
         return yamldoc_fail_node(f->doc, chain, STATUS_INVALID, msg,
                                  "give this key or config.web.http.certificate, not both");
     }
-    if (chain == NULL || key == NULL) {
+    if (chain == nullptr || key == nullptr) {
         return chain == key
                    ? status_ok()
                    : yamldoc_fail_node(f->doc, hosts, STATUS_INVALID, msg,
@@ -259,14 +262,14 @@ static struct status certificate_read(struct host_wishes *w, struct cluster_file
     }
     TRY(cluster_file_path(f, chain, &w->web_certificate, msg));
     TRY(cluster_file_path(f, key, &w->web_key, msg));
-    w->keeps_web_certificate = w->web_certificate == NULL || w->web_key == NULL;
+    w->keeps_web_certificate = w->web_certificate == nullptr || w->web_key == nullptr;
     if (w->keeps_web_certificate) {
-        w->web_certificate = w->web_key = NULL;
+        w->web_certificate = w->web_key = nullptr;
         return status_ok();
     }
     return yamldoc_blame_node(
         f->doc, chain,
-        cluster_file_certificate(f, w->web_certificate, w->web_key, NULL, &expiry, msg), msg);
+        cluster_file_certificate(f, w->web_certificate, w->web_key, nullptr, &expiry, msg), msg);
 }
 
 static struct status hosts_read(struct file_hosts *out, struct cluster_file *f,
@@ -274,7 +277,7 @@ static struct status hosts_read(struct file_hosts *out, struct cluster_file *f,
 {
     static const char *const keys[] = {
         "schedulers",   "agents",          "web",     "user",   "advertise",
-        "allow_faults", "web_certificate", "web_key", "config", NULL};
+        "allow_faults", "web_certificate", "web_key", "config", nullptr};
     const struct yamlnode *faults = yamlnode_child(hosts, "allow_faults");
     struct remote_hosts parsed = {.count = 0};
     TRY(cluster_file_map(f, hosts, keys, msg));
@@ -282,7 +285,7 @@ static struct status hosts_read(struct file_hosts *out, struct cluster_file *f,
     const struct status s = lists_read(out, f, hosts, &parsed, msg);
     remote_hosts_close(&parsed);
     TRY(s);
-    if (faults != NULL) {
+    if (faults != nullptr) {
         TRY(cluster_file_join(f, faults, ",", &out->wishes.allow_faults, msg));
         TRY(yamldoc_blame_node(f->doc, faults,
                                host_config_check_faults(out->wishes.allow_faults, msg), msg));
@@ -290,7 +293,7 @@ static struct status hosts_read(struct file_hosts *out, struct cluster_file *f,
     TRY(configs_read(f, hosts, out->wishes.config, msg));
     for (size_t role = 0; role < HOST_ROLES; role++) {
         const struct yamlnode *n = out->wishes.config[role];
-        if (faults != NULL && yamlnode_child(yamlnode_child(n, "drill"), "allow") != NULL) {
+        if (faults != nullptr && yamlnode_child(yamlnode_child(n, "drill"), "allow") != nullptr) {
             return yamldoc_fail_node(f->doc, faults, STATUS_INVALID, msg,
                                      "give this key or drill.allow, not both");
         }
@@ -306,8 +309,8 @@ static struct status words_read(struct cluster_file *f, const struct yamlnode *n
 {
     TRY(cluster_file_join(f, n, " ", out, msg));
     bool has_blank = false;
-    for (const struct yamlnode *word = n->first; word != NULL; word = word->next) {
-        has_blank = has_blank || strchr(word->text, ' ') != NULL;
+    for (const struct yamlnode *word = n->first; word != nullptr; word = word->next) {
+        has_blank = has_blank || strchr(word->text, ' ') != nullptr;
     }
     return has_blank || (*out)[strcspn(*out, "\t\"'\\$`")] != '\0'
                ? yamldoc_fail_node(f->doc, n, STATUS_INVALID, msg,
@@ -319,7 +322,7 @@ static struct status service_add(struct file_hosts *out, struct cluster_file *f,
                                  const struct yamlnode *n, struct host_service service,
                                  struct errmsg *msg)
 {
-    if (out->lists[HOST_SCHEDULER] == NULL) {
+    if (out->lists[HOST_SCHEDULER] == nullptr) {
         return yamldoc_fail_node(f->doc, n, STATUS_INVALID, msg,
                                  "runs on the schedulers' hosts, so it needs hosts.schedulers");
     }
@@ -334,20 +337,20 @@ static struct status runner_read(struct file_hosts *out, struct cluster_file *f,
 {
     const struct yamlnode *provider = yamlnode_child(pool, "provider"),
                           *faults = yamlnode_child(pool, "allow_faults");
-    struct cloud_init c = {.token = NULL};
+    struct cloud_init c = {.token = nullptr};
     const char *words = "", *options = "";
     TRY(text_read(f, pool, "archive_url", &c.archive_url, msg));
     TRY(text_read(f, pool, "archive_sha256", &c.archive_sha256, msg));
-    TRY(faults != NULL ? cluster_file_join(f, faults, ",", &c.allow_faults, msg) : status_ok());
+    TRY(faults != nullptr ? cluster_file_join(f, faults, ",", &c.allow_faults, msg) : status_ok());
     TRY(yamldoc_blame_node(f->doc, pool, cloud_init_check(&c, msg), msg));
     const char *const given[][2] = {{"archive-url", c.archive_url},
                                     {"archive-sha256", c.archive_sha256},
                                     {"allow-faults", c.allow_faults}};
     for (size_t i = 0; i < countof(given); i++) {
-        options = given[i][1] != NULL ? TEXT(f, "%s --%s %s", options, given[i][0], given[i][1])
-                                      : options;
+        options = given[i][1] != nullptr ? TEXT(f, "%s --%s %s", options, given[i][0], given[i][1])
+                                         : options;
     }
-    if (provider == NULL) {
+    if (provider == nullptr) {
         return options[0] == '\0'
                    ? status_ok()
                    : yamldoc_fail_node(f->doc, pool, STATUS_INVALID, msg,
@@ -372,15 +375,15 @@ static struct status exercise_read(struct file_hosts *out, struct cluster_file *
                                    const struct yamlnode *n, struct errmsg *msg)
 {
     const char *options = "";
-    TRY(n->key == NULL ? cluster_file_scalar(f, n, msg)
-        : n->empty     ? status_ok()
-                       : words_read(f, n, &options, msg));
-    const char *name = n->key != NULL ? n->key : n->text;
-    struct entry_exercise e = {.function = NULL};
+    TRY(n->key == nullptr ? cluster_file_scalar(f, n, msg)
+        : n->empty        ? status_ok()
+                          : words_read(f, n, &options, msg));
+    const char *name = n->key != nullptr ? n->key : n->text;
+    struct entry_exercise e = {.function = nullptr};
     TRY(yamldoc_blame_node(f->doc, n, entry_check_exercise(f, name, options, &e, msg), msg));
     const struct host_service timer = {.name = name,
-                                       .env =
-                                           n->key == NULL ? "" : TEXT(f, "OPTIONS=%s\n", options),
+                                       .env = n->key == nullptr ? ""
+                                                                : TEXT(f, "OPTIONS=%s\n", options),
                                        .options = options,
                                        .function = e.function,
                                        .has_steps = e.has_steps,
@@ -393,16 +396,18 @@ struct status file_hosts_read(struct file_hosts *out, struct cluster_file *f, st
     const struct yamlnode *root = f->doc->root, *hosts = yamlnode_child(root, "hosts"),
                           *pools = yamlnode_child(root, "pools"),
                           *exercises = yamlnode_child(root, "exercises");
-    *out = (struct file_hosts){.present = hosts != NULL, .wishes.prunes_timers = exercises != NULL};
-    TRY(hosts != NULL ? hosts_read(out, f, hosts, msg) : status_ok());
-    for (const struct yamlnode *n = pools != NULL ? pools->first : NULL; n != NULL; n = n->next) {
+    *out = (struct file_hosts){.present = hosts != nullptr,
+                               .wishes.prunes_timers = exercises != nullptr};
+    TRY(hosts != nullptr ? hosts_read(out, f, hosts, msg) : status_ok());
+    for (const struct yamlnode *n = pools != nullptr ? pools->first : nullptr; n != nullptr;
+         n = n->next) {
         TRY(runner_read(out, f, n, msg));
     }
-    if (exercises != NULL && exercises->kind == YAMLNODE_SCALAR && !exercises->empty) {
+    if (exercises != nullptr && exercises->kind == YAMLNODE_SCALAR && !exercises->empty) {
         return yamldoc_fail_node(f->doc, exercises, STATUS_INVALID, msg,
                                  "expected a list of names");
     }
-    for (const struct yamlnode *n = exercises != NULL ? exercises->first : NULL; n != NULL;
+    for (const struct yamlnode *n = exercises != nullptr ? exercises->first : nullptr; n != nullptr;
          n = n->next) {
         TRY(exercise_read(out, f, n, msg));
     }
@@ -425,7 +430,7 @@ static const char *gateway_host_find(const struct records *members, const struct
         struct host_list host = {""};
         host_list_add_authority(&host, record_value(m, "address"));
         if (strcmp(host.text, gateway) == 0 && host_kind_of(gateway) != HOST_NAME &&
-            records_find(gateways, "name", record_value(m, "name")) == NULL) {
+            records_find(gateways, "name", record_value(m, "name")) == nullptr) {
             return record_value(m, "name");
         }
     }

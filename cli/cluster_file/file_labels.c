@@ -15,9 +15,9 @@ struct status file_labels_read(struct entries *texts, struct cluster_view *v, co
     char *rest = entries_text(
         texts, "%s", found.rows_count > 0 ? record_value(found.rows, "label_sources") : "");
     *out = entries_text(texts, "%s", "");
-    while (rest != NULL) {
+    while (rest != nullptr) {
         char *label = strsep(&rest, ","), *source = strstr(label, " (operator)");
-        if (source != NULL) {
+        if (source != nullptr) {
             *source = '\0';
             *out = entries_text(texts, "%s%s%s", *out, (*out)[0] != '\0' ? "," : "",
                                 label + strspn(label, " "));
@@ -31,7 +31,7 @@ struct status file_labels_compare(struct changes *c, struct cluster_view *v, con
 {
     char *has = TEXT(c, "%s", "");
     const struct status s =
-        v != NULL ? file_labels_read(&c->file->entries, v, node, &has, msg) : status_ok();
+        v != nullptr ? file_labels_read(&c->file->entries, v, node, &has, msg) : status_ok();
     if (s.code == STATUS_NOT_FOUND && !c->only_plan) {
         return status_ok(); /* The host is yet to join, or was skipped. */
     }
@@ -41,17 +41,17 @@ struct status file_labels_compare(struct changes *c, struct cluster_view *v, con
     const char *detail = "", *listed = TEXT(c, ",%s,", has);
     memcpy(words, (const char *[]){"node", "label", "--", TEXT(c, "%s", node)}, 4 * sizeof *words);
     size_t count = 4;
-    for (const struct yamlnode *n = wanted->first; n != NULL; n = n->next) {
-        if (strstr(listed, TEXT(c, ",%s=%s,", n->key, n->text)) == NULL) {
+    for (const struct yamlnode *n = wanted->first; n != nullptr; n = n->next) {
+        if (strstr(listed, TEXT(c, ",%s=%s,", n->key, n->text)) == nullptr) {
             words[count++] = TEXT(c, "%s=%s", n->key, n->text);
         }
     }
-    while (has != NULL && has[0] != '\0') {
+    while (has != nullptr && has[0] != '\0') {
         char *key = strsep(&has, ",");
         key[strcspn(key, "=")] = '\0';
-        if (yamlnode_child(wanted, key) == NULL && c->prune) {
+        if (yamlnode_child(wanted, key) == nullptr && c->prune) {
             words[count++] = TEXT(c, "%s-", key);
-        } else if (yamlnode_child(wanted, key) == NULL) {
+        } else if (yamlnode_child(wanted, key) == nullptr) {
             (void)changes_note(c, "keep", "labels", node,
                                TEXT(c, "%s is not in the file; --prune removes it", key));
         }

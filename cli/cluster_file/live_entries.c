@@ -69,16 +69,16 @@ static const char *amount_of(struct entries *all, const struct field_row *row, c
                              bool *is_zero)
 {
     uint64_t amount = 0;
-    status_ignore(
-        unit_parse(row->shown != NULL ? UNIT_COUNT : row->unit, text, strlen(text), &amount, NULL));
+    status_ignore(unit_parse(row->shown != nullptr ? UNIT_COUNT : row->unit, text, strlen(text),
+                             &amount, nullptr));
     *is_zero = amount == 0;
     return entries_amount(all, row->unit, amount);
 }
 
 static void fields_take(struct entries *all, struct entry *e, const struct record *from)
 {
-    for (const struct field_row *row = field_rows; row->key != NULL; row++) {
-        const char *text = record_value(from, row->shown != NULL ? row->shown : row->key);
+    for (const struct field_row *row = field_rows; row->key != nullptr; row++) {
+        const char *text = record_value(from, row->shown != nullptr ? row->shown : row->key);
         const bool yes = strcmp(text, "true") == 0;
         bool is_default = text[0] == '\0';
         if (row->kind != e->kind || row->type == FIELD_OF_HOSTS || row->type == FIELD_PAIRS) {
@@ -88,13 +88,13 @@ static void fields_take(struct entries *all, struct entry *e, const struct recor
             const char *stem =
                 e->name[0] == '\0' ? entry_kind_name(e->kind) : e->name + strspn(e->name, "*.");
             entry_put(all, e, row, yes ? FIELD_STORED : "",
-                      yes ? entries_text(all, "%s.%s", stem, row->key) : NULL);
+                      yes ? entries_text(all, "%s.%s", stem, row->key) : nullptr);
         } else if (row->type == FIELD_SWITCH || row->type == FIELD_FLAG) {
             text = yes ? "yes" : "no";
-            entry_put(all, e, row, text, yes != (strcmp(row->key, "images") == 0) ? text : NULL);
+            entry_put(all, e, row, text, yes != (strcmp(row->key, "images") == 0) ? text : nullptr);
         } else {
             text = row->type == FIELD_AMOUNT ? amount_of(all, row, text, &is_default) : text;
-            entry_put(all, e, row, text, is_default ? NULL : text);
+            entry_put(all, e, row, text, is_default ? nullptr : text);
         }
     }
 }
@@ -107,7 +107,7 @@ static void field_set(struct entry *e, const char *key, const char *value, const
 
 static void flag_set(struct entry *e, const char *key, bool yes)
 {
-    field_set(e, key, yes ? "yes" : "no", yes ? "yes" : NULL);
+    field_set(e, key, yes ? "yes" : "no", yes ? "yes" : nullptr);
 }
 
 static struct entry *entry_take(struct reading *r, enum entry_kind kind, const char *name,
@@ -129,7 +129,7 @@ static void role_take(struct reading *r, const struct record *row)
 
 static bool is_listed(const struct reading *r, enum entry_kind kind, const char *name)
 {
-    return r->file != NULL && entries_find(&r->file->entries, kind, name) != NULL;
+    return r->file != nullptr && entries_find(&r->file->entries, kind, name) != nullptr;
 }
 
 static void namespace_take(struct reading *r, const struct record *row)
@@ -143,15 +143,15 @@ static void namespace_take(struct reading *r, const struct record *row)
 static void sso_take(struct reading *r, const struct record *row)
 {
     const char *port = strrchr(record_value(row, "redirect_uri"), ':');
-    if (record_is(row, "enabled", "true") && port != NULL) {
+    if (record_is(row, "enabled", "true") && port != nullptr) {
         struct entry *e = entry_take(r, ENTRY_SSO, "", row);
         port = entries_text(r->all, "%.*s", (int)strcspn(port + 1, "/"), port + 1);
         field_set(e, "port", port, port);
-        const struct sso_options defaults = {{NULL}};
+        const struct sso_options defaults = {{nullptr}};
         for (enum sso_option i = 0; i < SSO_OPTION_COUNT_; i++) {
             struct entry_field *f = entry_field(e, sso_option_key(i));
-            if (f != NULL && strcmp(f->value, sso_option_get(&defaults, i)) == 0) {
-                f->given = NULL;
+            if (f != nullptr && strcmp(f->value, sso_option_get(&defaults, i)) == 0) {
+                f->given = nullptr;
             }
         }
     }
@@ -170,7 +170,7 @@ static const char *automatic_reason(const struct entry *e, const struct record *
     return begins(e->user, ACCESS_CALLER_PREFIX) && strcmp(e->role, "invoker") == 0 &&
                    begins(record_value(row, "reason"), "calls of ")
                ? "a deploy has made it"
-               : NULL;
+               : nullptr;
 }
 
 /* A file has only permanent bindings, so the name of a temporary binding matches none of them. */
@@ -192,25 +192,27 @@ static void binding_take(struct reading *r, const struct record *row)
     struct entry *e = access_take(r, row);
     const char *automatic = automatic_reason(e, row);
     e->id = record_value(row, "id");
-    const bool is_own = records_find(&r->own, "id", e->id) != NULL;
-    e->stays = automatic != NULL                       ? automatic
+    const bool is_own = records_find(&r->own, "id", e->id) != nullptr;
+    e->stays = automatic != nullptr                    ? automatic
                : is_own                                ? "it is your own"
                : e->is_unlisted                        ? "it is temporary"
                : begins(e->user, ACCESS_CALLER_PREFIX) ? "a function has it"
-                                                       : NULL;
-    e->is_expected = automatic != NULL || is_own;
-    e->is_unlisted = e->is_unlisted || automatic != NULL || begins(e->scope, PROBE_NAMESPACE "/");
+                                                       : nullptr;
+    e->is_expected = automatic != nullptr || is_own;
+    e->is_unlisted =
+        e->is_unlisted || automatic != nullptr || begins(e->scope, PROBE_NAMESPACE "/");
 }
 
 static bool reads_access(const struct record *permissions)
 {
-    return strstr(record_value(permissions, "may"), "access.read") != NULL;
+    return strstr(record_value(permissions, "may"), "access.read") != nullptr;
 }
 
 bool live_entries_sees_access(const struct live_entries *l, const char *scope)
 {
     const struct record *own = records_find(&l->permissions, "scope", scope);
-    return l->permissions.rows_count == 0 || reads_access(own != NULL ? own : l->permissions.rows);
+    return l->permissions.rows_count == 0 ||
+           reads_access(own != nullptr ? own : l->permissions.rows);
 }
 
 static bool tokens_read(struct reading *r)
@@ -244,15 +246,15 @@ static void setting_take(struct reading *r, const struct record *row)
         strcmp(key, ARCHITECTURE_SETTING) == 0 || strcmp(key, GATEWAY_NAMES_SETTING) == 0 ||
         strncmp(key, GATEWAY_SETTINGS, strlen(GATEWAY_SETTINGS)) == 0 ||
         (strcmp(key, SHARED_SETTING) == 0 && record_is(row, "value", LOCAL_VOLUMES));
-    if (is_own && r->file != NULL && !is_listed(r, ENTRY_SETTING, key)) {
+    if (is_own && r->file != nullptr && !is_listed(r, ENTRY_SETTING, key)) {
         return;
     }
     if (entry_checks_allow_setting(key) &&
-        status_is_ok(setting_check(key, record_value(row, "value"), NULL))) {
+        status_is_ok(setting_check(key, record_value(row, "value"), nullptr))) {
         entry_take(r, ENTRY_SETTING, key, row)->stays =
             setting_guards_retention(key)                ? "it decides how data is kept"
             : strcmp(key, "cluster.finalize_after") == 0 ? "without it, an upgrade becomes final"
-                                                         : NULL;
+                                                         : nullptr;
     }
 }
 
@@ -265,9 +267,9 @@ static void domain_take(struct reading *r, const struct record *row)
         entry_field(e, "certificate")->value = entries_text(r->all, "until %s", date);
     }
     if (record_is(row, "namespace", NAMESPACE_DEFAULT)) {
-        entry_field(e, "in")->given = NULL;
+        entry_field(e, "in")->given = nullptr;
     }
-    e->stays = record_number(row, "functions") > 0 ? "functions use it" : NULL;
+    e->stays = record_number(row, "functions") > 0 ? "functions use it" : nullptr;
 }
 
 static void pairs_take(struct reading *r, struct entry *e, const char *key,
@@ -295,22 +297,22 @@ static void pool_take(struct reading *r, const struct record *listed)
     const bool is_managed = record_is(row, "kind", "managed");
     flag_set(e, "external", !is_managed);
     if (record_number(row, "max") == 0) {
-        field_set(e, "max", is_managed ? "0" : "none", is_managed ? "0" : NULL);
+        field_set(e, "max", is_managed ? "0" : "none", is_managed ? "0" : nullptr);
     }
     if (record_is(row, "boot_max_auto", "true")) {
-        field_set(e, "boot_max", entries_amount(r->all, UNIT_DURATION, 0), NULL);
+        field_set(e, "boot_max", entries_amount(r->all, UNIT_DURATION, 0), nullptr);
     }
     if (record_is(row, "spare", "95%")) {
-        entry_field(e, "spare")->given = NULL;
+        entry_field(e, "spare")->given = nullptr;
     }
-    for (struct entry_field *f = e->fields; f != NULL && record_is(row, "size_from", "node");
+    for (struct entry_field *f = e->fields; f != nullptr && record_is(row, "size_from", "node");
          f = f->next) {
-        f->value = f->row->of_size ? NULL : f->value;
-        f->given = f->row->of_size ? NULL : f->given;
+        f->value = f->row->of_size ? nullptr : f->value;
+        f->given = f->row->of_size ? nullptr : f->given;
     }
     pairs_take(r, e, "labels", &pairs);
     pairs_take(r, e, "options", &pairs);
-    e->stays = record_number(row, "machines") > 0 ? "it has machines" : NULL;
+    e->stays = record_number(row, "machines") > 0 ? "it has machines" : nullptr;
 }
 
 /* Asks whether the cluster has the content of the file with that key. The leader does not say if
@@ -319,17 +321,17 @@ static void bucket_file_compare(struct reading *r, struct entry *e, const char *
 {
     struct entry_field *has = entry_field(e, key);
     struct entry_field *wanted =
-        r->file != NULL ? entry_field(r->file->entries.of_kind[ENTRY_BACKUP], key) : NULL;
-    if (wanted == NULL || wanted->given == NULL) {
+        r->file != nullptr ? entry_field(r->file->entries.of_kind[ENTRY_BACKUP], key) : nullptr;
+    if (wanted == nullptr || wanted->given == nullptr) {
         return;
     }
     wanted->value = FIELD_STORED; /* The cluster may have changed since an earlier reading. */
     const bool is_ca = strcmp(key, "endpoint_ca") == 0;
-    struct config_backup b = {.to = NULL};
+    struct config_backup b = {.to = nullptr};
     struct errmsg msg;
-    if (has->given != NULL &&
-        status_is_ok(backup_files_read(is_ca ? NULL : wanted->given, is_ca ? wanted->given : NULL,
-                                       &b, &msg))) {
+    if (has->given != nullptr &&
+        status_is_ok(backup_files_read(is_ca ? nullptr : wanted->given,
+                                       is_ca ? wanted->given : nullptr, &b, &msg))) {
         char fingerprint[S3_FINGERPRINT_BYTES];
         struct records found;
         s3_fingerprint(is_ca ? b.endpoint_ca_text : b.credentials_text, fingerprint);
@@ -372,8 +374,8 @@ static bool webhook_matches(struct reading *r, const char *name, const char *url
                                                         (const char *)f.ca.data, fingerprint)) &&
                        ask(r, "webhooks", fingerprint, &found);
     webhook_files_close(&f);
-    const struct record *row = asked ? records_find(&found, "name", name) : NULL;
-    return row != NULL && record_is(row, "matches", "true");
+    const struct record *row = asked ? records_find(&found, "name", name) : nullptr;
+    return row != nullptr && record_is(row, "matches", "true");
 }
 
 /* The URL and its CA are replaced together, so a file that omits the CA removes it. */
@@ -385,18 +387,18 @@ static void webhook_take(struct reading *r, const struct record *row)
     struct entry *e = entry_take(r, ENTRY_WEBHOOK, record_value(row, "name"), row);
     field_set(e, "url_file", FIELD_STORED, entries_text(r->all, "%s.url", e->name));
     const struct entry *wanted =
-        r->file != NULL ? entries_find(&r->file->entries, ENTRY_WEBHOOK, e->name) : NULL;
+        r->file != nullptr ? entries_find(&r->file->entries, ENTRY_WEBHOOK, e->name) : nullptr;
     const struct entry_field *url = entry_field(wanted, "url_file"),
                              *ca = entry_field(wanted, "ca");
-    if (url == NULL || url->given == NULL) {
+    if (url == nullptr || url->given == nullptr) {
         return;
     }
     /* The URL cannot be compared without its CA's file, so the change asks for that file. */
-    const bool lacks_ca = ca != NULL && ca->given == NULL;
+    const bool lacks_ca = ca != nullptr && ca->given == nullptr;
     if (!lacks_ca) {
-        entry_field(e, "ca")->given = NULL;
+        entry_field(e, "ca")->given = nullptr;
     }
-    if (lacks_ca || !webhook_matches(r, e->name, url->given, ca != NULL ? ca->given : NULL)) {
+    if (lacks_ca || !webhook_matches(r, e->name, url->given, ca != nullptr ? ca->given : nullptr)) {
         entry_field(e, "url_file")->value = record_is(row, "state", "paused") ? "paused" : "other";
     }
 }
@@ -420,11 +422,11 @@ static const struct {
 static bool is_needed(const struct cluster_file *file, enum entry_kind kind)
 {
     const char *const *sections = kinds[kind].sections;
-    return file == NULL || yamlnode_child(file->doc->root, sections[0]) != NULL ||
-           (sections[1] != NULL && yamlnode_child(file->doc->root, sections[1]) != NULL) ||
+    return file == nullptr || yamlnode_child(file->doc->root, sections[0]) != nullptr ||
+           (sections[1] != nullptr && yamlnode_child(file->doc->root, sections[1]) != nullptr) ||
            ((kind == ENTRY_ROLE || kind == ENTRY_SSO) &&
-            file->entries.of_kind[ENTRY_BINDING] != NULL) ||
-           (kind == ENTRY_BINDING && yamlnode_child(file->doc->root, "roles") != NULL);
+            file->entries.of_kind[ENTRY_BINDING] != nullptr) ||
+           (kind == ENTRY_BINDING && yamlnode_child(file->doc->root, "roles") != nullptr);
 }
 
 static bool kind_read(struct reading *r, enum entry_kind kind)
@@ -448,11 +450,11 @@ static bool kind_read(struct reading *r, enum entry_kind kind)
  * a login will get. */
 static bool addresses_resolve(struct reading *r)
 {
-    struct records users = {.rows = NULL};
+    struct records users = {.rows = nullptr};
     bool asked = false;
-    for (struct entry *e = r->file != NULL ? r->file->entries.of_kind[ENTRY_BINDING] : NULL;
-         e != NULL; e = e->next) {
-        if (strchr(e->user, '@') == NULL) {
+    for (struct entry *e = r->file != nullptr ? r->file->entries.of_kind[ENTRY_BINDING] : nullptr;
+         e != nullptr; e = e->next) {
+        if (strchr(e->user, '@') == nullptr) {
             continue;
         }
         if (!asked && !ask(r, "sso_users", "", &users)) {

@@ -15,7 +15,7 @@ static bool is_setting(const char *key, const char *word)
 
 static bool sets(const struct change *row, const char *word)
 {
-    return row->words != NULL && strcmp(row->kind, entry_kind_name(ENTRY_SETTING)) == 0 &&
+    return row->words != nullptr && strcmp(row->kind, entry_kind_name(ENTRY_SETTING)) == 0 &&
            is_setting(row->name, word);
 }
 
@@ -24,7 +24,7 @@ static const struct entry *taker_of(const struct changes *c, const struct entry 
                                     const char *selector)
 {
     const struct entry *e = c->file->entries.of_kind[ENTRY_SETTING];
-    while (e != NULL &&
+    while (e != nullptr &&
            (!is_setting(e->name, RESERVED_NODES_WORD) || strcmp(e->name, holder->name) == 0 ||
             !node_selectors_have(e->fields->given, selector))) {
         e = e->next;
@@ -39,7 +39,7 @@ static struct status overlap_check(const struct changes *c, const struct entry *
     const char *list = holder->fields->given;
     for (struct node_selector s; node_selectors_next(&list, &s);) {
         const struct entry *taker = taker_of(c, holder, s.text);
-        if (taker != NULL) {
+        if (taker != nullptr) {
             return yamldoc_fail_node(c->file->doc, taker->node, STATUS_INVALID, msg,
                                      "%s is also in the setting %s", s.text, holder->name);
         }
@@ -50,23 +50,24 @@ static struct status overlap_check(const struct changes *c, const struct entry *
 static bool is_changed(const struct changes *c, const struct entry *setting)
 {
     const struct change *row = c->list;
-    while (row != NULL &&
+    while (row != nullptr &&
            !(sets(row, RESERVED_NODES_WORD) && strcmp(row->name, setting->name) == 0)) {
         row = row->next;
     }
-    return row != NULL;
+    return row != nullptr;
 }
 
 /* NULL unless the row sets a list of the file. Removals follow all such rows. */
 static const char *list_of(const struct change *row)
 {
-    return sets(row, RESERVED_NODES_WORD) && row->entry != NULL ? row->entry->fields->given : NULL;
+    return sets(row, RESERVED_NODES_WORD) && row->entry != nullptr ? row->entry->fields->given
+                                                                   : nullptr;
 }
 
 /* overlap_check has shown that the file means each move. */
 static void command_put(struct changes *c, struct change *row, const char *list)
 {
-    const char *words[] = {"setting", "set", "--force", "--", row->name, list, NULL};
+    const char *words[] = {"setting", "set", "--force", "--", row->name, list, nullptr};
     row->words =
         memcpy(mem_must(arena_alloc(&c->file->entries.arena, sizeof words)), words, sizeof words);
 }
@@ -77,13 +78,13 @@ static const char *released_early(struct changes *c, const struct change *row,
 {
     const struct entry *old = entries_find(live, ENTRY_SETTING, row->name);
     const struct change *later = row->next;
-    while (later != NULL && list_of(later) == NULL) {
+    while (later != nullptr && list_of(later) == nullptr) {
         later = later->next;
     }
-    const char *list = old != NULL && later != NULL ? old->fields->given : "";
+    const char *list = old != nullptr && later != nullptr ? old->fields->given : "";
     for (const struct change *done = c->list; done != row->next; done = done->next) {
         char rest[NODE_SELECTORS_BYTES_MAX + 1];
-        if (list_of(done) != NULL && node_selectors_subtract(list, list_of(done), rest)) {
+        if (list_of(done) != nullptr && node_selectors_subtract(list, list_of(done), rest)) {
             list = entries_text(&c->file->entries, "%s", rest);
         }
     }
@@ -111,12 +112,12 @@ static struct status list_plan(struct changes *c, struct change *row, const stru
 
 static void confinements_order(struct changes *c)
 {
-    struct change *row, *next, *last = NULL;
+    struct change *row, *next, *last = nullptr;
     DL_FOREACH_SAFE(c->list, row, next) {
         if (!sets(row, CONFINED_WORD)) {
             continue;
         }
-        if (row->entry != NULL && strcmp(row->entry->fields->given, "yes") == 0) {
+        if (row->entry != nullptr && strcmp(row->entry->fields->given, "yes") == 0) {
             DL_DELETE(c->list, row);
             DL_APPEND(last, row);
         } else if (strcmp(row->action, "add") != 0) {
@@ -130,15 +131,16 @@ static void confinements_order(struct changes *c)
 struct status reservation_order_apply(struct changes *c, const struct entries *live,
                                       struct errmsg *msg)
 {
-    for (const struct entry *e = c->file->entries.of_kind[ENTRY_SETTING]; e != NULL; e = e->next) {
+    for (const struct entry *e = c->file->entries.of_kind[ENTRY_SETTING]; e != nullptr;
+         e = e->next) {
         TRY(is_setting(e->name, RESERVED_NODES_WORD) ? overlap_check(c, e, msg) : status_ok());
     }
-    for (const struct entry *e = live->of_kind[ENTRY_SETTING]; e != NULL; e = e->next) {
+    for (const struct entry *e = live->of_kind[ENTRY_SETTING]; e != nullptr; e = e->next) {
         TRY(is_setting(e->name, RESERVED_NODES_WORD) && !is_changed(c, e) ? overlap_check(c, e, msg)
                                                                           : status_ok());
     }
-    for (struct change *row = c->list; row != NULL; row = row->next) {
-        TRY(list_of(row) != NULL ? list_plan(c, row, live, msg) : status_ok());
+    for (struct change *row = c->list; row != nullptr; row = row->next) {
+        TRY(list_of(row) != nullptr ? list_plan(c, row, live, msg) : status_ok());
     }
     confinements_order(c);
     return status_ok();

@@ -20,7 +20,7 @@ struct export {
 
 static void must(struct export *x, struct status s)
 {
-    (void)mem_must(status_is_ok(s) ? x : NULL);
+    (void)mem_must(status_is_ok(s) ? x : nullptr);
 }
 
 /* value NULL: lines of a deeper level follow. */
@@ -28,19 +28,19 @@ static void line_add(struct export *x, int level, const char *key, const char *v
 {
     must(x, buffer_printf(&x->text, "%*s", 2 * level, ""));
     must(x, yaml_write_scalar(&x->text, key));
-    must(x, buffer_printf(&x->text, value != NULL ? ": " : ":"));
-    must(x, value != NULL ? yaml_write_scalar(&x->text, value) : status_ok());
+    must(x, buffer_printf(&x->text, value != nullptr ? ": " : ":"));
+    must(x, value != nullptr ? yaml_write_scalar(&x->text, value) : status_ok());
     must(x, buffer_printf(&x->text, "\n"));
 }
 
 static void list_add(struct export *x, int level, const char *key, const char *items)
 {
-    line_add(x, level, key, NULL);
+    line_add(x, level, key, nullptr);
     x->text.size--;
     must(x, buffer_printf(&x->text, " ["));
-    for (char *rest = entries_text(x->all, "%s", items); rest != NULL && rest[0] != '\0';) {
+    for (char *rest = entries_text(x->all, "%s", items); rest != nullptr && rest[0] != '\0';) {
         must(x, yaml_write_scalar(&x->text, strsep(&rest, ",")));
-        must(x, buffer_printf(&x->text, rest != NULL ? ", " : ""));
+        must(x, buffer_printf(&x->text, rest != nullptr ? ", " : ""));
     }
     must(x, buffer_printf(&x->text, "]\n"));
 }
@@ -49,13 +49,13 @@ static void agent_add(struct export *x, const char *name, char *labels)
 {
     must(x, buffer_printf(&x->text, labels[0] != '\0' ? "    - {host: " : "    - "));
     must(x, yaml_write_scalar(&x->text, name));
-    for (char *rest = labels[0] != '\0' ? labels : NULL; rest != NULL;) {
+    for (char *rest = labels[0] != '\0' ? labels : nullptr; rest != nullptr;) {
         must(x, buffer_printf(&x->text, rest == labels ? ", labels: {" : ", "));
         char *value = strsep(&rest, ",");
         must(x, yaml_write_scalar(&x->text, strsep(&value, "=")));
         must(x, buffer_printf(&x->text, ": "));
-        must(x, yaml_write_scalar(&x->text, value != NULL ? value : ""));
-        must(x, buffer_printf(&x->text, "%s", rest == NULL ? "}}" : ""));
+        must(x, yaml_write_scalar(&x->text, value != nullptr ? value : ""));
+        must(x, buffer_printf(&x->text, "%s", rest == nullptr ? "}}" : ""));
     }
     must(x, buffer_printf(&x->text, "\n"));
 }
@@ -65,11 +65,11 @@ static void agents_add(struct export *x, const char *names)
 {
     const size_t before = x->text.size;
     bool has_labels = false;
-    line_add(x, 1, file_hosts_key(HOST_AGENT), NULL);
+    line_add(x, 1, file_hosts_key(HOST_AGENT), nullptr);
     for (char *rest = entries_text(x->all, "%s", names);
-         rest != NULL && rest[0] != '\0' && status_is_ok(x->status);) {
+         rest != nullptr && rest[0] != '\0' && status_is_ok(x->status);) {
         const char *name = strsep(&rest, ",");
-        char *labels = NULL;
+        char *labels = nullptr;
         x->status = file_labels_read(x->all, x->view, name, &labels, &x->why);
         if (status_is_ok(x->status)) {
             has_labels = has_labels || labels[0] != '\0';
@@ -84,15 +84,15 @@ static void agents_add(struct export *x, const char *names)
 
 static void fields_add(struct export *x, int level, const struct entry *e)
 {
-    for (const struct entry_field *f = e->fields; f != NULL; f = f->next) {
+    for (const struct entry_field *f = e->fields; f != nullptr; f = f->next) {
         if (f->row->type == FIELD_PAIRS) {
             if (f == e->fields || f->prev->row != f->row) {
-                line_add(x, level, f->row->key, NULL);
+                line_add(x, level, f->row->key, nullptr);
             }
             line_add(x, level + 1, f->key + strlen(f->row->key) + 1, f->given);
-        } else if (f->given != NULL && f->row->type == FIELD_LIST) {
+        } else if (f->given != nullptr && f->row->type == FIELD_LIST) {
             list_add(x, level, f->key, f->given);
-        } else if (f->given != NULL) {
+        } else if (f->given != nullptr) {
             line_add(x, level, f->key, f->given);
         }
     }
@@ -101,25 +101,26 @@ static void fields_add(struct export *x, int level, const struct entry *e)
 static void access_add(struct export *x, int level, const char *scope)
 {
     const struct entry *first = x->all->of_kind[ENTRY_BINDING];
-    if (strchr(scope, '/') == NULL && !live_entries_sees_access(x->live, scope)) {
+    if (strchr(scope, '/') == nullptr && !live_entries_sees_access(x->live, scope)) {
         must(x, buffer_printf(&x->text, "%*s# Incomplete: exported without access.read.\n",
                               2 * level, ""));
         (void)fprintf(stderr, "warning: the export lacks the access in %s: you need access.read\n",
                       scope);
     }
-    line_add(x, level, "access", NULL);
-    for (const struct entry *e = first; e != NULL; e = e->next) {
+    line_add(x, level, "access", nullptr);
+    for (const struct entry *e = first; e != nullptr; e = e->next) {
         if (e->is_unlisted || strcmp(e->scope, scope) != 0) {
             continue;
         }
         const char *users = "";
-        const struct entry *earliest = NULL;
-        for (const struct entry *k = first; k != NULL && (earliest == NULL || earliest == e);
+        const struct entry *earliest = nullptr;
+        for (const struct entry *k = first; k != nullptr && (earliest == nullptr || earliest == e);
              k = k->next) {
             if (!k->is_unlisted && strcmp(k->scope, scope) == 0 && strcmp(k->role, e->role) == 0 &&
                 entries_find(x->all, ENTRY_BINDING, k->name) == k) {
-                users = entries_text(x->all, "%s%s%s", users, earliest == NULL ? "" : ",", k->user);
-                earliest = earliest == NULL ? k : earliest;
+                users =
+                    entries_text(x->all, "%s%s%s", users, earliest == nullptr ? "" : ",", k->user);
+                earliest = earliest == nullptr ? k : earliest;
             }
         }
         if (earliest == e) {
@@ -140,11 +141,11 @@ static bool is_first_of_scope(const struct export *x, const struct entry *e)
 static void functions_add(struct export *x, int level, const char *space)
 {
     const size_t size = strlen(space);
-    line_add(x, level, "functions", NULL);
-    for (const struct entry *e = x->all->of_kind[ENTRY_BINDING]; e != NULL; e = e->next) {
+    line_add(x, level, "functions", nullptr);
+    for (const struct entry *e = x->all->of_kind[ENTRY_BINDING]; e != nullptr; e = e->next) {
         if (strncmp(e->scope, space, size) == 0 && e->scope[size] == '/' &&
             is_first_of_scope(x, e)) {
-            line_add(x, level + 1, e->scope + size + 1, NULL);
+            line_add(x, level + 1, e->scope + size + 1, nullptr);
             access_add(x, level + 2, e->scope);
         }
     }
@@ -153,7 +154,7 @@ static void functions_add(struct export *x, int level, const char *space)
 static void unlisted_add(struct export *x)
 {
     const char *heading = "# Access that this file does not manage:\n";
-    for (const struct entry *e = x->all->of_kind[ENTRY_BINDING]; e != NULL; e = e->next) {
+    for (const struct entry *e = x->all->of_kind[ENTRY_BINDING]; e != nullptr; e = e->next) {
         if (e->is_unlisted) {
             must(x, buffer_printf(&x->text, "%s#   %s\n", heading, e->name));
             heading = "";
@@ -164,12 +165,12 @@ static void unlisted_add(struct export *x)
 /* space NULL: the settings that no listed namespace has. */
 static void settings_add(struct export *x, int level, const char *space)
 {
-    for (const struct entry *e = x->all->of_kind[ENTRY_SETTING]; e != NULL; e = e->next) {
+    for (const struct entry *e = x->all->of_kind[ENTRY_SETTING]; e != nullptr; e = e->next) {
         struct name own;
         const bool is_listed = setting_subject(e->name, NAMESPACE_SETTINGS, &own) &&
-                               entries_find(x->all, ENTRY_NAMESPACE, own.text) != NULL;
-        if (space == NULL ? !is_listed : is_listed && strcmp(own.text, space) == 0) {
-            line_add(x, level, space == NULL ? e->name : strrchr(e->name, '.') + 1,
+                               entries_find(x->all, ENTRY_NAMESPACE, own.text) != nullptr;
+        if (space == nullptr ? !is_listed : is_listed && strcmp(own.text, space) == 0) {
+            line_add(x, level, space == nullptr ? e->name : strrchr(e->name, '.') + 1,
                      e->fields->given);
         }
     }
@@ -179,16 +180,16 @@ static void section_add(struct export *x, const char *key, enum entry_kind kind)
 {
     const struct entry *e = x->all->of_kind[kind];
     const bool is_single = kind == ENTRY_SSO || kind == ENTRY_BACKUP;
-    if (e != NULL || (!is_single && kind != ENTRY_WEBHOOK)) {
-        line_add(x, 0, key, NULL);
+    if (e != nullptr || (!is_single && kind != ENTRY_WEBHOOK)) {
+        line_add(x, 0, key, nullptr);
     }
-    for (; e != NULL; e = e->next) {
+    for (; e != nullptr; e = e->next) {
         if (kind == ENTRY_ROLE) {
             list_add(x, 1, e->name, e->fields->value);
             continue;
         }
         if (!is_single) {
-            line_add(x, 1, e->name, NULL);
+            line_add(x, 1, e->name, nullptr);
         }
         fields_add(x, is_single ? 1 : 2, e);
         if (kind == ENTRY_NAMESPACE) {
@@ -203,13 +204,13 @@ static void text_make(struct export *x, const char *cluster, const struct live_h
 {
     line_add(x, 0, "cluster", cluster);
     if (!hosts->is_local) {
-        line_add(x, 0, "hosts", NULL);
+        line_add(x, 0, "hosts", nullptr);
         list_add(x, 1, file_hosts_key(HOST_SCHEDULER), hosts->names[HOST_SCHEDULER]);
         agents_add(x, hosts->names[HOST_AGENT]);
         list_add(x, 1, file_hosts_key(HOST_WEB), hosts->web_hosts);
     }
-    line_add(x, 0, "settings", NULL);
-    settings_add(x, 1, NULL);
+    line_add(x, 0, "settings", nullptr);
+    settings_add(x, 1, nullptr);
     section_add(x, "roles", ENTRY_ROLE);
     section_add(x, "sso", ENTRY_SSO);
     access_add(x, 0, access_cluster.text);
@@ -224,11 +225,11 @@ static void text_make(struct export *x, const char *cluster, const struct live_h
 int verb_cluster_export(struct cli *cli)
 {
     struct cluster_view view;
-    struct live_entries live = {.caller = NULL};
+    struct live_entries live = {.caller = nullptr};
     struct live_hosts hosts;
     struct export x = {.live = &live, .all = &live.entries, .view = &view};
     int code = CLI_DONE;
-    if (cluster_view_open(&view, cli, &code) && live_entries_read(&live, &view, NULL, &code) &&
+    if (cluster_view_open(&view, cli, &code) && live_entries_read(&live, &view, nullptr, &code) &&
         live_hosts_read(&hosts, &view, &live.entries, &code)) {
         text_make(&x, hosts.cluster, &hosts);
         code = status_is_ok(x.status) ? CLI_DONE : cli_fail(x.status, x.why.text);

@@ -57,7 +57,7 @@ static int options_run(struct cli *cli)
 static char *given(const struct entry *e, const char *key)
 {
     const struct entry_field *f = entry_field(e, key);
-    return f != NULL ? (char *)(uintptr_t)f->given : NULL;
+    return f != nullptr ? (char *)(uintptr_t)f->given : nullptr;
 }
 
 /* A restore finds its backup in the file's target, unless the options name another. */
@@ -70,8 +70,9 @@ static void options_fill(struct apply *a)
     o->web_hosts = (char *)(uintptr_t)a->hosts.lists[HOST_WEB];
     o->advertise = (char *)(uintptr_t)a->hosts.advertise;
     o->allow_faults = (char *)(uintptr_t)a->hosts.wishes.allow_faults;
-    o->user = o->user != NULL ? o->user : (char *)(uintptr_t)a->hosts.user;
-    if (o->restore_from != NULL && o->backups == NULL && o->credentials == NULL && backup != NULL) {
+    o->user = o->user != nullptr ? o->user : (char *)(uintptr_t)a->hosts.user;
+    if (o->restore_from != nullptr && o->backups == nullptr && o->credentials == nullptr &&
+        backup != nullptr) {
         o->backups = given(backup, "to");
         o->credentials = given(backup, "credentials");
         o->endpoint = given(backup, "endpoint");
@@ -79,7 +80,7 @@ static void options_fill(struct apply *a)
         o->region = given(backup, "region");
         o->every = given(backup, "every");
         o->keep = given(backup, "keep");
-        o->instance_role = given(backup, "instance_role") != NULL &&
+        o->instance_role = given(backup, "instance_role") != nullptr &&
                            strcmp(given(backup, "instance_role"), "yes") == 0;
     }
 }
@@ -133,11 +134,11 @@ static int hosts_note(struct apply *a, bool exists)
         return code;
     }
     for (size_t role = 0; role < HOST_ROLES; role++) {
-        const bool is_covered = a->hosts.lists[role] != NULL ||
+        const bool is_covered = a->hosts.lists[role] != nullptr ||
                                 yamlnode_child(yamlnode_child(a->file.doc->root, "hosts"),
-                                               file_hosts_key(role)) != NULL;
+                                               file_hosts_key(role)) != nullptr;
         for (char *rest = entries_text(&a->file.entries, "%s", live.names[role]);
-             is_covered && rest != NULL && rest[0] != '\0';) {
+             is_covered && rest != nullptr && rest[0] != '\0';) {
             const char *name = strsep(&rest, ",");
             if (!lists(&a->up.hosts, role, name) && !lists(&a->up.skipped, role, name) &&
                 !is_marked(&a->up.removed, name)) {
@@ -155,12 +156,13 @@ static int hosts_note(struct apply *a, bool exists)
 /* A node that has joined keeps its name, whatever the file calls its host. */
 static struct status labels_plan(struct apply *a, bool exists, struct errmsg *msg)
 {
-    for (const struct file_host *k = a->hosts.own; k != NULL; k = k->next) {
+    for (const struct file_host *k = a->hosts.own; k != nullptr; k = k->next) {
         const struct remote_host *h = remote_hosts_find(&a->up.hosts, k->name);
-        const char *node =
-            h != NULL && h->role_names[HOST_AGENT][0] != '\0' ? h->role_names[HOST_AGENT] : k->name;
-        TRY(k->labels != NULL && !k->is_removed
-                ? file_labels_compare(&a->changes, exists ? &a->up.view : NULL, node, k->labels,
+        const char *node = h != nullptr && h->role_names[HOST_AGENT][0] != '\0'
+                               ? h->role_names[HOST_AGENT]
+                               : k->name;
+        TRY(k->labels != nullptr && !k->is_removed
+                ? file_labels_compare(&a->changes, exists ? &a->up.view : nullptr, node, k->labels,
                                       msg)
                 : status_ok());
     }
@@ -172,7 +174,7 @@ static int plan_make(struct apply *a, bool with_hosts, bool exists)
 {
     struct errmsg msg = {.text = ""};
     entries_close(&a->live.entries);
-    a->changes.list = NULL;
+    a->changes.list = nullptr;
     int code = with_hosts ? hosts_note(a, exists) : CLI_DONE;
     if (!exists) {
         live_entries_of_new(&a->live, a->up.root.text);
@@ -196,16 +198,16 @@ static int hosts_apply(struct apply *a)
     a->up.wishes = a->hosts.wishes;
     a->up.wishes.prunes_timers = a->up.wishes.prunes_timers && a->changes.prune;
     a->up.keeps_gateway_names =
-        entries_find(&a->file.entries, ENTRY_SETTING, GATEWAY_NAMES_SETTING) != NULL;
+        entries_find(&a->file.entries, ENTRY_SETTING, GATEWAY_NAMES_SETTING) != nullptr;
     a->up.backups = given(a->file.entries.of_kind[ENTRY_BACKUP], "to");
-    for (const struct file_host *k = a->hosts.own; k != NULL && code == CLI_DONE; k = k->next) {
+    for (const struct file_host *k = a->hosts.own; k != nullptr && code == CLI_DONE; k = k->next) {
         memcpy(remote_hosts_find(&a->up.hosts, k->name)->setup.config, k->config, sizeof k->config);
         if (k->is_removed) {
             up_remove(&a->up, k->name);
         }
     }
     code = code == CLI_DONE ? up_look(&a->up) : code;
-    const bool is_known = a->up.plan.start != UP_RECONNECT && o->restore_from == NULL;
+    const bool is_known = a->up.plan.start != UP_RECONNECT && o->restore_from == nullptr;
     code = code == CLI_DONE && (o->plan != 0 || is_known)
                ? plan_make(a, true, a->up.plan.start == UP_EXISTS)
                : code;
@@ -219,13 +221,13 @@ static int hosts_apply(struct apply *a)
 static int cluster_connect(struct apply *a)
 {
     struct cli *cli = a->cli;
-    const struct context *context = NULL;
+    const struct context *context = nullptr;
     struct errmsg msg = {.text = ""};
     int code = CLI_DONE;
-    if (cli->options.restore_from != NULL || cli->options.node != NULL) {
+    if (cli->options.restore_from != nullptr || cli->options.node != nullptr) {
         return cli_usage("--restore and --readmit need the file's hosts");
     }
-    if (cli->options.context == NULL && !gateway_is_chosen(cli)) {
+    if (cli->options.context == nullptr && !gateway_is_chosen(cli)) {
         struct status s = contexts_load(&cli->contexts, &msg);
         s = status_is_ok(s)
                 ? context_of_cluster(cli->contexts, a->file.cluster.text, &context, &msg)
@@ -251,10 +253,10 @@ static void options_restore(struct cli *cli, const struct options *before)
 {
     static char context[NAME_BYTES_MAX + 1];
     (void)snprintf(context, sizeof context, "%s",
-                   cli->options.context != NULL ? cli->options.context : "");
+                   cli->options.context != nullptr ? cli->options.context : "");
     cli->options = *before;
     cli->options.context =
-        before->context == NULL && context[0] != '\0' ? context : before->context;
+        before->context == nullptr && context[0] != '\0' ? context : before->context;
 }
 
 static int file_run(struct cli *cli)
@@ -263,8 +265,8 @@ static int file_run(struct cli *cli)
     const struct options given_options = *o;
     struct apply a = {.cli = cli};
     struct errmsg msg = {.text = ""};
-    if (o->advertise != NULL || o->allow_faults != NULL ||
-        (o->restore_from == NULL && (o->backups != NULL || backup_has_bucket_options(o)))) {
+    if (o->advertise != nullptr || o->allow_faults != nullptr ||
+        (o->restore_from == nullptr && (o->backups != nullptr || backup_has_bucket_options(o)))) {
         return cli_usage(
             "with a cluster file, put --advertise, --allow-faults and --backups into the file");
     }
@@ -297,9 +299,9 @@ int verb_cluster_up(struct cli *cli)
     const struct options *o = &cli->options;
     const char *given = cli->args[0], *dot = strrchr(given, '.');
     const bool lists_hosts =
-        o->scheduler_hosts != NULL || o->agent_hosts != NULL || o->web_hosts != NULL;
+        o->scheduler_hosts != nullptr || o->agent_hosts != nullptr || o->web_hosts != nullptr;
     const bool is_file =
-        strchr(given, '/') != NULL || strcmp(given, "-") == 0 ||
-        (dot != NULL && (strcasecmp(dot, ".yaml") == 0 || strcasecmp(dot, ".yml") == 0));
+        strchr(given, '/') != nullptr || strcmp(given, "-") == 0 ||
+        (dot != nullptr && (strcasecmp(dot, ".yaml") == 0 || strcasecmp(dot, ".yml") == 0));
     return is_file && !lists_hosts ? file_run(cli) : options_run(cli);
 }

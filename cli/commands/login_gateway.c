@@ -40,9 +40,9 @@ static void on_deadline(uv_timer_t *timer)
 static struct status answer_take(struct https_post *p, json_t **out, struct errmsg *msg)
 {
     char type[HTTPS_ERROR_BYTES];
-    json_auto_t *answer = p->received.size == 0 ? NULL
+    json_auto_t *answer = p->received.size == 0 ? nullptr
                                                 : json_loadb((const char *)p->received.data,
-                                                             p->received.size, 0, NULL);
+                                                             p->received.size, 0, nullptr);
     if (p->ended && p->status == 200 && json_is_object(answer)) {
         *out = json_incref(answer);
         return status_ok();
@@ -65,12 +65,12 @@ static void post_run(uv_loop_t *loop, struct https *h, const char *path, struct 
     uv_timer_t timer = {.data = &late};
     CHECK(uv_timer_init(loop, &timer) == 0 &&
           uv_timer_start(&timer, on_deadline, ANSWER_MS, 0) == 0);
-    https_on_moved(h, on_moved, NULL);
+    https_on_moved(h, on_moved, nullptr);
     https_post_start(h, p, path);
     while (!p->ended && !late && p->received.size <= ANSWER_BYTES_MAX) {
         (void)uv_run(loop, UV_RUN_ONCE);
     }
-    uv_close((uv_handle_t *)&timer, NULL);
+    uv_close((uv_handle_t *)&timer, nullptr);
     (void)uv_run(loop, UV_RUN_NOWAIT);
 }
 
@@ -109,7 +109,7 @@ static struct status post(const struct web_file *to, const char *path, const jso
                           json_t **out, struct errmsg *msg)
 {
     uv_loop_t loop;
-    struct https *h = NULL;
+    struct https *h = nullptr;
     char *text = mem_must(json_dumps(body, JSON_COMPACT));
     CHECK(uv_loop_init(&loop) == 0);
     const struct posting what = {gateway_target_of(to, ""), path, bytes_of(text, strlen(text))};
@@ -127,12 +127,12 @@ static struct status post(const struct web_file *to, const char *path, const jso
 static const char *text_of(const json_t *object, const char *key)
 {
     const char *text = json_string_value(json_object_get(object, key));
-    return text == NULL ? "" : text;
+    return text == nullptr ? "" : text;
 }
 
 static struct status user_ask(const struct web_file *f, json_t *made, struct errmsg *msg)
 {
-    struct client *c = NULL;
+    struct client *c = nullptr;
     struct arena a = {};
     struct records r = {.rows_count = 0};
     const struct https_target target = gateway_target_of(f, f->token);
@@ -154,12 +154,12 @@ static struct status api_token_keep(struct errmsg *msg)
 {
     char path[CONFIG_PATH_BYTES_MAX + 1], copy[CONFIG_PATH_BYTES_MAX + 32];
     struct web_file saved = {.url = ""};
-    if (!status_is_ok(web_file_load(&saved, NULL)) || saved.personal || saved.token[0] == '\0') {
+    if (!status_is_ok(web_file_load(&saved, nullptr)) || saved.personal || saved.token[0] == '\0') {
         return status_ok();
     }
     mem_wipe(saved.token, sizeof saved.token);
     TRY(web_file_path(path, msg));
-    (void)snprintf(copy, sizeof copy, "%s.%lld", path, (long long)time(NULL));
+    (void)snprintf(copy, sizeof copy, "%s.%lld", path, (long long)time(nullptr));
     if (rename(path, copy) != 0) {
         return status_fail(msg, STATUS_IO, "cannot keep the API token of %s: %s", path,
                            strerror(errno));
@@ -175,7 +175,7 @@ static struct status token_fetch(struct web_file *f, const json_t *begun, const 
                                  json_t **out, struct errmsg *msg)
 {
     json_auto_t *body = json_pack("{ssss}", "code", code, "verifier", text_of(begun, "verifier"));
-    if (body == NULL) {
+    if (body == nullptr) {
         return status_fail(msg, STATUS_INVALID, "the provider's code is not text");
     }
     TRY(post(f, "/api/v1/logins/token", body, out, msg));
@@ -194,7 +194,7 @@ static struct status login_run(const struct cli *cli, struct web_file *f, json_t
     uint64_t wait_ms;
     struct login_wait w;
     json_auto_t *empty = mem_must(json_object());
-    json_auto_t *begun = NULL;
+    json_auto_t *begun = nullptr;
     TRY(duration_of("--timeout", cli->options.timeout, LOGIN_WAIT_MS, &wait_ms, msg));
     TRY(post(f, "/api/v1/logins", empty, &begun, msg));
     const json_int_t port = json_integer_value(json_object_get(begun, "port"));
@@ -221,7 +221,7 @@ static int login_print(const struct cli *cli, const struct web_file *f, const js
                             {"ca", f->ca, 0},
                             {"until_ms", until_ms, 1}};
     const char *advice = gateway_advice(f->url);
-    if (advice != NULL) {
+    if (advice != nullptr) {
         (void)fprintf(stderr, "skep: %s export SKEP_URL=%s\n", advice, f->url);
     }
     const int code = output_done(cli, fields, countof(fields), "logged in as %s until %s, at %s",
@@ -236,7 +236,7 @@ int login_gateway(struct cli *cli, const char *url)
 {
     struct errmsg msg = {.text = ""};
     struct web_file f;
-    json_auto_t *made = NULL;
+    json_auto_t *made = nullptr;
     struct status s = gateway_target_read(url, cli->options.ca, &f, &msg);
     s = status_is_ok(s) ? login_run(cli, &f, &made, &msg) : s;
     if (status_is_ok(s)) { /* The response names the gateways. */
@@ -263,7 +263,7 @@ static struct status invitation_read(const char *word, struct invitation *out, s
     }
     if (isatty(STDIN_FILENO) != 0) {
         (void)fputs("Invitation: ", stderr);
-        size = fgets(text, sizeof text, stdin) == NULL ? 0 : strlen(text);
+        size = fgets(text, sizeof text, stdin) == nullptr ? 0 : strlen(text);
     } else {
         size = fread(text, 1, sizeof text, stdin);
     }
@@ -303,11 +303,11 @@ static struct status target_settle(const struct cli *cli, const struct invitatio
         return status_fail(msg, STATUS_IO, "%.300s: %s", path, strerror(errno));
     }
     if (digest_is_zero(&v->ca)) { /* The CA of an earlier login no longer applies. */
-        const char *given = cli->options.ca != NULL ? cli->options.ca : getenv("SKEP_CA");
-        return gateway_target_read(v->url, given != NULL ? given : "", f, msg);
+        const char *given = cli->options.ca != nullptr ? cli->options.ca : getenv("SKEP_CA");
+        return gateway_target_read(v->url, given != nullptr ? given : "", f, msg);
     }
     struct buffer ca = {};
-    struct status s = https_get(v->url, "/ca.crt", NULL, &ca, msg);
+    struct status s = https_get(v->url, "/ca.crt", nullptr, &ca, msg);
     s = status_is_ok(s) ? ca_save(v, bytes_of(ca.data, ca.size), f, msg) : s;
     buffer_close(&ca);
     return s;
@@ -318,7 +318,7 @@ static struct status invitation_send(const struct invitation *v, const struct we
 {
     char token[TOKEN_STRING_BYTES], secret[DIGEST_STRING_BYTES], for_ms[24];
     struct digest hash;
-    struct client *c = NULL;
+    struct client *c = nullptr;
     TRY(invitation_token(&v->secret, v->for_ms, token, &hash));
     const struct https_target target = gateway_target_of(f, token);
     TRY(client_open_gateway(&c, &target, msg));
@@ -331,7 +331,7 @@ static struct status invitation_send(const struct invitation *v, const struct we
             .action = "invitation.accept", .name = "", .args = args, .args_count = countof(args)}};
     const struct status s = client_tell(c, &m, CLIENT_REQUEST_MS, msg);
     client_close(c);
-    return s.code == STATUS_DENIED && strstr(msg->text, TOKEN_REFUSAL_TEXT) != NULL
+    return s.code == STATUS_DENIED && strstr(msg->text, TOKEN_REFUSAL_TEXT) != nullptr
                ? status_fail(msg, s.code,
                              "the invitation was used, has expired or was revoked; ask for a new "
                              "invitation")
@@ -368,7 +368,7 @@ int login_invited(struct cli *cli, const char *word)
     struct web_file f = {.url = ""};
     struct status s = invitation_read(word, &v, &msg);
     json_auto_t *made = mem_must(
-        json_pack("{sI}", "until_ms", (json_int_t)time(NULL) * 1000 + (json_int_t)v.for_ms));
+        json_pack("{sI}", "until_ms", (json_int_t)time(nullptr) * 1000 + (json_int_t)v.for_ms));
     s = status_is_ok(s) ? target_settle(cli, &v, &f, &msg) : s;
     s = status_is_ok(s) ? invitation_accept(&v, &f, made, &msg) : s;
     mem_wipe(f.token, sizeof f.token);
@@ -396,18 +396,18 @@ int logout_gateway(struct cli *cli)
     struct arena a = {};
     struct message answer;
     int code = CLI_DONE;
-    if (status_is_ok(web_file_load(&saved, NULL)) && saved.invited) {
+    if (status_is_ok(web_file_load(&saved, nullptr)) && saved.invited) {
         return cli->options.all == 0
                    ? logout_invited(cli, &saved)
                    : cli_usage("--all is for single sign-on; your inviter can end this login "
                                "with skep token revoke");
     }
-    if (status_is_ok(web_file_load(&saved, NULL)) && saved.personal && saved.token[0] != '\0') {
+    if (status_is_ok(web_file_load(&saved, nullptr)) && saved.personal && saved.token[0] != '\0') {
         (void)unsetenv(GATEWAY_TOKEN_VARIABLE); /* The saved login must end, not that token. */
         (void)unsetenv("SKEP_TOKEN_FILE");
     }
     struct client *c = cli_connect(cli, &code);
-    if (c == NULL) {
+    if (c == nullptr) {
         return code;
     }
     const char *text = msg.text, *leader;
@@ -422,7 +422,7 @@ int logout_gateway(struct cli *cli)
         text = msg.text;
         s = gateway_settings_read(&used, &msg);
     }
-    if (status_is_ok(s) && status_is_ok(web_file_load(&saved, NULL)) &&
+    if (status_is_ok(s) && status_is_ok(web_file_load(&saved, nullptr)) &&
         strcmp(saved.token, used.token) == 0) {
         saved.token[0] = '\0';
         s = web_file_save(&saved, &msg);

@@ -42,7 +42,8 @@ static void protection_print(FILE *to, const struct records *settings, uint64_t 
 {
     const struct record *since = records_find(settings, "key", BACKUP_SINCE_SETTING);
     uint64_t since_ms = 0;
-    if (since != NULL && status_is_ok(date_parse(record_value(since, "value"), &since_ms, NULL)) &&
+    if (since != nullptr &&
+        status_is_ok(date_parse(record_value(since, "value"), &since_ms, nullptr)) &&
         since_ms > made_ms) {
         (void)fputs("existing backups neither expire nor count toward --keep until you run: skep "
                     "setting set " BACKUP_SINCE_SETTING " \"\"\n",
@@ -73,12 +74,12 @@ void restore_advice_print(FILE *to, struct client *c, enum restore_kind kind, ui
         protection_print(to, &settings, made_ms);
     }
     const struct records pools = cli_rows(c, "pools", "", CLIENT_REQUEST_MS, &a);
-    if (records_find(&pools, "state", "paused") != NULL) {
+    if (records_find(&pools, "state", "paused") != nullptr) {
         (void)fputs("node pools are paused until you run: skep pool resume NAME\n", to);
     }
     const struct records functions = cli_rows(c, "functions", "", CLIENT_REQUEST_MS, &a);
     if (has_web_function(&functions) &&
-        records_find(&settings, "key", FUNCTIONS_DOMAIN_SETTING) == NULL) {
+        records_find(&settings, "key", FUNCTIONS_DOMAIN_SETTING) == nullptr) {
         (void)fputs("unless web.yaml has a domain, each web function's URL has a port of its own; "
                     "for host names instead, run: skep setting set " FUNCTIONS_DOMAIN_SETTING
                     " DOMAIN\n",

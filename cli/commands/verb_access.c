@@ -9,7 +9,7 @@ enum { ADOPT_DAYS_DEFAULT = 30, WORDS_BYTES = 256 };
 
 static const char *or_empty(const char *text)
 {
-    return text == NULL ? "" : text;
+    return text == nullptr ? "" : text;
 }
 
 /* The arguments with blanks between them, as questions of several words take them. --in stands for
@@ -18,13 +18,14 @@ static bool words_join(const struct cli *cli, int scope_at, char out[WORDS_BYTES
 {
     const char *in = cli->options.in;
     size_t used = 0;
-    if (in != NULL && cli->argc > scope_at) {
+    if (in != nullptr && cli->argc > scope_at) {
         (void)cli_usage("give either SCOPE or --in");
         return false;
     }
-    for (int i = 0; i < cli->argc + (in != NULL); i++) {
-        const char *word = i == cli->argc && in != NULL ? in : cli->args[i];
-        if (word[0] == '\0' || strchr(word, ' ') != NULL || used + strlen(word) + 2 > WORDS_BYTES) {
+    for (int i = 0; i < cli->argc + (in != nullptr); i++) {
+        const char *word = i == cli->argc && in != nullptr ? in : cli->args[i];
+        if (word[0] == '\0' || strchr(word, ' ') != nullptr ||
+            used + strlen(word) + 2 > WORDS_BYTES) {
             (void)cli_usage("argument %d is not a name, permission or scope", i + 1);
             return false;
         }
@@ -72,7 +73,7 @@ int verb_access_grant(struct cli *cli)
                       .scope = cli->options.in,
                       .reason = or_empty(cli->options.reason)};
     struct errmsg msg = {.text = ""};
-    if (g.scope == NULL) {
+    if (g.scope == nullptr) {
         return cli_usage("--in is required: cluster, NAMESPACE or NAMESPACE/FUNCTION");
     }
     struct status s = lasting_of(cli->options.lasting, 0, &g.for_ms, &msg);
@@ -82,7 +83,7 @@ int verb_access_grant(struct cli *cli)
     int code = CLI_DONE;
     uint64_t id = 0;
     struct client *c = cli_connect(cli, &code);
-    if (c != NULL && grant_ask(cli, c, &g, &id, &code)) {
+    if (c != nullptr && grant_ask(cli, c, &g, &id, &code)) {
         char text[24];
         (void)snprintf(text, sizeof text, "%" PRIu64, id);
         struct pair fields[] = {{.key = "id", .value = text, .value_kind = 1},
@@ -125,7 +126,7 @@ static int can_print(struct cli *cli, struct cli_answer *answer)
 int verb_access_can(struct cli *cli)
 {
     char words[WORDS_BYTES];
-    return words_join(cli, 2, words) ? cli_query_then(cli, "access_can", words, can_print, NULL)
+    return words_join(cli, 2, words) ? cli_query_then(cli, "access_can", words, can_print, nullptr)
                                      : CLI_USAGE;
 }
 
@@ -144,7 +145,7 @@ static int mode_print(struct cli *cli, struct cli_answer *answer)
 static void unchecked_print(struct client *c)
 {
     static const char *const columns[] = {
-        "kind", "user", "role", "scope", "?by", "?until=until_ms", "?binding", NULL};
+        "kind", "user", "role", "scope", "?by", "?until=until_ms", "?binding", nullptr};
     struct arena a = {};
     struct records r = {.rows_count = 0};
     struct errmsg msg = {.text = ""};
@@ -165,12 +166,12 @@ static void unchecked_print(struct client *c)
 int verb_access_mode(struct cli *cli)
 {
     if (cli->argc == 0) {
-        return cli_query_then(cli, "whoami", "", mode_print, NULL);
+        return cli_query_then(cli, "whoami", "", mode_print, nullptr);
     }
     if (strcmp(cli->args[0], "enforce") == 0) {
         int code = CLI_DONE;
         struct client *c = cli_connect(cli, &code);
-        if (c == NULL || !cli_leader_find(c, CLIENT_REQUEST_MS, &code)) {
+        if (c == nullptr || !cli_leader_find(c, CLIENT_REQUEST_MS, &code)) {
             client_close(c);
             return code;
         }
@@ -184,7 +185,7 @@ int verb_access_mode(struct cli *cli)
 static int adopt_proposals(struct cli *cli, struct cli_answer *answer)
 {
     const struct records *r = &answer->records;
-    static const char *const columns[] = {"user", "role", "scope", "used", "?unused", NULL};
+    static const char *const columns[] = {"user", "role", "scope", "used", "?unused", nullptr};
     int code = output_records(stdout, cli->json, r, columns);
     (void)fflush(stdout);
     size_t granted = 0;
@@ -217,7 +218,7 @@ int verb_access_adopt(struct cli *cli)
     char days[16];
     (void)snprintf(days, sizeof days, "%d",
                    cli->options.days > 0 ? cli->options.days : ADOPT_DAYS_DEFAULT);
-    return cli_query_then(cli, "access_adopt", days, adopt_proposals, NULL);
+    return cli_query_then(cli, "access_adopt", days, adopt_proposals, nullptr);
 }
 
 int verb_access_emergency(struct cli *cli)

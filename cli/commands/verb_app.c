@@ -40,7 +40,7 @@ static int application_print(struct cli *cli, struct cli_answer *application)
                                           "?durable=durable_queued",
                                           "?dead",
                                           "?url",
-                                          NULL};
+                                          nullptr};
     struct records functions;
     int code = CLI_DONE;
     if (!cli_records(cli, application->client, "application_functions", cli->args[0],
@@ -59,5 +59,5 @@ static int application_print(struct cli *cli, struct cli_answer *application)
 
 int verb_app_show(struct cli *cli)
 {
-    return cli_query_then(cli, "application", cli->args[0], application_print, NULL);
+    return cli_query_then(cli, "application", cli->args[0], application_print, nullptr);
 }

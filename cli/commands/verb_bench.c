@@ -147,10 +147,11 @@ int verb_bench_call(struct cli *cli)
     struct bench b = {.function = cli->args[0]};
     int code = CLI_DONE;
     struct client *c = cli_connect(cli, &code);
-    if (c == NULL) {
+    if (c == nullptr) {
         return code;
     }
-    (void)mem_must(status_is_ok(buffer_reserve(&b.payload, (size_t)size)) ? b.payload.data : NULL);
+    (void)mem_must(status_is_ok(buffer_reserve(&b.payload, (size_t)size)) ? b.payload.data
+                                                                          : nullptr);
     memset(b.payload.data, 'x', (size_t)size);
     b.payload.size = (size_t)size;
     code = run(cli, c, &b, duration_ms);

@@ -69,7 +69,7 @@ static struct status write_identity(const char *folder, const char *cert, const 
 static struct status ca_init(const char *cluster, const char *folder, struct errmsg *msg)
 {
     struct name name;
-    char *cert = NULL, *key = NULL, path[CONFIG_PATH_BYTES_MAX + 1];
+    char *cert = nullptr, *key = nullptr, path[CONFIG_PATH_BYTES_MAX + 1];
     TRY(name_parse("cluster name", cluster, strlen(cluster), &name, msg));
     TRY(make_folder(folder, msg));
     TRY(join_path(folder, "ca.key", path, sizeof path, msg));
@@ -78,7 +78,7 @@ static struct status ca_init(const char *cluster, const char *folder, struct err
                            "%s already exists; a new CA would invalidate all existing certificates",
                            path);
     }
-    TRY(pki_ca_create(&name, (int64_t)time(NULL), CA_VALID_DAYS * DAY_S, &cert, &key, msg));
+    TRY(pki_ca_create(&name, (int64_t)time(nullptr), CA_VALID_DAYS * DAY_S, &cert, &key, msg));
     struct status s = write_in(folder, "ca.key", true, key, msg);
     if (status_is_ok(s)) {
         s = write_in(folder, "ca.crt", false, cert, msg);
@@ -91,7 +91,7 @@ static struct status ca_init(const char *cluster, const char *folder, struct err
 int verb_ca_init(struct cli *cli)
 {
     struct errmsg msg = {.text = ""};
-    if (cli->options.cluster == NULL || cli->options.dir == NULL) {
+    if (cli->options.cluster == nullptr || cli->options.dir == nullptr) {
         return cli_usage("--cluster NAME and --dir DIR are required");
     }
     struct status s = ca_init(cli->options.cluster, cli->options.dir, &msg);
@@ -107,7 +107,7 @@ int verb_ca_init(struct cli *cli)
 static struct status ca_sign(const char *ca_folder, const struct identity *id, int64_t valid_s,
                              const char *folder, struct errmsg *msg)
 {
-    char *ca = NULL, *ca_key = NULL, *csr = NULL, *key = NULL, *cert = NULL;
+    char *ca = nullptr, *ca_key = nullptr, *csr = nullptr, *key = nullptr, *cert = nullptr;
     struct status s = read_in(ca_folder, "ca.crt", false, &ca, msg);
     if (status_is_ok(s)) {
         s = read_in(ca_folder, "ca.key", true, &ca_key, msg);
@@ -116,7 +116,7 @@ static struct status ca_sign(const char *ca_folder, const struct identity *id, i
         s = pki_request_create(&csr, &key, msg);
     }
     if (status_is_ok(s)) {
-        s = pki_sign(ca, ca_key, csr, id, (int64_t)time(NULL), valid_s, &cert, msg);
+        s = pki_sign(ca, ca_key, csr, id, (int64_t)time(nullptr), valid_s, &cert, msg);
     }
     if (status_is_ok(s)) {
         s = make_folder(folder, msg);
@@ -136,7 +136,7 @@ int verb_ca_issue(struct cli *cli)
 {
     struct errmsg msg = {.text = ""};
     const struct options *o = &cli->options;
-    if (o->cluster == NULL || o->dir == NULL || o->out == NULL) {
+    if (o->cluster == nullptr || o->dir == nullptr || o->out == nullptr) {
         return cli_usage("--cluster NAME, --dir DIR (of the CA) and --out DIR are required");
     }
     struct identity id = {.role = ROLE_NONE};
@@ -172,13 +172,14 @@ int verb_ca_list(struct cli *cli)
 {
     static const char *const tokens[] = {
         "token", "role",  "name",  "expires=expires_ms", "used_by", "?by", "?grant", "?state",
-        "?why",  "?pool", "?uses", "?max_uses=uses_max", NULL};
+        "?why",  "?pool", "?uses", "?max_uses=uses_max", nullptr};
     static const char *const revoked[] = {"revoked", "reason", "time=time_ms", "?except_family",
-                                          NULL};
+                                          nullptr};
     const struct cli_listing joins = {.none = "no join tokens", .columns = tokens};
     const struct cli_listing revocations = {.none = "no revocations", .columns = revoked};
     static const char *const held[] = {
-        "serial", "user", "address", "created=created_ms", "seen=seen_ms", "until=until_ms", NULL};
+        "serial",       "user",           "address", "created=created_ms",
+        "seen=seen_ms", "until=until_ms", nullptr};
     const char *only = cli_first_arg(cli);
     if (strcmp(only, "certificates") == 0) {
         return cli_query(cli, only, "",
@@ -200,13 +201,13 @@ int verb_ca_renew(struct cli *cli)
     struct errmsg msg = {.text = ""};
     int code = CLI_DONE;
     struct client *c = cli_connect(cli, &code);
-    if (c == NULL) {
+    if (c == nullptr) {
         return code;
     }
     /* A follower can renew, but only the leader records a holder. No leader is no failure. */
-    status_ignore(client_leader_find(c, RENEW_LEADER_MS, NULL));
+    status_ignore(client_leader_find(c, RENEW_LEADER_MS, nullptr));
     client_close(c); /* It has told what is wrong with the context, if anything is. */
-    const struct context *k = NULL;
+    const struct context *k = nullptr;
     struct status s = context_find(cli->contexts, cli->options.context, &k, &msg);
     if (status_is_ok(s)) {
         s = renewal_run(k, &msg);
@@ -232,12 +233,12 @@ static bool folder_is_free(const char *folder, const struct identity *who, const
     if (access(path, F_OK) != 0) {
         return true;
     }
-    bool same = status_is_ok(input_read(path, PKI_TOKEN_BYTES_MAX, &cert, NULL)) &&
+    bool same = status_is_ok(input_read(path, PKI_TOKEN_BYTES_MAX, &cert, nullptr)) &&
                 status_is_ok(buffer_append(&cert, "", 1)) &&
-                status_is_ok(pki_identity_of((const char *)cert.data, &had, NULL)) &&
+                status_is_ok(pki_identity_of((const char *)cert.data, &had, nullptr)) &&
                 strcmp(had.name.text, who->name.text) == 0;
     (void)snprintf(path, sizeof path, "%s/ca.crt", folder);
-    same = same && status_is_ok(input_read(path, PKI_TOKEN_BYTES_MAX, &theirs, NULL)) &&
+    same = same && status_is_ok(input_read(path, PKI_TOKEN_BYTES_MAX, &theirs, nullptr)) &&
            theirs.size == strlen(ca) && memcmp(theirs.data, ca, theirs.size) == 0;
     buffer_close(&cert);
     buffer_close(&theirs);
@@ -265,7 +266,7 @@ static struct status join_write(struct cli *cli, const char *name, const struct 
     TRY(contexts_load(&cli->contexts, msg));
     TRY(contexts_path(base, sizeof base, msg));
     char *slash = strrchr(base, '/');
-    if (slash != NULL) {
+    if (slash != nullptr) {
         *slash = '\0';
     }
     TRY(contexts_save(cli->contexts, msg)); /* Makes the folder. */
@@ -298,8 +299,8 @@ static int join_with(struct cli *cli, const struct pki_token *token)
 {
     struct errmsg msg = {.text = ""};
     struct identity who;
-    char *csr = NULL, *key = NULL;
-    struct client *c = NULL;
+    char *csr = nullptr, *key = nullptr;
+    struct client *c = nullptr;
     int code = CLI_DONE;
     struct status s = pki_identity_of(token->cert_pem, &who, &msg);
     if (status_is_ok(s)) {
@@ -316,7 +317,8 @@ static int join_with(struct cli *cli, const struct pki_token *token)
         code = cli_fail(s, msg.text);
     } else if (cli_ask(cli, c, &m, CLIENT_REQUEST_MS, &a, &answer, &code) &&
                answer.type == MESSAGE_JOIN_REPLY) {
-        const char *name = cli->options.context == NULL ? who.cluster.text : cli->options.context;
+        const char *name =
+            cli->options.context == nullptr ? who.cluster.text : cli->options.context;
         s = join_write(cli, name, &who, &answer.join_reply, key, &msg);
         code = status_is_ok(s) ? CLI_DONE : cli_fail(s, msg.text);
     }
@@ -330,7 +332,7 @@ static int join_with(struct cli *cli, const struct pki_token *token)
 int verb_join(struct cli *cli)
 {
     struct errmsg msg = {.text = ""};
-    if (cli->options.token_file == NULL || cli->options.name == NULL) {
+    if (cli->options.token_file == nullptr || cli->options.name == nullptr) {
         return cli_usage(
             "--token-file FILE (or - for standard input) and --name NAME are required");
     }
@@ -341,7 +343,7 @@ int verb_join(struct cli *cli)
         s = pki_token_parse((const char *)text.data, text.size, &token, &msg);
     }
     int code = status_is_ok(s) ? join_with(cli, &token) : cli_fail(s, msg.text);
-    if (text.data != NULL) {
+    if (text.data != nullptr) {
         mem_wipe(text.data, text.size);
     }
     buffer_close(&text);

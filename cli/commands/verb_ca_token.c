@@ -19,25 +19,25 @@ struct token_request {
 /* NULL: the options fit together. */
 static const char *options_problem(const struct options *o)
 {
-    const bool of_agent = o->role != NULL && strcmp(o->role, "agent") == 0;
-    if (o->role == NULL) {
+    const bool of_agent = o->role != nullptr && strcmp(o->role, "agent") == 0;
+    if (o->role == nullptr) {
         return "--role scheduler, agent, web or user is required: the role that the token grants";
     }
-    if (!of_agent && (o->pool != NULL || o->cloud_init != 0)) {
+    if (!of_agent && (o->pool != nullptr || o->cloud_init != 0)) {
         return "--pool and --cloud-init are for --role agent";
     }
-    if (o->pool == NULL && o->uses > 1) {
+    if (o->pool == nullptr && o->uses > 1) {
         return "--uses needs --pool: only a pool's token can be used more than once";
     }
-    if (o->pool != NULL && o->name != NULL) {
+    if (o->pool != nullptr && o->name != nullptr) {
         return "--name cannot be combined with --pool: the cluster names a pool's nodes";
     }
-    if (o->cloud_init == 0 && (o->archive_url != NULL || o->archive_sha256 != NULL)) {
+    if (o->cloud_init == 0 && (o->archive_url != nullptr || o->archive_sha256 != nullptr)) {
         return "--archive-url and --archive-sha256 need --cloud-init";
     }
-    return o->cloud_init == 0 && (o->apt_url != NULL || o->apt_key != NULL)
+    return o->cloud_init == 0 && (o->apt_url != nullptr || o->apt_key != nullptr)
                ? "--apt-url and --apt-key need --cloud-init"
-               : NULL;
+               : nullptr;
 }
 
 static void request_make(const struct options *o, uint64_t valid_ms, struct token_request *r)
@@ -49,15 +49,15 @@ static void request_make(const struct options *o, uint64_t valid_ms, struct toke
         {.key = "valid_s", .value = r->seconds},
         {.key = "grant", .value = o->grant},
         {.key = "pool", .value = o->pool},
-        {.key = "uses", .value = o->uses > 1 ? r->uses : NULL},
-        {.key = "build", .value = o->cloud_init != 0 ? "true" : NULL}};
+        {.key = "uses", .value = o->uses > 1 ? r->uses : nullptr},
+        {.key = "build", .value = o->cloud_init != 0 ? "true" : nullptr}};
     r->message =
         (struct message){.type = MESSAGE_ADMIN,
-                         .admin = {.action = o->pool != NULL ? "pool.token" : "token.create",
-                                   .name = o->name == NULL ? "" : o->name,
+                         .admin = {.action = o->pool != nullptr ? "pool.token" : "token.create",
+                                   .name = o->name == nullptr ? "" : o->name,
                                    .args = r->args}};
     for (size_t i = 0; i < ARGS_MAX; i++) {
-        if (all[i].value != NULL) {
+        if (all[i].value != nullptr) {
             r->args[r->message.admin.args_count++] = all[i];
         }
     }
@@ -92,7 +92,7 @@ static int script_ask(struct cli *cli, const struct message *m, const struct clo
 {
     int code = CLI_DONE;
     struct client *c = cli_connect(cli, &code);
-    if (c == NULL) {
+    if (c == nullptr) {
         return code;
     }
     struct arena a = {};
@@ -111,7 +111,7 @@ static int user_data_create(struct cli *cli, const struct message *m)
     struct errmsg msg = {.text = ""};
     struct buffer key = {};
     struct status s =
-        o->apt_key != NULL ? cloud_init_key_read(o->apt_key, &key, &msg) : status_ok();
+        o->apt_key != nullptr ? cloud_init_key_read(o->apt_key, &key, &msg) : status_ok();
     const struct cloud_init script = {.archive_url = o->archive_url,
                                       .archive_sha256 = o->archive_sha256,
                                       .apt_url = o->apt_url,
@@ -134,7 +134,7 @@ int verb_ca_token(struct cli *cli)
         return cli_fail(s, msg.text);
     }
     const char *problem = options_problem(&cli->options);
-    if (problem != NULL) {
+    if (problem != nullptr) {
         return cli_usage("%s", problem);
     }
     output_keep_private();

@@ -18,7 +18,7 @@ enum { EMERGENCY_VALID_S = 7 * 24 * 3600, PATH_BYTES = PATH_MAX + NAME_BYTES_MAX
 static struct status key_write(const char *folder, const char *file, bool secret, const char *text,
                                struct errmsg *msg)
 {
-    char path[PATH_BYTES], *old = NULL;
+    char path[PATH_BYTES], *old = nullptr;
     (void)snprintf(path, sizeof path, "%s/%s", folder, file);
     struct status s = pki_read(path, false, &old, msg);
     bool same = status_is_ok(s) && strcmp(old, text) == 0;
@@ -52,7 +52,7 @@ static struct status user_write(struct recovery_file *f, struct name *user, cons
                                     .ca = ca,
                                     .cert = cert,
                                     .key = key};
-    return context_put(contexts, &context, contexts->current == NULL, msg);
+    return context_put(contexts, &context, contexts->current == nullptr, msg);
 }
 
 static struct status unpack(const struct cli *cli, struct recovery_file *f,
@@ -60,13 +60,13 @@ static struct status unpack(const struct cli *cli, struct recovery_file *f,
 {
     char folder[PATH_MAX], path[PATH_BYTES];
     TRY(recovery_file_read(cli->args[0], f, msg));
-    if (cli->options.address != NULL) {
+    if (cli->options.address != nullptr) {
         struct host_address a;
         TRY(host_address_parse(cli->options.address, host_roles[HOST_SCHEDULER].port, &a, msg));
         (void)snprintf(f->scheduler, sizeof f->scheduler, "%.255s", a.text);
     }
     TRY(folders_make(cli->options.dir, msg));
-    if (realpath(cli->options.dir, folder) == NULL) {
+    if (realpath(cli->options.dir, folder) == nullptr) {
         return status_fail(msg, STATUS_IO, "%s: %s", cli->options.dir, strerror(errno));
     }
     TRY(key_write(folder, "ca.crt", false, f->ca_cert, msg));
@@ -76,9 +76,10 @@ static struct status unpack(const struct cli *cli, struct recovery_file *f,
         TRY(user_write(f, &f->users[i], folder, contexts, msg));
     }
     (void)snprintf(path, sizeof path, "%s/contexts.yaml", folder);
-    struct context_config *old = NULL;
-    bool foreign = status_is_ok(context_config_load(path, &old, NULL)) && old->contexts_count > 0 &&
-                   f->users_count > 0 && strcmp(old->contexts[0].name, f->users[0].text) != 0;
+    struct context_config *old = nullptr;
+    bool foreign = status_is_ok(context_config_load(path, &old, nullptr)) &&
+                   old->contexts_count > 0 && f->users_count > 0 &&
+                   strcmp(old->contexts[0].name, f->users[0].text) != 0;
     context_config_close(old);
     return foreign ? status_fail(msg, STATUS_EXISTS, "%s has other contexts: choose another --dir",
                                  path)
@@ -87,7 +88,7 @@ static struct status unpack(const struct cli *cli, struct recovery_file *f,
 
 int verb_ca_unpack(struct cli *cli)
 {
-    if (cli->options.dir == NULL) {
+    if (cli->options.dir == nullptr) {
         return cli_usage("--dir DIR is required");
     }
     struct recovery_file f = {.users_count = 0};

@@ -15,7 +15,7 @@ static int invocation_act(struct cli *cli, struct client *c, const char *action,
     char text[ID_STRING_BYTES];
     id_format(id, INVOCATION_PREFIX, text);
     struct pair reason = {.key = "reason",
-                          .value = cli->options.reason == NULL ? "" : cli->options.reason};
+                          .value = cli->options.reason == nullptr ? "" : cli->options.reason};
     struct arena a = {};
     struct message answer;
     const struct message m = {
@@ -36,7 +36,7 @@ static int invocations_act(struct cli *cli, const char *action, const char *done
 {
     int code = CLI_DONE;
     struct client *c = cli_connect(cli, &code);
-    if (c == NULL) {
+    if (c == nullptr) {
         return code;
     }
     struct id128 id;
@@ -63,19 +63,19 @@ int verb_invocation_act(struct cli *cli)
 {
     const char *action = cli->request->action, *done = cli->request->done;
     const char *function = cli->options.function;
-    if ((function != NULL) == (cli->argc > 0)) {
+    if ((function != nullptr) == (cli->argc > 0)) {
         return cli_usage("name one invocation by its id, - for ids on standard input, or "
                          "--function NAME for all of a function");
     }
-    if (function == NULL && cli->options.all != 0) {
+    if (function == nullptr && cli->options.all != 0) {
         return cli_usage("--all needs --function NAME");
     }
-    if (function == NULL) {
+    if (function == nullptr) {
         return invocations_act(cli, action, done);
     }
     struct pair args[] = {
         {.key = "function", .value = cli->options.function},
-        {.key = "reason", .value = cli->options.reason == NULL ? "" : cli->options.reason},
+        {.key = "reason", .value = cli->options.reason == nullptr ? "" : cli->options.reason},
         {.key = "all", .value = "yes"}};
     if (cli->options.all == 0) {
         return cli_admin(cli, action, "", args, 2, done);
@@ -91,7 +91,7 @@ int verb_invocation_act(struct cli *cli)
 
 int verb_dead_purge(struct cli *cli)
 {
-    bool all = cli->options.function != NULL;
+    bool all = cli->options.function != nullptr;
     if (!all && strcmp(cli_first_arg(cli), "-") == 0 && cli->options.yes == 0) {
         return cli_usage("ids from standard input cannot be confirmed interactively: give --yes");
     }
@@ -108,7 +108,8 @@ int verb_dead_purge(struct cli *cli)
 int verb_release(struct cli *cli)
 {
     const char *function = cli->options.function;
-    if (function != NULL && !cli_confirm(cli, "Delete the outputs of function %.80s", function)) {
+    if (function != nullptr &&
+        !cli_confirm(cli, "Delete the outputs of function %.80s", function)) {
         return CLI_USAGE;
     }
     return verb_invocation_act(cli);

@@ -146,8 +146,9 @@ static void look(const struct cli *cli, struct client *c, uint64_t timeout_ms, s
     uint64_t commit = h->commit, commit_ms = now_ms();
     bool sure = !wait;
     /* A gateway needs a moment to find a new leader. */
-    while ((!is_settled(h, wait) || !sure || records_find(&h->gateways, "state", "away") != NULL) &&
-           h->state != HEALTH_DENIED && now_ms() < until_ms) {
+    while (
+        (!is_settled(h, wait) || !sure || records_find(&h->gateways, "state", "away") != nullptr) &&
+        h->state != HEALTH_DENIED && now_ms() < until_ms) {
         if (wait && h->state != HEALTH_GOOD && now_ms() >= tell_ms && strcmp(told, h->why) != 0) {
             memcpy(told, h->why, sizeof told);
             (void)fputs("skep: waiting for a healthy cluster: ", stderr);
@@ -185,7 +186,7 @@ static void print_outsiders(const struct health *h)
 static void print_single_points(struct client *c, const struct record *r)
 {
     if (!record_is(r, "single_points", "") && !single_points_is_everything(r)) {
-        single_points_print(stdout, c, NULL);
+        single_points_print(stdout, c, nullptr);
     }
 }
 
@@ -202,12 +203,12 @@ static int print_status(struct cli *cli, struct client *c, const struct health *
                                           "applied=applied_index",
                                           "storage",
                                           "build",
-                                          NULL};
+                                          nullptr};
     int code = output_records(stdout, cli->json, &h->rows, columns);
     if (!cli->json && h->gateways.rows_count > 0 && code == CLI_DONE) {
         (void)putchar('\n');
         code = output_records(stdout, false, &h->gateways,
-                              (const char *const[]){"gateway=name", "state", NULL});
+                              (const char *const[]){"gateway=name", "state", nullptr});
     }
     if (!cli->json && h->rows.rows_count > 0) {
         print_version(&h->rows.rows[0]);
@@ -233,7 +234,7 @@ static int status_refused(struct cli *cli, struct client *c)
     struct arena a = {};
     struct records r;
     if (cli_records(cli, c, "cluster", "", &a, &r, &code)) {
-        code = output_records(stdout, cli->json, &r, NULL);
+        code = output_records(stdout, cli->json, &r, nullptr);
     }
     arena_close(&a);
     return code;
@@ -251,7 +252,7 @@ int verb_cluster_status(struct cli *cli)
         return cli_fail(s, msg.text);
     }
     struct client *c = cli_connect(cli, &code);
-    if (c == NULL) {
+    if (c == nullptr) {
         return code;
     }
     struct health h;
@@ -276,7 +277,8 @@ static int print_finalized(const struct cli *cli, const struct reply *r)
         {.key = "raised", .value = r->index != 0 ? "true" : "false", .value_kind = 2}};
     struct record row = {.fields = fields, .fields_count = 2};
     if (cli->json) {
-        return output_records(stdout, true, &(struct records){.rows = &row, .rows_count = 1}, NULL);
+        return output_records(stdout, true, &(struct records){.rows = &row, .rows_count = 1},
+                              nullptr);
     }
     (void)puts(r->message);
     return CLI_DONE;
@@ -286,7 +288,7 @@ int verb_cluster_finalize(struct cli *cli)
 {
     int code = CLI_DONE;
     struct client *c = cli_connect(cli, &code);
-    if (c == NULL) {
+    if (c == nullptr) {
         return code;
     }
     struct arena a = {};

@@ -15,7 +15,7 @@ int verb_context_list(struct cli *cli)
     for (uint32_t i = 0; i < cli->contexts->contexts_count; i++) {
         const struct context *k = &cli->contexts->contexts[i];
         bool current =
-            cli->contexts->current != NULL && strcmp(cli->contexts->current, k->name) == 0;
+            cli->contexts->current != nullptr && strcmp(cli->contexts->current, k->name) == 0;
         fields[i][0] = (struct pair){.key = "name", .value = k->name};
         fields[i][1] = (struct pair){.key = "scheduler",
                                      .value = k->schedulers_count > 0 ? k->schedulers[0] : ""};
@@ -23,7 +23,7 @@ int verb_context_list(struct cli *cli)
             (struct pair){.key = "current", .value = current ? "true" : "false", .value_kind = 2};
         rows[i] = (struct record){.fields = fields[i], .fields_count = 3};
     }
-    static const char *const columns[] = {"name", "scheduler", "current", NULL};
+    static const char *const columns[] = {"name", "scheduler", "current", nullptr};
     const struct records r = {.rows = rows, .rows_count = cli->contexts->contexts_count};
     return output_list(cli->json, &r, columns, "no contexts");
 }
@@ -31,7 +31,7 @@ int verb_context_list(struct cli *cli)
 int verb_context_use(struct cli *cli)
 {
     struct errmsg msg = {.text = ""};
-    const struct context *found = NULL;
+    const struct context *found = nullptr;
     struct status s = contexts_load(&cli->contexts, &msg);
     if (status_is_ok(s)) {
         s = context_find(cli->contexts, cli->args[0], &found, &msg);

@@ -15,7 +15,7 @@ static bool cluster_answers(struct cli *cli, int *code)
     struct client *c = cli_connect(cli, code);
     struct arena a = {};
     struct records r;
-    bool answers = c != NULL && cli_records(cli, c, "cluster", "", &a, &r, code);
+    bool answers = c != nullptr && cli_records(cli, c, "cluster", "", &a, &r, code);
     arena_close(&a);
     client_close(c);
     return answers;
@@ -42,11 +42,11 @@ int local_web_exec(const struct cli *cli, const char *command, int local_port)
     (void)snprintf(port, sizeof port, "--port=%d", local_port);
     const char *argv[9] = {program, command, "--contexts", contexts, port};
     size_t count = 5;
-    if (o->context != NULL) {
+    if (o->context != nullptr) {
         argv[count++] = "--context";
         argv[count++] = o->context;
     }
-    argv[count] = o->no_browser != 0 ? "--no-browser" : NULL;
+    argv[count] = o->no_browser != 0 ? "--no-browser" : nullptr;
     (void)execv(program, (char *const *)(uintptr_t)argv);
     s = status_fail(&msg, STATUS_FAILED, "%.300s: %s; it comes with the package skep-scheduler",
                     program, strerror(errno));

@@ -49,7 +49,7 @@ static bool is_over(const struct cli *cli, const struct record *node, int *code)
 {
     const char *name = cli->args[0];
     const char *state = record_value(node, "state");
-    unsigned long forced = strtoul(record_value(node, "instances_forced"), NULL, 10);
+    unsigned long forced = strtoul(record_value(node, "instances_forced"), nullptr, 10);
     if (strcmp(record_value(node, "drained"), "true") == 0) {
         struct pair drained[] = {{.key = "name", .value = name},
                                  {.key = "state", .value = "drained"}};
@@ -102,7 +102,7 @@ static int wait_for_end(struct cli *cli, const char *name)
     int code = CLI_DONE;
     struct client *c = cli_connect(cli, &code);
     struct shown shown = {.polls = 0};
-    bool over = c == NULL;
+    bool over = c == nullptr;
     unsigned lost = 0;
     while (!over) {
         struct arena a = {};
@@ -137,7 +137,7 @@ int verb_node_drain(struct cli *cli)
     if (!status_is_ok(s)) {
         return cli_fail(s, msg.text);
     }
-    if (cli->options.deadline != NULL) {
+    if (cli->options.deadline != nullptr) {
         (void)snprintf(ms, sizeof ms, "%" PRIu64, deadline_ms);
         args[count++] = (struct pair){.key = "deadline_ms", .value = ms};
     }
@@ -145,7 +145,7 @@ int verb_node_drain(struct cli *cli)
         args[count++] = (struct pair){.key = "now", .value = "true"};
     }
     const bool last = cli->json && cli->options.wait != 0; /* The end alone is told. */
-    int code = cli_admin(cli, "node.drain", cli->args[0], args, count, last ? NULL : "draining");
+    int code = cli_admin(cli, "node.drain", cli->args[0], args, count, last ? nullptr : "draining");
     (void)fflush(stdout);
     return code == CLI_DONE && cli->options.wait != 0 ? wait_for_end(cli, cli->args[0]) : code;
 }

@@ -45,7 +45,7 @@ struct proof {
 static bool field_is(const json_t *record, const char *key, const char *value)
 {
     const char *text = json_string_value(json_object_get(record, key));
-    return text != NULL && strcmp(text, value) == 0;
+    return text != nullptr && strcmp(text, value) == 0;
 }
 
 /* The records have been verified, so no line is longer than the buffer. */
@@ -54,13 +54,14 @@ static struct status note_find(const char *directory, struct proof *p, struct er
     char path[PATH_MAX], line[AUDIT_LINE_BYTES_MAX + 2];
     TRY(path_in(directory, EVIDENCE_AUDIT_FILE, path, msg));
     AUTO_FILE FILE *records = fopen(path, "re");
-    if (records == NULL) {
+    if (records == nullptr) {
         return status_fail(msg, STATUS_IO, "%s: %s", path, strerror(errno));
     }
-    while (p->record == 0 && fgets(line, sizeof line, records) != NULL) {
-        json_t *record = strstr(line, p->checksum) == NULL ? NULL : json_loads(line, 0, NULL);
+    while (p->record == 0 && fgets(line, sizeof line, records) != nullptr) {
+        json_t *record =
+            strstr(line, p->checksum) == nullptr ? nullptr : json_loads(line, 0, nullptr);
         const char *who = json_string_value(json_object_get(record, "who"));
-        if (who != NULL && field_is(record, "action", NOTE_ACTION) &&
+        if (who != nullptr && field_is(record, "action", NOTE_ACTION) &&
             field_is(record, "object", p->checksum) && field_is(record, "code", "OK")) {
             p->record = (uint64_t)json_integer_value(json_object_get(record, "number"));
             p->time_ms = (uint64_t)json_integer_value(json_object_get(record, "time_ms"));
@@ -83,7 +84,7 @@ static struct status prove(struct cli *cli, const char *directory, struct proof 
     struct audit_verdict verdict;
     TRY(path_in(directory, EVIDENCE_AUDIT_DIRECTORY, audit, msg));
     TRY(checksums_check(directory, EVIDENCE_AUDIT_DIRECTORY, &p->sums, msg));
-    TRY(checksums_check(audit, NULL, &of_audit, msg));
+    TRY(checksums_check(audit, nullptr, &of_audit, msg));
     TRY(audit_export_check(cli, audit, 0, &p->head, &verdict, msg));
     /* The signature covers the records and the head, but not a further file beside them. */
     if (of_audit.files != 2) {
@@ -116,7 +117,7 @@ static int verify(struct cli *cli, const char *directory, const char *gaps)
                             {.key = "record", .value = record, .value_kind = 1},
                             {.key = "gaps", .value = gaps, .value_kind = 1}};
     const size_t count = countof(fields);
-    return gaps != NULL
+    return gaps != nullptr
                ? output_done(cli, fields, count,
                              "exported %s files and the audit log, with checksum %s; %s/index.md "
                              "lists %s %s",
@@ -130,7 +131,7 @@ static int verify(struct cli *cli, const char *directory, const char *gaps)
 
 int verb_evidence_verify(struct cli *cli)
 {
-    return verify(cli, cli->args[0], NULL);
+    return verify(cli, cli->args[0], nullptr);
 }
 
 /* ---- export ---- */
@@ -159,14 +160,14 @@ static struct status period_parse(const struct options *o, struct bundle *b, str
 static struct status target_check(const char *directory, bool *exists, struct errmsg *msg)
 {
     DIR *dir = opendir(directory);
-    *exists = dir != NULL;
-    if (dir == NULL) {
+    *exists = dir != nullptr;
+    if (dir == nullptr) {
         return errno == ENOENT
                    ? status_ok()
                    : status_fail(msg, STATUS_INVALID, "%.200s: %s", directory, strerror(errno));
     }
     bool empty = true;
-    for (const struct dirent *e; empty && (e = readdir(dir)) != NULL;) {
+    for (const struct dirent *e; empty && (e = readdir(dir)) != nullptr;) {
         empty = strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0;
     }
     (void)closedir(dir);
@@ -184,12 +185,12 @@ static void target_clear(const char *directory, bool existed)
     for (size_t i = 0; i < count; i++) {
         const char *name = i < evidence_sources_count ? evidence_sources[i].file
                                                       : others[i - evidence_sources_count];
-        if (status_is_ok(path_in(directory, name, path, NULL))) {
+        if (status_is_ok(path_in(directory, name, path, nullptr))) {
             (void)unlink(path);
         }
     }
-    if (status_is_ok(path_in(directory, EVIDENCE_AUDIT_DIRECTORY, path, NULL))) {
-        (void)!status_is_ok(package_remove(path, NULL));
+    if (status_is_ok(path_in(directory, EVIDENCE_AUDIT_DIRECTORY, path, nullptr))) {
+        (void)!status_is_ok(package_remove(path, nullptr));
     }
     if (!existed) {
         (void)rmdir(directory);
@@ -200,14 +201,14 @@ static struct status answers_gather(struct client *c, struct bundle *b, struct e
 {
     for (size_t i = 0; i < evidence_sources_count; i++) {
         const struct source *source = &evidence_sources[i];
-        if (source->query == NULL) {
+        if (source->query == nullptr) {
             continue;
         }
         struct arena a = {};
         struct records answer;
         struct errmsg why = {.text = ""};
         struct status asked = cli_records_ask(
-            c, source->query, source->name == NULL ? "" : source->name, &a, &answer, &why);
+            c, source->query, source->name == nullptr ? "" : source->name, &a, &answer, &why);
         struct status s = status_is_ok(asked) ? bundle_put_answer(b, i, &answer, msg) : status_ok();
         arena_close(&a);
         TRY(s);
@@ -243,7 +244,7 @@ static int files_write(struct cli *cli, struct gathering *g)
     struct errmsg msg = {.text = ""};
     int code = CLI_DONE;
     struct client *c = cli_connect(cli, &code);
-    if (c == NULL) {
+    if (c == nullptr) {
         return code;
     }
     struct status s = signer_ca_read(cli, &g->ca, &msg);
@@ -271,23 +272,23 @@ static int checksum_record(struct cli *cli, const char *directory)
     struct checksums sums;
     struct errmsg msg = {.text = ""};
     struct status s = path_in(directory, EVIDENCE_AUDIT_DIRECTORY, audit, &msg);
-    s = status_is_ok(s) ? checksums_write(directory, NULL, &sums, &msg) : s;
+    s = status_is_ok(s) ? checksums_write(directory, nullptr, &sums, &msg) : s;
     if (!status_is_ok(s)) {
         return cli_fail(s, msg.text);
     }
     digest_format(&sums.digest, checksum);
-    int code = cli_admin(cli, NOTE_ACTION, checksum, NULL, 0, NULL);
+    int code = cli_admin(cli, NOTE_ACTION, checksum, nullptr, 0, nullptr);
     /* A frequently repeated note becomes a count, which only the second read after it returns. */
-    code = code == CLI_DONE ? audit_pull(cli, UINT64_MAX, piece_skip, NULL) : code;
+    code = code == CLI_DONE ? audit_pull(cli, UINT64_MAX, piece_skip, nullptr) : code;
     code = code == CLI_DONE ? audit_export_write(cli, audit) : code;
-    s = code == CLI_DONE ? checksums_write(audit, NULL, &sums, &msg) : s;
+    s = code == CLI_DONE ? checksums_write(audit, nullptr, &sums, &msg) : s;
     return status_is_ok(s) ? code : cli_fail(s, msg.text);
 }
 
 int verb_evidence_export(struct cli *cli)
 {
     const char *directory = cli->options.to;
-    if (directory == NULL || directory[0] == '\0') {
+    if (directory == nullptr || directory[0] == '\0') {
         return cli_usage("evidence export needs --to DIR");
     }
     struct gathering g = {.bundle.directory = directory};
@@ -299,7 +300,7 @@ int verb_evidence_export(struct cli *cli)
         return cli_fail(s, msg.text);
     }
     char gaps[NUMBER_BYTES];
-    int code = cli_admin(cli, "evidence.begin", "", NULL, 0, NULL);
+    int code = cli_admin(cli, "evidence.begin", "", nullptr, 0, nullptr);
     code = code == CLI_DONE ? files_write(cli, &g) : code;
     code = code == CLI_DONE ? checksum_record(cli, directory) : code;
     (void)snprintf(gaps, sizeof gaps, "%zu", code == CLI_DONE ? bundle_gaps(&g.bundle) : 0);

@@ -36,7 +36,7 @@ static int refusal_print(const struct trial *t)
 static void refusal_record(struct stage *stage, const char *why)
 {
     struct errmsg msg = {.text = ""};
-    if (stage->link.client != NULL &&
+    if (stage->link.client != nullptr &&
         !status_is_ok(orders_refuse(&stage->link, &stage->trial, why, &msg)) &&
         stage->trial.unattended) {
         (void)fprintf(stderr, "skep: the cluster did not record the refusal: %s\n", msg.text);
@@ -57,10 +57,10 @@ static int stage_connect(struct stage *stage)
 {
     struct cli *cli = stage->cli;
     struct errmsg msg = {.text = ""};
-    const struct context *context = NULL;
+    const struct context *context = nullptr;
     int code = CLI_DONE;
     stage->client = cli_connect(cli, &code);
-    if (stage->client == NULL) {
+    if (stage->client == nullptr) {
         return code;
     }
     struct status s = context_find(cli->contexts, cli->options.context, &context, &msg);
@@ -114,13 +114,13 @@ int verb_exercise_plan(struct cli *cli)
 static const char *directory_choose(struct stage *stage)
 {
     const char *state = getenv("XDG_STATE_HOME"), *home = getenv("HOME");
-    if (stage->cli->options.out != NULL) {
+    if (stage->cli->options.out != nullptr) {
         return stage->cli->options.out;
     }
-    if (state != NULL && state[0] == '/') {
+    if (state != nullptr && state[0] == '/') {
         return trial_text(&stage->trial, "%s/skep/exercises", state);
     }
-    return home != NULL && home[0] == '/'
+    return home != nullptr && home[0] == '/'
                ? trial_text(&stage->trial, "%s/.local/state/skep/exercises", home)
                : ".";
 }
@@ -233,7 +233,7 @@ static int plan_run(struct stage *stage)
     if (code != CLI_DONE) {
         return code;
     }
-    if (stage->cli->options.scale != NULL) {
+    if (stage->cli->options.scale != nullptr) {
         trial_note(t, "The file's durations were multiplied by %s.", stage->cli->options.scale);
     }
     const struct status s = conductor_run(stage, directory_choose(stage), &msg);
@@ -255,7 +255,7 @@ int verb_exercise_stop(struct cli *cli)
 {
     int code = CLI_DONE;
     struct client *c = cli_connect(cli, &code);
-    if (c == NULL) {
+    if (c == nullptr) {
         return code;
     }
     struct errmsg msg = {.text = ""};
@@ -283,7 +283,7 @@ static int list_print(struct cli *cli, struct cli_answer *answer)
     const struct records recorded = *r;
     const char **names = exercise_names(&answer->arena);
     size_t count = 0;
-    while (names[count] != NULL) {
+    while (names[count] != nullptr) {
         count++;
     }
     r->rows = mem_must(arena_zalloc(&answer->arena, r->rows_count + count + 1, sizeof *r->rows));
@@ -330,15 +330,15 @@ static int namespace_list_print(struct cli *cli, struct cli_answer *answer)
 int verb_exercise_list(struct cli *cli)
 {
     return cli_query_then(cli, cli->request->query, "",
-                          cli->options.in == NULL ? list_print : namespace_list_print, NULL);
+                          cli->options.in == nullptr ? list_print : namespace_list_print, nullptr);
 }
 
 int verb_exercise_forget(struct cli *cli)
 {
     struct pair function = {.key = "function", .value = cli->options.function};
-    if (cli->options.in != NULL && function.value == NULL) {
+    if (cli->options.in != nullptr && function.value == nullptr) {
         return cli_usage("--in needs --function");
     }
-    return cli_admin(cli, cli->request->action, cli->args[0], &function, function.value != NULL,
+    return cli_admin(cli, cli->request->action, cli->args[0], &function, function.value != nullptr,
                      cli->request->done);
 }

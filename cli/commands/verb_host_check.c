@@ -38,7 +38,7 @@ __attribute__((format(printf, 2, 3))) static void problem(struct check *c, const
     va_start(args, format);
     json_t *text = json_vsprintf(format, args);
     va_end(args);
-    (void)json_array_append_new(c->problems, text != NULL ? text : json_string(format));
+    (void)json_array_append_new(c->problems, text != nullptr ? text : json_string(format));
 }
 
 static void os_release_value(const char *key, char out[OS_VALUE_BYTES])
@@ -47,7 +47,7 @@ static void os_release_value(const char *key, char out[OS_VALUE_BYTES])
     const size_t size = strlen(key);
     AUTO_FILE FILE *f = fopen("/etc/os-release", "re");
     out[0] = '\0';
-    while (f != NULL && fgets(line, sizeof line, f) != NULL) {
+    while (f != nullptr && fgets(line, sizeof line, f) != nullptr) {
         if (strncmp(line, key, size) == 0 && line[size] == '=') {
             const char *value = line + size + 1 + (line[size + 1] == '"');
             (void)snprintf(out, OS_VALUE_BYTES, "%.*s", (int)strcspn(value, "\"\n"), value);
@@ -82,14 +82,14 @@ static void isolation_check(struct check *c)
 {
     const struct host_role *r = &host_roles[HOST_AGENT];
     struct dev_walls walls;
-    struct agent_config *config = NULL;
+    struct agent_config *config = nullptr;
     struct errmsg msg = {.text = ""};
     if (!status_is_ok(dev_walls_find(host_program(&c->host, r).text, &walls, &msg))) {
         problem(c, "cannot check the isolation layers: %s", msg.text);
         return;
     }
     c->isolation_checked = true;
-    bool configured = status_is_ok(agent_config_load_unjoined(c->trial.config, &config, NULL));
+    bool configured = status_is_ok(agent_config_load_unjoined(c->trial.config, &config, nullptr));
     wall_set blocking = walls.missing & ~(configured ? config->walls_not_needed : 0);
     agent_config_close(config);
     for (unsigned i = 0; i < WALLS_COUNT_; i++) {
@@ -107,12 +107,13 @@ static void isolation_check(struct check *c)
 static void port_check(struct check *c, const struct host_role *r, const char *listen)
 {
     const char *port = strrchr(listen, ':');
-    if (port == NULL) {
+    if (port == nullptr) {
         return;
     }
     bool free = host_address_is_free(listen);
-    (void)json_array_append_new(c->ports, json_pack("{s:s, s:i, s:b}", "role", r->name, "port",
-                                                    (int)strtol(port + 1, NULL, 10), "free", free));
+    (void)json_array_append_new(c->ports,
+                                json_pack("{s:s, s:i, s:b}", "role", r->name, "port",
+                                          (int)strtol(port + 1, nullptr, 10), "free", free));
     if (!free) {
         problem(c, "%s: another program listens on port %s", r->name, port + 1);
     }
@@ -124,11 +125,11 @@ static const char *state_check(struct check *c, const struct host_role *r,
 {
     static const char *const troubles[] = {"unknown", "absent", "outside", "standby", "joining"};
     struct errmsg msg = m->why;
-    if (m->credentials.cert_pem == NULL && !host_is_privileged(&c->host)) {
+    if (m->credentials.cert_pem == nullptr && !host_is_privileged(&c->host)) {
         return "unchecked";
     }
     struct status s =
-        m->credentials.cert_pem == NULL ? status_of(STATUS_DENIED) : asker_own(a, &msg);
+        m->credentials.cert_pem == nullptr ? status_of(STATUS_DENIED) : asker_own(a, &msg);
     if (!status_is_ok(s)) {
         problem(c, "%s %s: %s", r->name, m->name.text, msg.text);
         return s.code == STATUS_DENIED ? "refused" : "unreachable";
@@ -158,7 +159,7 @@ static void member_check(struct check *c, const struct host_role *r, const struc
     const bool active = host_unit_is_active(&c->host, r->program);
     struct asker a = {.link.credentials = &m->credentials, .patience_ms = CHECK_LEADER_MS};
     char ca[DIGEST_STRING_BYTES] = "";
-    if (m->credentials.ca_pem != NULL) {
+    if (m->credentials.ca_pem != nullptr) {
         struct digest digest;
         (void)SHA256((const uint8_t *)m->credentials.ca_pem, strlen(m->credentials.ca_pem),
                      digest.v);
@@ -214,7 +215,7 @@ static void role_check(struct check *c, const struct host_role *r, bool wanted)
 static json_t *agent_check(struct check *c, bool configured)
 {
     const bool runs = (c->is_agent || !c->has_role || configured) && host_is_privileged(&c->host) &&
-                      status_is_ok(host_need_program(&c->host, &host_roles[HOST_AGENT], NULL));
+                      status_is_ok(host_need_program(&c->host, &host_roles[HOST_AGENT], nullptr));
     if (runs) {
         isolation_check(c);
     }
@@ -228,7 +229,7 @@ static json_t *agent_check(struct check *c, bool configured)
 static const char *text_of(const json_t *object, const char *key)
 {
     const char *text = json_string_value(json_object_get(object, key));
-    return text == NULL ? "" : text;
+    return text == nullptr ? "" : text;
 }
 
 static void print_encryption(const json_t *role)
@@ -292,7 +293,7 @@ int verb_host_check(struct cli *cli)
     struct check c = {.isolation_checked = false};
     bool wanted[HOST_ROLES] = {false};
     struct errmsg msg = {.text = ""};
-    struct status s = host_open(&c.host, NULL, CHECK_LEADER_MS, &msg);
+    struct status s = host_open(&c.host, nullptr, CHECK_LEADER_MS, &msg);
     s = status_is_ok(s) ? host_roles_parse(cli->options.role, wanted, &msg) : s;
     s = status_is_ok(s) ? timeout_of(cli->options.timeout, &c.trial.timeout_ms, &msg) : s;
     if (!status_is_ok(s)) {
@@ -300,7 +301,7 @@ int verb_host_check(struct cli *cli)
     }
     const struct host_path usual = host_config(&c.host, &host_roles[HOST_AGENT]);
     c.trial.config =
-        cli->options.config == NULL && host_exists(usual) ? usual.text : cli->options.config;
+        cli->options.config == nullptr && host_exists(usual) ? usual.text : cli->options.config;
     c.trial.quick = cli->options.quick != 0;
     json_t **const lists[] = {&c.installed, &c.roles, &c.ports, &c.problems, &c.missing};
     for (size_t i = 0; i < countof(lists); i++) {
@@ -310,11 +311,11 @@ int verb_host_check(struct cli *cli)
         role_check(&c, &host_roles[i], wanted[i]);
     }
     json_t *system = system_describe(&c);
-    json_t *tried = agent_check(&c, cli->options.config != NULL);
+    json_t *tried = agent_check(&c, cli->options.config != nullptr);
     char name[NAME_BYTES_MAX + 1];
     struct host_address address = {.host = ""};
     host_short_name(name);
-    status_ignore(host_address_default(host_roles[HOST_SCHEDULER].port, &address, NULL));
+    status_ignore(host_address_default(host_roles[HOST_SCHEDULER].port, &address, nullptr));
     const bool ok = json_array_size(c.problems) == 0;
     json_t *report = mem_must(json_pack(
         "{s:b, s:s, s:s, s:s, s:o?, s:o, s:o, s:{s:b, s:o}, s:o, s:o, s:o}", "ok", ok, "build",

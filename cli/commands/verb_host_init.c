@@ -61,11 +61,11 @@ static struct status keys_of_scheduler(struct init *in, bool whole, struct errms
     struct scheduler_config *c;
     TRY(scheduler_config_load(host_config(&in->host, scheduler).text, &c, msg));
     const char *key =
-        c->seal.cluster_key == NULL ? NULL : wrap_after(c->seal.cluster_key, WRAP_FROM_FILE);
+        c->seal.cluster_key == nullptr ? nullptr : wrap_after(c->seal.cluster_key, WRAP_FROM_FILE);
     struct status s = status_ok();
-    if (c->ca_key == NULL || (whole && key == NULL)) {
+    if (c->ca_key == nullptr || (whole && key == nullptr)) {
         s = status_fail(msg, STATUS_CONFLICT, "this scheduler has no %s in a file",
-                        c->ca_key == NULL ? "CA key" : "cluster key");
+                        c->ca_key == nullptr ? "CA key" : "cluster key");
     }
     s = status_is_ok(s) ? pki_read(c->identity.ca, false, &in->keys.ca_cert, msg) : s;
     s = status_is_ok(s) ? pki_read(c->ca_key, true, &in->keys.ca_key, msg) : s;
@@ -88,7 +88,7 @@ static struct status keys_create(struct init *in, struct errmsg *msg)
             in->file);
     }
     TRY(cluster_key_text_create(&in->keys.cluster_key, msg));
-    return pki_ca_create(&in->cluster, (int64_t)time(NULL), CA_VALID_DAYS * DAY_S,
+    return pki_ca_create(&in->cluster, (int64_t)time(nullptr), CA_VALID_DAYS * DAY_S,
                          &in->keys.ca_cert, &in->keys.ca_key, msg);
 }
 
@@ -106,7 +106,7 @@ static struct status keys_for_bootstrap(struct init *in, struct errmsg *msg)
                    : status_fail(msg, STATUS_CONFLICT, "%s has the keys of cluster %s, not %s",
                                  in->file, in->keys.cluster.text, in->cluster.text);
     }
-    if (status_is_ok(recovery_file_read(in->pending.text, &in->keys, NULL)) && keys_fit(in)) {
+    if (status_is_ok(recovery_file_read(in->pending.text, &in->keys, nullptr)) && keys_fit(in)) {
         return status_ok();
     }
     recovery_file_close(&in->keys); /* They have never been used. */
@@ -152,7 +152,7 @@ static struct status config_fill(const struct init *in, struct config_edit *e,
 static struct status scheduler_write(const struct init *in, struct errmsg *msg)
 {
     struct pki_token issued = {.addresses_count = 0};
-    struct config_edit *e = NULL;
+    struct config_edit *e = nullptr;
     struct status s =
         recovery_file_issue(&in->keys, ROLE_SCHEDULER, &in->name, PKI_VALID_S, &issued, msg);
     const struct join_result own = {.identity = {.cluster = in->cluster, .name = in->name},
@@ -198,8 +198,8 @@ static struct status bootstrap_prepare(struct init *in, struct errmsg *msg)
 
 static struct status repeat_prepare(struct init *in, struct errmsg *msg)
 {
-    const bool checks_file =
-        in->options->recovery_file != NULL || in->options->restore != 0 || host_exists(in->pending);
+    const bool checks_file = in->options->recovery_file != nullptr || in->options->restore != 0 ||
+                             host_exists(in->pending);
     TRY(keys_of_scheduler(in, checks_file, msg));
     keys_describe(in);
     if (!checks_file) {
@@ -257,7 +257,7 @@ static struct status gateway_join(struct init *in, struct errmsg *msg)
 {
     struct membership old;
     struct host_joined joined;
-    bool exists = status_is_ok(membership_read(&old, &in->host, &host_roles[HOST_WEB], NULL));
+    bool exists = status_is_ok(membership_read(&old, &in->host, &host_roles[HOST_WEB], nullptr));
     membership_close(&old);
     TRY(token_create(in, "web", exists ? old.name.text : in->address.host, msg));
     TRY(host_join(&in->host, &(struct host_wish){.token = in->asker.answer.reply.detail}, &joined,
@@ -297,7 +297,7 @@ static struct status identity_keep(struct init *in, const struct membership *own
 {
     const struct options *o = in->options;
     if (strcmp(own->cluster.text, in->cluster.text) != 0 ||
-        (o->name != NULL && strcmp(o->name, own->name.text) != 0)) {
+        (o->name != nullptr && strcmp(o->name, own->name.text) != 0)) {
         return status_fail(
             msg, STATUS_CONFLICT,
             "this host is scheduler %s of cluster %s at %s: first run skep host leave",
@@ -305,7 +305,7 @@ static struct status identity_keep(struct init *in, const struct membership *own
     }
     in->name = own->name;
     in->moves =
-        o->address != NULL && (own->has_followed || strcmp(in->address.text, own->address) != 0);
+        o->address != nullptr && (own->has_followed || strcmp(in->address.text, own->address) != 0);
     return in->moves ? status_ok()
                      : host_address_parse(own->address, scheduler->port, &in->address, msg);
 }
@@ -325,10 +325,10 @@ static struct status identity_choose(struct init *in, struct errmsg *msg)
     }
     char host[NAME_BYTES_MAX + 1];
     host_short_name(host);
-    const char *name = o->name != NULL ? o->name : host;
+    const char *name = o->name != nullptr ? o->name : host;
     TRY(name_parse("--name", name, strlen(name), &in->name, msg));
-    return o->address != NULL ? status_ok()
-                              : host_address_default(scheduler->port, &in->address, msg);
+    return o->address != nullptr ? status_ok()
+                                 : host_address_default(scheduler->port, &in->address, msg);
 }
 
 static struct status options_take(struct init *in, struct errmsg *msg)
@@ -337,10 +337,10 @@ static struct status options_take(struct init *in, struct errmsg *msg)
     TRY(name_parse("--cluster", o->cluster, strlen(o->cluster), &in->cluster, msg));
     TRY(host_config_check_faults(o->allow_faults, msg));
     TRY(name_parse("--root", o->root, strlen(o->root), &in->root, msg));
-    if (o->address != NULL) {
+    if (o->address != nullptr) {
         TRY(host_address_parse(o->address, scheduler->port, &in->address, msg));
     }
-    if (o->recovery_file == NULL) {
+    if (o->recovery_file == nullptr) {
         (void)snprintf(in->file, sizeof in->file, "%s.recovery", in->cluster.text);
     } else {
         (void)snprintf(in->file, sizeof in->file, "%s", o->recovery_file);
@@ -367,7 +367,7 @@ static struct status init_run(struct init *in, struct errmsg *msg)
     TRY(host_data_prepare(&in->host, scheduler, msg));
     const struct host_wish wish = {.allow_faults = in->options->allow_faults};
     TRY(host_config_apply(&in->host, scheduler,
-                          &(struct host_places){.own = in->moves ? &in->address : NULL}, &wish,
+                          &(struct host_places){.own = in->moves ? &in->address : nullptr}, &wish,
                           &in->changed, msg));
     TRY(host_start(&in->host, scheduler, msg));
     return cluster_finish(in, msg);
@@ -405,7 +405,7 @@ static int report(const struct cli *cli, const struct init *in)
 
 int verb_host_init(struct cli *cli)
 {
-    if (cli->options.cluster == NULL || cli->options.root == NULL) {
+    if (cli->options.cluster == nullptr || cli->options.root == nullptr) {
         return cli_usage("--cluster NAME and --root USER are required");
     }
     struct init in = {.options = &cli->options};

@@ -22,7 +22,7 @@ static struct status label_take(struct join_input *in, const char *text, size_t 
     char key[256];
     (void)snprintf(key, sizeof key, "%.*s", (int)size, text);
     char *value = strchr(key, '=');
-    if (value == NULL) {
+    if (value == nullptr) {
         return status_fail(msg, STATUS_INVALID, "--label %s: not KEY=VALUE", key);
     }
     *value++ = '\0';
@@ -41,10 +41,10 @@ static struct status label_take(struct join_input *in, const char *text, size_t 
 
 static struct status labels_take(const struct cli *cli, struct join_input *in, struct errmsg *msg)
 {
-    for (const char *at = cli->options.label; at != NULL;) {
+    for (const char *at = cli->options.label; at != nullptr;) {
         size_t size = strcspn(at, ",");
         TRY(label_take(in, at, size, msg));
-        at = at[size] == ',' ? at + size + 1 : NULL;
+        at = at[size] == ',' ? at + size + 1 : nullptr;
     }
     return status_ok();
 }
@@ -62,20 +62,20 @@ static struct status input_take(const struct cli *cli, struct join_input *in, st
 {
     const struct options *o = &cli->options;
     struct name name;
-    if (o->name != NULL) {
+    if (o->name != nullptr) {
         TRY(name_parse("--name", o->name, strlen(o->name), &name, msg));
     }
     TRY(labels_take(cli, in, msg));
     TRY(token_read(o->token_file, &in->token, msg));
-    if (o->cluster_key != NULL) {
+    if (o->cluster_key != nullptr) {
         const char *file = wrap_after(o->cluster_key, WRAP_FROM_FILE);
-        TRY(input_read(file != NULL ? file : o->cluster_key, PKI_PEM_BYTES_MAX, &in->key, msg));
+        TRY(input_read(file != nullptr ? file : o->cluster_key, PKI_PEM_BYTES_MAX, &in->key, msg));
         TRY(buffer_append(&in->key, "", 1));
         TRY(status_prefix(msg, cluster_key_text_check((const char *)in->key.data, msg), "%s",
                           o->cluster_key));
     }
-    return o->recovery_file == NULL ? status_ok()
-                                    : recovery_file_read(o->recovery_file, &in->recovery, msg);
+    return o->recovery_file == nullptr ? status_ok()
+                                       : recovery_file_read(o->recovery_file, &in->recovery, msg);
 }
 
 static struct status join(const struct cli *cli, struct host *h, struct join_input *in,
@@ -115,7 +115,8 @@ static void firewall_tell(const struct host *h, const struct host_role *agent)
 {
     const struct host_path program = host_program(h, agent);
     struct child c = {.pid = 0};
-    if (!status_is_ok(child_run(&c, (const char *[]){program.text, "firewall", NULL}, -1, NULL)) &&
+    if (!status_is_ok(
+            child_run(&c, (const char *[]){program.text, "firewall", nullptr}, -1, nullptr)) &&
         c.code == CLI_FAILED && c.text.size > 0) {
         (void)fprintf(stderr, "skep: warning: %s", (const char *)c.text.data);
     }
@@ -125,19 +126,19 @@ static void firewall_tell(const struct host *h, const struct host_role *agent)
 int verb_host_join(struct cli *cli)
 {
     const struct options *o = &cli->options;
-    const char *key_file = o->recovery_file != NULL ? o->recovery_file : o->cluster_key;
-    if (o->token_file == NULL) {
+    const char *key_file = o->recovery_file != nullptr ? o->recovery_file : o->cluster_key;
+    if (o->token_file == nullptr) {
         return cli_usage("--token-file FILE (or - for standard input) is required");
     }
-    if (o->recovery_file != NULL && o->cluster_key != NULL) {
+    if (o->recovery_file != nullptr && o->cluster_key != nullptr) {
         return cli_usage("give --recovery-file or --cluster-key, not both");
     }
-    if (key_file != NULL && strcmp(key_file, "-") == 0 && strcmp(o->token_file, "-") == 0) {
+    if (key_file != nullptr && strcmp(key_file, "-") == 0 && strcmp(o->token_file, "-") == 0) {
         return cli_usage("only one file can be standard input");
     }
     struct host h;
-    struct join_input in = {.labels = NULL};
-    struct host_joined joined = {.role = NULL};
+    struct join_input in = {.labels = nullptr};
+    struct host_joined joined = {.role = nullptr};
     struct errmsg msg = {.text = ""};
     struct status s = host_open(&h, o->timeout, HOST_TIMEOUT_MS, &msg);
     s = status_is_ok(s) ? join(cli, &h, &in, &joined, &msg) : s;

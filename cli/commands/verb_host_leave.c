@@ -40,8 +40,8 @@ static struct status own_act(struct asker *a, const char *action, struct errmsg 
 
 static struct status need_certificate(const struct membership *m, struct errmsg *msg)
 {
-    return m->credentials.cert_pem != NULL ? status_ok()
-                                           : status_fail(msg, STATUS_DENIED, "%s", m->why.text);
+    return m->credentials.cert_pem != nullptr ? status_ok()
+                                              : status_fail(msg, STATUS_DENIED, "%s", m->why.text);
 }
 
 /* ---- Draining ---- */
@@ -194,16 +194,17 @@ static struct status data_empty(const char *data, const char *aside, struct errm
 {
     DIR *dir = opendir(data);
     struct status s = status_ok();
-    for (const struct dirent *e; dir != NULL && status_is_ok(s) && (e = readdir(dir)) != NULL;) {
+    for (const struct dirent *e;
+         dir != nullptr && status_is_ok(s) && (e = readdir(dir)) != nullptr;) {
         if (e->d_name[0] == '.' || strncmp(e->d_name, ASIDE, strlen(ASIDE)) == 0 ||
             strcmp(e->d_name, "lost+found") == 0) {
             continue;
         }
-        s = aside == NULL
+        s = aside == nullptr
                 ? folder_delete(data, e->d_name, msg)
                 : status_prefix(msg, entry_move(dirfd(dir), e->d_name, aside, msg), "%s", data);
     }
-    if (dir != NULL) {
+    if (dir != nullptr) {
         (void)closedir(dir);
     }
     return s;
@@ -213,13 +214,13 @@ static struct status agent_clear(const struct host *h, const struct membership *
                                  struct errmsg *msg)
 {
     const struct host_path program = host_program(h, agent), own = host_data(h, agent, "");
-    TRY(host_run((const char *[]){program.text, "stop-instances", "--data", m->data, NULL},
-                 bytes_of(NULL, 0), msg));
+    TRY(host_run((const char *[]){program.text, "stop-instances", "--data", m->data, nullptr},
+                 bytes_of(nullptr, 0), msg));
     /* A directory that an operator chose may hold other files. */
     if (strcmp(m->data, own.text) != 0) {
         return folder_delete(m->data, "pki", msg);
     }
-    return data_empty(own.text, NULL, msg);
+    return data_empty(own.text, nullptr, msg);
 }
 
 /* Keys that an operator has installed elsewhere may be the only copy. */
@@ -227,14 +228,14 @@ static void other_keys_tell(const struct host *h)
 {
     struct scheduler_config *c;
     const struct host_path config = host_config(h, &host_roles[HOST_SCHEDULER]);
-    if (!status_is_ok(scheduler_config_load(config.text, &c, NULL))) {
+    if (!status_is_ok(scheduler_config_load(config.text, &c, nullptr))) {
         return;
     }
     const char *seal = c->seal.cluster_key,
                *keys[] = {c->ca_key, c->identity.key,
-                          seal == NULL ? NULL : wrap_after(seal, WRAP_FROM_FILE)};
+                          seal == nullptr ? nullptr : wrap_after(seal, WRAP_FROM_FILE)};
     for (size_t i = 0; i < countof(keys); i++) {
-        if (keys[i] != NULL && access(keys[i], F_OK) == 0) {
+        if (keys[i] != nullptr && access(keys[i], F_OK) == 0) {
             (void)fprintf(stderr, "skep: %s still has a secret key; delete it\n", keys[i]);
         }
     }
@@ -250,8 +251,8 @@ static struct status scheduler_clear(const struct host *h, const struct membersh
     if (confirmed) {
         const struct host_path program = host_program(h, r), config = host_config(h, r);
         TRY(host_run((const char *[]){program.text, "wipe", "--config", config.text, "--payloads",
-                                      "--yes", NULL},
-                     bytes_of(NULL, 0), msg));
+                                      "--yes", nullptr},
+                     bytes_of(nullptr, 0), msg));
         TRY(folder_delete(m->data, "pki", msg));
         (void)unlink(host_cluster_key(h).text);
         other_keys_tell(h);
@@ -260,7 +261,7 @@ static struct status scheduler_clear(const struct host *h, const struct membersh
         return status_ok();
     }
     char aside[32];
-    (void)snprintf(aside, sizeof aside, ASIDE "%lld", (long long)time(NULL));
+    (void)snprintf(aside, sizeof aside, ASIDE "%lld", (long long)time(nullptr));
     TRY(data_empty(m->data, aside, msg));
     (void)fprintf(stderr, "skep: the scheduler's %s in %s/%s\n",
                   confirmed ? "audit files and code remain" : "data and keys remain", m->data,
@@ -337,7 +338,7 @@ static struct status leave(const struct cli *cli, struct host *h, json_t *left, 
     /* The agent and the gateway may need this host's scheduler. */
     static const int order[HOST_ROLES] = {HOST_AGENT, HOST_WEB, HOST_SCHEDULER};
     bool wanted[HOST_ROLES] = {false};
-    TRY(host_roles_parse(cli->options.role != NULL ? cli->options.role : "scheduler,agent,web",
+    TRY(host_roles_parse(cli->options.role != nullptr ? cli->options.role : "scheduler,agent,web",
                          wanted, msg));
     TRY(host_lock(h, msg));
     for (size_t i = 0; i < HOST_ROLES; i++) {

@@ -15,15 +15,15 @@
 #define HANDLER_FILE "handler.py"
 
 static const char *const dockerfiles[] = {"Dockerfile", "Containerfile", "dockerfile",
-                                          "docker/Dockerfile", NULL};
+                                          "docker/Dockerfile", nullptr};
 /* A pyproject.toml beside a requirements file often has only the settings of tools. */
 static const char *const package_files[] = {"uv.lock",          "poetry.lock",    "pdm.lock",
-                                            "requirements.txt", "pyproject.toml", NULL};
+                                            "requirements.txt", "pyproject.toml", nullptr};
 
 static const char *first_file(int folder, const char *const *names)
 {
     struct stat st;
-    while (*names != NULL && (fstatat(folder, *names, &st, 0) != 0 || !S_ISREG(st.st_mode))) {
+    while (*names != nullptr && (fstatat(folder, *names, &st, 0) != 0 || !S_ISREG(st.st_mode))) {
         names++;
     }
     return *names;
@@ -34,7 +34,7 @@ static void name_derive(const char *folder, struct name *out)
 {
     char path[PATH_MAX];
     size_t used = 0;
-    const char *at = realpath(folder, path) != NULL ? strrchr(path, '/') : "";
+    const char *at = realpath(folder, path) != nullptr ? strrchr(path, '/') : "";
     for (; *at != '\0' && used < NAME_BYTES_MAX / 2; at++) {
         if (isalnum((unsigned char)*at)) {
             out->text[used++] = (char)tolower((unsigned char)*at);
@@ -61,9 +61,9 @@ static struct status files_create(int folder, const char *name, const char *chos
                                   struct errmsg *msg)
 {
     char text[512 + NAME_MAX], python[64] = "";
-    const char *dockerfile = chosen != NULL ? chosen : first_file(folder, dockerfiles);
+    const char *dockerfile = chosen != nullptr ? chosen : first_file(folder, dockerfiles);
     const char *packages = first_file(folder, package_files);
-    if (dockerfile != NULL) {
+    if (dockerfile != nullptr) {
         (void)snprintf(
             text, sizeof text,
             "name: \"%s\"\nimage: ./%s\n"
@@ -72,7 +72,7 @@ static struct status files_create(int folder, const char *name, const char *chos
             name, dockerfile);
         return file_create(folder, MANIFEST_FILE, text, msg);
     }
-    if (packages != NULL) {
+    if (packages != nullptr) {
         (void)snprintf(python, sizeof python, "  python: %s\n", packages);
     }
     (void)snprintf(text, sizeof text,
@@ -92,13 +92,13 @@ static struct status files_create(int folder, const char *name, const char *chos
 /* Beside a Compose file alone, a Python greeting is not what the author wants. */
 static struct status compose_tell(int folder, const char *path, struct errmsg *msg)
 {
-    static const char *const own_files[] = {MANIFEST_FILE, HANDLER_FILE, NULL};
+    static const char *const own_files[] = {MANIFEST_FILE, HANDLER_FILE, nullptr};
     char compose[NAME_MAX + 1];
     if (!project_path_find_compose(path, compose)) {
         return status_ok();
     }
-    if (first_file(folder, dockerfiles) == NULL && first_file(folder, package_files) == NULL &&
-        first_file(folder, own_files) == NULL) {
+    if (first_file(folder, dockerfiles) == nullptr &&
+        first_file(folder, package_files) == nullptr && first_file(folder, own_files) == nullptr) {
         return status_fail(msg, STATUS_INVALID, "%.100s/%.100s: " COMPOSE_ADVICE, path, compose);
     }
     (void)fputs("note: ", stderr);
@@ -111,7 +111,7 @@ static struct status folder_init(const char *path, const char *given, const char
                                  struct errmsg *msg)
 {
     struct name name;
-    TRY(given != NULL ? qname_parse("--name", given, strlen(given), &name, msg) : status_ok());
+    TRY(given != nullptr ? qname_parse("--name", given, strlen(given), &name, msg) : status_ok());
     TRY(project_path_check_file(path, msg));
     if (mkdir(path, 0777) != 0 && errno != EEXIST) {
         return file_error(msg, "create", path);
@@ -120,10 +120,10 @@ static struct status folder_init(const char *path, const char *given, const char
     if (folder < 0) {
         return file_error(msg, "open", path);
     }
-    if (dockerfile == NULL) {
+    if (dockerfile == nullptr) {
         TRY(compose_tell(folder, path, msg));
     }
-    if (given == NULL) {
+    if (given == nullptr) {
         name_derive(path, &name);
     }
     return files_create(folder, name.text, dockerfile, msg);
@@ -135,7 +135,7 @@ int verb_init(struct cli *cli)
     const char *path = cli->argc > 0 ? cli->args[0] : ".";
     char folder[PATH_MAX];
     const char *dockerfile = project_path_dockerfile(path, folder);
-    if (dockerfile != NULL) {
+    if (dockerfile != nullptr) {
         path = folder;
     }
     const struct status s = folder_init(path, cli->options.name, dockerfile, &msg);

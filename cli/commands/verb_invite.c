@@ -35,7 +35,7 @@ struct invite {
 
 static struct status options_read(const struct options *o, struct invite *v, struct errmsg *msg)
 {
-    if (o->force != 0 && o->role != NULL) {
+    if (o->force != 0 && o->role != nullptr) {
         return status_fail(msg, STATUS_INVALID,
                            "--replace keeps the role; for another role, first skep token revoke");
     }
@@ -45,7 +45,7 @@ static struct status options_read(const struct options *o, struct invite *v, str
         return status_fail(msg, STATUS_INVALID, "--for: ten years at most");
     }
     /* The invitation's token has the role, so it must not outlast the login. */
-    if (o->valid == NULL && v->valid_ms > v->invitation.for_ms) {
+    if (o->valid == nullptr && v->valid_ms > v->invitation.for_ms) {
         v->valid_ms = v->invitation.for_ms;
     }
     return v->valid_ms > 0 && v->valid_ms <= v->invitation.for_ms
@@ -74,7 +74,7 @@ static struct status url_ask(const struct cli *cli, struct client *c, struct inv
 {
     const char *in = cli->options.in;
     char space[NAME_BYTES_MAX + 1] = NAMESPACE_DEFAULT;
-    if (in != NULL && strcmp(in, "cluster") != 0) {
+    if (in != nullptr && strcmp(in, "cluster") != 0) {
         (void)snprintf(space, sizeof space, "%.*s", (int)strcspn(in, "/"), in);
     }
     struct arena a = {};
@@ -91,11 +91,11 @@ static struct status url_ask(const struct cli *cli, struct client *c, struct inv
 /* The commands that are printed must be safe to paste, whatever the gateway answers. */
 static struct status package_take(const struct buffer *text, struct invite *v, struct errmsg *msg)
 {
-    json_auto_t *answer = json_loadb((const char *)text->data, text->size, 0, NULL);
+    json_auto_t *answer = json_loadb((const char *)text->data, text->size, 0, nullptr);
     const char *file = "", *sha256 = "";
-    if (answer == NULL || json_unpack(answer, "{ssss}", "file", &file, "sha256", &sha256) != 0 ||
+    if (answer == nullptr || json_unpack(answer, "{ssss}", "file", &file, "sha256", &sha256) != 0 ||
         strlen(file) >= sizeof v->wheel || file[strspn(file, WHEEL_CHARACTERS)] != '\0' ||
-        !status_is_ok(digest_parse(sha256, &v->wheel_digest, NULL))) {
+        !status_is_ok(digest_parse(sha256, &v->wheel_digest, nullptr))) {
         return status_fail(msg, STATUS_UNSUPPORTED, "%s: the answer is not from skep-web",
                            v->invitation.url);
     }
@@ -121,7 +121,7 @@ static struct status gateway_inspect(const struct options *o, struct invite *v, 
 {
     struct buffer ca = {}, package = {};
     struct status s = https_get(v->invitation.url, "/ca.crt", v->trust, &ca, msg);
-    if (s.code == STATUS_DENIED && o->ca == NULL) {
+    if (s.code == STATUS_DENIED && o->ca == nullptr) {
         struct errmsg public = {.text = ""};
         v->trust[0] = '\0';
         s = https_get(v->invitation.url, "/ca.crt", "", &ca, &public);
@@ -167,18 +167,18 @@ static struct status gateway_find(const struct cli *cli, struct client *c, struc
 {
     const struct options *o = &cli->options;
     struct web_file own = {.url = ""};
-    const struct context *k = NULL;
-    TRY(client_has_gateway(c) ? gateway_target_read(NULL, NULL, &own, msg)
+    const struct context *k = nullptr;
+    TRY(client_has_gateway(c) ? gateway_target_read(nullptr, nullptr, &own, msg)
                               : context_find(cli->contexts, o->context, &k, msg));
     (void)snprintf(v->trust, sizeof v->trust, "%s",
-                   o->ca != NULL ? o->ca
-                   : k != NULL   ? k->ca
-                                 : own.ca);
-    if (o->url != NULL) {
+                   o->ca != nullptr ? o->ca
+                   : k != nullptr   ? k->ca
+                                    : own.ca);
+    if (o->url != nullptr) {
         TRY(url_take("--url", o->url, v, msg));
         return gateway_inspect(o, v, msg);
     }
-    if (k != NULL) {
+    if (k != nullptr) {
         const struct status none = status_fail(msg, STATUS_UNAVAILABLE,
                                                "the leader knows no URL of skep-web; start "
                                                "skep-web, or give --url https://HOST:PORT");
@@ -197,13 +197,13 @@ static struct status token_put(const struct cli *cli, struct client *c, struct i
     const struct options *o = &cli->options;
     const bool replaces = o->force != 0;
     const struct api_token_wish wish = {.name = cli->args[0],
-                                        .role = o->role != NULL ? o->role : "developer",
-                                        .scope = o->in != NULL ? o->in
-                                                 : replaces    ? ""
-                                                               : NAMESPACE_DEFAULT,
+                                        .role = o->role != nullptr ? o->role : "developer",
+                                        .scope = o->in != nullptr ? o->in
+                                                 : replaces       ? ""
+                                                                  : NAMESPACE_DEFAULT,
                                         .for_ms = v->valid_ms,
                                         .login_ms = v->invitation.for_ms,
-                                        .lasting = o->lasting == NULL,
+                                        .lasting = o->lasting == nullptr,
                                         .rotate = replaces};
     char token[TOKEN_STRING_BYTES], text[DIGEST_STRING_BYTES];
     struct digest hash;
@@ -243,7 +243,7 @@ static int invite_print(const struct cli *cli, const struct invite *v, const cha
 {
     char login[INVITATION_BYTES_MAX + 64], until_ms[24], until[DATE_STRING_BYTES];
     const bool needs_file = digest_is_zero(&v->invitation.ca) && v->trust[0] != '\0';
-    const uint64_t end_ms = (uint64_t)time(NULL) * 1000 + v->valid_ms;
+    const uint64_t end_ms = (uint64_t)time(nullptr) * 1000 + v->valid_ms;
     (void)snprintf(login, sizeof login, "python3 -m skep login %s%s",
                    needs_file ? "--ca ca.crt " : "", invitation);
     (void)snprintf(until_ms, sizeof until_ms, "%" PRIu64, end_ms);
@@ -280,7 +280,7 @@ int verb_invite(struct cli *cli)
     }
     int code = CLI_DONE;
     struct client *c = cli_connect(cli, &code);
-    if (c == NULL) {
+    if (c == nullptr) {
         return code;
     }
     struct buffer text = {}, install = {};

@@ -67,7 +67,7 @@ static struct status page_read(struct pages *p, struct query q, char after[ID_ST
     q.after = after;
     struct status s = cli_records_query(p->answer.client, q, &a, &page, msg);
     if (status_is_ok(s) && page.pages > 0 && q.newest) {
-        s = records_sort(&page, NULL, "-invocation", msg);
+        s = records_sort(&page, nullptr, "-invocation", msg);
     }
     const bool full = status_is_ok(s) && page.rows_count >= q.limit;
     const char *last = full ? record_value(&page.rows[page.rows_count - 1], "invocation") : "";
@@ -83,12 +83,12 @@ static struct status page_read(struct pages *p, struct query q, char after[ID_ST
 static struct status pages_read(struct pages *p, struct errmsg *msg)
 {
     const struct options *o = &p->cli->options;
-    const bool descends = o->sort != NULL && o->sort[0] == '-';
-    const char *column = o->sort != NULL ? o->sort + descends : "created";
+    const bool descends = o->sort != nullptr && o->sort[0] == '-';
+    const char *column = o->sort != nullptr ? o->sort + descends : "created";
     p->ordered = strcmp(column, "created") == 0 || strcmp(column, "created_ms") == 0;
     const struct query q = {.what = p->cli->request->query,
                             .name = cli_first_arg(p->cli),
-                            .space = p->cli->argc == 0 ? o->in : NULL,
+                            .space = p->cli->argc == 0 ? o->in : nullptr,
                             .state = o->state,
                             .newest = p->ordered && descends,
                             .limit = p->ordered && p->limit < PAGE_ROWS ? (uint32_t)p->limit + 1
@@ -105,7 +105,7 @@ static struct status pages_read(struct pages *p, struct errmsg *msg)
 int verb_invocation_list(struct cli *cli)
 {
     const struct options *o = &cli->options;
-    if (o->state != NULL && !is_state(o->state)) {
+    if (o->state != nullptr && !is_state(o->state)) {
         return cli_usage("--state %.40s: not queued, delayed, running, done, dead or canceled",
                          o->state);
     }
@@ -119,7 +119,7 @@ int verb_invocation_list(struct cli *cli)
         .answer = {.client = cli_connect(cli, &code), .arena = {.bytes_max = SIZE_MAX / 2}},
         .limit = o->limit != 0 ? (size_t)o->limit : ROWS_DEFAULT};
     p.limit = o->all != 0 ? SIZE_MAX : p.limit;
-    if (p.answer.client != NULL) {
+    if (p.answer.client != nullptr) {
         const struct status s = pages_read(&p, &msg);
         code = status_is_ok(s) ? cli_listing_print(cli, &cli->request->listing, &p.answer)
                                : cli_fail(s, msg.text);
@@ -127,7 +127,7 @@ int verb_invocation_list(struct cli *cli)
     if (code == CLI_DONE && p.cut) {
         (void)fflush(stdout);
         (void)fprintf(stderr, "skep: the list is cut after %zu rows; give --limit N or --all%s\n",
-                      p.limit, o->sort == NULL ? ", or --sort -created for the newest" : "");
+                      p.limit, o->sort == nullptr ? ", or --sort -created for the newest" : "");
     }
     buffer_close(&p.rows);
     arena_close(&p.answer.arena);
@@ -141,7 +141,7 @@ static int shown_print(struct cli *cli, struct cli_answer *answer)
     char whole[ID_STRING_BYTES];
     const char *name = cli->args[0];
     int code = CLI_DONE;
-    if (cli->options.in != NULL) {
+    if (cli->options.in != nullptr) {
         struct id128 id;
         if (!invocation_find(cli, answer->client, name, &id, &code)) {
             return code;
@@ -153,7 +153,7 @@ static int shown_print(struct cli *cli, struct cli_answer *answer)
                      &answer->records, &code)) {
         return code;
     }
-    if (cli->request->listing.columns == NULL && answer->records.rows_count >= MATCHES_MAX) {
+    if (cli->request->listing.columns == nullptr && answer->records.rows_count >= MATCHES_MAX) {
         (void)fputs("skep: more invocations may match; give more of the ID\n", stderr);
     }
     return cli_listing_print(cli, &cli->request->listing, answer);
@@ -161,7 +161,7 @@ static int shown_print(struct cli *cli, struct cli_answer *answer)
 
 int verb_invocation_show(struct cli *cli)
 {
-    return cli_connect_then(cli, shown_print, NULL);
+    return cli_connect_then(cli, shown_print, nullptr);
 }
 
 /* The leader sends an input in place of the output. */
@@ -190,7 +190,7 @@ int verb_invocation_input(struct cli *cli)
 {
     int code = CLI_DONE;
     struct client *c = cli_connect(cli, &code);
-    if (c == NULL) {
+    if (c == nullptr) {
         return code;
     }
     struct arena a = {};

@@ -9,9 +9,9 @@
 enum { POLL_MS = 200, WAIT_MS = 120 * 1000 };
 
 static const char *const node_columns[] = {
-    "node",   "checks", "held",       "breached", "not_applicable", "not_run", "off",
-    "failed", "why",    "node_state", NULL};
-static const char *const check_columns[] = {"check", "verdict", "detail", NULL};
+    "node", "checks", "held", "breached",   "not_applicable", "not_run",
+    "off",  "failed", "why",  "node_state", nullptr};
+static const char *const check_columns[] = {"check", "verdict", "detail", nullptr};
 
 /* A row a node, or one node with each of its checks. */
 static int print_status(struct cli *cli, struct client *c, const char *node,
@@ -70,7 +70,7 @@ static int await_round(struct cli *cli, struct client *c, const char *node)
             return code == CLI_DONE && failed ? CLI_FAILED : code;
         }
         arena_close(&a);
-        (void)poll(NULL, 0, POLL_MS);
+        (void)poll(nullptr, 0, POLL_MS);
     }
 }
 
@@ -79,7 +79,7 @@ int verb_isolation_run(struct cli *cli)
     const char *node = cli_first_arg(cli);
     int code = CLI_DONE;
     struct client *c = cli_connect(cli, &code);
-    if (c == NULL) {
+    if (c == nullptr) {
         return code;
     }
     struct arena a = {};

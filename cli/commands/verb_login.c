@@ -63,12 +63,12 @@ static struct status cluster_of_options(const struct options *o, struct login *l
                                         struct errmsg *msg)
 {
     struct name name;
-    if (o->address == NULL || o->ca == NULL) {
+    if (o->address == nullptr || o->ca == nullptr) {
         return status_fail(msg, STATUS_INVALID,
                            "the first login needs the URL of skep-web, or --address HOST:PORT and "
                            "--ca FILE; ask your administrator");
     }
-    if (o->context != NULL) {
+    if (o->context != nullptr) {
         TRY(name_parse("--context", o->context, strlen(o->context), &name, msg));
         l->context.name = o->context;
     }
@@ -87,10 +87,10 @@ static struct status cluster_of_options(const struct options *o, struct login *l
 static struct status cluster_choose(struct cli *cli, struct login *l, struct errmsg *msg)
 {
     const struct options *o = &cli->options;
-    const struct context *k = NULL;
+    const struct context *k = nullptr;
     l->context.schedulers = l->schedulers;
     TRY(contexts_load(&cli->contexts, msg));
-    if (o->address != NULL || o->ca != NULL || cli->contexts->contexts_count == 0) {
+    if (o->address != nullptr || o->ca != nullptr || cli->contexts->contexts_count == 0) {
         return cluster_of_options(o, l, msg);
     }
     TRY(context_find(cli->contexts, o->context, &k, msg));
@@ -112,7 +112,7 @@ enum { GUEST_TRIES = 8, GUEST_AGAIN_MS = 250 };
 
 static bool is_refused_as_guest(struct status s, const struct errmsg *msg)
 {
-    return !status_is_ok(s) && strstr(msg->text, REFUSED_AS_GUEST) != NULL;
+    return !status_is_ok(s) && strstr(msg->text, REFUSED_AS_GUEST) != nullptr;
 }
 
 /* Each request has its own connection: the leader may change while the user signs in. A follower
@@ -121,7 +121,7 @@ static struct status ask_as_guest(const struct login *l, const struct message *m
                                   struct message *answer, struct errmsg *msg)
 {
     for (int tries = 1;; tries++) {
-        struct client *c = NULL;
+        struct client *c = nullptr;
         TRY(client_open_guest(&c, l->ca, &l->context, msg));
         const struct status s = client_ask(c, m, CLIENT_REQUEST_MS, a, answer, msg);
         client_close(c);
@@ -186,14 +186,14 @@ static struct status login_begin(struct login *l, struct arena *a, struct errmsg
  * context of another cluster with the same name. */
 static bool name_is_taken(const struct cli *cli, const struct login *l, const char *name)
 {
-    const struct context *k = NULL;
-    char *ca = NULL;
-    if (!status_is_ok(context_find(cli->contexts, name, &k, NULL))) {
+    const struct context *k = nullptr;
+    char *ca = nullptr;
+    if (!status_is_ok(context_find(cli->contexts, name, &k, nullptr))) {
         return false;
     }
-    const bool ours = context_is_login(k) &&
-                      (cli->options.context != NULL ||
-                       !status_is_ok(pki_read(k->ca, false, &ca, NULL)) || strcmp(ca, l->ca) == 0);
+    const bool ours = context_is_login(k) && (cli->options.context != nullptr ||
+                                              !status_is_ok(pki_read(k->ca, false, &ca, nullptr)) ||
+                                              strcmp(ca, l->ca) == 0);
     mem_free(ca);
     return !ours;
 }
@@ -202,7 +202,7 @@ static struct status files_choose(struct cli *cli, struct login *l, const char *
                                   struct errmsg *msg)
 {
     char path[CONFIG_PATH_BYTES_MAX + 1], name[NAME_BYTES_MAX + 1];
-    const char *wanted = l->context.name != NULL ? l->context.name : cluster;
+    const char *wanted = l->context.name != nullptr ? l->context.name : cluster;
     (void)snprintf(name, sizeof name, "%s", wanted);
     for (unsigned n = 1; name_is_taken(cli, l, name); n++) {
         (void)snprintf(name, sizeof name, "%.48s-sso%.0u", wanted, n == 1 ? 0 : n);
@@ -234,7 +234,7 @@ static struct status login_finish(struct cli *cli, struct login *l, struct arena
     char *cert = kept(l, (const char *)answer.reply.detail.data, answer.reply.detail.size);
     TRY(pki_identity_of(cert, who, msg));
     TRY(contexts_load(&cli->contexts, msg)); /* The file may have changed meanwhile. */
-    const bool created = l->context.cert == NULL;
+    const bool created = l->context.cert == nullptr;
     TRY(created ? files_choose(cli, l, who->cluster.text, msg) : status_ok());
     const struct pki_pair pair = {.cert_path = l->context.cert,
                                   .key_path = l->context.key,
@@ -278,14 +278,14 @@ static int login_print(const struct cli *cli, const struct login *l, const struc
 
 int verb_login(struct cli *cli)
 {
-    if (cli->argc > 0 && cli->options.address != NULL) {
+    if (cli->argc > 0 && cli->options.address != nullptr) {
         return cli_usage("give a URL or --address, not both");
     }
     if (cli->argc > 0 && login_is_invitation(cli->args[0])) {
         return login_invited(cli, cli->args[0]);
     }
-    if (cli->argc > 0 || (cli->options.address == NULL && gateway_takes_logins(cli))) {
-        return login_gateway(cli, cli->argc > 0 ? cli->args[0] : NULL);
+    if (cli->argc > 0 || (cli->options.address == nullptr && gateway_takes_logins(cli))) {
+        return login_gateway(cli, cli->argc > 0 ? cli->args[0] : nullptr);
     }
     struct login *l = mem_must(mem_zalloc(1, sizeof *l));
     struct errmsg msg = {.text = ""};
@@ -310,7 +310,7 @@ int verb_logout(struct cli *cli)
     }
     (void)unsetenv(GATEWAY_URL_VARIABLE);
     struct errmsg msg = {.text = ""};
-    const struct context *k = NULL;
+    const struct context *k = nullptr;
     struct status s = contexts_load(&cli->contexts, &msg);
     s = status_is_ok(s) ? context_find(cli->contexts, cli->options.context, &k, &msg) : s;
     if (!status_is_ok(s)) {
@@ -320,7 +320,7 @@ int verb_logout(struct cli *cli)
         return cli_usage("context %s does not use skep login; see skep context remove", k->name);
     }
     const int code =
-        cli->options.all != 0 ? cli_admin(cli, "sso.logout", "", NULL, 0, NULL) : CLI_DONE;
+        cli->options.all != 0 ? cli_admin(cli, "sso.logout", "", nullptr, 0, nullptr) : CLI_DONE;
     if (code != CLI_DONE) {
         return code;
     }

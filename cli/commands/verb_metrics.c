@@ -73,7 +73,7 @@ int verb_function_metrics(struct cli *cli)
 {
     int code = CLI_DONE;
     struct client *c = cli_connect(cli, &code);
-    if (c == NULL) {
+    if (c == nullptr) {
         return code;
     }
     struct arena a = {};
@@ -87,7 +87,7 @@ int verb_metrics(struct cli *cli)
 {
     int code = CLI_DONE;
     struct client *c = cli_connect(cli, &code);
-    if (c == NULL) {
+    if (c == nullptr) {
         return code;
     }
     struct arena a = {};

@@ -19,7 +19,7 @@ int verb_pool_set(struct cli *cli)
             code = cli_usage("--%s is empty", p->key);
         }
         char *key = mem_must(arena_text(&keys, p->key, strlen(p->key)));
-        for (char *at = strchr(key, '-'); at != NULL; at = strchr(at, '-')) {
+        for (char *at = strchr(key, '-'); at != nullptr; at = strchr(at, '-')) {
             *at = '_';
         }
         p->key = key;
@@ -32,7 +32,7 @@ int verb_pool_set(struct cli *cli)
 static int pool_print(struct cli *cli, struct cli_answer *pool)
 {
     static const char *const columns[] = {"name",      "state", "age=age_ms", "instances",
-                                          "?outdated", "?id",   "?reason",    NULL};
+                                          "?outdated", "?id",   "?reason",    nullptr};
     struct arena a = {};
     struct records machines;
     int code = CLI_DONE;
@@ -45,7 +45,7 @@ static int pool_print(struct cli *cli, struct cli_answer *pool)
 
 int verb_pool_show(struct cli *cli)
 {
-    return cli_query_then(cli, "pool", cli->args[0], pool_print, NULL);
+    return cli_query_then(cli, "pool", cli->args[0], pool_print, nullptr);
 }
 
 int verb_pool_run(struct cli *cli)
@@ -57,7 +57,7 @@ int verb_pool_run(struct cli *cli)
         return cli_usage("%s", msg.text);
     }
     struct status s =
-        o->apt_key != NULL ? cloud_init_key_read(o->apt_key, &key, &msg) : status_ok();
+        o->apt_key != nullptr ? cloud_init_key_read(o->apt_key, &key, &msg) : status_ok();
     const struct pool_runner_config config = {.pool = cli->args[0],
                                               .provider = cli->args + 1,
                                               .script = {.archive_url = o->archive_url,

@@ -38,7 +38,7 @@ static struct status scheduler_path(char *out, size_t size, struct errmsg *msg)
     }
     own[length] = '\0';
     char *slash = strrchr(own, '/');
-    if (slash != NULL) {
+    if (slash != nullptr) {
         *slash = '\0';
     }
     int written = snprintf(out, size, "%s/skep-scheduler", own);
@@ -49,7 +49,7 @@ static struct status scheduler_path(char *out, size_t size, struct errmsg *msg)
 
 int verb_cluster_recover(struct cli *cli)
 {
-    if (cli->options.config == NULL) {
+    if (cli->options.config == nullptr) {
         return cli->options.yes == 0
                    ? print_steps()
                    : cli_usage("--yes needs --config FILE, the scheduler's configuration");
@@ -61,8 +61,8 @@ int verb_cluster_recover(struct cli *cli)
         return cli_fail(s, msg.text);
     }
     char recover[] = "recover", option[] = "--config", yes[] = "--yes";
-    char *args[] = {path, recover, option, cli->options.config, cli->options.yes == 0 ? NULL : yes,
-                    NULL};
+    char *args[] = {
+        path, recover, option, cli->options.config, cli->options.yes == 0 ? nullptr : yes, nullptr};
     (void)execv(path, args);
     status_ignore(status_fail(&msg, STATUS_IO, "%s: %s", path, strerror(errno)));
     return cli_fail(status_of(STATUS_IO), msg.text);

@@ -15,7 +15,7 @@ static void line_print(const char *label, const struct record *r, const char *ke
 static int sides_print(const struct record *r)
 {
     static const char *const columns[] = {"side",       "revision",   "calls",     "failures",
-                                          "p50=p50_us", "p99=p99_us", "instances", NULL};
+                                          "p50=p50_us", "p99=p99_us", "instances", nullptr};
     static const char *const keys[] = {"revision", "calls",  "failures",
                                        "p50_us",   "p99_us", "instances"};
     enum { KEYS = countof(keys) };
@@ -37,7 +37,7 @@ static int sides_print(const struct record *r)
 static int show(struct cli *cli, struct cli_answer *answer)
 {
     if (cli->json || answer->records.rows_count != 1) {
-        return output_list(cli->json, &answer->records, NULL, NULL);
+        return output_list(cli->json, &answer->records, nullptr, nullptr);
     }
     const struct record *r = &answer->records.rows[0];
     line_print("function", r, "function");
@@ -57,5 +57,5 @@ static int show(struct cli *cli, struct cli_answer *answer)
 int verb_release_status(struct cli *cli)
 {
     return cli->argc == 0 ? cli_forward(cli)
-                          : cli_query_then(cli, "release", cli->args[0], show, NULL);
+                          : cli_query_then(cli, "release", cli->args[0], show, nullptr);
 }

@@ -7,7 +7,7 @@ int verb_result(struct cli *cli)
 {
     struct errmsg msg = {.text = ""};
     uint64_t wait_ms = 0;
-    if (cli->options.timeout != NULL && cli->options.wait == 0) {
+    if (cli->options.timeout != nullptr && cli->options.wait == 0) {
         return cli_usage("--timeout requires --wait");
     }
     struct status s =
@@ -20,7 +20,7 @@ int verb_result(struct cli *cli)
     int code = CLI_DONE;
     bool told = false;
     struct client *c = cli_connect(cli, &code);
-    if (c == NULL) {
+    if (c == nullptr) {
         return code;
     }
     struct id128 id;

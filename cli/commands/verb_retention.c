@@ -5,7 +5,7 @@
 #include <string.h>
 
 static const char *const columns[] = {"where",      "kind",           "verdict", "count",
-                                      "age=age_ms", "limit=limit_ms", "what",    NULL};
+                                      "age=age_ms", "limit=limit_ms", "what",    nullptr};
 
 /* Rows that are not ok come first. */
 static int outcome_tell(const struct records *r)
@@ -42,7 +42,7 @@ static void head_print(const struct records *r)
         {.key = "markers", .value = record_value(&r->rows[0], "markers"), .value_kind = 1}};
     struct record row = {.fields = fields, .fields_count = countof(fields)};
     const struct records head = {.rows = &row, .rows_count = 1};
-    (void)output_records(stdout, false, &head, NULL);
+    (void)output_records(stdout, false, &head, nullptr);
     (void)fputc('\n', stdout);
 }
 
@@ -50,7 +50,7 @@ static int survey_show(struct cli *cli, const char *question, bool judge)
 {
     int code = CLI_DONE;
     struct client *c = cli_connect(cli, &code);
-    if (c == NULL) {
+    if (c == nullptr) {
         return code;
     }
     struct arena a = {};

@@ -223,7 +223,7 @@ struct call_files {
 
 static bool payload_is_streamed(const struct cli *cli)
 {
-    return cli->options.file != NULL || cli->argc > 1;
+    return cli->options.file != nullptr || cli->argc > 1;
 }
 
 static struct status payload_keep(const struct cli *cli, int input, struct errmsg *msg)
@@ -246,10 +246,10 @@ static int call(const struct run *r, const char *function, const struct call_fil
     const struct {
         const char *name, *value;
     } passed[] = {{"--data", o->data},
-                  {"--file", payload_is_streamed(r->cli) ? "-" : NULL},
+                  {"--file", payload_is_streamed(r->cli) ? "-" : nullptr},
                   {"--timeout", o->timeout}};
     for (size_t i = 0; i < countof(passed); i++) {
-        if (passed[i].value != NULL) {
+        if (passed[i].value != nullptr) {
             args[count++] = passed[i].name;
             args[count++] = passed[i].value;
         }
@@ -369,7 +369,7 @@ static bool serving_look(struct serving *s, int *code)
 static bool is_port(const char *text)
 {
     const size_t digits = strspn(text, "0123456789");
-    return digits > 0 && text[digits] == '\0' && strtoul(text, NULL, 10) <= UINT16_MAX;
+    return digits > 0 && text[digits] == '\0' && strtoul(text, nullptr, 10) <= UINT16_MAX;
 }
 
 /* ---- The command ---- */
@@ -397,7 +397,7 @@ static int image_check(const struct run *r, const struct deployment *d)
     struct arena a = {};
     const char *image = d->spec.image;
     const bool there =
-        image[0] == '\0' || layer_name_is(image) || deployment_image_find(d, image, &a) != NULL;
+        image[0] == '\0' || layer_name_is(image) || deployment_image_find(d, image, &a) != nullptr;
     arena_close(&a);
     if (!there) {
         (void)fprintf(stderr,
@@ -413,12 +413,12 @@ static void function_fit(const struct run *r, struct deployment *d)
 {
     d->spec.schedules_count = 0; /* They would fire until the cluster stops. */
     spec_release_clear(&d->spec);
-    if (strchr(d->spec.name, '/') != NULL) {
+    if (strchr(d->spec.name, '/') != nullptr) {
         /* It may be there already; where it is not, the deploy says so. */
         struct name space;
         qname_namespace(d->spec.name, &space);
         (void)run_cluster_command(
-            &r->cluster, (const char *[]){"namespace", "create", space.text, NULL}, NOWHERE);
+            &r->cluster, (const char *[]){"namespace", "create", space.text, nullptr}, NOWHERE);
     }
 }
 
@@ -443,10 +443,10 @@ static int run_once(const struct run *r, struct source_scope *scope)
             code = code == CLI_DONE ? image_check(r, &d) : code;
         }
         if (code == CLI_DONE && deployment_each(&d, function_build, &code)) {
-            code = r->serving != NULL ? deploy_and_serve(r, &d) : deploy_and_call(r, &d);
+            code = r->serving != nullptr ? deploy_and_serve(r, &d) : deploy_and_call(r, &d);
         }
     }
-    if (scope != NULL) {
+    if (scope != nullptr) {
         source_scope_take(scope, &d);
     }
     deployment_close(&d);
@@ -490,7 +490,7 @@ static int watch(const struct run *r)
         }
         before = found;
         if (!status_is_ok(run_cluster_touch(&r->cluster, &msg)) ||
-            (r->serving != NULL && !serving_look(r->serving, &code))) {
+            (r->serving != nullptr && !serving_look(r->serving, &code))) {
             break;
         }
         run_cluster_pause(took_ms > LOOK_MS ? took_ms : LOOK_MS);
@@ -501,7 +501,7 @@ static int watch(const struct run *r)
 
 static int serve(const struct run *r)
 {
-    int code = run_once(r, NULL);
+    int code = run_once(r, nullptr);
     while (code == CLI_DONE && serving_look(r->serving, &code)) {
         run_cluster_pause(LOOK_MS);
     }
@@ -513,18 +513,19 @@ int verb_run_folder(struct cli *cli)
     struct errmsg msg = {.text = ""};
     const char *port = cli->options.preview_port;
     struct serving serving = {.locks = -1};
-    struct run r = {.cli = cli, .folder = cli->args[0], .serving = port != NULL ? &serving : NULL};
+    struct run r = {
+        .cli = cli, .folder = cli->args[0], .serving = port != nullptr ? &serving : nullptr};
     char path[CONFIG_PATH_BYTES_MAX + 1];
     (void)snprintf(path, sizeof path, "%s/" MANIFEST_FILE, r.folder);
     if (cli->options.watch != 0 &&
-        (cli->argc > 1 || (cli->options.file != NULL && strcmp(cli->options.file, "-") == 0))) {
+        (cli->argc > 1 || (cli->options.file != nullptr && strcmp(cli->options.file, "-") == 0))) {
         return cli_usage("standard input can be read once only: give --watch a --file or --data");
     }
-    if (port != NULL && !is_port(port)) {
+    if (port != nullptr && !is_port(port)) {
         return cli_usage("--port takes a number from 0 to 65535");
     }
-    if (port != NULL &&
-        (payload_is_streamed(cli) || cli->options.data != NULL || cli->options.timeout != NULL)) {
+    if (port != nullptr && (payload_is_streamed(cli) || cli->options.data != nullptr ||
+                            cli->options.timeout != nullptr)) {
         return cli_usage("--port makes no call, so it takes no payload and no --timeout");
     }
     const struct status named = project_path_check(r.folder, &msg);
@@ -539,7 +540,9 @@ int verb_run_folder(struct cli *cli)
     if (!status_is_ok(s)) {
         return cli_fail(s, msg.text);
     }
-    int code = cli->options.watch != 0 ? watch(&r) : port != NULL ? serve(&r) : run_once(&r, NULL);
+    int code = cli->options.watch != 0 ? watch(&r)
+               : port != nullptr       ? serve(&r)
+                                       : run_once(&r, nullptr);
     run_preview_close(&serving.preview);
     serving_release(&serving);
     run_cluster_close(&r.cluster);

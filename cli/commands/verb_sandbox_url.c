@@ -34,7 +34,7 @@ static int link_use(struct cli *cli, struct cli_answer *with)
     const uint16_t *local_port = with->data;
     char id[ID_STRING_BYTES];
     struct pair args[] = {{.key = "port", .value = cli->args[1]},
-                          {.key = "for", .value = o->lasting != NULL ? o->lasting : ""}};
+                          {.key = "for", .value = o->lasting != nullptr ? o->lasting : ""}};
     const struct message m = {
         .type = MESSAGE_ADMIN,
         .admin = {.action = "sandbox.url", .name = id, .args = args, .args_count = 2}};
@@ -50,7 +50,7 @@ static int link_use(struct cli *cli, struct cli_answer *with)
         return code;
     }
     output_keep_private();
-    if (answer.reply.message[0] != '\0' && o->preview_port == NULL) {
+    if (answer.reply.message[0] != '\0' && o->preview_port == nullptr) {
         (void)puts(answer.reply.message);
         return CLI_DONE;
     }
@@ -66,9 +66,9 @@ static int link_use(struct cli *cli, struct cli_answer *with)
 
 int verb_sandbox_url(struct cli *cli)
 {
-    const char *text = cli->options.preview_port != NULL ? cli->options.preview_port : "0";
+    const char *text = cli->options.preview_port != nullptr ? cli->options.preview_port : "0";
     uint64_t number = 0;
-    if (!status_is_ok(unit_parse(UNIT_COUNT, text, strlen(text), &number, NULL)) ||
+    if (!status_is_ok(unit_parse(UNIT_COUNT, text, strlen(text), &number, nullptr)) ||
         number > UINT16_MAX) {
         return cli_usage("--forward: give a port from 0 to 65535");
     }

@@ -6,12 +6,13 @@
 static int value_print(struct cli *cli, struct cli_answer *answer)
 {
     const struct record *row = records_find(&answer->records, "key", cli->args[0]);
-    if (row == NULL) {
+    if (row == nullptr) {
         return cli_fail(status_of(STATUS_NOT_FOUND), "the key is not set");
     }
     if (cli->json) {
         struct record copy = *row;
-        return output_list(true, &(struct records){.rows = &copy, .rows_count = 1}, NULL, NULL);
+        return output_list(true, &(struct records){.rows = &copy, .rows_count = 1}, nullptr,
+                           nullptr);
     }
     const char *source = record_value(row, "source");
     if (strcmp(source, "default") == 0) {
@@ -30,13 +31,13 @@ int verb_setting_get(struct cli *cli)
 {
     return cli->args[0][0] == '\0'
                ? cli_usage("name the setting")
-               : cli_query_then(cli, "settings", cli->args[0], value_print, NULL);
+               : cli_query_then(cli, "settings", cli->args[0], value_print, nullptr);
 }
 
 static int all_print(struct cli *cli, struct cli_answer *answer)
 {
-    const struct cli_listing listing = {.columns =
-                                            (const char *const[]){"key", "value", "source", NULL}};
+    const struct cli_listing listing = {
+        .columns = (const char *const[]){"key", "value", "source", nullptr}};
     const struct query q = {.what = cli->request->query, .name = "", .state = "all"};
     struct errmsg msg = {.text = ""};
     const struct status s =
@@ -50,5 +51,5 @@ static int all_print(struct cli *cli, struct cli_answer *answer)
 
 int verb_setting_list(struct cli *cli)
 {
-    return cli->options.all != 0 ? cli_connect_then(cli, all_print, NULL) : cli_forward(cli);
+    return cli->options.all != 0 ? cli_connect_then(cli, all_print, nullptr) : cli_forward(cli);
 }

@@ -76,17 +76,17 @@ static struct status time_options(const struct options *o, struct spawn *s, stru
     TRY(duration_of("--deadline", o->deadline, 0, &s->deadline_ms, msg));
     TRY(duration_of("--ttl", o->ttl, 0, &s->ttl_ms, msg));
     TRY(timeout_of(o->timeout, &s->timeout_ms, msg));
-    if ((o->ttl != NULL && s->ttl_ms == 0) || (o->deadline != NULL && s->deadline_ms == 0)) {
+    if ((o->ttl != nullptr && s->ttl_ms == 0) || (o->deadline != nullptr && s->deadline_ms == 0)) {
         return status_fail(msg, STATUS_INVALID, "%s: must be above 0; omit it for the default",
-                           o->ttl != NULL && s->ttl_ms == 0 ? "--ttl" : "--deadline");
+                           o->ttl != nullptr && s->ttl_ms == 0 ? "--ttl" : "--deadline");
     }
     if (s->ttl_ms > SPAWN_TTL_MS_MAX) {
         return status_fail(msg, STATUS_INVALID, "--ttl: at most 168h, 7 days, is allowed");
     }
-    if (o->at != NULL && o->delay != NULL) {
+    if (o->at != nullptr && o->delay != nullptr) {
         return status_fail(msg, STATUS_INVALID, "give one of --delay and --at");
     }
-    if (o->at != NULL) {
+    if (o->at != nullptr) {
         TRY(status_prefix(msg, date_parse(o->at, &s->at_ms, msg), "--at"));
         if (o->at[0] == '@' && s->at_ms != 0) { /* A date has no unit to mistake. */
             TRY(status_prefix(msg, date_check_unit(s->at_ms, msg),
@@ -107,11 +107,11 @@ static struct status spawn_options(const struct cli *cli, struct spawn *s, char 
     *s = (struct spawn){.function = cli->args[0], .key = key};
     s->priority = (uint32_t)o->priority;
     size_t key_max = SPAWN_KEY_BYTES_MAX - (o->each != 0 ? LINE_DIGITS_MAX + 1 : 0);
-    if (o->key != NULL && (o->key[0] == '\0' || strlen(o->key) > key_max)) {
+    if (o->key != nullptr && (o->key[0] == '\0' || strlen(o->key) > key_max)) {
         return status_fail(msg, STATUS_INVALID, "--key: 1 to %zu bytes are allowed%s", key_max,
                            o->each != 0 ? " with --each" : "");
     }
-    if (o->key != NULL) {
+    if (o->key != nullptr) {
         (void)snprintf(key, KEY_ROOM, "%s", o->key);
     } else {
         TRY(idempotency_key_make(key, msg));
@@ -188,7 +188,7 @@ static int spawn_one(struct cli *cli, struct client *c, struct spawn *s, struct 
         code = told ? CLI_DONE : CLI_FAILED;
     } else {
         code = outcome_print(cli, c, r.invocation, WAIT_MS_ALWAYS,
-                             cli->options.key == NULL && !cli->json, &told);
+                             cli->options.key == nullptr && !cli->json, &told);
     }
     if (!told) {
         char id[ID_STRING_BYTES];
@@ -232,7 +232,7 @@ static enum client_fill each_fill(void *data, uint32_t place, struct message *m)
         return CLIENT_NO_MORE;
     }
     l->payload.size = 0;
-    (void)mem_must(status_is_ok(buffer_append(&l->payload, text.data, text.size)) ? e : NULL);
+    (void)mem_must(status_is_ok(buffer_append(&l->payload, text.data, text.size)) ? e : nullptr);
     l->number = e->input.lines.number;
     (void)snprintf(l->key, sizeof l->key, "%s-%" PRIu64, e->key, l->number);
     l->used = true;
@@ -407,7 +407,7 @@ int verb_spawn(struct cli *cli)
     struct spawn form;
     char key[KEY_ROOM];
     struct spawn_input input = {.fd = -1};
-    const char *path = NULL;
+    const char *path = nullptr;
     const struct options *o = &cli->options;
     bool each = o->each != 0;
     struct trace_context trace;
@@ -415,7 +415,7 @@ int verb_spawn(struct cli *cli)
     if (status_is_ok(s)) {
         s = trace_option_read(o->traceparent, &trace, &form.trace, &msg);
     }
-    if (status_is_ok(s) && each && (o->data != NULL || o->file != NULL)) {
+    if (status_is_ok(s) && each && (o->data != nullptr || o->file != nullptr)) {
         s = status_fail(&msg, STATUS_INVALID,
                         "--each reads one payload a line from standard input; --data and --file do "
                         "not go with it");
@@ -424,8 +424,8 @@ int verb_spawn(struct cli *cli)
         s = payload_path(cli, &path, &msg);
     }
     if (status_is_ok(s) && !each) {
-        s = path != NULL ? spawn_input_open(&input, path, &msg)
-                         : payload_read(cli, PAYLOAD_BYTES_MAX, &input.head, &msg);
+        s = path != nullptr ? spawn_input_open(&input, path, &msg)
+                            : payload_read(cli, PAYLOAD_BYTES_MAX, &input.head, &msg);
     }
     if (!status_is_ok(s)) {
         spawn_input_close(&input);
@@ -433,7 +433,7 @@ int verb_spawn(struct cli *cli)
     }
     int code = CLI_DONE;
     struct client *c = cli_connect(cli, &code);
-    if (c != NULL && (each || !payload_forgotten(cli, &code))) {
+    if (c != nullptr && (each || !payload_forgotten(cli, &code))) {
         code = each ? spawn_each(cli, c, &form) : spawn_one(cli, c, &form, &input);
     }
     client_close(c);

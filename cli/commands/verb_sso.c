@@ -18,7 +18,7 @@ static struct status file_take(struct pair *arg, struct arena *a, struct errmsg 
            (text.data[text.size - 1] == '\n' || text.data[text.size - 1] == '\r')) {
         text.size--;
     }
-    if (status_is_ok(s) && (text.size == 0 || memchr(text.data, '\0', text.size) != NULL)) {
+    if (status_is_ok(s) && (text.size == 0 || memchr(text.data, '\0', text.size) != nullptr)) {
         s = status_fail(msg, STATUS_INVALID, "%.300s is empty or not text", path);
     }
     if (status_is_ok(s)) {
@@ -43,7 +43,7 @@ int verb_sso_set(struct cli *cli)
             s = file_take(arg, &a, &msg);
         }
         char *key = mem_must(arena_text(&a, arg->key, strlen(arg->key)));
-        for (char *dash = strchr(key, '-'); dash != NULL; dash = strchr(dash, '-')) {
+        for (char *dash = strchr(key, '-'); dash != nullptr; dash = strchr(dash, '-')) {
             *dash = '_';
         }
         arg->key = secret ? sso_option_key(SSO_CLIENT_SECRET) : key;

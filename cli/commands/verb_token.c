@@ -16,11 +16,11 @@ constexpr uint64_t TOKEN_OVERLAP_MS_DEFAULT = UINT64_C(3600) * 1000;
 /* Clients run in any folder, so the file holds a whole path. */
 static struct status ca_take(const char *given, struct web_file *f, struct errmsg *msg)
 {
-    char *path = given[0] == '\0' ? NULL : realpath(given, NULL);
-    if (path == NULL && given[0] != '\0') {
+    char *path = given[0] == '\0' ? nullptr : realpath(given, nullptr);
+    if (path == nullptr && given[0] != '\0') {
         return status_fail(msg, STATUS_INVALID, "--ca %.200s: %s", given, strerror(errno));
     }
-    (void)snprintf(f->ca, sizeof f->ca, "%s", path == NULL ? "" : path);
+    (void)snprintf(f->ca, sizeof f->ca, "%s", path == nullptr ? "" : path);
     free(path);
     return status_ok();
 }
@@ -32,8 +32,8 @@ static struct status web_file_plan(const struct cli *cli, struct web_file *f, st
     if (gateway_is_chosen(cli)) {
         return status_fail(msg, STATUS_INVALID, "--save would replace your login in " WEB_FILE);
     }
-    if (o->url != NULL) {
-        const struct context *k = NULL;
+    if (o->url != nullptr) {
+        const struct context *k = nullptr;
         TRY(status_prefix(msg, web_url_check(o->url, msg), "--url"));
         TRY(context_find(cli->contexts, o->context, &k, msg));
         (void)snprintf(f->url, sizeof f->url, "%s", o->url);
@@ -43,7 +43,7 @@ static struct status web_file_plan(const struct cli *cli, struct web_file *f, st
                              "--save needs --url https://HOST:PORT");
     }
     f->personal = f->invited = false;
-    return o->ca == NULL ? status_ok() : ca_take(o->ca, f, msg);
+    return o->ca == nullptr ? status_ok() : ca_take(o->ca, f, msg);
 }
 
 static int token_print(const struct cli *cli, const char *token)
@@ -78,7 +78,7 @@ static int token_issue(struct cli *cli, struct api_token_wish *wish, uint64_t fo
 {
     const struct options *o = &cli->options;
     struct errmsg msg = {.text = ""};
-    if (o->save == 0 && (o->url != NULL || o->ca != NULL)) {
+    if (o->save == 0 && (o->url != nullptr || o->ca != nullptr)) {
         return cli_usage("--url and --ca are for --save");
     }
     struct status s = lasting_of(o->lasting, for_ms_default, &wish->for_ms, &msg);
@@ -87,7 +87,7 @@ static int token_issue(struct cli *cli, struct api_token_wish *wish, uint64_t fo
     }
     int code = CLI_DONE;
     struct client *c = cli_connect(cli, &code);
-    if (c == NULL) {
+    if (c == nullptr) {
         return code;
     }
     struct web_file f = {.url = ""};
@@ -107,8 +107,8 @@ int verb_token_create(struct cli *cli)
 {
     const struct options *o = &cli->options;
     struct api_token_wish wish = {.name = cli->args[0],
-                                  .role = o->role == NULL ? "invoker" : o->role,
-                                  .scope = o->in == NULL ? NAMESPACE_DEFAULT : o->in};
+                                  .role = o->role == nullptr ? "invoker" : o->role,
+                                  .scope = o->in == nullptr ? NAMESPACE_DEFAULT : o->in};
     return token_issue(cli, &wish, TOKEN_FOR_MS_DEFAULT);
 }
 
@@ -122,7 +122,7 @@ int verb_token_rotate(struct cli *cli)
 {
     const struct options *o = &cli->options;
     struct api_token_wish wish = {
-        .name = cli->args[0], .scope = o->in == NULL ? "" : o->in, .rotate = true};
+        .name = cli->args[0], .scope = o->in == nullptr ? "" : o->in, .rotate = true};
     struct errmsg msg = {.text = ""};
     struct status s =
         duration_of("--overlap", o->overlap, TOKEN_OVERLAP_MS_DEFAULT, &wish.overlap_ms, &msg);

@@ -14,12 +14,12 @@ int verb_webhook_set(struct cli *cli)
     if (!status_is_ok(webhook_parse(name, &kind, &msg))) {
         return cli_usage("%s", msg.text);
     }
-    if (path == NULL && isatty(STDIN_FILENO) != 0) {
+    if (path == nullptr && isatty(STDIN_FILENO) != 0) {
         (void)fputs("Paste the URL, and then press Enter and Ctrl-D: ", stderr);
     }
     struct webhook_files f = {.url = {}};
     const struct status s =
-        webhook_files_read(&f, path != NULL ? path : "-", cli->options.ca, &msg);
+        webhook_files_read(&f, path != nullptr ? path : "-", cli->options.ca, &msg);
     struct pair args[] = {{.key = "url", .value = (const char *)f.url.data},
                           {.key = "ca", .value = (const char *)f.ca.data}};
     const int code = status_is_ok(s) ? cli_admin(cli, "webhook.set", name, args, 2, "set")
@@ -39,6 +39,6 @@ int verb_webhook_test(struct cli *cli)
     enum webhook_kind kind = WEBHOOK_ALERTS;
     /* The audit log records the name, which must not be a URL in the wrong place. */
     return status_is_ok(webhook_parse(name, &kind, &msg))
-               ? cli_admin(cli, "webhook.test", name, NULL, 0, "sent")
+               ? cli_admin(cli, "webhook.test", name, nullptr, 0, "sent")
                : cli_usage("%s", msg.text);
 }

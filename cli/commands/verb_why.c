@@ -9,7 +9,7 @@ static int explain(struct cli *cli, struct cli_answer *answer)
     struct errmsg msg = {.text = ""};
     struct query q = {.what = cli->request->query,
                       .name = cli_first_arg(cli),
-                      .space = cli->argc == 0 ? cli->options.in : NULL};
+                      .space = cli->argc == 0 ? cli->options.in : nullptr};
     struct status s = id_lookup_subject(cli, answer->client, &q.name, id, &msg);
     s = status_is_ok(s)
             ? cli_records_query(answer->client, q, &answer->arena, &answer->records, &msg)
@@ -20,5 +20,5 @@ static int explain(struct cli *cli, struct cli_answer *answer)
 
 int verb_why(struct cli *cli)
 {
-    return cli_connect_then(cli, explain, NULL);
+    return cli_connect_then(cli, explain, nullptr);
 }

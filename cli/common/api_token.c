@@ -26,7 +26,7 @@ static struct status token_make(char token[API_TOKEN_STRING_BYTES], char hash[DI
     memcpy(token, API_TOKEN_PREFIX, sizeof API_TOKEN_PREFIX);
     hex_format(bytes_of(random, sizeof random), token + strlen(API_TOKEN_PREFIX));
     mem_wipe(random, sizeof random);
-    if (EVP_Digest(token, strlen(token), digest.v, NULL, EVP_sha256(), NULL) != 1) {
+    if (EVP_Digest(token, strlen(token), digest.v, nullptr, EVP_sha256(), nullptr) != 1) {
         return status_fail(msg, STATUS_INTERNAL, "no SHA-256 of a token");
     }
     digest_format(&digest, hash);
@@ -86,7 +86,7 @@ struct status web_file_path(char out[CONFIG_PATH_BYTES_MAX + 1], struct errmsg *
     char path[CONFIG_PATH_BYTES_MAX + 1];
     TRY(contexts_path(path, sizeof path, msg));
     const char *slash = strrchr(path, '/');
-    size_t folder = slash == NULL ? 0 : (size_t)(slash - path) + 1;
+    size_t folder = slash == nullptr ? 0 : (size_t)(slash - path) + 1;
     if (folder + sizeof WEB_FILE > sizeof path) {
         return status_fail(msg, STATUS_LIMIT, "the path of " WEB_FILE " is too long");
     }
@@ -113,8 +113,8 @@ struct status web_file_read(const char *path, struct web_file *out, struct errms
 struct status web_file_write(const char *path, const struct web_file *f, struct errmsg *msg)
 {
     json_t *all = json_pack("{s:s, s:s, s:s*}", "url", f->url, "token", f->token, "ca",
-                            f->ca[0] == '\0' ? NULL : f->ca);
-    if (all == NULL || (f->ca[0] != '\0' && json_object_get(all, "ca") == NULL)) {
+                            f->ca[0] == '\0' ? nullptr : f->ca);
+    if (all == nullptr || (f->ca[0] != '\0' && json_object_get(all, "ca") == nullptr)) {
         json_decref(all);
         return status_fail(msg, STATUS_INVALID, "%s: url or ca is not UTF-8", path);
     }

@@ -53,7 +53,7 @@ struct status backup_feed_of_target(struct backup_feed **out, struct config_back
     static const atomic_bool never;
     struct backup_feed *f = mem_must(mem_zalloc(1, sizeof *f));
     f->config = *config;
-    *config = (struct config_backup){.to = NULL};
+    *config = (struct config_backup){.to = nullptr};
     const struct status s = target_open(&f->target, &f->config, cluster, &never, msg);
     if (!status_is_ok(s)) {
         backup_feed_free(f);
@@ -69,10 +69,10 @@ struct status backup_feed_beside(struct backup_feed **out, const char *path, con
     char real[PATH_MAX], text[PATH_MAX + TARGET_NAME_BYTES];
     struct name name;
     TRY(name_parse("the backup's cluster", cluster, strlen(cluster), &name, msg));
-    const char *slash = realpath(path, real) != NULL ? strrchr(real, '/') : NULL;
-    const int size = slash != NULL ? (int)(slash - real) + 1 : 0;
+    const char *slash = realpath(path, real) != nullptr ? strrchr(real, '/') : nullptr;
+    const int size = slash != nullptr ? (int)(slash - real) + 1 : 0;
     (void)snprintf(text, sizeof text, "%.*s%s" OBJECT_DIRECTORY_SUFFIX, size, real, name.text);
-    if (slash == NULL || access(text, F_OK) != 0) {
+    if (slash == nullptr || access(text, F_OK) != 0) {
         return status_fail(msg, STATUS_CORRUPT,
                            "%s needs the directory %s" OBJECT_DIRECTORY_SUFFIX
                            " beside it, which has its code and images: copy that directory from "
@@ -86,7 +86,7 @@ struct status backup_feed_beside(struct backup_feed **out, const char *path, con
 
 void backup_feed_free(struct backup_feed *f)
 {
-    if (f != NULL) {
+    if (f != nullptr) {
         target_close(f->target);
         config_backup_close(&f->config);
         client_close(f->client);
@@ -99,7 +99,7 @@ struct status backup_temporary(int *fd, struct errmsg *msg)
 {
     char path[PATH_MAX];
     const char *directory = getenv("TMPDIR");
-    directory = directory != NULL && directory[0] != '\0' ? directory : "/tmp";
+    directory = directory != nullptr && directory[0] != '\0' ? directory : "/tmp";
     (void)snprintf(path, sizeof path, "%s/skepbackup.XXXXXX", directory);
     AUTO_CLOSE int made = mkostemp(path, O_CLOEXEC);
     if (made < 0 || unlink(path) != 0) {
@@ -212,7 +212,7 @@ static struct status download_write(void *data, struct bytes bytes, struct errms
 
 struct status backup_feed_file(struct backup_feed *f, int fd, struct errmsg *msg)
 {
-    if (f->target != NULL) {
+    if (f->target != nullptr) {
         return target_get(f->target, f->name, (struct backup_sink){&fd, download_write}, msg);
     }
     struct status s = status_of(STATUS_UNKNOWN);
@@ -225,7 +225,7 @@ struct status backup_feed_file(struct backup_feed *f, int fd, struct errmsg *msg
 struct status backup_feed_object(struct backup_feed *f, const struct backup_objects *table,
                                  size_t i, struct buffer *out, struct errmsg *msg)
 {
-    if (f->target != NULL) {
+    if (f->target != nullptr) {
         return object_store_get(f->target, &table->items[i], out, msg);
     }
     const size_t start = out->size;

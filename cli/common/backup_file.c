@@ -37,7 +37,7 @@ static struct backup_set *set_find(const struct backup_set *set, const struct di
 
 static bool set_has(const struct backup_set *set, const struct digest *d)
 {
-    return set_find(set, d) != NULL;
+    return set_find(set, d) != nullptr;
 }
 
 static void set_add(struct backup_set **set, const struct digest *d)
@@ -78,10 +78,10 @@ static struct status block_open(void *data, struct bytes about, struct bytes sea
 static struct status key_source(const char *from, char *out, size_t out_size, struct errmsg *msg)
 {
     char path[PATH_MAX];
-    bool plain = wrap_after(from, WRAP_FROM_FILE) == NULL &&
-                 wrap_after(from, WRAP_FROM_CREDENTIAL) == NULL &&
-                 wrap_after(from, WRAP_FROM_TOKEN) == NULL;
-    if (plain && realpath(from, path) == NULL) {
+    bool plain = wrap_after(from, WRAP_FROM_FILE) == nullptr &&
+                 wrap_after(from, WRAP_FROM_CREDENTIAL) == nullptr &&
+                 wrap_after(from, WRAP_FROM_TOKEN) == nullptr;
+    if (plain && realpath(from, path) == nullptr) {
         return status_fail(msg, status_from_errno(errno), "%s: %s", from, strerror(errno));
     }
     int used = plain ? snprintf(out, out_size, "%s%s", WRAP_FROM_FILE, path)
@@ -101,8 +101,8 @@ static struct status unwrap(struct backup_file *f, const char *from, struct errm
     if (r.failed) {
         return status_fail(msg, STATUS_CORRUPT, "the backup's data key cannot be read");
     }
-    struct cluster_key *cluster = NULL;
-    TRY(cluster_key_open(text, NULL, &cluster, msg));
+    struct cluster_key *cluster = nullptr;
+    TRY(cluster_key_open(text, nullptr, &cluster, msg));
     struct status s = status_ok();
     if (strcmp(cluster_key_fingerprint(cluster), f->header.wrapped_by) != 0) {
         s = status_fail(msg, STATUS_DENIED,
@@ -116,7 +116,7 @@ static struct status unwrap(struct backup_file *f, const char *from, struct errm
     if (status_is_ok(s)) {
         f->sealer = sealer_new();
         f->seal = (struct backup_seal){.data = f, .open = block_open};
-        s = f->sealer == NULL ? status_fail(msg, STATUS_NOMEM, "out of memory") : s;
+        s = f->sealer == nullptr ? status_fail(msg, STATUS_NOMEM, "out of memory") : s;
     }
     return s;
 }
@@ -140,7 +140,7 @@ static struct status object_get(void *data, const struct backup_objects *table, 
                                 struct buffer *out, struct errmsg *msg)
 {
     struct backup_file *f = data;
-    if (f->feed == NULL) {
+    if (f->feed == nullptr) {
         TRY(backup_feed_beside(&f->feed, f->path, f->header.cluster, msg));
         TRY(f->completing ? copy_take(f, msg) : status_ok());
     }
@@ -168,7 +168,7 @@ static struct status reader_begin(struct backup_file *f, struct errmsg *msg)
     TRY(backup_reader_open(&f->reader, &source, msg));
     f->header = *backup_reader_header(f->reader);
     backup_reader_objects(f->reader, (struct backup_object_source){f, object_get, object_skips});
-    if (f->sealer != NULL) {
+    if (f->sealer != nullptr) {
         backup_reader_seal(f->reader, &f->seal);
     }
     return status_ok();
@@ -181,11 +181,11 @@ static struct status header_read(struct backup_file *f, const char *path, const 
     (void)lseek(f->fd, 0, SEEK_SET); /* A pipe is at its start already. */
     struct status s = reader_begin(f, msg);
     f->sealed = status_is_ok(s) && f->header.wrapped.size > 0;
-    if (status_is_ok(s) && f->sealed && cluster_key != NULL) {
+    if (status_is_ok(s) && f->sealed && cluster_key != nullptr) {
         s = unwrap(f, cluster_key, msg);
-        backup_reader_seal(f->reader, f->sealer == NULL ? NULL : &f->seal);
+        backup_reader_seal(f->reader, f->sealer == nullptr ? nullptr : &f->seal);
     }
-    f->opened = status_is_ok(s) && (!f->sealed || cluster_key != NULL);
+    f->opened = status_is_ok(s) && (!f->sealed || cluster_key != nullptr);
     if (!status_is_ok(s)) {
         backup_file_close(f);
         return status_prefix(msg, s, "%s", path);
@@ -241,7 +241,7 @@ void backup_file_close(struct backup_file *f)
 struct status backup_file_rewind(struct backup_file *f, struct errmsg *msg)
 {
     backup_reader_close(f->reader);
-    f->reader = NULL;
+    f->reader = nullptr;
     if (lseek(f->fd, 0, SEEK_SET) != 0) {
         return status_fail(msg, status_from_errno(errno), "read the backup again: %s",
                            strerror(errno));
@@ -268,7 +268,7 @@ static void lists_find(struct backup_file *f)
     struct reader in = reader_of(bytes_of(f->state.data, f->state.size));
     const struct bytes head = reader_blob(&in, f->state.size);
     struct state state;
-    const bool read = !in.failed && status_is_ok(state_decode(head, &a, &state, NULL));
+    const bool read = !in.failed && status_is_ok(state_decode(head, &a, &state, nullptr));
     for (size_t i = 0; read && i < state.images_count; i++) {
         const struct bytes lists = image_spec_stored(state.images[i].spec).digests;
         for (size_t k = 0; k < lists.size / DIGEST_BYTES; k++) {
@@ -282,12 +282,12 @@ static void lists_find(struct backup_file *f)
 static struct status data_note(struct backup_file *f, const struct backup_block *b,
                                struct errmsg *msg)
 {
-    if (f->held == NULL) {
+    if (f->held == nullptr) {
         lists_find(f);
     }
     set_add(&f->held, &b->digest);
     struct backup_set *list = set_find(f->lists, &b->digest);
-    return list == NULL || list->content.size > 0 ||
+    return list == nullptr || list->content.size > 0 ||
                    status_is_ok(buffer_append(&list->content, b->data.data, b->data.size))
                ? status_ok()
                : status_fail(msg, STATUS_NOMEM, "out of memory");
@@ -313,7 +313,8 @@ struct status backup_file_check(struct backup_file *f, const char *ca_pem, struc
     f->checked = true;
     f->totals = backup_reader_totals(f->reader);
     f->digest = *backup_reader_digest(f->reader);
-    return ca_pem == NULL ? status_ok() : backup_reader_verify(f->reader, ca_pem, f->signer, msg);
+    return ca_pem == nullptr ? status_ok()
+                             : backup_reader_verify(f->reader, ca_pem, f->signer, msg);
 }
 
 struct status backup_file_complete(struct backup_file *f, const char *ca_pem, struct errmsg *msg)
@@ -321,7 +322,7 @@ struct status backup_file_complete(struct backup_file *f, const char *ca_pem, st
     f->completing = true;
     const struct status s = backup_file_check(f, ca_pem, msg);
     backup_feed_free(f->feed);
-    f->feed = NULL;
+    f->feed = nullptr;
     return s;
 }
 
@@ -357,7 +358,7 @@ static bool is_incomplete(const struct backup_file *f, const struct catalog_revi
 {
     char start[BACKUP_TEXT_BYTES_MAX];
     (void)snprintf(start, sizeof start, "function %s (", r->spec.name);
-    return strstr(backup_file_incomplete(f), start) != NULL;
+    return strstr(backup_file_incomplete(f), start) != nullptr;
 }
 
 static bool has_chunks(const struct backup_file *f, struct bytes digests)
@@ -372,12 +373,12 @@ static bool has_chunks(const struct backup_file *f, struct bytes digests)
 static struct status count_functions(struct backup_file *f, const struct catalog *c,
                                      struct errmsg *msg)
 {
-    for (const struct catalog_function *fn = c->functions; fn != NULL; fn = fn->hh.next) {
+    for (const struct catalog_function *fn = c->functions; fn != nullptr; fn = fn->hh.next) {
         const struct catalog_revision *r;
         f->summary.functions++;
         DL_FOREACH(fn->revisions, r) {
             f->summary.revisions++;
-            if (f->damaged == NULL && !has_chunks(f, r->spec.chunks) && !is_incomplete(f, r)) {
+            if (f->damaged == nullptr && !has_chunks(f, r->spec.chunks) && !is_incomplete(f, r)) {
                 return status_fail(msg, STATUS_CORRUPT, "the backup lacks code of function %s",
                                    fn->name);
             }
@@ -397,8 +398,8 @@ static bool has_image(const struct backup_file *f, const struct image_spec *spec
     for (uint32_t i = 0; whole && i < image_map_lists(&map); i++) {
         const struct backup_set *list =
             set_find(f->lists, (const struct digest *)lists.digests.data + i);
-        whole = list != NULL && status_is_ok(image_map_take_list(
-                                    &map, i, bytes_of(list->content.data, list->content.size)));
+        whole = list != nullptr && status_is_ok(image_map_take_list(
+                                       &map, i, bytes_of(list->content.data, list->content.size)));
     }
     for (uint32_t i = 0; whole && i < map.count; i++) {
         whole = set_has(f->held, &map.chunks[i].digest);
@@ -410,10 +411,10 @@ static bool has_image(const struct backup_file *f, const struct image_spec *spec
 static struct status images_check(const struct backup_file *f, const struct catalog *c,
                                   struct errmsg *msg)
 {
-    for (const struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
+    for (const struct catalog_image *i = c->images.images; i != nullptr; i = i->hh.next) {
         char start[BACKUP_TEXT_BYTES_MAX];
         (void)snprintf(start, sizeof start, "image %.*s@", (int)strcspn(i->ref, "@"), i->ref);
-        if (strstr(backup_file_incomplete(f), start) == NULL && !has_image(f, &i->spec)) {
+        if (strstr(backup_file_incomplete(f), start) == nullptr && !has_image(f, &i->spec)) {
             return status_fail(msg, STATUS_CORRUPT, "the backup lacks data of image %s", i->ref);
         }
     }
@@ -437,10 +438,10 @@ static struct status incomplete_find(struct backup_file *f, const struct catalog
                                      struct errmsg *msg)
 {
     char name[BACKUP_TEXT_BYTES_MAX], id[DIGEST_STRING_BYTES];
-    struct backup_set *lacking = NULL;
+    struct backup_set *lacking = nullptr;
     struct status s = status_ok();
     f->incomplete.size = 0;
-    for (const struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
+    for (const struct catalog_image *i = c->images.images; i != nullptr; i = i->hh.next) {
         if (status_is_ok(s) && !(has_image(f, &i->spec) && has_chunks(f, i->spec.lists))) {
             set_add(&lacking, &i->spec.digest);
             (void)snprintf(name, sizeof name, "image %.*s",
@@ -448,8 +449,8 @@ static struct status incomplete_find(struct backup_file *f, const struct catalog
             s = incomplete_add(&f->incomplete, bytes_of(name, strlen(name)));
         }
     }
-    for (const struct catalog_function *fn = c->functions; fn != NULL; fn = fn->hh.next) {
-        for (const struct catalog_revision *r = fn->revisions; r != NULL; r = r->next) {
+    for (const struct catalog_function *fn = c->functions; fn != nullptr; fn = fn->hh.next) {
+        for (const struct catalog_revision *r = fn->revisions; r != nullptr; r = r->next) {
             if (status_is_ok(s) && !has_revision(f, c, &r->spec, lacking)) {
                 digest_format(&r->id, id);
                 (void)snprintf(name, sizeof name, "function %s (revision %.*s)", fn->name,
@@ -477,8 +478,8 @@ static struct status count_all(struct backup_file *f, const struct core *core, s
                                  .jobs = HASH_COUNT(c->jobs.jobs),
                                  .cluster_version = catalog_cluster_version(c),
                                  .enforced = c->access.mode == ACCESS_ENFORCE,
-                                 .held = catalog_setting_find(c, HOLD_SETTING, NULL) != NULL};
-    for (const struct job *j = c->jobs.jobs; j != NULL; j = j->hh.next) {
+                                 .held = catalog_setting_find(c, HOLD_SETTING, nullptr) != nullptr};
+    for (const struct job *j = c->jobs.jobs; j != nullptr; j = j->hh.next) {
         s->queued += j->state == INVOCATION_QUEUED;
         s->done += j->state == INVOCATION_DONE;
         s->dead += j->state == INVOCATION_DEAD;
@@ -486,7 +487,7 @@ static struct status count_all(struct backup_file *f, const struct core *core, s
     }
     core_payloads(core, count_payload, f);
     TRY(count_functions(f, c, msg));
-    TRY(f->damaged != NULL ? incomplete_find(f, c, msg) : images_check(f, c, msg));
+    TRY(f->damaged != nullptr ? incomplete_find(f, c, msg) : images_check(f, c, msg));
     if (s->missing_payloads > f->totals.dropped) {
         return status_fail(msg, STATUS_CORRUPT, "the backup lacks %" PRIu64 " payloads",
                            s->missing_payloads - f->totals.dropped);
@@ -499,7 +500,7 @@ struct status backup_file_rehearse(struct backup_file *f, struct errmsg *msg)
     const struct core_env env = {.send = on_send, .propose = on_propose, .random = on_random};
     const struct core_config config = {};
     struct core *core = core_new(&env, &config);
-    if (core == NULL) {
+    if (core == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     const struct core_time now = {.mono_us = 1, .unix_ms = f->header.time_ms};

@@ -37,7 +37,7 @@ unsigned builder_disk_step(void)
 uint64_t builder_disk_bytes(unsigned step)
 {
     const char *most = getenv(BUILDER_DISK_VARIABLE);
-    return most != NULL ? builder_step_bytes(step, strtoull(most, NULL, 10)) : 0;
+    return most != nullptr ? builder_step_bytes(step, strtoull(most, nullptr, 10)) : 0;
 }
 
 static bool has_larger(unsigned step)
@@ -86,10 +86,10 @@ void builder_disk_watch(const char *folder)
     pthread_t thread;
     (void)sigfillset(&all);
     (void)pthread_sigmask(SIG_SETMASK, &all, &before);
-    if (pthread_create(&thread, NULL, sampler_run, NULL) == 0) {
+    if (pthread_create(&thread, nullptr, sampler_run, nullptr) == 0) {
         (void)pthread_detach(thread);
     }
-    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
+    (void)pthread_sigmask(SIG_SETMASK, &before, nullptr);
 }
 
 /* ---- Messages ---- */
@@ -98,7 +98,7 @@ void builder_disk_watch(const char *folder)
 static uint64_t download_bytes(const char *line)
 {
     const char *size = strrchr(line, '(');
-    if (strncmp(line, "Downloading ", strlen("Downloading ")) != 0 || size == NULL) {
+    if (strncmp(line, "Downloading ", strlen("Downloading ")) != 0 || size == nullptr) {
         return 0;
     }
     char *unit;
@@ -118,7 +118,7 @@ void builder_disk_read(struct bytes text)
         disk.line[disk.line_size] = '\0';
         disk.line_size = 0;
         builder_disk_expect(DOWNLOAD_TIMES * download_bytes(disk.line));
-        if (strcasestr(disk.line, "no space left on device") != NULL) {
+        if (strcasestr(disk.line, "no space left on device") != nullptr) {
             disk.full = true;
         }
     }

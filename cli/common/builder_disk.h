@@ -9,7 +9,6 @@
 
 #include "common/buffer.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The step of this process's builder. */

@@ -46,9 +46,9 @@ struct status builder_function(const char *space, enum builder_kind kind, struct
 static json_t *line_read(FILE *from)
 {
     char *line = mem_must(mem_alloc(HEAD_BYTES_MAX));
-    json_t *value = fgets(line, HEAD_BYTES_MAX, from) != NULL && strchr(line, '\n') != NULL
-                        ? json_loads(line, 0, NULL)
-                        : NULL;
+    json_t *value = fgets(line, HEAD_BYTES_MAX, from) != nullptr && strchr(line, '\n') != nullptr
+                        ? json_loads(line, 0, nullptr)
+                        : nullptr;
     mem_free(line);
     return value;
 }
@@ -66,7 +66,7 @@ json_t *builder_head_read(FILE *from)
     }
     if (!json_is_object(head)) {
         json_decref(head);
-        return NULL;
+        return nullptr;
     }
     return head;
 }
@@ -150,9 +150,9 @@ bool builder_reads_ignored(const char *name)
 static json_t *result(void)
 {
     static json_t *all;
-    all = all != NULL ? all
-                      : mem_must(json_pack("{s:{}, s:[], s:[], s:[]}", "files", "needs_files",
-                                           "drops_files", "needs_paths"));
+    all = all != nullptr ? all
+                         : mem_must(json_pack("{s:{}, s:[], s:[], s:[]}", "files", "needs_files",
+                                              "drops_files", "needs_paths"));
     return all;
 }
 
@@ -181,7 +181,7 @@ void builder_result_add_file(const char *path, const char *text)
 void builder_result_need_file(const char *path)
 {
     json_t *file = json_object_get(builder_preamble_get("files"), path);
-    if (json_object_get(file, "needed") == NULL) { /* Several functions may need one file. */
+    if (json_object_get(file, "needed") == nullptr) { /* Several functions may need one file. */
         (void)json_object_set_new(file, "needed", json_true());
         builder_disk_expect(FILE_COPIES *
                             (uint64_t)json_integer_value(json_object_get(file, "bytes")));
@@ -204,8 +204,8 @@ __attribute__((noreturn)) static void rerun(const char *space, enum builder_kind
 {
     const char *builder = getenv("SKEP_FUNCTION");
     struct name function, own;
-    qname_namespace(builder != NULL ? builder : "", &own);
-    space = space != NULL ? space : own.text;
+    qname_namespace(builder != nullptr ? builder : "", &own);
+    space = space != nullptr ? space : own.text;
     struct errmsg msg = {.text = "cannot write " BUILDER_RESULT_FILE};
     if (!status_is_ok(function_name(space, kind, step, &function, &msg)) ||
         !builder_result_set("rerun_in", json_string(function.text))) {
@@ -229,16 +229,16 @@ void builder_rerun_larger(void)
     (void)fprintf(stderr,
                   "skep: a disk of %s is too small for this build; building again with %s\n", small,
                   large);
-    rerun(NULL, BUILDER_BUILD, step);
+    rerun(nullptr, BUILDER_BUILD, step);
 }
 
 void builder_modules_require(const struct package_list *code)
 {
     for (size_t i = 0; i < code->count; i++) {
         const char *path = code->entries[i].path, *slash = strrchr(path, '/');
-        if (strcmp(slash != NULL ? slash + 1 : path, "node_modules") == 0) {
+        if (strcmp(slash != nullptr ? slash + 1 : path, "node_modules") == 0) {
             (void)builder_result_set("needs_modules", json_true());
-            builder_rerun(NULL, builder_own());
+            builder_rerun(nullptr, builder_own());
         }
     }
 }

@@ -100,13 +100,13 @@ bool builder_preamble_set(json_t *line)
         const char *hex = json_string_value(json_object_get(each, "sha256"));
         struct digest digest;
         valid = valid && package_path_ok(path, strlen(path)) && bytes_of_file(each) > 0 &&
-                hex != NULL && status_is_ok(digest_parse(hex, &digest, NULL));
+                hex != nullptr && status_is_ok(digest_parse(hex, &digest, nullptr));
     }
     json_array_foreach(json_object_get(all, "variables"), i, each) {
         valid = valid && json_is_string(each);
     }
     json_decref(preamble);
-    preamble = valid ? json_incref(all) : NULL;
+    preamble = valid ? json_incref(all) : nullptr;
     return valid;
 }
 
@@ -173,8 +173,8 @@ const char *builder_preamble_withheld(int dir, const char *path, uint64_t *bytes
     struct stat st;
     const json_t *file = json_object_size(withheld) > 0 && fstatat(dir, path, &st, 0) == 0
                              ? json_object_get(withheld, inode_key(&st, key))
-                             : NULL;
-    if (file != NULL && bytes != NULL) {
+                             : nullptr;
+    if (file != nullptr && bytes != nullptr) {
         *bytes = bytes_of_file(file);
     }
     return json_string_value(json_object_get(file, "sha256"));

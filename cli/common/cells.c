@@ -16,7 +16,7 @@ static void tell_share(struct record *row, struct arena *a, const char *used, co
     const char *keys[] = {used, all};
     for (size_t i = 0; i < 2; i++) {
         const char *value = record_value(row, keys[i]);
-        if (!readable_field(keys[i], strtoull(value, NULL, 10), 0, texts[i])) {
+        if (!readable_field(keys[i], strtoull(value, nullptr, 10), 0, texts[i])) {
             (void)snprintf(texts[i], sizeof texts[i], "%s", value);
         }
     }
@@ -51,9 +51,9 @@ void cells_of_instances(struct records *r, struct arena *a)
 /* "21:07:55", of today or another day. */
 static void time_of_day(const char *ms, char out[16])
 {
-    time_t seconds = (time_t)(strtoull(ms, NULL, 10) / 1000);
+    time_t seconds = (time_t)(strtoull(ms, nullptr, 10) / 1000);
     struct tm t;
-    if (localtime_r(&seconds, &t) == NULL || strftime(out, 16, "%H:%M:%S", &t) == 0) {
+    if (localtime_r(&seconds, &t) == nullptr || strftime(out, 16, "%H:%M:%S", &t) == 0) {
         out[0] = '\0';
     }
 }
@@ -63,7 +63,7 @@ void cells_of_decisions(struct records *r, struct arena *a)
 {
     for (size_t i = 0; i < r->rows_count; i++) {
         struct record *row = &r->rows[i];
-        unsigned long long times = strtoull(record_value(row, "times"), NULL, 10);
+        unsigned long long times = strtoull(record_value(row, "times"), nullptr, 10);
         for (size_t k = 0; k < row->fields_count && times > 1; k++) {
             struct pair *p = &row->fields[k];
             if (strcmp(p->key, "decision") != 0) {

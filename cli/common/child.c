@@ -50,8 +50,8 @@ static struct status capture(struct child *c, const char *const *argv, int input
     AUTO_CLOSE int output = -1;
     AUTO_CLOSE int errors = -1;
     child_close(c);
-    TRY(child_input(bytes_of(NULL, 0), &output, msg));
-    TRY(child_input(bytes_of(NULL, 0), &errors, msg));
+    TRY(child_input(bytes_of(nullptr, 0), &output, msg));
+    TRY(child_input(bytes_of(nullptr, 0), &errors, msg));
     c->captured = true;
     c->detached = detached;
     TRY(spawn(c, argv, (const int[]){input, output, errors}, msg));
@@ -92,7 +92,7 @@ static void text_read(struct child *c)
 {
     size_t size = size_of(c->files[0]);
     size = size < CHILD_OUTPUT_BYTES_MAX ? size : CHILD_OUTPUT_BYTES_MAX;
-    (void)mem_must(status_is_ok(buffer_reserve(&c->text, size + 1)) ? c : NULL);
+    (void)mem_must(status_is_ok(buffer_reserve(&c->text, size + 1)) ? c : nullptr);
     ssize_t got = pread(c->files[0], c->text.data, size, 0);
     c->text.size = got > 0 ? (size_t)got : 0;
     c->text.data[c->text.size] = '\0';
@@ -105,7 +105,7 @@ static void said_read(struct child *c)
     ssize_t got = pread(c->files[1], tail, SAID_BYTES, (off_t)from);
     tail[got > 0 ? got : 0] = '\0';
     const char *start = tail, *first_end = strchr(tail, '\n');
-    if (from > 0 && first_end != NULL && first_end[1] != '\0') {
+    if (from > 0 && first_end != nullptr && first_end[1] != '\0') {
         start = first_end + 1;
     }
     size_t used = 0;
@@ -156,7 +156,7 @@ bool child_has_ended(struct child *c)
 struct status child_finish(struct child *c, struct errmsg *msg)
 {
     while (!child_has_ended(c)) {
-        (void)poll(NULL, 0, POLL_MS);
+        (void)poll(nullptr, 0, POLL_MS);
     }
     return c->code == 0 ? status_ok() : status_fail(msg, STATUS_FAILED, "%s", c->said.text);
 }
@@ -176,7 +176,7 @@ void child_close(struct child *c)
         (void)waitpid(c->pid, &outcome, stays ? WNOHANG : 0);
         ended(c, outcome);
     }
-    if (c->text.data != NULL) {
+    if (c->text.data != nullptr) {
         mem_wipe(c->text.data, c->text.size);
     }
     buffer_close(&c->text);

@@ -19,7 +19,7 @@ enum { KEY_BYTES_MAX = 8 << 10, URL_BYTES_MAX = 1024, ARMOR_LINE_BYTES = 48 };
 
 static bool is_given(const char *text)
 {
-    return text != NULL && text[0] != '\0';
+    return text != nullptr && text[0] != '\0';
 }
 
 static bool consists_of(const char *text, const char *allowed)
@@ -44,8 +44,8 @@ static bool is_binary_key(struct bytes b)
 
 static bool is_armored_key(const char *text)
 {
-    return strncmp(text, KEY_BEGIN, strlen(KEY_BEGIN)) == 0 && strstr(text, KEY_END) != NULL &&
-           strstr(text, "PRIVATE KEY") == NULL && strstr(text, DELIMITER) == NULL;
+    return strncmp(text, KEY_BEGIN, strlen(KEY_BEGIN)) == 0 && strstr(text, KEY_END) != nullptr &&
+           strstr(text, "PRIVATE KEY") == nullptr && strstr(text, DELIMITER) == nullptr;
 }
 
 static struct status armor(struct bytes key, struct buffer *out)
@@ -131,7 +131,7 @@ static struct status archive_check(const struct cloud_init *c, struct errmsg *ms
 struct status cloud_init_check(const struct cloud_init *c, struct errmsg *msg)
 {
     uint32_t faults;
-    if (c->allow_faults != NULL) {
+    if (c->allow_faults != nullptr) {
         TRY(status_prefix(msg, fault_set_parse(c->allow_faults, &faults, msg), "--allow-faults"));
         if (!consists_of(c->allow_faults, ALNUM ".,")) {
             return status_fail(msg, STATUS_INVALID,
@@ -229,7 +229,7 @@ struct status cloud_init_format(const struct cloud_init *c, struct buffer *out, 
                           program_build_tools));
     }
     TRY(buffer_printf(out, "mkdir -p /etc/skep\n"));
-    if (c->allow_faults != NULL) {
+    if (c->allow_faults != nullptr) {
         TRY(buffer_printf(out, "echo 'OPTIONS=--allow-faults %s' > /etc/skep/join.env\n",
                           c->allow_faults));
     }

@@ -9,19 +9,19 @@
 /* A context that is logged out has no certificate; skep login names it after its cluster. */
 static bool context_is_for(const struct context *k, const char *cluster)
 {
-    char *cert = NULL;
+    char *cert = nullptr;
     struct identity who;
-    const bool known = status_is_ok(pki_read(k->cert, false, &cert, NULL)) &&
-                       status_is_ok(pki_identity_of(cert, &who, NULL));
+    const bool known = status_is_ok(pki_read(k->cert, false, &cert, nullptr)) &&
+                       status_is_ok(pki_identity_of(cert, &who, nullptr));
     mem_free(cert);
     return strcmp(known ? who.cluster.text : k->name, cluster) == 0;
 }
 
 static bool same_ca(const struct context *a, const struct context *b)
 {
-    char *first = NULL, *second = NULL;
-    const bool same = status_is_ok(pki_read(a->ca, false, &first, NULL)) &&
-                      status_is_ok(pki_read(b->ca, false, &second, NULL)) &&
+    char *first = nullptr, *second = nullptr;
+    const bool same = status_is_ok(pki_read(a->ca, false, &first, nullptr)) &&
+                      status_is_ok(pki_read(b->ca, false, &second, nullptr)) &&
                       strcmp(first, second) == 0;
     mem_free(first);
     mem_free(second);
@@ -31,7 +31,7 @@ static bool same_ca(const struct context *a, const struct context *b)
 struct status context_of_cluster(const struct context_config *c, const char *cluster,
                                  const struct context **out, struct errmsg *msg)
 {
-    const struct context *last = NULL, *current = NULL, *namesake = NULL;
+    const struct context *last = nullptr, *current = nullptr, *namesake = nullptr;
     char names[ERRMSG_BYTES_MAX / 2] = "";
     size_t count = 0;
     bool one_cluster = true;
@@ -42,8 +42,8 @@ struct status context_of_cluster(const struct context_config *c, const char *clu
         }
         const size_t used = strlen(names);
         (void)snprintf(names + used, sizeof names - used, "%s%s", count++ > 0 ? ", " : "", k->name);
-        one_cluster = one_cluster && (last == NULL || same_ca(last, k));
-        current = c->current != NULL && strcmp(k->name, c->current) == 0 ? k : current;
+        one_cluster = one_cluster && (last == nullptr || same_ca(last, k));
+        current = c->current != nullptr && strcmp(k->name, c->current) == 0 ? k : current;
         namesake = strcmp(k->name, cluster) == 0 ? k : namesake;
         last = k;
     }
@@ -53,8 +53,8 @@ struct status context_of_cluster(const struct context_config *c, const char *clu
                            "login, or omit --context if SKEP_URL leads to it",
                            cluster);
     }
-    *out = count == 1 ? last : current != NULL ? current : namesake;
-    if (*out == NULL || !one_cluster) {
+    *out = count == 1 ? last : current != nullptr ? current : namesake;
+    if (*out == nullptr || !one_cluster) {
         return status_fail(msg, STATUS_INVALID, "several %s %.63s; give --context one of: %s",
                            one_cluster ? "contexts are for cluster" : "clusters are named", cluster,
                            names);

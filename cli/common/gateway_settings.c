@@ -16,13 +16,13 @@ enum { TOKEN_FILE_BYTES_MAX = 4096 };
 static const char *variable(const char *name)
 {
     const char *value = getenv(name);
-    return value != NULL ? value : "";
+    return value != nullptr ? value : "";
 }
 
 static bool has_contexts(void)
 {
-    struct context_config *all = NULL;
-    const bool has = !status_is_ok(contexts_load(&all, NULL)) || all->contexts_count > 0;
+    struct context_config *all = nullptr;
+    const bool has = !status_is_ok(contexts_load(&all, nullptr)) || all->contexts_count > 0;
     context_config_close(all);
     return has;
 }
@@ -31,7 +31,7 @@ static bool has_contexts(void)
 static bool file_is_chosen(void)
 {
     struct web_file saved = {.url = ""};
-    const bool usable = status_is_ok(web_file_load(&saved, NULL)) &&
+    const bool usable = status_is_ok(web_file_load(&saved, nullptr)) &&
                         strncmp(saved.url, SCHEME, strlen(SCHEME)) == 0 &&
                         (saved.personal || saved.invited);
     mem_wipe(saved.token, sizeof saved.token);
@@ -40,17 +40,17 @@ static bool file_is_chosen(void)
 
 bool gateway_is_chosen(const struct cli *cli)
 {
-    return cli->options.context == NULL &&
+    return cli->options.context == nullptr &&
            (variable(GATEWAY_URL_VARIABLE)[0] != '\0' || file_is_chosen());
 }
 
 static struct bytes trimmed(const void *data, size_t size, const char *ends)
 {
     const char *text = data;
-    for (; size > 0 && text[0] != '\0' && strchr(WHITE_SPACE, text[0]) != NULL; size--) {
+    for (; size > 0 && text[0] != '\0' && strchr(WHITE_SPACE, text[0]) != nullptr; size--) {
         text++;
     }
-    while (size > 0 && text[size - 1] != '\0' && strchr(ends, text[size - 1]) != NULL) {
+    while (size > 0 && text[size - 1] != '\0' && strchr(ends, text[size - 1]) != nullptr) {
         size--;
     }
     return bytes_of(text, size);
@@ -66,16 +66,18 @@ static struct status url_take(const char *given, const struct web_file *saved, s
                               struct errmsg *msg)
 {
     const char *set = variable(GATEWAY_URL_VARIABLE),
-               *source = given != NULL ? "URL" : GATEWAY_URL_VARIABLE;
-    const struct bytes url = url_trimmed(given != NULL ? given : set[0] != '\0' ? set : saved->url);
+               *source = given != nullptr ? "URL" : GATEWAY_URL_VARIABLE;
+    const struct bytes url = url_trimmed(given != nullptr ? given
+                                         : set[0] != '\0' ? set
+                                                          : saved->url);
     (void)snprintf(out->url, sizeof out->url, "%.*s", (int)url.size, (const char *)url.data);
     if (strncmp(out->url, "http://", strlen("http://")) == 0) {
         return status_fail(msg, STATUS_INVALID,
                            "%s: skep sends a token only over " SCHEME ", never over http://",
                            source);
     }
-    if (url.size >= sizeof out->url || !status_is_ok(web_url_check(out->url, NULL)) ||
-        strpbrk(out->url, "@?#") != NULL) {
+    if (url.size >= sizeof out->url || !status_is_ok(web_url_check(out->url, nullptr)) ||
+        strpbrk(out->url, "@?#") != nullptr) {
         return status_fail(msg, STATUS_INVALID,
                            "%s: " SCHEME "HOST[:PORT][/PREFIX] is expected, without a user, "
                            "a query or a fragment",
@@ -101,7 +103,7 @@ static struct status token_take(const char *source, struct bytes text, struct we
 
 static struct status token_file_take(const char *path, struct web_file *out, struct errmsg *msg)
 {
-    if (token_form_find(path) != NULL && access(path, F_OK) != 0) {
+    if (token_form_find(path) != nullptr && access(path, F_OK) != 0) {
         return status_fail(msg, STATUS_INVALID,
                            "SKEP_TOKEN_FILE names no file; a token itself goes into SKEP_TOKEN");
     }
@@ -113,7 +115,7 @@ static struct status token_file_take(const char *path, struct web_file *out, str
     s = status_is_ok(s) ? token_take("SKEP_TOKEN_FILE", token, out, msg)
                         : status_prefix(msg, status_of(STATUS_INVALID), "SKEP_TOKEN_FILE");
     memcpy(last, out->token, sizeof last);
-    if (text.data != NULL) {
+    if (text.data != nullptr) {
         mem_wipe(text.data, text.size);
     }
     buffer_close(&text);
@@ -124,7 +126,7 @@ static struct status token_file_take(const char *path, struct web_file *out, str
 static void saved_ca_take(const char *ca, struct web_file *out)
 {
     char path[CONFIG_PATH_BYTES_MAX + 1];
-    if (ca[0] != '\0' && ca[0] != '/' && status_is_ok(web_file_path(path, NULL))) {
+    if (ca[0] != '\0' && ca[0] != '/' && status_is_ok(web_file_path(path, nullptr))) {
         (void)snprintf(out->ca, sizeof out->ca, "%.*s%s", (int)(strlen(path) - strlen(WEB_FILE)),
                        path, ca);
     }
@@ -141,9 +143,9 @@ static bool is_own(const struct web_file *saved, const struct web_file *f)
 static struct status ca_take(const char *given, const struct web_file *saved, struct web_file *out,
                              struct errmsg *msg)
 {
-    const char *ca = given != NULL ? given : variable("SKEP_CA");
+    const char *ca = given != nullptr ? given : variable("SKEP_CA");
     if (ca[0] == '\0') {
-        saved_ca_take(given == NULL && is_own(saved, out) ? saved->ca : "", out);
+        saved_ca_take(given == nullptr && is_own(saved, out) ? saved->ca : "", out);
         return status_ok();
     }
     (void)snprintf(out->ca, sizeof out->ca, "%s", ca);
@@ -151,14 +153,14 @@ static struct status ca_take(const char *given, const struct web_file *saved, st
                ? status_ok()
                : status_fail(msg, STATUS_INVALID,
                              "%s must name a file with CA certificates in PEM: %s",
-                             given != NULL ? "--ca" : "SKEP_CA", strerror(errno));
+                             given != nullptr ? "--ca" : "SKEP_CA", strerror(errno));
 }
 
 static struct status settings_take(const struct web_file *saved, struct web_file *out,
                                    struct errmsg *msg)
 {
     const char *token = variable(GATEWAY_TOKEN_VARIABLE), *file = variable("SKEP_TOKEN_FILE");
-    TRY(url_take(NULL, saved, out, msg));
+    TRY(url_take(nullptr, saved, out, msg));
     if (token[0] != '\0') {
         TRY(token_take(GATEWAY_TOKEN_VARIABLE, bytes_of(token, strlen(token)), out, msg));
     } else if (file[0] != '\0') {
@@ -177,13 +179,13 @@ static struct status settings_take(const struct web_file *saved, struct web_file
                            "login, or to use a "
                            "context instead, unset SKEP_URL or give --context");
     }
-    return ca_take(NULL, saved, out, msg);
+    return ca_take(nullptr, saved, out, msg);
 }
 
 struct status gateway_settings_read(struct web_file *out, struct errmsg *msg)
 {
     struct web_file saved = {.url = ""};
-    (void)!status_is_ok(web_file_load(&saved, NULL));
+    (void)!status_is_ok(web_file_load(&saved, nullptr));
     *out = (struct web_file){.url = ""};
     const struct status s = settings_take(&saved, out, msg);
     mem_wipe(saved.token, sizeof saved.token);
@@ -194,13 +196,14 @@ struct status gateway_target_read(const char *url, const char *ca, struct web_fi
                                   struct errmsg *msg)
 {
     struct web_file saved = {.url = ""};
-    (void)!status_is_ok(web_file_load(&saved, NULL));
+    (void)!status_is_ok(web_file_load(&saved, nullptr));
     mem_wipe(saved.token, sizeof saved.token);
     *out = (struct web_file){.personal = true};
     TRY(url_take(url, &saved, out, msg));
     TRY(ca_take(ca, &saved, out, msg));
-    char *whole = out->ca[0] == '\0' ? NULL : realpath(out->ca, NULL); /* Clients run anywhere. */
-    if (whole != NULL) {
+    /* Clients run anywhere. */
+    char *whole = out->ca[0] == '\0' ? nullptr : realpath(out->ca, nullptr);
+    if (whole != nullptr) {
         (void)snprintf(out->ca, sizeof out->ca, "%s", whole);
     }
     free(whole);
@@ -211,7 +214,7 @@ struct https_target gateway_target_of(const struct web_file *f, const char *toke
 {
     static char directory[CONFIG_PATH_BYTES_MAX + 1];
     struct https_target target = {.url = f->url, .token = token, .ca = f->ca};
-    if (status_is_ok(web_file_path(directory, NULL))) {
+    if (status_is_ok(web_file_path(directory, nullptr))) {
         directory[strlen(directory) - strlen(WEB_FILE)] = '\0';
         target.directory = directory;
     }
@@ -222,7 +225,7 @@ bool gateway_has_login(void)
 {
     struct web_file f;
     const bool is_login =
-        status_is_ok(gateway_settings_read(&f, NULL)) && (f.personal || f.invited);
+        status_is_ok(gateway_settings_read(&f, nullptr)) && (f.personal || f.invited);
     mem_wipe(f.token, sizeof f.token);
     return is_login;
 }
@@ -231,8 +234,8 @@ bool gateway_takes_logins(const struct cli *cli)
 {
     struct web_file saved = {.url = ""}, chosen = {.url = ""};
     const bool has_login =
-        status_is_ok(web_file_load(&saved, NULL)) && (saved.personal || saved.invited) &&
-        status_is_ok(url_take(NULL, &saved, &chosen, NULL)) && is_own(&saved, &chosen);
+        status_is_ok(web_file_load(&saved, nullptr)) && (saved.personal || saved.invited) &&
+        status_is_ok(url_take(nullptr, &saved, &chosen, nullptr)) && is_own(&saved, &chosen);
     mem_wipe(saved.token, sizeof saved.token);
     return gateway_is_chosen(cli) && (has_login || !has_contexts());
 }
@@ -245,5 +248,5 @@ const char *gateway_advice(const char *url)
     }
     return (set[0] == '\0' ? has_contexts() : !bytes_equal(url_trimmed(set), url_trimmed(url)))
                ? "to use this login instead of your current cluster,"
-               : NULL;
+               : nullptr;
 }

@@ -35,11 +35,11 @@ static void row_take(struct lookup *l, const struct source *from, const struct r
     struct id128 id;
     struct name space;
     qname_namespace(function, &space);
-    if (!status_is_ok(id_parse(text, from->prefix, &id, NULL)) ||
+    if (!status_is_ok(id_parse(text, from->prefix, &id, nullptr)) ||
         !short_id_matches(&l->wanted, id)) {
         return;
     }
-    if (l->in != NULL && (function[0] == '\0' || strcmp(space.text, l->in) != 0)) {
+    if (l->in != nullptr && (function[0] == '\0' || strcmp(space.text, l->in) != 0)) {
         l->elsewhere = l->elsewhere || function[0] != '\0';
         return;
     }
@@ -61,7 +61,7 @@ static struct status source_search(struct lookup *l, struct client *c, const str
     struct records rows = {.rows_count = 0};
     const struct query q = {.what = from->query,
                             .name = from == sources ? l->text : "",
-                            .space = l->is_whole ? NULL : l->in,
+                            .space = l->is_whole ? nullptr : l->in,
                             .limit = strcmp(from->query, "failures") == 0 ? FAILURES_MAX : 0};
     const struct status s = cli_records_query(c, q, &a, &rows, msg);
     for (size_t i = 0; status_is_ok(s) && i < rows.rows_count; i++) {
@@ -80,8 +80,8 @@ static struct status lookup_end(const struct lookup *l, struct errmsg *msg)
     if (l->count == 0 && !l->more) {
         return status_fail(msg, STATUS_NOT_FOUND, "no %s matches %.40s%s%s",
                            l->text[0] == INSTANCE_PREFIX ? "instance" : "invocation", l->text,
-                           l->in != NULL ? " in namespace " : "; give the whole ID",
-                           l->in != NULL ? l->in : "");
+                           l->in != nullptr ? " in namespace " : "; give the whole ID",
+                           l->in != nullptr ? l->in : "");
     }
     char list[SHOWN_MAX * (ID_STRING_BYTES + 2)] = "";
     for (size_t i = 0, used = 0; i < l->count; i++) {
@@ -98,7 +98,7 @@ static struct status durable_find(const struct cli *cli, struct client *c, const
     struct lookup l = {.text = text, .in = cli->options.in};
     const struct status whole = id_parse(text, INVOCATION_PREFIX, out, msg);
     const bool is_short = strlen(text) < ID_STRING_BYTES - 1;
-    if (status_is_ok(whole) ? l.in == NULL
+    if (status_is_ok(whole) ? l.in == nullptr
                             : !is_short || strncmp(text, "v-", ID_PREFIX_BYTES) != 0) {
         return whole;
     }
@@ -125,8 +125,8 @@ struct status id_lookup_subject(const struct cli *cli, struct client *c, const c
     if (!short_id_is_no_name(l.text) || !short_id_parse(l.text, l.text[0], &l.wanted)) {
         return status_ok();
     }
-    l.is_whole = status_is_ok(id_parse(l.text, l.text[0], &id, NULL));
-    if (l.is_whole && l.in == NULL) {
+    l.is_whole = status_is_ok(id_parse(l.text, l.text[0], &id, nullptr));
+    if (l.is_whole && l.in == nullptr) {
         return status_ok();
     }
     for (const struct source *from = sources; from < sources + countof(sources); from++) {

@@ -37,7 +37,7 @@ struct status input_read(const char *path, size_t max, struct buffer *out, struc
 struct status duration_of(const char *what, const char *text, uint64_t otherwise_ms, uint64_t *ms,
                           struct errmsg *msg)
 {
-    if (text == NULL) {
+    if (text == nullptr) {
         *ms = otherwise_ms;
         return status_ok();
     }
@@ -48,15 +48,15 @@ struct status duration_of(const char *what, const char *text, uint64_t otherwise
 struct status lasting_of(const char *text, uint64_t otherwise_ms, uint64_t *ms, struct errmsg *msg)
 {
     TRY(duration_of("--for", text, otherwise_ms, ms, msg));
-    return text == NULL || *ms > 0 ? status_ok()
-                                   : status_fail(msg, STATUS_INVALID, "--for: must be above 0");
+    return text == nullptr || *ms > 0 ? status_ok()
+                                      : status_fail(msg, STATUS_INVALID, "--for: must be above 0");
 }
 
 struct status timeout_of(const char *text, uint32_t *ms, struct errmsg *msg)
 {
     uint64_t wide_ms = 0;
     TRY(duration_of("--timeout", text, 0, &wide_ms, msg));
-    if (text != NULL && wide_ms == 0) {
+    if (text != nullptr && wide_ms == 0) {
         return status_fail(msg, STATUS_INVALID,
                            "--timeout: must be above 0; omit it for the function's timeout");
     }
@@ -70,10 +70,10 @@ struct status timeout_of(const char *text, uint32_t *ms, struct errmsg *msg)
 struct status when_parse(const char *option, const char *text, uint64_t *out, struct errmsg *msg)
 {
     uint64_t ago_ms = 0, now_ms = clock_unix_ms(clock_real());
-    if (text == NULL) {
+    if (text == nullptr) {
         return status_ok();
     }
-    if (text[0] == '@' || strchr(text, 'T') != NULL || strchr(text, '-') != NULL) {
+    if (text[0] == '@' || strchr(text, 'T') != nullptr || strchr(text, '-') != nullptr) {
         return status_prefix(msg, date_parse(text, out, msg), "%s", option);
     }
     TRY(duration_of(option, text, 0, &ago_ms, msg));
@@ -83,7 +83,7 @@ struct status when_parse(const char *option, const char *text, uint64_t *out, st
 
 void secret_close(struct buffer *b)
 {
-    if (b->data != NULL) {
+    if (b->data != nullptr) {
         mem_wipe(b->data, b->size);
     }
     buffer_close(b);

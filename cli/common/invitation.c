@@ -20,7 +20,7 @@ enum {
 
 static bool is_among(uint8_t c, const char *marks)
 {
-    return c != '\0' && strchr(marks, c) != NULL;
+    return c != '\0' && strchr(marks, c) != nullptr;
 }
 
 static bool is_word_or(uint8_t c, const char *marks)

@@ -20,7 +20,7 @@ struct status id_list_put(struct id_list *l, struct id128 id)
     if (l->count == l->capacity) {
         size_t capacity = l->capacity == 0 ? 256 : 2 * l->capacity;
         struct id128 *items = mem_realloc(l->items, capacity * sizeof *items);
-        if (items == NULL) {
+        if (items == nullptr) {
             return status_of(STATUS_NOMEM);
         }
         l->items = items;
@@ -42,7 +42,7 @@ static void line_text(struct bytes line, char out[ID_LINE_BYTES_MAX + 1])
     while (line.size > 0 && (line.data[0] == ' ' || line.data[0] == '\t')) {
         line = bytes_of(line.data + 1, line.size - 1);
     }
-    while (line.size > 0 && strchr(" \t\r", line.data[line.size - 1]) != NULL &&
+    while (line.size > 0 && strchr(" \t\r", line.data[line.size - 1]) != nullptr &&
            line.data[line.size - 1] != '\0') {
         line.size--;
     }

@@ -36,7 +36,7 @@ static struct status unchanged_check(const struct package_entry *e, int fd, stru
     if (fd < 0 || fstat(fd, st) != 0) {
         return package_fail_errno(msg, e->path, errno);
     }
-    return ((uint64_t)st->st_size == e->size || e->content != NULL) &&
+    return ((uint64_t)st->st_size == e->size || e->content != nullptr) &&
                    st->st_mtim.tv_sec == e->modified.tv_sec &&
                    st->st_mtim.tv_nsec == e->modified.tv_nsec
                ? status_ok()
@@ -47,16 +47,16 @@ static struct status unchanged_check(const struct package_entry *e, int fd, stru
 static int record_open(const struct package_list *list, const struct package_entry *e)
 {
     const char *cache = getenv("XDG_CACHE_HOME"), *home = getenv("HOME");
-    const bool has_own = cache != NULL && cache[0] == '/';
+    const bool has_own = cache != nullptr && cache[0] == '/';
     char path[PATH_MAX];
     const uint64_t hash = hash_fnv1a(hash_fnv1a(HASH_FNV1A, list->path, strlen(list->path)),
                                      e->path, strlen(e->path));
-    if ((!has_own && (home == NULL || home[0] != '/')) ||
+    if ((!has_own && (home == nullptr || home[0] != '/')) ||
         snprintf(path, sizeof path, "%s%s/skep/digests/%" PRIu64, has_own ? cache : home,
                  has_own ? "" : "/.cache", hash % RECORDS_MAX) >= PATH_MAX) {
         return -1;
     }
-    for (char *slash = strchr(path + 1, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
+    for (char *slash = strchr(path + 1, '/'); slash != nullptr; slash = strchr(slash + 1, '/')) {
         *slash = '\0';
         (void)mkdir(path, 0700);
         *slash = '/';
@@ -88,8 +88,8 @@ struct status large_file_digest(const struct package_list *list, const struct pa
     if (e->size > IMAGE_BYTES_MAX) {
         return package_fail(msg, STATUS_LIMIT, e->path, LARGE_FILE_REFUSAL);
     }
-    const char *told = builder_preamble_withheld(list->root, e->path, NULL);
-    if (told != NULL) {
+    const char *told = builder_preamble_withheld(list->root, e->path, nullptr);
+    if (told != nullptr) {
         (void)snprintf(hex, DIGEST_STRING_BYTES, "%s", told);
         return status_ok();
     }
@@ -104,7 +104,8 @@ struct status large_file_digest(const struct package_list *list, const struct pa
     const bool settled = (int64_t)(clock_unix_ms(clock_real()) / 1000) > st.st_ctime + SETTLED_S;
     AUTO_CLOSE int record = large_file_is(e) && settled ? record_open(list, e) : -1;
     if (record < 0 || file_read(record, kept, RECORD_BYTES) != RECORD_BYTES ||
-        strncmp(kept, now, head) != 0 || !status_is_ok(digest_parse(kept + head, &digest, NULL))) {
+        strncmp(kept, now, head) != 0 ||
+        !status_is_ok(digest_parse(kept + head, &digest, nullptr))) {
         TRY(content_digest(e, fd, &digest, msg));
         TRY(unchanged_check(e, fd, &st, msg));
         digest_format(&digest, now + head);
@@ -129,8 +130,8 @@ struct status large_file_copy(const struct package_list *list, const struct pack
     ssize_t size = to >= 0 && fchmod(to, (e->mode & 0111) != 0 ? 0755 : 0644) == 0 ? 1 : -1;
     meter_begin(e->path, "copying", e->size);
     while (size > 0) {
-        size = copy_file_range(from, NULL, to, NULL, COPY_BYTES, 0);
-        size = size > 0 ? size : sendfile(to, from, NULL, COPY_BYTES);
+        size = copy_file_range(from, nullptr, to, nullptr, COPY_BYTES, 0);
+        size = size > 0 ? size : sendfile(to, from, nullptr, COPY_BYTES);
         meter_add(COPY_BYTES);
     }
     const struct status s =

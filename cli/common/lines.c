@@ -21,14 +21,14 @@ static bool lines_cut(struct lines *l, struct bytes *line)
     uint8_t *from = l->read.data + l->at;
     size_t rest = l->read.size - l->at;
     const uint8_t *end =
-        rest > l->searched ? memchr(from + l->searched, '\n', rest - l->searched) : NULL;
-    if (end == NULL && (!l->ended || rest == 0)) {
+        rest > l->searched ? memchr(from + l->searched, '\n', rest - l->searched) : nullptr;
+    if (end == nullptr && (!l->ended || rest == 0)) {
         l->searched = rest;
         return false;
     }
-    size_t size = end != NULL ? (size_t)(end - from) : rest;
-    l->at += size + (end != NULL);
-    l->bytes += size + (end != NULL);
+    size_t size = end != nullptr ? (size_t)(end - from) : rest;
+    l->at += size + (end != nullptr);
+    l->bytes += size + (end != nullptr);
     l->searched = 0;
     *line = l->number == 0 ? text_file_skip_utf8_mark(bytes_of(from, size)) : bytes_of(from, size);
     line->size -= line->size > 0 && line->data[line->size - 1] == '\r';

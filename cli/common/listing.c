@@ -19,14 +19,14 @@ static bool row_is_in(const struct cli *cli, const struct record *row)
     name = name[0] != '\0' ? name : record_value(row, "name");
     qname_namespace(name, &own);
     return name[0] != '\0' && strcmp(own.text, cli->options.in) == 0 &&
-           (!cli->of_images || strchr(name, '/') != NULL);
+           (!cli->of_images || strchr(name, '/') != nullptr);
 }
 
 void cli_rows_select(const struct cli *cli, struct records *r)
 {
     size_t kept = 0;
     for (size_t i = 0; i < r->rows_count; i++) {
-        if (cli->options.in == NULL || cli->has_name || row_is_in(cli, &r->rows[i])) {
+        if (cli->options.in == nullptr || cli->has_name || row_is_in(cli, &r->rows[i])) {
             r->rows[kept++] = r->rows[i];
         }
     }
@@ -36,7 +36,7 @@ void cli_rows_select(const struct cli *cli, struct records *r)
 void cli_namespace_warn(const struct cli *cli, struct client *c, const struct records *r)
 {
     const char *in = cli->options.in;
-    if (in == NULL || r->rows_count > 0 || strcmp(in, NAMESPACE_DEFAULT) == 0 ||
+    if (in == nullptr || r->rows_count > 0 || strcmp(in, NAMESPACE_DEFAULT) == 0 ||
         strcmp(in, "cluster") == 0) {
         return;
     }
@@ -46,7 +46,8 @@ void cli_namespace_warn(const struct cli *cli, struct client *c, const struct re
     char space[NAME_BYTES_MAX + 1];
     (void)snprintf(space, sizeof space, "%.*s", (int)strcspn(in, "/"), in);
     if (status_is_ok(cli_records_ask(c, "namespaces", "", &a, &all, &ignored)) &&
-        strcmp(space, NAMESPACE_DEFAULT) != 0 && records_find(&all, "namespace", space) == NULL) {
+        strcmp(space, NAMESPACE_DEFAULT) != 0 &&
+        records_find(&all, "namespace", space) == nullptr) {
         (void)fprintf(stderr, "warning: no namespace that you can see is named %s\n", space);
     }
     arena_close(&a);
@@ -60,7 +61,7 @@ static struct errmsg internal_rows_hide(const struct cli *cli, struct records *r
     uint64_t bytes = 0;
     for (size_t i = 0; i < r->rows_count; i++) {
         if (record_is(&r->rows[i], "internal", "true")) {
-            bytes += strtoull(record_value(&r->rows[i], "bytes"), NULL, 10);
+            bytes += strtoull(record_value(&r->rows[i], "bytes"), nullptr, 10);
         } else {
             r->rows[kept++] = r->rows[i];
         }
@@ -94,10 +95,10 @@ int cli_listing_print(struct cli *cli, const struct cli_listing *l, struct cli_a
     if (!shows_all) {
         hidden = internal_rows_hide(cli, &answer->records);
     }
-    if (l->order != NULL && !cli->json && cli->options.sort == NULL) {
+    if (l->order != nullptr && !cli->json && cli->options.sort == nullptr) {
         l->order(&answer->records, &answer->arena);
     }
-    if (l->tell != NULL && !cli->json) {
+    if (l->tell != nullptr && !cli->json) {
         l->tell(&answer->records, &answer->arena);
     }
     const int code = output_list(cli->json, &answer->records, l->columns, l->none);
@@ -127,7 +128,7 @@ static int selected_print(struct cli *cli, struct cli_answer *answer)
 int cli_forward(struct cli *cli)
 {
     const struct cli_request *r = cli->request;
-    return r->query != NULL
-               ? cli_query_then(cli, r->query, cli_first_arg(cli), selected_print, NULL)
+    return r->query != nullptr
+               ? cli_query_then(cli, r->query, cli_first_arg(cli), selected_print, nullptr)
                : cli_admin(cli, r->action, cli_first_arg(cli), cli->sent, cli->sent_count, r->done);
 }

@@ -27,7 +27,7 @@ static bool value_find(const char *query, const char *key, char *out, size_t out
 {
     const size_t size = strlen(key);
     out[0] = '\0';
-    for (const char *at = query; at != NULL; at = strchr(at + 1, '&')) {
+    for (const char *at = query; at != nullptr; at = strchr(at + 1, '&')) {
         if (strncmp(at + 1, key, size) == 0 && at[1 + size] == '=') {
             return value_decode(at + size + 2, out, out_size) && out[0] != '\0';
         }
@@ -43,7 +43,7 @@ struct status login_redirect_parse(struct bytes line, const char *state,
         memcpy(text, line.data, line.size);
     }
     char *query = strstr(text, "/login?");
-    if (query == NULL) {
+    if (query == nullptr) {
         return status_fail(msg, STATUS_INVALID,
                            "expected an address that begins with http://127.0.0.1:PORT/login?");
     }

@@ -42,20 +42,20 @@ static int listener_open(struct login_wait *w, uint16_t port)
 static const char *variable(const char *name)
 {
     const char *value = getenv(name);
-    return value != NULL && value[0] != '\0' ? value : NULL;
+    return value != nullptr && value[0] != '\0' ? value : nullptr;
 }
 
 /* The URL holds no secret: the code is useless without the verifier. */
 static void browser_open(const char *url)
 {
-    const bool display = variable("DISPLAY") != NULL || variable("WAYLAND_DISPLAY") != NULL;
-    const char *program = variable("BROWSER") != NULL ? variable("BROWSER") : "xdg-open";
+    const bool display = variable("DISPLAY") != nullptr || variable("WAYLAND_DISPLAY") != nullptr;
+    const char *program = variable("BROWSER") != nullptr ? variable("BROWSER") : "xdg-open";
     const struct child_options files = {
         .fds = {-1, -1, -1}, .count = 3, .only = true, .detached = true};
     pid_t pid;
-    if (display || variable("BROWSER") != NULL) {
-        status_ignore(
-            child_spawn(program, (const char *const[]){program, url, NULL}, &files, &pid, NULL));
+    if (display || variable("BROWSER") != nullptr) {
+        status_ignore(child_spawn(program, (const char *const[]){program, url, nullptr}, &files,
+                                  &pid, nullptr));
     }
 }
 
@@ -100,7 +100,7 @@ static void respond(int fd, const char *status, const char *text)
 
 static void connection_accept(struct login_wait *w)
 {
-    const int fd = accept4(w->listener, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
+    const int fd = accept4(w->listener, nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK);
     if (fd >= 0) {
         struct login_reader *r = &w->readers[1 + w->turn++ % (LOGIN_READERS_MAX - 1)];
         reader_close(r);
@@ -119,7 +119,7 @@ static bool reader_fill(struct login_reader *r, bool *ended)
     }
     *ended = got <= 0 || r->text.size > LOGIN_LINE_BYTES_MAX ||
              !status_is_ok(buffer_append(&r->text, piece, (size_t)got));
-    return *ended || memchr(piece, '\n', (size_t)got) != NULL;
+    return *ended || memchr(piece, '\n', (size_t)got) != nullptr;
 }
 
 /* INVALID: keep waiting. */
@@ -130,9 +130,9 @@ static struct status reader_step(struct login_wait *w, struct login_reader *r, c
     if (!reader_fill(r, &ended)) {
         return status_of(STATUS_INVALID);
     }
-    const uint8_t *end = r->text.size == 0 ? NULL : memchr(r->text.data, '\n', r->text.size);
+    const uint8_t *end = r->text.size == 0 ? nullptr : memchr(r->text.data, '\n', r->text.size);
     const struct bytes line =
-        bytes_of(r->text.data, end == NULL ? r->text.size : (size_t)(end - r->text.data));
+        bytes_of(r->text.data, end == nullptr ? r->text.size : (size_t)(end - r->text.data));
     const struct status s = login_redirect_parse(line, state, code, msg);
     const bool pasted = r->fd == STDIN_FILENO;
     if (s.code != STATUS_INVALID && !pasted) {

@@ -42,7 +42,7 @@ static void put_number(json_t *o, const char *key, uint64_t value)
 static void put_text(json_t *o, const char *key, const char *text)
 {
     json_t *t = json_text(text);
-    (void)json_object_set_new(o, key, t == NULL ? json_string("?") : t);
+    (void)json_object_set_new(o, key, t == nullptr ? json_string("?") : t);
 }
 
 static void print_json(const struct outcome *r, size_t flags)
@@ -69,10 +69,10 @@ static void print_json(const struct outcome *r, size_t flags)
     put_text(o, "node", r->node);
     put_text(o, "held", r->held);
     const bool large = payload_is_large(r->output_bytes);
-    json_t *text = large ? NULL : json_stringn((const char *)r->output.data, r->output.size);
+    json_t *text = large ? nullptr : json_stringn((const char *)r->output.data, r->output.size);
     /* A large output, and bytes that are no UTF-8 text, have no place in JSON; their number tells
      * that they were there. */
-    (void)json_object_set_new(o, "output", text == NULL ? json_null() : text);
+    (void)json_object_set_new(o, "output", text == nullptr ? json_null() : text);
     put_number(o, "output_bytes", large ? r->output_bytes : r->output.size);
     (void)output_json(stdout, o, flags);
 }
@@ -123,22 +123,22 @@ static int output_line(const struct outcome *r)
     size_t size = r->output.size;
     size -= size > 0 && text[size - 1] == '\n';
     size -= size > 0 && size < r->output.size && text[size - 1] == '\r';
-    if (size == 0 || memchr(text, '\n', size) == NULL) {
+    if (size == 0 || memchr(text, '\n', size) == nullptr) {
         (void)fwrite(size > 0 ? text : "", 1, size, stdout);
         (void)fputc('\n', stdout);
         return CLI_DONE;
     }
     json_t *string = json_stringn(text, size);
-    if (string == NULL) {
+    if (string == nullptr) {
         char id[ID_STRING_BYTES];
         id_format(r->invocation, INVOCATION_PREFIX, id);
         (void)fprintf(
             stderr, "skep: %s has several lines that are not UTF-8 text: skep result %s\n", id, id);
     }
-    (void)(string == NULL ? fputc('-', stdout) : json_dumpf(string, stdout, JSON_ENCODE_ANY));
+    (void)(string == nullptr ? fputc('-', stdout) : json_dumpf(string, stdout, JSON_ENCODE_ANY));
     (void)fputc('\n', stdout);
     json_decref(string);
-    return string == NULL ? CLI_FAILED : CLI_DONE;
+    return string == nullptr ? CLI_FAILED : CLI_DONE;
 }
 
 static int outcome_show(const struct cli *cli, const struct outcome *r, bool many)

@@ -32,10 +32,10 @@ static json_t *json_of(const struct records *r)
         for (size_t k = 0; k < r->rows[i].fields_count; k++) {
             const struct pair *p = &r->rows[i].fields[k];
             json_t *value = p->value_kind == 1
-                                ? json_integer((json_int_t)strtoull(p->value, NULL, 10))
+                                ? json_integer((json_int_t)strtoull(p->value, nullptr, 10))
                             : p->value_kind == 2 ? json_boolean(strcmp(p->value, "true") == 0)
                                                  : json_text(p->value);
-            (void)json_object_set_new(object, p->key, value == NULL ? json_string("?") : value);
+            (void)json_object_set_new(object, p->key, value == nullptr ? json_string("?") : value);
         }
         (void)json_array_append_new(list, object);
     }
@@ -98,9 +98,9 @@ static uint64_t now_ms(void)
 /* Whole digests help nobody in a table. */
 static void cell_fill(struct cell *c, const struct pair *p, uint64_t now, bool short_digest)
 {
-    c->text = p == NULL ? "" : p->value;
-    if (p != NULL && p->value_kind == 1 &&
-        readable_field(p->key, strtoull(p->value, NULL, 10), now, c->made)) {
+    c->text = p == nullptr ? "" : p->value;
+    if (p != nullptr && p->value_kind == 1 &&
+        readable_field(p->key, strtoull(p->value, nullptr, 10), now, c->made)) {
         c->text = c->made;
     }
     c->size = (int)strlen(c->text);
@@ -117,8 +117,8 @@ enum colour { COLOUR_NONE, COLOUR_GOOD, COLOUR_PASSING, COLOUR_BAD };
 static bool has_colours(FILE *to)
 {
     const char *none = getenv("NO_COLOR"), *term = getenv("TERM");
-    return to == stdout && isatty(STDOUT_FILENO) != 0 && (none == NULL || none[0] == '\0') &&
-           term != NULL && strcmp(term, "dumb") != 0;
+    return to == stdout && isatty(STDOUT_FILENO) != 0 && (none == nullptr || none[0] == '\0') &&
+           term != nullptr && strcmp(term, "dumb") != 0;
 }
 
 static enum colour colour_of(const char *key, const char *value)
@@ -187,9 +187,10 @@ static struct column column_of(const char *name, const struct records *r, uint64
 {
     bool optional = name[0] == '?';
     const char *heading = name + optional, *equals = strchr(heading, '=');
-    struct column k = {.key = equals == NULL ? heading : equals + 1, .shown = !optional};
+    struct column k = {.key = equals == nullptr ? heading : equals + 1, .shown = !optional};
     (void)snprintf(k.heading, sizeof k.heading, "%.*s",
-                   (int)(equals == NULL ? strlen(heading) : (size_t)(equals - heading)), heading);
+                   (int)(equals == nullptr ? strlen(heading) : (size_t)(equals - heading)),
+                   heading);
     k.width = (int)strlen(k.heading);
     for (size_t i = 0; i < r->rows_count; i++) {
         struct cell c;
@@ -206,7 +207,7 @@ static void output_table(FILE *to, const struct records *r, const char *const *n
     size_t count = 0;
     uint64_t now = now_ms();
     bool colours = has_colours(to);
-    for (size_t i = 0; names[i] != NULL && count < COLUMNS_MAX; i++) {
+    for (size_t i = 0; names[i] != nullptr && count < COLUMNS_MAX; i++) {
         columns[count] = column_of(names[i], r, now);
         count += columns[count].shown;
     }
@@ -240,10 +241,10 @@ static int compare(const void *a, const void *b, void *arg)
     const struct order *o = arg;
     const struct pair *x = record_field(a, o->key), *y = record_field(b, o->key);
     int result;
-    if (x == NULL || y == NULL) {
-        result = (x != NULL) - (y != NULL);
+    if (x == nullptr || y == nullptr) {
+        result = (x != nullptr) - (y != nullptr);
     } else if (x->value_kind == 1 && y->value_kind == 1) {
-        unsigned long long m = strtoull(x->value, NULL, 10), n = strtoull(y->value, NULL, 10);
+        unsigned long long m = strtoull(x->value, nullptr, 10), n = strtoull(y->value, nullptr, 10);
         result = (m > n) - (m < n);
     } else {
         result = strcmp(x->value, y->value);
@@ -254,7 +255,7 @@ static int compare(const void *a, const void *b, void *arg)
 /* The key that somebody means by the name of a column: with its unit, without, or its heading. */
 static const char *key_meant(const struct records *r, const char *const *columns, const char *name)
 {
-    for (size_t i = 0; columns != NULL && columns[i] != NULL; i++) {
+    for (size_t i = 0; columns != nullptr && columns[i] != nullptr; i++) {
         struct column k = column_of(columns[i], r, 0);
         if (strcmp(k.heading, name) == 0 || strcmp(k.key, name) == 0) {
             return k.key;
@@ -267,18 +268,18 @@ static const char *key_meant(const struct records *r, const char *const *columns
             return key;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct status records_sort(struct records *r, const char *const *columns, const char *by,
                            struct errmsg *msg)
 {
-    if (by == NULL || r->rows_count == 0) {
+    if (by == nullptr || r->rows_count == 0) {
         return status_ok();
     }
     struct order o = {.backwards = by[0] == '-'};
     o.key = key_meant(r, columns, by + o.backwards);
-    if (o.key == NULL) {
+    if (o.key == nullptr) {
         return status_fail(msg, STATUS_INVALID,
                            "--sort %.40s: there is no such column; -o json shows all", by);
     }
@@ -301,7 +302,7 @@ int output_records(FILE *to, bool json, const struct records *r, const char *con
     if (json) {
         return output_json(to, json_of(r), JSON_INDENT(2));
     }
-    if (columns == NULL) {
+    if (columns == nullptr) {
         for (size_t i = 0; i < r->rows_count; i++) {
             output_lines(to, &r->rows[i]);
         }
@@ -313,7 +314,7 @@ int output_records(FILE *to, bool json, const struct records *r, const char *con
 
 int output_list(bool json, const struct records *r, const char *const *columns, const char *none)
 {
-    if (json || columns == NULL || r->rows_count > 0 || isatty(STDOUT_FILENO) == 0) {
+    if (json || columns == nullptr || r->rows_count > 0 || isatty(STDOUT_FILENO) == 0) {
         return output_records(stdout, json, r, columns);
     }
     (void)puts(none);
@@ -328,7 +329,7 @@ int output_whole(FILE *to, bool json, const struct records *whole, const char *k
         (void)json_object_set_new(json_array_get(list, 0), key, json_of(parts));
         return output_json(to, list, JSON_INDENT(2));
     }
-    (void)output_records(to, false, whole, NULL);
+    (void)output_records(to, false, whole, nullptr);
     if (parts->rows_count > 0) {
         (void)fputc('\n', to);
         output_table(to, parts, columns);
@@ -348,16 +349,17 @@ const struct record *records_find(const struct records *r, const char *key, cons
             return &r->rows[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 int output_done(const struct cli *cli, struct pair *fields, size_t count, const char *format, ...)
 {
     if (cli->json) {
         struct record row = {.fields = fields, .fields_count = count};
-        return output_records(stdout, true, &(struct records){.rows = &row, .rows_count = 1}, NULL);
+        return output_records(stdout, true, &(struct records){.rows = &row, .rows_count = 1},
+                              nullptr);
     }
-    char *text = NULL;
+    char *text = nullptr;
     va_list args;
     va_start(args, format);
     int size = vasprintf(&text, format, args);

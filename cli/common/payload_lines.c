@@ -8,10 +8,10 @@
 
 static struct bytes trimmed(struct bytes line)
 {
-    while (line.size > 0 && memchr(" \t\r", line.data[line.size - 1], 3) != NULL) {
+    while (line.size > 0 && memchr(" \t\r", line.data[line.size - 1], 3) != nullptr) {
         line.size--;
     }
-    while (line.size > 0 && memchr(" \t", line.data[0], 2) != NULL) {
+    while (line.size > 0 && memchr(" \t", line.data[0], 2) != nullptr) {
         line = bytes_of(line.data + 1, line.size - 1);
     }
     return line;
@@ -19,7 +19,7 @@ static struct bytes trimmed(struct bytes line)
 
 static bool starts_with_any(struct bytes line, const char *characters)
 {
-    return line.size > 0 && line.data[0] != 0 && strchr(characters, line.data[0]) != NULL;
+    return line.size > 0 && line.data[0] != 0 && strchr(characters, line.data[0]) != nullptr;
 }
 
 static bool leaves_bracket_open(struct bytes line)
@@ -52,8 +52,9 @@ static enum payload_doubt doubt_of(struct bytes line)
     if (!utf8_is_valid(line.data, line.size)) {
         return DOUBT_ENCODING;
     }
-    if (memchr(line.data, '\r', line.size) != NULL || memchr(line.data, 0x1A, line.size) != NULL ||
-        memmem(line.data, line.size, TEXT_UTF8_MARK, TEXT_MARK_UTF8) != NULL) {
+    if (memchr(line.data, '\r', line.size) != nullptr ||
+        memchr(line.data, 0x1A, line.size) != nullptr ||
+        memmem(line.data, line.size, TEXT_UTF8_MARK, TEXT_MARK_UTF8) != nullptr) {
         return DOUBT_INVISIBLE;
     }
     if ((text.size >= 2 && memcmp(text.data, "# ", 2) == 0) ||
@@ -74,8 +75,8 @@ static enum lines_next start_check(struct lines *l, struct status *failed, struc
         return next;
     }
     /* In a line that ends with LF, a CR is data. */
-    if (line.size > 0 && memchr(line.data, '\r', line.size - 1) != NULL &&
-        memchr(l->read.data, '\n', l->read.size) == NULL) {
+    if (line.size > 0 && memchr(line.data, '\r', line.size - 1) != nullptr &&
+        memchr(l->read.data, '\n', l->read.size) == nullptr) {
         *failed = status_fail(
             msg, STATUS_INVALID,
             "the lines of standard input end with CR alone; convert them with tr '\\r' '\\n'");

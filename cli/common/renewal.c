@@ -23,10 +23,10 @@ static int lock_folder(const struct context *k, bool wait)
     char folder[CONFIG_PATH_BYTES_MAX + 1];
     (void)snprintf(folder, sizeof folder, "%s", k->key);
     char *slash = strrchr(folder, '/');
-    if (slash != NULL) {
+    if (slash != nullptr) {
         slash[slash == folder ? 1 : 0] = '\0';
     }
-    int fd = open(slash == NULL ? "." : folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int fd = open(slash == nullptr ? "." : folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd >= 0 && flock(fd, LOCK_EX | (wait ? 0 : LOCK_NB)) != 0) {
         (void)close(fd);
         return -1;
@@ -39,7 +39,7 @@ static struct status start_check(const char *cert, struct errmsg *msg)
 {
     struct identity fresh;
     TRY(pki_identity_of(cert, &fresh, msg));
-    if (fresh.not_before_s > (int64_t)time(NULL)) {
+    if (fresh.not_before_s > (int64_t)time(nullptr)) {
         return status_fail(msg, STATUS_CONFLICT,
                            "the scheduler's clock is ahead of this machine's, so you keep your "
                            "current certificate; correct the wrong clock");
@@ -78,7 +78,7 @@ static struct status ask(struct client *c, const struct context *k, uint32_t tim
 static struct status ask_those_of(const struct context *k, uint32_t timeout_ms,
                                   const struct pki_pair *request, struct errmsg *msg)
 {
-    struct client *c = NULL;
+    struct client *c = nullptr;
     TRY(client_open(&c, k, msg));
     struct status s = ask(c, k, timeout_ms, request, msg);
     client_close(c);
@@ -88,7 +88,7 @@ static struct status ask_those_of(const struct context *k, uint32_t timeout_ms,
 /* The leader warns of an expiry by the newest certificate that it has seen. */
 static void leader_show(const struct context *k)
 {
-    struct client *c = NULL;
+    struct client *c = nullptr;
     struct errmsg ignored;
     if (status_is_ok(client_open(&c, k, &ignored))) {
         status_ignore(client_leader_find(c, SHOW_MS, &ignored));
@@ -98,7 +98,7 @@ static void leader_show(const struct context *k)
 
 static struct status renew(const struct context *k, uint32_t timeout_ms, struct errmsg *msg)
 {
-    struct pki_pair request = {.cert_pem = NULL}; /* its request in the certificate's place */
+    struct pki_pair request = {.cert_pem = nullptr}; /* its request in the certificate's place */
     TRY(pki_request_create(&request.cert_pem, &request.key_pem, msg));
     struct status s = ask_those_of(k, timeout_ms, &request, msg);
     /* Whoever answered holds no key of the authority: another may. */
@@ -133,14 +133,14 @@ static bool is_due(const struct context *k, int64_t *end_s)
 {
     struct identity who;
     struct stat st;
-    char *cert = NULL;
+    char *cert = nullptr;
     if (context_is_login(k) || stat(k->key, &st) != 0 || st.st_uid != geteuid() ||
-        !status_is_ok(pki_read(k->cert, false, &cert, NULL))) {
+        !status_is_ok(pki_read(k->cert, false, &cert, nullptr))) {
         return false;
     }
-    bool known = status_is_ok(pki_identity_of(cert, &who, NULL));
+    bool known = status_is_ok(pki_identity_of(cert, &who, nullptr));
     mem_free(cert);
-    int64_t now_s = (int64_t)time(NULL);
+    int64_t now_s = (int64_t)time(nullptr);
     *end_s = known ? who.not_after_s : 0;
     if (!known) {
         return false;
@@ -155,10 +155,10 @@ static bool is_due(const struct context *k, int64_t *end_s)
 
 void renewal_after(struct cli *cli)
 {
-    const struct context *k = NULL;
+    const struct context *k = nullptr;
     int64_t end_s = 0;
-    if (!cli->connected || cli->contexts == NULL ||
-        !status_is_ok(context_find(cli->contexts, cli->options.context, &k, NULL)) ||
+    if (!cli->connected || cli->contexts == nullptr ||
+        !status_is_ok(context_find(cli->contexts, cli->options.context, &k, nullptr)) ||
         !is_due(k, &end_s)) {
         return;
     }
@@ -167,7 +167,7 @@ void renewal_after(struct cli *cli)
         return; /* Another skep is at it, or has done it. */
     }
     struct errmsg msg = {.text = ""};
-    const int64_t left_s = end_s - (int64_t)time(NULL);
+    const int64_t left_s = end_s - (int64_t)time(nullptr);
     if (!status_is_ok(renew(k, left_s < WEEK_S ? BEHIND_MS : SHOW_MS, &msg)) && left_s < WEEK_S) {
         (void)fprintf(stderr,
                       "skep: your certificate for %s expires in %" PRId64

@@ -25,7 +25,7 @@ static bool strip_end(struct bytes *value, const char *text)
 
 static bool has(struct bytes value, const char *text)
 {
-    return value.size > 0 && memmem(value.data, value.size, text, strlen(text)) != NULL;
+    return value.size > 0 && memmem(value.data, value.size, text, strlen(text)) != nullptr;
 }
 
 /* Such as API_KEY=abc. In base64, an equals sign is followed only by another. */
@@ -54,7 +54,7 @@ static bool is_utf16(struct bytes value)
 static bool is_binary(struct bytes value)
 {
     for (size_t i = 0; i < value.size; i++) {
-        if (value.data[i] < ' ' && memchr("\t\n\r", value.data[i], 3) == NULL) {
+        if (value.data[i] < ' ' && memchr("\t\n\r", value.data[i], 3) == nullptr) {
             return true;
         }
     }
@@ -82,10 +82,10 @@ static void warn_of_ends(FILE *to, struct bytes value)
     if (blanks > 0) {
         (void)fputs("the value ends with a space or a tab, which is kept\n", to);
     }
-    if (value.size > 0 && memchr(" \t\r\n", value.data[0], 4) != NULL) {
+    if (value.size > 0 && memchr(" \t\r\n", value.data[0], 4) != nullptr) {
         (void)fputs("the value starts with a space, a tab or an empty line, which is kept\n", to);
     }
-    if (value.size > 1 && memchr("\"'", value.data[0], 2) != NULL &&
+    if (value.size > 1 && memchr("\"'", value.data[0], 2) != nullptr &&
         value.data[value.size - 1] == value.data[0]) {
         (void)fputs("the value is in quotes, which are kept\n", to);
     }

@@ -29,11 +29,11 @@ struct status contexts_path(char *out, size_t out_size, struct errmsg *msg)
     const char *file = getenv("SKEP_CONTEXTS"), *config = getenv("XDG_CONFIG_HOME"),
                *home = getenv("HOME");
     int used;
-    if (file != NULL && file[0] != '\0') {
+    if (file != nullptr && file[0] != '\0') {
         used = snprintf(out, out_size, "%s", file);
-    } else if (config != NULL && config[0] == '/') {
+    } else if (config != nullptr && config[0] == '/') {
         used = snprintf(out, out_size, "%s/skep/contexts.yaml", config);
-    } else if (home != NULL && home[0] == '/') {
+    } else if (home != nullptr && home[0] == '/') {
         used = snprintf(out, out_size, "%s/.config/skep/contexts.yaml", home);
     } else {
         return status_fail(
@@ -50,11 +50,11 @@ struct status contexts_load(struct context_config **out, struct errmsg *msg)
 {
     char path[CONFIG_PATH_BYTES_MAX + 1];
     context_config_close(*out);
-    *out = NULL;
+    *out = nullptr;
     TRY(contexts_path(path, sizeof path, msg));
     if (access(path, F_OK) != 0 && errno == ENOENT) {
         *out = context_config_new();
-        return *out == NULL ? status_of(STATUS_NOMEM) : status_ok();
+        return *out == nullptr ? status_of(STATUS_NOMEM) : status_ok();
     }
     return context_config_load(path, out, msg);
 }
@@ -63,7 +63,7 @@ void parents_make(const char *path)
 {
     char folder[CONFIG_PATH_BYTES_MAX + 1];
     (void)snprintf(folder, sizeof folder, "%s", path);
-    for (char *at = strchr(folder + 1, '/'); at != NULL; at = strchr(at + 1, '/')) {
+    for (char *at = strchr(folder + 1, '/'); at != nullptr; at = strchr(at + 1, '/')) {
         *at = '\0';
         (void)mkdir(folder, 0700);
         *at = '/';
@@ -121,7 +121,7 @@ static uint64_t on_wait(void *data, struct client *c, uint64_t waited_ms)
 static struct client *gateway_connect(struct cli *cli, int *code)
 {
     struct errmsg msg = {.text = ""};
-    struct client *client = NULL;
+    struct client *client = nullptr;
     struct web_file f;
     struct status s = gateway_settings_read(&f, &msg);
     if (status_is_ok(s)) {
@@ -131,7 +131,7 @@ static struct client *gateway_connect(struct cli *cli, int *code)
     mem_wipe(f.token, sizeof f.token);
     if (!status_is_ok(s)) {
         *code = cli_fail(s, msg.text);
-        return NULL;
+        return nullptr;
     }
     client_on_wait(client, on_wait, cli);
     return client;
@@ -140,11 +140,11 @@ static struct client *gateway_connect(struct cli *cli, int *code)
 static struct client *builder_connect(struct cli *cli, int *code)
 {
     struct errmsg msg = {.text = ""};
-    struct client *client = NULL;
+    struct client *client = nullptr;
     const struct status s = client_open_builder(&client, &msg);
     if (!status_is_ok(s)) {
         *code = cli_fail(s, msg.text);
-        return NULL;
+        return nullptr;
     }
     client_on_wait(client, on_wait, cli);
     return client;
@@ -159,21 +159,21 @@ struct client *cli_connect(struct cli *cli, int *code)
         return gateway_connect(cli, code);
     }
     struct errmsg msg = {.text = ""};
-    struct client *client = NULL;
+    struct client *client = nullptr;
     struct status s = status_ok();
-    if (cli->contexts == NULL) {
+    if (cli->contexts == nullptr) {
         s = contexts_load(&cli->contexts, &msg);
     }
-    const struct context *context = NULL;
+    const struct context *context = nullptr;
     if (status_is_ok(s) && cli->contexts->contexts_count == 0) {
         *code = CLI_UNREACHABLE;
         const char *file = getenv("SKEP_CONTEXTS");
-        bool named = file != NULL && file[0] != '\0';
+        bool named = file != nullptr && file[0] != '\0';
         (void)cli_usage("no cluster is configured; start one with skep dev --detach, or join one "
                         "with skep join or skep login; for an API token, set SKEP_URL%s%s",
                         named ? "; contexts are looked for in SKEP_CONTEXTS=" : "",
                         named ? file : "");
-        return NULL;
+        return nullptr;
     }
     if (status_is_ok(s)) {
         s = context_find(cli->contexts, cli->options.context, &context, &msg);
@@ -183,7 +183,7 @@ struct client *cli_connect(struct cli *cli, int *code)
     }
     if (!status_is_ok(s)) {
         *code = cli_fail(s, msg.text);
-        return NULL;
+        return nullptr;
     }
     client_on_refused(client, explain_refusal);
     client_on_wait(client, on_wait, cli);
@@ -300,7 +300,7 @@ void records_keep(const struct records *r, struct arena *a, struct buffer *rows)
                                           .value = text_copy(a, from->fields[k].value),
                                           .value_kind = from->fields[k].value_kind};
         }
-        (void)mem_must(status_is_ok(buffer_append(rows, &row, sizeof row)) ? rows : NULL);
+        (void)mem_must(status_is_ok(buffer_append(rows, &row, sizeof row)) ? rows : nullptr);
     }
 }
 
@@ -362,7 +362,7 @@ struct records cli_rows(struct client *c, const char *what, const char *name, ui
 {
     struct records r = {.rows_count = 0};
     const struct query q = {.what = what, .name = name};
-    const struct status s = cli_records_within(c, q, timeout_ms, a, &r, NULL);
+    const struct status s = cli_records_within(c, q, timeout_ms, a, &r, nullptr);
     return status_is_ok(s) ? r : (struct records){.code = s.code};
 }
 
@@ -380,7 +380,7 @@ int cli_query_then(struct cli *cli, const char *what, const char *name, cli_then
 {
     int code = CLI_DONE;
     struct cli_answer answer = {.client = cli_connect(cli, &code), .data = data};
-    if (answer.client == NULL) {
+    if (answer.client == nullptr) {
         return code;
     }
     if (cli_records(cli, answer.client, what, name, &answer.arena, &answer.records, &code)) {
@@ -395,7 +395,7 @@ int cli_connect_then(struct cli *cli, cli_then then, const void *data)
 {
     int code = CLI_DONE;
     struct cli_answer answer = {.client = cli_connect(cli, &code), .data = data};
-    code = answer.client != NULL ? then(cli, &answer) : code;
+    code = answer.client != nullptr ? then(cli, &answer) : code;
     arena_close(&answer.arena);
     client_close(answer.client);
     return code;
@@ -407,7 +407,8 @@ static void reply_print(const struct cli *cli, const struct admin *asked, const 
 {
     char index[24], text[ERRMSG_BYTES_MAX + 64];
     char *detail = mem_must(mem_zalloc(1, r->detail.size + 1));
-    memcpy(detail, r->detail.data == NULL ? (const uint8_t *)"" : r->detail.data, r->detail.size);
+    memcpy(detail, r->detail.data == nullptr ? (const uint8_t *)"" : r->detail.data,
+           r->detail.size);
     (void)snprintf(index, sizeof index, "%" PRIu64, r->index);
     const bool warns = strncmp(r->message, "warning: ", strlen("warning: ")) == 0;
     const char *said = warns ? "" : r->message;
@@ -431,7 +432,7 @@ int cli_admin(struct cli *cli, const char *action, const char *name, struct pair
 {
     int code = CLI_DONE;
     struct client *c = cli_connect(cli, &code);
-    if (c == NULL) {
+    if (c == nullptr) {
         return code;
     }
     struct arena a = {};
@@ -442,7 +443,7 @@ int cli_admin(struct cli *cli, const char *action, const char *name, struct pair
     uint32_t timeout_ms =
         cli->request->timeout_ms > 0 ? cli->request->timeout_ms : CLIENT_REQUEST_MS;
     if (cli_ask(cli, c, &m, timeout_ms, &a, &answer, &code) && answer.type == MESSAGE_REPLY &&
-        done != NULL) {
+        done != nullptr) {
         reply_print(cli, &m.admin, &answer.reply, done);
     }
     arena_close(&a);
@@ -470,12 +471,12 @@ bool cli_confirm(struct cli *cli, const char *format, ...)
     va_end(args);
     (void)fputs(" [y/N] ", stderr);
     char answer[16] = "";
-    return fgets(answer, sizeof answer, stdin) != NULL && (answer[0] == 'y' || answer[0] == 'Y');
+    return fgets(answer, sizeof answer, stdin) != nullptr && (answer[0] == 'y' || answer[0] == 'Y');
 }
 
 struct status signer_ca_read(struct cli *cli, char **pem, struct errmsg *msg)
 {
-    if (cli->options.ca != NULL) {
+    if (cli->options.ca != nullptr) {
         return pki_read(cli->options.ca, false, pem, msg);
     }
     if (gateway_is_chosen(cli)) {
@@ -483,11 +484,11 @@ struct status signer_ca_read(struct cli *cli, char **pem, struct errmsg *msg)
             msg, STATUS_INVALID,
             "with SKEP_URL, give the certificate of the cluster's CA with --ca FILE");
     }
-    const struct context *context = NULL;
-    if (cli->contexts == NULL) {
+    const struct context *context = nullptr;
+    if (cli->contexts == nullptr) {
         TRY(contexts_load(&cli->contexts, msg));
     }
-    if (!status_is_ok(context_find(cli->contexts, cli->options.context, &context, NULL))) {
+    if (!status_is_ok(context_find(cli->contexts, cli->options.context, &context, nullptr))) {
         return status_fail(msg, STATUS_INVALID,
                            "no cluster is configured: give its CA's certificate with --ca FILE");
     }

@@ -7,7 +7,7 @@
 
 static void line_begin(FILE *out, const char *prefix)
 {
-    if (prefix != NULL) {
+    if (prefix != nullptr) {
         (void)fprintf(out, "%s: ", prefix);
     }
 }
@@ -17,7 +17,7 @@ void single_points_print(FILE *out, struct client *c, const char *prefix)
     struct arena a = {};
     const struct records points = cli_rows(c, "single_points", "", HEALTH_ASK_MS, &a);
     const size_t count =
-        records_find(&points, "kind", "everything") != NULL ? 0 : points.rows_count;
+        records_find(&points, "kind", "everything") != nullptr ? 0 : points.rows_count;
     for (size_t i = 0; i < count; i++) {
         const struct record *r = &points.rows[i];
         line_begin(out, prefix);

@@ -67,7 +67,7 @@ static ssize_t on_write(void *cookie, const char *data, size_t size)
 static FILE *stream_open(struct standard_stream *s, int buffering)
 {
     FILE *f = mem_must(fopencookie(s, "w", (cookie_io_functions_t){.write = on_write}));
-    (void)setvbuf(f, NULL, buffering, BUFSIZ);
+    (void)setvbuf(f, nullptr, buffering, BUFSIZ);
     return f;
 }
 

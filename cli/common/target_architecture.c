@@ -13,7 +13,7 @@ static const struct architecture *ask_within(struct client *client, uint32_t tim
 {
     struct arena a = {};
     const struct records r = cli_rows(client, "cluster", "", timeout_ms, &a);
-    const struct architecture *found = NULL;
+    const struct architecture *found = nullptr;
     if (r.rows_count > 0) {
         found = cluster_architecture_named(record_value(r.rows, "architecture"));
     }
@@ -24,12 +24,12 @@ static const struct architecture *ask_within(struct client *client, uint32_t tim
 const struct architecture *target_architecture_ask(struct client *client)
 {
     const struct architecture *found = ask_within(client, CLIENT_REQUEST_MS);
-    return found != NULL ? found : architecture_own();
+    return found != nullptr ? found : architecture_own();
 }
 
 const struct architecture *target_architecture_try(struct cli *cli)
 {
-    const struct architecture *found = NULL;
+    const struct architecture *found = nullptr;
     AUTO_CLOSE int errors = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0);
     AUTO_CLOSE int nothing = open("/dev/null", O_WRONLY | O_CLOEXEC);
     if (errors < 0 || dup2(nothing, STDERR_FILENO) < 0) {
@@ -37,7 +37,7 @@ const struct architecture *target_architecture_try(struct cli *cli)
     }
     int ignored;
     struct client *client = cli_connect(cli, &ignored);
-    if (client != NULL) {
+    if (client != nullptr) {
         found = ask_within(client, TRY_MS);
         client_close(client);
     }

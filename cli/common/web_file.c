@@ -28,16 +28,16 @@ static struct status field_take(const json_t *from, const char *key, char *out, 
                                 struct errmsg *msg)
 {
     const json_t *value = json_object_get(from, key);
-    const char *text = value == NULL || json_is_null(value) ? "" : json_string_value(value);
+    const char *text = value == nullptr || json_is_null(value) ? "" : json_string_value(value);
     size_t size = 0;
-    if (text != NULL) {
+    if (text != nullptr) {
         text += strspn(text, WHITE_SPACE);
         size = strlen(text);
-        while (size > 0 && strchr(WHITE_SPACE, text[size - 1]) != NULL) {
+        while (size > 0 && strchr(WHITE_SPACE, text[size - 1]) != nullptr) {
             size--;
         }
     }
-    if (text == NULL || size >= out_size) {
+    if (text == nullptr || size >= out_size) {
         return status_fail(msg, STATUS_INVALID, "%s: not a text of at most %zu bytes", key,
                            out_size - 1);
     }
@@ -67,7 +67,7 @@ static struct status utf8_parse(struct bytes text, struct web_file *out, struct 
     struct web_file f;
     json_error_t error;
     json_t *all = json_loadb((const char *)text.data, text.size, JSON_DECODE_ANY, &error);
-    if (all == NULL) { /* The parser's message would quote the file, which holds the token. */
+    if (all == nullptr) { /* The parser's message would quote the file, which holds the token. */
         bool encoding = json_error_code(&error) == json_error_invalid_utf8;
         return status_fail(msg, STATUS_INVALID, "not valid %s: line %d column %d",
                            encoding ? "UTF-8" : "JSON", error.line, error.column);

@@ -26,7 +26,7 @@ static struct status text_read(const char *path, struct buffer *out, struct errm
 
 struct status webhook_files_check_path(const char *path, struct errmsg *msg)
 {
-    return strstr(path, "://") == NULL
+    return strstr(path, "://") == nullptr
                ? status_ok()
                : status_fail(msg, STATUS_INVALID,
                              "expected the name of a file that has the URL, and not the URL");
@@ -37,8 +37,8 @@ struct status webhook_files_read(struct webhook_files *f, const char *url_path, 
 {
     TRY(webhook_files_check_path(url_path, msg));
     TRY(text_read(url_path, &f->url, msg));
-    TRY(ca_path != NULL ? text_read(ca_path, &f->ca, msg) : buffer_append(&f->ca, "", 1));
-    if (ca_path != NULL && f->ca.size == 1) {
+    TRY(ca_path != nullptr ? text_read(ca_path, &f->ca, msg) : buffer_append(&f->ca, "", 1));
+    if (ca_path != nullptr && f->ca.size == 1) {
         return status_fail(msg, STATUS_INVALID, "%.200s is empty", ca_path);
     }
     const struct status s = webhook_check((const char *)f->url.data, (const char *)f->ca.data, msg);

@@ -13,11 +13,11 @@
 
 enum { PROJECT_BYTES_MAX = 1 << 20 };
 
-static const char *const projects[] = {"pyproject.toml", "package.json", PNPM_WORKSPACE, NULL};
+static const char *const projects[] = {"pyproject.toml", "package.json", PNPM_WORKSPACE, nullptr};
 static const char *const locks[] = {
     "uv.lock",           "pylock.toml",         "poetry.lock", "pdm.lock",
     "package-lock.json", "pnpm-lock.yaml",      "yarn.lock",   "bun.lock",
-    "bun.lockb",         "npm-shrinkwrap.json", NULL};
+    "bun.lockb",         "npm-shrinkwrap.json", nullptr};
 
 /* ---- The client ---- */
 
@@ -31,7 +31,7 @@ static json_t *text_read(const char *path)
                       status_is_ok(input_read(path, PROJECT_BYTES_MAX, &raw, &ignored)) &&
                       status_is_ok(text_file_decode(bytes_of(raw.data, raw.size), &text));
     json_t *out =
-        read ? json_stringn(text.size > 0 ? (const char *)text.data : "", text.size) : NULL;
+        read ? json_stringn(text.size > 0 ? (const char *)text.data : "", text.size) : nullptr;
     buffer_close(&raw);
     buffer_close(&text);
     return out;
@@ -44,16 +44,16 @@ static json_t *files_of(const char *folder, size_t size)
     char path[2 * PATH_MAX];
     json_t *files = mem_must(json_object());
     bool is_root = false;
-    for (const char *const *name = projects; *name != NULL; name++) {
+    for (const char *const *name = projects; *name != nullptr; name++) {
         (void)snprintf(path, sizeof path, "%.*s/%s", (int)size, folder, *name);
         json_t *text = text_read(path);
-        if (text != NULL) {
+        if (text != nullptr) {
             is_root = is_root || strcmp(*name, PNPM_WORKSPACE) == 0 ||
-                      strstr(json_string_value(text), "workspace") != NULL;
+                      strstr(json_string_value(text), "workspace") != nullptr;
             (void)json_object_set_new(files, *name, text);
         }
     }
-    for (const char *const *name = locks; *name != NULL; name++) {
+    for (const char *const *name = locks; *name != nullptr; name++) {
         (void)snprintf(path, sizeof path, "%.*s/%s", (int)size, folder, *name);
         if (access(path, F_OK) == 0) {
             (void)json_object_set_new(files, *name, json_string(""));
@@ -68,12 +68,12 @@ static json_t *files_of(const char *folder, size_t size)
 json_t *workspace_roots_collect(const char *folder)
 {
     json_auto_t *roots = mem_must(json_array());
-    for (const char *at = folder; at != NULL && at[1] != '\0'; at = strchr(at + 1, '/')) {
+    for (const char *at = folder; at != nullptr && at[1] != '\0'; at = strchr(at + 1, '/')) {
         json_auto_t *files = files_of(folder, (size_t)(at - folder));
         if (json_array_size(roots) + json_object_size(files) > 0 &&
             json_array_append_new(roots, json_pack("{s:O, s:s%}", "files", files, "child", at + 1,
                                                    strcspn(at + 1, "/"))) != 0) {
-            return NULL;
+            return nullptr;
         }
     }
     return json_incref(roots);
@@ -83,8 +83,8 @@ json_t *workspace_roots_collect(const char *folder)
 
 static bool is_name(const char *name)
 {
-    return name != NULL && name[0] != '\0' && strchr(name, '/') == NULL && strcmp(name, ".") != 0 &&
-           strcmp(name, "..") != 0;
+    return name != nullptr && name[0] != '\0' && strchr(name, '/') == nullptr &&
+           strcmp(name, ".") != 0 && strcmp(name, "..") != 0;
 }
 
 static struct status path_extend(char path[PATH_MAX], const char *name, struct errmsg *msg)

@@ -19,7 +19,7 @@ bool build_context_replaces_code(const struct function_spec *spec)
     bool replaces = spec_has_dockerfile(spec) && spec->handler[0] == '\0' &&
                     spec->packages_npm_count == 0 && !spec_code_is_apart(spec);
     for (size_t i = 0, size; i < spec->packages_models_count && replaces; i++) {
-        replaces = packages_model_folder(spec->packages_models[i].text, &size) == NULL;
+        replaces = packages_model_folder(spec->packages_models[i].text, &size) == nullptr;
     }
     return replaces;
 }
@@ -39,7 +39,7 @@ struct context_rules {
 /* Cleans the pattern as a path. Docker's ** may share a name with other characters. */
 static struct status pattern_translate(char *pattern, struct buffer *out)
 {
-    for (const char *part; (part = strsep(&pattern, "/")) != NULL;) {
+    for (const char *part; (part = strsep(&pattern, "/")) != nullptr;) {
         if (strcmp(part, "..") == 0 && out->size > 0) {
             out->size = (size_t)((uint8_t *)memrchr(out->data, '/', out->size) - out->data);
         } else if (part[0] != '\0' && strcmp(part, ".") != 0) {
@@ -55,7 +55,7 @@ static struct status rule_add(struct ignore *to, const char *sign, struct bytes 
 {
     char rule[IGNORE_RULE_BYTES_MAX];
     const int size = snprintf(rule, sizeof rule, "%s%.*s%s", sign, (int)path.size, path.data, end);
-    return size < (int)sizeof rule ? ignore_parse(to, "", bytes_of(rule, (size_t)size), NULL)
+    return size < (int)sizeof rule ? ignore_parse(to, "", bytes_of(rule, (size_t)size), nullptr)
                                    : status_of(STATUS_LIMIT);
 }
 
@@ -86,7 +86,7 @@ static struct status path_add(struct context_rules *r, bool includes, struct byt
 /* base: the directory that the rule is relative to, as in context_rules. */
 static struct status line_add(struct context_rules *r, const char *base, char *line)
 {
-    for (size_t size = strlen(line); size > 0 && strchr(BLANKS, line[size - 1]) != NULL;) {
+    for (size_t size = strlen(line); size > 0 && strchr(BLANKS, line[size - 1]) != nullptr;) {
         line[--size] = '\0';
     }
     line += strspn(line, BLANKS);
@@ -101,7 +101,7 @@ static struct status line_add(struct context_rules *r, const char *base, char *l
         s = path_add(r, includes, bytes_of(whole.data, whole.size));
     }
     if (status_is_ok(s) && path.size > 0 && includes) {
-        (void)mem_must(status_is_ok(buffer_append(&whole, "", 1)) ? &whole : NULL);
+        (void)mem_must(status_is_ok(buffer_append(&whole, "", 1)) ? &whole : nullptr);
         s = defaults_override(r, (const char *)whole.data);
     }
     buffer_close(&path);
@@ -115,7 +115,7 @@ static struct status text_add(struct context_rules *r, const char *dockerfile, s
 {
     const size_t own_size = text->size;
     TRY(buffer_printf(text, "\n!%s\n!%s%c", dockerfile, r->file, '\0'));
-    for (char *rest = (char *)text->data, *line; (line = strsep(&rest, "\r\n")) != NULL;) {
+    for (char *rest = (char *)text->data, *line; (line = strsep(&rest, "\r\n")) != nullptr;) {
         const bool is_own = line <= (char *)text->data + own_size;
         if (line[0] != '#' && !status_is_ok(line_add(r, is_own ? r->context : "", line))) {
             return status_fail(msg, STATUS_INVALID, "%s: the rule %.40s is too long", r->file,
@@ -186,7 +186,7 @@ static bool is_read(const json_t *reads, const char *path, mode_t mode)
             return true;
         }
     }
-    return reads == NULL;
+    return reads == nullptr;
 }
 
 /* Docker leaves sockets out too. */
@@ -276,7 +276,8 @@ static bool first_read_add(const struct deployment *d, json_t *reads, const char
     char given[3 * PATH_MAX], real[PATH_MAX];
     const char *root = d->code->files.path;
     (void)snprintf(given, sizeof given, "%s/%s%s", root, name, suffix);
-    if (strchr(name, '[') != NULL || (realpath(given, real) != NULL && strcmp(real, given) != 0)) {
+    if (strchr(name, '[') != nullptr ||
+        (realpath(given, real) != nullptr && strcmp(real, given) != 0)) {
         return false;
     }
     return json_array_append_new(reads, json_text(given + strlen(root) + 1)) == 0;
@@ -289,7 +290,7 @@ json_t *build_context_first_reads(const struct deployment *d)
     for (size_t i = 0; i < d->functions_count; i++) {
         const struct function_spec *spec = &d->functions[i].spec;
         if (!build_context_suffices(spec)) {
-            return NULL;
+            return nullptr;
         }
         const char *dockerfile = spec->build_from + strlen("./");
         const bool is_below = spec_has_context(spec) && strcmp(spec->build_context, ".") != 0;
@@ -298,10 +299,10 @@ json_t *build_context_first_reads(const struct deployment *d)
                                    : first_read_add(d, reads, "", DOCKERIGNORE);
         if (!has_rules || !first_read_add(d, reads, dockerfile, "") ||
             !first_read_add(d, reads, dockerfile, DOCKERIGNORE)) {
-            return NULL;
+            return nullptr;
         }
     }
-    return first_read_add(d, reads, MANIFEST_FILE, "") ? json_incref(reads) : NULL;
+    return first_read_add(d, reads, MANIFEST_FILE, "") ? json_incref(reads) : nullptr;
 }
 
 void build_context_sent_set(const json_t *reads)
@@ -311,7 +312,7 @@ void build_context_sent_set(const json_t *reads)
 
 bool build_context_is_unsent(void)
 {
-    return client_reads != NULL && json_array_size(client_reads) == 0;
+    return client_reads != nullptr && json_array_size(client_reads) == 0;
 }
 
 static bool is_sent(const json_t *path)
@@ -322,7 +323,7 @@ static bool is_sent(const json_t *path)
             return true;
         }
     }
-    return client_reads == NULL;
+    return client_reads == nullptr;
 }
 
 bool build_context_request(const json_t *reads)
@@ -362,7 +363,7 @@ json_t *build_context_originals(const struct package_list *list)
         if (e->mode != (S_IFREG | 0644) && (e->mode & ALLPERMS) != 0755) {
             json_t *value =
                 S_ISLNK(e->mode) ? link_read(list, e) : json_integer(e->mode & ALLPERMS);
-            (void)mem_must(json_object_set_new(all, e->path, value) == 0 ? all : NULL);
+            (void)mem_must(json_object_set_new(all, e->path, value) == 0 ? all : nullptr);
         }
     }
     return all;
@@ -370,7 +371,7 @@ json_t *build_context_originals(const struct package_list *list)
 
 static json_t *entry_describe(const struct package_list *list, const struct package_entry *e)
 {
-    json_t *original = json_object_get(client_originals, e->path), *link = NULL;
+    json_t *original = json_object_get(client_originals, e->path), *link = nullptr;
     mode_t mode = e->mode;
     if (S_ISLNK(mode)) {
         const size_t size = json_string_length(original);
@@ -386,12 +387,12 @@ struct status build_context_describe(struct deployment *d, json_t *request, stru
     json_t *reads = json_object_get(request, "reads");
     if (build_context_request(reads)) {
         builder_hold_close(&d->installer);
-        builder_rerun(NULL, builder_own());
+        builder_rerun(nullptr, builder_own());
     }
-    if (d->context_reads == NULL) {
+    if (d->context_reads == nullptr) {
         d->context_reads = mem_must(json_array());
     }
-    (void)mem_must(json_array_extend(d->context_reads, reads) == 0 ? reads : NULL);
+    (void)mem_must(json_array_extend(d->context_reads, reads) == 0 ? reads : nullptr);
     struct buffer restored = {};
     struct context_rules r = {.file = "", .restored = &restored, .reads = reads};
     struct package_list list = {};

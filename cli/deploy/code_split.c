@@ -10,7 +10,7 @@
 
 const struct package_entry *code_split_end(const struct deployment *d)
 {
-    return d->code->files.count > 0 ? d->code->files.entries + d->code->files.count : NULL;
+    return d->code->files.count > 0 ? d->code->files.entries + d->code->files.count : nullptr;
 }
 
 bool code_split_is_within(const char *path, const char *top, size_t size)
@@ -22,7 +22,7 @@ bool code_split_is_model_of(const struct function_spec *s, const char *path)
 {
     for (size_t i = 0, size; i < s->packages_models_count; i++) {
         const char *folder = packages_model_folder(s->packages_models[i].text, &size);
-        if (folder != NULL && code_split_is_within(path, folder, size)) {
+        if (folder != nullptr && code_split_is_within(path, folder, size)) {
             return true;
         }
     }
@@ -45,13 +45,13 @@ bool code_split_is_large(const struct deployment *d, const struct package_entry 
 {
     return !d->keeps_large_files && large_file_is(e) && !code_split_is_model(d, e->path) &&
            !deployment_runs(d, e) &&
-           (d->omitted.size == 0 || strstr(e->path, "node_modules/") == NULL);
+           (d->omitted.size == 0 || strstr(e->path, "node_modules/") == nullptr);
 }
 
 bool code_split_is_withheld(const struct deployment *d, struct package_entry *e)
 {
     return S_ISREG(e->mode) &&
-           builder_preamble_withheld(d->code->files.root, e->path, &e->size) != NULL;
+           builder_preamble_withheld(d->code->files.root, e->path, &e->size) != nullptr;
 }
 
 void code_split_rest(struct deployment *d, struct package_list *out)
@@ -77,6 +77,6 @@ void code_split_rest(struct deployment *d, struct package_list *out)
         }
     }
     if (lacks && out->bytes <= PACKAGE_BYTES_MAX) {
-        builder_rerun(NULL, builder_own());
+        builder_rerun(nullptr, builder_own());
     }
 }

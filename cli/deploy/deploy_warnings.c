@@ -39,7 +39,7 @@ static void warn_of_env(FILE *to, const struct function_spec *m, const struct pa
 {
     for (size_t i = 0; i < m->env_count; i++) {
         const char *key = m->env[i].key, *value = m->env[i].value;
-        if (strstr(value, VENV "/") != NULL && package_list_omits(files, VENV)) {
+        if (strstr(value, VENV "/") != nullptr && package_list_omits(files, VENV)) {
             (void)fprintf(to,
                           "env.%s names " VENV ", which is left out; !" VENV "/ in " IGNORE_FILE
                           " includes it\n",
@@ -59,7 +59,7 @@ static void warn_of_schedules(FILE *to, const struct function_spec *m)
     for (size_t i = 0; i < m->schedules_count; i++) {
         const struct schedule_spec *k = &m->schedules[i];
         struct cron c;
-        if (k->timezone[0] != '\0' && status_is_ok(cron_parse(k->cron, &c, NULL)) &&
+        if (k->timezone[0] != '\0' && status_is_ok(cron_parse(k->cron, &c, nullptr)) &&
             c.every_ms != 0) {
             (void)fprintf(
                 to,
@@ -82,7 +82,7 @@ static void warn_of_rate(FILE *to, const struct function_spec *m)
 static void warn_of_locks(FILE *to, const struct function_spec *m)
 {
     size_t count = 0;
-    if (m->isolation == NULL || strcmp(m->isolation, "gvisor") != 0) {
+    if (m->isolation == nullptr || strcmp(m->isolation, "gvisor") != 0) {
         return;
     }
     for (size_t i = 0; i < m->volumes_count; i++) {
@@ -103,11 +103,11 @@ static void warn_of_locks(FILE *to, const struct function_spec *m)
 static bool name_is_among(const char *path, const char *const *patterns)
 {
     const char *slash = strrchr(path, '/');
-    while (*patterns != NULL &&
-           fnmatch(*patterns, slash != NULL ? slash + 1 : path, FNM_CASEFOLD) != 0) {
+    while (*patterns != nullptr &&
+           fnmatch(*patterns, slash != nullptr ? slash + 1 : path, FNM_CASEFOLD) != 0) {
         patterns++;
     }
-    return *patterns != NULL;
+    return *patterns != nullptr;
 }
 
 static bool has_private_key(const struct package_list *files, const char *path)
@@ -115,12 +115,12 @@ static bool has_private_key(const struct package_list *files, const char *path)
     char start[16 << 10];
     ssize_t size = file_read_path(files->root, path, O_NONBLOCK | O_NOFOLLOW, start, sizeof start);
     static const char mark[] = "PRIVATE KEY-----";
-    return size > 0 && memmem(start, (size_t)size, mark, sizeof mark - 1) != NULL;
+    return size > 0 && memmem(start, (size_t)size, mark, sizeof mark - 1) != nullptr;
 }
 
 static bool looks_secret(const struct package_list *files, const struct package_entry *e)
 {
-    static const char *const samples[] = {"*.example", "*.sample", "*.template", "*.dist", NULL};
+    static const char *const samples[] = {"*.example", "*.sample", "*.template", "*.dist", nullptr};
     static const char *const secrets[] = {"*.env",
                                           ".env.*",
                                           ".env-*",
@@ -146,10 +146,10 @@ static bool looks_secret(const struct package_list *files, const struct package_
                                           "*.jks",
                                           "*.tfstate",
                                           "*.tfvars",
-                                          NULL};
+                                          nullptr};
     /* Most files with these names are public, such as the CA bundle of a library. */
     static const char *const keys[] = {
-        "*.pem", "*.key", "*.p8", "id_*", "*service*account*.json", "*key*.json", NULL};
+        "*.pem", "*.key", "*.p8", "id_*", "*service*account*.json", "*key*.json", nullptr};
     return e->size > 0 && !e->kept && !name_is_among(e->path, samples) &&
            (name_is_among(e->path, secrets) ||
             (name_is_among(e->path, keys) && has_private_key(files, e->path)));
@@ -185,7 +185,7 @@ static void warn_of_links(FILE *to, const struct package_list *files)
     size_t count = 0;
     for (size_t i = 0; i < files->count; i++) {
         const struct package_entry *e = &files->entries[i];
-        if (e->target != NULL && package_list_omits(files, e->path) &&
+        if (e->target != nullptr && package_list_omits(files, e->path) &&
             ++count <= DEPLOY_WARNINGS_FILES_MAX) {
             (void)fprintf(to, "%s is a symbolic link to %s, which is left out\n", e->path,
                           e->target);
@@ -206,7 +206,7 @@ void deploy_warnings_print(FILE *to, const struct function_spec *spec,
     }
     warn_of_secret_files(to, files, of_python);
     warn_of_links(to, files);
-    if (spec != NULL) {
+    if (spec != nullptr) {
         deploy_warnings_of_function(to, spec, files);
     }
 }

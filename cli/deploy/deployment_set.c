@@ -68,7 +68,7 @@ static void function_add(struct deployment *d, size_t place, struct deployment_c
     for (size_t i = 0; i < m->count; i++) {
         if (choice.to_call
                 ? nested_reaches(&m->specs[place], &m->specs[i])
-                : choice.function == NULL && nested_names(&m->specs[place], m->specs[i].name)) {
+                : choice.function == nullptr && nested_names(&m->specs[place], m->specs[i].name)) {
             function_add(d, i, choice, seen);
         }
     }
@@ -86,7 +86,7 @@ static struct status fail_with_names(const struct manifest_functions *m, const c
                                  m->specs[i].name);
     }
     const char *more = used < sizeof names ? "" : "...";
-    return wanted == NULL
+    return wanted == nullptr
                ? status_fail(msg, STATUS_INVALID,
                              MANIFEST_FILE " has several functions; choose with --function: %s%s",
                              names, more)
@@ -106,7 +106,7 @@ static size_t place_of(const struct manifest_functions *m, const char *wanted)
         if (strcmp(m->specs[i].name, qname_strip_default(wanted)) == 0) {
             return i;
         }
-        if (slash != NULL && strcmp(slash + 1, wanted) == 0) {
+        if (slash != nullptr && strcmp(slash + 1, wanted) == 0) {
             place = found++ == 0 ? i : m->count;
         }
     }
@@ -124,13 +124,13 @@ struct status deployment_choose(struct deployment *d, struct deployment_choice c
                                m->specs[i].name);
         }
     }
-    d->named = choice.function != NULL ? place_of(m, choice.function) : 0;
-    if (d->named == m->count || (choice.to_call && choice.function == NULL && m->count > 1)) {
+    d->named = choice.function != nullptr ? place_of(m, choice.function) : 0;
+    if (d->named == m->count || (choice.to_call && choice.function == nullptr && m->count > 1)) {
         return fail_with_names(m, choice.function, msg);
     }
     d->functions = mem_must(arena_zalloc(&d->arena, m->count, sizeof *d->functions));
     for (size_t i = 0; i < m->count; i++) {
-        if (choice.function == NULL || i == d->named) {
+        if (choice.function == nullptr || i == d->named) {
             function_add(d, i, choice, seen);
         }
     }
@@ -142,12 +142,12 @@ struct status deployment_choose(struct deployment *d, struct deployment_choice c
 
 static bool function_warn(struct deployment *d, int *code)
 {
-    char *text = NULL;
+    char *text = nullptr;
     size_t size = 0;
     FILE *lines = mem_must(open_memstream(&text, &size));
     deploy_warnings_of_function(lines, &d->spec, &d->code->files);
     (void)fclose(lines);
-    for (char *rest = text, *line; (line = strsep(&rest, "\n")) != NULL && line[0] != '\0';) {
+    for (char *rest = text, *line; (line = strsep(&rest, "\n")) != nullptr && line[0] != '\0';) {
         (void)fprintf(stderr, "%s: %s\n", d->spec.name, line);
     }
     free(text);
@@ -158,7 +158,7 @@ static bool function_warn(struct deployment *d, int *code)
 void deployment_warn(struct deployment *d)
 {
     int code;
-    deploy_warnings_print(stderr, d->manifest.several ? NULL : &d->spec, &d->code->files,
+    deploy_warnings_print(stderr, d->manifest.several ? nullptr : &d->spec, &d->code->files,
                           d->of_python);
     (void)(d->manifest.several && deployment_each(d, function_warn, &code));
 }

@@ -20,15 +20,15 @@ static bool may_be_native(const struct package_entry *e)
 static const char *sole_architecture_find(const struct package_list *files,
                                           const struct architecture **out)
 {
-    const char *first = NULL;
+    const char *first = nullptr;
     for (const struct package_entry *e = files->entries; e < files->entries + files->count; e++) {
         const struct architecture *found =
-            may_be_native(e) ? elf_file_architecture(files->root, e->path) : NULL;
-        if (found != NULL && first == NULL) {
+            may_be_native(e) ? elf_file_architecture(files->root, e->path) : nullptr;
+        if (found != nullptr && first == nullptr) {
             first = e->path;
             *out = found;
-        } else if (found != NULL && found != *out) {
-            return NULL;
+        } else if (found != nullptr && found != *out) {
+            return nullptr;
         }
     }
     return first;
@@ -36,9 +36,9 @@ static const char *sole_architecture_find(const struct package_list *files,
 
 static void others_warn(const struct deployment *d)
 {
-    const struct architecture *found = NULL;
+    const struct architecture *found = nullptr;
     const char *path = sole_architecture_find(&d->code->files, &found);
-    if (path == NULL) {
+    if (path == nullptr) {
         return;
     }
     const struct architecture *cluster = target_architecture_ask(d->client);
@@ -53,8 +53,8 @@ static void others_warn(const struct deployment *d)
 struct status native_code_check(const struct deployment *d, const char *entry, struct errmsg *msg)
 {
     const struct architecture *found =
-        entry != NULL ? elf_file_architecture(d->code->files.root, entry) : NULL;
-    if (found == NULL) {
+        entry != nullptr ? elf_file_architecture(d->code->files.root, entry) : nullptr;
+    if (found == nullptr) {
         /* The functions share their files, and BUILDER_DEPLOY has come before BUILDER_BUILD. */
         if (d->at == 0 && builder_own() != BUILDER_BUILD) {
             others_warn(d);

@@ -21,7 +21,8 @@ static bool on_data(void *data, const struct message *m)
         return false;
     }
     struct log_data d = m->log_data;
-    if (log_cursor_take(&p->functions[p->at].cursor, &d) != NULL && d.data.size > 0 && !p->skips) {
+    if (log_cursor_take(&p->functions[p->at].cursor, &d) != nullptr && d.data.size > 0 &&
+        !p->skips) {
         write_new(p, &d);
     }
     return !d.end;
@@ -32,7 +33,7 @@ bool printed_show(struct printed *p)
     int code = CLI_DONE;
     struct errmsg msg = {.text = ""};
     struct client *c = cli_connect(p->cli, &code);
-    if (c == NULL) {
+    if (c == nullptr) {
         return false;
     }
     p->grew = false;

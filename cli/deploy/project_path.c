@@ -38,10 +38,10 @@ bool project_path_find_compose(const char *folder, char out[NAME_MAX + 1])
 {
     out[0] = '\0';
     DIR *entries = opendir(folder);
-    if (entries == NULL) {
+    if (entries == nullptr) {
         return false;
     }
-    for (const struct dirent *e; (e = readdir(entries)) != NULL;) {
+    for (const struct dirent *e; (e = readdir(entries)) != nullptr;) {
         const bool is_shorter = out[0] == '\0' || strlen(e->d_name) < strlen(out);
         if (is_shorter && matches(COMPOSE_NAMES, e->d_name)) {
             (void)snprintf(out, NAME_MAX + 1, "%s", e->d_name);
@@ -57,7 +57,7 @@ static bool lists_services(const char *path)
     static const char key[] = "\nservices:";
     char head[HEAD_BYTES] = "\n";
     const ssize_t size = file_read_path(AT_FDCWD, path, O_NONBLOCK, head + 1, sizeof head - 1);
-    return size > 0 && memmem(head, (size_t)size + 1, key, strlen(key)) != NULL;
+    return size > 0 && memmem(head, (size_t)size + 1, key, strlen(key)) != nullptr;
 }
 
 /* Returns the file's name; NULL: the path names a directory, or nothing. */
@@ -65,10 +65,10 @@ static const char *file_split(const char *path, char folder[PATH_MAX])
 {
     struct stat st;
     if (stat(path, &st) != 0 || S_ISDIR(st.st_mode)) {
-        return NULL;
+        return nullptr;
     }
     const char *slash = strrchr(path, '/');
-    if (slash == NULL) {
+    if (slash == nullptr) {
         (void)snprintf(folder, PATH_MAX, ".");
         return path;
     }
@@ -79,14 +79,14 @@ static const char *file_split(const char *path, char folder[PATH_MAX])
 const char *project_path_dockerfile(const char *path, char folder[PATH_MAX])
 {
     const char *name = file_split(path, folder);
-    return name != NULL && matches(DOCKERFILE_NAMES, name) ? name : NULL;
+    return name != nullptr && matches(DOCKERFILE_NAMES, name) ? name : nullptr;
 }
 
 struct status project_path_check_file(const char *path, struct errmsg *msg)
 {
     char folder[PATH_MAX];
     const char *name = file_split(path, folder);
-    if (name == NULL) {
+    if (name == nullptr) {
         return status_ok();
     }
     if (matches(COMPOSE_NAMES, name) || (matches("*.y?(a)ml", name) && lists_services(path))) {

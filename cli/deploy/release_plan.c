@@ -25,14 +25,14 @@ static void steps_split(struct deployment *d, const char *text)
 bool release_plan_take(struct deployment *d, int *code)
 {
     const struct options *o = &d->cli->options;
-    if (o->at_once != 0 && (o->canary != NULL || o->hold != 0)) {
+    if (o->at_once != 0 && (o->canary != nullptr || o->hold != 0)) {
         *code = cli_usage("--at-once cannot be combined with --canary or --hold");
         return false;
     }
     if (o->at_once != 0) {
         spec_release_clear(&d->spec);
     }
-    if (o->canary != NULL) {
+    if (o->canary != nullptr) {
         steps_split(d, o->canary);
     }
     if (o->hold != 0) {
@@ -99,16 +99,17 @@ void release_plan_tell(const struct deployment *d, const struct record *current,
     struct release_step steps[RELEASE_STEPS_MAX];
     char text[RELEASE_STEPS_TEXT_BYTES];
     size_t count = 0;
-    const bool asked = status_is_ok(spec_release_steps(&d->spec, steps, &count, NULL)) && count > 0;
-    const bool begins = asked && current != NULL && !record_is(current, "revision", revision);
+    const bool asked =
+        status_is_ok(spec_release_steps(&d->spec, steps, &count, nullptr)) && count > 0;
+    const bool begins = asked && current != nullptr && !record_is(current, "revision", revision);
     release_steps_format(steps, count, text);
-    if (current != NULL) {
+    if (current != nullptr) {
         last_warn(d, revision);
     }
     if (begins) {
         conflict_warn(d);
     }
-    if (json != NULL) {
+    if (json != nullptr) {
         (void)json_object_set_new(
             json, "release",
             begins ? json_pack("{s:s, s:b}", "steps", text, "hold", d->spec.release_hold)
@@ -116,7 +117,7 @@ void release_plan_tell(const struct deployment *d, const struct record *current,
     } else if (begins) {
         (void)printf("release: a canary release with the steps %s%s\n", text,
                      d->spec.release_hold ? ", each held until skep release promote" : "");
-    } else if (asked && current == NULL) {
+    } else if (asked && current == nullptr) {
         (void)puts("release: none, because there is no old revision to compare with");
     }
 }

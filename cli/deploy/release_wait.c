@@ -106,14 +106,14 @@ static void promoting_tell(const char *function, const struct record *r)
 /* r: the function's last release; NULL: it has had none. True: it is over, with that exit code. */
 static bool is_over(struct followed *f, const struct record *r, int *code)
 {
-    const bool own = r != NULL && record_is(r, "revision", f->revision);
+    const bool own = r != nullptr && record_is(r, "revision", f->revision);
     const bool promoted = own && record_is(r, "state", "promoted");
-    f->current = r == NULL || promoted || record_is(r, "current_revision", f->revision);
+    f->current = r == nullptr || promoted || record_is(r, "current_revision", f->revision);
     *code = f->current ? CLI_DONE : CLI_FAILED;
     if (f->current) {
         /* A release's ID is the index of the deploy that began it. */
         if (promoted && !f->staged &&
-            (f->told_ms != 0 || strtoull(record_value(r, "id"), NULL, 10) == f->index)) {
+            (f->told_ms != 0 || strtoull(record_value(r, "id"), nullptr, 10) == f->index)) {
             promotion_tell(f, r);
         }
     } else if (!own) {
@@ -150,7 +150,7 @@ static struct status ask(struct client *client, struct followed *f, bool *over, 
     struct arena a = {};
     struct records rows;
     const struct status s = cli_records_ask(client, "releases", f->function, &a, &rows, msg);
-    *over = status_is_ok(s) && is_over(f, rows.rows_count == 0 ? NULL : &rows.rows[0], code);
+    *over = status_is_ok(s) && is_over(f, rows.rows_count == 0 ? nullptr : &rows.rows[0], code);
     arena_close(&a);
     return s;
 }

@@ -26,7 +26,8 @@ bool reservation_query(const struct reservation *r, struct chunk_query query, st
     if (!cli_ask(r->cli, r->client, &m, CLIENT_REQUEST_MS, a, &answer, code)) {
         return false;
     }
-    *out = answer.type == MESSAGE_CHUNK_MISSING ? answer.chunk_missing.digests : bytes_of(NULL, 0);
+    *out =
+        answer.type == MESSAGE_CHUNK_MISSING ? answer.chunk_missing.digests : bytes_of(nullptr, 0);
     return true;
 }
 
@@ -56,6 +57,6 @@ void reservation_digests_add(struct digests *all, struct bytes digests)
     for (size_t i = 0; i < digests.size / DIGEST_BYTES; i++) {
         struct digest d;
         memcpy(d.v, digests.data + i * DIGEST_BYTES, DIGEST_BYTES);
-        (void)mem_must(status_is_ok(digests_add(all, &d)) ? all : NULL);
+        (void)mem_must(status_is_ok(digests_add(all, &d)) ? all : nullptr);
     }
 }

@@ -20,7 +20,7 @@ static uint64_t entry_hash(uint64_t hash, const struct package_entry *e)
 static uint64_t file_hash(uint64_t hash, const char *path)
 {
     struct stat st;
-    if (path == NULL || stat(path, &st) != 0) {
+    if (path == nullptr || stat(path, &st) != 0) {
         return hash;
     }
     return entry_hash(hash, &(struct package_entry){.modified = st.st_mtim,
@@ -37,9 +37,9 @@ static bool is_same_file(const struct package_entry *e, const struct stat *st)
 /* The steps' paths and the files of their plan; NULL: any path. */
 static json_t *reads_join(const struct deployment *d)
 {
-    json_t *reads = d->context_reads != NULL ? build_context_first_reads(d) : NULL;
-    if (reads != NULL) {
-        (void)mem_must(json_array_extend(reads, d->context_reads) == 0 ? reads : NULL);
+    json_t *reads = d->context_reads != nullptr ? build_context_first_reads(d) : nullptr;
+    if (reads != nullptr) {
+        (void)mem_must(json_array_extend(reads, d->context_reads) == 0 ? reads : nullptr);
     }
     return reads;
 }

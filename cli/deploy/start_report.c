@@ -25,10 +25,10 @@ static const struct record *started_ask(const struct deployment *d, struct arena
     arena_reset(a);
     if (!status_is_ok(cli_records_ask(d->client, "function", d->spec.name, a, &r, &ignored)) ||
         r.rows_count != 1 || !record_is(r.rows, "revision", d->revision)) {
-        return NULL;
+        return nullptr;
     }
     return record_is(r.rows, "trial", "passed") || record_is(r.rows, "start", "ready") ? r.rows
-                                                                                       : NULL;
+                                                                                       : nullptr;
 }
 
 static void snapshot_suggest(const struct deployment *d, const struct record *f)
@@ -36,7 +36,7 @@ static void snapshot_suggest(const struct deployment *d, const struct record *f)
     const struct function_spec *spec = &d->spec;
     const char *how =
         d->of_python ? "enable_memory_snapshot=True" : "\"snapshot: memory\" in skep.yaml";
-    const unsigned long long us = strtoull(record_value(f, "load_us"), NULL, 10);
+    const unsigned long long us = strtoull(record_value(f, "load_us"), nullptr, 10);
     struct function_spec with = *spec;
     struct errmsg ignored = {.text = ""};
     char key[MANIFEST_KEY_BYTES];
@@ -92,7 +92,7 @@ static void snapshot_tell(const char *function, const struct record *f)
 static void snapshot_await(const struct deployment *d, const struct record *f, struct arena *a)
 {
     const uint64_t begun_ms = clock_now_ms(clock_real());
-    for (uint64_t waited_ms = 0, told_ms = 0; f != NULL && snapshot_is_near(d, f, waited_ms);) {
+    for (uint64_t waited_ms = 0, told_ms = 0; f != nullptr && snapshot_is_near(d, f, waited_ms);) {
         if (waited_ms - told_ms >= TELL_AGAIN_MS) {
             told_ms = waited_ms;
             start_wait_tell(d->spec.name, "it serves; waiting for its memory snapshot");
@@ -101,12 +101,12 @@ static void snapshot_await(const struct deployment *d, const struct record *f, s
         waited_ms = clock_now_ms(clock_real()) - begun_ms;
         f = started_ask(d, a);
     }
-    if (f == NULL) {
+    if (f == nullptr) {
         return;
     }
     snapshot_tell(d->spec.name, f);
     /* The node advises in the terms of a handler's module. */
-    if (d->of_python && strstr(record_value(f, "snapshot_why"), "after_restore") != NULL) {
+    if (d->of_python && strstr(record_value(f, "snapshot_why"), "after_restore") != nullptr) {
         start_wait_tell(d->spec.name,
                         "in an application, after_restore means a method with @enter(); the "
                         "snapshot has the imports and the methods with @enter(snap=True)");
@@ -117,12 +117,12 @@ void start_report(const struct deployment *d)
 {
     struct arena a = {};
     const struct record *f = started_ask(d, &a);
-    if (f != NULL && !record_is(f, "start_notice", "")) {
+    if (f != nullptr && !record_is(f, "start_notice", "")) {
         start_wait_tell(d->spec.name, "%s", record_value(f, "start_notice"));
     }
-    if (f != NULL && d->spec.snapshot != NULL && strcmp(d->spec.snapshot, "memory") == 0) {
+    if (f != nullptr && d->spec.snapshot != nullptr && strcmp(d->spec.snapshot, "memory") == 0) {
         snapshot_await(d, f, &a);
-    } else if (f != NULL) {
+    } else if (f != nullptr) {
         snapshot_suggest(d, f);
     }
     arena_close(&a);

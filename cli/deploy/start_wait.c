@@ -72,7 +72,7 @@ static bool on_log_data(void *data, const struct message *m)
         return false;
     }
     struct log_data d = m->log_data;
-    const bool is_new = log_cursor_take(&tail->cursor, &d) != NULL && d.data.size > 0;
+    const bool is_new = log_cursor_take(&tail->cursor, &d) != nullptr && d.data.size > 0;
     return (!is_new || status_is_ok(buffer_append(&tail->text, d.data.data, d.data.size))) &&
            !d.end && tail->text.size <= LOG_BYTES_MAX;
 }
@@ -92,7 +92,7 @@ void start_wait_log_print(struct client *client, const char *function, const cha
     }
     for (size_t at = 0, size; at < tail.text.size; at += size + 1) {
         const uint8_t *line = tail.text.data + at, *end = memchr(line, '\n', tail.text.size - at);
-        size = end == NULL ? tail.text.size - at : (size_t)(end - line);
+        size = end == nullptr ? tail.text.size - at : (size_t)(end - line);
         (void)fputs("  ", stderr);
         output_safe(stderr, bytes_of(line, size));
         (void)fputc('\n', stderr);
@@ -121,7 +121,7 @@ static bool has_failed(const struct waited *w)
 static int did_not_start(const struct waited *w, const struct record *f)
 {
     const char *serves = record_value(f, "serving_revision");
-    unsigned long count = strtoul(record_value(f, "serving"), NULL, 10);
+    unsigned long count = strtoul(record_value(f, "serving"), nullptr, 10);
     char then[128] = "no revision is serving";
     if (strcmp(record_value(f, "revision"), w->revision) != 0) {
         (void)snprintf(then, sizeof then, "back to revision %.*s", REVISION_SHOWN,
@@ -195,7 +195,7 @@ static void fetch_note(struct waited *w, const struct record *f)
 
 static bool has_requested_trial(const struct waited *w)
 {
-    return w->deploy != NULL && (w->deploy->trial || w->trial_requests > 0);
+    return w->deploy != nullptr && (w->deploy->trial || w->trial_requests > 0);
 }
 
 /* Whether this command has evicted an instance, and no instance has been ready since. */
@@ -214,7 +214,7 @@ static bool eviction_is_unknown(const struct waited *w, const struct record *f)
  * A request for a trial also tells it of an eviction. */
 static bool trial_is_unknown(const struct waited *w, const struct record *f)
 {
-    if (w->deploy == NULL || w->trial_requests == TRIAL_REQUESTS_MAX) {
+    if (w->deploy == nullptr || w->trial_requests == TRIAL_REQUESTS_MAX) {
         return false;
     }
     if (!record_is(f, "start", "idle") && !record_is(f, "start", "starting")) {
@@ -314,7 +314,7 @@ static bool is_over(struct waited *w, const struct record *f, int *code)
 static bool restart_is_over(struct waited *w, const struct record *f, int *code)
 {
     const bool failed = record_is(f, "restart", "failed") || record_is(f, "start", "failed");
-    const unsigned long count = strtoul(record_value(f, "serving"), NULL, 10);
+    const unsigned long count = strtoul(record_value(f, "serving"), nullptr, 10);
     const char *why = record_value(f, "restart_why");
     *code = failed ? CLI_FAILED : CLI_DONE;
     if (failed) {

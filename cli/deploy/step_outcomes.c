@@ -19,10 +19,10 @@ void step_outcomes_add(struct deployment *d, struct step_outcome outcome)
 bool step_outcomes_ran(const struct deployment *d, const struct digest *key)
 {
     const struct step_outcome *o = d->steps;
-    while (o != NULL && (o->cached || digest_compare(&o->key, key) != 0)) {
+    while (o != nullptr && (o->cached || digest_compare(&o->key, key) != 0)) {
         o = o->next;
     }
-    return o != NULL && d->cli->options.plan == 0;
+    return o != nullptr && d->cli->options.plan == 0;
 }
 
 bool step_outcomes_are_pending(const struct deployment *d)
@@ -34,7 +34,7 @@ bool step_outcomes_are_pending(const struct deployment *d)
 
 void step_outcomes_print(const struct deployment *d)
 {
-    for (const struct step_outcome *o = d->steps; o != NULL; o = o->next) {
+    for (const struct step_outcome *o = d->steps; o != nullptr; o = o->next) {
         if (strcmp(o->function, d->spec.name) == 0) {
             output_text(stdout, o->where);
             (void)fputs(": ", stdout);
@@ -46,10 +46,10 @@ void step_outcomes_print(const struct deployment *d)
 
 json_t *step_outcomes_json(const struct deployment *d)
 {
-    json_t *all = NULL;
-    for (const struct step_outcome *o = d->steps; o != NULL; o = o->next) {
+    json_t *all = nullptr;
+    for (const struct step_outcome *o = d->steps; o != nullptr; o = o->next) {
         if (strcmp(o->function, d->spec.name) == 0) {
-            all = all != NULL ? all : json_array();
+            all = all != nullptr ? all : json_array();
             (void)json_array_append_new(all, json_pack("{s:s, s:s, s:b}", "source", o->where,
                                                        "step", o->text, "cached", o->cached));
         }

@@ -45,7 +45,7 @@ static bool is_linked(const struct function_spec *spec, const char *path)
     char key[PATH_BYTES + 16];
     (void)snprintf(key, sizeof key, "\"%s\":\"/mnt/", path);
     for (size_t i = 0; i < spec->env_count; i++) {
-        if (strstr(spec->env[i].value, key) != NULL) {
+        if (strstr(spec->env[i].value, key) != nullptr) {
             return true;
         }
     }
@@ -87,7 +87,7 @@ static void name_derive(const char *function, const char *path, struct name *out
 {
     const char *slash = strrchr(function, '/');
     char whole[NAME_BYTES_MAX + PATH_BYTES];
-    (void)snprintf(whole, sizeof whole, "%s%s", slash != NULL ? slash + 1 : function, path);
+    (void)snprintf(whole, sizeof whole, "%s%s", slash != nullptr ? slash + 1 : function, path);
     for (char *at = whole; *at != '\0'; at++) {
         *at = isalnum((unsigned char)*at) != 0 ? (char)tolower((unsigned char)*at) : '-';
     }
@@ -103,7 +103,7 @@ static void name_derive(const char *function, const char *path, struct name *out
 static void entries_print(FILE *to, const struct function_spec *spec, const struct unmounted *u,
                           bool of_python)
 {
-    const bool is_phi = spec->data_class != NULL && strcmp(spec->data_class, "phi") == 0;
+    const bool is_phi = spec->data_class != nullptr && strcmp(spec->data_class, "phi") == 0;
     for (size_t i = 0; i < u->count; i++) {
         struct name name;
         name_derive(spec->name, u->paths[i], &name);

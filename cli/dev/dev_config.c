@@ -36,13 +36,13 @@ static struct status issue(const struct dev *d, const char *ca, const char *ca_k
                            const char *name, const char *folder_name, struct errmsg *msg)
 {
     struct identity id = {.role = role};
-    char *csr = NULL, *key = NULL, *cert = NULL, folder[CONFIG_PATH_BYTES_MAX + 1];
+    char *csr = nullptr, *key = nullptr, *cert = nullptr, folder[CONFIG_PATH_BYTES_MAX + 1];
     dev_path(d, folder_name, "", folder);
     TRY(dev_make_folder(folder, msg));
     TRY(name_parse("cluster", DEV_NAME, strlen(DEV_NAME), &id.cluster, msg));
     TRY(name_parse("name", name, strlen(name), &id.name, msg));
     TRY(pki_request_create(&csr, &key, msg));
-    struct status s = pki_sign(ca, ca_key, csr, &id, (int64_t)time(NULL),
+    struct status s = pki_sign(ca, ca_key, csr, &id, (int64_t)time(nullptr),
                                (int64_t)CERTIFICATE_DAYS * 24 * 3600, &cert, msg);
     if (status_is_ok(s)) {
         s = write_in(d, folder_name, "key.pem", true, key, msg);
@@ -284,7 +284,7 @@ static struct status prepare_daemons(struct dev *d, const char *ca, const char *
 struct status dev_prepare(struct dev *d, struct errmsg *msg)
 {
     struct name cluster;
-    char *ca = NULL, *ca_key = NULL, folder[CONFIG_PATH_BYTES_MAX + 1];
+    char *ca = nullptr, *ca_key = nullptr, folder[CONFIG_PATH_BYTES_MAX + 1];
     TRY(dev_make(d, msg));
     TRY(dev_check_space(d, msg));
     /* First, and again with the names: should this program be killed, all that it made is known. */
@@ -296,7 +296,8 @@ struct status dev_prepare(struct dev *d, struct errmsg *msg)
     dev_path(d, "ca", "", folder);
     TRY(dev_make_folder(folder, msg));
     TRY(name_parse("cluster", DEV_NAME, strlen(DEV_NAME), &cluster, msg));
-    TRY(pki_ca_create(&cluster, (int64_t)time(NULL), INT64_C(3650) * 24 * 3600, &ca, &ca_key, msg));
+    TRY(pki_ca_create(&cluster, (int64_t)time(nullptr), INT64_C(3650) * 24 * 3600, &ca, &ca_key,
+                      msg));
     struct status s = write_in(d, "ca", "ca.key", true, ca_key, msg);
     if (status_is_ok(s)) {
         s = write_in(d, "ca", "ca.crt", false, ca, msg);

@@ -18,7 +18,7 @@ const struct context *dev_context_find(const struct dev *d, const struct context
             return k;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool dev_context_read(const struct context *k, struct dev *d)
@@ -30,15 +30,15 @@ bool dev_context_read(const struct context *k, struct dev *d)
         return false;
     }
     memcpy(d->data, k->ca, size - behind);
-    return status_is_ok(dev_state_read(d, NULL));
+    return status_is_ok(dev_state_read(d, nullptr));
 }
 
 /* Does a context of that name lead to a cluster that may be there? A development cluster that has
  * ended is none. */
 static bool context_taken(const struct context_config *c, const char *name)
 {
-    const struct context *k = NULL;
-    if (!status_is_ok(context_find(c, name, &k, NULL)) || access(k->ca, F_OK) != 0) {
+    const struct context *k = nullptr;
+    if (!status_is_ok(context_find(c, name, &k, nullptr)) || access(k->ca, F_OK) != 0) {
         return false;
     }
     struct dev other = {.count = 0};
@@ -57,18 +57,18 @@ static bool context_taken(const struct context_config *c, const char *name)
 static void context_name(struct dev *d, const struct context_config *c)
 {
     const struct context *own = dev_context_find(d, c);
-    if (own != NULL || !context_taken(c, DEV_NAME)) {
-        (void)snprintf(d->context, sizeof d->context, "%s", own != NULL ? own->name : DEV_NAME);
+    if (own != nullptr || !context_taken(c, DEV_NAME)) {
+        (void)snprintf(d->context, sizeof d->context, "%s", own != nullptr ? own->name : DEV_NAME);
         return;
     }
     char folder[32];
     const char *slash = strrchr(d->data, '/');
     size_t size = 0;
-    for (const char *at = slash == NULL ? d->data : slash + 1;
+    for (const char *at = slash == nullptr ? d->data : slash + 1;
          *at != '\0' && size + 1 < sizeof folder; at++) {
         char lower = *at >= 'A' && *at <= 'Z' ? (char)(*at - 'A' + 'a') : *at;
         bool fits = (lower >= 'a' && lower <= 'z') || (lower >= '0' && lower <= '9') ||
-                    (size > 0 && strchr("._-", lower) != NULL);
+                    (size > 0 && strchr("._-", lower) != nullptr);
         if (fits) {
             folder[size++] = lower;
         }
@@ -111,21 +111,21 @@ struct status dev_context_give_back(const struct dev *d, struct context_config *
                                     struct errmsg *msg)
 {
     char path[CONFIG_PATH_BYTES_MAX + 1];
-    struct context_config *former = NULL;
-    const struct context *k = NULL;
+    struct context_config *former = nullptr;
+    const struct context *k = nullptr;
     struct status s = status_ok();
     dev_path(d, "user", "contexts.yaml", path);
-    if (!status_is_ok(context_config_load(path, &former, NULL))) {
+    if (!status_is_ok(context_config_load(path, &former, nullptr))) {
         return status_ok();
     }
-    const struct context *now = NULL;
-    if (status_is_ok(context_find(former, DEV_NAME, &k, NULL)) &&
+    const struct context *now = nullptr;
+    if (status_is_ok(context_find(former, DEV_NAME, &k, nullptr)) &&
         dev_context_find(d, former) != k && access(k->ca, F_OK) == 0 &&
-        !status_is_ok(context_find(c, DEV_NAME, &now, NULL))) {
+        !status_is_ok(context_find(c, DEV_NAME, &now, nullptr))) {
         s = context_put(c, k, false, msg);
     }
-    if (status_is_ok(s) && current && former->current != NULL &&
-        status_is_ok(context_find(c, former->current, &k, NULL))) {
+    if (status_is_ok(s) && current && former->current != nullptr &&
+        status_is_ok(context_find(c, former->current, &k, nullptr))) {
         s = context_put(c, k, true, msg);
     }
     context_config_close(former);

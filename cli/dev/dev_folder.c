@@ -31,15 +31,15 @@ struct status dev_find(struct dev *d, const char *given, struct errmsg *msg)
     const char *state = getenv("XDG_STATE_HOME"), *home = getenv("HOME");
     char path[sizeof d->data];
     int used;
-    if (given != NULL && given[0] == '/') {
+    if (given != nullptr && given[0] == '/') {
         used = snprintf(path, sizeof path, "%s", given);
-    } else if (given != NULL) {
-        char *here = getcwd(NULL, 0);
-        used = snprintf(path, sizeof path, "%s/%s", here == NULL ? "" : here, given);
+    } else if (given != nullptr) {
+        char *here = getcwd(nullptr, 0);
+        used = snprintf(path, sizeof path, "%s/%s", here == nullptr ? "" : here, given);
         free(here);
-    } else if (state != NULL && state[0] == '/') {
+    } else if (state != nullptr && state[0] == '/') {
         used = snprintf(path, sizeof path, "%s/skep/dev", state);
-    } else if (home != NULL && home[0] == '/') {
+    } else if (home != nullptr && home[0] == '/') {
         used = snprintf(path, sizeof path, "%s/.local/state/skep/dev", home);
     } else {
         return status_fail(msg, STATUS_INVALID, "HOME is not set: give --data DIR");
@@ -53,7 +53,7 @@ struct status dev_find(struct dev *d, const char *given, struct errmsg *msg)
 
 struct status dev_find_run(struct dev *d, struct errmsg *msg)
 {
-    TRY(dev_find(d, NULL, msg));
+    TRY(dev_find(d, nullptr, msg));
     char *name = strrchr(d->data, '/');
     size_t left = sizeof d->data - (size_t)(name - d->data);
     if ((size_t)snprintf(name, left, "/run/dev") >= left) {
@@ -85,7 +85,7 @@ struct status dev_make_folder(const char *path, struct errmsg *msg)
 {
     char each[CONFIG_PATH_BYTES_MAX + 1];
     (void)snprintf(each, sizeof each, "%s", path);
-    for (char *at = strchr(each + 1, '/'); at != NULL; at = strchr(at + 1, '/')) {
+    for (char *at = strchr(each + 1, '/'); at != nullptr; at = strchr(at + 1, '/')) {
         *at = '\0';
         (void)mkdir(each, 0700);
         *at = '/';
@@ -99,18 +99,19 @@ struct status dev_make_folder(const char *path, struct errmsg *msg)
 struct status dev_check_empty(const struct dev *d, struct errmsg *msg)
 {
     DIR *dir = opendir(d->data);
-    if (dir == NULL && errno != ENOENT) {
+    if (dir == nullptr && errno != ENOENT) {
         return status_fail(msg, status_from_errno(errno), "%s: %s", d->data, strerror(errno));
     }
     struct status s = status_ok();
-    for (const struct dirent *e = dir == NULL ? NULL : readdir(dir); e != NULL; e = readdir(dir)) {
+    for (const struct dirent *e = dir == nullptr ? nullptr : readdir(dir); e != nullptr;
+         e = readdir(dir)) {
         if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0) {
             s = status_fail(msg, STATUS_EXISTS, "%s is not empty: give --data an empty directory",
                             d->data);
             break;
         }
     }
-    if (dir != NULL) {
+    if (dir != nullptr) {
         (void)closedir(dir);
     }
     return s;
@@ -150,7 +151,7 @@ void dev_tidy(const char *path)
     char folder[CONFIG_PATH_BYTES_MAX + 1];
     (void)snprintf(folder, sizeof folder, "%s", path);
     char *slash = strrchr(folder, '/');
-    size_t size = slash != NULL ? (size_t)(slash - folder) : 0;
+    size_t size = slash != nullptr ? (size_t)(slash - folder) : 0;
     if (size >= sizeof own && strncmp(slash - (sizeof own - 1), own, sizeof own - 1) == 0) {
         *slash = '\0';
         (void)rmdir(folder);
@@ -162,7 +163,7 @@ static struct status remove_folder(const char *path, struct errmsg *msg)
 {
     struct status s = package_remove(path, msg);
     for (int tries = 0; tries < REMOVE_TRIES && !status_is_ok(s); tries++) {
-        (void)poll(NULL, 0, REMOVE_AGAIN_MS);
+        (void)poll(nullptr, 0, REMOVE_AGAIN_MS);
         s = package_remove(path, msg);
     }
     return s;
@@ -205,7 +206,7 @@ struct status dev_remove(const struct dev *d, struct errmsg *msg)
     }
     dev_tidy(d->data);
     (void)snprintf(path, sizeof path, "%s", d->data);
-    for (char *slash = strrchr(path, '/'); d->path_found != 0 && slash != NULL;
+    for (char *slash = strrchr(path, '/'); d->path_found != 0 && slash != nullptr;
          slash = strrchr(path, '/')) {
         *slash = '\0';
         if (strlen(path) <= d->path_found || (rmdir(path) != 0 && errno != ENOENT)) {
@@ -225,11 +226,11 @@ struct status dev_state_write(struct dev *d, struct errmsg *msg)
     dev_path(d, d->ours ? "dev.state.new" : "dev.state", "", path);
     /* lint: allow private-replace: the first write creates the file under its final name. */
     AUTO_FILE FILE *f = fopen(path, d->ours ? "we" : "wxe");
-    if (f == NULL && errno == EEXIST) {
+    if (f == nullptr && errno == EEXIST) {
         return status_fail(msg, STATUS_EXISTS, "another skep dev is starting a cluster at %s",
                            d->data);
     }
-    if (f == NULL) {
+    if (f == nullptr) {
         return status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
     }
     d->ours = true;
@@ -248,14 +249,14 @@ static struct status daemons_read(struct dev *d, struct errmsg *msg)
     char path[CONFIG_PATH_BYTES_MAX + 1];
     dev_path(d, "dev.state", "", path);
     AUTO_FILE FILE *f = fopen(path, "re");
-    if (f == NULL && errno == EACCES) {
+    if (f == nullptr && errno == EACCES) {
         return status_fail(
             msg, STATUS_DENIED,
             "the development cluster at %s belongs to another user; if that is root: "
             "sudo skep dev stop --data %s",
             d->data, d->data);
     }
-    if (f == NULL) {
+    if (f == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND,
                            "no development cluster is at %s; start one with skep dev --detach",
                            d->data);
@@ -301,7 +302,7 @@ struct status dev_state_read(struct dev *d, struct errmsg *msg)
     /* Root's state has the agents in the same order. Without it, none of them runs. */
     struct dev root = {.count = 0};
     memcpy(root.data, d->root, sizeof d->root);
-    (void)!status_is_ok(daemons_read(&root, NULL));
+    (void)!status_is_ok(daemons_read(&root, nullptr));
     const struct daemon *next = root.daemons;
     for (struct daemon *k = d->daemons; k < d->daemons + d->count; k++) {
         k->as_root = strcmp(k->kind, "agent") == 0;

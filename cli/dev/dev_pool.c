@@ -48,7 +48,7 @@ static struct status contexts_write(const struct dev *d, const struct daemon *k,
     TRY(dev_make_folder(path, msg));
     dev_path(d, k->name, "contexts.yaml", path);
     struct context_config *c = context_config_new();
-    struct status s = c == NULL ? status_of(STATUS_NOMEM) : context_put(c, context, true, msg);
+    struct status s = c == nullptr ? status_of(STATUS_NOMEM) : context_put(c, context, true, msg);
     s = status_is_ok(s) ? context_config_save(c, path, msg) : s;
     context_config_close(c);
     return s;
@@ -56,7 +56,7 @@ static struct status contexts_write(const struct dev *d, const struct daemon *k,
 
 struct status dev_pool_start(struct dev *d, const struct context *context, struct errmsg *msg)
 {
-    struct client *c = NULL;
+    struct client *c = nullptr;
     TRY(client_open(&c, context, msg));
     struct status s = pool_create(d, c, msg);
     client_close(c);

@@ -24,7 +24,7 @@ enum {
 void dev_process_pause(void)
 {
     const struct timespec t = {.tv_nsec = POLL_MS * 1000000L};
-    (void)nanosleep(&t, NULL);
+    (void)nanosleep(&t, nullptr);
 }
 
 /* ---- Starting and watching ---- */
@@ -54,7 +54,7 @@ struct status dev_process_start(const struct dev *d, struct daemon *k, struct er
     char program[CONFIG_PATH_BYTES_MAX + 1], config[CONFIG_PATH_BYTES_MAX + 1];
     (void)snprintf(program, sizeof program, "%s/skep-%s", d->bin, k->kind);
     dev_path(d, k->name, "config.yaml", config);
-    return daemon_spawn(d, k, (const char *[]){program, "--config", config, NULL}, environ, msg);
+    return daemon_spawn(d, k, (const char *[]){program, "--config", config, nullptr}, environ, msg);
 }
 
 struct status dev_process_start_supervisor(const struct dev *d, struct daemon *k, bool restart_all,
@@ -63,7 +63,7 @@ struct status dev_process_start_supervisor(const struct dev *d, struct daemon *k
     char skep[CONFIG_PATH_BYTES_MAX + 1];
     (void)snprintf(skep, sizeof skep, "%s/skep", d->bin);
     const char *argv[] = {
-        skep, "dev", "supervise", "--data", d->data, restart_all ? "--restart" : NULL, NULL};
+        skep, "dev", "supervise", "--data", d->data, restart_all ? "--restart" : nullptr, nullptr};
     return daemon_spawn(d, k, argv, environ, msg);
 }
 
@@ -71,7 +71,7 @@ struct status dev_process_start_supervisor(const struct dev *d, struct daemon *k
 static char **environment_with(char *variable)
 {
     size_t count = 0, used = 0;
-    while (environ[count] != NULL) {
+    while (environ[count] != nullptr) {
         count++;
     }
     char **env = mem_must(mem_zalloc(count + 2, sizeof *env));
@@ -93,9 +93,9 @@ struct status dev_process_start_pool(const struct dev *d, struct daemon *k, stru
     (void)snprintf(contexts, sizeof contexts, "SKEP_CONTEXTS=%s/%s/contexts.yaml", d->data,
                    k->name);
     walls_format(d->walls_not_needed, walls);
-    const char *argv[] = {skep, "pool",   "run",   d->pool, "--allow-faults",     "all",
-                          "--", provider, "--dir", d->data, "--walls-not-needed", walls,
-                          NULL};
+    const char *argv[] = {skep,   "pool",   "run",   d->pool, "--allow-faults",     "all",
+                          "--",   provider, "--dir", d->data, "--walls-not-needed", walls,
+                          nullptr};
     char **env = environment_with(contexts);
     struct status s = daemon_spawn(d, k, argv, env, msg);
     mem_free(env);
@@ -109,7 +109,7 @@ static void last_line(const struct dev *d, const char *name, char *out, size_t o
     dev_path(d, name, "log", path);
     AUTO_FILE FILE *f = fopen(path, "re");
     out[0] = '\0';
-    while (f != NULL && fgets(line, sizeof line, f) != NULL) {
+    while (f != nullptr && fgets(line, sizeof line, f) != nullptr) {
         (void)snprintf(out, out_size, "%s", line);
     }
     out[strcspn(out, "\n")] = '\0';
@@ -121,7 +121,7 @@ void dev_process_show_log(const struct dev *d, const char *name, bool last)
     size_t count = 0;
     dev_path(d, name, "log", path);
     AUTO_FILE FILE *f = fopen(path, "re");
-    while (f != NULL && fgets(lines[count % LOG_LINES_SHOWN], LOG_LINE_BYTES, f) != NULL) {
+    while (f != nullptr && fgets(lines[count % LOG_LINES_SHOWN], LOG_LINE_BYTES, f) != nullptr) {
         count++;
     }
     size_t end = last || count == 0 ? count : count - 1;
@@ -133,7 +133,7 @@ void dev_process_show_log(const struct dev *d, const char *name, bool last)
 struct status dev_process_check_all(const struct dev *d, struct errmsg *msg)
 {
     for (size_t i = 0; i < d->count; i++) {
-        (void)waitpid(d->daemons[i].pid, NULL, WNOHANG);
+        (void)waitpid(d->daemons[i].pid, nullptr, WNOHANG);
         if (!dev_alive(&d->daemons[i])) {
             char line[320];
             last_line(d, d->daemons[i].name, line, sizeof line);
@@ -155,13 +155,13 @@ void dev_process_end(const struct daemon *k, int signal_first)
     (void)kill(k->pid, signal_first);
     uint64_t until = clock_now_ms(clock_real()) + STOP_MS;
     while (dev_alive(k) && clock_now_ms(clock_real()) < until) {
-        (void)waitpid(k->pid, NULL, WNOHANG);
+        (void)waitpid(k->pid, nullptr, WNOHANG);
         dev_process_pause();
     }
     if (dev_alive(k)) {
         (void)kill(k->pid, SIGKILL);
         while (dev_alive(k)) {
-            (void)waitpid(k->pid, NULL, WNOHANG);
+            (void)waitpid(k->pid, nullptr, WNOHANG);
             dev_process_pause();
         }
     }
@@ -190,7 +190,7 @@ static bool stop_machines(const struct dev *d, const struct daemon *k)
     char program[CONFIG_PATH_BYTES_MAX + 1], folder[CONFIG_PATH_BYTES_MAX + 1];
     (void)snprintf(program, sizeof program, "%s/" DEV_PROVIDER, d->bin);
     dev_path(d, k->name, "", folder);
-    const char *argv[] = {program, "--dir", d->data, "--remove-all", NULL};
+    const char *argv[] = {program, "--dir", d->data, "--remove-all", nullptr};
     return access(folder, F_OK) != 0 || run_cleanup(d, k, argv, "machines");
 }
 
@@ -204,7 +204,7 @@ static bool stop_instances(const struct dev *d, const struct daemon *k)
     if (access(folder, F_OK) != 0) {
         return true; /* A start that was interrupted came not so far. */
     }
-    const char *argv[] = {program, "stop-instances", "--data", folder, NULL};
+    const char *argv[] = {program, "stop-instances", "--data", folder, nullptr};
     return run_cleanup(d, k, argv, "instances");
 }
 

@@ -57,14 +57,14 @@ static struct status stage_matches(const struct dev *d, const char *pattern, con
     TRY(dev_make_folder(folder, msg));
     size_t used = 0;
     for (const char *at = d->bin; *at != '\0'; at++) {
-        if (strchr("\\*?[]{},", *at) != NULL) {
+        if (strchr("\\*?[]{},", *at) != nullptr) {
             path[used++] = '\\';
         }
         path[used++] = *at;
     }
     (void)snprintf(path + used, sizeof path - used, "/%s", pattern);
     glob_t found = {};
-    struct status s = glob(path, GLOB_BRACE, NULL, &found) == 0
+    struct status s = glob(path, GLOB_BRACE, nullptr, &found) == 0
                           ? status_ok()
                           : status_fail(msg, STATUS_FAILED, "%s: not found", path);
     for (size_t i = 0; i < found.gl_pathc && status_is_ok(s); i++) {
@@ -113,7 +113,7 @@ static struct status pack(const struct dev *d, int archive, struct errmsg *msg)
     char stage[CONFIG_PATH_BYTES_MAX + 1];
     dev_path(d, DEV_STAGE, "", stage);
     TRY(stage_all(d, msg));
-    const char *argv[] = {"tar", "-chf", "-", "--mode=u=rwX,go=rX", "-C", stage, ".", NULL};
+    const char *argv[] = {"tar", "-chf", "-", "--mode=u=rwX,go=rX", "-C", stage, ".", nullptr};
     TRY(run(argv, -1, archive, msg));
     return lseek(archive, 0, SEEK_SET) == 0 ? package_remove(stage, msg)
                                             : file_error(msg, "rewind", "the agents' archive");
@@ -124,7 +124,7 @@ static struct status pack(const struct dev *d, int archive, struct errmsg *msg)
 struct status dev_sudo_plan(struct dev *d, struct errmsg *msg)
 {
     uint64_t id = 0;
-    if (d->pool != NULL) {
+    if (d->pool != nullptr) {
         return status_fail(msg, STATUS_INVALID,
                            "--sudo cannot start the agents of --pool; omit one of the two options, "
                            "or run the whole cluster as root");
@@ -162,8 +162,8 @@ struct status dev_sudo_start(struct dev *d, bool restart_all, struct errmsg *msg
                           agents,
                           "--walls-not-needed",
                           walls,
-                          restart_all ? "--restart" : NULL,
-                          NULL};
+                          restart_all ? "--restart" : nullptr,
+                          nullptr};
     if (!status_is_ok(run(argv, archive, -1, msg))) {
         return status_prefix(msg, status_of(STATUS_FAILED), "cannot start the agents as root");
     }
@@ -176,7 +176,7 @@ struct status dev_sudo_stop(const struct dev *d, struct errmsg *msg)
     if (d->root[0] == '\0' || (access(d->root, F_OK) != 0 && errno == ENOENT)) {
         return status_ok();
     }
-    const char *argv[] = {AS_ROOT(stop_script), d->root, NULL};
+    const char *argv[] = {AS_ROOT(stop_script), d->root, nullptr};
     struct errmsg why = {.text = ""};
     return status_is_ok(run(argv, -1, -1, &why))
                ? status_ok()

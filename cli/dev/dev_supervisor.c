@@ -30,7 +30,7 @@ static struct daemon recorded(const struct dev *d)
     int pid = 0;
     dev_path(d, DEV_SUPERVISOR, "pid", path);
     AUTO_FILE FILE *f = fopen(path, "re");
-    if (f != NULL && fscanf(f, "%d %" SCNu64, &pid, &k.started) == 2) {
+    if (f != nullptr && fscanf(f, "%d %" SCNu64, &pid, &k.started) == 2) {
         k.pid = pid;
     }
     return k;
@@ -117,7 +117,7 @@ static void restart(struct dev *d, struct daemon *k)
 static void look(struct dev *d, bool all, struct watched *watched)
 {
     uint64_t now_ms = clock_now_ms(clock_real());
-    while (waitpid(-1, NULL, WNOHANG) > 0) {
+    while (waitpid(-1, nullptr, WNOHANG) > 0) {
     }
     for (size_t i = 0; i < d->count; i++) {
         if (!needs_restart(d, &d->daemons[i], all, &watched[i])) {
@@ -140,9 +140,9 @@ static void supervise(struct dev *d, bool all)
     (void)sigemptyset(&signals);
     (void)sigaddset(&signals, SIGINT);
     (void)sigaddset(&signals, SIGTERM);
-    (void)sigprocmask(SIG_BLOCK, &signals, NULL);
-    while (sigtimedwait(&signals, NULL, &pause) < 0 && dev_supervisor_is_recorded(d) &&
-           status_is_ok(dev_state_read(d, NULL))) {
+    (void)sigprocmask(SIG_BLOCK, &signals, nullptr);
+    while (sigtimedwait(&signals, nullptr, &pause) < 0 && dev_supervisor_is_recorded(d) &&
+           status_is_ok(dev_state_read(d, nullptr))) {
         look(d, all, watched);
     }
 }
@@ -158,7 +158,7 @@ static struct status take_over(struct dev *d, struct errmsg *msg)
     (void)mkdir(path, 0700);
     dev_path(d, DEV_SUPERVISOR, "pid", path);
     AUTO_FILE FILE *f = fopen(path, "we");
-    if (f == NULL || fprintf(f, "%d %" PRIu64 "\n", (int)k->pid, k->started) < 0 ||
+    if (f == nullptr || fprintf(f, "%d %" PRIu64 "\n", (int)k->pid, k->started) < 0 ||
         fflush(f) != 0) {
         return status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
     }

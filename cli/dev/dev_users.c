@@ -13,9 +13,9 @@ enum { ASK_MS = 5000 };
 static bool dev_of(const char *ca_folder, struct dev *d)
 {
     struct errmsg msg = {.text = ""};
-    char *path = realpath(ca_folder, NULL);
-    char *slash = path == NULL ? NULL : strrchr(path, '/');
-    bool found = slash != NULL && strcmp(slash, "/ca") == 0;
+    char *path = realpath(ca_folder, nullptr);
+    char *slash = path == nullptr ? nullptr : strrchr(path, '/');
+    bool found = slash != nullptr && strcmp(slash, "/ca") == 0;
     if (found) {
         *slash = '\0';
         found = status_is_ok(dev_find(d, path, &msg)) && status_is_ok(dev_state_read(d, &msg));
@@ -75,7 +75,7 @@ void dev_users_admit(const char *ca_folder, const struct identity *who)
         return;
     }
     struct errmsg msg = {.text = ""};
-    struct client *c = NULL;
+    struct client *c = nullptr;
     struct status s = dev_root_connect(&d, &c, &msg);
     if (status_is_ok(s)) {
         s = root_grant(c, who->name.text, &msg);

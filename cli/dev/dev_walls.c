@@ -52,11 +52,11 @@ struct status dev_walls_find(const char *agent, struct dev_walls *out, struct er
     AUTO_CLOSE int to = ends[1];
     const struct child_options options = {
         .fds = {CHILD_FD_INHERIT, to}, .count = 2, .keep_mask = true, .reset = CHILD_RESET_NONE};
-    TRY(child_spawn(agent, (const char *const[]){agent, "walls", NULL}, &options, &pid, msg));
+    TRY(child_spawn(agent, (const char *const[]){agent, "walls", nullptr}, &options, &pid, msg));
     cleanup_close(&to);
     to = -1;
     const ssize_t size = file_read(from, table, sizeof table - 1);
-    (void)waitpid(pid, NULL, 0);
+    (void)waitpid(pid, nullptr, 0);
     if (size <= 0) {
         return status_fail(msg, STATUS_IO, "%s walls: no output", agent);
     }
@@ -77,7 +77,7 @@ static bool has_groups(const char *groups)
                    "%s/user.slice/user-%u.slice/user@%u.service/cgroup.controllers", groups, user,
                    user);
     return file_read_text(AT_FDCWD, path, 0, controllers, sizeof controllers) &&
-           strstr(controllers, "memory") != NULL;
+           strstr(controllers, "memory") != nullptr;
 }
 
 void dev_walls_weaker(wall_set missing, const char *groups, char out[DEV_WALLS_TEXT_BYTES])
@@ -104,7 +104,7 @@ void dev_walls_weaker(wall_set missing, const char *groups, char out[DEV_WALLS_T
                                      rows[i].text);
         }
     }
-    if (used > 0 && groups == NULL) {
+    if (used > 0 && groups == nullptr) {
         used += (size_t)snprintf(out + used, DEV_WALLS_TEXT_BYTES - used,
                                  "; full limits need writable cgroups, which a container has when "
                                  "it is started with --privileged");
@@ -131,7 +131,7 @@ static bool setting_is(const char *settings, const char *name, int value)
     int found = 0;
     (void)snprintf(path, sizeof path, "%s/%s", settings, name);
     AUTO_FILE FILE *f = fopen(path, "re");
-    return f != NULL && fscanf(f, "%d", &found) == 1 && found == value;
+    return f != nullptr && fscanf(f, "%d", &found) == 1 && found == value;
 }
 
 void dev_walls_forbidden(const struct dev_walls *w, const char *settings, bool root,

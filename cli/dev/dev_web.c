@@ -16,10 +16,10 @@ constexpr uint64_t TOKEN_FOR_MS = UINT64_C(30) * 24 * 3600 * 1000;
 
 static int port_read(const struct dev *d, const struct daemon *k, const char *file)
 {
-    char path[CONFIG_PATH_BYTES_MAX + 1], *text = NULL;
+    char path[CONFIG_PATH_BYTES_MAX + 1], *text = nullptr;
     dev_path(d, k->name, file, path);
     const int port =
-        status_is_ok(pki_read(path, false, &text, NULL)) ? (int)strtol(text, NULL, 10) : 0;
+        status_is_ok(pki_read(path, false, &text, nullptr)) ? (int)strtol(text, nullptr, 10) : 0;
     mem_free(text);
     return port;
 }
@@ -33,7 +33,7 @@ bool dev_web_listens(const struct dev *d, struct daemon *k)
 
 static bool paths_find(char path[CONFIG_PATH_BYTES_MAX + 1], char former[CONFIG_PATH_BYTES_MAX + 8])
 {
-    if (!status_is_ok(web_file_path(path, NULL))) {
+    if (!status_is_ok(web_file_path(path, nullptr))) {
         return false;
     }
     (void)snprintf(former, CONFIG_PATH_BYTES_MAX + 8, "%s.former", path);
@@ -59,7 +59,7 @@ bool dev_web_file_read(const struct context *k, struct web_file *out)
 {
     char path[CONFIG_PATH_BYTES_MAX + 1];
     return dev_web_token_file(k, path) && dev_file_find(k->ca, "user/" WEB_FILE, path) &&
-           status_is_ok(web_file_read(path, out, NULL));
+           status_is_ok(web_file_read(path, out, nullptr));
 }
 
 /* Also of one whose folder was removed by hand. Other clusters' users have such folders too. */
@@ -75,7 +75,7 @@ static void former_keep(void)
 {
     char path[CONFIG_PATH_BYTES_MAX + 1], former[CONFIG_PATH_BYTES_MAX + 8];
     struct web_file f = {.ca = ""};
-    bool of_dev = status_is_ok(web_file_load(&f, NULL)) && is_of_dev(f.ca);
+    bool of_dev = status_is_ok(web_file_load(&f, nullptr)) && is_of_dev(f.ca);
     if (!of_dev && paths_find(path, former)) {
         (void)rename(path, former);
     }
@@ -111,7 +111,7 @@ struct status dev_web_open(const struct dev *d, const struct daemon *k,
     struct web_file f = {.url = ""};
     (void)snprintf(f.url, sizeof f.url, URL_FORMAT, k->port);
     dev_path(d, "user", "ca.crt", f.ca);
-    struct client *c = NULL;
+    struct client *c = nullptr;
     TRY(client_open(&c, context, msg));
     struct status s = api_token_create(c, &wish, f.token, msg);
     client_close(c);
@@ -163,8 +163,8 @@ static bool other_restore(const struct dev *d, const struct context_config *c)
         struct web_file f = {.ca = ""};
         const char *ca = c->contexts[i - 1].ca;
         restored = !is_own(d, ca) && is_of_dev(ca) && dev_file_find(ca, "user/" WEB_FILE, copy) &&
-                   status_is_ok(web_file_read(copy, &f, NULL)) &&
-                   status_is_ok(web_file_save(&f, NULL));
+                   status_is_ok(web_file_read(copy, &f, nullptr)) &&
+                   status_is_ok(web_file_save(&f, nullptr));
         mem_wipe(f.token, sizeof f.token);
     }
     return restored;
@@ -174,7 +174,7 @@ void dev_web_forget(const struct dev *d, const struct context_config *c)
 {
     char path[CONFIG_PATH_BYTES_MAX + 1], former[CONFIG_PATH_BYTES_MAX + 8];
     struct web_file f = {.ca = ""};
-    struct status s = web_file_load(&f, NULL);
+    struct status s = web_file_load(&f, nullptr);
     mem_wipe(f.token, sizeof f.token);
     if (!paths_find(path, former)) {
         return;
@@ -185,7 +185,7 @@ void dev_web_forget(const struct dev *d, const struct context_config *c)
                rename(former, path) != 0) {
         (void)unlink(path);
     }
-    if (status_is_ok(web_file_load(&f, NULL)) && f.personal) {
+    if (status_is_ok(web_file_load(&f, nullptr)) && f.personal) {
         (void)fprintf(stderr, "skep: without a context, commands use your login at %s again\n",
                       f.url);
     }

@@ -15,12 +15,12 @@ enum { ASKS_MAX = 50, ASK_EVERY_MS = 100 };
 static bool token_file_find(const struct cli *cli, char out[CONFIG_PATH_BYTES_MAX + 1])
 {
     const char *passed = getenv(FUNCTION_URL_TOKEN_FILE_VARIABLE);
-    if (cli->contexts == NULL && passed != NULL) {
+    if (cli->contexts == nullptr && passed != nullptr) {
         return snprintf(out, CONFIG_PATH_BYTES_MAX + 1, "%s", passed) <= CONFIG_PATH_BYTES_MAX;
     }
-    const struct context *k = NULL;
-    return cli->contexts != NULL &&
-           status_is_ok(context_find(cli->contexts, cli->options.context, &k, NULL)) &&
+    const struct context *k = nullptr;
+    return cli->contexts != nullptr &&
+           status_is_ok(context_find(cli->contexts, cli->options.context, &k, nullptr)) &&
            dev_web_token_file(k, out);
 }
 
@@ -73,7 +73,7 @@ void function_url_open(struct cli *cli, const char *url, bool is_public,
     struct browser_key key = {.key = ""};
     const bool keyed = !is_public && strncmp(url, plain, strlen(plain)) == 0 &&
                        web_host_of(url + strlen(plain), host) && token_file_find(cli, path) &&
-                       status_is_ok(browser_key_read(path, host, &key, NULL));
+                       status_is_ok(browser_key_read(path, host, &key, nullptr));
     (void)snprintf(out, FUNCTION_URL_BYTES, "%s%s%s", url, keyed ? "?" BROWSER_KEY_NAME "=" : "",
                    key.key);
     mem_wipe(&key, sizeof key);

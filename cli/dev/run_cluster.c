@@ -26,7 +26,7 @@ void run_cluster_pause(uint64_t ms)
 {
     const struct timespec t = {.tv_sec = (time_t)(ms / 1000),
                                .tv_nsec = (long)(ms % 1000) * 1000000L};
-    (void)nanosleep(&t, NULL);
+    (void)nanosleep(&t, nullptr);
 }
 
 void run_cluster_path(const struct run_cluster *r, const char *file,
@@ -43,14 +43,14 @@ int run_cluster_spawn(const struct run_cluster *r, const char *const *args, cons
     char program[CONFIG_PATH_BYTES_MAX + 1];
     const char *argv[RUN_CLUSTER_ARGS_MAX + 2] = {program};
     (void)snprintf(program, sizeof program, "%s/skep", r->dev.bin);
-    for (size_t i = 0; args[i] != NULL && i < RUN_CLUSTER_ARGS_MAX; i++) {
+    for (size_t i = 0; args[i] != nullptr && i < RUN_CLUSTER_ARGS_MAX; i++) {
         argv[i + 1] = args[i];
     }
     struct child_options options = {.count = 3, .keep_mask = true, .reset = CHILD_RESET_NONE};
     for (int fd = 0; fd < 3; fd++) {
         options.fds[fd] = fds[fd] == fd ? CHILD_FD_INHERIT : fds[fd];
     }
-    const struct status s = child_spawn(program, argv, &options, pid, NULL);
+    const struct status s = child_spawn(program, argv, &options, pid, nullptr);
     return status_is_ok(s) ? CLI_DONE : cli_fail(s, strerror(errno));
 }
 
@@ -76,13 +76,13 @@ int run_cluster_command(const struct run_cluster *r, const char *const *args, in
 
 static bool cluster_runs(const struct run_cluster *r)
 {
-    return run_cluster_command(r, (const char *[]){"dev", "status", "--data", r->dev.data, NULL},
+    return run_cluster_command(r, (const char *[]){"dev", "status", "--data", r->dev.data, nullptr},
                                NOWHERE) == CLI_DONE;
 }
 
 static void cluster_stop(const struct run_cluster *r)
 {
-    (void)run_cluster_command(r, (const char *[]){"dev", "stop", "--data", r->dev.data, NULL},
+    (void)run_cluster_command(r, (const char *[]){"dev", "stop", "--data", r->dev.data, nullptr},
                               NOWHERE);
 }
 
@@ -104,11 +104,11 @@ static bool is_idle(const struct run_cluster *r)
     struct stat st;
     run_cluster_path(r, "used", path);
     AUTO_FILE FILE *f = fopen(path, "re");
-    if (f == NULL || fstat(fileno(f), &st) != 0) {
+    if (f == nullptr || fstat(fileno(f), &st) != 0) {
         return true;
     }
     uint64_t idle_ms =
-        fgets(text, sizeof text, f) == NULL ? IDLE_MS_DEFAULT : strtoull(text, NULL, 10);
+        fgets(text, sizeof text, f) == nullptr ? IDLE_MS_DEFAULT : strtoull(text, nullptr, 10);
     int64_t used_ms = st.st_mtim.tv_sec * INT64_C(1000) + st.st_mtim.tv_nsec / 1000000;
     int64_t age_ms = (int64_t)clock_unix_ms(clock_real()) - used_ms;
     return age_ms < 0 || (uint64_t)age_ms >= idle_ms;
@@ -123,14 +123,14 @@ static int lock_file(const struct run_cluster *r, const char *file, int how, str
     run_cluster_path(r, file, path);
     for (;;) {
         int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-        if (fd < 0 && errno == ENOENT && msg != NULL) {
+        if (fd < 0 && errno == ENOENT && msg != nullptr) {
             /* A keeper has removed the folder meanwhile. */
             if (!status_is_ok(dev_make_folder(r->home, msg))) {
                 return -1;
             }
             continue;
         }
-        if (fd < 0 || flock(fd, how | (msg == NULL ? LOCK_NB : 0)) != 0) {
+        if (fd < 0 || flock(fd, how | (msg == nullptr ? LOCK_NB : 0)) != 0) {
             status_ignore(
                 status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno)));
             if (fd >= 0) {
@@ -154,8 +154,8 @@ static bool stop_idle(const struct run_cluster *r)
     if (access(r->home, F_OK) != 0) {
         return true; /* Somebody has removed it. */
     }
-    AUTO_CLOSE int lock = lock_file(r, "lock", LOCK_EX, NULL);
-    AUTO_CLOSE int users = lock < 0 || !is_idle(r) ? -1 : lock_file(r, "users", LOCK_EX, NULL);
+    AUTO_CLOSE int lock = lock_file(r, "lock", LOCK_EX, nullptr);
+    AUTO_CLOSE int users = lock < 0 || !is_idle(r) ? -1 : lock_file(r, "users", LOCK_EX, nullptr);
     if (users < 0) {
         return false;
     }
@@ -173,7 +173,7 @@ static bool stop_idle(const struct run_cluster *r)
  * output sees its end. */
 static struct status keeper_start(const struct run_cluster *r, struct errmsg *msg)
 {
-    AUTO_CLOSE int held = lock_file(r, "keeper", LOCK_EX, NULL);
+    AUTO_CLOSE int held = lock_file(r, "keeper", LOCK_EX, nullptr);
     pid_t pid = held < 0 ? 1 : fork();
     if (pid < 0) {
         return status_fail(msg, status_from_errno(errno),
@@ -213,7 +213,7 @@ static struct status cluster_start(struct run_cluster *r, struct errmsg *msg)
             (void)fputs("skep: starting a cluster on this machine\n", stderr);
         }
         cluster_stop(r); /* What a machine that was switched off has left. */
-        const char *const start[] = {"dev", "--detach", "--no-web", "--data", r->dev.data, NULL};
+        const char *const start[] = {"dev", "--detach", "--no-web", "--data", r->dev.data, nullptr};
         if (run_cluster_command(r, start, STDERR_FILENO) != CLI_DONE) {
             return status_fail(msg, STATUS_UNAVAILABLE, "no cluster could be started here");
         }

@@ -58,7 +58,7 @@ struct status bundle_open(struct bundle *b, struct errmsg *msg)
 {
     for (size_t i = 0; i < evidence_sources_count; i++) {
         (void)bundle_add(b, &evidence_sources[i]);
-        if (b->sources[i].actions[0] != NULL) {
+        if (b->sources[i].actions[0] != nullptr) {
             TRY(bundle_file_open(b, b->sources[i].file, &b->files[i].stream, msg));
         }
     }
@@ -69,14 +69,14 @@ void bundle_close(struct bundle *b)
 {
     for (size_t i = 0; i < b->count; i++) {
         json_decref(b->files[i].gaps);
-        if (b->files[i].stream != NULL) {
+        if (b->files[i].stream != nullptr) {
             (void)fclose(b->files[i].stream);
         }
     }
     mem_free(b->files);
     mem_free(b->sources);
     arena_close(&b->names);
-    *b = (struct bundle){.directory = NULL};
+    *b = (struct bundle){.directory = nullptr};
 }
 
 /* ---- Gaps ---- */
@@ -119,8 +119,8 @@ static void rows_limit(const struct bundle *b, const struct source *s, struct re
 {
     size_t kept = 0;
     for (size_t i = 0; i < answer->rows_count; i++) {
-        uint64_t begin_ms = strtoull(record_value(&answer->rows[i], s->begin), NULL, 10);
-        uint64_t end_ms = strtoull(record_value(&answer->rows[i], s->end), NULL, 10);
+        uint64_t begin_ms = strtoull(record_value(&answer->rows[i], s->begin), nullptr, 10);
+        uint64_t end_ms = strtoull(record_value(&answer->rows[i], s->end), nullptr, 10);
         if (begin_ms <= b->until_ms && (end_ms == 0 || end_ms >= b->since_ms)) {
             answer->rows[kept++] = answer->rows[i];
         }
@@ -156,7 +156,7 @@ static void alert_gaps_add(struct bundle *b, const struct records *alerts)
 {
     for (size_t i = 0; i < b->count; i++) {
         const char *const *kinds = b->sources[i].alerts;
-        for (size_t k = 0; k < SOURCE_ALERTS_MAX && kinds[k] != NULL; k++) {
+        for (size_t k = 0; k < SOURCE_ALERTS_MAX && kinds[k] != nullptr; k++) {
             if (fires(alerts, kinds[k])) {
                 gap_add(&b->files[i], "the alert %s is firing", kinds[k]);
             }
@@ -169,23 +169,23 @@ struct status bundle_put_answer(struct bundle *b, size_t source, struct records 
 {
     const struct source *s = &b->sources[source];
     FILE *file;
-    if (s->begin != NULL) {
+    if (s->begin != nullptr) {
         rows_limit(b, s, answer);
     }
     b->files[source].rows = answer->rows_count;
-    for (size_t i = 0; s->omit != NULL && i < answer->rows_count; i++) {
+    for (size_t i = 0; s->omit != nullptr && i < answer->rows_count; i++) {
         field_omit(&answer->rows[i], s->omit);
     }
-    for (size_t i = 0; i < SOURCE_EXPECTATIONS_MAX && s->expect[i].key != NULL; i++) {
+    for (size_t i = 0; i < SOURCE_EXPECTATIONS_MAX && s->expect[i].key != nullptr; i++) {
         if (!is_met(&s->expect[i], answer)) {
             gap_add(&b->files[source], "%s", s->expect[i].gap);
         }
     }
-    if (s->query != NULL && strcmp(s->query, "alerts") == 0) {
+    if (s->query != nullptr && strcmp(s->query, "alerts") == 0) {
         alert_gaps_add(b, answer);
     }
     TRY(bundle_file_open(b, s->file, &file, msg));
-    bool printed = output_records(file, true, answer, NULL) == CLI_DONE;
+    bool printed = output_records(file, true, answer, nullptr) == CLI_DONE;
     TRY(bundle_file_close(b, s->file, file, msg));
     return printed ? status_ok() : file_fail(b, s->file, EIO, msg);
 }
@@ -210,8 +210,8 @@ void bundle_put_failure(struct bundle *b, size_t source, struct status s, const 
     f->state = s.code == STATUS_NOT_FOUND ? BUNDLE_MISSING : BUNDLE_UNREADABLE;
     gap_add(f, "%s%s", f->state == BUNDLE_MISSING ? "" : "could not be read: ", why);
     const char *query = b->sources[source].query;
-    for (size_t i = 0; query != NULL && strcmp(query, "alerts") == 0 && i < b->count; i++) {
-        if (b->sources[i].alerts[0] != NULL) {
+    for (size_t i = 0; query != nullptr && strcmp(query, "alerts") == 0 && i < b->count; i++) {
+        if (b->sources[i].alerts[0] != nullptr) {
             gap_add(&b->files[i], "its alerts could not be read");
         }
     }
@@ -221,7 +221,7 @@ void bundle_put_failure(struct bundle *b, size_t source, struct status s, const 
 
 static bool wants(const struct source *s, const char *action)
 {
-    for (size_t i = 0; i < SOURCE_ACTIONS_MAX && s->actions[i] != NULL; i++) {
+    for (size_t i = 0; i < SOURCE_ACTIONS_MAX && s->actions[i] != nullptr; i++) {
         size_t size = strlen(s->actions[i]);
         if (strncmp(action, s->actions[i], size) == 0 &&
             (action[size] == '\0' || action[size] == '.')) {
@@ -252,7 +252,7 @@ static void record_put(struct bundle *b, const json_t *record, struct bytes line
         b->seen_first = number;
         b->seen_first_ms = time_ms;
     }
-    if (action == NULL || time_ms < b->since_ms || time_ms > b->until_ms) {
+    if (action == nullptr || time_ms < b->since_ms || time_ms > b->until_ms) {
         return;
     }
     b->first = b->first == 0 ? number : b->first;
@@ -264,7 +264,7 @@ static void record_put(struct bundle *b, const json_t *record, struct bytes line
             (void)fwrite(line.data, 1, line.size, f->stream); /* bundle_file_close checks. */
             f->rows++;
         }
-        if (s->daily != NULL && strcmp(s->daily, action) == 0) {
+        if (s->daily != nullptr && strcmp(s->daily, action) == 0) {
             silence_end(b, f, time_ms);
             f->daily_ms = time_ms;
         }
@@ -275,9 +275,10 @@ struct status bundle_put_records(struct bundle *b, struct bytes lines, struct er
 {
     for (size_t at = 0; at < lines.size;) {
         const uint8_t *line = lines.data + at, *end = memchr(line, '\n', lines.size - at);
-        json_t *record =
-            end == NULL ? NULL : json_loadb((const char *)line, (size_t)(end - line), 0, NULL);
-        if (record == NULL) {
+        json_t *record = end == nullptr
+                             ? nullptr
+                             : json_loadb((const char *)line, (size_t)(end - line), 0, nullptr);
+        if (record == nullptr) {
             return status_fail(msg, STATUS_CORRUPT, "the leader sent a record that is not JSON");
         }
         record_put(b, record, bytes_of(line, (size_t)(end - line) + 1));
@@ -320,16 +321,16 @@ struct status bundle_finish(struct bundle *b, uint64_t oldest, struct errmsg *ms
         const struct source *s = &b->sources[i];
         struct bundle_file *f = &b->files[i];
         FILE *stream = f->stream;
-        f->stream = NULL;
-        if (stream != NULL) {
+        f->stream = nullptr;
+        if (stream != nullptr) {
             TRY(bundle_file_close(b, s->file, stream, msg));
-        } else if (s->query == NULL) {
+        } else if (s->query == nullptr) {
             log_check(b, f, oldest);
         }
-        if (s->daily != NULL) {
+        if (s->daily != nullptr) {
             daily_check(b, f);
         }
-        if (f->state == BUNDLE_WRITTEN && f->rows == 0 && s->empty != NULL) {
+        if (f->state == BUNDLE_WRITTEN && f->rows == 0 && s->empty != nullptr) {
             gap_add(f, "%s", s->empty);
         }
     }

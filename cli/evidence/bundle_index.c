@@ -38,7 +38,7 @@ static void gaps_add(const struct bundle *b, size_t source, json_t *list)
 static json_t *control_json(const struct bundle *b, const struct control *c)
 {
     json_t *files = mem_must(json_array()), *gaps = mem_must(json_array());
-    for (size_t i = 0; i < CONTROL_FILES_MAX && c->files[i] != NULL; i++) {
+    for (size_t i = 0; i < CONTROL_FILES_MAX && c->files[i] != nullptr; i++) {
         size_t source = source_of(c->files[i]);
         if (b->files[source].state == BUNDLE_WRITTEN) {
             (void)json_array_append_new(files, json_string(c->files[i]));
@@ -48,7 +48,7 @@ static json_t *control_json(const struct bundle *b, const struct control *c)
     return mem_must(json_pack("{s:s, s:s, s:s, s:o, s:o, s:s}", "framework", c->framework,
                               "control", c->id, "about", c->about, "files", files, "gaps", gaps,
                               "operator_supplies",
-                              c->operator_supplies == NULL ? "" : c->operator_supplies));
+                              c->operator_supplies == nullptr ? "" : c->operator_supplies));
 }
 
 static json_t *index_json(const struct bundle *b)

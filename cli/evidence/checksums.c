@@ -48,7 +48,7 @@ static struct status file_open(const struct listing *l, const char *name, int *f
     char path[PATH_MAX];
     struct stat st;
     TRY(path_of(l, name, path, msg));
-    if (lstat(path, &st) == 0 && (!S_ISREG(st.st_mode) || strpbrk(name, "\n\\") != NULL)) {
+    if (lstat(path, &st) == 0 && (!S_ISREG(st.st_mode) || strpbrk(name, "\n\\") != nullptr)) {
         return file_fail(l, name, STATUS_CORRUPT, "is not a file that an export writes", msg);
     }
     *fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
@@ -65,12 +65,12 @@ static struct status line_add(struct listing *l, const char *name, struct errmsg
     ssize_t size = 0;
     TRY(file_open(l, name, &fd, msg));
     EVP_MD_CTX *hash = mem_must(EVP_MD_CTX_new());
-    bool hashed = EVP_DigestInit_ex(hash, EVP_sha256(), NULL) == 1;
+    bool hashed = EVP_DigestInit_ex(hash, EVP_sha256(), nullptr) == 1;
     while (hashed && (size = read(fd, block, sizeof block)) > 0) {
         hashed = EVP_DigestUpdate(hash, block, (size_t)size) == 1;
     }
     const char *why = size < 0 ? strerror(errno) : "cannot compute its SHA-256";
-    hashed = hashed && size == 0 && EVP_DigestFinal_ex(hash, digest.v, NULL) == 1;
+    hashed = hashed && size == 0 && EVP_DigestFinal_ex(hash, digest.v, nullptr) == 1;
     EVP_MD_CTX_free(hash);
     if (!hashed) {
         return file_fail(l, name, STATUS_IO, why, msg);
@@ -91,8 +91,8 @@ static bool is_covered(const struct listing *l, const char *name, const char *su
 {
     char path[PATH_MAX];
     struct stat st;
-    if (subdirectory != NULL && strcmp(name, subdirectory) == 0) {
-        return !status_is_ok(path_of(l, name, path, NULL)) || lstat(path, &st) != 0 ||
+    if (subdirectory != nullptr && strcmp(name, subdirectory) == 0) {
+        return !status_is_ok(path_of(l, name, path, nullptr)) || lstat(path, &st) != 0 ||
                !S_ISDIR(st.st_mode);
     }
     return strcmp(name, ".") != 0 && strcmp(name, "..") != 0 && strcmp(name, CHECKSUMS_FILE) != 0;
@@ -102,7 +102,7 @@ static struct status listing_fill(struct listing *l, const char *subdirectory,
                                   struct checksums *out, struct errmsg *msg)
 {
     struct dirent **entries;
-    int count = scandir(l->directory, &entries, NULL, by_name);
+    int count = scandir(l->directory, &entries, nullptr, by_name);
     if (count < 0) {
         return status_fail(msg, STATUS_IO, "%.200s: %s", l->directory, strerror(errno));
     }
@@ -150,7 +150,7 @@ static struct status stored_read(const struct listing *l, struct buffer *out, st
 
 static bool contains(const struct buffer *text, const uint8_t *part, size_t size)
 {
-    return text->size > 0 && memmem(text->data, text->size, part, size) != NULL;
+    return text->size > 0 && memmem(text->data, text->size, part, size) != nullptr;
 }
 
 /* Finds a line of `text` that `other` lacks, and copies its name. *named: `other` has that name. */

@@ -2,7 +2,6 @@
 #ifndef CLI_EVIDENCE_CONTROLS_H
 #define CLI_EVIDENCE_CONTROLS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #define EVIDENCE_AUDIT_DIRECTORY "audit"

@@ -31,8 +31,8 @@ static bool has_word(const char *text, const char *word, size_t size, const char
             continue;
         }
         const char sides[] = {at > text ? at[-1] : ' ', at[size] != '\0' ? at[size] : ' '};
-        if (isalnum((unsigned char)sides[0]) == 0 && strchr(joining, sides[0]) == NULL &&
-            isalnum((unsigned char)sides[1]) == 0 && strchr(joining, sides[1]) == NULL) {
+        if (isalnum((unsigned char)sides[0]) == 0 && strchr(joining, sides[0]) == nullptr &&
+            isalnum((unsigned char)sides[1]) == 0 && strchr(joining, sides[1]) == nullptr) {
             return true;
         }
     }
@@ -42,9 +42,10 @@ static bool has_word(const char *text, const char *word, size_t size, const char
 /* Whether the text has HOST:PORT with any host. */
 static bool has_port(const char *text, uint64_t port)
 {
-    for (const char *at = text; port != 0 && (at = strchr(at, ':')) != NULL; at++) {
+    for (const char *at = text; port != 0 && (at = strchr(at, ':')) != nullptr; at++) {
         const bool follows_host = at > text && !isspace((unsigned char)at[-1]);
-        if (follows_host && isdigit((unsigned char)at[1]) && strtoull(at + 1, NULL, 10) == port) {
+        if (follows_host && isdigit((unsigned char)at[1]) &&
+            strtoull(at + 1, nullptr, 10) == port) {
             return true;
         }
     }
@@ -62,7 +63,7 @@ bool aims_command_names(const char *command, const char *function, const struct 
     const char *host = strstr(record_value(row, "url"), "//");
     return has_word(command, function, strlen(function), "-_./") ||
            has_port(command, record_number(row, "port")) ||
-           (host != NULL && has_word(command, host + 2, strcspn(host + 2, "/"), "-_."));
+           (host != nullptr && has_word(command, host + 2, strcspn(host + 2, "/"), "-_."));
 }
 
 static void callee_add(struct trial_callees *callees, const char *function)
@@ -77,7 +78,7 @@ static struct aim *aim_get(struct reading *r, const char *function, const struct
     struct trial *t = r->trial;
     struct aim *a;
     HASH_FIND_STR(r->aims, function, a);
-    if (a != NULL) {
+    if (a != nullptr) {
         return a;
     }
     a = mem_must(arena_zalloc(&t->arena, 1, sizeof *a));
@@ -121,7 +122,7 @@ static bool selects_nodes(const struct exercise *e)
 {
     for (const struct exercise_step *s = e->steps; s < e->steps + e->steps_count; s++) {
         if (s->on.nodes_count + s->on.any_nodes + s->on.share_nodes > 0 ||
-            s->on.label_key != NULL || s->on.any_host || s->on.hosts_count > 0) {
+            s->on.label_key != nullptr || s->on.any_host || s->on.hosts_count > 0) {
             return true;
         }
     }
@@ -138,7 +139,7 @@ struct status aims_read(struct trial *t, struct leader_link *link, struct errmsg
     /* Without an answer, the callees are assumed. */
     const struct status known =
         leader_link_rows(link, (struct query){.what = "outages", .name = ""}, CLIENT_CONNECT_MS,
-                         outage_take, &r, NULL);
+                         outage_take, &r, nullptr);
     (void)known;
     const struct query instances = {.what = "instances", .name = ""};
     const struct status s = selects_nodes(e) ? leader_link_rows(link, instances, CLIENT_CONNECT_MS,
@@ -148,7 +149,7 @@ struct status aims_read(struct trial *t, struct leader_link *link, struct errmsg
     for (struct trial_callees *k = t->callees; k < t->callees + e->checks_count; k++) {
         k->are_assumed = k->count == 0;
         for (size_t i = 0; k->are_assumed && i < e->steps_count; i++) {
-            if (e->steps[i].on.function != NULL) {
+            if (e->steps[i].on.function != nullptr) {
                 callee_add(k, e->steps[i].on.function);
             }
         }

@@ -44,7 +44,7 @@ struct checks {
 const char *check_text(struct trial *t, const struct exercise_check *k)
 {
     const char *text = k->argv[k->in_shell ? 2 : 0];
-    for (size_t i = 1; !k->in_shell && k->argv[i] != NULL; i++) {
+    for (size_t i = 1; !k->in_shell && k->argv[i] != nullptr; i++) {
         text = trial_text(t, "%s %s", text, k->argv[i]);
     }
     return text;
@@ -55,11 +55,11 @@ const char *check_text(struct trial *t, const struct exercise_check *k)
 static void result_note(struct checker *k, size_t sample, uint64_t now_us, const char *failure)
 {
     struct sample *s = &k->samples.items[sample];
-    s->succeeded = failure == NULL;
-    s->failed = failure != NULL;
+    s->succeeded = failure == nullptr;
+    s->failed = failure != nullptr;
     s->sent_us = s->planned_us;
     s->answered_us = now_us;
-    if (failure != NULL && k->failure[0] == '\0') {
+    if (failure != nullptr && k->failure[0] == '\0') {
         (void)snprintf(k->failure, sizeof k->failure, "%s", failure);
     }
 }
@@ -93,7 +93,7 @@ static void failure_describe(const struct command_run *r, int result, const char
     if (pread(r->errors, said, sizeof said - 1, 0) > 0) {
         said[strcspn(said, "\r\n")] = '\0';
     }
-    if (ended != NULL) {
+    if (ended != nullptr) {
         (void)snprintf(out, ERRMSG_BYTES_MAX, "%s", ended);
     } else {
         (void)snprintf(out, ERRMSG_BYTES_MAX, "%s %d%s%s",
@@ -119,12 +119,12 @@ static bool command_look(struct checker *k, struct command_run *r, uint64_t now_
     (void)kill(-r->pid, SIGKILL);
     const int result = child_wait(r->pid);
     failure_describe(r, result,
-                     ended.si_pid != 0 ? NULL
+                     ended.si_pid != 0 ? nullptr
                      : interrupted     ? "it was interrupted"
                      : late            ? "it timed out"
                                        : "it wrote over 1 MiB to stderr",
                      text);
-    result_note(k, r->sample, now_us, result == 0 ? NULL : text);
+    result_note(k, r->sample, now_us, result == 0 ? nullptr : text);
     /* A command that the end of the run kills has not failed. */
     k->samples.items[r->sample].failed &= ended.si_pid != 0 || !interrupted;
     (void)close(r->errors);
@@ -153,7 +153,7 @@ static void *checks_run(void *data)
         pthread_mutex_unlock(&c->lock);
         (void)usleep(LOOK_US);
     }
-    return NULL;
+    return nullptr;
 }
 
 /* ---- The run ---- */
@@ -166,7 +166,7 @@ static struct checks *checks_new(const struct trial *t, const atomic_bool *inter
     for (; c->count < t->exercise->checks_count; c->count++) {
         c->each[c->count].spec = &t->exercise->checks[c->count];
     }
-    CHECK(pthread_mutex_init(&c->lock, NULL) == 0);
+    CHECK(pthread_mutex_init(&c->lock, nullptr) == 0);
     return c;
 }
 
@@ -200,17 +200,17 @@ void checks_guard(struct trial *t, const atomic_bool *interrupted)
 struct checks *checks_start(struct trial *t, const atomic_bool *interrupted)
 {
     if (t->exercise->checks_count == 0) {
-        return NULL;
+        return nullptr;
     }
     struct checks *c = checks_new(t, interrupted);
-    CHECK(pthread_create(&c->thread, NULL, checks_run, c) == 0);
+    CHECK(pthread_create(&c->thread, nullptr, checks_run, c) == 0);
     return c;
 }
 
 const char *checks_failed(struct checks *c)
 {
-    const char *name = NULL;
-    for (size_t i = 0; c != NULL && i < c->count; i++) {
+    const char *name = nullptr;
+    for (size_t i = 0; c != nullptr && i < c->count; i++) {
         pthread_mutex_lock(&c->lock);
         name = c->each[i].failure[0] != '\0' ? c->each[i].spec->name : name;
         pthread_mutex_unlock(&c->lock);
@@ -227,7 +227,7 @@ static struct bound limit_of(const struct exercise *e, const struct exercise_che
 bool checks_may_recover(struct checks *c, struct span span)
 {
     bool may = false;
-    for (size_t i = 0; c != NULL && i < c->count; i++) {
+    for (size_t i = 0; c != nullptr && i < c->count; i++) {
         const struct checker *k = &c->each[i];
         pthread_mutex_lock(&c->lock);
         may = may || subject_may_recover(&k->samples, span, limit_of(c->trial->exercise, k->spec),
@@ -239,17 +239,17 @@ bool checks_may_recover(struct checks *c, struct span span)
 
 void checks_finish(struct checks *c, struct trial *t, const struct user_functions *functions)
 {
-    if (c == NULL) {
+    if (c == nullptr) {
         return;
     }
     atomic_store(&c->stopping, true);
-    CHECK(pthread_join(c->thread, NULL) == 0);
+    CHECK(pthread_join(c->thread, nullptr) == 0);
     for (const struct checker *k = c->each; k < c->each + c->count; k++) {
         const size_t index = (size_t)(k - c->each);
         struct subject *s = workload_add(t, SUBJECT_CHECK, k->spec->name);
         s->callees = &t->callees[index];
         s->hit = user_functions_hit_check(functions, t, index, &s->spared);
-        s->spared = t->steps_count > 0 ? s->spared : NULL;
+        s->spared = t->steps_count > 0 ? s->spared : nullptr;
         s->detail = check_text(t, k->spec);
         s->limit = limit_of(t->exercise, k->spec);
         subject_measure(s, t, &k->samples, k->spec->every_ms * 1000);

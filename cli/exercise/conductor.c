@@ -62,11 +62,11 @@ static void on_signal(int)
 static void signals_catch(void)
 {
     const struct sigaction action = {.sa_handler = on_signal, .sa_flags = (int)SA_RESETHAND};
-    (void)sigaction(SIGINT, &action, NULL);
-    (void)sigaction(SIGTERM, &action, NULL);
+    (void)sigaction(SIGINT, &action, nullptr);
+    (void)sigaction(SIGTERM, &action, nullptr);
     /* nohup ignores the signal. */
     if (signal(SIGHUP, SIG_IGN) != SIG_IGN) {
-        (void)sigaction(SIGHUP, &action, NULL);
+        (void)sigaction(SIGHUP, &action, nullptr);
     }
 }
 
@@ -84,7 +84,7 @@ static bool goes_on(struct conductor *c)
 static void silence_judge(struct conductor *c)
 {
     const struct bound *limit = &c->trial->exercise->abort.silent_ms;
-    if (!limit->set || c->measure == NULL) {
+    if (!limit->set || c->measure == nullptr) {
         return;
     }
     struct measure_window window;
@@ -173,14 +173,14 @@ static bool step_may_begin(struct conductor *c, size_t step)
             return false;
         }
         obstacle = observer_obstacle(&c->observer, step);
-    } while (obstacle != NULL && is_before(c, until_us));
+    } while (obstacle != nullptr && is_before(c, until_us));
     const bool was = step_has_target(s, TARGET_SCHEDULER, c->stage->view.leader.text),
                is = step_has_target(s, TARGET_SCHEDULER, v->leader.text);
-    const char *failed = c->trial->during_us == 0 ? checks_failed(c->checks) : NULL;
-    if (failed != NULL) {
+    const char *failed = c->trial->during_us == 0 ? checks_failed(c->checks) : nullptr;
+    if (failed != nullptr) {
         trial_decide(c->trial, VERDICT_ABORTED, "the check %s failed before the first fault",
                      failed);
-    } else if (obstacle != NULL) {
+    } else if (obstacle != nullptr) {
         trial_decide(c->trial, v->leader.text[0] == '\0' ? VERDICT_NOT_MEASURED : VERDICT_ABORTED,
                      "step %zu was not ordered: %s", step + 1, obstacle);
     } else if ((on->leader || on->follower) && was != is) {
@@ -199,7 +199,7 @@ static struct latency latency_of(const struct measure_window *w, bool spawns)
 
 static struct traffic load_traffic(const struct conductor *c, const struct trial_step *s)
 {
-    if (c->measure == NULL) {
+    if (c->measure == nullptr) {
         return (struct traffic){.failed = 0};
     }
     struct measure_window before, during;
@@ -267,7 +267,7 @@ static void sandboxes_protect(struct conductor *c, size_t step)
     }
     sandboxes_hit(t, &c->stage->view, step);
     const char *obstacle = sandboxes_obstacle(t, &c->stage->view, step);
-    if (obstacle != NULL) {
+    if (obstacle != nullptr) {
         trial_decide(t, VERDICT_ABORTED, "step %zu was ended: %s", step + 1, obstacle);
     }
 }
@@ -293,7 +293,7 @@ static void fault_hold(struct conductor *c, size_t step, struct evidence *eviden
     const bool lasts = !kill && trial_step_lasts(s, now_us);
     s->ended_us = kill ? s->begun_us : s->most_ms > 0 || !goes_on(c) ? now_us : planned_us;
     s->until_us = lasts ? now_us : s->until_us;
-    c->observer.functions.step = NULL;
+    c->observer.functions.step = nullptr;
     if (lasts && goes_on(c)) {
         fault_release(c, step);
     }
@@ -305,20 +305,20 @@ static void fault_run(struct conductor *c, size_t step)
 {
     struct trial *t = c->trial;
     struct trial_step *s = &t->steps[step];
-    const char *function = step_hits_function(s->step) ? s->step->on.function : NULL;
+    const char *function = step_hits_function(s->step) ? s->step->on.function : nullptr;
     if (!step_may_begin(c, step)) {
         return;
     }
     struct evidence evidence;
     evidence_init(&evidence, t, step, &c->observer.view);
     const struct traffic_mark mark =
-        function != NULL ? user_traffic_mark(c->link, function) : (struct traffic_mark){};
+        function != nullptr ? user_traffic_mark(c->link, function) : (struct traffic_mark){};
     if (!fault_order(c, step)) {
         return;
     }
     fault_hold(c, step, &evidence);
     struct traffic traffic = load_traffic(c, s);
-    if (function != NULL) {
+    if (function != nullptr) {
         /* The function's own failures and delays are no effect of the fault. */
         traffic = !goes_on(c) || orders_count(c->link, t, step) > 0
                       ? user_traffic_since(c->link, function, &mark)
@@ -362,7 +362,7 @@ static void faults_end(struct conductor *c)
     c->recorded = c->trial->verdict;
     atomic_store(&c->lease.stopping, true); /* The run's own end must not interrupt its checks. */
     if (!atomic_load(&interrupted) &&
-        status_is_ok(orders_end(c->link, c->trial, c->recorded, NULL, ABORT_MS, &msg))) {
+        status_is_ok(orders_end(c->link, c->trial, c->recorded, nullptr, ABORT_MS, &msg))) {
         trial_event(c->trial, "ended the faults");
         return;
     }
@@ -459,13 +459,13 @@ static const char *retries_await(struct conductor *c)
     struct retried r = {.from_ms = t->began_unix_ms + t->during_us / 1000};
     struct errmsg msg = {.text = ""};
     for (const struct trial_step *s = t->steps; s < t->steps + t->steps_count; s++) {
-        if (s->step->fault == STEP_CALLS_FAIL && s->step->on.function != NULL) {
+        if (s->step->fault == STEP_CALLS_FAIL && s->step->on.function != nullptr) {
             r.function = s->step->on.function;
             r.to_ms = t->began_unix_ms + s->ended_us / 1000;
         }
     }
-    if (r.function == NULL || !goes_on(c)) {
-        return NULL;
+    if (r.function == nullptr || !goes_on(c)) {
+        return nullptr;
     }
     const uint64_t until_us = deadline_in(c, RETRIES_MS);
     struct status s;
@@ -479,14 +479,14 @@ static const char *retries_await(struct conductor *c)
                             "invocations of %s that the fault hit were unfinished after a minute",
                             r.function)
            : r.hit == 0 ? trial_text(t, "the fault hit no durable invocation of %s", r.function)
-                        : NULL;
+                        : nullptr;
 }
 
 /* The function that calls.fail hits is meant to fail, so its dead letters judge it. */
 static void retries_judge(struct trial *t, const char *unproven)
 {
     const enum verdict dead = verdict_of_criterion(t, CRITERION_DEAD);
-    const bool is_proven = unproven == NULL && t->verdict == VERDICT_NONE;
+    const bool is_proven = unproven == nullptr && t->verdict == VERDICT_NONE;
     for (size_t i = 0; i < t->subjects_count; i++) {
         struct subject *s = &t->subjects[i];
         for (const struct trial_step *k = t->steps; k < t->steps + t->steps_count; k++) {
@@ -496,7 +496,7 @@ static void retries_judge(struct trial *t, const char *unproven)
             }
         }
     }
-    if (unproven != NULL && dead != VERDICT_FAILED && workload_failed(t)[0] == '\0') {
+    if (unproven != nullptr && dead != VERDICT_FAILED && workload_failed(t)[0] == '\0') {
         trial_decide(t, VERDICT_NOT_MEASURED, "%s", unproven);
     }
 }
@@ -507,14 +507,14 @@ static void live_run(struct conductor *c)
     uint64_t dead_before = 0, dead = 0;
     load_start(c);
     c->urls = url_load_start(t, c->stage->client, c->stage->context.ca);
-    const bool counted =
-        t->exercise->criteria[CRITERION_DEAD].set &&
-        status_is_ok(user_dead_read(c->link, exercise_function(t->exercise), &dead_before, NULL));
+    const bool counted = t->exercise->criteria[CRITERION_DEAD].set &&
+                         status_is_ok(user_dead_read(c->link, exercise_function(t->exercise),
+                                                     &dead_before, nullptr));
     c->checks = checks_start(t, &interrupted);
     steps_run(c);
-    const char *unproven = counted ? retries_await(c) : NULL;
+    const char *unproven = counted ? retries_await(c) : nullptr;
     if (t->sandboxes_are_watched) {
-        status_ignore(sandboxes_read(t, c->link, CLIENT_CONNECT_MS, NULL));
+        status_ignore(sandboxes_read(t, c->link, CLIENT_CONNECT_MS, nullptr));
         sandboxes_finish(t, &c->observer.view);
     }
     t->ended_us = trial_now_us(t);
@@ -522,12 +522,12 @@ static void live_run(struct conductor *c)
     user_functions_finish(&c->observer.functions, t);
     url_load_finish(c->urls, t);
     web_load_finish(c->web, t);
-    if (c->measure != NULL) {
+    if (c->measure != nullptr) {
         measure_finish(c->measure, t);
         idle_targets_note(c);
     }
     if (counted &&
-        status_is_ok(user_dead_read(c->link, exercise_function(t->exercise), &dead, NULL))) {
+        status_is_ok(user_dead_read(c->link, exercise_function(t->exercise), &dead, nullptr))) {
         trial_measured(t, CRITERION_DEAD, dead > dead_before ? dead - dead_before : 0);
     }
     if (counted) {
@@ -547,7 +547,7 @@ static struct status conclude(struct conductor *c, const char *directory, struct
     measure_close(c->measure);
     struct status ended =
         orders_end(c->link, t, c->recorded != VERDICT_NONE ? c->recorded : t->verdict,
-                   status_is_ok(written) ? &digest : NULL,
+                   status_is_ok(written) ? &digest : nullptr,
                    c->observer.view.health == HEALTH_UNKNOWN ? LEADER_MS : END_MS, &ending);
     TRY(written);
     return status_is_ok(ended)
@@ -590,7 +590,7 @@ static struct status link_widen(struct stage *stage, struct errmsg *msg)
     stage->context = *stage->link.context;
     stage->context.schedulers = stage->addresses;
     stage->context.schedulers_count = 0;
-    for (size_t i = 0; client_address(stage->link.client, i) != NULL; i++) {
+    for (size_t i = 0; client_address(stage->link.client, i) != nullptr; i++) {
         context_add(stage, client_address(stage->link.client, i));
     }
     for (size_t i = 0; i < v->schedulers_count && v->schedulers_count > 1; i++) {
@@ -625,7 +625,7 @@ struct status conductor_run(struct stage *stage, const char *directory, struct e
         c.checks = checks_start(t, &interrupted);
         procedure_run(stage->cli, stage->client, t, &interrupted);
         t->ended_us = trial_now_us(t);
-        if (c.checks != NULL && t->exercise->procedure != PROCEDURE_NODE_STOLEN) {
+        if (c.checks != nullptr && t->exercise->procedure != PROCEDURE_NODE_STOLEN) {
             trial_note(
                 t, "The checks ran against the live cluster, which the rehearsal does not touch.");
         }

@@ -77,13 +77,13 @@ void evidence_observe(struct evidence *e, const struct view *v, uint64_t now_us)
         const struct view_node *n = view_node_find(v, target_strip(target, TARGET_AGENT));
         const struct view_gateway *g = view_gateway_find(v, target_strip(target, TARGET_GATEWAY));
         struct sighting *seen = &e->sightings[i];
-        seen->silent += name != NULL && (s == NULL || !s->answered);
-        if (s != NULL && led) {
+        seen->silent += name != nullptr && (s == nullptr || !s->answered);
+        if (s != nullptr && led) {
             seen->disconnected += !s->connected;
             seen->lagging += s->applied + lag_expected(e, v, now_us) <= v->commit;
         }
-        seen->away += g != NULL && !g->is_ready;
-        if (n != NULL) {
+        seen->away += g != nullptr && !g->is_ready;
+        if (n != nullptr) {
             seen->away += n->state >= VIEW_AWAY;
             seen->lost += n->state == VIEW_LOST;
             seen->draining += n->state == VIEW_DRAINING;
@@ -94,7 +94,7 @@ void evidence_observe(struct evidence *e, const struct view *v, uint64_t now_us)
 static bool was_leader(const struct evidence *e, size_t target)
 {
     const char *name = target_strip(e->step->targets[target], TARGET_SCHEDULER);
-    return name != NULL && strcmp(name, e->leader.text) == 0;
+    return name != nullptr && strcmp(name, e->leader.text) == 0;
 }
 
 /* What the views show of a target that was taken out of service; NULL: nothing. */
@@ -103,18 +103,18 @@ static const char *absence(const struct evidence *e, size_t target)
     const struct sighting *seen = &e->sightings[target];
     const enum step_fault fault = e->step->step->fault;
     if (fault == STEP_NODE_DRAIN) {
-        return seen->draining > 0 ? "was draining" : NULL;
+        return seen->draining > 0 ? "was draining" : nullptr;
     }
-    if (target_strip(e->step->targets[target], TARGET_SCHEDULER) == NULL) {
+    if (target_strip(e->step->targets[target], TARGET_SCHEDULER) == nullptr) {
         const bool must_be_lost = step_loses(e->step->step);
         return seen->lost >= CERTAIN_VIEWS                        ? "was lost"
                : seen->away >= (must_be_lost ? CERTAIN_VIEWS : 1) ? "was disconnected"
-                                                                  : NULL;
+                                                                  : nullptr;
     }
     if (was_leader(e, target) && e->new_term != 0) {
         return "lost its term";
     }
-    if (was_leader(e, target) && e->step->step->from != NULL && e->lost_peers) {
+    if (was_leader(e, target) && e->step->step->from != nullptr && e->lost_peers) {
         return "lost its connections to peers";
     }
     if (e->takes_quorum && e->leaderless >= CERTAIN_VIEWS) {
@@ -124,14 +124,14 @@ static const char *absence(const struct evidence *e, size_t target)
         return "did not answer";
     }
     return !was_leader(e, target) && seen->disconnected > 0 ? "was disconnected from the leader"
-                                                            : NULL;
+                                                            : nullptr;
 }
 
 /* The first target without a visible absence, or targets_count. */
 static size_t first_present(const struct evidence *e)
 {
     size_t i = 0;
-    while (i < e->step->targets_count && absence(e, i) != NULL) {
+    while (i < e->step->targets_count && absence(e, i) != nullptr) {
         i++;
     }
     return i;
@@ -188,7 +188,7 @@ static void slowness_judge(const struct evidence *e, const struct traffic *traff
     /* Only some calls reach a slow node. */
     const bool tail = s->fault == STEP_CALLS_SLOW
                           ? s->share < MEDIAN_SHARE
-                          : target_strip(e->step->targets[0], TARGET_AGENT) != NULL;
+                          : target_strip(e->step->targets[0], TARGET_AGENT) != nullptr;
     const uint64_t before_us = tail ? traffic->before.p99_us : traffic->before.p50_us,
                    during_us = tail ? traffic->during.p99_us : traffic->during.p50_us;
     const bool rose = during_us >= before_us + s->delay_ms * 1000 / 2 &&

@@ -61,7 +61,7 @@ static struct status command_read(const struct exercise_reader *r, const struct 
         return VALUE_FAIL(r, n, "the command is empty");
     }
     k->argv = mem_must(arena_zalloc(r->arena, (size_t)n->count + 1, sizeof *k->argv));
-    for (const struct yamlnode *word = n->first; word != NULL; word = word->next) {
+    for (const struct yamlnode *word = n->first; word != nullptr; word = word->next) {
         k->argv[word->index] = "";
         TRY(value_text(r, word, &k->argv[word->index]));
     }
@@ -71,14 +71,14 @@ static struct status command_read(const struct exercise_reader *r, const struct 
 static struct status check_read(const struct exercise_reader *r, const struct yamlnode *n,
                                 struct exercise *e)
 {
-    static const char *const keys[] = {"run", "every", "timeout", "rto", NULL};
+    static const char *const keys[] = {"run", "every", "timeout", "rto", nullptr};
     const struct status s = check_new(e, n->key, r->msg);
     if (!status_is_ok(s)) {
         return yamldoc_blame_node(r->doc, n, s, r->msg);
     }
     struct exercise_check *k = &e->checks[e->checks_count - 1];
     TRY(value_mapping(r, n, keys));
-    if (value_child(n, "run") == NULL) {
+    if (value_child(n, "run") == nullptr) {
         return VALUE_FAIL(r, n, "the key \"run\", with the command, is missing");
     }
     TRY(command_read(r, value_child(n, "run"), e, k));
@@ -92,10 +92,11 @@ static struct status check_read(const struct exercise_reader *r, const struct ya
 struct status exercise_checks_read(const struct exercise_reader *r, const struct yamlnode *map,
                                    struct exercise *e)
 {
-    if (map != NULL && (map->first == NULL || map->first->key == NULL)) {
+    if (map != nullptr && (map->first == nullptr || map->first->key == nullptr)) {
         return VALUE_FAIL(r, map, "expected checks by name, such as {cart: {run: COMMAND}}");
     }
-    for (const struct yamlnode *n = map == NULL ? NULL : map->first; n != NULL; n = n->next) {
+    for (const struct yamlnode *n = map == nullptr ? nullptr : map->first; n != nullptr;
+         n = n->next) {
         TRY(check_read(r, n, e));
     }
     return status_ok();

@@ -23,7 +23,7 @@ static const char *const criterion_names[] = {
 #define NAME_ROW(name, key, amount) key,
     CRITERIA(NAME_ROW)
 #undef NAME_ROW
-        NULL};
+        nullptr};
 
 const char *criterion_name(enum criterion c)
 {
@@ -59,16 +59,16 @@ const char *exercise_function(const struct exercise *e)
 {
     for (const struct exercise_step *s = e->steps; s < e->steps + e->steps_count; s++) {
         if (step_hits_function(s)) {
-            return s->on.function != NULL ? s->on.function : PROBE_FUNCTION;
+            return s->on.function != nullptr ? s->on.function : PROBE_FUNCTION;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool exercise_names_function(const struct exercise *e, const char *function)
 {
     for (const struct exercise_step *s = e->steps; s < e->steps + e->steps_count; s++) {
-        if (s->on.function != NULL && strcmp(s->on.function, function) == 0) {
+        if (s->on.function != nullptr && strcmp(s->on.function, function) == 0) {
             return true;
         }
     }
@@ -116,8 +116,8 @@ static struct status rate_read(const struct exercise_reader *r, const struct yam
 static struct status load_read(const struct exercise_reader *r, const struct yamlnode *n,
                                struct exercise_load *load)
 {
-    static const char *const keys[] = {"spawns", "calls", "web", "payload",
-                                       "before", "after", NULL};
+    static const char *const keys[] = {"spawns", "calls", "web",  "payload",
+                                       "before", "after", nullptr};
     load->before_ms = load->after_ms = PHASE_MS_DEFAULT;
     TRY(value_mapping(r, n, keys));
     TRY(rate_read(r, value_child(n, "spawns"), &load->spawns_milli));
@@ -140,8 +140,8 @@ static struct status guards_read(const struct exercise_reader *r, const struct y
                                  struct exercise *e)
 {
     static const char *const keys[] = {"healthy",         "backup",      "spare",
-                                       "schedulers_left", "user_errors", NULL};
-    static const char *const left[] = {"majority", "any", NULL};
+                                       "schedulers_left", "user_errors", nullptr};
+    static const char *const left[] = {"majority", "any", nullptr};
     const char *healthy = "true";
     size_t at = 0;
     TRY(value_mapping(r, n, keys));
@@ -159,7 +159,7 @@ static struct status guards_read(const struct exercise_reader *r, const struct y
 static struct status abort_read(const struct exercise_reader *r, const struct yamlnode *n,
                                 struct exercise *e)
 {
-    static const char *const keys[] = {"user_errors", "silent", "leaders", "nodes_lost", NULL};
+    static const char *const keys[] = {"user_errors", "silent", "leaders", "nodes_lost", nullptr};
     TRY(value_mapping(r, n, keys));
     TRY(value_bound(r, value_child(n, "user_errors"), AMOUNT_SHARE, &e->abort.user_errors));
     TRY(value_bound(r, value_child(n, "silent"), AMOUNT_MS, &e->abort.silent_ms));
@@ -176,27 +176,27 @@ static const char *criterion_lacks(const struct exercise *e, enum criterion c)
     if (c == CRITERION_REVOKED || e->procedure == PROCEDURE_NODE_STOLEN) {
         return c != CRITERION_REVOKED                  ? "another procedure"
                : e->procedure != PROCEDURE_NODE_STOLEN ? "the procedure node-stolen"
-                                                       : NULL;
+                                                       : nullptr;
     }
     if (e->procedure != PROCEDURE_STEPS) {
-        return c == CRITERION_RTO || c == CRITERION_RPO || c == CRITERION_LOST ? NULL : "steps";
+        return c == CRITERION_RTO || c == CRITERION_RPO || c == CRITERION_LOST ? nullptr : "steps";
     }
     if (c == CRITERION_RPO) {
         return "the procedure restore-backup or majority-lost";
     }
     if (c == CRITERION_LOST || c == CRITERION_TWICE) {
-        return e->load.spawns_milli > 0 ? NULL : "load.spawns";
+        return e->load.spawns_milli > 0 ? nullptr : "load.spawns";
     }
     if (c == CRITERION_CUT || c == CRITERION_LEAKED) {
-        return e->load.web_milli > 0 ? NULL : "load.web";
+        return e->load.web_milli > 0 ? nullptr : "load.web";
     }
     if (c == CRITERION_RTO && (e->checks_count > 0 || exercise_selects_hosts(e))) {
-        return NULL;
+        return nullptr;
     }
     if (c == CRITERION_CALL_ERRORS) {
-        return e->load.calls_milli > 0 ? NULL : "load.calls";
+        return e->load.calls_milli > 0 ? nullptr : "load.calls";
     }
-    return criterion_needs_load(c) && !exercise_has_load(e) ? "load.spawns or load.calls" : NULL;
+    return criterion_needs_load(c) && !exercise_has_load(e) ? "load.spawns or load.calls" : nullptr;
 }
 
 static struct status criteria_read(const struct exercise_reader *r, const struct yamlnode *root,
@@ -204,13 +204,14 @@ static struct status criteria_read(const struct exercise_reader *r, const struct
 {
     const struct yamlnode *n = value_child(root, "criteria");
     TRY(value_mapping(r, n, criterion_names));
-    if (n == NULL || n->count == 0) {
-        return VALUE_FAIL(r, n == NULL ? root : n, "a verdict needs criteria, such as {lost: 0}");
+    if (n == nullptr || n->count == 0) {
+        return VALUE_FAIL(r, n == nullptr ? root : n,
+                          "a verdict needs criteria, such as {lost: 0}");
     }
     for (enum criterion c = 0; c < CRITERIA_COUNT; c++) {
         const struct yamlnode *given = value_child(n, criterion_name(c));
         TRY(value_bound(r, given, criterion_amount(c), &e->criteria[c]));
-        if (given != NULL && criterion_lacks(e, c) != NULL) {
+        if (given != nullptr && criterion_lacks(e, c) != nullptr) {
             return VALUE_FAIL(r, given, "cannot be measured without %s", criterion_lacks(e, c));
         }
     }
@@ -221,13 +222,13 @@ static struct status procedure_read(const struct exercise_reader *r, const struc
                                     struct exercise *e)
 {
     static const char *const procedures[] = {"restore-backup", "majority-lost", "node-stolen",
-                                             NULL};
+                                             nullptr};
     static const char *const of_steps[] = {"steps", "load", "abort"};
     size_t at = 0;
     TRY(value_word(r, value_child(root, "procedure"), procedures, &at));
     e->procedure = (enum procedure)(PROCEDURE_RESTORE_BACKUP + at);
     for (size_t i = 0; i < countof(of_steps); i++) {
-        if (value_child(root, of_steps[i]) != NULL) {
+        if (value_child(root, of_steps[i]) != nullptr) {
             return VALUE_FAIL(r, value_child(root, of_steps[i]),
                               "a procedure does not take this key");
         }
@@ -239,14 +240,14 @@ static struct status steps_read(const struct exercise_reader *r, const struct ya
                                 struct exercise *e)
 {
     const struct yamlnode *steps = value_child(root, "steps");
-    if (steps == NULL) {
+    if (steps == nullptr) {
         return VALUE_FAIL(r, root, "the key \"steps\" or \"procedure\" is missing");
     }
     TRY(load_read(r, value_child(root, "load"), &e->load));
     TRY(exercise_steps_read(r, steps, e));
-    for (const struct yamlnode *n = steps->first; n != NULL; n = n->next) {
+    for (const struct yamlnode *n = steps->first; n != nullptr; n = n->next) {
         const struct exercise_step *s = &e->steps[n->index];
-        if (step_hits_function(s) && s->on.function == NULL && !exercise_has_load(e)) {
+        if (step_hits_function(s) && s->on.function == nullptr && !exercise_has_load(e)) {
             return VALUE_FAIL(r, value_child(n, "on"), "the probe needs load.spawns or load.calls");
         }
     }
@@ -258,10 +259,10 @@ static struct status root_read(const struct exercise_reader *r, const struct yam
 {
     static const char *const keys[] = {"exercise", "why",    "every", "procedure",
                                        "load",     "guards", "steps", "criteria",
-                                       "abort",    "checks", NULL};
+                                       "abort",    "checks", nullptr};
     TRY(value_mapping(r, root, keys));
     const struct yamlnode *name = value_child(root, "exercise");
-    if (name == NULL) {
+    if (name == nullptr) {
         return VALUE_FAIL(r, root, "the key \"exercise\", with the exercise's name, is missing");
     }
     TRY(value_text(r, name, &e->name));
@@ -274,8 +275,8 @@ static struct status root_read(const struct exercise_reader *r, const struct yam
     TRY(value_number(r, value_child(root, "every"), UNIT_DURATION, EVERY_MS_MIN,
                      (uint64_t)EVERY_DAYS_MAX * 24 * 3600 * 1000, &e->every_ms));
     TRY(guards_read(r, value_child(root, "guards"), e));
-    TRY(value_child(root, "procedure") != NULL ? procedure_read(r, root, e)
-                                               : steps_read(r, root, e));
+    TRY(value_child(root, "procedure") != nullptr ? procedure_read(r, root, e)
+                                                  : steps_read(r, root, e));
     TRY(exercise_checks_read(r, value_child(root, "checks"), e));
     return criteria_read(r, root, e);
 }
@@ -288,7 +289,7 @@ struct status exercise_parse(struct exercise *e, const char *path, struct bytes 
     const struct exercise_reader r = {.doc = doc, .arena = &e->arena, .msg = msg};
     e->name = e->why = "";
     e->path = mem_must(arena_text(&e->arena, path, strlen(path)));
-    struct status s = doc->root == NULL
+    struct status s = doc->root == nullptr
                           ? status_fail(msg, STATUS_INVALID, "%s:1: the file is empty", path)
                           : root_read(&r, doc->root, e);
     if (status_is_ok(s)) {

@@ -20,11 +20,11 @@ static void files_find(glob_t *files)
 {
     char program[PATH_MAX] = "", pattern[PATH_MAX + 64];
     *files = (glob_t){.gl_pathc = 0};
-    (void)glob(OWN_DIRECTORY "/*" SUFFIX, 0, NULL, files);
+    (void)glob(OWN_DIRECTORY "/*" SUFFIX, 0, nullptr, files);
     if (readlink("/proc/self/exe", program, sizeof program - 1) > 0) {
         (void)snprintf(pattern, sizeof pattern, "%s/share/skep/exercises/*" SUFFIX,
                        dirname(dirname(program)));
-        (void)glob(pattern, files->gl_pathc > 0 ? GLOB_APPEND : 0, NULL, files);
+        (void)glob(pattern, files->gl_pathc > 0 ? GLOB_APPEND : 0, nullptr, files);
     }
 }
 
@@ -54,7 +54,7 @@ const char **exercise_names(struct arena *a)
             names[count++] = names[i];
         }
     }
-    names[count] = NULL;
+    names[count] = nullptr;
     globfree(&files);
     return names;
 }
@@ -64,8 +64,8 @@ static struct status path_find(struct arena *a, const char *word, const char **p
 {
     const char *dot = strrchr(word, '.');
     *path = word;
-    if (strchr(word, '/') != NULL ||
-        (dot != NULL && (strcmp(dot, SUFFIX) == 0 || strcmp(dot, ".yml") == 0))) {
+    if (strchr(word, '/') != nullptr ||
+        (dot != nullptr && (strcmp(dot, SUFFIX) == 0 || strcmp(dot, ".yml") == 0))) {
         return status_ok();
     }
     glob_t files;
@@ -112,10 +112,10 @@ static struct status unused(const struct exercise *e, const char *option, const 
 static struct status aim_set(struct exercise *e, const char *function, struct errmsg *msg)
 {
     for (struct exercise_step *s = e->steps; s < e->steps + e->steps_count; s++) {
-        s->on.function = s->fault != STEP_WAIT ? function : NULL;
+        s->on.function = s->fault != STEP_WAIT ? function : nullptr;
         s->on.any_nodes += s->on.nodes_count > 0 && s->on.any_nodes + s->on.share_nodes == 0;
         s->on.nodes_count = 0;
-        s->on.label_value = NULL;
+        s->on.label_value = nullptr;
         s->on.any_host = s->on.any_host || s->on.hosts_count > 0;
         s->on.hosts_count = 0;
     }
@@ -130,7 +130,7 @@ static struct status function_set(struct exercise *e, const char *given, struct 
     struct name checked;
     size_t others = 0, criteria = 0;
     TRY(qname_parse("--function", function, strlen(function), &checked, msg));
-    if (exercise_function(e) == NULL) {
+    if (exercise_function(e) == nullptr) {
         return aim_set(e, function, msg);
     }
     for (struct exercise_step *s = e->steps; s < e->steps + e->steps_count; s++) {
@@ -201,7 +201,7 @@ static struct status zone_set(struct exercise *e, const char *zone, struct errms
     bool used = false;
     for (size_t i = 0; i < e->steps_count; i++) {
         struct exercise_step *s = &e->steps[i];
-        if (s->on.label_key != NULL) {
+        if (s->on.label_key != nullptr) {
             s->on.label_value = zone;
             used = true;
         }
@@ -232,7 +232,7 @@ static struct status share_set(struct exercise *e, const char *text, struct errm
 static struct status scale_set(struct exercise *e, const char *text, struct errmsg *msg)
 {
     uint64_t milli;
-    if (!status_is_ok(unit_parse(UNIT_FACTOR, text, strlen(text), &milli, NULL)) || milli == 0 ||
+    if (!status_is_ok(unit_parse(UNIT_FACTOR, text, strlen(text), &milli, nullptr)) || milli == 0 ||
         milli > 1000) {
         return status_fail(msg, STATUS_INVALID, "--scale: expected a factor from 0.001 to 1");
     }
@@ -249,7 +249,7 @@ static struct status checks_set(struct exercise *e, const char *commands, struct
 {
     static const char separator[] = {OPTION_SEPARATOR, '\0'};
     char *rest = mem_must(arena_text(&e->arena, commands, strlen(commands)));
-    while (rest != NULL) {
+    while (rest != nullptr) {
         char name[32];
         (void)snprintf(name, sizeof name, "check-%zu", e->checks_count + 1);
         TRY(status_prefix(msg, exercise_check_add(e, name, strsep(&rest, separator), msg),
@@ -264,12 +264,12 @@ static struct status excepted_set(struct exercise *e, const char *list, const ch
 {
     struct name checked;
     char *rest = mem_must(arena_text(&e->arena, list, strlen(list)));
-    while (rest != NULL) {
+    while (rest != nullptr) {
         char qualified[2 * sizeof checked.text];
         const char *name = strsep(&rest, ",");
         struct id128 id;
-        const bool is_sandbox = status_is_ok(id_parse(name, INVOCATION_PREFIX, &id, NULL));
-        if (in != NULL && !is_sandbox && strchr(name, '/') == NULL) {
+        const bool is_sandbox = status_is_ok(id_parse(name, INVOCATION_PREFIX, &id, nullptr));
+        if (in != nullptr && !is_sandbox && strchr(name, '/') == nullptr) {
             (void)snprintf(qualified, sizeof qualified, "%s/%s", in, name);
             name = mem_must(arena_text(&e->arena, qualified, strlen(qualified)));
         }
@@ -288,18 +288,18 @@ static struct status excepted_set(struct exercise *e, const char *list, const ch
 
 struct status exercise_adjust(struct exercise *e, const struct options *o, struct errmsg *msg)
 {
-    if (o->in != NULL && o->function == NULL && o->except == NULL) {
+    if (o->in != nullptr && o->function == nullptr && o->except == nullptr) {
         return status_fail(
             msg, STATUS_INVALID,
             "--in needs --function or --except; it does not confine the faults to a namespace");
     }
-    TRY(o->check == NULL ? status_ok() : checks_set(e, o->check, msg));
-    TRY(o->except == NULL ? status_ok() : excepted_set(e, o->except, o->in, msg));
-    TRY(o->function == NULL ? status_ok() : function_set(e, o->function, msg));
-    TRY(o->node == NULL ? status_ok() : node_set(e, o->node, msg));
-    TRY(o->host == NULL ? status_ok() : host_set(e, o->host, msg));
-    TRY(o->gateway == NULL ? status_ok() : gateway_set(e, o->gateway, msg));
-    TRY(o->zone == NULL ? status_ok() : zone_set(e, o->zone, msg));
-    TRY(o->share == NULL ? status_ok() : share_set(e, o->share, msg));
-    return o->scale == NULL ? status_ok() : scale_set(e, o->scale, msg);
+    TRY(o->check == nullptr ? status_ok() : checks_set(e, o->check, msg));
+    TRY(o->except == nullptr ? status_ok() : excepted_set(e, o->except, o->in, msg));
+    TRY(o->function == nullptr ? status_ok() : function_set(e, o->function, msg));
+    TRY(o->node == nullptr ? status_ok() : node_set(e, o->node, msg));
+    TRY(o->host == nullptr ? status_ok() : host_set(e, o->host, msg));
+    TRY(o->gateway == nullptr ? status_ok() : gateway_set(e, o->gateway, msg));
+    TRY(o->zone == nullptr ? status_ok() : zone_set(e, o->zone, msg));
+    TRY(o->share == nullptr ? status_ok() : share_set(e, o->share, msg));
+    return o->scale == nullptr ? status_ok() : scale_set(e, o->scale, msg);
 }

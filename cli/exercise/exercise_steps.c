@@ -116,7 +116,7 @@ static struct status name_add(const struct exercise_reader *r, const struct yaml
     if (!status_is_ok(s)) {
         return yamldoc_blame_node(r->doc, n, s, r->msg);
     }
-    if (function && on->function != NULL) {
+    if (function && on->function != nullptr) {
         return VALUE_FAIL(r, n, "a step takes only one function");
     }
     size_t *count;
@@ -138,7 +138,7 @@ static struct status selector_word(const struct exercise_reader *r, const struct
 {
     static const char *const words[] = {
         "leader",         "follower",  "schedulers",    "probe",        "gateway",   "host",
-        "scheduler:NAME", "node:NAME", "function:NAME", "gateway:NAME", "host:NAME", NULL};
+        "scheduler:NAME", "node:NAME", "function:NAME", "gateway:NAME", "host:NAME", nullptr};
     const char *text = "";
     TRY(value_text(r, n, &text));
     for (size_t i = 0; i < countof(named); i++) {
@@ -160,7 +160,7 @@ static struct status selector_amount(const struct exercise_reader *r, const stru
 {
     const char *text = "";
     TRY(value_text(r, n, &text));
-    if (strchr(text, '%') == NULL) {
+    if (strchr(text, '%') == nullptr) {
         return value_number(r, n, UNIT_COUNT, 1, EXERCISE_TARGETS_MAX, &on->any_nodes);
     }
     struct bound share = {.set = false};
@@ -173,24 +173,24 @@ static struct status selector_mapping(const struct exercise_reader *r, const str
                                       struct selector *on)
 {
     static const char *const keys[] = {"scheduler", "node",    "nodes", "label",
-                                       "function",  "gateway", "host",  NULL};
+                                       "function",  "gateway", "host",  nullptr};
     TRY(value_mapping(r, n, keys));
     for (size_t i = 0; i < countof(named); i++) {
         const struct yamlnode *list = value_child(n, named[i]);
-        for (const struct yamlnode *c = value_first(list); c != NULL; c = value_next(list, c)) {
+        for (const struct yamlnode *c = value_first(list); c != nullptr; c = value_next(list, c)) {
             const char *text = "";
             TRY(value_text(r, c, &text));
             TRY(name_add(r, c, named[i], text, on));
         }
     }
     const struct yamlnode *nodes = value_child(n, "nodes"), *label = value_child(n, "label");
-    const int choices = (nodes != NULL) + (label != NULL) + (on->label_key != NULL) +
+    const int choices = (nodes != nullptr) + (label != nullptr) + (on->label_key != nullptr) +
                         (on->any_nodes + on->share_nodes > 0);
     if (choices > 1) {
         return VALUE_FAIL(r, n, "give either nodes or label, once");
     }
-    if (label == NULL) {
-        return nodes == NULL ? status_ok() : selector_amount(r, nodes, on);
+    if (label == nullptr) {
+        return nodes == nullptr ? status_ok() : selector_amount(r, nodes, on);
     }
     if (label->kind != YAMLNODE_MAP || label->count != 1) {
         return VALUE_FAIL(r, label, "expected one label, such as {zone: a}");
@@ -224,12 +224,12 @@ static struct status selector_read(const struct exercise_reader *r, const struct
 {
     struct selector *on = &s->on;
     bool probe = false;
-    for (const struct yamlnode *c = value_first(n); c != NULL; c = value_next(n, c)) {
+    for (const struct yamlnode *c = value_first(n); c != nullptr; c = value_next(n, c)) {
         TRY(c->kind == YAMLNODE_MAP ? selector_mapping(r, c, on) : selector_word(r, c, on, &probe));
     }
     /* For a fault of daemons, a function stands for one of its nodes, or as many as `nodes`. */
     const unsigned traits = faults[s->fault].traits;
-    const bool aims = on->function != NULL && (traits & (ON_NODES | ON_HOSTS)) != 0;
+    const bool aims = on->function != nullptr && (traits & (ON_NODES | ON_HOSTS)) != 0;
     if (aims && s->fault == STEP_HOST_LOST) {
         on->any_host = true;
     } else if (aims && !on->any_host && on->any_nodes + on->share_nodes == 0) {
@@ -240,15 +240,15 @@ static struct status selector_read(const struct exercise_reader *r, const struct
     const bool schedulers =
         on->leader || on->follower || on->all_schedulers || on->schedulers_count > 0;
     const bool nodes =
-        on->nodes_count + on->any_nodes + on->share_nodes > 0 || on->label_key != NULL;
+        on->nodes_count + on->any_nodes + on->share_nodes > 0 || on->label_key != nullptr;
     const unsigned given = (schedulers ? ON_SCHEDULERS : 0U) | (nodes ? ON_NODES : 0U) |
                            (gateways ? ON_GATEWAYS : 0U) | (hosts ? ON_HOSTS : 0U) |
-                           (probe || (on->function != NULL && !aims) ? ON_FUNCTION : 0U);
+                           (probe || (on->function != nullptr && !aims) ? ON_FUNCTION : 0U);
     const unsigned takes = traits & (ON_DAEMONS | ON_FUNCTION);
     if (given == 0) {
         return VALUE_FAIL(r, n, "an empty selector selects nothing");
     }
-    if (probe && on->function != NULL) {
+    if (probe && on->function != nullptr) {
         return VALUE_FAIL(r, n, "a step takes only one function");
     }
     if ((given & ~takes) != 0) {
@@ -264,10 +264,10 @@ static struct status from_read(const struct exercise_reader *r, const struct yam
                                struct exercise_step *s)
 {
     static const char *const groups[] = {"schedulers",     "agents",    "web",
-                                         "scheduler:NAME", "node:NAME", NULL};
+                                         "scheduler:NAME", "node:NAME", nullptr};
     char list[FROM_TEXT_BYTES];
     size_t used = 0, at;
-    for (const struct yamlnode *c = value_first(n); c != NULL; c = value_next(n, c)) {
+    for (const struct yamlnode *c = value_first(n); c != nullptr; c = value_next(n, c)) {
         const char *text = "", *role = "";
         TRY(value_text(r, c, &text));
         const bool node = strncmp(text, "node:", strlen("node:")) == 0;
@@ -306,10 +306,10 @@ static struct status keys_check(const struct exercise_reader *r, const struct ya
                 {"from", (traits & HAS_FROM) != 0, false}};
     for (size_t i = 0; i < countof(keys); i++) {
         const struct yamlnode *given = value_child(n, keys[i].key);
-        if (given != NULL && !keys[i].allowed) {
+        if (given != nullptr && !keys[i].allowed) {
             return VALUE_FAIL(r, given, "%s does not take this key", faults[fault].name);
         }
-        if (given == NULL && keys[i].allowed && keys[i].needed) {
+        if (given == nullptr && keys[i].allowed && keys[i].needed) {
             return VALUE_FAIL(r, n, "%s needs the key \"%s\"", faults[fault].name, keys[i].key);
         }
     }
@@ -320,14 +320,14 @@ static struct status fault_read(const struct exercise_reader *r, const struct ya
                                 struct exercise_step *s)
 {
     static const char *const keys[] = {"fault", "on",   "for",  "delay",
-                                       "share", "from", "wait", NULL};
-    const char *names[STEP_FAULTS_COUNT] = {NULL};
+                                       "share", "from", "wait", nullptr};
+    const char *names[STEP_FAULTS_COUNT] = {nullptr};
     for (size_t i = STEP_WAIT + 1; i < STEP_FAULTS_COUNT; i++) {
         names[i - 1] = faults[i].name;
     }
     size_t at = 0;
     TRY(value_mapping(r, n, keys));
-    if (value_child(n, "fault") == NULL) {
+    if (value_child(n, "fault") == nullptr) {
         return VALUE_FAIL(r, n, "a step needs the key \"fault\" or \"wait\"");
     }
     TRY(value_word(r, value_child(n, "fault"), names, &at));
@@ -345,14 +345,14 @@ static struct status fault_read(const struct exercise_reader *r, const struct ya
     }
     s->share = share.value;
     const struct yamlnode *from = value_child(n, "from");
-    return from == NULL ? status_ok() : from_read(r, from, s);
+    return from == nullptr ? status_ok() : from_read(r, from, s);
 }
 
 static struct status wait_read(const struct exercise_reader *r, const struct yamlnode *n,
                                struct exercise_step *s)
 {
-    static const char *const keys[] = {"wait", "at_most", NULL};
-    static const char *const conditions[] = {"healthy", NULL};
+    static const char *const keys[] = {"wait", "at_most", nullptr};
+    static const char *const conditions[] = {"healthy", nullptr};
     size_t at;
     s->hold_ms = WAIT_MS_DEFAULT;
     TRY(value_mapping(r, n, keys));
@@ -362,7 +362,7 @@ static struct status wait_read(const struct exercise_reader *r, const struct yam
 
 static bool is_same_text(const char *a, const char *b)
 {
-    return a == NULL || b == NULL ? a == b : strcmp(a, b) == 0;
+    return a == nullptr || b == nullptr ? a == b : strcmp(a, b) == 0;
 }
 
 /* The rules between a step and the steps before it. */
@@ -371,7 +371,7 @@ static struct status order_check(const struct exercise_reader *r, const struct y
 {
     for (const struct exercise_step *b = first; b < s; b++) {
         if ((s->on.leader || s->on.follower) && b->on.leader && step_removes(b) &&
-            b->from == NULL) {
+            b->from == nullptr) {
             return VALUE_FAIL(r, value_child(n, "on"),
                               "targets are chosen before the run, and the step on line %u replaces "
                               "the leader; use scheduler:NAME",
@@ -394,13 +394,13 @@ struct status exercise_steps_read(const struct exercise_reader *r, const struct 
     if (list->kind != YAMLNODE_LIST) {
         return VALUE_FAIL(r, list, "expected a list");
     }
-    for (const struct yamlnode *n = list->first; n != NULL; n = n->next) {
+    for (const struct yamlnode *n = list->first; n != nullptr; n = n->next) {
         if (e->steps_count == EXERCISE_STEPS_MAX) {
             return VALUE_FAIL(r, n, "more than %d steps", EXERCISE_STEPS_MAX);
         }
         struct exercise_step *s = &e->steps[e->steps_count++];
         s->line = n->line;
-        TRY(value_child(n, "wait") != NULL ? wait_read(r, n, s) : fault_read(r, n, s));
+        TRY(value_child(n, "wait") != nullptr ? wait_read(r, n, s) : fault_read(r, n, s));
         TRY(order_check(r, n, e->steps, s));
         any_fault = any_fault || s->fault != STEP_WAIT;
     }

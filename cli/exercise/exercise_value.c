@@ -13,7 +13,7 @@ enum { WORDS_TEXT_BYTES = 256 };
 static bool word_find(const char *text, const char *const *words, size_t *at, struct nearest *near)
 {
     *near = nearest_to(text);
-    for (size_t i = 0; words[i] != NULL; i++) {
+    for (size_t i = 0; words[i] != nullptr; i++) {
         if (strcmp(words[i], text) == 0) {
             *at = i;
             return true;
@@ -26,7 +26,7 @@ static bool word_find(const char *text, const char *const *words, size_t *at, st
 static void words_join(const char *const *words, char out[WORDS_TEXT_BYTES])
 {
     out[0] = '\0';
-    for (size_t i = 0, used = 0; words[i] != NULL && used < WORDS_TEXT_BYTES; i++) {
+    for (size_t i = 0, used = 0; words[i] != nullptr && used < WORDS_TEXT_BYTES; i++) {
         used += (size_t)snprintf(out + used, WORDS_TEXT_BYTES - used, "%s%s", used == 0 ? "" : ", ",
                                  words[i]);
     }
@@ -34,11 +34,11 @@ static void words_join(const char *const *words, char out[WORDS_TEXT_BYTES])
 
 const struct yamlnode *value_child(const struct yamlnode *map, const char *key)
 {
-    if (map == NULL || map->kind != YAMLNODE_MAP) {
-        return NULL;
+    if (map == nullptr || map->kind != YAMLNODE_MAP) {
+        return nullptr;
     }
     const struct yamlnode *n = map->first;
-    while (n != NULL && strcmp(n->key, key) != 0) {
+    while (n != nullptr && strcmp(n->key, key) != 0) {
         n = n->next;
     }
     return n;
@@ -49,10 +49,10 @@ struct status value_mapping(const struct exercise_reader *r, const struct yamlno
 {
     char known[WORDS_TEXT_BYTES];
     words_join(keys, known);
-    if (n != NULL && n->kind != YAMLNODE_MAP) {
+    if (n != nullptr && n->kind != YAMLNODE_MAP) {
         return VALUE_FAIL(r, n, "expected a mapping with keys among: %s", known);
     }
-    for (const struct yamlnode *c = n == NULL ? NULL : n->first; c != NULL; c = c->next) {
+    for (const struct yamlnode *c = n == nullptr ? nullptr : n->first; c != nullptr; c = c->next) {
         struct nearest near;
         size_t at;
         if (!word_find(c->key, keys, &at, &near)) {
@@ -69,18 +69,18 @@ struct status value_mapping(const struct exercise_reader *r, const struct yamlno
 
 const struct yamlnode *value_first(const struct yamlnode *n)
 {
-    return n != NULL && n->kind == YAMLNODE_LIST ? n->first : n;
+    return n != nullptr && n->kind == YAMLNODE_LIST ? n->first : n;
 }
 
 const struct yamlnode *value_next(const struct yamlnode *n, const struct yamlnode *item)
 {
-    return item == n ? NULL : item->next;
+    return item == n ? nullptr : item->next;
 }
 
 struct status value_text(const struct exercise_reader *r, const struct yamlnode *n,
                          const char **out)
 {
-    if (n == NULL) {
+    if (n == nullptr) {
         return status_ok();
     }
     if (n->kind != YAMLNODE_SCALAR) {
@@ -96,10 +96,10 @@ struct status value_text(const struct exercise_reader *r, const struct yamlnode 
 struct status value_word(const struct exercise_reader *r, const struct yamlnode *n,
                          const char *const *words, size_t *out)
 {
-    const char *text = NULL;
+    const char *text = nullptr;
     struct nearest near;
     TRY(value_text(r, n, &text));
-    if (text == NULL || word_find(text, words, out, &near)) {
+    if (text == nullptr || word_find(text, words, out, &near)) {
         return status_ok();
     }
     char quoted[QUOTE_STRING_BYTES], known[WORDS_TEXT_BYTES];
@@ -113,10 +113,10 @@ struct status value_word(const struct exercise_reader *r, const struct yamlnode 
 struct status value_number(const struct exercise_reader *r, const struct yamlnode *n,
                            enum unit unit, uint64_t min, uint64_t max, uint64_t *out)
 {
-    const char *text = NULL;
+    const char *text = nullptr;
     uint64_t value;
     TRY(value_text(r, n, &text));
-    if (text == NULL) {
+    if (text == nullptr) {
         return status_ok();
     }
     struct status s = unit_parse(unit, text, strlen(text), &value, r->msg);
@@ -137,7 +137,7 @@ struct status value_number(const struct exercise_reader *r, const struct yamlnod
 struct status value_bound(const struct exercise_reader *r, const struct yamlnode *n,
                           enum amount amount, struct bound *out)
 {
-    if (n == NULL) {
+    if (n == nullptr) {
         return status_ok();
     }
     out->set = true;
@@ -157,7 +157,7 @@ struct status share_parse(const char *text, uint64_t *out, struct errmsg *msg)
     const size_t size = strlen(text);
     const bool percent = size > 0 && text[size - 1] == '%';
     uint64_t milli;
-    if (!status_is_ok(unit_parse(UNIT_FACTOR, text, size - percent, &milli, NULL)) ||
+    if (!status_is_ok(unit_parse(UNIT_FACTOR, text, size - percent, &milli, nullptr)) ||
         (!percent && milli != 0) || milli > SHARE_WHOLE / PER_MILLI_PERCENT) {
         char quoted[QUOTE_STRING_BYTES];
         text_quote(text, size, quoted);

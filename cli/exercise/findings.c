@@ -83,7 +83,7 @@ static const char *blindness(const struct findings *f, struct trial *t)
                               (double)g->from_us / 1e6);
         }
     }
-    return f->overflowed ? "the measuring client could not record the whole run" : NULL;
+    return f->overflowed ? "the measuring client could not record the whole run" : nullptr;
 }
 
 static struct outage worse(struct outage a, struct outage b)
@@ -97,7 +97,7 @@ static struct outage outage_of_each(const struct findings *f, struct outage_scop
     const struct samples *kinds[] = {&f->spawns, &f->calls};
     for (size_t i = 0; i < 2; i++) {
         if (kinds[i]->count > 0) {
-            worst = worse(worst, samples_outage(kinds[i], NULL, scope));
+            worst = worse(worst, samples_outage(kinds[i], nullptr, scope));
         }
     }
     return worst;
@@ -220,11 +220,11 @@ void findings_apply(struct findings *f, struct trial *t)
 {
     recheck_apply(&f->recheck, t);
     const char *blind = blindness(f, t);
-    if (blind == NULL && t->during_us != 0) {
+    if (blind == nullptr && t->during_us != 0) {
         recovery_apply(f, t);
         requests_apply(f, t);
     }
-    if (blind != NULL) {
+    if (blind != nullptr) {
         trial_note(t, "Recovery time, errors and latency were not measured: %s.", blind);
         trial_decide(t, VERDICT_NOT_MEASURED, "%s", blind);
     } else if (f->spawns.count > 0 && !f->recheck.complete) {

@@ -28,7 +28,7 @@ static const char *dev_number(const char *name)
 {
     const char *number = name + 1;
     const bool is_numbered = number[0] != '\0' && number[strspn(number, "0123456789")] == '\0';
-    return is_numbered ? number : NULL;
+    return is_numbered ? number : nullptr;
 }
 
 static bool share_host(const struct trial *t, const struct trial_daemon *a,
@@ -36,7 +36,7 @@ static bool share_host(const struct trial *t, const struct trial_daemon *a,
 {
     const char *first = name_of(a->target), *second = name_of(b->target);
     if (strcmp(t->cluster, DEV_NAME) == 0) {
-        const bool are_numbered = dev_number(first) != NULL && dev_number(second) != NULL;
+        const bool are_numbered = dev_number(first) != nullptr && dev_number(second) != nullptr;
         return strcmp(first + are_numbered, second + are_numbered) == 0;
     }
     if (a->machine[0] == '\0' || b->machine[0] == '\0') {
@@ -47,10 +47,10 @@ static bool share_host(const struct trial *t, const struct trial_daemon *a,
 
 static int kind_rank(const char *target)
 {
-    if (target_strip(target, TARGET_SCHEDULER) != NULL) {
+    if (target_strip(target, TARGET_SCHEDULER) != nullptr) {
         return 0;
     }
-    return target_strip(target, TARGET_AGENT) != NULL ? 1 : 2;
+    return target_strip(target, TARGET_AGENT) != nullptr ? 1 : 2;
 }
 
 static int by_kind_and_name(const void *a, const void *b)
@@ -90,9 +90,9 @@ void hosts_holding_add(struct trial *t, const struct record *row)
     static const char *const in_view[] = {"everything", "quorum", "gateway", "nodes", "urls"};
     const char *host = hosts_find(t, record_value(row, "machine"));
     for (size_t i = 0; i < countof(in_view); i++) {
-        host = record_is(row, "kind", in_view[i]) ? NULL : host;
+        host = record_is(row, "kind", in_view[i]) ? nullptr : host;
     }
-    if (host == NULL) {
+    if (host == nullptr) {
         return;
     }
     struct trial_holding *h = mem_must(arena_alloc(&t->arena, sizeof *h));
@@ -106,7 +106,7 @@ void hosts_holding_add(struct trial *t, const struct record *row)
 
 bool hosts_holds_data(const struct trial *t, const char *host)
 {
-    for (const struct trial_holding *h = t->holdings; h != NULL; h = h->next) {
+    for (const struct trial_holding *h = t->holdings; h != nullptr; h = h->next) {
         if (h->host == host && h->is_data) {
             return true;
         }
@@ -130,7 +130,7 @@ struct status hosts_read(struct trial *t, struct leader_link *link, struct errms
 
 const char *hosts_find(const struct trial *t, const char *name)
 {
-    const char *found = NULL;
+    const char *found = nullptr;
     for (const struct trial_daemon *d = t->daemons; d < t->daemons + t->daemons_count; d++) {
         if (strcmp(d->host, name) == 0) {
             return d->host;
@@ -221,7 +221,7 @@ static bool loses_host(const struct trial *t, const struct trial_step *s, const 
 static const char *holdings_judge(struct trial *t, const struct trial_step *s)
 {
     const char *refusal = "";
-    for (const struct trial_holding *h = t->holdings; h != NULL; h = h->next) {
+    for (const struct trial_holding *h = t->holdings; h != nullptr; h = h->next) {
         if (!loses_host(t, s, h->host)) {
             continue;
         }
@@ -237,9 +237,9 @@ static const char *holdings_judge(struct trial *t, const struct trial_step *s)
 
 void hosts_guard(struct trial *t, const struct view *v)
 {
-    const char *refusal = NULL;
+    const char *refusal = nullptr;
     for (const struct trial_step *s = t->steps; s < t->steps + t->steps_count; s++) {
-        if (!is_guarded(t, s) || (refusal != NULL && refusal[0] != '\0')) {
+        if (!is_guarded(t, s) || (refusal != nullptr && refusal[0] != '\0')) {
             continue;
         }
         const char *losses = losses_list(t, s, v);
@@ -248,7 +248,7 @@ void hosts_guard(struct trial *t, const struct view *v)
                       : trial_text(t, "without %s, the cluster has %s; " GROWTH_ADVICE,
                                    targets_text(t, s->targets, s->targets_count), losses);
     }
-    if (refusal != NULL) {
+    if (refusal != nullptr) {
         trial_guard(t, "redundant", "nothing only on the targets",
                     refusal[0] == '\0' ? "nothing" : refusal, refusal[0] == '\0');
     }

@@ -25,28 +25,28 @@ enum {
 static const struct {
     const char *title, *query, *fields[ITEM_FIELDS], *time;
 } kinds[INVENTORY_KINDS] = {
-    [INVENTORY_FUNCTIONS] = {"functions", "functions", {"name", "revision"}, NULL},
+    [INVENTORY_FUNCTIONS] = {"functions", "functions", {"name", "revision"}, nullptr},
     [INVENTORY_SECRETS] = {"secrets", "secrets", {"name", "version"}, "set_ms"},
-    [INVENTORY_SCHEDULES] = {"schedules", "schedules", {"function", "schedule"}, NULL},
-    [INVENTORY_IMAGES] = {"images", "images", {"name", "digest"}, NULL},
+    [INVENTORY_SCHEDULES] = {"schedules", "schedules", {"function", "schedule"}, nullptr},
+    [INVENTORY_IMAGES] = {"images", "images", {"name", "digest"}, nullptr},
     [INVENTORY_INVOCATIONS] = {"invocations",
                                "invocations",
                                {"invocation", "function"},
                                "created_ms"},
     [INVENTORY_NAMESPACES] = {"namespaces", "namespaces", {"namespace"}, "created_ms"},
-    [INVENTORY_ROLES] = {"roles", "roles", {"role", "may"}, NULL},
-    [INVENTORY_SETTINGS] = {"settings", "settings", {"key", "value"}, NULL},
+    [INVENTORY_ROLES] = {"roles", "roles", {"role", "may"}, nullptr},
+    [INVENTORY_SETTINGS] = {"settings", "settings", {"key", "value"}, nullptr},
     [INVENTORY_DOMAINS] = {"domains", "domains", {"name", "namespace"}, "changed_ms"},
-    [INVENTORY_POOLS] = {"pools", "pools", {"name"}, NULL},
+    [INVENTORY_POOLS] = {"pools", "pools", {"name"}, nullptr},
     [INVENTORY_BACKUP_SCHEDULE] = {"backup schedules",
                                    "backup_schedule",
                                    {"to", "every_ms", "keep"},
-                                   NULL},
+                                   nullptr},
     [INVENTORY_BINDINGS] = {"bindings", "bindings", {"user", "role", "scope"}, "created_ms"},
     [INVENTORY_API_TOKENS] = {"API tokens", "api_tokens", {"user", "created_ms"}, "created_ms"},
-    [INVENTORY_USERS] = {"suspensions", "users", {"user"}, NULL},
+    [INVENTORY_USERS] = {"suspensions", "users", {"user"}, nullptr},
     [INVENTORY_REVOCATIONS] = {"revocations", "revoked", {"revoked"}, "time_ms"},
-    [INVENTORY_SSO] = {"identity providers", "sso", {"issuer"}, NULL},
+    [INVENTORY_SSO] = {"identity providers", "sso", {"issuer"}, nullptr},
 };
 
 struct inventory_item {
@@ -65,7 +65,7 @@ static void item_format(enum inventory_kind kind, const char *const values[ITEM_
                         char item[ITEM_BYTES_MAX])
 {
     (void)snprintf(item, ITEM_BYTES_MAX, "%c", 'a' + (int)kind);
-    for (size_t i = 0; i < ITEM_FIELDS && values[i] != NULL; i++) {
+    for (size_t i = 0; i < ITEM_FIELDS && values[i] != nullptr; i++) {
         const size_t used = strlen(item);
         (void)snprintf(item + used, ITEM_BYTES_MAX - used, " %s", values[i]);
     }
@@ -95,9 +95,9 @@ static bool is_item(enum inventory_kind kind, const struct record *row)
 static void row_take(void *data, const struct record *row)
 {
     struct walk *w = data;
-    const char *values[ITEM_FIELDS] = {NULL};
+    const char *values[ITEM_FIELDS] = {nullptr};
     char item[ITEM_BYTES_MAX];
-    for (size_t i = 0; i < ITEM_FIELDS && kinds[w->kind].fields[i] != NULL; i++) {
+    for (size_t i = 0; i < ITEM_FIELDS && kinds[w->kind].fields[i] != nullptr; i++) {
         values[i] = record_value(row, kinds[w->kind].fields[i]);
     }
     item_format(w->kind, values, item);
@@ -152,25 +152,25 @@ static void values_add(struct inventory *restored, enum inventory_kind kind, con
 
 static void access_add(struct inventory *restored, const struct catalog *c)
 {
-    for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
+    for (const struct access_binding *b = c->access.bindings; b != nullptr; b = b->hh.next) {
         values_add(restored, INVENTORY_BINDINGS, b->user->name, b->role->name, b->scope.text);
     }
-    for (const struct access_token *k = c->access.tokens; k != NULL; k = k->hh.next) {
+    for (const struct access_token *k = c->access.tokens; k != nullptr; k = k->hh.next) {
         char created[24];
         (void)snprintf(created, sizeof created, "%" PRIu64, k->time_ms);
-        values_add(restored, INVENTORY_API_TOKENS, k->user, created, NULL);
+        values_add(restored, INVENTORY_API_TOKENS, k->user, created, nullptr);
     }
-    for (const struct access_user *u = c->access.users; u != NULL; u = u->hh.next) {
+    for (const struct access_user *u = c->access.users; u != nullptr; u = u->hh.next) {
         if (u->suspended && !access_user_revoked(c, u->name)) {
-            values_add(restored, INVENTORY_USERS, u->name, NULL, NULL);
+            values_add(restored, INVENTORY_USERS, u->name, nullptr, nullptr);
         }
     }
-    for (const struct catalog_revoked *r = c->revoked; r != NULL; r = r->hh.next) {
-        values_add(restored, INVENTORY_REVOCATIONS, r->what, NULL, NULL);
+    for (const struct catalog_revoked *r = c->revoked; r != nullptr; r = r->hh.next) {
+        values_add(restored, INVENTORY_REVOCATIONS, r->what, nullptr, nullptr);
     }
     const struct sso_options *sso = sso_options_find(&c->access);
-    if (sso != NULL) {
-        values_add(restored, INVENTORY_SSO, sso_option_get(sso, SSO_ISSUER), NULL, NULL);
+    if (sso != nullptr) {
+        values_add(restored, INVENTORY_SSO, sso_option_get(sso, SSO_ISSUER), nullptr, nullptr);
     }
 }
 
@@ -209,10 +209,10 @@ static void live_take(void *data, const char *item, const struct record *row)
     const struct inventory_item *found;
     HASH_FIND(hh, c->restored->items, item, (unsigned)strlen(item), found);
     c->live[kind_of(item)]++;
-    c->absent[kind_of(item)] += found == NULL;
+    c->absent[kind_of(item)] += found == nullptr;
     const char *time = kinds[kind_of(item)].time;
-    c->lost +=
-        found == NULL && time != NULL && record_number(row, time) + CLOCKS_APART_MS < c->backup_ms;
+    c->lost += found == nullptr && time != nullptr &&
+               record_number(row, time) + CLOCKS_APART_MS < c->backup_ms;
 }
 
 /* Returns the list with one more entry; `first` goes before its first entry. */

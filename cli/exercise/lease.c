@@ -22,7 +22,7 @@ static void *renew(void *data)
             client_pause(l->link.client, PAUSE_MS);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct status lease_start(struct lease *l, const struct context *context, const char *run,
@@ -31,8 +31,8 @@ struct status lease_start(struct lease *l, const struct context *context, const 
     TRY(leader_link_open(&l->link, context, msg));
     l->run = run;
     l->interrupted = interrupted;
-    if (pthread_create(&l->thread, NULL, renew, l) != 0) {
-        l->run = NULL;
+    if (pthread_create(&l->thread, nullptr, renew, l) != 0) {
+        l->run = nullptr;
         leader_link_close(&l->link);
         return status_fail(msg, STATUS_NOMEM, "cannot start a thread");
     }
@@ -41,10 +41,10 @@ struct status lease_start(struct lease *l, const struct context *context, const 
 
 void lease_stop(struct lease *l)
 {
-    if (l->run != NULL) {
+    if (l->run != nullptr) {
         atomic_store(&l->stopping, true);
-        (void)pthread_join(l->thread, NULL);
+        (void)pthread_join(l->thread, nullptr);
         leader_link_close(&l->link);
-        l->run = NULL;
+        l->run = nullptr;
     }
 }

@@ -114,7 +114,7 @@ static void *stream_run(void *data)
 {
     struct stream *s = data;
     load_run(s->load);
-    return NULL;
+    return nullptr;
 }
 
 /* ---- Starting ---- */
@@ -133,7 +133,7 @@ static struct status stream_start(struct stream *s, struct load_options o, struc
     s->options = o;
     s->tick_us = s->reached_us = trial_now_us(m->trial);
     TRY(load_open(&s->load, &m->context, &o, msg));
-    int error = pthread_create(&s->thread, NULL, stream_run, s);
+    int error = pthread_create(&s->thread, nullptr, stream_run, s);
     s->running = error == 0;
     return s->running ? status_ok()
                       : status_fail(msg, STATUS_IO, "cannot start a thread: %s", strerror(error));
@@ -143,11 +143,11 @@ static struct status stream_start(struct stream *s, struct load_options o, struc
 static void stream_stop(struct stream *s)
 {
     if (s->running) {
-        CHECK(pthread_join(s->thread, NULL) == 0);
+        CHECK(pthread_join(s->thread, nullptr) == 0);
         s->running = false;
     }
     load_close(s->load);
-    s->load = NULL;
+    s->load = nullptr;
     for (size_t i = 0; i < s->samples->count; i++) {
         struct sample *r = &s->samples->items[i];
         if (!r->succeeded && !r->failed) {
@@ -177,7 +177,7 @@ static struct status streams_start(struct measure *m, struct trial *t, struct er
         return status_fail(msg, STATUS_IO, "cannot create the journal: %s", strerror(errno));
     }
     m->journal = mem_must(fdopen(fd, "a"));
-    (void)setvbuf(m->journal, NULL, _IOLBF, 0);
+    (void)setvbuf(m->journal, nullptr, _IOLBF, 0);
     const uint32_t payload = (uint32_t)load->payload_bytes, least = sizeof PROBE_HOLD - 1;
     m->findings.from_us = m->last_ok_us = trial_now_us(t);
     TRY(stream_start(&m->spawns,
@@ -210,7 +210,7 @@ struct status measure_start(struct measure **out, struct stage *stage, struct er
     m->trial = t;
     m->spawns = (struct stream){.measure = m, .samples = &m->findings.spawns};
     m->calls = (struct stream){.measure = m, .samples = &m->findings.calls};
-    CHECK(pthread_mutex_init(&m->lock, NULL) == 0);
+    CHECK(pthread_mutex_init(&m->lock, nullptr) == 0);
     const struct status s = streams_start(m, t, msg);
     if (!status_is_ok(s)) {
         measure_close(m);
@@ -231,7 +231,7 @@ void measure_window(struct measure *m, uint64_t from_us, uint64_t to_us, struct 
 
 bool measure_may_recover(struct measure *m, struct span span)
 {
-    if (m == NULL) {
+    if (m == nullptr) {
         return false;
     }
     const struct bound limit = m->trial->exercise->criteria[CRITERION_RTO];
@@ -258,7 +258,7 @@ static struct status promises_check(struct measure *m, struct trial *t,
                                    .seconds = CHECK_S,
                                    .grace_ms = CHECK_GRACE_MS,
                                    .promises = promises};
-    struct load *load = NULL;
+    struct load *load = nullptr;
     TRY(load_open(&load, &m->context, &o, msg));
     load_run(load);
     const struct load_totals *n = load_totals(load);
@@ -311,17 +311,17 @@ void measure_finish(struct measure *m, struct trial *t)
 
 const struct findings *measure_findings(const struct measure *m)
 {
-    return m == NULL ? NULL : &m->findings;
+    return m == nullptr ? nullptr : &m->findings;
 }
 
 void measure_close(struct measure *m)
 {
-    if (m == NULL) {
+    if (m == nullptr) {
         return;
     }
     streams_stop(m);
     probe_remove(m->client, m->trial->id);
-    if (m->journal != NULL) {
+    if (m->journal != nullptr) {
         (void)fclose(m->journal);
     }
     findings_close(&m->findings);

@@ -44,16 +44,16 @@ static void leader_judge(struct observer *o)
 
 static void schedulers_judge(struct observer *o, uint64_t now_us)
 {
-    const char *away = NULL;
+    const char *away = nullptr;
     for (size_t i = 0; i < o->plan->schedulers_count && o->view.schedulers_count > 0; i++) {
         const struct view_scheduler *before = &o->plan->schedulers[i];
         const struct view_scheduler *s = view_scheduler_find(&o->view, before->name.text);
-        if (before->answered && s != NULL && !s->answered &&
+        if (before->answered && s != nullptr && !s->answered &&
             !trial_has_target(o->trial, TARGET_SCHEDULER, s->name.text)) {
             away = s->name.text;
         }
     }
-    if (has_lasted(&o->scheduler_away_us, away != NULL, now_us, AWAY_US)) {
+    if (has_lasted(&o->scheduler_away_us, away != nullptr, now_us, AWAY_US)) {
         trial_decide(o->trial, VERDICT_ABORTED, "scheduler %s is not a target and does not answer",
                      away);
     }
@@ -76,7 +76,7 @@ static void nodes_judge(struct observer *o, uint64_t now_us)
     for (size_t i = 0; i < o->view.nodes_count; i++) {
         const struct view_node *n = &o->view.nodes[i],
                                *before = view_node_find(o->plan, n->name.text);
-        if (before == NULL || before->state != VIEW_READY || n->state == VIEW_READY) {
+        if (before == nullptr || before->state != VIEW_READY || n->state == VIEW_READY) {
             continue;
         }
         away++;
@@ -125,7 +125,7 @@ static void alert_take(void *data, const struct record *row)
         return;
     }
     if (!o->alerts_known) {
-        (void)mem_must(status_is_ok(buffer_append(&o->alerts, id, strlen(id) + 1)) ? o : NULL);
+        (void)mem_must(status_is_ok(buffer_append(&o->alerts, id, strlen(id) + 1)) ? o : nullptr);
         return;
     }
     for (size_t at = 0; at < o->alerts.size; at += strlen((char *)o->alerts.data + at) + 1) {
@@ -141,18 +141,18 @@ static void counters_read(struct observer *o)
     user_functions_read(&o->functions, o->trial, o->link, o->view.term, ASK_MS);
     if (o->plan->nodes_known &&
         status_is_ok(leader_link_rows(o->link, (struct query){.what = "alerts", .name = ""}, ASK_MS,
-                                      alert_take, o, NULL))) {
+                                      alert_take, o, nullptr))) {
         o->alerts_known = true;
     }
     /* Last, because a step's fault is ordered right after this. */
     if (o->trial->sandboxes_are_watched) {
-        status_ignore(sandboxes_read(o->trial, o->link, ASK_MS, NULL));
+        status_ignore(sandboxes_read(o->trial, o->link, ASK_MS, nullptr));
     }
 }
 
 void observer_poll(struct observer *o)
 {
-    status_ignore(view_read(&o->view, o->link, ASK_MS, o->plan->nodes_known, NULL));
+    status_ignore(view_read(&o->view, o->link, ASK_MS, o->plan->nodes_known, nullptr));
     const uint64_t now_us = trial_now_us(o->trial);
     observer_judge(o, now_us);
     if (o->view.leader.text[0] != '\0' && now_us >= o->counters_us) {
@@ -163,7 +163,7 @@ void observer_poll(struct observer *o)
 
 static bool is_in_service(const struct view_scheduler *s)
 {
-    return s != NULL && s->answered && s->connected;
+    return s != nullptr && s->answered && s->connected;
 }
 
 bool observer_is_healthy(const struct observer *o)
@@ -174,12 +174,12 @@ bool observer_is_healthy(const struct observer *o)
     for (size_t i = 0; healthy && i < plan->schedulers_count; i++) {
         const struct view_scheduler *before = &plan->schedulers[i];
         const struct view_scheduler *s = view_scheduler_find(v, before->name.text);
-        healthy = s == NULL || !is_in_service(before) || is_in_service(s);
+        healthy = s == nullptr || !is_in_service(before) || is_in_service(s);
     }
     for (size_t i = 0; healthy && i < v->nodes_count; i++) {
         const struct view_node *n = &v->nodes[i], *before = view_node_find(plan, n->name.text);
         /* An operator or a pool may drain other nodes meanwhile. */
-        healthy = before == NULL || before->state >= VIEW_AWAY || n->state <= before->state ||
+        healthy = before == nullptr || before->state >= VIEW_AWAY || n->state <= before->state ||
                   (n->state < VIEW_AWAY && !trial_has_target(o->trial, TARGET_AGENT, n->name.text));
     }
     for (size_t i = 0; healthy && i < v->gateways_count; i++) {
@@ -198,13 +198,13 @@ static const char *target_absent(const struct view *v, const struct trial_step *
         const char *gateway = target_strip(step->targets[i], TARGET_GATEWAY);
         const struct view_node *n = view_node_find(v, node);
         const struct view_gateway *g = view_gateway_find(v, gateway);
-        if ((scheduler != NULL && !is_in_service(view_scheduler_find(v, scheduler))) ||
-            (node != NULL && (n == NULL || n->state >= VIEW_AWAY)) ||
-            (gateway != NULL && (g == NULL || !g->is_ready))) {
+        if ((scheduler != nullptr && !is_in_service(view_scheduler_find(v, scheduler))) ||
+            (node != nullptr && (n == nullptr || n->state >= VIEW_AWAY)) ||
+            (gateway != nullptr && (g == nullptr || !g->is_ready))) {
             return step->targets[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const char *observer_obstacle(const struct observer *o, size_t step)
@@ -216,7 +216,7 @@ const char *observer_obstacle(const struct observer *o, size_t step)
         return v->why;
     }
     const char *absent = target_absent(v, s);
-    if (absent != NULL) {
+    if (absent != nullptr) {
         return trial_text(t, "%s is already out of service", absent);
     }
     size_t voters = 0, left = 0;

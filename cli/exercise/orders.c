@@ -37,7 +37,7 @@ static struct request request_of(struct trial *t, const char *action, const char
 static void text_add(struct request *r, const char *key, const char *value)
 {
     struct admin *a = &r->message.admin;
-    if (value != NULL) {
+    if (value != nullptr) {
         a->args[a->args_count++] = (struct pair){.key = key, .value = value};
     }
 }
@@ -45,7 +45,7 @@ static void text_add(struct request *r, const char *key, const char *value)
 /* 0 is left out. */
 static void number_add(struct request *r, const char *key, uint64_t value)
 {
-    text_add(r, key, value == 0 ? NULL : trial_text(r->trial, "%" PRIu64, value));
+    text_add(r, key, value == 0 ? nullptr : trial_text(r->trial, "%" PRIu64, value));
 }
 
 static struct status request_send(struct leader_link *link, const struct request *r,
@@ -84,8 +84,8 @@ static struct request step_request(struct trial *t, const char *action, const ch
     number_add(&r, "share_milli", e->share / (SHARE_WHOLE / 1000));
     /* Gateways would otherwise go on calling the instances of a lost node. */
     text_add(&r, "from", lost ? "schedulers,agents,web" : e->from);
-    text_add(&r, "clients", lost && step_has_kind(s, TARGET_GATEWAY) ? "true" : NULL);
-    text_add(&r, "except", e->fault == STEP_ZONE_LOST ? zone_members(t, s) : NULL);
+    text_add(&r, "clients", lost && step_has_kind(s, TARGET_GATEWAY) ? "true" : nullptr);
+    text_add(&r, "except", e->fault == STEP_ZONE_LOST ? zone_members(t, s) : nullptr);
     if (step_hits_function(e)) {
         text_add(&r, "function", exercise_function(t->exercise));
         return r;
@@ -104,7 +104,7 @@ static const struct record *row_find(const struct message *answer, const char *s
             return &answer->records.rows[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct status row_fail(const struct record *row, enum status_code code, struct errmsg *msg)
@@ -117,7 +117,7 @@ static struct status row_fail(const struct record *row, enum status_code code, s
 bool orders_is_refusal(struct status s, const struct errmsg *msg)
 {
     return s.code == STATUS_CONFLICT ||
-           (s.code == STATUS_DENIED && strstr(msg->text, REFUSED_EXERCISES) != NULL);
+           (s.code == STATUS_DENIED && strstr(msg->text, REFUSED_EXERCISES) != nullptr);
 }
 
 struct status orders_check(struct leader_link *link, struct trial *t, size_t step,
@@ -127,7 +127,7 @@ struct status orders_check(struct leader_link *link, struct trial *t, size_t ste
     struct message answer;
     TRY(request_send(link, &r, WITHIN_MS, &answer, msg));
     const struct record *unable = row_find(&answer, "able", true);
-    return unable == NULL ? status_ok() : row_fail(unable, STATUS_CONFLICT, msg);
+    return unable == nullptr ? status_ok() : row_fail(unable, STATUS_CONFLICT, msg);
 }
 
 static bool is_earlier_target(const struct trial *t, size_t step, const char *target)
@@ -153,7 +153,8 @@ struct status orders_begin(struct leader_link *link, struct trial *t, struct err
     for (size_t i = 0; i < t->steps_count; i++) {
         const struct trial_step *s = &t->steps[i];
         for (size_t k = 0; k < s->targets_count && !step_hits_function(s->step); k++) {
-            text_add(&r, "target", is_earlier_target(t, i, s->targets[k]) ? NULL : s->targets[k]);
+            text_add(&r, "target",
+                     is_earlier_target(t, i, s->targets[k]) ? nullptr : s->targets[k]);
         }
     }
     struct message answer;
@@ -171,14 +172,14 @@ struct status orders_step(struct leader_link *link, struct trial *t, size_t step
         return s.code == STATUS_EXISTS ? status_ok() : s;
     }
     const struct record *refused = row_find(&answer, "refused", false);
-    return refused == NULL ? status_ok() : row_fail(refused, STATUS_FAILED, msg);
+    return refused == nullptr ? status_ok() : row_fail(refused, STATUS_FAILED, msg);
 }
 
 uint64_t orders_count(struct leader_link *link, struct trial *t, size_t step)
 {
     const struct request r = step_request(t, "exercise.status", t->id, step);
     struct message answer;
-    const bool told = status_is_ok(request_send(link, &r, ASK_MS, &answer, NULL)) &&
+    const bool told = status_is_ok(request_send(link, &r, ASK_MS, &answer, nullptr)) &&
                       answer.type == MESSAGE_RECORDS && answer.records.rows_count > 0;
     return told ? record_number(&answer.records.rows[0], "count") : 0;
 }
@@ -200,7 +201,7 @@ struct status orders_refuse(struct leader_link *link, struct trial *t, const cha
     text_add(&r, "run", t->id);
     text_add(&r, "function", exercise_function(t->exercise));
     text_add(&r, "why", why);
-    text_add(&r, "unattended", t->unattended ? "true" : NULL);
+    text_add(&r, "unattended", t->unattended ? "true" : nullptr);
     const struct status s = request_send(link, &r, ASK_MS, &answer, msg);
     return s.code == STATUS_EXISTS ? status_ok() : s;
 }
@@ -210,7 +211,8 @@ static void subjects_add(struct request *r, enum verdict wanted)
 {
     struct trial *t = r->trial;
     size_t count = 1;
-    text_add(r, verdict_name(wanted), verdict_of_platform(t) == wanted ? EXERCISE_PLATFORM : NULL);
+    text_add(r, verdict_name(wanted),
+             verdict_of_platform(t) == wanted ? EXERCISE_PLATFORM : nullptr);
     for (size_t i = 0; i < t->subjects_count && count < EXERCISE_SUBJECTS_MAX; i++) {
         const struct subject *s = &t->subjects[i];
         if (subject_verdict(s) == wanted && s->kind != SUBJECT_GATEWAY &&
@@ -228,13 +230,13 @@ struct status orders_end(struct leader_link *link, struct trial *t, enum verdict
     struct request r = request_of(t, "exercise.end", t->id, t->subjects_count + 2);
     text_add(&r, "verdict", verdict_name(verdict));
     text_add(&r, "why", t->why);
-    text_add(&r, "unattended", t->unattended ? "true" : NULL);
+    text_add(&r, "unattended", t->unattended ? "true" : nullptr);
     if (t->ended_us != 0) {
-        text_add(&r, "platform_only", workload_is_platform_only(t) ? "true" : NULL);
+        text_add(&r, "platform_only", workload_is_platform_only(t) ? "true" : nullptr);
         subjects_add(&r, VERDICT_FAILED);
         subjects_add(&r, VERDICT_PASSED);
     }
-    if (report != NULL) {
+    if (report != nullptr) {
         digest_format(report, digest);
         text_add(&r, "report", digest);
     }
@@ -254,7 +256,7 @@ struct status orders_stop(const struct client *c, const char *run, size_t *taken
     const struct message m = {.type = MESSAGE_ADMIN,
                               .admin = {.action = "exercise.stop", .name = run}};
     struct fanout all = {.count = 0};
-    for (size_t i = 0; client_address(c, i) != NULL; i++) {
+    for (size_t i = 0; client_address(c, i) != nullptr; i++) {
         fanout_add(&all, client_address(c, i));
     }
     struct status s = status_fail(msg, STATUS_UNAVAILABLE,

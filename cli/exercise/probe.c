@@ -156,10 +156,11 @@ struct status probe_web_deploy(struct cli *cli, struct client *c, struct trial *
     TRY(deploy(cli, t, 0, msg));
     function_url_ask(cli, c, PROBE_WEB, found);
     *url = trial_text(t, "%s", found);
-    return strstr(*url, "://") != NULL ? status_ok()
-                                       : status_fail(msg, STATUS_NOT_FOUND,
-                                                     "functions have no URL, which needs a "
-                                                     "skep-web with ports or a functions.domain");
+    return strstr(*url, "://") != nullptr
+               ? status_ok()
+               : status_fail(msg, STATUS_NOT_FOUND,
+                             "functions have no URL, which needs a "
+                             "skep-web with ports or a functions.domain");
 }
 
 bool probe_web_slots(struct client *c, uint32_t within_ms, uint64_t *slots)

@@ -50,10 +50,10 @@ static struct status keys_read(struct source *s, struct cli *cli, struct trial *
     TRY(signer_ca_read(cli, &s->ca, msg));
     TRY(memory_file(s->ca, &s->ca_fd, msg));
     s->key = o->cluster_key;
-    if (o->recovery_file == NULL) {
+    if (o->recovery_file == nullptr) {
         return status_ok();
     }
-    if (o->cluster_key != NULL || strcmp(o->recovery_file, "-") == 0) {
+    if (o->cluster_key != nullptr || strcmp(o->recovery_file, "-") == 0) {
         return status_fail(msg, STATUS_INVALID,
                            "--recovery-file takes a path, and replaces --cluster-key");
     }
@@ -69,13 +69,13 @@ static struct status keys_read(struct source *s, struct cli *cli, struct trial *
 static struct status source_open(struct source *s, struct cli *cli, struct trial *t,
                                  struct errmsg *msg)
 {
-    const char *name = cli->options.file != NULL ? cli->options.file : "latest";
+    const char *name = cli->options.file != nullptr ? cli->options.file : "latest";
     TRY(keys_read(s, cli, t, msg));
-    if (cli->options.file != NULL && (access(name, F_OK) == 0 || !backup_is_listed(name))) {
+    if (cli->options.file != nullptr && (access(name, F_OK) == 0 || !backup_is_listed(name))) {
         TRY(backup_file_open(&s->file, name, s->key, msg));
     } else {
         struct target_entry entry;
-        struct backup_feed *feed = NULL;
+        struct backup_feed *feed = nullptr;
         if (backup_locate(cli, name, &entry, &feed) != CLI_DONE) {
             return status_fail(msg, STATUS_NOT_FOUND,
                                "cannot fetch the backup %s: see skep backup list, or give --file",
@@ -96,8 +96,8 @@ static struct status source_open(struct source *s, struct cli *cli, struct trial
 static bool uses_backup(const struct cli *cli, const struct trial *t)
 {
     const struct options *o = &cli->options;
-    return t->exercise->procedure == PROCEDURE_RESTORE_BACKUP || o->file != NULL ||
-           o->cluster_key != NULL || o->recovery_file != NULL;
+    return t->exercise->procedure == PROCEDURE_RESTORE_BACKUP || o->file != nullptr ||
+           o->cluster_key != nullptr || o->recovery_file != nullptr;
 }
 
 static struct shadow_order order_of(const struct cli *cli, const char *task, const struct source *s)
@@ -118,7 +118,7 @@ void procedure_plan(struct cli *cli, struct client *c, struct trial *t)
     struct errmsg msg = {.text = ""};
     struct source source = SOURCE_NONE;
     const struct shadow_order check = order_of(cli, SHADOW_CHECK, &source);
-    bool ok = status_is_ok(shadow_run(&check, NULL, NULL, &never, &msg));
+    bool ok = status_is_ok(shadow_run(&check, nullptr, nullptr, &never, &msg));
     trial_guard(t, "shadow", "can be isolated",
                 ok ? trial_text(t, "in %s", check.parent) : msg.text, ok);
     if (uses_backup(cli, t)) {
@@ -141,7 +141,7 @@ struct listener {
 static void line_take(void *data, enum shadow_line kind, const char *text)
 {
     struct listener *l = data;
-    const uint64_t number = strtoull(text, NULL, 10);
+    const uint64_t number = strtoull(text, nullptr, 10);
     if (kind == SHADOW_EVENT) {
         trial_event(l->trial, "%s", text);
     } else if (kind == SHADOW_ITEM) {
@@ -156,8 +156,8 @@ static void line_take(void *data, enum shadow_line kind, const char *text)
 static struct status live_compare(struct cli *cli, const struct source *source, struct listener *l,
                                   struct errmsg *msg)
 {
-    const struct context *context = NULL;
-    struct leader_link live = {.client = NULL};
+    const struct context *context = nullptr;
+    struct leader_link live = {.client = nullptr};
     TRY(context_find(cli->contexts, cli->options.context, &context, msg));
     TRY(leader_link_open(&live, context, msg));
     struct status s = inventory_compare(&l->restored, &source->file, &live, l->trial, msg);

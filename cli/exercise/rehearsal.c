@@ -51,7 +51,7 @@ static void last_line(const char *path, char out[SHADOW_LINE_BYTES_MAX])
     AUTO_FILE FILE *f = fopen(path, "re");
     char line[SHADOW_LINE_BYTES_MAX];
     out[0] = '\0';
-    while (f != NULL && fgets(line, sizeof line, f) != NULL) {
+    while (f != nullptr && fgets(line, sizeof line, f) != nullptr) {
         (void)snprintf(out, SHADOW_LINE_BYTES_MAX, "%.*s", (int)strcspn(line, "\n"), line);
     }
 }
@@ -81,13 +81,13 @@ static struct status command(const struct rehearsal *r, const char *const *argv,
                                      argv[1], argv[2], line);
 }
 
-#define COMMAND(r, msg, ...) command(r, (const char *const[]){__VA_ARGS__, NULL}, msg)
+#define COMMAND(r, msg, ...) command(r, (const char *const[]){__VA_ARGS__, nullptr}, msg)
 
 /* The schedulers are orphans of skep dev, and so children of this process. */
 static void scheduler_stop(struct daemon *k, int signal_number)
 {
     if (k->pid > 1 && kill(k->pid, signal_number) == 0) {
-        (void)waitpid(k->pid, NULL, 0);
+        (void)waitpid(k->pid, nullptr, 0);
     }
     k->pid = 0;
 }
@@ -104,8 +104,8 @@ static struct status environment_set(const struct rehearsal *r, struct errmsg *m
                setenv("TMPDIR", r->directory, 1) == 0 &&
                setenv("XDG_STATE_HOME", r->directory, 1) == 0 && unsetenv("SKEP_CONTEXT") == 0 &&
                unsetenv("SKEP_URL") == 0 && unsetenv("NOTIFY_SOCKET") == 0 &&
-               sigprocmask(SIG_SETMASK, &none, NULL) == 0;
-    r->cli->options.context = NULL;
+               sigprocmask(SIG_SETMASK, &none, nullptr) == 0;
+    r->cli->options.context = nullptr;
     return set ? status_ok()
                : status_fail(msg, STATUS_UNAVAILABLE, "set the environment: %s", strerror(errno));
 }
@@ -125,10 +125,10 @@ static struct status cluster_start(struct rehearsal *r, struct errmsg *msg)
 
 static struct status leader_connect(struct rehearsal *r, struct errmsg *msg)
 {
-    const struct context *context = NULL;
+    const struct context *context = nullptr;
     leader_link_close(&r->link);
     TRY(contexts_load(&r->cli->contexts, msg));
-    TRY(context_find(r->cli->contexts, NULL, &context, msg));
+    TRY(context_find(r->cli->contexts, nullptr, &context, msg));
     return leader_link_open(&r->link, context, msg);
 }
 
@@ -136,7 +136,8 @@ static struct status backup_restore(const struct rehearsal *r, struct errmsg *ms
 {
     const struct options *o = &r->cli->options;
     TRY(COMMAND(r, msg, "skep", "backup", "restore", o->file, "--yes", "--hold", "--ca",
-                SHADOW_CA_PATH, o->cluster_key != NULL ? "--cluster-key" : NULL, o->cluster_key));
+                SHADOW_CA_PATH, o->cluster_key != nullptr ? "--cluster-key" : nullptr,
+                o->cluster_key));
     shadow_say(SHADOW_EVENT, "skep backup restore --hold succeeded");
     return status_ok();
 }
@@ -191,7 +192,7 @@ static struct status restore_rehearse(struct rehearsal *r, struct errmsg *msg)
     TRY(backup_restore(r, msg));
     const uint64_t restored_ms = now_ms();
     TRY(aside(leader_connect(r, msg)));
-    TRY(aside(inventory_walk(&r->link, item_say, NULL, msg)));
+    TRY(aside(inventory_walk(&r->link, item_say, nullptr, msg)));
     TRY(aside(probe_put(r, msg)));
     const uint64_t counted_ms = now_ms();
     TRY(step(probe_spawn(r, 0, &id, msg)));
@@ -217,7 +218,7 @@ static struct status settled_wait(struct rehearsal *r, size_t *follower, struct 
         for (size_t i = 0; i < SCHEDULERS && v.health == HEALTH_GOOD; i++) {
             const char *name = r->dev.daemons[i].name;
             const struct view_scheduler *s = view_scheduler_find(&v, name);
-            settled += s != NULL && s->voter && s->applied >= commit && s->has_code;
+            settled += s != nullptr && s->voter && s->applied >= commit && s->has_code;
             *follower = view_is_leader(&v, name) ? *follower : i;
         }
     }
@@ -295,7 +296,7 @@ static struct status spawns_check(struct rehearsal *r, uint64_t lost_ms, struct 
 static struct status majority_prepare(struct rehearsal *r, size_t *survivor, struct errmsg *msg)
 {
     TRY(cluster_start(r, msg));
-    TRY(r->cli->options.file != NULL ? backup_restore(r, msg) : status_ok());
+    TRY(r->cli->options.file != nullptr ? backup_restore(r, msg) : status_ok());
     TRY(leader_connect(r, msg));
     TRY(probe_put(r, msg));
     for (int i = 0; i < SPAWNS; i++) {

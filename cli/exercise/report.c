@@ -55,7 +55,7 @@ static struct status file_add(struct files *f, const char *ending, struct bytes 
 static struct status form_add(struct files *f, const char *ending,
                               void (*form)(const struct report *r, FILE *to), struct errmsg *msg)
 {
-    char *text = NULL;
+    char *text = nullptr;
     size_t size = 0;
     FILE *to = mem_must(open_memstream(&text, &size));
     form(f->report, to);
@@ -73,7 +73,7 @@ static struct status files_write(struct files *f, struct digest *digest, struct 
     TRY(form_add(f, "txt", report_text, msg));
     TRY(form_add(f, "json", report_json, msg));
     TRY(form_add(f, "html", report_html, msg));
-    if (found != NULL && found->journal.size > 0) {
+    if (found != nullptr && found->journal.size > 0) {
         TRY(file_add(f, "journal", bytes_of(found->journal.data, found->journal.size), msg));
     }
     return file_create(f, "sha256", bytes_of(f->list.data, f->list.size), digest, msg);

@@ -217,14 +217,14 @@ void report_chart(const struct report *r, FILE *to)
     }
     struct chart c = {.to = to,
                       .report = r,
-                      .end_us = (f != NULL ? f->to_us : t->ended_us) + 1,
+                      .end_us = (f != nullptr ? f->to_us : t->ended_us) + 1,
                       .top = LANE,
-                      .bottom = LANE + lanes + (f != NULL ? 2 * (TITLE + PANEL) : 0)};
+                      .bottom = LANE + lanes + (f != nullptr ? 2 * (TITLE + PANEL) : 0)};
     (void)fprintf(to, "<svg viewBox=\"0 0 %d %d\" role=\"img\" aria-label=\"Timeline\">\n", WIDTH,
                   c.bottom + AXIS);
     faults_draw(&c);
     axis_draw(&c);
-    if (f != NULL) {
+    if (f != nullptr) {
         for (size_t i = 0; i < f->gaps_count; i++) {
             box(&c, "gap", (struct span){f->gaps[i].from_us, f->gaps[i].to_us}, c.top,
                 c.bottom - c.top);

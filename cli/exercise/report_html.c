@@ -43,7 +43,7 @@ static void escaped(FILE *to, const char *text)
 {
     while (*text != '\0') {
         size_t size = utf8_size(text);
-        if (strchr("<>&\"'", *text) != NULL) {
+        if (strchr("<>&\"'", *text) != nullptr) {
             (void)fprintf(to, "&#%d;", *text);
         } else if (size == 0 || ((unsigned char)*text < ' ' && *text != '\n' && *text != '\t')) {
             (void)fputc('?', to);
@@ -56,15 +56,15 @@ static void escaped(FILE *to, const char *text)
 
 static void element(FILE *to, const char *tag, const char *style, const char *text)
 {
-    (void)fprintf(to, style != NULL ? "<%s class=\"%s\">" : "<%s%.0s>", tag,
-                  style != NULL ? style : "");
+    (void)fprintf(to, style != nullptr ? "<%s class=\"%s\">" : "<%s%.0s>", tag,
+                  style != nullptr ? style : "");
     escaped(to, text);
     (void)fprintf(to, "</%s>", tag);
 }
 
 static const char *style_of(enum verdict v)
 {
-    return v == VERDICT_NONE           ? NULL
+    return v == VERDICT_NONE           ? nullptr
            : v == VERDICT_PASSED       ? "good"
            : v == VERDICT_NOT_MEASURED ? "open"
                                        : "bad";
@@ -74,9 +74,9 @@ static void row_write(FILE *to, const char *const *cells, const char *first, con
                       enum verdict v)
 {
     (void)fputs("<tr>", to);
-    for (size_t i = 0; i < REPORT_COLUMNS_MAX && cells[i] != NULL; i++) {
-        bool last = i + 1 == REPORT_COLUMNS_MAX || cells[i + 1] == NULL;
-        element(to, i == 0 && !last ? first : other, last ? style_of(v) : NULL, cells[i]);
+    for (size_t i = 0; i < REPORT_COLUMNS_MAX && cells[i] != nullptr; i++) {
+        bool last = i + 1 == REPORT_COLUMNS_MAX || cells[i + 1] == nullptr;
+        element(to, i == 0 && !last ? first : other, last ? style_of(v) : nullptr, cells[i]);
     }
     (void)fputs("</tr>\n", to);
 }
@@ -87,9 +87,9 @@ static void table_write(FILE *to, const struct report_table *t)
         return;
     }
     (void)fputs("<section>", to);
-    element(to, "h2", NULL, t->title);
+    element(to, "h2", nullptr, t->title);
     (void)fputs("<table>\n", to);
-    bool headed = t->headings[0] != NULL;
+    bool headed = t->headings[0] != nullptr;
     if (headed) {
         row_write(to, t->headings, "th", "th", VERDICT_NONE);
     }
@@ -97,7 +97,7 @@ static void table_write(FILE *to, const struct report_table *t)
         row_write(to, t->rows[i].cells, headed ? "td" : "th", "td", t->rows[i].verdict);
     }
     (void)fputs("</table>", to);
-    if (t->caption != NULL) {
+    if (t->caption != nullptr) {
         element(to, "p", "caption", t->caption);
     }
     (void)fputs("</section>\n", to);
@@ -106,9 +106,9 @@ static void table_write(FILE *to, const struct report_table *t)
 static void verdict_write(FILE *to, const struct trial *t)
 {
     const char *style = style_of(workload_is_platform_only(t) ? VERDICT_NOT_MEASURED : t->verdict);
-    (void)fprintf(to, "<div class=\"verdict %s\">", style != NULL ? style : "");
-    element(to, "b", NULL, workload_verdict_name(t));
-    element(to, "p", NULL,
+    (void)fprintf(to, "<div class=\"verdict %s\">", style != nullptr ? style : "");
+    element(to, "b", nullptr, workload_verdict_name(t));
+    element(to, "p", nullptr,
             t->verdict != VERDICT_PASSED || t->why[0] != '\0' ? t->why
             : t->steps_count > 0
                 ? "Each fault was seen to take effect, and each criterion was measured and met."
@@ -137,20 +137,20 @@ void report_html(const struct report *r, FILE *to)
 {
     const struct trial *t = r->trial;
     (void)fputs(head, to);
-    element(to, "title", NULL, r->stem);
+    element(to, "title", nullptr, r->stem);
     (void)fputs("</head><body>\n", to);
     element(to, "p", "kind", "Skep continuity exercise");
-    element(to, "h1", NULL, t->exercise->name);
+    element(to, "h1", nullptr, t->exercise->name);
     verdict_write(to, t);
     for (size_t i = 0; i < REPORT_PARTS; i++) {
         if (i == REPORT_STEPS && t->steps_count > 0) {
-            element(to, "h2", NULL, "Timeline");
+            element(to, "h2", nullptr, "Timeline");
             report_chart(r, to);
         }
         table_write(to, &r->tables[i]);
     }
-    element(to, "h2", NULL, "Exercise file");
-    element(to, "pre", NULL, r->file);
+    element(to, "h2", nullptr, "Exercise file");
+    element(to, "pre", nullptr, r->file);
     proof_write(to, r);
     (void)fputs("</body></html>\n", to);
 }

@@ -79,20 +79,20 @@ static void subjects_put(json_t *list, const struct trial *t)
             json_boolean(s->outage.over && !s->is_blind && (s->hit & ~s->served) == 0));
         put(o, "hit", json_boolean(s->hit != 0));
         put(o, "limit_ms", number_if(s->limit.set, s->limit.value));
-        put(o, "excused", s->excuse != NULL ? json_string(s->excuse) : json_null());
+        put(o, "excused", s->excuse != nullptr ? json_string(s->excuse) : json_null());
         put(o, "verdict", v != VERDICT_NONE ? json_string(verdict_name(v)) : json_null());
         put(o, "why", json_text(v == VERDICT_NOT_MEASURED ? subject_doubt(s) : ""));
         if (s->kind == SUBJECT_URL) {
             put(o, "for", json_text(s->users));
-            put(o, "remedy", s->remedy != NULL ? json_text(s->remedy) : json_null());
+            put(o, "remedy", s->remedy != nullptr ? json_text(s->remedy) : json_null());
         }
     }
 }
 
 static void sandboxes_put(json_t *list, const struct trial *t)
 {
-    for (const struct trial_sandbox *box = t->sandboxes; box != NULL; box = box->hh.next) {
-        if (box->end == NULL) {
+    for (const struct trial_sandbox *box = t->sandboxes; box != nullptr; box = box->hh.next) {
+        if (box->end == nullptr) {
             continue;
         }
         json_t *o = item(list);
@@ -109,7 +109,7 @@ static void steps_put(json_t *list, const struct trial *t, const struct findings
 {
     for (size_t i = 0; i < t->steps_count; i++) {
         const struct trial_step *s = &t->steps[i];
-        const struct outage recovery = f != NULL ? f->recovery[i] : (struct outage){};
+        const struct outage recovery = f != nullptr ? f->recovery[i] : (struct outage){};
         bool waits = s->step->fault == STEP_WAIT;
         json_t *o = item(list);
         put(o, "step", number(i + 1));
@@ -208,7 +208,7 @@ void report_json(const struct report *r, FILE *to)
     put(root, "exercise", json_text(t->exercise->name));
     put(root, "verdict", json_string(verdict_name(t->verdict)));
     put(root, "why", json_text(t->why));
-    put(root, "purpose", json_text(t->exercise->why != NULL ? t->exercise->why : ""));
+    put(root, "purpose", json_text(t->exercise->why != nullptr ? t->exercise->why : ""));
     put(root, "run", json_string(t->id));
     put(root, "cluster", json_text(t->cluster));
     put(root, "by", json_text(t->by));
@@ -224,7 +224,7 @@ void report_json(const struct report *r, FILE *to)
     criteria_put(child(root, "criteria", json_object()), t);
     steps_put(child(root, "steps", json_array()), t, r->findings);
     record_put(root, t);
-    put(root, "load", r->findings != NULL ? load_of(r) : json_null());
+    put(root, "load", r->findings != nullptr ? load_of(r) : json_null());
     (void)json_dumpf(root, to, JSON_INDENT(2));
     (void)fputc('\n', to);
     json_decref(root);

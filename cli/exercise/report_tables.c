@@ -81,14 +81,14 @@ static void run_rows(struct report *r)
     const struct exercise_load *load = &t->exercise->load;
     char began[DATE_STRING_BYTES];
     date_format(t->began_unix_ms, began);
-    if (t->exercise->why != NULL && t->exercise->why[0] != '\0') {
+    if (t->exercise->why != nullptr && t->exercise->why[0] != '\0') {
         ROW(r, REPORT_RUN, "purpose", t->exercise->why);
     }
     ROW(r, REPORT_RUN, "cluster", t->cluster);
     ROW(r, REPORT_RUN, "run", t->id);
     ROW(r, REPORT_RUN, "run by", t->by);
     ROW(r, REPORT_RUN, "began", text(r, "%s, for %s", began, duration(r, t->ended_us)));
-    if (r->findings != NULL) {
+    if (r->findings != nullptr) {
         ROW(r, REPORT_RUN, "load",
             text(r, "%g spawns/s and %g calls/s of the probe function, %" PRIu64 " bytes each",
                  (double)load->spawns_milli / 1000, (double)load->calls_milli / 1000,
@@ -120,7 +120,7 @@ static void criteria_rows(struct report *r)
     for (enum criterion c = 0; c < CRITERIA_COUNT; c++) {
         enum verdict v = verdict_of_criterion(t, c);
         if (v != VERDICT_NONE || t->values[c].set) {
-            ROW(r, REPORT_CRITERIA, criterion_name(c), meanings[c] != NULL ? meanings[c] : "",
+            ROW(r, REPORT_CRITERIA, criterion_name(c), meanings[c] != nullptr ? meanings[c] : "",
                 amount(r, c, verdict_limit(t, c)), amount(r, c, t->values[c]),
                 v == VERDICT_NONE ? "no limit" : verdict_name(v))
                 ->verdict = v;
@@ -153,7 +153,7 @@ static const char *verdict_text(struct report *r, const struct subject *s)
         return text(r, "%s: %s", verdict_name(v), subject_doubt(s));
     }
     if (v == VERDICT_NONE) {
-        return s->remedy != NULL ? "not served; no limit" : "no limit";
+        return s->remedy != nullptr ? "not served; no limit" : "no limit";
     }
     return verdict_name(v);
 }
@@ -188,8 +188,9 @@ static void subjects_rows(struct report *r)
 
 static void sandboxes_rows(struct report *r)
 {
-    for (const struct trial_sandbox *box = r->trial->sandboxes; box != NULL; box = box->hh.next) {
-        if (box->end != NULL) {
+    for (const struct trial_sandbox *box = r->trial->sandboxes; box != nullptr;
+         box = box->hh.next) {
+        if (box->end != nullptr) {
             ROW(r, REPORT_SANDBOXES, box->id, box->function, box->node, box->owner,
                 box->is_excepted ? "yes" : "no", box->end);
         }
@@ -201,7 +202,8 @@ static void steps_rows(struct report *r)
     const struct trial *t = r->trial;
     for (size_t i = 0; i < t->steps_count; i++) {
         const struct trial_step *s = &t->steps[i];
-        const struct outage o = r->findings != NULL ? r->findings->recovery[i] : (struct outage){};
+        const struct outage o =
+            r->findings != nullptr ? r->findings->recovery[i] : (struct outage){};
         bool waits = s->step->fault == STEP_WAIT, held = s->ended_us > s->begun_us;
         const char *effect = !s->ordered      ? "not reached"
                              : waits          ? s->evidence
@@ -234,7 +236,7 @@ static void requests_rows(struct report *r, const char *kind, const struct sampl
 static void load_rows(struct report *r)
 {
     const struct findings *f = r->findings;
-    if (f == NULL) {
+    if (f == nullptr) {
         ROW(r, REPORT_LIMITS, "The run had no probe load, so it has no figures of requests.");
         return;
     }
@@ -340,7 +342,7 @@ void report_close(struct report *r)
         mem_free(r->tables[i].rows);
     }
     arena_close(&r->arena);
-    *r = (struct report){.trial = NULL};
+    *r = (struct report){.trial = nullptr};
 }
 
 /* The last, partial interval is left out: it would look like a drop in throughput. */

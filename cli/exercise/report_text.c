@@ -13,17 +13,17 @@ static void paragraph_print(FILE *to, const char *text)
 {
     while (*text != '\0') {
         size_t size = strlen(text);
-        const char *space = size > LINE_WIDTH ? memrchr(text, ' ', LINE_WIDTH) : NULL;
-        size = space != NULL ? (size_t)(space - text) : size;
+        const char *space = size > LINE_WIDTH ? memrchr(text, ' ', LINE_WIDTH) : nullptr;
+        size = space != nullptr ? (size_t)(space - text) : size;
         (void)fprintf(to, "  %.*s\n", (int)size, text);
-        text += size + (space != NULL);
+        text += size + (space != nullptr);
     }
 }
 
 static void row_print(FILE *to, const char *const *cells, const size_t *widths)
 {
     size_t pad = 0;
-    for (size_t i = 0; i < REPORT_COLUMNS_MAX && cells[i] != NULL; i++) {
+    for (size_t i = 0; i < REPORT_COLUMNS_MAX && cells[i] != nullptr; i++) {
         if (cells[i][0] != '\0') {
             (void)fprintf(to, "%*s", (int)pad + 2, "");
             output_text(to, cells[i]);
@@ -35,7 +35,7 @@ static void row_print(FILE *to, const char *const *cells, const size_t *widths)
 
 static void widths_fit(size_t *widths, const char *const *cells)
 {
-    for (size_t i = 0; i < REPORT_COLUMNS_MAX && cells[i] != NULL; i++) {
+    for (size_t i = 0; i < REPORT_COLUMNS_MAX && cells[i] != nullptr; i++) {
         widths[i] = strlen(cells[i]) > widths[i] ? strlen(cells[i]) : widths[i];
     }
 }
@@ -48,7 +48,7 @@ static void table_print(FILE *to, const struct report_table *t)
         widths_fit(widths, t->rows[i].cells);
     }
     (void)fprintf(to, "\n%s\n", t->title);
-    if (t->headings[0] != NULL) {
+    if (t->headings[0] != nullptr) {
         row_print(to, t->headings, widths);
     }
     for (size_t i = 0; i < t->count; i++) {
@@ -71,7 +71,7 @@ void report_text(const struct report *r, FILE *to)
         const struct report_table *t = &r->tables[i];
         if (t->count > 0) {
             table_print(to, t);
-            paragraph_print(to, t->caption != NULL ? t->caption : "");
+            paragraph_print(to, t->caption != nullptr ? t->caption : "");
         }
     }
 }

@@ -79,7 +79,7 @@ struct successes {
 
 static void successes_add(struct successes *to, const struct samples *s, uint64_t from_us)
 {
-    for (size_t i = 0; s != NULL && i < s->count; i++) {
+    for (size_t i = 0; s != nullptr && i < s->count; i++) {
         const struct sample *r = &s->items[i];
         to->last_planned_us = max_of(to->last_planned_us, r->planned_us);
         if (r->succeeded && r->sent_us >= from_us) {
@@ -128,14 +128,14 @@ struct outage samples_outage(const struct samples *s, const struct samples *othe
 
 struct service samples_service(const struct samples *s, struct span span)
 {
-    const struct sample *last = NULL;
-    for (const struct sample *r = s->items; r != NULL && r < s->items + s->count; r++) {
+    const struct sample *last = nullptr;
+    for (const struct sample *r = s->items; r != nullptr && r < s->items + s->count; r++) {
         if (r->succeeded && r->sent_us >= span.from_us && r->answered_us <= span.to_us &&
-            (last == NULL || r->sent_us >= last->sent_us)) {
+            (last == nullptr || r->sent_us >= last->sent_us)) {
             last = r;
         }
     }
-    if (last == NULL) {
+    if (last == nullptr) {
         return (struct service){.down_us = span.to_us - span.from_us};
     }
     const uint64_t patience_us = 2 * (last->answered_us - last->sent_us) + HANGS_US;

@@ -5,7 +5,6 @@
 #ifndef CLI_EXERCISE_SAMPLES_H
 #define CLI_EXERCISE_SAMPLES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

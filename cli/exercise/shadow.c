@@ -22,9 +22,9 @@ enum { POLL_MS = 100, FIRST_FILE = 3 };
 const char *shadow_parent(const char *given)
 {
     const char *temporary = getenv("TMPDIR");
-    return given != NULL                               ? given
-           : temporary != NULL && temporary[0] != '\0' ? temporary
-                                                       : "/var/tmp";
+    return given != nullptr                               ? given
+           : temporary != nullptr && temporary[0] != '\0' ? temporary
+                                                          : "/var/tmp";
 }
 
 static void remove_if_unused(const char *path)
@@ -42,10 +42,10 @@ static void remove_if_unused(const char *path)
 void shadow_sweep(const char *parent)
 {
     DIR *list = opendir(parent);
-    if (list == NULL) {
+    if (list == nullptr) {
         return;
     }
-    for (const struct dirent *e = readdir(list); e != NULL; e = readdir(list)) {
+    for (const struct dirent *e = readdir(list); e != nullptr; e = readdir(list)) {
         char path[PATH_MAX];
         if (strncmp(e->d_name, SHADOW_PREFIX, strlen(SHADOW_PREFIX)) == 0 &&
             strlen(e->d_name) == strlen(SHADOW_PREFIX "XXXXXX") &&
@@ -78,7 +78,7 @@ static struct status start(const struct shadow_order *order, int socket, pid_t *
         argv[count++] = "--file";
         argv[count++] = SHADOW_BACKUP_PATH;
     }
-    if (order->cluster_key != NULL) {
+    if (order->cluster_key != nullptr) {
         argv[count++] = "--cluster-key";
         argv[count++] = order->cluster_key;
     }
@@ -107,7 +107,7 @@ static struct status follow(int socket, shadow_each each, void *data,
         }
         size += (size_t)got;
         char *line = text;
-        for (char *end; (end = memchr(line, '\n', size - (size_t)(line - text))) != NULL;
+        for (char *end; (end = memchr(line, '\n', size - (size_t)(line - text))) != nullptr;
              line = end + 1) {
             *end = '\0';
             if (line[0] == SHADOW_DONE) {
@@ -118,7 +118,7 @@ static struct status follow(int socket, shadow_each each, void *data,
                                    line[0] == SHADOW_FAILED ? STATUS_FAILED : STATUS_UNAVAILABLE,
                                    "%s", line + 1);
             }
-            if (each != NULL && line[0] != '\0') {
+            if (each != nullptr && line[0] != '\0') {
                 each(data, (enum shadow_line)line[0], line + 1);
             }
         }
@@ -141,7 +141,7 @@ struct status shadow_run(const struct shadow_order *order, shadow_each each, voi
     bool started = status_is_ok(s);
     s = started ? follow(sockets[0], each, data, interrupted, msg) : s;
     (void)close(sockets[0]);
-    while (started && waitpid(keeper, NULL, 0) < 0 && errno == EINTR) {
+    while (started && waitpid(keeper, nullptr, 0) < 0 && errno == EINTR) {
     }
     /* For a keeper that was killed, now or by an earlier power failure. */
     shadow_sweep(order->parent);

@@ -9,7 +9,6 @@
 #include "common/status.h"
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 

@@ -62,8 +62,9 @@ static struct status init_prepare(struct errmsg *msg)
 {
     TRY(checked(prctl(PR_SET_PDEATHSIG, SIGKILL) == 0, "tie the shadow to its keeper", msg));
     return checked(unshare(CLONE_NEWNS) == 0 &&
-                       mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0 &&
-                       mount("proc", "/proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC, NULL) == 0,
+                       mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) == 0 &&
+                       mount("proc", "/proc", "proc", MS_NOSUID | MS_NODEV | MS_NOEXEC, nullptr) ==
+                           0,
                    "mount /proc in the shadow", msg);
 }
 
@@ -94,9 +95,9 @@ static struct status keep(struct cli *cli, const char *parent, struct errmsg *ms
 {
     char path[PATH_MAX + 32], absolute[PATH_MAX];
     TRY(namespaces_enter(msg));
-    bool made = realpath(parent, absolute) != NULL &&
+    bool made = realpath(parent, absolute) != nullptr &&
                 snprintf(path, sizeof path, "%s/" SHADOW_PREFIX "XXXXXX", absolute) > 0 &&
-                mkdtemp(path) != NULL;
+                mkdtemp(path) != nullptr;
     if (!made) {
         return status_fail(msg, STATUS_UNAVAILABLE,
                            "cannot create a directory in %.200s: %s; give --dir", parent,
@@ -113,7 +114,7 @@ static struct status keep(struct cli *cli, const char *parent, struct errmsg *ms
     }
     conductor_await(init);
     (void)kill(init, SIGKILL);
-    (void)waitpid(init, NULL, 0);
+    (void)waitpid(init, nullptr, 0);
     return status_ok();
 }
 
@@ -126,7 +127,7 @@ int verb_exercise_shadow(struct cli *cli)
     /* A service manager signals all processes at once. The conductor's end is the signal here. */
     sigset_t all;
     (void)sigfillset(&all);
-    (void)sigprocmask(SIG_BLOCK, &all, NULL);
+    (void)sigprocmask(SIG_BLOCK, &all, nullptr);
     struct errmsg msg = {.text = ""};
     const char *parent = shadow_parent(cli->options.dir);
     struct status s = keep(cli, parent, &msg);

@@ -15,7 +15,7 @@ bool step_has_target(const struct trial_step *s, const char *prefix, const char 
 {
     for (size_t i = 0; i < s->targets_count; i++) {
         const char *own = target_strip(s->targets[i], prefix);
-        if (own != NULL && strcmp(own, name) == 0) {
+        if (own != nullptr && strcmp(own, name) == 0) {
             return true;
         }
     }
@@ -35,7 +35,7 @@ bool trial_has_target(const struct trial *t, const char *prefix, const char *nam
 bool step_has_kind(const struct trial_step *s, const char *prefix)
 {
     for (size_t i = 0; i < s->targets_count; i++) {
-        if (target_strip(s->targets[i], prefix) != NULL) {
+        if (target_strip(s->targets[i], prefix) != nullptr) {
             return true;
         }
     }
@@ -57,11 +57,11 @@ const char *step_nodes_list(const struct trial_step *s, struct buffer *memory)
     struct status added = status_ok();
     for (size_t i = 0; i < s->targets_count && status_is_ok(added); i++) {
         const char *node = target_strip(s->targets[i], TARGET_AGENT);
-        added =
-            node == NULL ? added : buffer_printf(memory, "%s%s", memory->size > 0 ? "," : "", node);
+        added = node == nullptr ? added
+                                : buffer_printf(memory, "%s%s", memory->size > 0 ? "," : "", node);
     }
     added = status_is_ok(added) ? buffer_append(memory, "", 1) : added;
-    return mem_must(status_is_ok(added) ? memory->data : NULL);
+    return mem_must(status_is_ok(added) ? memory->data : nullptr);
 }
 
 const char *targets_text(struct trial *t, const char *const *targets, size_t count)
@@ -120,7 +120,7 @@ static struct status schedulers_add(const struct choice *c, const struct selecto
 {
     const struct view *v = c->view;
     for (size_t i = 0; i < on->schedulers_count; i++) {
-        if (view_scheduler_find(v, on->schedulers[i]) == NULL) {
+        if (view_scheduler_find(v, on->schedulers[i]) == nullptr) {
             return status_fail(c->msg, STATUS_NOT_FOUND, "no scheduler is named %s",
                                on->schedulers[i]);
         }
@@ -136,22 +136,22 @@ static struct status schedulers_add(const struct choice *c, const struct selecto
 /* The node's ",KEY=VALUE," in its labels; NULL: it has no such label. */
 static const char *label_find(struct trial *t, const struct view_node *n, const char *key)
 {
-    const char *at = n->labels != NULL ? strstr(n->labels, trial_text(t, ",%s=", key)) : NULL;
-    return at == NULL ? NULL : trial_text(t, "%.*s", (int)strcspn(at + 1, ",") + 2, at);
+    const char *at = n->labels != nullptr ? strstr(n->labels, trial_text(t, ",%s=", key)) : nullptr;
+    return at == nullptr ? nullptr : trial_text(t, "%.*s", (int)strcspn(at + 1, ",") + 2, at);
 }
 
 static void sandboxes_mark(struct trial *t, const struct view *v, const struct selector *on,
                            struct worth *worths)
 {
-    for (const struct trial_sandbox *box = t->sandboxes; box != NULL; box = box->hh.next) {
+    for (const struct trial_sandbox *box = t->sandboxes; box != nullptr; box = box->hh.next) {
         const struct view_node *n = view_node_find(v, box->node);
-        if (n == NULL || box->is_excepted || worths[n - v->nodes].has_sandboxes) {
+        if (n == nullptr || box->is_excepted || worths[n - v->nodes].has_sandboxes) {
             continue;
         }
         worths[n - v->nodes].has_sandboxes = true;
-        const char *zone = on->label_key != NULL ? label_find(t, n, on->label_key) : NULL;
-        for (size_t i = 0; zone != NULL && i < v->nodes_count; i++) {
-            if (v->nodes[i].labels != NULL && strstr(v->nodes[i].labels, zone) != NULL) {
+        const char *zone = on->label_key != nullptr ? label_find(t, n, on->label_key) : nullptr;
+        for (size_t i = 0; zone != nullptr && i < v->nodes_count; i++) {
+            if (v->nodes[i].labels != nullptr && strstr(v->nodes[i].labels, zone) != nullptr) {
                 worths[i].has_sandboxes = true;
             }
         }
@@ -168,9 +168,9 @@ static struct worth *worths_count(struct trial *t, const struct view *v, const s
     for (size_t i = 0; i < t->instances_count; i++) {
         const struct trial_instance *each = &t->instances[i];
         const struct view_node *n = view_node_find(v, each->node);
-        if (n != NULL) {
+        if (n != nullptr) {
             uint64_t *counts = worths[n - v->nodes].counts;
-            counts[OF_NAMED] += function != NULL && strcmp(each->function, function) == 0;
+            counts[OF_NAMED] += function != nullptr && strcmp(each->function, function) == 0;
             counts[OF_CHECKED] += each->is_checked;
             counts[WITH_TRAFFIC] += each->has_traffic;
         }
@@ -205,11 +205,11 @@ static bool is_worth_more(const struct worth *a, const struct worth *b)
 static const struct view_node *best_find(const struct choice *c)
 {
     const struct view *v = c->view;
-    const struct view_node *best = NULL;
+    const struct view_node *best = nullptr;
     for (size_t i = 0; i < v->nodes_count; i++) {
         const struct view_node *n = &v->nodes[i];
         if (n->state == VIEW_READY &&
-            (best == NULL || is_worth_more(&c->worths[i], &c->worths[best - v->nodes])) &&
+            (best == nullptr || is_worth_more(&c->worths[i], &c->worths[best - v->nodes])) &&
             !step_has_target(c->step, TARGET_AGENT, n->name.text)) {
             best = n;
         }
@@ -221,7 +221,7 @@ static const struct view_node *best_find(const struct choice *c)
 static struct status aim_check(const struct choice *c, const char *function)
 {
     const struct trial *t = c->trial;
-    bool runs = function == NULL || (t->exercise->checks_count > 0 && !t->checks_ran);
+    bool runs = function == nullptr || (t->exercise->checks_count > 0 && !t->checks_ran);
     for (size_t i = 0; i < c->view->nodes_count && !runs; i++) {
         runs = c->view->nodes[i].state == VIEW_READY && c->worths[i].counts[OF_NAMED] > 0;
     }
@@ -237,8 +237,8 @@ static struct status label_choose(const struct choice *c, const struct selector 
 {
     TRY(aim_check(c, on->function));
     const struct view_node *n = best_find(c);
-    const char *at = n != NULL ? label_find(c->trial, n, on->label_key) : NULL;
-    if (at == NULL) {
+    const char *at = n != nullptr ? label_find(c->trial, n, on->label_key) : nullptr;
+    if (at == nullptr) {
         return status_fail(c->msg, STATUS_NOT_FOUND, "the node of %s has no label %s", on->function,
                            on->label_key);
     }
@@ -252,11 +252,11 @@ static struct status labeled_add(const struct choice *c, const struct selector *
     char label[LABEL_BYTES];
     bool any = false;
     const char *value = on->label_value;
-    TRY(value == NULL ? label_choose(c, on, &value) : status_ok());
+    TRY(value == nullptr ? label_choose(c, on, &value) : status_ok());
     (void)snprintf(label, sizeof label, ",%s=%s,", on->label_key, value);
     for (size_t i = 0; i < c->view->nodes_count; i++) {
         const struct view_node *n = &c->view->nodes[i];
-        if (n->state < VIEW_AWAY && n->labels != NULL && strstr(n->labels, label) != NULL) {
+        if (n->state < VIEW_AWAY && n->labels != nullptr && strstr(n->labels, label) != nullptr) {
             any = true;
             TRY(add(c, TARGET_AGENT, n->name.text));
         }
@@ -278,7 +278,7 @@ static struct status best_add(const struct choice *c, const struct selector *on)
     wanted = wanted == 0 ? 1 : wanted;
     for (uint64_t k = 0; k < wanted; k++) {
         const struct view_node *best = best_find(c);
-        if (best == NULL) {
+        if (best == nullptr) {
             return status_fail(c->msg, STATUS_NOT_FOUND,
                                "too few nodes are ready: %" PRIu64 " of %" PRIu64, k, wanted);
         }
@@ -304,10 +304,10 @@ static unsigned gateway_merits(const struct choice *c, const char *name)
 {
     const struct trial_url *url = urls_find(c->trial, URL_OF_INVITATIONS);
     unsigned merits = MERIT_GATEWAY;
-    if (url != NULL && url_needs_gateway(url, name)) {
+    if (url != nullptr && url_needs_gateway(url, name)) {
         merits |= MERIT_HAS_URL_ALONE;
     }
-    if (url != NULL && strcspn(url->gateways, ",") == strlen(name) &&
+    if (url != nullptr && strcspn(url->gateways, ",") == strlen(name) &&
         strncmp(url->gateways, name, strlen(name)) == 0) {
         merits |= MERIT_GETS_URL_FIRST;
     }
@@ -325,11 +325,11 @@ static unsigned host_merits(const struct choice *c, const char *host)
         const char *scheduler = target_strip(d->target, TARGET_SCHEDULER);
         const char *gateway = target_strip(d->target, TARGET_GATEWAY);
         const struct view_node *n = view_node_find(c->view, target_strip(d->target, TARGET_AGENT));
-        if (scheduler != NULL) {
+        if (scheduler != nullptr) {
             merits |= MERIT_SCHEDULER | (view_is_leader(c->view, scheduler) ? MERIT_LEADS : 0U);
-        } else if (gateway != NULL) {
+        } else if (gateway != nullptr) {
             merits |= gateway_merits(c, gateway);
-        } else if (n != NULL) {
+        } else if (n != nullptr) {
             const struct worth *w = &c->worths[n - c->view->nodes];
             merits |= w->counts[OF_NAMED] > 0 ? MERIT_RUNS_NAMED : 0U;
             merits |= w->counts[OF_CHECKED] > 0 ? MERIT_RUNS_CHECKED : 0U;
@@ -344,7 +344,7 @@ static struct status gateways_add(const struct choice *c, const struct selector 
     const struct view *v = c->view;
     for (size_t i = 0; i < on->gateways_count; i++) {
         const struct view_gateway *g = view_gateway_find(v, on->gateways[i]);
-        if (g == NULL || !g->is_ready) {
+        if (g == nullptr || !g->is_ready) {
             return status_fail(c->msg, STATUS_NOT_FOUND,
                                "no connected gateway is named %s; see skep gateway list",
                                on->gateways[i]);
@@ -354,15 +354,15 @@ static struct status gateways_add(const struct choice *c, const struct selector 
     if (!on->any_gateway) {
         return status_ok();
     }
-    const char *best = NULL;
+    const char *best = nullptr;
     for (const struct view_gateway *g = v->gateways; g < v->gateways + v->gateways_count; g++) {
         if (g->is_ready &&
-            (best == NULL || gateway_merits(c, g->name.text) > gateway_merits(c, best))) {
+            (best == nullptr || gateway_merits(c, g->name.text) > gateway_merits(c, best))) {
             best = g->name.text;
         }
     }
-    return best != NULL ? add(c, TARGET_GATEWAY, best)
-                        : status_fail(c->msg, STATUS_NOT_FOUND, "no gateway is connected");
+    return best != nullptr ? add(c, TARGET_GATEWAY, best)
+                           : status_fail(c->msg, STATUS_NOT_FOUND, "no gateway is connected");
 }
 
 /* host: as the trial's daemons have it. */
@@ -383,7 +383,7 @@ static struct status hosts_choose(const struct choice *c, const struct selector 
     }
     for (size_t i = 0; i < on->hosts_count; i++) {
         const char *host = hosts_find(t, on->hosts[i]);
-        if (host == NULL) {
+        if (host == nullptr) {
             return status_fail(c->msg, STATUS_NOT_FOUND,
                                "no connected scheduler, node or gateway is named %s", on->hosts[i]);
         }
@@ -393,11 +393,11 @@ static struct status hosts_choose(const struct choice *c, const struct selector 
         return status_ok();
     }
     TRY(aim_check(c, on->function));
-    const char *best = NULL;
+    const char *best = nullptr;
     unsigned most = 0;
     for (const struct trial_daemon *d = t->daemons; d < t->daemons + t->daemons_count; d++) {
         const unsigned merits = host_merits(c, d->host);
-        if (best == NULL || merits > most) {
+        if (best == nullptr || merits > most) {
             best = d->host;
             most = merits;
         }
@@ -409,13 +409,13 @@ static struct status step_resolve(const struct choice *c, const char *probe)
 {
     const struct selector *on = &c->step->step->on;
     if (step_hits_function(c->step->step)) {
-        return add(c, TARGET_FUNCTION, on->function != NULL ? on->function : probe);
+        return add(c, TARGET_FUNCTION, on->function != nullptr ? on->function : probe);
     }
     TRY(hosts_choose(c, on));
     TRY(schedulers_add(c, on));
     for (size_t i = 0; i < on->nodes_count; i++) {
         const struct view_node *n = view_node_find(c->view, on->nodes[i]);
-        if (n == NULL) {
+        if (n == nullptr) {
             return status_fail(c->msg, STATUS_NOT_FOUND, "no node is named %s", on->nodes[i]);
         }
         if (n->state >= VIEW_AWAY) {
@@ -424,7 +424,7 @@ static struct status step_resolve(const struct choice *c, const char *probe)
         }
         TRY(add(c, TARGET_AGENT, on->nodes[i]));
     }
-    TRY(on->label_key != NULL ? labeled_add(c, on) : status_ok());
+    TRY(on->label_key != nullptr ? labeled_add(c, on) : status_ok());
     TRY(on->any_nodes + on->share_nodes > 0 ? best_add(c, on) : status_ok());
     return gateways_add(c, on);
 }

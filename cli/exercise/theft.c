@@ -55,7 +55,7 @@ static struct status act(struct client *c, struct admin admin, struct pki_token 
         s = client_answer_status(&answer, &text, &leader);
         s = status_is_ok(s) ? s : status_fail(msg, s.code, "%s: %s", admin.action, text);
     }
-    if (status_is_ok(s) && token != NULL) {
+    if (status_is_ok(s) && token != nullptr) {
         struct bytes detail = answer.type == MESSAGE_REPLY ? answer.reply.detail : bytes_of("", 0);
         s = pki_token_parse((const char *)detail.data, detail.size, token, msg);
     }
@@ -69,7 +69,7 @@ static struct status revoke_ask(struct client *c, const char *what, struct errms
                           {.key = "unseen", .value = "yes"}};
     return act(c,
                (struct admin){.action = "ca.revoke", .name = what, .args = args, .args_count = 2},
-               NULL, msg);
+               nullptr, msg);
 }
 
 static void identity_revoke(void *data)
@@ -161,7 +161,7 @@ static const struct contact *contact_find(const struct theft *f, enum contact_st
             return &f->contacts[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Runs the loop until all schedulers are in the state, the time is up, or the revocation fails. */
@@ -169,7 +169,7 @@ static struct status all_await(struct theft *f, enum contact_state state, uint64
                                struct errmsg *msg)
 {
     const uint64_t until_us = trial_now_us(f->trial) + wait_ms * 1000;
-    while (contact_find(f, state, false) != NULL && trial_now_us(f->trial) < until_us) {
+    while (contact_find(f, state, false) != nullptr && trial_now_us(f->trial) < until_us) {
         if (atomic_load(f->interrupted)) {
             return status_fail(msg, STATUS_CANCELED, "interrupted");
         }
@@ -198,13 +198,13 @@ static struct status acceptance_prove(struct theft *f, const struct join_result 
                                   .on_hello = on_hello,
                                   .on_down = on_down,
                                   .decoded = &f->decoded};
-    TRY(message_hub_open(&f->hub, &own, NULL, msg));
+    TRY(message_hub_open(&f->hub, &own, nullptr, msg));
     for (size_t i = 0; i < f->count; i++) {
         TRY(message_hub_dial(&f->hub, i, f->contacts[i].address, msg));
     }
     TRY(all_await(f, ACCEPTED, WAIT_MS, msg));
     const struct contact *other = contact_find(f, ACCEPTED, false);
-    if (other != NULL) {
+    if (other != nullptr) {
         return status_fail(msg, STATUS_UNAVAILABLE,
                            "scheduler %s did not accept the identity before its revocation",
                            other->name);
@@ -227,10 +227,10 @@ static struct status refusal_measure(struct theft *f, struct errmsg *msg)
     TRY(s);
     const struct contact *open = contact_find(f, ACCEPTED, true);
     const struct contact *silent = contact_find(f, REFUSED, false);
-    if (open != NULL) {
+    if (open != nullptr) {
         trial_decide(t, VERDICT_FAILED, "scheduler %s still accepts the revoked identity",
                      open->name);
-    } else if (silent != NULL) {
+    } else if (silent != nullptr) {
         return status_fail(msg, STATUS_UNAVAILABLE, "scheduler %s stopped answering", silent->name);
     } else {
         trial_measured(t, CRITERION_REVOKED, (f->refused_us - f->revoked_us + 999) / 1000);
@@ -277,7 +277,7 @@ struct status theft_run(struct client *c, struct trial *t, const atomic_bool *in
         trial_note(t, "The key of agent/%s is discarded, but its revocation failed: %s", f.name,
                    f.revocation_msg.text);
     }
-    uv_close((uv_handle_t *)&f.tick, NULL);
+    uv_close((uv_handle_t *)&f.tick, nullptr);
     message_hub_close(&f.hub);
     arena_close(&f.decoded);
     (void)uv_run(&f.loop, UV_RUN_DEFAULT);

@@ -26,7 +26,7 @@ const char *trial_plan_step_text(struct trial *t, const struct trial_step *s)
     if (e->on.leader != e->on.follower && s->targets_count == 1) {
         text = trial_text(t, "%s (%s)", text, e->on.leader ? "leader" : "follower");
     }
-    if (e->from != NULL) {
+    if (e->from != nullptr) {
         text = trial_text(t, "%s from %s", text, e->from);
     }
     if (e->share > 0) {
@@ -52,7 +52,7 @@ static void line_print(FILE *to, const char *heading, const char *text)
 
 static void sandboxes_print(FILE *to, struct trial *t)
 {
-    for (const struct trial_sandbox *box = t->sandboxes; box != NULL; box = box->hh.next) {
+    for (const struct trial_sandbox *box = t->sandboxes; box != nullptr; box = box->hh.next) {
         if (box->is_planned) {
             line_print(to, "can end",
                        trial_text(t, "sandbox %s of %s on %s, opened by %s%s", box->id,
@@ -113,7 +113,7 @@ static void text_print(FILE *to, struct trial *t)
 static json_t *text_json(const char *text)
 {
     json_t *string = json_string(text);
-    return string != NULL ? string : json_string("?");
+    return string != nullptr ? string : json_string("?");
 }
 
 static json_t *texts_json(const char *const *texts, size_t count)
@@ -128,7 +128,7 @@ static json_t *texts_json(const char *const *texts, size_t count)
 static json_t *sandboxes_json(const struct trial *t)
 {
     json_t *list = json_array();
-    for (const struct trial_sandbox *box = t->sandboxes; box != NULL; box = box->hh.next) {
+    for (const struct trial_sandbox *box = t->sandboxes; box != nullptr; box = box->hh.next) {
         if (box->is_planned) {
             (void)json_array_append_new(list,
                                         json_pack("{ss ss ss ss sb}", "id", box->id, "function",

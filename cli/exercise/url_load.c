@@ -65,7 +65,7 @@ static CURLcode visit(const struct trial_url *u, const char *ca)
     (void)curl_lib.easy_setopt(easy, CURLOPT_WRITEFUNCTION, body_drop);
     (void)curl_lib.easy_setopt(easy, CURLOPT_CONNECTTIMEOUT_MS, (long)CONNECT_MS);
     (void)curl_lib.easy_setopt(easy, CURLOPT_TIMEOUT_MS, (long)ANSWER_MS);
-    if (ca != NULL) {
+    if (ca != nullptr) {
         (void)curl_lib.easy_setopt(easy, CURLOPT_CAINFO, ca);
     }
     const CURLcode code = url_perform(u, easy);
@@ -80,8 +80,8 @@ static CURLcode visit_first(const struct trial_url *u, const char **ca)
     if (code != CURLE_PEER_FAILED_VERIFICATION) {
         return code;
     }
-    *ca = NULL;
-    return visit(u, NULL);
+    *ca = nullptr;
+    return visit(u, nullptr);
 }
 
 void url_load_guard(struct trial *t, const char *ca)
@@ -91,7 +91,7 @@ void url_load_guard(struct trial *t, const char *ca)
     }
     const struct trial_url *u = urls_find(t, URL_OF_INVITATIONS);
     struct errmsg msg = {.text = "the leader knows no URL of a gateway"};
-    if (u == NULL || !status_is_ok(curl_lib_load(&msg))) {
+    if (u == nullptr || !status_is_ok(curl_lib_load(&msg))) {
         trial_guard(t, "url", "serves this machine", msg.text, false);
         return;
     }
@@ -112,8 +112,8 @@ static struct status client_visit(struct client *c, struct errmsg *msg)
 static bool lane_visit(const struct lane *l)
 {
     struct errmsg msg = {.text = ""};
-    return l->client != NULL ? status_is_ok(client_visit(l->client, &msg))
-                             : visit(l->url, l->ca) == CURLE_OK;
+    return l->client != nullptr ? status_is_ok(client_visit(l->client, &msg))
+                                : visit(l->url, l->ca) == CURLE_OK;
 }
 
 static bool sample_begin(struct lane *l)
@@ -140,7 +140,7 @@ static void *lane_run(void *data)
             (void)usleep((useconds_t)(s->sent_us + INTERVAL_US - s->answered_us));
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* ---- Starting and finishing ---- */
@@ -176,8 +176,8 @@ static struct status client_lane_add(struct url_load *w, struct trial *t, struct
                                         .for_ms = TOKEN_SPARE_MS + exercise_length_ms(t->exercise)};
     const struct https_target target = {.url = invitations->url->url,
                                         .token = w->token,
-                                        .ca = invitations->ca != NULL ? invitations->ca : ""};
-    struct client *client = NULL;
+                                        .ca = invitations->ca != nullptr ? invitations->ca : ""};
+    struct client *client = nullptr;
     TRY(api_token_create(c, &wish, w->token, msg));
     TRY(client_open_gateway(&client, &target, msg));
     w->lanes[w->count++] = (struct lane){.load = w, .url = &any, .client = client};
@@ -188,7 +188,7 @@ static struct status client_lane_add(struct url_load *w, struct trial *t, struct
 static bool is_like_probe(struct trial *t, const struct trial_url *u)
 {
     const struct trial_url *probe = urls_find(t, URL_OF_PROBE);
-    if (probe == NULL) {
+    if (probe == nullptr) {
         return false;
     }
     const char *host = url_host(t, u->url), *probes = url_host(t, probe->url);
@@ -202,13 +202,13 @@ static void lanes_add(struct url_load *w, struct trial *t, struct client *c, con
     const struct trial_url *invitations = urls_find(t, URL_OF_INVITATIONS);
     struct errmsg msg = {.text = ""};
     lane_add(w, t, invitations, ca);
-    if (w->lanes[0].excuse != NULL) {
+    if (w->lanes[0].excuse != nullptr) {
         trial_decide(t, VERDICT_NOT_MEASURED, "%s: %s", invitations->url, w->lanes[0].excuse);
     } else if (!status_is_ok(client_lane_add(w, t, c, &msg))) {
         trial_decide(t, VERDICT_NOT_MEASURED, "a client cannot use %s: %s", invitations->url,
                      msg.text);
     }
-    for (const struct trial_url *u = t->urls; u != NULL; u = u->next) {
+    for (const struct trial_url *u = t->urls; u != nullptr; u = u->next) {
         const bool is_earlier_link = u->kind == URL_OF_GATEWAY &&
                                      trial_has_target(t, TARGET_GATEWAY, u->owner) &&
                                      strcmp(u->url, invitations->url) != 0;
@@ -221,14 +221,14 @@ static void lanes_add(struct url_load *w, struct trial *t, struct client *c, con
 struct url_load *url_load_start(struct trial *t, struct client *c, const char *ca)
 {
     if (!trial_has_kind(t, TARGET_GATEWAY)) {
-        return NULL;
+        return nullptr;
     }
     struct url_load *w = mem_must(mem_zalloc(1, sizeof *w));
     w->trial = t;
     lanes_add(w, t, c, ca);
     for (struct lane *l = w->lanes; l < w->lanes + w->count; l++) {
-        CHECK(pthread_mutex_init(&l->lock, NULL) == 0);
-        CHECK(pthread_create(&l->thread, NULL, lane_run, l) == 0);
+        CHECK(pthread_mutex_init(&l->lock, nullptr) == 0);
+        CHECK(pthread_create(&l->thread, nullptr, lane_run, l) == 0);
     }
     return w;
 }
@@ -236,9 +236,9 @@ struct url_load *url_load_start(struct trial *t, struct client *c, const char *c
 bool url_load_may_recover(struct url_load *w, struct span span)
 {
     bool may = false;
-    for (size_t i = 0; w != NULL && i < w->count && !may; i++) {
+    for (size_t i = 0; w != nullptr && i < w->count && !may; i++) {
         struct lane *l = &w->lanes[i];
-        if (l->excuse == NULL && l->url->kind != URL_OF_GATEWAY) {
+        if (l->excuse == nullptr && l->url->kind != URL_OF_GATEWAY) {
             pthread_mutex_lock(&l->lock);
             may = subject_may_recover(&l->samples, span,
                                       w->trial->exercise->criteria[CRITERION_RTO], INTERVAL_US);
@@ -250,12 +250,12 @@ bool url_load_may_recover(struct url_load *w, struct span span)
 
 void url_load_finish(struct url_load *w, struct trial *t)
 {
-    if (w == NULL) {
+    if (w == nullptr) {
         return;
     }
     atomic_store(&w->stopping, true);
     for (struct lane *l = w->lanes; l < w->lanes + w->count; l++) {
-        CHECK(pthread_join(l->thread, NULL) == 0);
+        CHECK(pthread_join(l->thread, nullptr) == 0);
         pthread_mutex_destroy(&l->lock);
         struct subject *s = url_subject_add(t, l->url);
         s->excuse = l->excuse;
@@ -266,7 +266,7 @@ void url_load_finish(struct url_load *w, struct trial *t)
     }
     trial_note(t, "The figures of Skep's clients are for requests that they may repeat. A call "
                   "that was under way at the lost gateway can wait over 30 s, and then fails.");
-    if (urls_find(t, URL_OF_FUNCTION) != NULL) {
+    if (urls_find(t, URL_OF_FUNCTION) != nullptr) {
         trial_note(t, "A function's figures lack the requests that reached no gateway. The URLs "
                       "and your checks show those.");
     }

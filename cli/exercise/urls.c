@@ -20,7 +20,7 @@ const char *url_host(struct trial *t, const char *url)
 {
     struct url_parts parts;
     struct host_list host = {""};
-    if (status_is_ok(url_parts_read(url, &parts, NULL))) {
+    if (status_is_ok(url_parts_read(url, &parts, nullptr))) {
         host_list_add_authority(&host, parts.host);
     }
     return trial_text(t, "%s", host.text);
@@ -30,21 +30,21 @@ const char *url_host(struct trial *t, const char *url)
 static unsigned long port_of(const char *url)
 {
     struct url_parts parts;
-    return status_is_ok(url_parts_read(url, &parts, NULL)) ? parts.port : 0;
+    return status_is_ok(url_parts_read(url, &parts, nullptr)) ? parts.port : 0;
 }
 
 /* The host's addresses as a host list, in the order in which clients try them. */
 static const char *addresses_of(struct trial *t, const char *host)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
-    struct addrinfo *found = NULL;
+    struct addrinfo *found = nullptr;
     struct host_list list = {""};
-    if (getaddrinfo(host, NULL, &hints, &found) != 0) {
+    if (getaddrinfo(host, nullptr, &hints, &found) != 0) {
         return "";
     }
-    for (const struct addrinfo *a = found; a != NULL; a = a->ai_next) {
+    for (const struct addrinfo *a = found; a != nullptr; a = a->ai_next) {
         char text[HOST_LIST_ENTRY_BYTES];
-        if (getnameinfo(a->ai_addr, a->ai_addrlen, text, sizeof text, NULL, 0, NI_NUMERICHOST) ==
+        if (getnameinfo(a->ai_addr, a->ai_addrlen, text, sizeof text, nullptr, 0, NI_NUMERICHOST) ==
             0) {
             host_list_add(&list, text);
         }
@@ -59,7 +59,7 @@ static const char *gateways_at(struct trial *t, const struct trial_url *u, bool 
     struct host_list names = {""};
     const char *at = u->addresses;
     for (char address[HOST_LIST_ENTRY_BYTES]; host_list_next(&at, address);) {
-        for (const struct trial_url *g = t->urls; g != NULL; g = g->next) {
+        for (const struct trial_url *g = t->urls; g != nullptr; g = g->next) {
             const bool is_there = g->kind == URL_OF_GATEWAY && host_list_has(g->addresses, address);
             if (is_there && (!by_port || port_of(g->url) == port_of(u->url))) {
                 host_list_add(&names, g->owner);
@@ -81,7 +81,7 @@ static void gateways_find(struct trial *t, struct trial_url *u)
     }
     /* Another port at a gateway's address is a function's own port, or else a proxy. */
     const struct trial_url *api = urls_find(t, URL_OF_INVITATIONS);
-    if (u->kind == URL_OF_INVITATIONS || (api != NULL && port_of(api->url) == port_of(u->url))) {
+    if (u->kind == URL_OF_INVITATIONS || (api != nullptr && port_of(api->url) == port_of(u->url))) {
         u->neighbors = gateways_at(t, u, false);
     } else {
         u->gateways = gateways_at(t, u, false);
@@ -118,7 +118,7 @@ uint32_t url_steps(const struct trial *t, const struct trial_url *u)
         const struct trial_step *s = &t->steps[i];
         for (size_t k = 0; k < s->targets_count; k++) {
             const char *gateway = target_strip(s->targets[k], TARGET_GATEWAY);
-            if (gateway != NULL &&
+            if (gateway != nullptr &&
                 (u->gateways[0] == '\0' || host_list_has(u->gateways, gateway))) {
                 steps |= STEP_BIT(i);
             }
@@ -130,7 +130,7 @@ uint32_t url_steps(const struct trial *t, const struct trial_url *u)
 uint32_t urls_command_steps(struct trial *t, const char *command)
 {
     uint32_t steps = 0;
-    for (const char *at = command; (at = strstr(at, "http")) != NULL; at++) {
+    for (const char *at = command; (at = strstr(at, "http")) != nullptr; at++) {
         struct trial_url u = {.kind = URL_OF_FUNCTION};
         /* Only the shell knows what a variable or a substitution adds. */
         u.url = trial_text(t, "%.*s", (int)strcspn(at, " \t\n'\";|&)<>$`\\"), at);
@@ -145,7 +145,7 @@ uint32_t urls_command_steps(struct trial *t, const char *command)
 /* Some versions of libcurl fail at a name's second address if the first is silent. */
 CURLcode url_perform(const struct trial_url *u, CURL *easy)
 {
-    if (u == NULL || strchr(u->addresses, ',') == NULL) {
+    if (u == nullptr || strchr(u->addresses, ',') == nullptr) {
         return curl_lib.easy_perform(easy);
     }
     CURLcode code = CURLE_COULDNT_CONNECT;
@@ -153,12 +153,12 @@ CURLcode url_perform(const struct trial_url *u, CURL *easy)
     const char *at = u->addresses;
     for (char address[HOST_LIST_ENTRY_BYTES]; connected_us == 0 && host_list_next(&at, address);) {
         char rule[3 * HOST_LIST_ENTRY_BYTES];
-        const bool is_v6 = strchr(address, ':') != NULL;
+        const bool is_v6 = strchr(address, ':') != nullptr;
         (void)snprintf(rule, sizeof rule, is_v6 ? "%s:[%s]" : "%s:%s", u->authority, address);
-        struct curl_slist *rules = mem_must(curl_lib.slist_append(NULL, rule));
+        struct curl_slist *rules = mem_must(curl_lib.slist_append(nullptr, rule));
         (void)curl_lib.easy_setopt(easy, CURLOPT_RESOLVE, rules);
         code = curl_lib.easy_perform(easy);
-        (void)curl_lib.easy_setopt(easy, CURLOPT_RESOLVE, NULL);
+        (void)curl_lib.easy_setopt(easy, CURLOPT_RESOLVE, nullptr);
         curl_lib.slist_free_all(rules);
         if (code != CURLE_COULDNT_CONNECT && code != CURLE_OPERATION_TIMEDOUT) {
             break;
@@ -197,7 +197,7 @@ static void function_take(void *data, const struct record *row)
         return;
     }
     size_t count = 0;
-    for (const struct trial_url *u = t->urls; u != NULL; u = u->next) {
+    for (const struct trial_url *u = t->urls; u != nullptr; u = u->next) {
         if (u->kind == URL_OF_FUNCTION &&
             (++count == FUNCTION_HOSTS_MAX || strcmp(url_host(t, u->url), host) == 0)) {
             return;
@@ -278,7 +278,7 @@ static const char *remedy_of(struct trial *t, const struct trial_url *u)
         return "no other gateway took over its address; a proxy should list all gateways, and "
                "check /healthz";
     }
-    if (strchr(u->gateways, ',') != NULL) {
+    if (strchr(u->gateways, ',') != nullptr) {
         return trial_text(t, "it leads to the gateways %s, and no other of them served in time",
                           u->gateways);
     }
@@ -295,10 +295,10 @@ void url_subject_explain(struct trial *t, const struct trial_url *u, struct subj
         s->remedy = remedy_of(t, u);
         trial_note(t, "%s was not served: %s.", u->url, s->remedy);
     }
-    if (is_late && t->caveat == NULL) {
+    if (is_late && t->caveat == nullptr) {
         t->caveat = trial_text(t, "%s: %s", u->url, s->remedy);
     }
-    if (u->kind == URL_OF_INVITATIONS && strchr(u->gateways, ',') != NULL) {
+    if (u->kind == URL_OF_INVITATIONS && strchr(u->gateways, ',') != nullptr) {
         trial_note(t,
                    "%s has several addresses. The exercise tries the next one after 2 s, and "
                    "a browser may wait much longer. A proxy avoids that wait.",

@@ -93,7 +93,7 @@ static const char *excuse_of(const struct trial *t, const struct user_function *
     return exercise_excepts(t->exercise, f->name.text)          ? "excused by --except"
            : trial_has_target(t, TARGET_FUNCTION, f->name.text) ? "the target of the fault"
            : f->failed_before                                   ? "failed before the fault"
-                                                                : NULL;
+                                                                : nullptr;
 }
 
 static bool fails_already(const struct trial *t, const struct user_function *f,
@@ -185,7 +185,7 @@ static struct user_function *function_get(struct user_functions *u, const char *
 {
     struct user_function *f;
     HASH_FIND_STR(u->by_name, name, f);
-    if (f == NULL && !probe_is(name) && HASH_COUNT(u->by_name) < FUNCTIONS_MAX) {
+    if (f == nullptr && !probe_is(name) && HASH_COUNT(u->by_name) < FUNCTIONS_MAX) {
         f = mem_must(mem_zalloc(1, sizeof *f));
         (void)snprintf(f->name.text, sizeof f->name.text, "%s", name);
         HASH_ADD_STR(u->by_name, name.text, f);
@@ -197,7 +197,7 @@ void user_functions_take(struct user_functions *u, struct trial *t, const struct
 {
     const char *name = record_value(row, "name");
     struct user_function *f = function_get(u, name);
-    if (f == NULL) {
+    if (f == nullptr) {
         return;
     }
     if (f->term != u->term) {
@@ -221,7 +221,7 @@ void user_functions_take(struct user_functions *u, struct trial *t, const struct
     f->failed += failed;
     outage_take(f, t, row);
     faults_take(u, f, t, ok > 0, on_nodes);
-    if (excuse_of(t, f) == NULL && !is_in_grace(t, name)) {
+    if (excuse_of(t, f) == nullptr && !is_in_grace(t, name)) {
         f->ok_late += ok;
         f->failed_late += failed;
         const uint64_t calls = f->failed_late + f->ok_late + f->ok_early;
@@ -245,7 +245,7 @@ static uint64_t unseen_from(const struct user_functions *u, const struct trial *
 void user_functions_taken(struct user_functions *u, struct trial *t)
 {
     const uint64_t now_us = trial_now_us(t);
-    if (t->during_us != 0 && u->by_name != NULL &&
+    if (t->during_us != 0 && u->by_name != nullptr &&
         (u->is_new_term || now_us - u->read_us > GAP_US)) {
         const uint64_t from_us = u->is_new_term ? unseen_from(u, t) : u->read_us;
         u->unseen_us = now_us - from_us > u->unseen_us ? now_us - from_us : u->unseen_us;
@@ -282,9 +282,10 @@ void user_functions_read(struct user_functions *u, struct trial *t, struct leade
     u->term = term;
     const struct query q = {.what = "outages",
                             .name = "",
-                            .node = u->step != NULL ? step_nodes_list(u->step, &nodes) : NULL};
+                            .node =
+                                u->step != nullptr ? step_nodes_list(u->step, &nodes) : nullptr};
     const struct status s =
-        leader_link_rows(link, q, timeout_ms, row_take, &(struct reading){u, t}, NULL);
+        leader_link_rows(link, q, timeout_ms, row_take, &(struct reading){u, t}, nullptr);
     buffer_close(&nodes);
     if (status_is_ok(s)) {
         user_functions_taken(u, t);
@@ -296,9 +297,9 @@ void user_functions_read(struct user_functions *u, struct trial *t, struct leade
 bool user_functions_may_recover(const struct user_functions *u, const struct trial *t, size_t step)
 {
     const struct span span = trial_step_span(&t->steps[step], trial_now_us(t));
-    for (const struct user_function *f = u->by_name; f != NULL; f = f->hh.next) {
+    for (const struct user_function *f = u->by_name; f != nullptr; f = f->hh.next) {
         const struct bound limit = limit_of(t, f->name.text);
-        if (!limit.set || !has_traffic(f) || excuse_of(t, f) != NULL ||
+        if (!limit.set || !has_traffic(f) || excuse_of(t, f) != nullptr ||
             f->outage_us > limit.value * 1000) {
             continue;
         }
@@ -318,8 +319,8 @@ uint32_t user_functions_hit_check(const struct user_functions *u, struct trial *
     struct {
         uint32_t steps;
         const struct user_function *any, *missed;
-    } named = {UINT32_MAX, NULL, NULL}, all = named, *callees;
-    for (const struct user_function *f = u->by_name; f != NULL; f = f->hh.next) {
+    } named = {UINT32_MAX, nullptr, nullptr}, all = named, *callees;
+    for (const struct user_function *f = u->by_name; f != nullptr; f = f->hh.next) {
         if (has_traffic(f)) {
             const uint32_t steps = steps_that_hit(t, f);
             callees = trial_callees_have(&t->callees[check], f->name.text) ? &named : &all;
@@ -328,16 +329,16 @@ uint32_t user_functions_hit_check(const struct user_functions *u, struct trial *
             callees->missed = steps == 0 ? f : callees->missed;
         }
     }
-    callees = named.any != NULL ? &named : &all;
-    *spared = callees->any == NULL      ? "it reached no function"
-              : callees->missed == NULL ? NULL
+    callees = named.any != nullptr ? &named : &all;
+    *spared = callees->any == nullptr      ? "it reached no function"
+              : callees->missed == nullptr ? nullptr
               : callees == &named ? trial_text(t, "no fault hit %s", callees->missed->name.text)
                                   : "no fault hit some functions that it may call; give --function";
     if (trial_has_kind(t, TARGET_GATEWAY) && !trial_has_kind(t, TARGET_AGENT)) {
         *spared = "its command has no URL of a gateway that a fault hit";
     }
     return steps_on_schedulers(t) | t->callees[check].gateway_steps |
-           (callees->any != NULL ? callees->steps : 0);
+           (callees->any != nullptr ? callees->steps : 0);
 }
 
 /* The faults whose end no leader has reported on. */
@@ -373,7 +374,7 @@ static void subject_add(const struct user_functions *u, struct trial *t,
         (struct outage){.us = f->outage_us, .over = !f->down && (!f->unproven || f->ok > 0)};
     s->hit = steps_that_hit_with_checks(t, f);
     s->served = f->gained & ~f->lacks;
-    s->spared = f->remains != 0 ? "it still ran on a drained node" : NULL;
+    s->spared = f->remains != 0 ? "it still ran on a drained node" : nullptr;
     s->was_down = f->lacks != 0;
     s->is_blind = (s->hit & steps_unseen(u, t)) != 0;
     s->unseen_us = f->needs_leader || s->is_blind ? u->unseen_us : 0;
@@ -393,12 +394,12 @@ void user_functions_finish(struct user_functions *u, struct trial *t)
     }
     for (size_t i = 0; i < t->steps_count; i++) {
         const char *named = t->steps[i].step->on.function;
-        (void)(named != NULL ? function_get(u, named) : NULL);
+        (void)(named != nullptr ? function_get(u, named) : nullptr);
     }
     HASH_SORT(u->by_name, by_outage);
     struct user_function *f = u->by_name;
     HASH_CLEAR(hh, u->by_name);
-    for (struct user_function *next; f != NULL; f = next) {
+    for (struct user_function *next; f != nullptr; f = next) {
         next = f->hh.next;
         if (has_traffic(f) || exercise_names_function(t->exercise, f->name.text)) {
             subject_add(u, t, f);

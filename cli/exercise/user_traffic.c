@@ -43,7 +43,7 @@ struct status user_errors_read(struct leader_link *link, const struct trial *t, 
 static void dead_add(void *data, const struct record *row)
 {
     struct sum *sum = data;
-    if (sum->function == NULL || record_is(row, "name", sum->function)) {
+    if (sum->function == nullptr || record_is(row, "name", sum->function)) {
         sum->failures += record_number(row, "dead");
     }
 }
@@ -76,7 +76,7 @@ struct traffic_mark user_traffic_mark(struct leader_link *link, const char *func
 {
     struct traffic_mark mark = {.time_ms = 0};
     struct status s = leader_link_rows(link, (struct query){.what = "recent", .name = function},
-                                       CLIENT_CONNECT_MS, mark_move, &mark, NULL);
+                                       CLIENT_CONNECT_MS, mark_move, &mark, nullptr);
     return status_is_ok(s) ? mark : (struct traffic_mark){.time_ms = UINT64_MAX};
 }
 
@@ -102,7 +102,7 @@ struct traffic user_traffic_since(struct leader_link *link, const char *function
 {
     struct since since = {.time_ms = mark->time_ms, .traffic = {.before = mark->latency}};
     if (!status_is_ok(leader_link_rows(link, (struct query){.what = "recent", .name = function},
-                                       CLIENT_CONNECT_MS, since_add, &since, NULL))) {
+                                       CLIENT_CONNECT_MS, since_add, &since, nullptr))) {
         return (struct traffic){.failed = 0};
     }
     since.traffic.failed -=

@@ -92,7 +92,7 @@ void verdict_judge(struct trial *t)
         trial_decide(t, VERDICT_PASSED, "%s%s", unproven[0] != '\0' ? "no result for " : "",
                      unproven);
     }
-    if (t->caveat != NULL && t->caveat[0] != '\0') {
+    if (t->caveat != nullptr && t->caveat[0] != '\0') {
         reason_add(t, t->caveat);
     }
     if (t->sandboxes_ended > 0) {

@@ -20,7 +20,7 @@ const char *view_state_name(enum view_state state)
 
 const char *target_strip(const char *target, const char *prefix)
 {
-    return strncmp(target, prefix, strlen(prefix)) == 0 ? target + strlen(prefix) : NULL;
+    return strncmp(target, prefix, strlen(prefix)) == 0 ? target + strlen(prefix) : nullptr;
 }
 
 static void name_copy(struct name *out, const struct record *row)
@@ -79,7 +79,7 @@ static void node_take(void *data, const struct record *row)
     for (enum view_state s = VIEW_READY; s <= VIEW_LOST; s++) {
         n.state = record_is(row, "state", states[s]) ? s : n.state;
     }
-    (void)mem_must(status_is_ok(buffer_append(data, &n, sizeof n)) ? data : NULL);
+    (void)mem_must(status_is_ok(buffer_append(data, &n, sizeof n)) ? data : nullptr);
 }
 
 /* A node begins with its name. */
@@ -148,29 +148,29 @@ void view_close(struct view *v)
 
 const struct view_scheduler *view_scheduler_find(const struct view *v, const char *name)
 {
-    for (size_t i = 0; name != NULL && i < v->schedulers_count; i++) {
+    for (size_t i = 0; name != nullptr && i < v->schedulers_count; i++) {
         if (strcmp(v->schedulers[i].name.text, name) == 0) {
             return &v->schedulers[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct view_node *view_node_find(const struct view *v, const char *name)
 {
-    return name == NULL || v->nodes_count == 0
-               ? NULL
+    return name == nullptr || v->nodes_count == 0
+               ? nullptr
                : bsearch(name, v->nodes, v->nodes_count, sizeof *v->nodes, node_compare);
 }
 
 const struct view_gateway *view_gateway_find(const struct view *v, const char *name)
 {
-    for (size_t i = 0; name != NULL && i < v->gateways_count; i++) {
+    for (size_t i = 0; name != nullptr && i < v->gateways_count; i++) {
         if (strcmp(v->gateways[i].name.text, name) == 0) {
             return &v->gateways[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool view_scheduler_counts(const struct view_scheduler *s)
@@ -180,5 +180,5 @@ bool view_scheduler_counts(const struct view_scheduler *s)
 
 bool view_is_leader(const struct view *v, const char *name)
 {
-    return name != NULL && name[0] != '\0' && strcmp(v->leader.text, name) == 0;
+    return name != nullptr && name[0] != '\0' && strcmp(v->leader.text, name) == 0;
 }

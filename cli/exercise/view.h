@@ -41,7 +41,7 @@ struct view_gateway {
 /* All zeros is an empty view. */
 struct view {
     enum health_state health;
-    char why[sizeof((struct health *)NULL)->why];
+    char why[sizeof((struct health *)nullptr)->why];
     struct view_scheduler schedulers[CLIENT_ADDRESSES_MAX];
     size_t schedulers_count;
     struct name leader; /* empty: no leader answers */

@@ -92,7 +92,7 @@ static struct status head_exchange(const struct web_load *w, enum lane_kind kind
         return status_fail(msg, STATUS_TIMEOUT, "no response");
     }
     head[size] = '\0';
-    const long status = strtol(head + STATUS_AT, NULL, 10);
+    const long status = strtol(head + STATUS_AT, nullptr, 10);
     return status == kinds[kind].status ? status_ok()
                                         : status_fail(msg, STATUS_FAILED, "status %ld", status);
 }
@@ -110,7 +110,7 @@ static struct status request_open(const struct web_load *w, enum lane_kind kind,
     (void)curl_lib.easy_setopt(easy, CURLOPT_CONNECTTIMEOUT_MS, (long)ANSWER_MS);
     if (strcmp(w->scheme, "http") == 0) {
         (void)curl_lib.easy_setopt(easy, CURLOPT_PROXY, ""); /* It is on this machine. */
-    } else if (w->ca != NULL) {
+    } else if (w->ca != nullptr) {
         (void)curl_lib.easy_setopt(easy, CURLOPT_CAINFO, w->ca);
     }
     const CURLcode code = url_perform(w->judged, easy);
@@ -120,8 +120,8 @@ static struct status request_open(const struct web_load *w, enum lane_kind kind,
             : status_fail(
                   msg, code == CURLE_PEER_FAILED_VERIFICATION ? STATUS_DENIED : STATUS_UNAVAILABLE,
                   "%s", curl_lib.easy_strerror(code));
-    *out = status_is_ok(s) && kind != LANE_REQUESTS ? easy : NULL;
-    if (*out == NULL) {
+    *out = status_is_ok(s) && kind != LANE_REQUESTS ? easy : nullptr;
+    if (*out == nullptr) {
         curl_lib.easy_cleanup(easy);
     }
     return s;
@@ -138,7 +138,7 @@ static bool stream_step(struct lane *l, CURL **easy)
     if (size < 0) {
         l->cuts++;
         curl_lib.easy_cleanup(*easy);
-        *easy = NULL;
+        *easy = nullptr;
     }
     return size > 0;
 }
@@ -154,11 +154,12 @@ static bool sample_begin(struct lane *l)
 static void *lane_run(void *data)
 {
     struct lane *l = data;
-    CURL *easy = NULL;
+    CURL *easy = nullptr;
     while (!atomic_load(&l->load->stopping) && sample_begin(l)) {
         struct sample *s = &l->samples.items[l->samples.count - 1];
-        const bool ok = easy != NULL ? stream_step(l, &easy)
-                                     : status_is_ok(request_open(l->load, l->kind, &easy, NULL));
+        const bool ok = easy != nullptr
+                            ? stream_step(l, &easy)
+                            : status_is_ok(request_open(l->load, l->kind, &easy, nullptr));
         pthread_mutex_lock(&l->lock);
         s->succeeded = ok;
         s->failed = !ok;
@@ -169,10 +170,10 @@ static void *lane_run(void *data)
             (void)usleep((useconds_t)(s->sent_us + l->interval_us - s->answered_us));
         }
     }
-    if (easy != NULL) {
+    if (easy != nullptr) {
         curl_lib.easy_cleanup(easy);
     }
-    return NULL;
+    return nullptr;
 }
 
 /* ---- Starting and finishing ---- */
@@ -181,13 +182,13 @@ static void *lane_run(void *data)
  * or from the cluster's. */
 static struct status first_request(struct web_load *w, struct cli *cli, struct errmsg *msg)
 {
-    const struct context *context = NULL;
+    const struct context *context = nullptr;
     const uint64_t until_us = trial_now_us(w->trial) + FIRST_MS * UINT64_C(1000);
     CURL *none;
     TRY(context_find(cli->contexts, cli->options.context, &context, msg));
     struct status s = request_open(w, LANE_REQUESTS, &none, msg);
-    w->ca = s.code == STATUS_DENIED ? context->ca : NULL;
-    for (bool again = w->ca != NULL;
+    w->ca = s.code == STATUS_DENIED ? context->ca : nullptr;
+    for (bool again = w->ca != nullptr;
          (again || s.code == STATUS_FAILED || s.code == STATUS_TIMEOUT) &&
          trial_now_us(w->trial) < until_us;
          again = false) {
@@ -226,7 +227,7 @@ struct web_load *web_load_start(struct cli *cli, struct client *c, struct trial 
     const uint64_t rate_milli = t->exercise->load.web_milli;
     struct errmsg msg = {.text = ""};
     if (rate_milli == 0) {
-        return NULL;
+        return nullptr;
     }
     struct web_load *w = mem_must(mem_zalloc(1, sizeof *w));
     w->trial = t;
@@ -235,7 +236,7 @@ struct web_load *web_load_start(struct cli *cli, struct client *c, struct trial 
         trial_note(t, "No load went through a gateway: %s.", msg.text);
         t->without_gateway = true;
         web_free(w);
-        return NULL;
+        return nullptr;
     }
     if (trial_has_kind(t, TARGET_GATEWAY)) {
         w->judged = urls_add(t, URL_OF_PROBE, w->url, "");
@@ -246,15 +247,15 @@ struct web_load *web_load_start(struct cli *cli, struct client *c, struct trial 
                            .kind = kind,
                            .interval_us =
                                kind == LANE_REQUESTS ? 1000000000 / rate_milli : STREAM_US};
-        CHECK(pthread_mutex_init(&l->lock, NULL) == 0);
-        CHECK(pthread_create(&l->thread, NULL, lane_run, l) == 0);
+        CHECK(pthread_mutex_init(&l->lock, nullptr) == 0);
+        CHECK(pthread_create(&l->thread, nullptr, lane_run, l) == 0);
     }
     return w;
 }
 
 bool web_load_may_recover(struct web_load *w, struct span span)
 {
-    if (w == NULL) {
+    if (w == nullptr) {
         return false;
     }
     struct lane *l = &w->lanes[LANE_REQUESTS];
@@ -269,7 +270,7 @@ void web_load_finish(struct web_load *w, struct trial *t)
 {
     uint64_t cuts = 0, slots = 0;
     uint32_t on_daemons = 0;
-    if (w == NULL) {
+    if (w == nullptr) {
         return;
     }
     for (size_t i = 0; i < t->steps_count; i++) {
@@ -277,9 +278,9 @@ void web_load_finish(struct web_load *w, struct trial *t)
     }
     atomic_store(&w->stopping, true);
     for (struct lane *l = w->lanes; l < w->lanes + LANES; l++) {
-        CHECK(pthread_join(l->thread, NULL) == 0);
+        CHECK(pthread_join(l->thread, nullptr) == 0);
         pthread_mutex_destroy(&l->lock);
-        if (l->kind == LANE_REQUESTS && w->judged != NULL) {
+        if (l->kind == LANE_REQUESTS && w->judged != nullptr) {
             struct subject *of_url = url_subject_add(t, w->judged);
             subject_measure(of_url, t, &l->samples, l->interval_us);
             url_subject_explain(t, w->judged, of_url);

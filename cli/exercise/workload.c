@@ -26,9 +26,9 @@ static bool may_never_fail(const struct subject *s)
 static const char *proof_lacks(const struct subject *s)
 {
     if (s->hit == 0) {
-        return s->spared != NULL ? s->spared : "no fault hit it";
+        return s->spared != nullptr ? s->spared : "no fault hit it";
     }
-    if (s->doubt != NULL) {
+    if (s->doubt != nullptr) {
         return s->doubt;
     }
     if (s->is_blind) {
@@ -45,10 +45,10 @@ static const char *proof_lacks(const struct subject *s)
         return "not every fault of the run took effect";
     }
     if (!s->limit.set) {
-        return may_never_fail(s) ? NULL : "the exercise has no rto";
+        return may_never_fail(s) ? nullptr : "the exercise has no rto";
     }
     return s->outage.us + s->unseen_us > s->limit.value * 1000 ? "it was unseen for too long"
-                                                               : NULL;
+                                                               : nullptr;
 }
 
 enum verdict subject_verdict(const struct subject *s)
@@ -59,20 +59,20 @@ enum verdict subject_verdict(const struct subject *s)
     if ((s->kind == SUBJECT_GATEWAY || s->kind == SUBJECT_URL) && !s->limit.set && !s->is_strict) {
         return VERDICT_NONE;
     }
-    if (s->excuse != NULL) {
+    if (s->excuse != nullptr) {
         return VERDICT_NOT_MEASURED;
     }
     if (is_late(s) || (may_never_fail(s) && s->failed > 0) || s->fails_too_often) {
         return VERDICT_FAILED;
     }
-    return proof_lacks(s) == NULL ? VERDICT_PASSED : VERDICT_NOT_MEASURED;
+    return proof_lacks(s) == nullptr ? VERDICT_PASSED : VERDICT_NOT_MEASURED;
 }
 
 const char *subject_doubt(const struct subject *s)
 {
-    return subject_verdict(s) != VERDICT_NOT_MEASURED ? NULL
+    return subject_verdict(s) != VERDICT_NOT_MEASURED ? nullptr
            : s->retries != VERDICT_NONE               ? "its retries were not proven"
-           : s->excuse != NULL                        ? s->excuse
+           : s->excuse != nullptr                     ? s->excuse
                                                       : proof_lacks(s);
 }
 
@@ -84,7 +84,7 @@ void subject_measure(struct subject *s, const struct trial *t, const struct samp
     const struct span all = {t->during_us, UINT64_MAX};
     s->ok = n.ok;
     s->failed = n.failed;
-    s->outage = samples_outage(samples, NULL, (struct outage_scope){all, {0, UINT64_MAX}});
+    s->outage = samples_outage(samples, nullptr, (struct outage_scope){all, {0, UINT64_MAX}});
     for (size_t i = 0; i < t->steps_count; i++) {
         const struct trial_step *step = &t->steps[i];
         const struct service at_end =
@@ -107,7 +107,7 @@ bool subject_may_recover(const struct samples *samples, struct span span, struct
 
 static bool names_function(const struct subject *check)
 {
-    return check->callees != NULL && check->callees->count > 0 && !check->callees->are_assumed;
+    return check->callees != nullptr && check->callees->count > 0 && !check->callees->are_assumed;
 }
 
 /* The name of a --check is only its position, so its function or its command must identify it. */
@@ -118,7 +118,7 @@ static const char *check_key(struct trial *t, const struct subject *s)
         key = trial_text(t, "%s (command %08" PRIx32 ")", key,
                          (uint32_t)hash_fnv1a(HASH_FNV1A, s->detail, strlen(s->detail)));
     }
-    return s->callees != NULL && s->callees->count > 0
+    return s->callees != nullptr && s->callees->count > 0
                ? trial_text(t, "%s of %s", key, s->callees->names[0])
                : key;
 }
@@ -160,7 +160,7 @@ static void rto_raise(struct trial *t, const struct subject *s)
     const struct bound *value = &t->values[CRITERION_RTO];
     const enum verdict v = subject_verdict(s);
     const uint64_t ms = (s->outage.us + 999) / 1000;
-    if (!limit.set || s->excuse != NULL || (v != VERDICT_PASSED && v != VERDICT_FAILED)) {
+    if (!limit.set || s->excuse != nullptr || (v != VERDICT_PASSED && v != VERDICT_FAILED)) {
         return;
     }
     if (!value->set && !exercise_has_load(t->exercise)) {
@@ -228,7 +228,7 @@ enum choice { THE_FAILED, THE_MISSING, THE_UNPROVEN };
  * without them, but not without what the user has asked about, or what was seen to be down. */
 static bool is_needed(const struct subject *s, const struct proved *p)
 {
-    const bool is_judged = s->hit != 0 && s->excuse == NULL;
+    const bool is_judged = s->hit != 0 && s->excuse == nullptr;
     if (s->kind != SUBJECT_FUNCTION) {
         return is_judged || (s->kind == SUBJECT_CHECK && !p->check && !p->named);
     }

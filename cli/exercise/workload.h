@@ -16,7 +16,7 @@ enum subject_kind { SUBJECT_CHECK, SUBJECT_FUNCTION, SUBJECT_GATEWAY, SUBJECT_UR
 
 /* A set of steps has this bit for each member. */
 #define STEP_BIT(step) (UINT32_C(1) << (step))
-_Static_assert(EXERCISE_STEPS_MAX <= 32, "a set of steps has 32 bits");
+static_assert(EXERCISE_STEPS_MAX <= 32, "a set of steps has 32 bits");
 
 struct subject {
     enum subject_kind kind;

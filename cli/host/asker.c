@@ -14,7 +14,7 @@ uint64_t asker_now_ms(void)
 
 void asker_pause(void)
 {
-    (void)nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000L}, NULL);
+    (void)nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000L}, nullptr);
 }
 
 void asker_close(struct asker *a)

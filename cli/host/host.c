@@ -21,7 +21,7 @@
 const struct host_role host_roles[HOST_ROLES] = {
     [HOST_SCHEDULER] = {ROLE_SCHEDULER, "scheduler", "skep-scheduler", "skep-scheduler", "skep",
                         7400},
-    [HOST_AGENT] = {ROLE_AGENT, "agent", "skep-agent", "skep-agent", NULL, 7401},
+    [HOST_AGENT] = {ROLE_AGENT, "agent", "skep-agent", "skep-agent", nullptr, 7401},
     [HOST_WEB] = {ROLE_WEB, "web", "skep-web", "skep-scheduler", "skep-web", 8443},
 };
 
@@ -30,19 +30,19 @@ struct status host_open(struct host *h, const char *timeout, uint64_t default_ms
 {
     *h = (struct host){.lock_fd = -1};
     const char *root = getenv("SKEP_HOST_ROOT");
-    if (root != NULL && root[0] != '\0' && (root[0] != '/' || strlen(root) >= sizeof h->root)) {
+    if (root != nullptr && root[0] != '\0' && (root[0] != '/' || strlen(root) >= sizeof h->root)) {
         return status_fail(msg, STATUS_INVALID,
                            "SKEP_HOST_ROOT: not an absolute path of less than %zu bytes",
                            sizeof h->root);
     }
-    (void)snprintf(h->root, sizeof h->root, "%s", root == NULL ? "" : root);
+    (void)snprintf(h->root, sizeof h->root, "%s", root == nullptr ? "" : root);
     if (readlink("/proc/self/exe", h->bin, sizeof h->bin - 1) <= 0) {
         return file_error(msg, "read", "/proc/self/exe");
     }
     *strrchr(h->bin, '/') = '\0';
     uint32_t given_ms = 0;
     TRY(timeout_of(timeout, &given_ms, msg));
-    h->timeout_ms = timeout == NULL ? default_ms : given_ms;
+    h->timeout_ms = timeout == nullptr ? default_ms : given_ms;
     return status_ok();
 }
 
@@ -73,22 +73,22 @@ const struct host_role *host_role_find(const char *name)
             return &host_roles[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct status host_roles_parse(const char *list, bool wanted[HOST_ROLES], struct errmsg *msg)
 {
-    for (const char *at = list; at != NULL;) {
+    for (const char *at = list; at != nullptr;) {
         char name[32];
         size_t size = strcspn(at, ",");
         (void)snprintf(name, sizeof name, "%.*s", (int)size, at);
         const struct host_role *r = host_role_find(name);
-        if (r == NULL) {
+        if (r == nullptr) {
             return status_fail(msg, STATUS_INVALID, "--role: \"%s\" is not scheduler, agent or web",
                                name);
         }
         wanted[r - host_roles] = true;
-        at = at[size] == ',' ? at + size + 1 : NULL;
+        at = at[size] == ',' ? at + size + 1 : nullptr;
     }
     return status_ok();
 }
@@ -188,11 +188,11 @@ struct status host_need_program(const struct host *h, const struct host_role *r,
 static struct status give(const struct host *h, const struct host_role *r, const char *path,
                           struct errmsg *msg)
 {
-    if (r->user == NULL || h->root[0] != '\0') {
+    if (r->user == nullptr || h->root[0] != '\0') {
         return status_ok();
     }
     const struct passwd *user = getpwnam(r->user);
-    if (user == NULL) {
+    if (user == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND, "the user %s is missing: run systemd-sysusers",
                            r->user);
     }
@@ -231,8 +231,8 @@ static struct status cluster_key_set_aside(const struct host *h, const char *pat
 struct status host_cluster_key_put(const struct host *h, const char *key, struct errmsg *msg)
 {
     const struct host_path path = host_cluster_key(h);
-    char *old = NULL;
-    bool same = status_is_ok(pki_read(path.text, true, &old, NULL)) &&
+    char *old = nullptr;
+    bool same = status_is_ok(pki_read(path.text, true, &old, nullptr)) &&
                 strcspn(old, "\n") == strcspn(key, "\n") &&
                 strncmp(old, key, strcspn(key, "\n")) == 0;
     pki_key_free(old);
@@ -269,8 +269,8 @@ struct status host_unit(const struct host *h, const char *verb, const char *unit
                         struct errmsg *msg)
 {
     const struct host_path program = systemctl(h);
-    struct status s = host_run((const char *[]){program.text, verb, "--quiet", unit, NULL},
-                               bytes_of(NULL, 0), NULL);
+    struct status s = host_run((const char *[]){program.text, verb, "--quiet", unit, nullptr},
+                               bytes_of(nullptr, 0), nullptr);
     return status_is_ok(s)
                ? s
                : status_fail(msg, s.code, "systemctl %s %s failed; see journalctl -u %s", verb,
@@ -279,7 +279,7 @@ struct status host_unit(const struct host *h, const char *verb, const char *unit
 
 bool host_unit_is_active(const struct host *h, const char *unit)
 {
-    return host_has_systemd(h) && status_is_ok(host_unit(h, "is-active", unit, NULL));
+    return host_has_systemd(h) && status_is_ok(host_unit(h, "is-active", unit, nullptr));
 }
 
 struct status host_start(const struct host *h, const struct host_role *r, struct errmsg *msg)
@@ -291,7 +291,7 @@ struct status host_start(const struct host *h, const struct host_role *r, struct
 int host_report(const struct cli *cli, const struct pair *fields, size_t count, const char *text)
 {
     if (!cli->json) {
-        return output_done(cli, NULL, 0, "%s", text);
+        return output_done(cli, nullptr, 0, "%s", text);
     }
     json_t *object = mem_must(json_object());
     for (const struct pair *p = fields; p < fields + count; p++) {

@@ -19,7 +19,7 @@ struct status host_address_parse(const char *text, uint16_t port, struct host_ad
     const char *colon = strrchr(text, ':'), *bracket = strrchr(text, ']');
     if (inet_pton(AF_INET6, text, &v6) == 1) {
         (void)snprintf(a.text, sizeof a.text, "[%s]:%u", text, port);
-    } else if (colon == NULL || (bracket != NULL && bracket > colon)) {
+    } else if (colon == nullptr || (bracket != nullptr && bracket > colon)) {
         (void)snprintf(a.text, sizeof a.text, "%s:%u", text, port);
     } else {
         (void)snprintf(a.text, sizeof a.text, "%s", text);
@@ -51,14 +51,14 @@ static struct addrinfo *resolve(const char *address, int type)
     char host[CONFIG_ADDRESS_BYTES_MAX + 1];
     const char *colon = strrchr(address, ':');
     const int brackets = address[0] == '[';
-    struct addrinfo *found = NULL;
-    if (colon == NULL) {
-        return NULL;
+    struct addrinfo *found = nullptr;
+    if (colon == nullptr) {
+        return nullptr;
     }
     (void)snprintf(host, sizeof host, "%.*s", (int)(colon - address) - 2 * brackets,
                    address + brackets);
     const struct addrinfo hints = {.ai_socktype = type, .ai_flags = AI_NUMERICSERV};
-    return getaddrinfo(host, colon + 1, &hints, &found) == 0 ? found : NULL;
+    return getaddrinfo(host, colon + 1, &hints, &found) == 0 ? found : nullptr;
 }
 
 /* Connecting a datagram socket only chooses the route. */
@@ -69,8 +69,8 @@ static bool source_of(const struct addrinfo *to, char out[NI_MAXHOST])
     AUTO_CLOSE int fd = socket(to->ai_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     return fd >= 0 && connect(fd, to->ai_addr, to->ai_addrlen) == 0 &&
            getsockname(fd, (struct sockaddr *)&own, &size) == 0 &&
-           getnameinfo((struct sockaddr *)&own, size, out, NI_MAXHOST, NULL, 0, NI_NUMERICHOST) ==
-               0;
+           getnameinfo((struct sockaddr *)&own, size, out, NI_MAXHOST, nullptr, 0,
+                       NI_NUMERICHOST) == 0;
 }
 
 struct status host_address_towards(const char *peer, uint16_t port, struct host_address *out,
@@ -79,10 +79,10 @@ struct status host_address_towards(const char *peer, uint16_t port, struct host_
     char own[NI_MAXHOST];
     struct addrinfo *all = resolve(peer, SOCK_DGRAM);
     bool found = false;
-    for (const struct addrinfo *to = all; to != NULL && !found; to = to->ai_next) {
+    for (const struct addrinfo *to = all; to != nullptr && !found; to = to->ai_next) {
         found = source_of(to, own);
     }
-    if (all != NULL) {
+    if (all != nullptr) {
         freeaddrinfo(all);
     }
     if (!found) {
@@ -100,7 +100,7 @@ static void default_interface(char out[IF_NAMESIZE])
 {
     char line[256], to[16], mask[16];
     AUTO_FILE FILE *routes = fopen("/proc/net/route", "re");
-    while (routes != NULL && fgets(line, sizeof line, routes) != NULL) {
+    while (routes != nullptr && fgets(line, sizeof line, routes) != nullptr) {
         if (sscanf(line, "%15s %15s %*s %*s %*s %*s %*s %15s", out, to, mask) == 3 &&
             strcmp(to, "00000000") == 0 && strcmp(mask, "00000000") == 0) {
             return;
@@ -112,18 +112,18 @@ static void default_interface(char out[IF_NAMESIZE])
 struct status host_address_default(uint16_t port, struct host_address *out, struct errmsg *msg)
 {
     char interface[IF_NAMESIZE], own[NI_MAXHOST];
-    struct ifaddrs *all = NULL;
+    struct ifaddrs *all = nullptr;
     unsigned count = 0;
     default_interface(interface);
     if (getifaddrs(&all) != 0) {
         return status_fail(msg, STATUS_IO, "list this host's addresses: %s", strerror(errno));
     }
-    for (const struct ifaddrs *a = all; a != NULL; a = a->ifa_next) {
-        bool usable = a->ifa_addr != NULL && a->ifa_addr->sa_family == AF_INET &&
+    for (const struct ifaddrs *a = all; a != nullptr; a = a->ifa_next) {
+        bool usable = a->ifa_addr != nullptr && a->ifa_addr->sa_family == AF_INET &&
                       (a->ifa_flags & (IFF_UP | IFF_LOOPBACK)) == IFF_UP;
         bool chosen = interface[0] == '\0' || (count == 0 && strcmp(a->ifa_name, interface) == 0);
         count += usable && chosen &&
-                 getnameinfo(a->ifa_addr, sizeof(struct sockaddr_in), own, sizeof own, NULL, 0,
+                 getnameinfo(a->ifa_addr, sizeof(struct sockaddr_in), own, sizeof own, nullptr, 0,
                              NI_NUMERICHOST) == 0;
     }
     freeifaddrs(all);
@@ -136,7 +136,7 @@ struct status host_address_default(uint16_t port, struct host_address *out, stru
 bool host_address_is_free(const char *listen)
 {
     struct addrinfo *at = resolve(listen, SOCK_STREAM);
-    if (at == NULL) {
+    if (at == nullptr) {
         return true;
     }
     AUTO_CLOSE int fd = socket(at->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);

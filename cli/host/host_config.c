@@ -36,7 +36,7 @@ static bool has_key(const struct text_pair *labels, size_t count, const char *ke
 {
     for (size_t i = 0; i < count; i++) {
         if (strcmp(labels[i].key, key) == 0) {
-            return value == NULL || strcmp(labels[i].value, value) == 0;
+            return value == nullptr || strcmp(labels[i].value, value) == 0;
         }
     }
     return false;
@@ -49,7 +49,7 @@ static struct status labels_format(const struct agent_config *c, const struct ho
     for (size_t i = 0; i < c->labels_count + wish->labels_count; i++) {
         bool old = i < c->labels_count;
         const struct text_pair *l = old ? &c->labels[i] : &wish->labels[i - c->labels_count];
-        if (!old || !has_key(wish->labels, wish->labels_count, l->key, NULL)) {
+        if (!old || !has_key(wish->labels, wish->labels_count, l->key, nullptr)) {
             TRY(buffer_printf(text, "%s%s: \"%s\"", count++ == 0 ? "{" : ", ", l->key, l->value));
         }
     }
@@ -87,7 +87,7 @@ static struct status faults_parse(const char *text, uint32_t *out, struct errmsg
 struct status host_config_check_faults(const char *text, struct errmsg *msg)
 {
     uint32_t set = 0;
-    return text == NULL ? status_ok() : faults_parse(text, &set, msg);
+    return text == nullptr ? status_ok() : faults_parse(text, &set, msg);
 }
 
 /* "all" is written as the faults of this build, so an upgrade allows no new ones. */
@@ -108,8 +108,9 @@ static struct status loopback_put(struct config_edit *e, const struct host_route
     struct buffer text = {};
     struct status s = buffer_printf(&text, "[\"%s\"", local->loopback);
     bool listed = false;
-    for (const struct yamlnode *n = list != NULL ? list->first : NULL; n != NULL; n = n->next) {
-        const char *address = n->text != NULL ? n->text : "";
+    for (const struct yamlnode *n = list != nullptr ? list->first : nullptr; n != nullptr;
+         n = n->next) {
+        const char *address = n->text != nullptr ? n->text : "";
         listed = listed || strcmp(address, local->advertised) == 0;
         if (status_is_ok(s) && strcmp(address, local->advertised) != 0 &&
             strcmp(address, local->loopback) != 0) {
@@ -131,14 +132,15 @@ struct status host_config_apply(const struct host *h, const struct host_role *r,
     const struct host_path path = host_config(h, r);
     struct config_edit *e;
     TRY(config_edit_open(&e, path.text, msg));
-    struct status s = addresses->own == NULL ? status_ok() : address_put(e, r, addresses->own, msg);
-    if (status_is_ok(s) && addresses->scheduler != NULL) {
+    struct status s =
+        addresses->own == nullptr ? status_ok() : address_put(e, r, addresses->own, msg);
+    if (status_is_ok(s) && addresses->scheduler != nullptr) {
         s = loopback_put(e, addresses->scheduler, msg);
     }
     if (status_is_ok(s) && wish->labels_count > 0) {
         s = labels_put(e, path.text, wish, msg);
     }
-    if (status_is_ok(s) && wish->allow_faults != NULL) {
+    if (status_is_ok(s) && wish->allow_faults != nullptr) {
         s = host_config_put_faults(e, wish->allow_faults, msg);
     }
     if (status_is_ok(s) && config_edit_changed(e)) {
@@ -152,9 +154,9 @@ struct status host_config_apply(const struct host *h, const struct host_role *r,
 
 bool host_config_names_key(const struct host *h)
 {
-    struct config_edit *e = NULL;
+    struct config_edit *e = nullptr;
     const struct host_path path = host_config(h, &host_roles[HOST_SCHEDULER]);
-    bool names = status_is_ok(config_edit_open(&e, path.text, NULL)) &&
+    bool names = status_is_ok(config_edit_open(&e, path.text, nullptr)) &&
                  config_edit_get(e, "seal.cluster_key")[0] != '\0';
     config_edit_close(e);
     return names;

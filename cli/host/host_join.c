@@ -37,7 +37,7 @@ static void token_localize(struct joiner *j)
     struct membership m;
     struct host_route local;
     const bool found =
-        status_is_ok(membership_read(&m, j->host, &host_roles[HOST_SCHEDULER], NULL)) &&
+        status_is_ok(membership_read(&m, j->host, &host_roles[HOST_SCHEDULER], nullptr)) &&
         host_address_loopback(m.listen, local.loopback);
     for (size_t i = 0; found && i < j->token.addresses_count; i++) {
         if (strcmp(j->token.addresses[i], m.address) == 0) {
@@ -60,7 +60,7 @@ static struct status token_ask(struct joiner *j, struct errmsg *msg)
 {
     struct identity id;
     TRY(pki_identity_of(j->token.cert_pem, &id, msg));
-    if ((int64_t)time(NULL) < id.not_before_s) {
+    if ((int64_t)time(nullptr) < id.not_before_s) {
         return status_fail(msg, STATUS_UNAVAILABLE,
                            "the join token is not valid yet: this host's clock is behind");
     }
@@ -81,7 +81,7 @@ static struct status token_ask(struct joiner *j, struct errmsg *msg)
     }
     asker_close(&a);
     TRY(s);
-    return j->role != NULL
+    return j->role != nullptr
                ? s
                : status_fail(msg, STATUS_INVALID, "this join token is for a user: use skep join");
 }
@@ -93,7 +93,7 @@ static const struct host_role *role_recorded(const struct joiner *j)
             return r;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct status wish_check(const struct joiner *j, struct errmsg *msg)
@@ -104,17 +104,17 @@ static struct status wish_check(const struct joiner *j, struct errmsg *msg)
         return status_fail(msg, STATUS_INVALID,
                            "--label is for agents, and this token is for role %s", j->role->name);
     }
-    if (w->cluster_key != NULL && !scheduler) {
+    if (w->cluster_key != nullptr && !scheduler) {
         return status_fail(msg, STATUS_INVALID,
                            "only schedulers get the cluster key, and this token is for role %s: "
                            "omit --recovery-file and --cluster-key",
                            j->role->name);
     }
-    if (w->key_ca != NULL && !join_same_ca(w->key_ca, j->token.ca_pem)) {
+    if (w->key_ca != nullptr && !join_same_ca(w->key_ca, j->token.ca_pem)) {
         return status_fail(msg, STATUS_INVALID,
                            "the recovery file and the token are of different clusters");
     }
-    if (w->name != NULL && !j->pool && j->token_name[0] != '\0' &&
+    if (w->name != nullptr && !j->pool && j->token_name[0] != '\0' &&
         strcmp(w->name, j->token_name) != 0) {
         return status_fail(msg, STATUS_INVALID, "--name: this token is for the name %s",
                            j->token_name);
@@ -163,12 +163,12 @@ static struct status own_examine(struct joiner *j, bool fresh, struct errmsg *ms
     if (j->configured && strcmp(j->own.cluster.text, j->cluster.text) != 0) {
         return refuse_other(j, "", msg);
     }
-    if (own->ca_pem != NULL && !join_same_ca(own->ca_pem, j->token.ca_pem)) {
+    if (own->ca_pem != nullptr && !join_same_ca(own->ca_pem, j->token.ca_pem)) {
         /* The cluster was restored under a new CA. Only a scheduler has data of the old one. */
         return j->role->role == ROLE_SCHEDULER ? refuse_other(j, ", with another CA", msg)
                                                : status_ok();
     }
-    if (own->cert_pem == NULL) {
+    if (own->cert_pem == nullptr) {
         return status_ok();
     }
     const bool finds_cluster = knows_schedulers(j);
@@ -187,7 +187,7 @@ static struct status own_examine(struct joiner *j, bool fresh, struct errmsg *ms
 static struct status examine(struct joiner *j, struct errmsg *msg)
 {
     j->role = role_recorded(j);
-    if (j->role != NULL) {
+    if (j->role != nullptr) {
         TRY(own_examine(j, false, msg));
     }
     if (!j->member) {
@@ -195,7 +195,7 @@ static struct status examine(struct joiner *j, struct errmsg *msg)
         TRY(own_examine(j, !j->spent, msg));
     }
     TRY(wish_check(j, msg));
-    const char *name = j->wish->name != NULL ? j->wish->name : j->token_name;
+    const char *name = j->wish->name != nullptr ? j->wish->name : j->token_name;
     bool renames =
         j->configured && !j->pool && name[0] != '\0' && strcmp(name, j->own.name.text) != 0;
     /* A scheduler's log is bound to its name. */
@@ -211,7 +211,7 @@ static struct status address_choose(struct joiner *j, struct errmsg *msg)
     const uint16_t port = j->role->port;
     const bool scheduler = j->role->role == ROLE_SCHEDULER;
     const bool keeps = j->configured && j->own.address[0] != '\0' && !j->displaced;
-    if (j->wish->address != NULL) {
+    if (j->wish->address != nullptr) {
         TRY(host_address_parse(j->wish->address, port, &j->address, msg));
         j->sets_address =
             !keeps || j->own.has_followed || strcmp(j->address.text, j->own.address) != 0;
@@ -232,12 +232,12 @@ static struct status address_choose(struct joiner *j, struct errmsg *msg)
 /* As leader, a scheduler with a key would encrypt the cluster, and those without one would exit. */
 static struct status cluster_key_provide(struct joiner *j, struct errmsg *msg)
 {
-    if (j->wish->cluster_key != NULL && j->unencrypted) {
+    if (j->wish->cluster_key != nullptr && j->unencrypted) {
         return status_fail(msg, STATUS_INVALID,
                            "cluster %s is not encrypted: omit --recovery-file and --cluster-key",
                            j->cluster.text);
     }
-    if (j->wish->cluster_key != NULL) {
+    if (j->wish->cluster_key != nullptr) {
         j->sets_key = true;
         return host_cluster_key_put(j->host, j->wish->cluster_key, msg);
     }
@@ -246,7 +246,7 @@ static struct status cluster_key_provide(struct joiner *j, struct errmsg *msg)
     }
     j->sets_key = true;
     const struct host_path path = host_cluster_key(j->host);
-    char *key = NULL;
+    char *key = nullptr;
     if (!host_exists(path)) {
         return status_fail(
             msg, STATUS_INVALID,
@@ -271,7 +271,7 @@ static struct status daemon_join(const struct joiner *j, struct errmsg *msg)
     size_t count = 8;
     if (!j->pool) {
         argv[count++] = "--name";
-        argv[count++] = j->wish->name != NULL            ? j->wish->name
+        argv[count++] = j->wish->name != nullptr         ? j->wish->name
                         : j->token_name[0] != '\0'       ? j->token_name
                         : j->configured && !j->displaced ? j->own.name.text
                                                          : own;
@@ -284,7 +284,7 @@ static struct status daemon_join(const struct joiner *j, struct errmsg *msg)
         argv[count++] = "--cluster-key";
         argv[count++] = key;
     }
-    char *token = NULL;
+    char *token = nullptr;
     TRY(join_data_forget_token(data.text, msg));
     TRY(pki_token_format(&j->token, &token, msg));
     /* The child holds the host's lock too, since it finishes even if this program is killed. */
@@ -312,7 +312,7 @@ static struct status join_anew(const struct joiner *j, struct errmsg *msg)
     TRY(host_unit(j->host, "stop", unit, msg));
     struct status s = daemon_join(j, msg);
     if (!status_is_ok(s) && ran) {
-        status_ignore(host_unit(j->host, "start", unit, NULL));
+        status_ignore(host_unit(j->host, "start", unit, nullptr));
     }
     return s;
 }
@@ -362,7 +362,7 @@ static struct status arrival_check(const struct joiner *j, struct asker *a, stru
 static struct status arrival_wait(struct joiner *j, struct errmsg *msg)
 {
     TRY(own_read(j, msg));
-    if (j->own.credentials.cert_pem == NULL) {
+    if (j->own.credentials.cert_pem == nullptr) {
         return status_fail(msg, STATUS_FAILED, "%s", j->own.why.text);
     }
     for (size_t i = 0; i < j->token.addresses_count; i++) {
@@ -401,8 +401,8 @@ static struct status join_steps(struct joiner *j, struct host_joined *out, struc
                   : join_anew(j, msg));
     bool changed = !j->member || j->outside || !host_unit_is_active(j->host, j->role->program);
     const bool is_beside = j->role->role != ROLE_SCHEDULER && j->local.loopback[0] != '\0';
-    const struct host_places places = {.own = j->sets_address ? &j->address : NULL,
-                                       .scheduler = is_beside ? &j->local : NULL};
+    const struct host_places places = {.own = j->sets_address ? &j->address : nullptr,
+                                       .scheduler = is_beside ? &j->local : nullptr};
     TRY(host_config_apply(j->host, j->role, &places, j->wish, &changed, msg));
     TRY(host_start(j->host, j->role, msg));
     TRY(arrival_wait(j, msg));

@@ -8,7 +8,7 @@
 static const char *text_of(const json_t *check, const char *key)
 {
     const char *text = json_string_value(json_object_get(check, key));
-    return text == NULL ? "" : text;
+    return text == nullptr ? "" : text;
 }
 
 static void name_of(const json_t *check, char *out, size_t size)
@@ -24,16 +24,16 @@ static json_t *report_get(const struct host *h, const struct host_trial *trial)
     const char *argv[8] = {program.text, "check", "--timeout-ms", timeout};
     size_t count = 4;
     (void)snprintf(timeout, sizeof timeout, "%u", trial->timeout_ms);
-    if (trial->config != NULL) {
+    if (trial->config != nullptr) {
         argv[count++] = "--config";
         argv[count++] = trial->config;
     }
-    argv[count] = trial->quick ? "--quick" : NULL;
+    argv[count] = trial->quick ? "--quick" : nullptr;
     struct child child = {};
     struct errmsg msg = {"skep-agent check printed no report"};
     json_t *report = status_is_ok(child_run(&child, argv, -1, &msg))
-                         ? json_loadb((const char *)child.text.data, child.text.size, 0, NULL)
-                         : NULL;
+                         ? json_loadb((const char *)child.text.data, child.text.size, 0, nullptr)
+                         : nullptr;
     child_close(&child);
     if (json_array_size(json_object_get(report, "checks")) > 0) {
         return report;
@@ -42,7 +42,7 @@ static json_t *report_get(const struct host *h, const struct host_trial *trial)
     json_t *detail = json_string(msg.text);
     return mem_must(json_pack("{s[{ss ss ss so ss s[]}]}", "checks", "check", "agent", "gpu", "",
                               "result", "failed", "detail",
-                              detail != NULL ? detail : json_string("skep-agent check failed"),
+                              detail != nullptr ? detail : json_string("skep-agent check failed"),
                               "fix", "", "log"));
 }
 

@@ -25,7 +25,7 @@ void membership_learn(struct membership *m, const char *scheduler)
 {
     struct pki_token *c = &m->credentials;
     if (c->addresses_count < PKI_ADDRESSES_MAX && !membership_knows(m, scheduler) &&
-        status_is_ok(address_check(scheduler, 1, NULL))) {
+        status_is_ok(address_check(scheduler, 1, nullptr))) {
         (void)snprintf(c->addresses[c->addresses_count++], sizeof c->addresses[0], "%s", scheduler);
     }
 }
@@ -33,7 +33,7 @@ void membership_learn(struct membership *m, const char *scheduler)
 static bool pair_read(struct membership *m, const char *cert, const char *key, struct errmsg *msg)
 {
     struct pki_pair pair = {.cert_path = cert, .key_path = key};
-    if (!status_is_ok(pki_pair_read(&pair, m->credentials.ca_pem, (int64_t)time(NULL), msg))) {
+    if (!status_is_ok(pki_pair_read(&pair, m->credentials.ca_pem, (int64_t)time(nullptr), msg))) {
         return false;
     }
     m->credentials.cert_pem = pair.cert_pem;
@@ -50,7 +50,7 @@ static void files_read(struct membership *m, const char *data, const struct conf
     (void)snprintf(key, sizeof key, "%s/pki/key.pem", data);
     if (status_is_ok(pki_read(files->ca, false, &m->credentials.ca_pem, &m->why)) &&
         !pair_read(m, files->cert, files->key, &m->why)) {
-        (void)pair_read(m, cert, key, NULL);
+        (void)pair_read(m, cert, key, nullptr);
     }
 }
 
@@ -58,8 +58,8 @@ static void addresses_take(struct membership *m, const char *listen, const char 
                            const char *data)
 {
     struct own_address now;
-    (void)snprintf(m->listen, sizeof m->listen, "%s", listen == NULL ? "" : listen);
-    own_address_init(&now, m->listen, advertise == NULL ? "" : advertise, data);
+    (void)snprintf(m->listen, sizeof m->listen, "%s", listen == nullptr ? "" : listen);
+    own_address_init(&now, m->listen, advertise == nullptr ? "" : advertise, data);
     (void)snprintf(m->address, sizeof m->address, "%s", now.text);
     m->has_followed = strcmp(now.text, now.configured) != 0;
 }
@@ -91,11 +91,11 @@ static struct status agent_read(struct membership *m, const char *path, struct e
     m->cluster = c->cluster;
     m->name = c->name;
     m->raft_free_min = DISK_RESERVE_BYTES;
-    addresses_take(m, c->listen, c->advertise != NULL ? c->advertise : c->listen, c->data);
+    addresses_take(m, c->listen, c->advertise != nullptr ? c->advertise : c->listen, c->data);
     files_read(m, c->data, &c->identity);
     (void)snprintf(learnt, sizeof learnt, "%s/schedulers", c->data);
     AUTO_FILE FILE *f = fopen(learnt, "re");
-    while (f != NULL && fgets(line, sizeof line, f) != NULL) {
+    while (f != nullptr && fgets(line, sizeof line, f) != nullptr) {
         line[strcspn(line, "\n")] = '\0';
         membership_learn(m, line);
     }
@@ -112,9 +112,10 @@ static struct status web_read(struct membership *m, const char *path, struct err
     TRY(web_config_load(path, &c, msg));
     m->cluster = c->cluster;
     m->name = c->name;
-    addresses_take(m, c->http_listen, NULL, c->data);
+    addresses_take(m, c->http_listen, nullptr, c->data);
     const char *port = strrchr(m->listen, ':');
-    (void)snprintf(m->address, sizeof m->address, "%s%.6s", c->name.text, port == NULL ? "" : port);
+    (void)snprintf(m->address, sizeof m->address, "%s%.6s", c->name.text,
+                   port == nullptr ? "" : port);
     files_read(m, c->data, &c->identity);
     for (size_t i = 0; i < c->schedulers_count; i++) {
         membership_learn(m, c->schedulers[i]);

@@ -38,7 +38,7 @@ static struct status fields_take(json_t *object, int64_t now_s, struct recovery_
                                  struct errmsg *msg)
 {
     const char *format = json_string_value(json_object_get(object, "format"));
-    if (format == NULL || strcmp(format, FORMAT) != 0) {
+    if (format == nullptr || strcmp(format, FORMAT) != 0) {
         return status_fail(msg, STATUS_INVALID, "not a recovery file of format " FORMAT);
     }
     const char *ca_cert, *ca_key, *cluster_key, *scheduler;
@@ -53,7 +53,7 @@ static struct status fields_take(json_t *object, int64_t now_s, struct recovery_
     TRY(status_prefix(msg, cluster_key_text_check(cluster_key, msg), "cluster_key"));
     TRY(status_prefix(msg, address_check(scheduler, 1, msg), "scheduler"));
     const char *cluster = json_string_value(json_object_get(object, "cluster"));
-    cluster = cluster == NULL ? "" : cluster;
+    cluster = cluster == nullptr ? "" : cluster;
     TRY(name_parse("cluster", cluster, strlen(cluster), &f->cluster, msg));
     (void)snprintf(f->scheduler, sizeof f->scheduler, "%s", scheduler);
     f->ca_cert = mem_must(mem_strdup(ca_cert));
@@ -72,7 +72,7 @@ struct status recovery_file_parse(struct bytes text, int64_t now_s, struct recov
     json_error_t error;
     json_t *object = json_loadb(text.size == 0 ? "" : (const char *)text.data, text.size,
                                 JSON_REJECT_DUPLICATES, &error);
-    if (object == NULL) { /* The parser's own message would quote a part of a key. */
+    if (object == nullptr) { /* The parser's own message would quote a part of a key. */
         return status_fail(msg, STATUS_INVALID, "not a recovery file: invalid JSON in line %d",
                            error.line);
     }
@@ -92,10 +92,10 @@ struct status recovery_file_read(const char *path, struct recovery_file *out, st
     struct buffer text = {};
     struct status s = input_read(path, RECOVERY_BYTES_MAX, &text, msg);
     if (status_is_ok(s)) {
-        s = recovery_file_parse(bytes_of(text.data, text.size), (int64_t)time(NULL), out, msg);
+        s = recovery_file_parse(bytes_of(text.data, text.size), (int64_t)time(nullptr), out, msg);
         s = status_prefix(msg, s, "%s", path);
     }
-    if (text.data != NULL) {
+    if (text.data != nullptr) {
         mem_wipe(text.data, text.size);
     }
     buffer_close(&text);
@@ -131,10 +131,10 @@ struct status recovery_file_issue(const struct recovery_file *f, enum role role,
                                   struct errmsg *msg)
 {
     const struct identity id = {.cluster = f->cluster, .role = role, .name = *name};
-    char *csr = NULL;
+    char *csr = nullptr;
     out->ca_pem = mem_must(mem_strdup(f->ca_cert));
     TRY(pki_request_create(&csr, &out->key_pem, msg));
-    struct status s = pki_sign(f->ca_cert, f->ca_key, csr, &id, (int64_t)time(NULL), valid_s,
+    struct status s = pki_sign(f->ca_cert, f->ca_key, csr, &id, (int64_t)time(nullptr), valid_s,
                                &out->cert_pem, msg);
     mem_free(csr);
     return s;

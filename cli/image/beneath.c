@@ -15,13 +15,13 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-_Static_assert((int)IMAGE_PATH_BYTES_MAX == (int)ROOT_PATH_BYTES_MAX &&
-                   (int)IMAGE_DEPTH_MAX == (int)ROOT_DEPTH_MAX,
-               "beneath_resolve gives a path of an image");
+static_assert((int)IMAGE_PATH_BYTES_MAX == (int)ROOT_PATH_BYTES_MAX &&
+                  (int)IMAGE_DEPTH_MAX == (int)ROOT_DEPTH_MAX,
+              "beneath_resolve gives a path of an image");
 
 bool beneath_path_clean(const char *path, char *out, unsigned depth_max)
 {
-    if (path == NULL) {
+    if (path == nullptr) {
         return false;
     }
     while (path[0] == '/' || (path[0] == '.' && (path[1] == '/' || path[1] == '\0'))) {
@@ -37,7 +37,7 @@ bool beneath_path_clean(const char *path, char *out, unsigned depth_max)
     unsigned depth = 0;
     for (size_t at = 0; at < size;) {
         const char *slash = memchr(path + at, '/', size - at);
-        size_t part = slash == NULL ? size - at : (size_t)(slash - path) - at;
+        size_t part = slash == nullptr ? size - at : (size_t)(slash - path) - at;
         bool dots = path[at] == '.' && (part == 1 || (part == 2 && path[at + 1] == '.'));
         if (part == 0 || part > NAME_MAX || dots || ++depth > depth_max) {
             return false;
@@ -65,7 +65,7 @@ static int folders_make(int root, const char *path)
 {
     char part[IMAGE_PATH_BYTES_MAX + 1];
     for (const char *slash = strchr(path, '/');; slash = strchr(slash + 1, '/')) {
-        size_t size = slash == NULL ? strlen(path) : (size_t)(slash - path);
+        size_t size = slash == nullptr ? strlen(path) : (size_t)(slash - path);
         memcpy(part, path, size);
         part[size] = '\0';
         AUTO_CLOSE int there = folder_open(root, part);
@@ -75,15 +75,16 @@ static int folders_make(int root, const char *path)
             if (errno != ENOENT) {
                 return -1;
             }
-            if (name != NULL) {
+            if (name != nullptr) {
                 *name = '\0';
                 above = folder_open(root, part);
             }
-            if (mkdirat(name == NULL ? root : above, name == NULL ? part : name + 1, 0755) != 0) {
+            if (mkdirat(name == nullptr ? root : above, name == nullptr ? part : name + 1, 0755) !=
+                0) {
                 return -1;
             }
         }
-        if (slash == NULL) {
+        if (slash == nullptr) {
             return 0;
         }
     }
@@ -93,11 +94,11 @@ int beneath_parent(int root, const char *path, bool make, const char **name)
 {
     char folder[IMAGE_PATH_BYTES_MAX + 1];
     const char *slash = strrchr(path, '/');
-    size_t size = slash == NULL ? 0 : (size_t)(slash - path);
+    size_t size = slash == nullptr ? 0 : (size_t)(slash - path);
     CHECK(size < sizeof folder);
     memcpy(folder, path, size);
     folder[size] = '\0';
-    *name = slash == NULL ? path : slash + 1;
+    *name = slash == nullptr ? path : slash + 1;
     int fd = folder_open(root, folder);
     if (fd < 0 && errno == ENOENT && make && folders_make(root, folder) == 0) {
         fd = folder_open(root, folder);
@@ -115,15 +116,15 @@ static int remove_one(int parent, char *path, const char *name, keep_fn keep, vo
                       unsigned depth)
 {
     size_t size = strlen(path);
-    if (depth == 0 || (keep != NULL && size + strlen(name) + 1 > IMAGE_PATH_BYTES_MAX)) {
+    if (depth == 0 || (keep != nullptr && size + strlen(name) + 1 > IMAGE_PATH_BYTES_MAX)) {
         errno = ELOOP;
         return -1;
     }
-    if (keep != NULL) {
+    if (keep != nullptr) {
         (void)snprintf(path + size, IMAGE_PATH_BYTES_MAX + 1 - size, "%s%s", size == 0 ? "" : "/",
                        name);
     }
-    bool kept = keep != NULL && keep(data, path);
+    bool kept = keep != nullptr && keep(data, path);
     int failed = 0;
     if (kept || unlinkat(parent, name, 0) != 0) {
         int child = kept || errno == EISDIR || errno == EPERM
@@ -143,12 +144,12 @@ static int remove_one(int parent, char *path, const char *name, keep_fn keep, vo
 static int empty(int fd, char *path, keep_fn keep, void *data, unsigned depth)
 {
     DIR *dir = fdopendir(fd);
-    if (dir == NULL) {
+    if (dir == nullptr) {
         (void)close(fd);
         return -1;
     }
     int failed = 0;
-    for (struct dirent *d = readdir(dir); d != NULL && failed == 0; d = readdir(dir)) {
+    for (struct dirent *d = readdir(dir); d != nullptr && failed == 0; d = readdir(dir)) {
         if (strcmp(d->d_name, ".") != 0 && strcmp(d->d_name, "..") != 0) {
             failed = remove_one(dirfd(dir), path, d->d_name, keep, data, depth);
         }
@@ -162,7 +163,7 @@ static int empty(int fd, char *path, keep_fn keep, void *data, unsigned depth)
 int beneath_remove(int parent, const char *name)
 {
     char path[IMAGE_PATH_BYTES_MAX + 1] = "";
-    return remove_one(parent, path, name, NULL, NULL, IMAGE_DEPTH_MAX + 2);
+    return remove_one(parent, path, name, nullptr, nullptr, IMAGE_DEPTH_MAX + 2);
 }
 
 int beneath_prune(int root, const char *path, keep_fn keep, void *data)

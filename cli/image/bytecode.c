@@ -66,14 +66,14 @@ static int redate(const struct walk *w, int folder, const char *name, mode_t mod
 static int folder_walk(struct walk *w, int parent, const char *name)
 {
     AUTO_CLOSE int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
-    if (dir == NULL) {
+    DIR *dir = fd < 0 ? nullptr : fdopendir(fd);
+    if (dir == nullptr) {
         return -1;
     }
     const int folder = fd_steal(&fd);
     const size_t used = strlen(w->path);
     int result = 0;
-    for (const struct dirent *e; result == 0 && (e = readdir(dir)) != NULL;) {
+    for (const struct dirent *e; result == 0 && (e = readdir(dir)) != nullptr;) {
         struct stat st;
         if (strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0) {
             continue;

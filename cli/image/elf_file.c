@@ -12,10 +12,10 @@ const struct architecture *elf_file_architecture(int folder, const char *path)
     Elf64_Ehdr header;
     AUTO_CLOSE int fd = openat(folder, path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
     if (fd < 0 || pread(fd, &header, sizeof header, 0) != (ssize_t)sizeof header) {
-        return NULL;
+        return nullptr;
     }
     if (memcmp(header.e_ident, ELFMAG, SELFMAG) != 0 || header.e_ident[EI_DATA] != ELFDATA2LSB) {
-        return NULL;
+        return nullptr;
     }
     if (header.e_machine == EM_X86_64) {
         return &ARCHITECTURE_X86_64;
@@ -23,5 +23,5 @@ const struct architecture *elf_file_architecture(int folder, const char *path)
     if (header.e_machine == EM_AARCH64) {
         return &ARCHITECTURE_ARM64;
     }
-    return NULL;
+    return nullptr;
 }

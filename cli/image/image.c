@@ -55,7 +55,7 @@ struct build {
 static void unpack_init(struct build *b, struct image_unpack *u, int root)
 {
     image_unpack_init(u, root);
-    u->owners = b->use == IMAGE_IMPORTED ? &b->owners : NULL;
+    u->owners = b->use == IMAGE_IMPORTED ? &b->owners : nullptr;
 }
 
 /* ---- A layout ---- */
@@ -67,8 +67,8 @@ static struct status layer_take(struct build *b, const struct layout_layer *laye
     TRY(layout_layer_open(b->layout_fd, layer, &opened, msg));
     AUTO_CLOSE int fd = opened;
     /* An archive that is not packed has been checked already. */
-    bool same = layer->is != NULL && digest_compare(&layer->is->digest, &layer->content) == 0;
-    return image_unpack_layer(&b->unpack, fd, same ? NULL : &layer->content, msg);
+    bool same = layer->is != nullptr && digest_compare(&layer->is->digest, &layer->content) == 0;
+    return image_unpack_layer(&b->unpack, fd, same ? nullptr : &layer->content, msg);
 }
 
 static struct status form_take(struct build *b, enum layout_form form, struct errmsg *msg)
@@ -101,7 +101,7 @@ static struct status layout_take(struct build *b, enum layout_form form, enum la
     int root = b->unpack.root;
     image_unpack_close(&b->unpack);
     unpack_init(b, &b->unpack, root);
-    if (beneath_prune(root, "", NULL, NULL) != 0) {
+    if (beneath_prune(root, "", nullptr, nullptr) != 0) {
         return status_fail(msg, status_from_errno(errno), "%s: %s", b->root, strerror(errno));
     }
     struct errmsg why;
@@ -129,8 +129,8 @@ static int is_name(const struct dirent *d)
 /* An archive of a folder may have the folder itself at its top, and nothing beside it. */
 static void top_enter(struct build *b)
 {
-    struct dirent **names = NULL;
-    int count = scandir(b->layout, &names, is_name, NULL);
+    struct dirent **names = nullptr;
+    int count = scandir(b->layout, &names, is_name, nullptr);
     if (count == 1) {
         const char *only = names[0]->d_name;
         int fd = openat(b->layout_fd, only, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
@@ -229,11 +229,11 @@ static struct status source_take(struct build *b, struct errmsg *msg)
 
 static struct status process_run(const char *const *args, struct errmsg *msg)
 {
-    static char *const env[] = {"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL=C", NULL};
+    static char *const env[] = {"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL=C", nullptr};
     const struct child_options options = {
         .fds = {-1, -1}, .count = 2, .keep_mask = true, .reset = CHILD_RESET_NONE, .env = env};
     pid_t pid;
-    const struct status s = child_spawn(args[0], args, &options, &pid, NULL);
+    const struct status s = child_spawn(args[0], args, &options, &pid, nullptr);
     if (!status_is_ok(s)) {
         return status_fail(msg, s.code == STATUS_NOT_FOUND ? STATUS_UNSUPPORTED : s.code,
                            "%s: %s; Debian has it in erofs-utils", args[0], strerror(errno));
@@ -266,7 +266,7 @@ static struct status pack(struct build *b, struct errmsg *msg)
                             erofs_uuid,           "--all-root"};
     size_t count = 7;
     const char *block_option = host_mkfs_erofs_block_option(args[0]);
-    if (block_option != NULL) {
+    if (block_option != nullptr) {
         args[count++] = block_option;
     }
     if (b->use != IMAGE_OF_LAYER) {
@@ -277,7 +277,7 @@ static struct status pack(struct build *b, struct errmsg *msg)
     args[count] = b->root;
     struct tree_drain *drain = tree_drain_start(b->root, b->unpack.owners);
     const struct status packed = process_run(args, msg);
-    TRY(tree_drain_finish(drain, status_is_ok(packed) ? b->file : NULL, msg));
+    TRY(tree_drain_finish(drain, status_is_ok(packed) ? b->file : nullptr, msg));
     TRY(packed);
     if (b->use != IMAGE_OF_LAYER) {
         AUTO_CLOSE int fd = open(b->file, O_RDWR | O_CLOEXEC);
@@ -297,7 +297,7 @@ static struct status shell_check(const struct build *b, int root, struct errmsg 
         return status_ok();
     }
     const struct architecture *found = elf_file_architecture(root, shell);
-    if (found == NULL || found == b->architecture) {
+    if (found == nullptr || found == b->architecture) {
         return status_ok();
     }
     return status_fail(
@@ -335,7 +335,7 @@ struct status image_build_in(const struct image_recipe *recipe, struct image_bui
 {
     TRY(archive_load(msg));
     struct build *b = mem_zalloc(1, sizeof *b);
-    if (b == NULL) {
+    if (b == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     *b = (struct build){.source = recipe->source,
@@ -380,7 +380,7 @@ struct status image_build(const char *source, enum image_use use,
     char folder[PATH_BYTES - 8];
     const char *tmp = getenv("TMPDIR");
     const int used = snprintf(folder, sizeof folder, "%s/skep-image.XXXXXX",
-                              tmp == NULL || tmp[0] == '\0' ? "/tmp" : tmp);
+                              tmp == nullptr || tmp[0] == '\0' ? "/tmp" : tmp);
     if (used < 0 || (size_t)used >= sizeof folder) {
         return status_fail(msg, STATUS_LIMIT, "TMPDIR is too long");
     }
@@ -405,7 +405,7 @@ void image_built_warn(const struct image_built *b)
         (void)fprintf(stderr, "warning: %s, so the image runs as user 1000\n",
                       b->config.run.user_error);
     }
-    if (b->config.ignored != NULL) {
+    if (b->config.ignored != nullptr) {
         (void)fprintf(stderr,
                       "warning: the image's %s is invalid or too long, and does not fully apply\n",
                       b->config.ignored);
@@ -433,7 +433,7 @@ void image_built_close(struct image_built *b)
 struct status image_built_chunk(const struct image_built *b, const struct image_chunk *c,
                                 struct buffer *out, struct errmsg *msg)
 {
-    if (b->loose != NULL) {
+    if (b->loose != nullptr) {
         return image_loose_read(b, c, out, msg);
     }
     return file_range_read(b->fd, c->offset, (size_t)c->size, out, "the image", msg);

@@ -57,7 +57,7 @@ static const char *path_of(const struct layer_listing *l, size_t index, char buf
         const char *name = (const char *)l->text.data + entry_at(l, index)->name;
         const size_t size = strlen(name);
         if ((size_t)(start - buffer) <= size) {
-            return NULL;
+            return nullptr;
         }
         *--start = after;
         start -= size;
@@ -74,12 +74,12 @@ static int by_path(const void *path, const void *entry)
 static const struct package_entry *original_find(const struct package_list *originals,
                                                  const char *path)
 {
-    if (originals == NULL || originals->count == 0) {
-        return NULL;
+    if (originals == nullptr || originals->count == 0) {
+        return nullptr;
     }
     const struct package_entry *e =
         bsearch(path, originals->entries, originals->count, sizeof *e, by_path);
-    return e != NULL && S_ISREG(e->mode) ? e : NULL;
+    return e != nullptr && S_ISREG(e->mode) ? e : nullptr;
 }
 
 static struct status changed(const char *path, struct errmsg *msg)
@@ -120,7 +120,7 @@ static struct status entry_add(struct walk *w, uint32_t parent, const char *name
     char buffer[PATH_MAX], target[PATH_MAX] = "";
     const char *path = path_of(&w->listing, index, buffer);
     struct stat st;
-    if (path == NULL) {
+    if (path == nullptr) {
         return package_fail_errno(w->msg, name, ENAMETOOLONG);
     }
     if (fstatat(w->tree, path, &st, AT_SYMLINK_NOFOLLOW) != 0) {
@@ -130,9 +130,9 @@ static struct status entry_add(struct walk *w, uint32_t parent, const char *name
         e.mode = S_IFDIR | 0755;
     } else if (S_ISREG(st.st_mode)) {
         const struct package_entry *original =
-            st.st_size == 0 ? original_find(w->originals, path) : NULL;
+            st.st_size == 0 ? original_find(w->originals, path) : nullptr;
         e.mode = S_IFREG | ((st.st_mode & S_IXUSR) != 0 ? 0755 : 0644);
-        e.bytes = original != NULL ? original->size : (uint64_t)st.st_size;
+        e.bytes = original != nullptr ? original->size : (uint64_t)st.st_size;
     } else if (readlinkat(w->tree, path, target, sizeof target - 1) > 0) {
         e.mode = S_IFLNK | 0777;
         TRY(text_add(w, target, &e.target));
@@ -157,7 +157,7 @@ static struct status children_add(struct walk *w, uint32_t directory)
 {
     char buffer[PATH_MAX];
     const char *path = path_of(&w->listing, directory, buffer);
-    struct dirent **names = NULL;
+    struct dirent **names = nullptr;
     const int count = scandirat(w->tree, path, &names, is_child, by_name);
     if (count < 0) {
         return file_error(w->msg, "list", path);
@@ -232,7 +232,7 @@ static struct status content_find(const struct image_built *b, struct place *p, 
     if (exists && st.st_size == 0) {
         p->original = original_find(b->originals, p->path);
     }
-    if (p->original == NULL) {
+    if (p->original == nullptr) {
         return package_fail(msg, STATUS_CORRUPT, p->path, "is damaged in the layer cache");
     }
     return p->original->size == p->bytes ? status_ok() : changed(p->path, msg);
@@ -243,7 +243,7 @@ static struct status places_find(const struct image_built *b, const struct layer
 {
     struct image_loose *l = b->loose;
     l->places = arena_zalloc(&l->arena, entries_count(listing), sizeof *l->places);
-    if (l->places == NULL) {
+    if (l->places == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     uint64_t end = LAYER_STRIDE_BYTES;
@@ -254,14 +254,14 @@ static struct status places_find(const struct image_built *b, const struct layer
         }
         char buffer[PATH_MAX];
         const char *path = path_of(listing, i, buffer);
-        if (path == NULL) {
+        if (path == nullptr) {
             return status_fail(msg, STATUS_CORRUPT, "the layer has a path that is too long");
         }
         struct place *p = &l->places[l->count++];
         *p = (struct place){.offset = layer_image_place(&end, bytes),
                             .bytes = bytes,
                             .path = arena_text(&l->arena, path, strlen(path))};
-        if (p->path == NULL) {
+        if (p->path == nullptr) {
             return status_fail(msg, STATUS_NOMEM, "out of memory");
         }
         TRY(content_find(b, p, msg));
@@ -278,7 +278,7 @@ struct status image_loose_open(const char *folder, struct image_built *image, st
         return errno == ENOENT ? status_ok() : file_error(msg, "open", path);
     }
     image->loose = mem_alloc(sizeof *image->loose);
-    if (image->loose == NULL) {
+    if (image->loose == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     *image->loose = (struct image_loose){.tree = fd_steal(&tree), .arena.bytes_max = SIZE_MAX / 2};
@@ -289,7 +289,7 @@ struct status image_loose_open(const char *folder, struct image_built *image, st
 
 void image_loose_free(struct image_loose *l)
 {
-    if (l != NULL) {
+    if (l != nullptr) {
         (void)close(l->tree);
         arena_close(&l->arena);
         mem_free(l);
@@ -313,17 +313,17 @@ static struct status overlap_read(const struct image_built *b, const struct plac
     const uint64_t file_end = p->offset + p->bytes, chunk_end = c->offset + c->size;
     const uint64_t from = p->offset > c->offset ? p->offset : c->offset;
     const size_t size = (size_t)((file_end < chunk_end ? file_end : chunk_end) - from);
-    const int root = p->original != NULL ? b->originals->root : b->loose->tree;
+    const int root = p->original != nullptr ? b->originals->root : b->loose->tree;
     AUTO_CLOSE int fd = openat(root, p->path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
     if (fd < 0) {
-        const bool removed = errno == ENOENT && p->original != NULL;
+        const bool removed = errno == ENOENT && p->original != nullptr;
         return removed ? changed(p->path, msg) : package_fail_errno(msg, p->path, errno);
     }
     const ssize_t got = file_read_at(fd, chunk + (from - c->offset), size, from - p->offset);
     if (got < 0) {
         return package_fail_errno(msg, p->path, errno);
     }
-    if ((size_t)got != size || (p->original != NULL && !is_unchanged(fd, p->original))) {
+    if ((size_t)got != size || (p->original != nullptr && !is_unchanged(fd, p->original))) {
         return changed(p->path, msg);
     }
     return status_ok();

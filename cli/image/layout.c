@@ -95,9 +95,10 @@ struct status layout_digest(int fd, struct digest *out, uint64_t *bytes, struct 
 {
     EVP_MD_CTX *ctx = EVP_MD_CTX_new();
     uint8_t *data = mem_alloc(READ_BYTES);
-    struct status s = ctx == NULL || data == NULL || EVP_DigestInit_ex(ctx, EVP_sha256(), NULL) != 1
-                          ? status_fail(msg, STATUS_NOMEM, "out of memory")
-                          : status_ok();
+    struct status s =
+        ctx == nullptr || data == nullptr || EVP_DigestInit_ex(ctx, EVP_sha256(), nullptr) != 1
+            ? status_fail(msg, STATUS_NOMEM, "out of memory")
+            : status_ok();
     *bytes = 0;
     for (bool end = false; status_is_ok(s) && !end;) {
         ssize_t got = pread(fd, data, READ_BYTES, (off_t)*bytes);
@@ -110,7 +111,7 @@ struct status layout_digest(int fd, struct digest *out, uint64_t *bytes, struct 
         }
     }
     if (status_is_ok(s)) {
-        (void)EVP_DigestFinal_ex(ctx, out->v, NULL);
+        (void)EVP_DigestFinal_ex(ctx, out->v, nullptr);
     }
     EVP_MD_CTX_free(ctx);
     mem_free(data);
@@ -137,7 +138,7 @@ struct status layout_layer_open(int folder, const struct layout_layer *layer, in
     int opened = -1;
     TRY(file_open(folder, layer->path, &opened, msg));
     AUTO_CLOSE int fd = opened;
-    if (layer->is != NULL) {
+    if (layer->is != nullptr) {
         TRY(status_prefix(msg, layer_check(layer, fd, msg), "%s", layer->path));
     }
     *out = fd_steal(&fd);
@@ -177,10 +178,10 @@ static struct status image_begin(struct finder *f, size_t layers, struct layout_
     }
     out->layers_count = layers;
     out->layers = arena_zalloc(f->arena, layers, sizeof out->layers[0]);
-    for (size_t i = 0; i < layers && out->layers != NULL; i++) {
+    for (size_t i = 0; i < layers && out->layers != nullptr; i++) {
         out->layers[i].content = out->config.diff_ids[i];
     }
-    return out->layers == NULL ? status_fail(msg, STATUS_NOMEM, "out of memory") : status_ok();
+    return out->layers == nullptr ? status_fail(msg, STATUS_NOMEM, "out of memory") : status_ok();
 }
 
 /* The manifest is what was read last. */
@@ -196,7 +197,7 @@ static struct status manifest_take(struct finder *f, struct layout_image *out, s
         blob_path(f->form, &m.layers[i].digest, path);
         image.layers[i].path = arena_text(f->arena, path, strlen(path));
         image.layers[i].is = &m.layers[i];
-        if (image.layers[i].path == NULL) {
+        if (image.layers[i].path == nullptr) {
             return status_fail(msg, STATUS_NOMEM, "out of memory");
         }
     }
@@ -227,13 +228,13 @@ static struct status index_take(struct finder *f, unsigned depth, struct layout_
     struct oci_index index;
     TRY(oci_index_decode(bytes_of(f->json.data, f->json.size), f->wanted, f->arena, &index, msg));
     struct layout_image image;
-    const struct oci_target *found = NULL;
+    const struct oci_target *found = nullptr;
     struct status first = status_ok();
     for (size_t i = 0; i < index.count; i++) {
         struct errmsg why;
         const struct oci_target *t = &index.targets[i];
         struct status s = target_take(f, t, depth + 1, &image, &why);
-        if (status_is_ok(s) && found != NULL) {
+        if (status_is_ok(s) && found != nullptr) {
             return status_fail(msg, STATUS_INVALID,
                                "index: holds several images for linux/%s (\"%s\", \"%s\"); save "
                                "and import each image separately",
@@ -251,7 +252,7 @@ static struct status index_take(struct finder *f, unsigned depth, struct layout_
             first = status_fail(msg, s.code, "%s", why.text);
         }
     }
-    return found != NULL ? status_ok() : first;
+    return found != nullptr ? status_ok() : first;
 }
 
 /* The configuration's file is mostly named by its digest: HEX.json, sha256:HEX, blobs/sha256/HEX.
@@ -261,10 +262,10 @@ static struct status config_check(const char *path, const struct buffer *json, s
     const char *name = strrchr(path, '/');
     char hex[DIGEST_STRING_BYTES];
     struct digest wanted, actual;
-    name = name == NULL ? path : name + 1;
+    name = name == nullptr ? path : name + 1;
     name += strncmp(name, "sha256:", 7) == 0 ? 7 : 0;
     (void)snprintf(hex, sizeof hex, "%s", name);
-    if (!status_is_ok(digest_parse(hex, &wanted, NULL))) {
+    if (!status_is_ok(digest_parse(hex, &wanted, nullptr))) {
         return status_ok();
     }
     const struct bytes part = bytes_of(json->data, json->size);
@@ -317,7 +318,7 @@ static enum layout_form manifest_form(int folder)
     struct buffer json = {};
     enum oci_json kind = OCI_JSON_OTHER;
     if (has(folder, "manifest.json") &&
-        status_is_ok(document_read(folder, "manifest.json", &json, NULL))) {
+        status_is_ok(document_read(folder, "manifest.json", &json, nullptr))) {
         kind = oci_json_kind(bytes_of(json.data, json.size));
     }
     buffer_close(&json);

@@ -7,7 +7,6 @@
 #include <pthread.h>
 #include <semaphore.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/ioctl.h>
@@ -35,7 +34,7 @@ static unsigned terminal_columns(void)
     struct winsize size;
     if (isatty(STDERR_FILENO) == 0) {
         const char *given = getenv(METER_COLUMNS_VARIABLE);
-        return given != NULL ? (unsigned)strtoul(given, NULL, 10) : 0;
+        return given != nullptr ? (unsigned)strtoul(given, nullptr, 10) : 0;
     }
     const bool known = ioctl(STDERR_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_col > 0;
     return known ? size.ws_col : COLUMNS_USUAL;
@@ -109,7 +108,7 @@ void meter_begin(const char *subject, const char *activity, uint64_t total_bytes
     phase.detail[0] = '\0';
     phase.total = total_bytes;
     phase.running = sem_init(&phase.ended, 0, 0) == 0 &&
-                    pthread_create(&phase.thread, NULL, lines_print, NULL) == 0;
+                    pthread_create(&phase.thread, nullptr, lines_print, nullptr) == 0;
 }
 
 void meter_add(uint64_t bytes)
@@ -142,7 +141,7 @@ void meter_end(void)
 {
     if (phase.running) {
         (void)sem_post(&phase.ended);
-        (void)pthread_join(phase.thread, NULL);
+        (void)pthread_join(phase.thread, nullptr);
         (void)sem_destroy(&phase.ended);
         phase.running = false;
         line_erase();

@@ -22,7 +22,7 @@ static struct status json_load(const char *what, struct bytes text, json_t **out
     }
     json_error_t error;
     *out = json_loadb((const char *)text.data, text.size, JSON_REJECT_DUPLICATES, &error);
-    if (*out == NULL) {
+    if (*out == nullptr) {
         char quoted[QUOTE_STRING_BYTES];
         text_quote(error.text, strlen(error.text), quoted);
         return status_fail(msg, STATUS_INVALID, "%s, line %d: %s", what, error.line, quoted);
@@ -39,8 +39,8 @@ static const char *text_of(const json_t *object, const char *key)
 static struct status digest_take(const char *where, const char *text, struct digest *out,
                                  struct errmsg *msg)
 {
-    if (text == NULL || strncmp(text, digest_prefix, sizeof digest_prefix - 1) != 0) {
-        return status_fail(msg, text == NULL ? STATUS_INVALID : STATUS_UNSUPPORTED,
+    if (text == nullptr || strncmp(text, digest_prefix, sizeof digest_prefix - 1) != 0) {
+        return status_fail(msg, text == nullptr ? STATUS_INVALID : STATUS_UNSUPPORTED,
                            "%s: no sha256 digest", where);
     }
     return status_prefix(msg, digest_parse(text + sizeof digest_prefix - 1, out, msg), "%s", where);
@@ -67,7 +67,7 @@ static const char *arena_copy(struct arena *a, const char *text)
 static struct status texts_take(const char *where, const json_t *list, struct arena *a,
                                 const char **out, size_t *count, size_t max, struct errmsg *msg)
 {
-    if (list == NULL || json_is_null(list)) {
+    if (list == nullptr || json_is_null(list)) {
         return status_ok();
     }
     if (!json_is_array(list)) {
@@ -75,7 +75,7 @@ static struct status texts_take(const char *where, const json_t *list, struct ar
     }
     for (size_t i = 0; i < json_array_size(list); i++) {
         const char *text = json_string_value(json_array_get(list, i));
-        if (text == NULL) {
+        if (text == nullptr) {
             return status_fail(msg, STATUS_INVALID, "%s: entry %zu is not a string", where, i);
         }
         if (*count == max) {
@@ -90,7 +90,7 @@ static struct status texts_take(const char *where, const json_t *list, struct ar
                 where, name, strlen(text), IMAGE_TEXT_BYTES_MAX);
         }
         out[*count] = arena_copy(a, text);
-        if (out[(*count)++] == NULL) {
+        if (out[(*count)++] == nullptr) {
             return status_fail(msg, STATUS_NOMEM, "out of memory");
         }
     }
@@ -112,11 +112,11 @@ static enum platform platform_of(const json_t *entry, const struct architecture 
     const json_t *p = json_object_get(entry, "platform");
     const char *architecture = text_of(p, "architecture");
     const char *os = text_of(p, "os");
-    if (architecture == NULL || architecture[0] == '\0') {
+    if (architecture == nullptr || architecture[0] == '\0') {
         return PLATFORM_NONE;
     }
     return architecture_find(architecture) == wanted &&
-                   (os == NULL || os[0] == '\0' || strcasecmp(os, "linux") == 0)
+                   (os == nullptr || os[0] == '\0' || strcasecmp(os, "linux") == 0)
                ? PLATFORM_OURS
                : PLATFORM_OTHER;
 }
@@ -125,7 +125,7 @@ static enum platform platform_of(const json_t *entry, const struct architecture 
 static unsigned variant_of(const json_t *entry)
 {
     const char *text = text_of(json_object_get(entry, "platform"), "variant");
-    if (text == NULL || text[0] != 'v' || text[1] < '1' || text[1] > '9') {
+    if (text == nullptr || text[0] != 'v' || text[1] < '1' || text[1] > '9') {
         return 10; /* as v1 */
     }
     const bool has_minor = text[2] == '.' && text[3] >= '0' && text[3] <= '9';
@@ -138,7 +138,7 @@ static const char *image_name_of(const json_t *entry)
     const json_t *notes = json_object_get(entry, "annotations");
     const char *whole = text_of(notes, "io.containerd.image.name");
     const char *tag = text_of(notes, "org.opencontainers.image.ref.name");
-    return whole != NULL ? whole : tag != NULL ? tag : "";
+    return whole != nullptr ? whole : tag != nullptr ? tag : "";
 }
 
 static struct status target_take(const json_t *entry, struct arena *a, struct oci_target *out,
@@ -148,11 +148,11 @@ static struct status target_take(const json_t *entry, struct arena *a, struct oc
     char quoted[QUOTE_STRING_BYTES];
     const char *type = text_of(entry, "mediaType"), *name = image_name_of(entry);
     TRY(blob_take("index: manifest", entry, &t.blob, msg));
-    t.is_index = type != NULL &&
+    t.is_index = type != nullptr &&
                  (ends_with(type, ".index.v1+json") || ends_with(type, ".manifest.list.v2+json"));
     text_quote(name, strlen(name), quoted);
     t.name = arena_copy(a, quoted);
-    if (t.name == NULL) {
+    if (t.name == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     *out = t;
@@ -186,7 +186,7 @@ static struct status fail_platform(const json_t *list, const struct architecture
 {
     char quoted[QUOTE_STRING_BYTES];
     const char *has = text_of(json_object_get(json_array_get(list, 0), "platform"), "architecture");
-    text_quote(has == NULL ? "" : has, has == NULL ? 0 : strlen(has), quoted);
+    text_quote(has == nullptr ? "" : has, has == nullptr ? 0 : strlen(has), quoted);
     return status_fail(msg, STATUS_UNSUPPORTED,
                        "index: no image for linux/%s, but for \"%s\"; build it with --platform "
                        "linux/%s",
@@ -217,7 +217,7 @@ static struct status index_take(const json_t *root, const struct architecture *w
     }
     unsigned variants[OCI_MANIFESTS_MAX];
     struct oci_index index = {.targets = arena_zalloc(a, size, sizeof index.targets[0])};
-    if (index.targets == NULL) {
+    if (index.targets == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     for (size_t i = 0; i < size; i++) {
@@ -247,9 +247,9 @@ struct status oci_index_decode(struct bytes json, const struct architecture *wan
 static bool layer_type_ok(const char *type)
 {
     static const char *const ends[] = {".tar", ".tar+gzip", ".tar.gzip", ".tar+zstd", ".tar.zstd"};
-    for (size_t i = 0; type != NULL && i < countof(ends); i++) {
+    for (size_t i = 0; type != nullptr && i < countof(ends); i++) {
         if (ends_with(type, ends[i])) {
-            return strstr(type, "foreign") == NULL;
+            return strstr(type, "foreign") == nullptr;
         }
     }
     return false;
@@ -269,7 +269,7 @@ static struct status manifest_take(const json_t *root, struct arena *a, struct o
     }
     m.layers_count = json_array_size(layers);
     m.layers = arena_zalloc(a, m.layers_count, sizeof m.layers[0]);
-    if (m.layers == NULL) {
+    if (m.layers == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     for (size_t i = 0; i < m.layers_count; i++) {
@@ -277,7 +277,7 @@ static struct status manifest_take(const json_t *root, struct arena *a, struct o
         const char *type = text_of(layer, "mediaType");
         if (!layer_type_ok(type)) {
             char quoted[QUOTE_STRING_BYTES];
-            text_quote(type == NULL ? "" : type, type == NULL ? 0 : strlen(type), quoted);
+            text_quote(type == nullptr ? "" : type, type == nullptr ? 0 : strlen(type), quoted);
             return status_fail(msg, STATUS_UNSUPPORTED,
                                "manifest: layer %zu is a \"%s\"; a tar archive, plain, gzip or "
                                "zstd, can be imported",
@@ -290,7 +290,7 @@ static struct status manifest_take(const json_t *root, struct arena *a, struct o
         }
     }
     const char *own_type = text_of(root, "mediaType");
-    m.is_docker = own_type != NULL && ends_with(own_type, ".manifest.v2+json");
+    m.is_docker = own_type != nullptr && ends_with(own_type, ".manifest.v2+json");
     *out = m;
     return status_ok();
 }
@@ -310,14 +310,14 @@ struct status oci_manifest_decode(struct bytes json, struct arena *a, struct oci
 static struct status diff_ids_take(const json_t *list, struct arena *a, struct oci_config *c,
                                    struct errmsg *msg)
 {
-    bool none = list == NULL || json_is_null(list); /* of an image without layers */
+    bool none = list == nullptr || json_is_null(list); /* of an image without layers */
     if ((!none && !json_is_array(list)) || json_array_size(list) > OCI_LAYERS_MAX) {
         return status_fail(msg, STATUS_INVALID,
                            "config: rootfs.diff_ids is not a list of at most %d", OCI_LAYERS_MAX);
     }
     c->diff_ids_count = json_array_size(list);
     c->diff_ids = arena_zalloc(a, c->diff_ids_count, sizeof c->diff_ids[0]);
-    if (c->diff_ids == NULL) {
+    if (c->diff_ids == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     for (size_t i = 0; i < c->diff_ids_count; i++) {
@@ -331,13 +331,13 @@ static struct status diff_ids_take(const json_t *list, struct arena *a, struct o
 static bool keys_take(json_t *object, struct arena *a, struct text **out, size_t *count)
 {
     *out = arena_zalloc(a, IMAGE_RUN_LIST_MAX, sizeof **out);
-    bool good = *out != NULL;
-    for (void *at = json_object_iter(object); good && at != NULL && *count < IMAGE_RUN_LIST_MAX;
+    bool good = *out != nullptr;
+    for (void *at = json_object_iter(object); good && at != nullptr && *count < IMAGE_RUN_LIST_MAX;
          at = json_object_iter_next(object, at)) {
         const char *key = json_object_iter_key(at);
         if (strlen(key) <= IMAGE_RUN_TEXT_BYTES_MAX) {
             (*out)[*count].text = arena_copy(a, key);
-            good = (*out)[(*count)++].text != NULL;
+            good = (*out)[(*count)++].text != nullptr;
         }
     }
     return good;
@@ -347,17 +347,17 @@ static bool keys_take(json_t *object, struct arena *a, struct text **out, size_t
 static bool shell_take(const json_t *list, struct arena *a, struct image_run *run)
 {
     run->shell = arena_zalloc(a, IMAGE_RUN_LIST_MAX, sizeof *run->shell);
-    for (size_t i = 0; run->shell != NULL && i < json_array_size(list); i++) {
+    for (size_t i = 0; run->shell != nullptr && i < json_array_size(list); i++) {
         const char *word = json_string_value(json_array_get(list, i));
-        if (i == IMAGE_RUN_LIST_MAX || word == NULL || strlen(word) > IMAGE_RUN_TEXT_BYTES_MAX) {
+        if (i == IMAGE_RUN_LIST_MAX || word == nullptr || strlen(word) > IMAGE_RUN_TEXT_BYTES_MAX) {
             return true;
         }
-        if ((run->shell[i].text = arena_copy(a, word)) == NULL) {
+        if ((run->shell[i].text = arena_copy(a, word)) == nullptr) {
             return false;
         }
     }
     run->shell_count = json_array_size(list);
-    return run->shell != NULL;
+    return run->shell != nullptr;
 }
 
 /* Reads SIGQUIT, QUIT, 3 or SIGRTMIN+3. Returns 0 for anything else. */
@@ -367,7 +367,7 @@ static uint32_t signal_parse(const char *text)
     text += strncasecmp(text, "SIG", 3) == 0 ? 3 : 0;
     for (int number = 1; number < REAL_TIME_FIRST; number++) {
         const char *name = sigabbrev_np(number);
-        if (name != NULL && strcasecmp(text, name) == 0) {
+        if (name != nullptr && strcasecmp(text, name) == 0) {
             return (uint32_t)number;
         }
     }
@@ -384,7 +384,7 @@ static uint32_t signal_parse(const char *text)
 static bool is_whole(const json_t *object, size_t count)
 {
     return json_is_object(object) ? json_object_size(object) == count
-                                  : object == NULL || json_is_null(object);
+                                  : object == nullptr || json_is_null(object);
 }
 
 /* A handler can use an image whatever these settings are, so only a malformed user is refused. */
@@ -395,23 +395,23 @@ static struct status run_take(const json_t *from, struct arena *a, struct oci_co
     const char *user = text_of(from, "User"), *stop = text_of(from, "StopSignal");
     json_t *ports = json_object_get(from, "ExposedPorts"),
            *volumes = json_object_get(from, "Volumes");
-    if (user != NULL ? strlen(user) > IMAGE_RUN_TEXT_BYTES_MAX
-                     : !is_whole(json_object_get(from, "User"), 0)) {
+    if (user != nullptr ? strlen(user) > IMAGE_RUN_TEXT_BYTES_MAX
+                        : !is_whole(json_object_get(from, "User"), 0)) {
         return status_fail(msg, STATUS_INVALID, "config: User is not a string of at most %d bytes",
                            IMAGE_RUN_TEXT_BYTES_MAX);
     }
-    run->user = arena_copy(a, user != NULL ? user : "");
-    if (run->user == NULL || !keys_take(ports, a, &run->ports, &run->ports_count) ||
+    run->user = arena_copy(a, user != nullptr ? user : "");
+    if (run->user == nullptr || !keys_take(ports, a, &run->ports, &run->ports_count) ||
         !keys_take(volumes, a, &run->volumes, &run->volumes_count) ||
         !shell_take(json_object_get(from, "Shell"), a, run)) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     run->has_onbuild = json_array_size(json_object_get(from, "OnBuild")) > 0;
-    run->stop_signal = stop != NULL ? signal_parse(stop) : 0;
-    c->ignored = stop != NULL && stop[0] != '\0' && run->stop_signal == 0 ? "STOPSIGNAL"
-                 : !is_whole(volumes, run->volumes_count)                 ? "VOLUME"
-                 : !is_whole(ports, run->ports_count)                     ? "EXPOSE"
-                                                                          : NULL;
+    run->stop_signal = stop != nullptr ? signal_parse(stop) : 0;
+    c->ignored = stop != nullptr && stop[0] != '\0' && run->stop_signal == 0 ? "STOPSIGNAL"
+                 : !is_whole(volumes, run->volumes_count)                    ? "VOLUME"
+                 : !is_whole(ports, run->ports_count)                        ? "EXPOSE"
+                                                                             : nullptr;
     return status_ok();
 }
 
@@ -421,11 +421,11 @@ static struct status config_take(const json_t *root, const struct architecture *
     struct oci_config c = {.workdir = ""};
     const char *architecture = text_of(root, "architecture");
     const char *os = text_of(root, "os");
-    if (architecture == NULL || architecture_find(architecture) != wanted ||
-        (os != NULL && os[0] != '\0' && strcasecmp(os, "linux") != 0)) {
+    if (architecture == nullptr || architecture_find(architecture) != wanted ||
+        (os != nullptr && os[0] != '\0' && strcasecmp(os, "linux") != 0)) {
         char quoted[QUOTE_STRING_BYTES];
-        text_quote(architecture == NULL ? "" : architecture,
-                   architecture == NULL ? 0 : strlen(architecture), quoted);
+        text_quote(architecture == nullptr ? "" : architecture,
+                   architecture == nullptr ? 0 : strlen(architecture), quoted);
         return status_fail(msg, STATUS_UNSUPPORTED,
                            "config: the image is for architecture \"%s\"; linux on %s is "
                            "needed: build it with --platform linux/%s",
@@ -433,12 +433,12 @@ static struct status config_take(const json_t *root, const struct architecture *
     }
     const json_t *run = json_object_get(root, "config");
     const char *workdir = text_of(run, "WorkingDir");
-    if (workdir != NULL) {
+    if (workdir != nullptr) {
         if (strlen(workdir) > IMAGE_TEXT_BYTES_MAX) {
             return status_fail(msg, STATUS_LIMIT, "config: WorkingDir is too long");
         }
         c.workdir = arena_copy(a, workdir);
-        TRY(c.workdir == NULL ? status_fail(msg, STATUS_NOMEM, "out of memory") : status_ok());
+        TRY(c.workdir == nullptr ? status_fail(msg, STATUS_NOMEM, "out of memory") : status_ok());
     }
     TRY(texts_take("config: Env", json_object_get(run, "Env"), a, c.env, &c.env_count,
                    IMAGE_ENV_MANY_MAX, msg));
@@ -459,8 +459,8 @@ struct status oci_config_decode(struct bytes json, const struct architecture *wa
     json_t *root;
     TRY(json_load("config", json, &root, msg));
     const char *copy = arena_text(a, (const char *)json.data, json.size);
-    struct status s = copy != NULL ? config_take(root, wanted, a, out, msg)
-                                   : status_fail(msg, STATUS_NOMEM, "out of memory");
+    struct status s = copy != nullptr ? config_take(root, wanted, a, out, msg)
+                                      : status_fail(msg, STATUS_NOMEM, "out of memory");
     json_decref(root);
     if (status_is_ok(s)) {
         out->json = bytes_of(copy, json.size);
@@ -477,7 +477,7 @@ static struct status fail_several(const json_t *root, const json_t *other, struc
     char quoted[2][QUOTE_STRING_BYTES];
     for (size_t i = 0; i < 2; i++) {
         const char *tag = json_string_value(json_array_get(json_object_get(of[i], "RepoTags"), 0));
-        text_quote(tag == NULL ? "" : tag, tag == NULL ? 0 : strlen(tag), quoted[i]);
+        text_quote(tag == nullptr ? "" : tag, tag == nullptr ? 0 : strlen(tag), quoted[i]);
     }
     return status_fail(
         msg, STATUS_INVALID,
@@ -491,20 +491,20 @@ static struct status docker_take(const json_t *root, struct arena *a, struct doc
     const json_t *image = json_array_get(root, 0);
     const char *config = text_of(image, "Config");
     const json_t *layers = json_object_get(image, "Layers");
-    if (config == NULL || (!json_is_array(layers) && !json_is_null(layers))) {
+    if (config == nullptr || (!json_is_array(layers) && !json_is_null(layers))) {
         return status_fail(msg, STATUS_INVALID, "manifest.json: lacks Config or Layers");
     }
     for (size_t i = 1; i < json_array_size(root); i++) {
         const json_t *other = json_array_get(root, i);
         const char *its = text_of(other, "Config");
-        if (its == NULL || strcmp(its, config) != 0) {
+        if (its == nullptr || strcmp(its, config) != 0) {
             return fail_several(root, other, msg); /* One image may be there once a tag. */
         }
     }
     struct docker_manifest m = {.layers_count = 0};
     m.config = arena_copy(a, config);
     m.layers = arena_zalloc(a, OCI_LAYERS_MAX, sizeof m.layers[0]);
-    if (m.config == NULL || m.layers == NULL) {
+    if (m.config == nullptr || m.layers == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     TRY(texts_take("manifest.json: Layers", layers, a, m.layers, &m.layers_count, OCI_LAYERS_MAX,
@@ -526,13 +526,14 @@ struct status docker_manifest_decode(struct bytes json, struct arena *a,
 enum oci_json oci_json_kind(struct bytes json)
 {
     json_t *root;
-    if (!status_is_ok(json_load("manifest.json", json, &root, NULL))) {
+    if (!status_is_ok(json_load("manifest.json", json, &root, nullptr))) {
         return OCI_JSON_OTHER;
     }
     const json_t *first = json_array_get(root, 0);
-    bool docker = text_of(first, "Config") != NULL && json_object_get(first, "Layers") != NULL;
+    bool docker =
+        text_of(first, "Config") != nullptr && json_object_get(first, "Layers") != nullptr;
     bool manifest = json_is_integer(json_object_get(root, "schemaVersion")) &&
-                    json_object_get(root, "config") != NULL;
+                    json_object_get(root, "config") != nullptr;
     json_decref(root);
     return docker ? OCI_JSON_DOCKER : manifest ? OCI_JSON_MANIFEST : OCI_JSON_OTHER;
 }

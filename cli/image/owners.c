@@ -19,7 +19,7 @@ void owners_close(struct owners *o)
 {
     struct owners_entry *e = o->entries;
     HASH_CLEAR(hh, o->entries);
-    while (e != NULL) {
+    while (e != nullptr) {
         struct owners_entry *next = e->hh.next;
         mem_free(e);
         e = next;
@@ -37,7 +37,7 @@ static struct owners_entry *entry_find(const struct owners *o, const struct stat
 const struct file_owner *owners_find(const struct owners *o, const struct stat *st)
 {
     const struct owners_entry *e = entry_find(o, st);
-    return e != NULL ? &e->owner : NULL;
+    return e != nullptr ? &e->owner : nullptr;
 }
 
 struct status owners_put(struct owners *o, int parent, const char *name, struct file_owner owner,
@@ -48,9 +48,9 @@ struct status owners_put(struct owners *o, int parent, const char *name, struct 
         return file_error(msg, "read", "an unpacked file");
     }
     struct owners_entry *e = entry_find(o, &st);
-    if (e == NULL) {
+    if (e == nullptr) {
         e = mem_zalloc(1, sizeof *e);
-        if (e == NULL) {
+        if (e == nullptr) {
             return status_fail(msg, STATUS_NOMEM, "out of memory");
         }
         e->key[0] = st.st_dev;
@@ -74,8 +74,8 @@ static struct status entry_write(void *data, const char *name, const struct erof
     const struct walk *w = data;
     struct stat st;
     const struct owners_entry *e =
-        fstatat(w->fd, name, &st, AT_SYMLINK_NOFOLLOW) == 0 ? entry_find(w->owners, &st) : NULL;
-    if (e == NULL) {
+        fstatat(w->fd, name, &st, AT_SYMLINK_NOFOLLOW) == 0 ? entry_find(w->owners, &st) : nullptr;
+    if (e == nullptr) {
         return status_fail(w->image->msg, STATUS_IO,
                            "a temporary file has changed its inode; put TMPDIR and XDG_CACHE_HOME "
                            "on a local file system");

@@ -14,7 +14,7 @@ enum { READ_BYTES = 64 << 10 };
 static struct status fail(struct packed *p, enum status_code code, const char *why)
 {
     char quoted[QUOTE_STRING_BYTES]; /* it may repeat the file's bytes */
-    why = why == NULL ? "damaged" : why;
+    why = why == nullptr ? "damaged" : why;
     text_quote(why, strlen(why), quoted);
     p->failed = archive_errno(p->raw) == ENOMEM
                     ? status_fail(&p->why, STATUS_NOMEM, "out of memory")
@@ -42,9 +42,9 @@ static bool raw_open(struct packed *p, int fd)
 
 struct status packed_open(struct packed *p, int fd, bool digest, struct errmsg *msg)
 {
-    *p = (struct packed){.raw = archive_read_new(), .sha = digest ? EVP_MD_CTX_new() : NULL};
-    if (p->raw == NULL ||
-        (digest && (p->sha == NULL || EVP_DigestInit_ex(p->sha, EVP_sha256(), NULL) != 1))) {
+    *p = (struct packed){.raw = archive_read_new(), .sha = digest ? EVP_MD_CTX_new() : nullptr};
+    if (p->raw == nullptr ||
+        (digest && (p->sha == nullptr || EVP_DigestInit_ex(p->sha, EVP_sha256(), nullptr) != 1))) {
         packed_close(p);
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
@@ -59,12 +59,12 @@ struct status packed_open(struct packed *p, int fd, bool digest, struct errmsg *
 
 void packed_close(struct packed *p)
 {
-    if (p->raw != NULL) {
+    if (p->raw != nullptr) {
         (void)archive_read_free(p->raw);
     }
     EVP_MD_CTX_free(p->sha);
-    p->raw = NULL;
-    p->sha = NULL;
+    p->raw = nullptr;
+    p->sha = nullptr;
 }
 
 struct status packed_next(struct packed *p, const void **data, size_t *size)
@@ -87,7 +87,7 @@ struct status packed_next(struct packed *p, const void **data, size_t *size)
     if (p->bytes > 2 * IMAGE_UNPACKED_BYTES_MAX) {
         return fail(p, STATUS_LIMIT, "its unpacked size is too large");
     }
-    if (p->sha != NULL && *size > 0) {
+    if (p->sha != nullptr && *size > 0) {
         (void)EVP_DigestUpdate(p->sha, *data, *size);
     }
     return status_ok();
@@ -103,10 +103,10 @@ struct status packed_finish(struct packed *p, struct digest *out, struct errmsg 
             return status_fail(msg, s.code, "%s", p->why.text);
         }
     }
-    if (p->sha != NULL) {
-        CHECK(EVP_DigestFinal_ex(p->sha, out->v, NULL) == 1);
+    if (p->sha != nullptr) {
+        CHECK(EVP_DigestFinal_ex(p->sha, out->v, nullptr) == 1);
         EVP_MD_CTX_free(p->sha);
-        p->sha = NULL;
+        p->sha = nullptr;
     }
     return status_ok();
 }

@@ -9,7 +9,6 @@
 #include "common/status.h"
 
 #include <openssl/evp.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -31,7 +31,7 @@ static void *tasks_run(void *data)
             p->status = status_fail(p->msg, s.code, "%s", msg.text);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct status parallel_run(size_t count, size_t threads, parallel_task task, void *data,
@@ -41,12 +41,12 @@ struct status parallel_run(size_t count, size_t threads, parallel_task task, voi
     pthread_t others[PARALLEL_THREADS_MAX];
     size_t started = 0;
     while (started + 1 < threads && started + 1 < count && started < PARALLEL_THREADS_MAX &&
-           pthread_create(&others[started], NULL, tasks_run, &p) == 0) {
+           pthread_create(&others[started], nullptr, tasks_run, &p) == 0) {
         started++;
     }
     (void)tasks_run(&p);
     while (started > 0) {
-        (void)pthread_join(others[--started], NULL);
+        (void)pthread_join(others[--started], nullptr);
     }
     return p.status;
 }

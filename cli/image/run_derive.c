@@ -28,8 +28,8 @@ static struct status user_fill(int root, struct image_run *run, struct arena *a,
 {
     struct errmsg why = {.text = ""};
     struct account *account = arena_zalloc(a, 1, sizeof *account);
-    run->user = run->user != NULL ? run->user : "";
-    if (account == NULL || accounts_find(root, run->user, account, &why).code == STATUS_NOMEM) {
+    run->user = run->user != nullptr ? run->user : "";
+    if (account == nullptr || accounts_find(root, run->user, account, &why).code == STATUS_NOMEM) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     run->uid = account->uid;
@@ -38,7 +38,8 @@ static struct status user_fill(int root, struct image_run *run, struct arena *a,
     run->groups_count = account->groups_count;
     run->home = account->home;
     run->user_error = arena_text(a, why.text, strnlen(why.text, IMAGE_RUN_TEXT_BYTES_MAX));
-    return run->user_error != NULL ? status_ok() : status_fail(msg, STATUS_NOMEM, "out of memory");
+    return run->user_error != nullptr ? status_ok()
+                                      : status_fail(msg, STATUS_NOMEM, "out of memory");
 }
 
 /* A cell's variables must be UTF-8. The root directory does not count as a home. */
@@ -46,7 +47,7 @@ static bool home_is_usable(int root, const char *home)
 {
     AUTO_CLOSE int fd = path_open(root, home, O_DIRECTORY);
     json_t *text = json_string(home);
-    const bool usable = fd >= 0 && text != NULL;
+    const bool usable = fd >= 0 && text != nullptr;
     json_decref(text);
     return usable;
 }
@@ -85,13 +86,13 @@ static struct status hosts_make(struct image_unpack *u, struct errmsg *msg)
 static bool has_files(int taken)
 {
     AUTO_CLOSE int fd = taken;
-    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
-    if (dir == NULL) {
+    DIR *dir = fd < 0 ? nullptr : fdopendir(fd);
+    if (dir == nullptr) {
         return false;
     }
     const int parent = fd_steal(&fd);
     bool found = false;
-    for (const struct dirent *e; !found && (e = readdir(dir)) != NULL;) {
+    for (const struct dirent *e; !found && (e = readdir(dir)) != nullptr;) {
         if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0) {
             const int child =
                 openat(parent, e->d_name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);

@@ -95,8 +95,8 @@ static void text_show(struct tool_output *o, struct bytes text)
 static void slow_lines_show(struct tool_output *o)
 {
     static const char slow_note[] = "skep: this step is slow, so its output follows";
-    const uint8_t *last = o->held.size > 0 ? memrchr(o->held.data, '\n', o->held.size) : NULL;
-    if (last == NULL) {
+    const uint8_t *last = o->held.size > 0 ? memrchr(o->held.data, '\n', o->held.size) : nullptr;
+    if (last == nullptr) {
         return;
     }
     if (!o->is_slow) {

@@ -48,7 +48,7 @@ static void drain_free(struct tree_drain *d)
 static void file_add(struct tree_drain *d, const FTSENT *e)
 {
     const struct file_owner *owner = owners_find(d->owners, e->fts_statp);
-    if (owner == NULL) {
+    if (owner == nullptr) {
         return;
     }
     struct drained_file *f = mem_must(arena_alloc(&d->arena, sizeof *f));
@@ -60,9 +60,9 @@ static void file_add(struct tree_drain *d, const FTSENT *e)
 
 static void files_collect(struct tree_drain *d, const char *tree)
 {
-    char *const roots[] = {(char *)(uintptr_t)tree, NULL};
-    FTS *walk = mem_must(fts_open(roots, FTS_PHYSICAL | FTS_NOCHDIR, NULL));
-    for (const FTSENT *e; (e = fts_read(walk)) != NULL;) {
+    char *const roots[] = {(char *)(uintptr_t)tree, nullptr};
+    FTS *walk = mem_must(fts_open(roots, FTS_PHYSICAL | FTS_NOCHDIR, nullptr));
+    for (const FTSENT *e; (e = fts_read(walk)) != nullptr;) {
         if (e->fts_info != FTS_F) {
             continue;
         }
@@ -85,7 +85,7 @@ static bool disk_is_short(const char *tree, uint64_t bytes)
 
 static void file_delete(struct tree_drain *d, int watch)
 {
-    for (struct drained_file *f = d->files; f != NULL; f = f->next) {
+    for (struct drained_file *f = d->files; f != nullptr; f = f->next) {
         if (f->watch == watch) {
             f->deleted = unlink(f->path) == 0;
             return;
@@ -107,7 +107,7 @@ static void *drain_run(void *data)
             }
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* A file beyond the user's limit of watches stays. */
@@ -118,34 +118,34 @@ static bool watching_start(struct tree_drain *d)
     if (d->events < 0 || d->stop < 0) {
         return false;
     }
-    for (struct drained_file *f = d->files; f != NULL; f = f->next) {
+    for (struct drained_file *f = d->files; f != nullptr; f = f->next) {
         f->watch = inotify_add_watch(d->events, f->path, IN_CLOSE_NOWRITE | IN_ONESHOT);
     }
-    return pthread_create(&d->thread, NULL, drain_run, d) == 0;
+    return pthread_create(&d->thread, nullptr, drain_run, d) == 0;
 }
 
 struct tree_drain *tree_drain_start(const char *tree, struct owners *owners)
 {
-    if (owners == NULL) {
-        return NULL;
+    if (owners == nullptr) {
+        return nullptr;
     }
     struct tree_drain *d = mem_zalloc(1, sizeof *d);
-    if (d == NULL) {
-        return NULL;
+    if (d == nullptr) {
+        return nullptr;
     }
     *d = (struct tree_drain){
         .arena = {.bytes_max = SIZE_MAX / 2}, .owners = owners, .events = -1, .stop = -1};
     files_collect(d, tree);
     if (!disk_is_short(tree, d->packed_bytes) || !watching_start(d)) {
         drain_free(d);
-        return NULL;
+        return nullptr;
     }
     return d;
 }
 
 static struct status deleted_replace(const struct tree_drain *d, struct errmsg *msg)
 {
-    for (const struct drained_file *f = d->files; f != NULL; f = f->next) {
+    for (const struct drained_file *f = d->files; f != nullptr; f = f->next) {
         if (!f->deleted) {
             continue;
         }
@@ -200,12 +200,12 @@ static struct status packed_finish(const struct tree_drain *d, const char *image
 
 struct status tree_drain_finish(struct tree_drain *d, const char *image, struct errmsg *msg)
 {
-    if (d == NULL) {
+    if (d == nullptr) {
         return status_ok();
     }
     CHECK(eventfd_write(d->stop, 1) == 0);
-    CHECK(pthread_join(d->thread, NULL) == 0);
-    const struct status s = image != NULL ? packed_finish(d, image, msg) : status_ok();
+    CHECK(pthread_join(d->thread, nullptr) == 0);
+    const struct status s = image != nullptr ? packed_finish(d, image, msg) : status_ok();
     drain_free(d);
     return s;
 }

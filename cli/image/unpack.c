@@ -65,7 +65,7 @@ static bool is_made(const struct image_unpack *u, const char *path)
 {
     struct unpack_made *m;
     HASH_FIND_STR(u->made, path, m);
-    return m != NULL;
+    return m != nullptr;
 }
 
 /* Finds or adds the path. NULL: out of memory. */
@@ -73,20 +73,20 @@ static struct unpack_made *made_one(struct unpack_made **set, const char *path, 
 {
     struct unpack_made *m;
     HASH_FIND(hh, *set, path, size, m);
-    if (m != NULL) {
+    if (m != nullptr) {
         return m;
     }
     m = mem_alloc(sizeof *m + size + 1);
-    if (m == NULL) {
-        return NULL;
+    if (m == nullptr) {
+        return nullptr;
     }
     memset(m, 0, sizeof *m);
     memcpy(m->path, path, size);
     m->path[size] = '\0';
     HASH_ADD_KEYPTR(hh, *set, m->path, size, m);
-    if (m->hh.tbl == NULL) {
+    if (m->hh.tbl == nullptr) {
         mem_free(m);
-        return NULL;
+        return nullptr;
     }
     return m;
 }
@@ -94,7 +94,7 @@ static struct unpack_made *made_one(struct unpack_made **set, const char *path, 
 /* The path and the folders above it. */
 static struct status made_add(struct image_unpack *u, const char *path)
 {
-    for (const char *slash = strchr(path, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
+    for (const char *slash = strchr(path, '/'); slash != nullptr; slash = strchr(slash + 1, '/')) {
         if (!made_one(&u->made, path, (size_t)(slash - path))) {
             return status_of(STATUS_NOMEM);
         }
@@ -140,11 +140,11 @@ static bool is_pruned(const struct image_unpack *u, const char *path)
 {
     struct unpack_made *m;
     HASH_FIND(hh, u->pruned, path, 0, m);
-    for (const char *at = path; m == NULL && *at != '\0';) {
+    for (const char *at = path; m == nullptr && *at != '\0';) {
         at += strcspn(at + 1, "/") + 1;
         HASH_FIND(hh, u->pruned, path, (size_t)(at - path), m);
     }
-    return m != NULL;
+    return m != nullptr;
 }
 
 /* Removes what earlier layers have left in the folder: once, for the layer itself brings nothing of
@@ -230,7 +230,7 @@ static struct status fail_archive(struct archive *a, struct errmsg *msg)
     }
     const char *why = archive_error_string(a);
     char quoted[QUOTE_STRING_BYTES]; /* it may repeat the archive's bytes */
-    text_quote(why != NULL ? why : "damaged", why != NULL ? strlen(why) : 7, quoted);
+    text_quote(why != nullptr ? why : "damaged", why != nullptr ? strlen(why) : 7, quoted);
     return status_fail(msg, STATUS_CORRUPT, "the archive cannot be read: %s", quoted);
 }
 
@@ -238,7 +238,7 @@ static struct status fail_archive(struct archive *a, struct errmsg *msg)
  * end. */
 static bool is_cut_behind(const struct unpack_entry *x, int64_t done, int64_t size)
 {
-    return done == size && x->from != NULL && x->from->ended && status_is_ok(x->from->failed);
+    return done == size && x->from != nullptr && x->from->ended && status_is_ok(x->from->failed);
 }
 
 static struct status file_fill(struct unpack_entry *x, int fd, int64_t size, struct errmsg *msg)
@@ -279,8 +279,9 @@ static bool file_link(struct unpack_entry *x)
     }
     const bool same_mode = (st.st_mode & 07777) == mode;
     (void)snprintf(inode, sizeof inode, "/%llu", (unsigned long long)st.st_ino);
-    if (st.st_nlink > 1 && (!same_mode || (extension != NULL && strcmp(extension, ".pyc") == 0) ||
-                            is_made(x->u, inode) || !made_one(&x->u->made, inode, strlen(inode)))) {
+    if (st.st_nlink > 1 &&
+        (!same_mode || (extension != nullptr && strcmp(extension, ".pyc") == 0) ||
+         is_made(x->u, inode) || !made_one(&x->u->made, inode, strlen(inode)))) {
         return false;
     }
     return (same_mode || chmod(from, mode) == 0) &&
@@ -299,7 +300,7 @@ static struct status file_make(struct unpack_entry *x, struct errmsg *msg)
     u->bytes += (uint64_t)size;
     bool there;
     TRY(place_clear(x, false, &there, msg));
-    if (u->links && x->from == NULL && file_link(x)) {
+    if (u->links && x->from == nullptr && file_link(x)) {
         return status_ok();
     }
     AUTO_CLOSE int fd =
@@ -318,7 +319,7 @@ static struct status file_make(struct unpack_entry *x, struct errmsg *msg)
 static struct status link_make(struct unpack_entry *x, struct errmsg *msg)
 {
     const char *text = archive_entry_symlink(x->e);
-    if (text == NULL || text[0] == '\0' || strlen(text) > IMAGE_PATH_BYTES_MAX) {
+    if (text == nullptr || text[0] == '\0' || strlen(text) > IMAGE_PATH_BYTES_MAX) {
         return fail_path(msg, STATUS_INVALID, x->path,
                          "is a link with an empty or overlong target");
     }
@@ -372,9 +373,9 @@ struct status image_unpack_directory(struct image_unpack *u, const char *path,
 static struct status entry_parent_open(struct unpack_entry *x, struct errmsg *msg)
 {
     struct image_unpack *u = x->u;
-    x->parent = parent_open(u->root, x->path, u->owners == NULL, &x->name);
+    x->parent = parent_open(u->root, x->path, u->owners == nullptr, &x->name);
     char *slash = strrchr(x->path, '/');
-    if (x->parent < 0 && errno == ENOENT && u->owners != NULL && slash != NULL) {
+    if (x->parent < 0 && errno == ENOENT && u->owners != nullptr && slash != nullptr) {
         *slash = '\0';
         TRY(image_unpack_directory(u, x->path, (struct file_owner){.permissions = 0755}, msg));
         *slash = '/';
@@ -389,8 +390,8 @@ static struct status owner_record(const struct unpack_entry *x, struct errmsg *m
 {
     const uint64_t uid = (uint64_t)archive_entry_uid(x->e), gid = (uint64_t)archive_entry_gid(x->e);
     const bool is_link = archive_entry_filetype(x->e) == AE_IFLNK;
-    const struct file_owner owner = {.uid = x->top != NULL && uid == x->top->st_uid ? 0 : uid,
-                                     .gid = x->top != NULL && gid == x->top->st_gid ? 0 : gid,
+    const struct file_owner owner = {.uid = x->top != nullptr && uid == x->top->st_uid ? 0 : uid,
+                                     .gid = x->top != nullptr && gid == x->top->st_gid ? 0 : gid,
                                      .permissions =
                                          is_link ? 0777 : archive_entry_perm(x->e) & ALLPERMS};
     return owners_put(x->u->owners, x->parent, x->name, owner, msg);
@@ -409,11 +410,11 @@ static struct status first_name_find(struct unpack_entry *x, const char **first)
                    (unsigned long long)st.st_ino);
     inode = made_one(&x->u->made, key, strlen(key));
     name = made_one(&x->u->made, x->path, strlen(x->path));
-    if (inode == NULL || name == NULL) {
+    if (inode == nullptr || name == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     *first = inode->first;
-    inode->first = *first != NULL ? *first : name->path;
+    inode->first = *first != nullptr ? *first : name->path;
     return status_ok();
 }
 
@@ -441,7 +442,7 @@ static struct status hard_link_make(struct unpack_entry *x, const char *first, s
 static bool entry_is_skipped(const struct unpack_entry *x)
 {
     unsigned type = archive_entry_filetype(x->e);
-    return archive_entry_hardlink(x->e) == NULL && type != AE_IFREG && type != AE_IFDIR &&
+    return archive_entry_hardlink(x->e) == nullptr && type != AE_IFREG && type != AE_IFDIR &&
            type != AE_IFLNK;
 }
 
@@ -456,8 +457,8 @@ static struct status entry_make(struct unpack_entry *x, struct errmsg *msg)
     }
     unsigned type = archive_entry_filetype(x->e);
     const char *first = archive_entry_hardlink(x->e);
-    TRY(x->u->owners != NULL && x->from == NULL ? first_name_find(x, &first) : status_ok());
-    if (first != NULL) {
+    TRY(x->u->owners != nullptr && x->from == nullptr ? first_name_find(x, &first) : status_ok());
+    if (first != nullptr) {
         TRY(hard_link_make(x, first, msg));
     } else if (type == AE_IFDIR) {
         TRY(folder_make(x, msg));
@@ -466,7 +467,7 @@ static struct status entry_make(struct unpack_entry *x, struct errmsg *msg)
     } else {
         TRY(file_make(x, msg));
     }
-    TRY(x->u->owners != NULL && first == NULL ? owner_record(x, msg) : status_ok());
+    TRY(x->u->owners != nullptr && first == nullptr ? owner_record(x, msg) : status_ok());
     return x->whiteouts ? made_add(x->u, x->path) : status_ok();
 }
 
@@ -474,7 +475,7 @@ static struct status entry_make(struct unpack_entry *x, struct errmsg *msg)
 static struct status entry_take(struct unpack_entry *x, const char *path, struct errmsg *msg)
 {
     if (!beneath_path_clean(path, x->path, IMAGE_DEPTH_MAX)) {
-        return fail_path(msg, STATUS_INVALID, path != NULL ? path : "",
+        return fail_path(msg, STATUS_INVALID, path != nullptr ? path : "",
                          "is not a path inside the image");
     }
     if (x->path[0] == '\0') {
@@ -509,11 +510,11 @@ static struct status entries_take(struct image_unpack *u, struct archive *a, str
     if (archive_read_support_filter_none(a) != ARCHIVE_OK ||
         archive_read_support_format_tar(a) != ARCHIVE_OK ||
         archive_read_support_format_empty(a) != ARCHIVE_OK ||
-        archive_read_open(a, from, NULL, on_read, NULL) != ARCHIVE_OK) {
+        archive_read_open(a, from, nullptr, on_read, nullptr) != ARCHIVE_OK) {
         return fail_archive(a, msg);
     }
     struct unpack_entry *x = mem_zalloc(1, sizeof *x);
-    struct status s = status_of(x == NULL ? STATUS_NOMEM : STATUS_OK);
+    struct status s = status_of(x == nullptr ? STATUS_NOMEM : STATUS_OK);
     while (status_is_ok(s) && !x->last) {
         *x = (struct unpack_entry){.u = u, .a = a, .from = from, .whiteouts = whiteouts};
         int got = archive_read_next_header(a, &x->e);
@@ -546,16 +547,16 @@ static struct status unpack_fd(struct image_unpack *u, int fd, const struct dige
 {
     struct packed from;
     TRY(archive_load(msg));
-    TRY(packed_open(&from, fd, wanted != NULL, msg));
+    TRY(packed_open(&from, fd, wanted != nullptr, msg));
     made_clear(u);
     struct archive *a = archive_read_new();
     struct status s =
-        a == NULL ? status_of(STATUS_NOMEM) : entries_take(u, a, &from, whiteouts, msg);
-    if (wanted != NULL && (status_is_ok(s) || s.code == STATUS_CORRUPT)) {
+        a == nullptr ? status_of(STATUS_NOMEM) : entries_take(u, a, &from, whiteouts, msg);
+    if (wanted != nullptr && (status_is_ok(s) || s.code == STATUS_CORRUPT)) {
         struct status checked = digest_check(&from, wanted, msg);
         s = status_is_ok(checked) ? s : checked;
     }
-    if (a != NULL) {
+    if (a != nullptr) {
         (void)archive_read_free(a);
     }
     packed_close(&from);
@@ -571,7 +572,7 @@ struct status image_unpack_layer(struct image_unpack *u, int fd, const struct di
 
 struct status image_unpack_outer(struct image_unpack *u, int fd, struct errmsg *msg)
 {
-    return unpack_fd(u, fd, NULL, false, msg);
+    return unpack_fd(u, fd, nullptr, false, msg);
 }
 
 /* ---- A folder ---- */
@@ -590,7 +591,7 @@ static struct status folder_read(struct image_unpack *u, struct archive *a, cons
     }
     struct archive_entry *e = archive_entry_new();
     struct unpack_entry *x = mem_zalloc(1, sizeof *x);
-    struct status s = status_of(x == NULL || e == NULL ? STATUS_NOMEM : STATUS_OK);
+    struct status s = status_of(x == nullptr || e == nullptr ? STATUS_NOMEM : STATUS_OK);
     while (status_is_ok(s)) {
         int got = archive_read_next_header2(a, e);
         if (got == ARCHIVE_EOF) {
@@ -602,7 +603,7 @@ static struct status folder_read(struct image_unpack *u, struct archive *a, cons
         }
         *x = (struct unpack_entry){.u = u, .a = a, .e = e, .top = &top};
         const char *path = archive_entry_pathname(e);
-        CHECK(path != NULL && strlen(path) >= skip);
+        CHECK(path != nullptr && strlen(path) >= skip);
         s = entry_take(x, path + skip + (path[skip] == '/'), msg);
         if (status_is_ok(s) && archive_read_disk_can_descend(a) != 0 &&
             archive_read_disk_descend(a) < ARCHIVE_WARN) {
@@ -618,8 +619,8 @@ struct status image_unpack_folder(struct image_unpack *u, const char *folder, st
 {
     TRY(archive_load(msg));
     struct archive *a = archive_read_disk_new();
-    struct status s = a == NULL ? status_of(STATUS_NOMEM) : folder_read(u, a, folder, msg);
-    if (a != NULL) {
+    struct status s = a == nullptr ? status_of(STATUS_NOMEM) : folder_read(u, a, folder, msg);
+    if (a != nullptr) {
         (void)archive_read_free(a);
     }
     return s.code == STATUS_NOMEM ? status_fail(msg, STATUS_NOMEM, "out of memory") : s;

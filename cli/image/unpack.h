@@ -22,7 +22,6 @@
 #include "common/ids.h"
 #include "common/status.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {

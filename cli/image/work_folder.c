@@ -28,12 +28,12 @@ static void on_signal(int number)
     for (size_t i = 0; i < PARALLEL_THREADS_MAX; i++) {
         const pid_t pid = tools[i];
         if (pid != 0 && kill(pid, SIGTERM) == 0) {
-            (void)waitpid(pid, NULL, 0);
+            (void)waitpid(pid, nullptr, 0);
         }
     }
-    if (path != NULL) {
+    if (path != nullptr) {
         const char *name = number == SIGINT ? "INT" : number == SIGHUP ? "HUP" : "TERM";
-        (void)execl("/bin/sh", "sh", "-c", script, path, name, (char *)NULL);
+        (void)execl("/bin/sh", "sh", "-c", script, path, name, (char *)nullptr);
     }
     (void)raise(number);
 }
@@ -45,18 +45,18 @@ bool work_folder_make(char *path)
                                    .sa_flags = (int)(SA_RESETHAND | SA_NODEFER)};
     for (size_t i = 0; i < countof(signals); i++) {
         struct sigaction before;
-        if (sigaction(signals[i], NULL, &before) == 0 && before.sa_handler == SIG_DFL) {
-            (void)sigaction(signals[i], &once, NULL);
+        if (sigaction(signals[i], nullptr, &before) == 0 && before.sa_handler == SIG_DFL) {
+            (void)sigaction(signals[i], &once, nullptr);
         }
     }
     folder = mkdtemp(path);
-    return folder != NULL;
+    return folder != nullptr;
 }
 
 bool work_folder_remove(void)
 {
     const bool removed = beneath_remove(AT_FDCWD, folder) == 0;
-    folder = NULL;
+    folder = nullptr;
     return removed;
 }
 

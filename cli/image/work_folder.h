@@ -5,7 +5,6 @@
 #ifndef CLI_IMAGE_WORK_FOLDER_H
 #define CLI_IMAGE_WORK_FOLDER_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 /* As mkdtemp(3). The path is borrowed until work_folder_remove. Both fail with errno. */

@@ -63,10 +63,10 @@ static int by_number(const void *a, const void *b)
 static bool key_number(const char *key, uint64_t *out)
 {
     const char *dash = strrchr(key, '-');
-    char *end = NULL;
+    char *end = nullptr;
     errno = 0;
-    *out = dash == NULL ? 0 : strtoull(dash + 1, &end, 10);
-    return dash != NULL && errno == 0 && end != dash + 1 && *end == '\0';
+    *out = dash == nullptr ? 0 : strtoull(dash + 1, &end, 10);
+    return dash != nullptr && errno == 0 && end != dash + 1 && *end == '\0';
 }
 
 static void add(struct load_promises *p, size_t *capacity, const struct load_promise *row)
@@ -82,7 +82,7 @@ static struct status read_promises(FILE *f, struct load_promises *p, struct errm
 {
     char line[512], key[SPAWN_KEY_BYTES_MAX + 1], id[ID_STRING_BYTES];
     size_t capacity = 0;
-    while (fgets(line, sizeof line, f) != NULL) {
+    while (fgets(line, sizeof line, f) != nullptr) {
         struct load_promise row = {.number = 0};
         if (line[0] == 'a' && sscanf(line, "a %*u %*u %128s %28s", key, id) == 2) {
             TRY(id_parse(id, INVOCATION_PREFIX, &row.id, msg));
@@ -99,7 +99,7 @@ static struct status read_promises(FILE *f, struct load_promises *p, struct errm
 static struct status read_outcomes(FILE *f, struct load_promises *p, struct errmsg *msg)
 {
     char line[512], id[ID_STRING_BYTES];
-    while (fgets(line, sizeof line, f) != NULL) {
+    while (fgets(line, sizeof line, f) != nullptr) {
         struct load_promise row = {.number = 0};
         if (line[0] != 'o' || sscanf(line, "o %*u %*u %28s %u %u %" SCNx64, id, &row.seen.state,
                                      &row.seen.code, &row.seen.hash) != 4) {
@@ -107,7 +107,7 @@ static struct status read_outcomes(FILE *f, struct load_promises *p, struct errm
         }
         TRY(id_parse(id, INVOCATION_PREFIX, &row.id, msg));
         struct load_promise *found = bsearch(&row, p->rows, p->count, sizeof row, by_id);
-        if (found == NULL) {
+        if (found == nullptr) {
             return status_fail(msg, STATUS_INVALID, "an outcome of %s, which was never promised",
                                id);
         }
@@ -149,10 +149,10 @@ static struct status make_unique(struct load_promises *p, struct errmsg *msg)
 struct status load_journal_read(const char *path, struct load_promises *out, struct errmsg *msg)
 {
     AUTO_FILE FILE *f = fopen(path, "re");
-    if (f == NULL) {
+    if (f == nullptr) {
         return status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
     }
-    struct load_promises p = {.rows = NULL};
+    struct load_promises p = {.rows = nullptr};
     struct status s = read_promises(f, &p, msg);
     if (status_is_ok(s) && p.count > 0) {
         s = make_unique(&p, msg);
@@ -172,5 +172,5 @@ struct status load_journal_read(const char *path, struct load_promises *out, str
 void load_promises_close(struct load_promises *p)
 {
     mem_free(p->rows);
-    *p = (struct load_promises){.rows = NULL};
+    *p = (struct load_promises){.rows = nullptr};
 }

@@ -74,7 +74,7 @@ static uint64_t send_to(struct load_link *l, struct server_slot *to, uint32_t sl
 {
     struct client *c = l->client;
     m.request = ++c->request_last << SLOT_BITS | slot;
-    if (to == NULL || !status_is_ok(c->transport->send(c, to, &m))) {
+    if (to == nullptr || !status_is_ok(c->transport->send(c, to, &m))) {
         return 0;
     }
     uint64_t *silent_us = &l->silent_us[to - c->servers];
@@ -130,7 +130,7 @@ static void on_lost(void *data, size_t server)
     struct load_link *l = data;
     for (uint32_t i = 0; i < l->slots_used; i++) {
         if (l->slots[i].request != 0 && l->slots[i].to == &l->client->servers[server]) {
-            end_slot(l, i, LOAD_LOST, NULL);
+            end_slot(l, i, LOAD_LOST, nullptr);
         }
     }
 }
@@ -152,7 +152,8 @@ static void on_timer(uv_timer_t *timer)
     struct load_link *l = c->listener.data;
     const uint64_t now = client_now_us();
     const struct server_slot *asked = client_ready_slot(c);
-    if (l->events.prompt && asked != NULL && is_silent(l, asked) && now > l->turned_us + TURN_US) {
+    if (l->events.prompt && asked != nullptr && is_silent(l, asked) &&
+        now > l->turned_us + TURN_US) {
         l->turned_us = now;
         client_follow_leader(c, asked, "");
         ping_all(l, now);
@@ -160,7 +161,7 @@ static void on_timer(uv_timer_t *timer)
     for (uint32_t i = 0; i < l->slots_used; i++) {
         if (l->slots[i].request != 0 && now > l->slots[i].late_us) {
             client_follow_leader(c, l->slots[i].to, "");
-            end_slot(l, i, LOAD_LATE, NULL);
+            end_slot(l, i, LOAD_LATE, nullptr);
         }
     }
     l->events.on_tick(l->events.data);
@@ -175,7 +176,7 @@ struct status load_link_open(struct load_link **out, const struct context *conte
     if (context->schedulers_count == 0) {
         return status_fail(msg, STATUS_INVALID, "the context has no scheduler");
     }
-    struct client *c = NULL;
+    struct client *c = nullptr;
     TRY(client_open(&c, context, msg));
     struct load_link *l = mem_must(mem_alloc(sizeof *l));
     *l = (struct load_link){.client = c, .events = *events, .slots_count = slots};

@@ -24,7 +24,7 @@ static bool is_intact(const char *path, const struct oci_blob *blob)
     AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC);
     struct digest actual;
     uint64_t bytes;
-    return fd >= 0 && status_is_ok(layout_digest(fd, &actual, &bytes, NULL)) &&
+    return fd >= 0 && status_is_ok(layout_digest(fd, &actual, &bytes, nullptr)) &&
            digest_compare(&actual, &blob->digest) == 0;
 }
 
@@ -41,13 +41,13 @@ static bool blob_get(const char *entry, const char *to, const struct oci_blob *b
         (void)unlink(to);
         return false;
     }
-    (void)utimensat(AT_FDCWD, entry, NULL, 0);
+    (void)utimensat(AT_FDCWD, entry, nullptr, 0);
     return true;
 }
 
 uint64_t blob_cache_get(struct build *b, const struct oci_manifest *m, const char *folder)
 {
-    const char *root = NULL;
+    const char *root = nullptr;
     if (!status_is_ok(layer_cache_open(b, &root))) {
         return m->layers_bytes;
     }
@@ -62,7 +62,7 @@ uint64_t blob_cache_get(struct build *b, const struct oci_manifest *m, const cha
 
 void blob_cache_put(struct build *b, const struct oci_manifest *m, const char *folder)
 {
-    const char *root = NULL;
+    const char *root = nullptr;
     if (!status_is_ok(layer_cache_open(b, &root))) {
         return;
     }
@@ -73,7 +73,7 @@ void blob_cache_put(struct build *b, const struct oci_manifest *m, const char *f
 
 void blob_cache_remove(struct build *b, const struct oci_manifest *m)
 {
-    const char *root = NULL;
+    const char *root = nullptr;
     if (!status_is_ok(layer_cache_open(b, &root))) {
         return;
     }

@@ -39,7 +39,7 @@ char *build_text(struct build *b, const char *format, ...)
 {
     va_list args;
     va_start(args, format);
-    const size_t size = (size_t)vsnprintf(NULL, 0, format, args) + 1;
+    const size_t size = (size_t)vsnprintf(nullptr, 0, format, args) + 1;
     va_end(args);
     char *text = mem_must(arena_alloc(&b->project->arena, size));
     va_start(args, format);
@@ -63,7 +63,7 @@ void words_add(struct build *b, struct words *w, const char *word)
 
 void words_add_all(struct build *b, struct words *w, const char *const *words)
 {
-    for (; words != NULL && *words != NULL; words++) {
+    for (; words != nullptr && *words != nullptr; words++) {
         words_add(b, w, *words);
     }
 }
@@ -94,14 +94,14 @@ struct words build_lines(struct build *b, const char *text)
 {
     struct words lines = {};
     char *rest = build_text(b, "%s", text);
-    for (char *line; (line = strsep(&rest, "\n")) != NULL;) {
+    for (char *line; (line = strsep(&rest, "\n")) != nullptr;) {
         line += strspn(line, " \t");
         size_t size = 0;
         while (line[size] != '\0' &&
-               (line[size] != '#' || (size > 0 && strchr(" \t", line[size - 1]) == NULL))) {
+               (line[size] != '#' || (size > 0 && strchr(" \t", line[size - 1]) == nullptr))) {
             size++;
         }
-        while (size > 0 && strchr(" \t\r", line[size - 1]) != NULL) {
+        while (size > 0 && strchr(" \t\r", line[size - 1]) != nullptr) {
             size--;
         }
         line[size] = '\0';
@@ -114,17 +114,17 @@ struct words build_lines(struct build *b, const char *text)
 
 void build_input(struct build *b, const char *text)
 {
-    (void)mem_must(status_is_ok(buffer_append(&b->inputs, text, strlen(text) + 1)) ? b : NULL);
+    (void)mem_must(status_is_ok(buffer_append(&b->inputs, text, strlen(text) + 1)) ? b : nullptr);
 }
 
 void build_variant(struct build *b, const char *text)
 {
-    (void)mem_must(status_is_ok(buffer_append(&b->variant, text, strlen(text) + 1)) ? b : NULL);
+    (void)mem_must(status_is_ok(buffer_append(&b->variant, text, strlen(text) + 1)) ? b : nullptr);
 }
 
 void build_note(struct build *b, const char *text)
 {
-    b->notes = build_text(b, "%swarning: packages.%s: %s\n", b->notes != NULL ? b->notes : "",
+    b->notes = build_text(b, "%swarning: packages.%s: %s\n", b->notes != nullptr ? b->notes : "",
                           b->ecosystem->name, text);
 }
 
@@ -169,7 +169,7 @@ char *build_json_text(struct build *b, const json_t *value)
 {
     struct buffer json = {};
     const struct status s = buffer_append_json(&json, value, JSON_SORT_KEYS | JSON_ENCODE_ANY);
-    (void)mem_must(status_is_ok(s) ? b : NULL);
+    (void)mem_must(status_is_ok(s) ? b : nullptr);
     char *text = build_text(b, "%.*s", (int)json.size, (const char *)json.data);
     buffer_close(&json);
     return text;
@@ -178,8 +178,8 @@ char *build_json_text(struct build *b, const json_t *value)
 const char *build_python_version(struct build *b, const char *text)
 {
     const size_t minor =
-        text != NULL && strncmp(text, "3.", 2) == 0 ? strspn(text + 2, "0123456789") : 0;
-    return minor == 0 || minor > 2 ? NULL : build_text(b, "%.*s", (int)minor + 2, text);
+        text != nullptr && strncmp(text, "3.", 2) == 0 ? strspn(text + 2, "0123456789") : 0;
+    return minor == 0 || minor > 2 ? nullptr : build_text(b, "%.*s", (int)minor + 2, text);
 }
 
 /* ---- Files ---- */
@@ -192,7 +192,7 @@ const char *build_path(struct build *b, const char *path)
 const char *build_home(struct build *b, const char *path)
 {
     const char *slash = strrchr(path, '/');
-    return slash == NULL ? "" : build_text(b, "%.*s", (int)(slash + 1 - path), path);
+    return slash == nullptr ? "" : build_text(b, "%.*s", (int)(slash + 1 - path), path);
 }
 
 bool build_is_outside(const char *path)
@@ -264,8 +264,8 @@ struct status build_local_note(struct build *b, const char *path, const char **d
         return status_ok();
     }
     b->unstable = b->unstable || !S_ISREG(st.st_mode);
-    const char *told = builder_preamble_withheld(AT_FDCWD, build_path(b, path), NULL);
-    if (told != NULL) {
+    const char *told = builder_preamble_withheld(AT_FDCWD, build_path(b, path), nullptr);
+    if (told != nullptr) {
         *digest = told;
     } else if (S_ISREG(st.st_mode)) {
         struct digest content;
@@ -299,12 +299,12 @@ struct words build_list(struct build *b, const char *folder)
 {
     struct words paths = {};
     DIR *dir = opendir(folder);
-    for (const struct dirent *e; dir != NULL && (e = readdir(dir)) != NULL;) {
+    for (const struct dirent *e; dir != nullptr && (e = readdir(dir)) != nullptr;) {
         if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0) {
             words_add(b, &paths, build_text(b, "%s/%s", folder, e->d_name));
         }
     }
-    if (dir != NULL) {
+    if (dir != nullptr) {
         (void)closedir(dir);
     }
     if (paths.count > 0) {
@@ -317,11 +317,11 @@ struct words build_list(struct build *b, const char *folder)
 
 bool build_has_tool(struct build *b, const char *program)
 {
-    if (strchr(program, '/') != NULL) {
+    if (strchr(program, '/') != nullptr) {
         return access(program, X_OK) == 0;
     }
-    char *rest = build_text(b, "%s", getenv("PATH") != NULL ? getenv("PATH") : "/usr/bin:/bin");
-    for (const char *folder; (folder = strsep(&rest, ":")) != NULL;) {
+    char *rest = build_text(b, "%s", getenv("PATH") != nullptr ? getenv("PATH") : "/usr/bin:/bin");
+    for (const char *folder; (folder = strsep(&rest, ":")) != nullptr;) {
         if (access(build_text(b, "%s/%s", folder, program), X_OK) == 0) {
             return true;
         }
@@ -368,7 +368,7 @@ static void tool_follow(const struct deployment *d, pid_t pid, int from, struct 
         if (pipe_read(from, to) == 0) {
             events[1].fd = -1;
         }
-        if (d != NULL) {
+        if (d != nullptr) {
             layer_upload_renew(d);
         }
     }
@@ -414,7 +414,7 @@ char *build_ask(struct build *b, const char *const *argv)
     struct errmsg ignored;
     char *text = status_is_ok(child_run(&c, argv, -1, &ignored))
                      ? build_text(b, "%s", (const char *)c.text.data)
-                     : NULL;
+                     : nullptr;
     child_close(&c);
     return text;
 }
@@ -450,10 +450,10 @@ static void compiler_follow(struct build *b, int taken)
 {
     char line[32];
     FILE *lines = mem_must(fdopen(taken, "r"));
-    if (fgets(line, sizeof line, lines) != NULL) {
-        build_progress(b, "compiling bytecode", strtoull(line, NULL, 10));
-        while (fgets(line, sizeof line, lines) != NULL) {
-            meter_add(strtoull(line, NULL, 10));
+    if (fgets(line, sizeof line, lines) != nullptr) {
+        build_progress(b, "compiling bytecode", strtoull(line, nullptr, 10));
+        while (fgets(line, sizeof line, lines) != nullptr) {
+            meter_add(strtoull(line, nullptr, 10));
         }
         meter_end();
     }
@@ -466,7 +466,7 @@ struct status build_compile(struct build *b, const char *python, const char *con
     struct words argv = {};
     /* Before Python 3.11, the bytecode of a set depends on the seed, which -I would ignore. */
     WORDS_ADD(b, &argv, "/usr/bin/env", "--chdir=/");
-    for (char **v = environ; *v != NULL; v++) {
+    for (char **v = environ; *v != nullptr; v++) {
         if (strncmp(*v, "PYTHON", strlen("PYTHON")) == 0) {
             words_add(b, &argv, build_text(b, "--unset=%.*s", (int)strcspn(*v, "="), *v));
         }

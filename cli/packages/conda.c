@@ -22,24 +22,26 @@
 
 static const struct yamlnode *child_named(const struct yamlnode *map, const char *key)
 {
-    const struct yamlnode *n = map != NULL && map->kind == YAMLNODE_MAP ? map->first : NULL;
-    while (n != NULL && strcmp(n->key, key) != 0) {
+    const struct yamlnode *n = map != nullptr && map->kind == YAMLNODE_MAP ? map->first : nullptr;
+    while (n != nullptr && strcmp(n->key, key) != 0) {
         n = n->next;
     }
-    return n != NULL && !n->empty ? n : NULL;
+    return n != nullptr && !n->empty ? n : nullptr;
 }
 
 /* pip: where entries of a nested pip section go; NULL: none is allowed. */
 static struct status list_take(struct build *b, const struct yamldoc *d,
                                const struct yamlnode *list, struct words *out, struct words *pip)
 {
-    if (list != NULL && list->kind != YAMLNODE_LIST) {
+    if (list != nullptr && list->kind != YAMLNODE_LIST) {
         return yamldoc_fail_node(d, list, STATUS_INVALID, b->msg, "must be a list");
     }
-    for (const struct yamlnode *n = list != NULL ? list->first : NULL; n != NULL; n = n->next) {
-        if (pip != NULL && child_named(n, "pip") != NULL) {
-            TRY(list_take(b, d, child_named(n, "pip"), pip, NULL));
-        } else if (n->kind != YAMLNODE_SCALAR || n->empty || (pip != NULL && n->text[0] == '-')) {
+    for (const struct yamlnode *n = list != nullptr ? list->first : nullptr; n != nullptr;
+         n = n->next) {
+        if (pip != nullptr && child_named(n, "pip") != nullptr) {
+            TRY(list_take(b, d, child_named(n, "pip"), pip, nullptr));
+        } else if (n->kind != YAMLNODE_SCALAR || n->empty ||
+                   (pip != nullptr && n->text[0] == '-')) {
             return yamldoc_fail_node(d, n, STATUS_INVALID, b->msg, "must be a single name");
         } else {
             words_add(b, out, build_text(b, "%s", n->text));
@@ -52,21 +54,21 @@ static struct status list_take(struct build *b, const struct yamldoc *d,
 static struct status environment_take(struct build *b, const struct yamldoc *d)
 {
     const struct yamlnode *dependencies = child_named(d->root, "dependencies");
-    if (dependencies == NULL) {
+    if (dependencies == nullptr) {
         return status_fail(b->msg, STATUS_INVALID, "%s: has no dependencies", b->file);
     }
-    if (child_named(d->root, "variables") != NULL) {
+    if (child_named(d->root, "variables") != nullptr) {
         (void)fprintf(stderr, "warning: %s: variables are ignored; set env in skep.yaml\n",
                       b->file);
     }
-    TRY(list_take(b, d, child_named(d->root, "channels"), &b->options, NULL));
+    TRY(list_take(b, d, child_named(d->root, "channels"), &b->options, nullptr));
     return list_take(b, d, dependencies, &b->wanted, &b->project->conda_pip);
 }
 
 /* The environment of a function that only needs another Python than its nodes have. */
 static void python_only_inputs(struct build *b)
 {
-    const char *version = b->project->python_version != NULL ? b->project->python_version : "3";
+    const char *version = b->project->python_version != nullptr ? b->project->python_version : "3";
     b->project->conda_gpu = false;
     lock_file_choose(b, build_text(b, PYTHON_LOCK_FORMAT, version));
     words_add(b, &b->wanted, build_text(b, "python=%s", version));
@@ -81,7 +83,7 @@ static struct status conda_inputs(struct build *b)
         return status_ok();
     }
     words_add_all(b, &b->wanted, b->named.items);
-    if (b->file != NULL) {
+    if (b->file != nullptr) {
         struct yamldoc *d;
         char *text;
         TRY(build_read(b, b->file, &text));
@@ -110,7 +112,7 @@ static struct status conda_inputs(struct build *b)
 static const char *cuda_setting(struct build *b)
 {
     const char *value = getenv(CUDA_VARIABLE);
-    value = value != NULL ? value : b->project->conda_gpu ? CUDA_DEFAULT : "";
+    value = value != nullptr ? value : b->project->conda_gpu ? CUDA_DEFAULT : "";
     return build_text(b, CUDA_VARIABLE "=%.*s", (int)strcspn(value, "\r\n"), value);
 }
 
@@ -130,7 +132,7 @@ static bool has_target(const char *lock)
 static bool conda_lock_is_stale(struct build *b, const char *lock)
 {
     const char *line = target_line(b);
-    const size_t compared = getenv(CUDA_VARIABLE) != NULL ? strlen(line) : strcspn(line, "=");
+    const size_t compared = getenv(CUDA_VARIABLE) != nullptr ? strlen(line) : strcspn(line, "=");
     return has_target(lock) && strncmp(lock, line, compared) != 0;
 }
 
@@ -138,7 +140,8 @@ static const char *locked_python(struct build *b, const char *lock)
 {
     static const char mark[] = "/python-3.";
     const char *found = strstr(lock, mark);
-    return found != NULL ? build_python_version(b, found + strlen(mark) - strlen("3.")) : NULL;
+    return found != nullptr ? build_python_version(b, found + strlen(mark) - strlen("3."))
+                            : nullptr;
 }
 
 /* The runner needs Python 3.10. */
@@ -146,25 +149,25 @@ static bool conda_lock_serves(struct build *b, const char *lock)
 {
     const char *python = locked_python(b, lock);
     return !conda_lock_is_stale(b, lock) &&
-           (!words_have(&b->wanted, "pip") || strstr(lock, "/pip-") != NULL) &&
+           (!words_have(&b->wanted, "pip") || strstr(lock, "/pip-") != nullptr) &&
            (!package_set_adds_python(b->project->spec, SET_CONDA) ||
-            (python != NULL && strlen(python) == strlen("3.10")));
+            (python != nullptr && strlen(python) == strlen("3.10")));
 }
 
 /* A lock lists URLs that end in NAME-VERSION-BUILD. */
 static void cpu_builds_warn(struct build *b)
 {
     const struct words lines = build_lines(b, b->lock);
-    const char *cpu = NULL;
+    const char *cpu = nullptr;
     for (size_t i = 0; i < lines.count; i++) {
         const char *file = strrchr(lines.items[i], '/');
-        const char *build = file != NULL ? strrchr(file, '-') : NULL;
-        if (build != NULL && strstr(build, "cuda") != NULL) {
+        const char *build = file != nullptr ? strrchr(file, '-') : nullptr;
+        if (build != nullptr && strstr(build, "cuda") != nullptr) {
             return;
         }
-        cpu = build != NULL && strstr(build, "cpu") != NULL ? file + 1 : cpu;
+        cpu = build != nullptr && strstr(build, "cpu") != nullptr ? file + 1 : cpu;
     }
-    if (cpu != NULL) {
+    if (cpu != nullptr) {
         (void)fprintf(stderr,
                       "warning: %s pins the CPU build %.*s for a function with a GPU; delete the "
                       "file to resolve the packages for CUDA\n",
@@ -176,13 +179,13 @@ static struct status lock_export(struct build *b)
 {
     /* micromamba runs the environment's pip, whose bytecode would make this layer differ from
      * those that are built from the lock. */
-    const char *said =
-        build_ask(b, (const char *[]){"env", "PYTHONDONTWRITEBYTECODE=1", "micromamba", "env",
-                                      "export", "--prefix", b->tree, "--explicit", "--md5", NULL});
-    const char *list = said != NULL ? strstr(said, "@EXPLICIT") : NULL;
-    b->lock =
-        list != NULL ? build_text(b, "%s%s", target_line(b), conda_channels_lock(b, list)) : NULL;
-    return b->lock != NULL
+    const char *said = build_ask(b, (const char *[]){"env", "PYTHONDONTWRITEBYTECODE=1",
+                                                     "micromamba", "env", "export", "--prefix",
+                                                     b->tree, "--explicit", "--md5", nullptr});
+    const char *list = said != nullptr ? strstr(said, "@EXPLICIT") : nullptr;
+    b->lock = list != nullptr ? build_text(b, "%s%s", target_line(b), conda_channels_lock(b, list))
+                              : nullptr;
+    return b->lock != nullptr
                ? status_ok()
                : status_fail(b->msg, STATUS_FAILED, "micromamba env export --explicit failed");
 }
@@ -193,12 +196,12 @@ static struct status record_trim(struct build *b, const char *path)
 {
     static const char *const kept[] = {"name", "version", "build", "subdir"};
     struct buffer text = {};
-    json_t *record = json_load_file(path, 0, NULL), *trimmed = mem_must(json_object());
+    json_t *record = json_load_file(path, 0, nullptr), *trimmed = mem_must(json_object());
     for (size_t i = 0; i < countof(kept); i++) {
         (void)json_object_set(trimmed, kept[i], json_object_get(record, kept[i]));
     }
     struct status s = buffer_append_json(&text, trimmed, JSON_INDENT(2));
-    if (status_is_ok(s) && record != NULL) {
+    if (status_is_ok(s) && record != nullptr) {
         s = build_write(b, path, build_text(b, "%.*s\n", (int)text.size, (const char *)text.data));
     }
     buffer_close(&text);
@@ -222,7 +225,7 @@ static const char *yaml_list(struct build *b, const struct words *words)
     json_auto_t *list = mem_must(json_array());
     for (size_t i = 0; i < words->count; i++) { /* They are valid UTF-8. */
         (void)mem_must(json_array_append_new(list, json_string(words->items[i])) == 0 ? list
-                                                                                      : NULL);
+                                                                                      : nullptr);
     }
     return build_json_text(b, list);
 }
@@ -232,9 +235,9 @@ static const char *yaml_list(struct build *b, const struct words *words)
 static struct status specs_write(struct build *b, const char **path)
 {
     const struct words channels = conda_channels_expand(b);
-    if (b->lock != NULL || b->options.count == 0) {
+    if (b->lock != nullptr || b->options.count == 0) {
         *path = build_text(b, "%s/specs.txt", b->work);
-        const struct words lines = b->lock != NULL ? build_lines(b, b->lock) : b->wanted;
+        const struct words lines = b->lock != nullptr ? build_lines(b, b->lock) : b->wanted;
         for (size_t i = 0; i < lines.count; i++) {
             lines.items[i] = conda_channels_unlock(b, &channels, lines.items[i]);
         }
@@ -259,7 +262,7 @@ static struct status conda_install(struct build *b)
         words_add(b, &command, "--override-channels");
     }
     TRY(build_run(b, "micromamba", b->project->folder, &command));
-    TRY(b->lock == NULL ? lock_export(b) : status_ok());
+    TRY(b->lock == nullptr ? lock_export(b) : status_ok());
     TRY(records_trim(b));
     build_bytecode(b, build_text(b, "%s/bin/python3", b->tree), build_text(b, "%s/lib", b->tree),
                    LAYER_CONDA_FOLDER "/lib");
@@ -273,7 +276,7 @@ static void conda_announce(struct build *b, const char *tree)
     if (b->project->conda_gpu && !has_target(b->lock)) {
         cpu_builds_warn(b);
     }
-    if (python != NULL) {
+    if (python != nullptr) {
         b->project->python_version = python;
         b->project->conda_python = build_text(b, "%s/bin/python3", tree);
     }

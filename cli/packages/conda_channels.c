@@ -21,13 +21,13 @@ static const char *expanded(struct build *b, const char *text)
 {
     const char *done = "";
     for (const char *open, *close;
-         (open = strstr(text, "${")) != NULL && (close = strchr(open, '}')) != NULL;
+         (open = strstr(text, "${")) != nullptr && (close = strchr(open, '}')) != nullptr;
          text = close + 1) {
         const char *name = build_text(b, "%.*s", (int)(close - open - 2), open + 2);
-        const char *value = strcmp(name, "SKEP_TOKEN") != 0 ? getenv(name) : NULL;
-        done =
-            build_text(b, "%s%.*s", done, (int)((value != NULL ? open : close + 1) - text), text);
-        done = value != NULL ? value_append(b, done, value) : done;
+        const char *value = strcmp(name, "SKEP_TOKEN") != 0 ? getenv(name) : nullptr;
+        done = build_text(b, "%s%.*s", done, (int)((value != nullptr ? open : close + 1) - text),
+                          text);
+        done = value != nullptr ? value_append(b, done, value) : done;
     }
     return build_text(b, "%s%s", done, text);
 }
@@ -38,8 +38,8 @@ struct words conda_channels_expand(struct build *b)
     for (size_t i = 0; i < b->options.count; i++) {
         const char *channel = expanded(b, b->options.items[i]), *left = strstr(channel, "${");
         const char *variable =
-            left != NULL ? build_text(b, "%.*s}", (int)strcspn(left, "}"), left) : NULL;
-        if (variable != NULL && strstr(b->options.items[i], variable) != NULL) {
+            left != nullptr ? build_text(b, "%.*s}", (int)strcspn(left, "}"), left) : nullptr;
+        if (variable != nullptr && strstr(b->options.items[i], variable) != nullptr) {
             (void)fprintf(
                 stderr,
                 "warning: %s: a channel has %s, which is not set; pass it with --build-env\n",
@@ -53,13 +53,13 @@ struct words conda_channels_expand(struct build *b)
 static const char *without_credentials(struct build *b, const char *url)
 {
     const char *scheme_end = strstr(url, "://");
-    if (scheme_end == NULL || strncmp(url, "file:", strlen("file:")) == 0) {
+    if (scheme_end == nullptr || strncmp(url, "file:", strlen("file:")) == 0) {
         return url;
     }
     const char *host = scheme_end + strlen("://"), *path = host + strcspn(host, "/");
     const char *at = memrchr(host, '@', (size_t)(path - host));
     const char *rest = strncmp(path, "/t/", 3) == 0 ? path + 3 + strcspn(path + 3, "/") : path;
-    host = at != NULL ? at + 1 : host;
+    host = at != nullptr ? at + 1 : host;
     return build_text(b, "%.*s://%.*s%s", (int)(scheme_end - url), url, (int)(path - host), host,
                       rest);
 }
@@ -76,7 +76,7 @@ static const char *moved(struct build *b, const char *url, const char *from, con
     const int size = size_without_slash(from);
     return size > 0 && strncmp(url, from, (size_t)size) == 0 && url[size] == '/'
                ? build_text(b, "%.*s%s", size_without_slash(to), to, url + size)
-               : NULL;
+               : nullptr;
 }
 
 const char *conda_channels_lock(struct build *b, const char *list)
@@ -87,7 +87,7 @@ const char *conda_channels_lock(struct build *b, const char *list)
         const char *to = without_credentials(b, b->options.items[i]);
         for (size_t k = 0; k < lines.count; k++) {
             const char *url = moved(b, without_credentials(b, lines.items[k]), from, to);
-            lines.items[k] = url != NULL ? url : lines.items[k];
+            lines.items[k] = url != nullptr ? url : lines.items[k];
         }
     }
     return words_join(b, &lines);
@@ -101,8 +101,8 @@ const char *conda_channels_unlock(struct build *b, const struct words *channels,
     for (size_t i = 0; i < channels->count; i++) {
         const char *channel = channels->items[i], *bare = without_credentials(b, channel);
         const char *url = moved(b, line, without_credentials(b, b->options.items[i]), channel);
-        url = url != NULL ? url : moved(b, line, bare, channel);
-        if (url != NULL && strlen(bare) > longest) {
+        url = url != nullptr ? url : moved(b, line, bare, channel);
+        if (url != nullptr && strlen(bare) > longest) {
             best = url;
             longest = strlen(bare);
         }

@@ -32,17 +32,17 @@ static const char *own_suite(struct build *b)
 {
     char *text;
     if (!status_is_ok(build_read(b, "/etc/os-release", &text))) {
-        return NULL;
+        return nullptr;
     }
     const struct words lines = build_lines(b, text);
     const char *suite = value_after(&lines, "VERSION_CODENAME=");
-    return strcmp(value_after(&lines, "ID="), "debian") == 0 && suite[0] != '\0' ? suite : NULL;
+    return strcmp(value_after(&lines, "ID="), "debian") == 0 && suite[0] != '\0' ? suite : nullptr;
 }
 
 static struct status debian_inputs(struct build *b)
 {
     words_add_all(b, &b->wanted, b->named.items);
-    if (b->file != NULL) {
+    if (b->file != nullptr) {
         char *text;
         TRY(build_read(b, b->file, &text));
         words_add_all(b, &b->wanted, build_lines(b, text).items);
@@ -52,19 +52,19 @@ static struct status debian_inputs(struct build *b)
     if (package_set_adds_python(b->project->spec, SET_DEBIAN)) {
         words_add(b, &b->wanted, "python3");
     }
-    build_input(b, own_suite(b) != NULL ? own_suite(b) : SUITE_DEFAULT);
+    build_input(b, own_suite(b) != nullptr ? own_suite(b) : SUITE_DEFAULT);
     build_input(b, words_join(b, &b->wanted));
     /* Wheels assume this library. It is no input, so that lock files without it stay valid. */
     if (words_have(&b->wanted, "python3")) {
         words_add(b, &b->wanted, "libstdc++6");
     }
-    build_variant(b, own_suite(b) != NULL ? own_suite(b) : SUITE_DEFAULT);
+    build_variant(b, own_suite(b) != nullptr ? own_suite(b) : SUITE_DEFAULT);
     return status_ok();
 }
 
 static bool debian_lock_serves(struct build *b, const char *lock)
 {
-    return !words_have(&b->wanted, "python3") || strstr(lock, "\npython3=") != NULL;
+    return !words_have(&b->wanted, "python3") || strstr(lock, "\npython3=") != nullptr;
 }
 
 /* Debian's own archives among this machine's sources. Without any, mmdebstrap takes its default. */
@@ -73,18 +73,18 @@ static struct words mirrors_find(struct build *b, const char *suite)
     static const char format[] = "deb $(REPO_URI) $(RELEASE) $(COMPONENT)";
     const char *said =
         build_ask(b, (const char *[]){"apt-get", "indextargets", "--format", format,
-                                      "Created-By: Packages", "Origin: Debian", NULL});
-    if (said == NULL || said[0] == '\0') { /* apt-get update has never run. */
+                                      "Created-By: Packages", "Origin: Debian", nullptr});
+    if (said == nullptr || said[0] == '\0') { /* apt-get update has never run. */
         said = build_ask(b, (const char *[]){"apt-get", "indextargets", "--no-release-info",
                                              "--format", format, "Created-By: Packages",
-                                             "Component: main", NULL});
+                                             "Component: main", nullptr});
     }
-    const struct words lines = build_lines(b, said != NULL ? said : "");
+    const struct words lines = build_lines(b, said != nullptr ? said : "");
     struct words mirrors = {};
     for (size_t i = 0; i < lines.count; i++) {
-        bool wanted = strstr(lines.items[i], build_text(b, " %s ", suite)) != NULL ||
-                      strstr(lines.items[i], build_text(b, " %s-updates ", suite)) != NULL ||
-                      strstr(lines.items[i], build_text(b, " %s-security ", suite)) != NULL;
+        bool wanted = strstr(lines.items[i], build_text(b, " %s ", suite)) != nullptr ||
+                      strstr(lines.items[i], build_text(b, " %s-updates ", suite)) != nullptr ||
+                      strstr(lines.items[i], build_text(b, " %s-security ", suite)) != nullptr;
         if (wanted && !words_have(&mirrors, lines.items[i])) {
             words_add(b, &mirrors, lines.items[i]);
         }
@@ -97,11 +97,11 @@ static const char *apt_options(struct build *b)
 {
     const char *said =
         build_ask(b, (const char *[]){"apt-config", "dump", "--no-empty", "Acquire::http",
-                                      "Acquire::https", "Acquire::Retries", NULL});
+                                      "Acquire::https", "Acquire::Retries", nullptr});
     return build_text(b,
                       "%s\nDir::Etc::netrc \"/etc/apt/auth.conf\";\n"
                       "Dir::Etc::netrcparts \"/etc/apt/auth.conf.d\";\n",
-                      said != NULL ? said : "");
+                      said != nullptr ? said : "");
 }
 
 /* Proxies and mirrors may have passwords, so they are in files, not in the arguments. Without root,
@@ -122,7 +122,7 @@ static struct status lock_of_status(struct build *b, const char *path)
     const char *name = "";
     char *rest;
     TRY(build_read(b, path, &rest));
-    for (const char *line; (line = strsep(&rest, "\n")) != NULL;) {
+    for (const char *line; (line = strsep(&rest, "\n")) != nullptr;) {
         if (strncmp(line, "Package: ", strlen("Package: ")) == 0) {
             name = line + strlen("Package: ");
         } else if (strncmp(line, "Version: ", strlen("Version: ")) == 0) {
@@ -138,7 +138,7 @@ static struct status bootstrap(struct build *b, const struct words *packages, co
 {
     struct words command = {};
     const char *suite = own_suite(b), *folder = build_text(b, "%s/run", b->work);
-    const struct words mirrors = suite != NULL ? mirrors_find(b, suite) : (struct words){};
+    const struct words mirrors = suite != nullptr ? mirrors_find(b, suite) : (struct words){};
     TRY(settings_write(b, folder, &mirrors));
     /* With a fixed date the archive is reproducible, and bytecode is checked by hash. */
     WORDS_ADD(b, &command, "SOURCE_DATE_EPOCH=315619200", "mmdebstrap", "--variant=essential",
@@ -147,14 +147,14 @@ static struct status bootstrap(struct build *b, const struct words *packages, co
               "--dpkgopt=path-exclude=/usr/share/man/man*/*",
               "--dpkgopt=path-exclude=/usr/share/locale/*/*", cleanup_hook,
               "--customize-hook=download /var/lib/dpkg/status status");
-    if (log != NULL) {
+    if (log != nullptr) {
         WORDS_ADD(b, &command, "--dry-run", build_text(b, "--logfile=%s", log));
     }
     words_add(b, &command, "--aptopt=apt.conf");
     for (size_t i = 0; i < packages->count; i++) {
         words_add(b, &command, build_text(b, "--include=%s", packages->items[i]));
     }
-    WORDS_ADD(b, &command, suite != NULL ? suite : SUITE_DEFAULT, b->tree);
+    WORDS_ADD(b, &command, suite != nullptr ? suite : SUITE_DEFAULT, b->tree);
     if (mirrors.count > 0) {
         words_add(b, &command, "mirrors.list");
     }
@@ -168,8 +168,8 @@ static bool pins_are_gone(struct build *b, const struct words *pins)
     char *text;
     const char *log = build_text(b, "%s/dry-run.log", b->work);
     return !status_is_ok(bootstrap(b, pins, log)) && status_is_ok(build_read(b, log, &text)) &&
-           (strstr(text, "E: Version '") != NULL ||
-            strstr(text, "E: Unable to locate package ") != NULL);
+           (strstr(text, "E: Version '") != nullptr ||
+            strstr(text, "E: Unable to locate package ") != nullptr);
 }
 
 static struct status debian_install(struct build *b)
@@ -181,9 +181,9 @@ static struct status debian_install(struct build *b)
             "mmdebstrap needs it to run without root; on Debian: apt install uidmap"));
     }
     b->tree = build_text(b, "%s/root.tar", b->work);
-    if (b->lock != NULL) {
+    if (b->lock != nullptr) {
         const struct words pins = build_lines(b, b->lock);
-        const struct status pinned = bootstrap(b, &pins, NULL);
+        const struct status pinned = bootstrap(b, &pins, nullptr);
         const struct errmsg why = *b->msg;
         if (status_is_ok(pinned) || b->project->locked || !pins_are_gone(b, &pins)) {
             *b->msg = why;
@@ -192,7 +192,7 @@ static struct status debian_install(struct build *b)
         (void)fprintf(stderr, "packages.debian: the mirrors lack versions of %s; resolving again\n",
                       b->lock_name);
     }
-    TRY(bootstrap(b, &b->wanted, NULL));
+    TRY(bootstrap(b, &b->wanted, nullptr));
     return lock_of_status(b, build_text(b, "%s/run/status", b->work));
 }
 

@@ -18,7 +18,7 @@ void ecosystem_begin(struct build *b, struct project *p, enum package_set set, s
     const struct text *list = package_set_list(p->spec, set, &count);
     *b = (struct build){.project = p, .ecosystem = ecosystems[set], .msg = msg};
     b->file = packages_file(list, count);
-    for (size_t i = 0; i < count && b->file == NULL; i++) {
+    for (size_t i = 0; i < count && b->file == nullptr; i++) {
         words_add(b, &b->named, list[i].text);
     }
 }
@@ -26,7 +26,7 @@ void ecosystem_begin(struct build *b, struct project *p, enum package_set set, s
 /* Above the function's directory, a builder has only enough to recognize a workspace. */
 static struct status sent_check(struct build *b, const char *path)
 {
-    return path == NULL || builder_own() == BUILDER_NONE || !build_is_outside(path)
+    return path == nullptr || builder_own() == BUILDER_NONE || !build_is_outside(path)
                ? status_ok()
                : status_fail(b->msg, STATUS_INVALID,
                              "%s is outside the function's directory, so the cluster "
@@ -44,13 +44,13 @@ struct status ecosystem_read(struct build *b)
     }
     TRY(sent_check(b, b->native.lock_name));
     TRY(lock_file_read(b));
-    return b->lock != NULL && b->ecosystem->lock_check != NULL ? b->ecosystem->lock_check(b)
-                                                               : status_ok();
+    return b->lock != nullptr && b->ecosystem->lock_check != nullptr ? b->ecosystem->lock_check(b)
+                                                                     : status_ok();
 }
 
 struct status ecosystem_tool_check(struct build *b)
 {
-    return b->native.lock_name == NULL || b->native.usable
+    return b->native.lock_name == nullptr || b->native.usable
                ? status_ok()
                : status_fail(b->msg, STATUS_UNSUPPORTED, "cannot install %s; %s", b->lock_name,
                              b->native.advice);

@@ -22,7 +22,7 @@ static int by_name(const FTSENT **a, const FTSENT **b)
 
 static FTS *walk_open(const char *path)
 {
-    char *const roots[] = {(char *)(uintptr_t)path, NULL};
+    char *const roots[] = {(char *)(uintptr_t)path, nullptr};
     return mem_must(fts_open(roots, FTS_PHYSICAL | FTS_NOCHDIR, by_name));
 }
 
@@ -30,7 +30,7 @@ uint64_t file_tree_bytes(const char *path)
 {
     uint64_t bytes = 0;
     FTS *walk = walk_open(path);
-    for (const FTSENT *e; (e = fts_read(walk)) != NULL;) {
+    for (const FTSENT *e; (e = fts_read(walk)) != nullptr;) {
         bytes += e->fts_info == FTS_F ? (uint64_t)e->fts_statp->st_size : 0;
     }
     (void)fts_close(walk);
@@ -75,17 +75,17 @@ struct status file_tree_hash(const char *path, struct digest *out, struct errmsg
 {
     uint8_t sum[EVP_MAX_MD_SIZE] = {};
     EVP_MD_CTX *hash = mem_must(EVP_MD_CTX_new());
-    const bool begun = EVP_DigestInit_ex(hash, EVP_blake2b512(), NULL) == 1 ||
-                       EVP_DigestInit_ex(hash, EVP_sha512(), NULL) == 1;
+    const bool begun = EVP_DigestInit_ex(hash, EVP_blake2b512(), nullptr) == 1 ||
+                       EVP_DigestInit_ex(hash, EVP_sha512(), nullptr) == 1;
     struct status s = status_of(begun ? STATUS_OK : STATUS_NOMEM);
     FTS *walk = walk_open(path);
-    for (const FTSENT *e; status_is_ok(s) && (e = fts_read(walk)) != NULL;) {
+    for (const FTSENT *e; status_is_ok(s) && (e = fts_read(walk)) != nullptr;) {
         if (!entry_hash(hash, e, e->fts_path + strlen(path))) {
             s = file_error(msg, "read", e->fts_path);
         }
     }
     (void)fts_close(walk);
-    if (status_is_ok(s) && EVP_DigestFinal_ex(hash, sum, NULL) != 1) {
+    if (status_is_ok(s) && EVP_DigestFinal_ex(hash, sum, nullptr) != 1) {
         s = status_of(STATUS_NOMEM);
     }
     EVP_MD_CTX_free(hash);

@@ -32,7 +32,7 @@ static void variable_put(struct build *b, const char *name, const char *value)
 static const char *escaped(struct build *b, const char *text)
 {
     const char *done = "";
-    for (const char *quote; (quote = strchr(text, '\'')) != NULL; text = quote + 1) {
+    for (const char *quote; (quote = strchr(text, '\'')) != nullptr; text = quote + 1) {
         done = build_text(b, "%s%.*s'\\''", done, (int)(quote - text), text);
     }
     return build_text(b, "%s%s", done, text);
@@ -47,12 +47,12 @@ static void environment_make(struct build *b, const char *folder)
     /* As `git -c` sets it. Git before 2.31 does not read GIT_CONFIG_COUNT. */
     variable_put(b, "GIT_CONFIG_PARAMETERS",
                  build_text(b, "%s'include.path=%s/repositories' 'include.path=%s/servers'",
-                            given != NULL && given[0] != '\0' ? build_text(b, "%s ", given) : "",
+                            given != nullptr && given[0] != '\0' ? build_text(b, "%s ", given) : "",
                             quoted, quoted));
     /* npm chooses a program by its mode, and would fail on a noexec file system. */
-    if (strchr(folder, ':') == NULL && build_has_tool(b, build_text(b, "%s/git", folder))) {
+    if (strchr(folder, ':') == nullptr && build_has_tool(b, build_text(b, "%s/git", folder))) {
         variable_put(b, "PATH",
-                     build_text(b, "%s:%s", folder, path != NULL ? path : "/usr/bin:/bin"));
+                     build_text(b, "%s:%s", folder, path != nullptr ? path : "/usr/bin:/bin"));
     } else {
         (void)fprintf(stderr,
                       "warning: the cache directory is noexec or has a colon in its path, so "
@@ -78,17 +78,17 @@ struct status git_logins_open(struct build *b)
 static const char *source_find(struct build *b, const char *url)
 {
     const char *scheme_end = strstr(url, "://");
-    char *mark = build_text(b, "@%s", scheme_end != NULL ? scheme_end + strlen("://") : url);
+    char *mark = build_text(b, "@%s", scheme_end != nullptr ? scheme_end + strlen("://") : url);
     char *suffix = strrchr(mark, '.');
-    if (suffix != NULL && strcmp(suffix, ".git") == 0) {
+    if (suffix != nullptr && strcmp(suffix, ".git") == 0) {
         *suffix = '\0';
     }
-    const char *const files[] = {b->file != NULL ? b->file : "skep.yaml",
+    const char *const files[] = {b->file != nullptr ? b->file : "skep.yaml",
                                  build_text(b, "%spyproject.toml", build_home(b, b->lock_name)),
                                  b->lock_name};
     for (size_t i = 0; i < countof(files); i++) {
         char *text;
-        if (status_is_ok(build_read(b, files[i], &text)) && strstr(text, mark) != NULL) {
+        if (status_is_ok(build_read(b, files[i], &text)) && strstr(text, mark) != nullptr) {
             return files[i];
         }
     }
@@ -110,7 +110,7 @@ static void shown_warn(struct build *b, const char *list, const char *source, st
                           "warning: %s has a login for %s, which other users of %s could read in "
                           "a command line; remove it from the URL, and use a Git "
                           "credential helper\n",
-                          source != NULL ? source : source_find(b, urls.items[i]), urls.items[i],
+                          source != nullptr ? source : source_find(b, urls.items[i]), urls.items[i],
                           builder_own() != BUILDER_NONE ? "the node" : "this machine");
         }
     }
@@ -123,7 +123,7 @@ void git_logins_close(struct build *b)
     }
     const struct errmsg why = *b->msg;
     struct words told = {};
-    shown_warn(b, "shown", NULL, &told);
+    shown_warn(b, "shown", nullptr, &told);
     shown_warn(b, "shown-by-git", ".gitmodules or Git's configuration", &told);
     /* After a failure, the directory is removed with b->work. */
     (void)!status_is_ok(package_remove(folder_of(b), b->msg));

@@ -27,7 +27,7 @@ static struct status hold_open(struct deployment *d, uint64_t wait_ms, struct er
     TRY(builder_function(space.text, BUILDER_INSTALL, &function, msg));
     const struct status s =
         builder_hold_open(&d->installer, d->client, function.text, wait_ms, msg);
-    if (s.code != STATUS_DENIED || strstr(msg->text, "gvisor") == NULL) {
+    if (s.code != STATUS_DENIED || strstr(msg->text, "gvisor") == nullptr) {
         return s;
     }
     TRY(builder_function(space.text, BUILDER_INSTALL_GVISOR, &function, msg));
@@ -49,7 +49,7 @@ struct status installer_open(struct deployment *d, struct build *b, enum package
     if (builder_own() != BUILDER_BUILD) {
         builder_rerun(space.text, BUILDER_BUILD);
     }
-    if (d->installer.client != NULL || b->ecosystem->runs_no_tool) {
+    if (d->installer.client != nullptr || b->ecosystem->runs_no_tool) {
         return status_ok();
     }
     const uint64_t wait_ms = FIRST_WAIT_MS + clock_now_us(clock_real()) % FIRST_WAIT_SPREAD_MS;
@@ -74,7 +74,7 @@ json_t *installer_parts_encode(const struct build *b)
                                                   p->recipe, p->missing, (json_int_t)p->bytes)) !=
             0) {
             json_decref(list);
-            return NULL;
+            return nullptr;
         }
     }
     return json_pack("{s:o, s:s?}", "list", list, "python", b->python);
@@ -82,7 +82,7 @@ json_t *installer_parts_encode(const struct build *b)
 
 static const char *text_take(struct build *b, const json_t *value)
 {
-    return json_is_string(value) ? build_text(b, "%s", json_string_value(value)) : NULL;
+    return json_is_string(value) ? build_text(b, "%s", json_string_value(value)) : nullptr;
 }
 
 struct status installer_parts_decode(struct build *b, json_t *object)
@@ -94,7 +94,7 @@ struct status installer_parts_decode(struct build *b, json_t *object)
         const json_t *part = json_array_get(list, i);
         const char *name = text_take(b, json_array_get(part, 0));
         const char *identity = text_take(b, json_array_get(part, 1));
-        if (i == parts_max(b) || name == NULL || identity == NULL) {
+        if (i == parts_max(b) || name == nullptr || identity == nullptr) {
             return status_fail(b->msg, STATUS_INVALID, "the installer's part %zu is invalid",
                                i + 1);
         }
@@ -110,12 +110,13 @@ static const char *order_make(const struct deployment *d, struct build *b, enum 
 {
     const struct project *p = b->project;
     const size_t place = d->functions[d->at].place;
-    json_auto_t *order = json_pack(
-        "{s:i, s:i, s:s, s:s?, s:s?, s:s?, s:b, s:b, s:O?}", "function", (int)place, "set",
-        (int)set, "lock_name",
-        set == SET_IMAGE ? b->lock_name : lock_name_of(b, &d->manifest, place, set), "lock",
-        b->lock, "python", p->python_version, "conda_lock", set == SET_PIP ? p->conda_lock : NULL,
-        "conda_gpu", p->conda_gpu, "locked", p->locked, "above", d->cli->above);
+    json_auto_t *order =
+        json_pack("{s:i, s:i, s:s, s:s?, s:s?, s:s?, s:b, s:b, s:O?}", "function", (int)place,
+                  "set", (int)set, "lock_name",
+                  set == SET_IMAGE ? b->lock_name : lock_name_of(b, &d->manifest, place, set),
+                  "lock", b->lock, "python", p->python_version, "conda_lock",
+                  set == SET_PIP ? p->conda_lock : nullptr, "conda_gpu", p->conda_gpu, "locked",
+                  p->locked, "above", d->cli->above);
     const bool whole =
         json_object_set_new(order, "image",
                             json_string(set == SET_IMAGE ? b->named.items[0] : "")) == 0 &&
@@ -123,7 +124,7 @@ static const char *order_make(const struct deployment *d, struct build *b, enum 
         /* Without this key, an installer of release 0.3.0 makes no parts. */
         json_object_set_new(order, "stacks", json_true()) == 0 &&
         json_object_set_new(order, "parts", installer_parts_encode(b)) == 0;
-    return whole ? build_text(b, "%s\n", build_json_text(b, order)) : NULL;
+    return whole ? build_text(b, "%s\n", build_json_text(b, order)) : nullptr;
 }
 
 static void layers_renew(const void *deployment)
@@ -137,9 +138,9 @@ static struct status command_run(struct deployment *d, struct build *b, const ch
     static const char *const words[] = {BUILDER_PROGRAM};
     AUTO_CLOSE int archive = open(BUILDER_ARCHIVE_FILE, O_RDONLY | O_CLOEXEC);
     /* The hub's client reads none of the large files. */
-    json_t *files = b->ecosystem != &ecosystem_models ? builder_preamble_get("files") : NULL;
+    json_t *files = b->ecosystem != &ecosystem_models ? builder_preamble_get("files") : nullptr;
     struct buffer line = {};
-    const struct status written = builder_preamble_write(files, NULL, archive, &line);
+    const struct status written = builder_preamble_write(files, nullptr, archive, &line);
     order = line.size > 0 ? build_text(b, "%.*s%s", (int)line.size, line.data, order) : order;
     buffer_close(&line);
     TRY(written);
@@ -155,7 +156,7 @@ static struct status command_run(struct deployment *d, struct build *b, const ch
                                             .on_errors = builder_disk_read,
                                             .on_wait = layers_renew,
                                             .data = d};
-    json_auto_t *result = NULL;
+    json_auto_t *result = nullptr;
     int code;
     if (archive < 0 || ftruncate(output, 0) != 0 || lseek(output, 0, SEEK_SET) != 0) {
         return build_file_fail(b, BUILDER_ARCHIVE_FILE);
@@ -174,19 +175,19 @@ static struct status command_run(struct deployment *d, struct build *b, const ch
     if (code == 0 && builder_disk_is_short(false)) { /* The tool may have skipped files. */
         return status_fail(b->msg, STATUS_LIMIT, "the disk is full");
     }
-    if (code != 0 || lock == NULL) {
-        return error != NULL ? status_fail(b->msg, STATUS_FAILED, "%s", error)
-                             : status_fail(b->msg, STATUS_FAILED,
-                                           "the installer has exited with code %d", code);
+    if (code != 0 || lock == nullptr) {
+        return error != nullptr ? status_fail(b->msg, STATUS_FAILED, "%s", error)
+                                : status_fail(b->msg, STATUS_FAILED,
+                                              "the installer has exited with code %d", code);
     }
     if (b->parts_count > 0) { /* The second order changes nothing in the build. */
         return status_ok();
     }
-    if (b->project->locked && b->lock != NULL && strcmp(lock, b->lock) != 0) {
+    if (b->project->locked && b->lock != nullptr && strcmp(lock, b->lock) != 0) {
         return status_fail(b->msg, STATUS_FAILED, "the installer has changed %s", b->lock_name);
     }
     b->lock = build_text(b, "%s", lock);
-    b->notes = notes != NULL ? build_text(b, "%s", notes) : NULL;
+    b->notes = notes != nullptr ? build_text(b, "%s", notes) : nullptr;
     b->image_bytes = (uint64_t)json_integer_value(json_object_get(result, "image_bytes"));
     b->image_bytes_min = (uint64_t)json_integer_value(json_object_get(result, "image_bytes_min"));
     b->inferior = json_is_true(json_object_get(result, "inferior"));
@@ -242,7 +243,7 @@ static struct status fresh_command_run(struct deployment *d, struct build *b, co
 struct status installer_run(struct deployment *d, struct build *b, enum package_set set)
 {
     const char *order = order_make(d, b, set), *path = installer_archive(b, b->tree);
-    if (order == NULL) {
+    if (order == nullptr) {
         return status_fail(b->msg, STATUS_INVALID, "%s: is not valid UTF-8", b->lock_name);
     }
     AUTO_CLOSE int archive = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
@@ -286,11 +287,11 @@ struct status installer_parts_fetch(struct deployment *d, struct build *b, enum 
     const char *order = order_make(d, b, set);
     AUTO_CLOSE int empty =
         open(build_text(b, "%s/empty", b->work), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-    if (order == NULL || empty < 0) {
+    if (order == nullptr || empty < 0) {
         return build_file_fail(b, b->work);
     }
-    struct status s = b->ecosystem->part_make != NULL ? fresh_command_run(d, b, order, empty)
-                                                      : command_run(d, b, order, empty);
+    struct status s = b->ecosystem->part_make != nullptr ? fresh_command_run(d, b, order, empty)
+                                                         : command_run(d, b, order, empty);
     build_progress(b, "copying from the installer", 0);
     for (; i < b->parts_count && status_is_ok(s); i++) {
         s = b->parts[i].missing ? part_fetch(d, b, i, empty) : s;

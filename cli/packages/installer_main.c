@@ -47,15 +47,15 @@ static struct status home_make(struct errmsg *msg)
     (void)setenv("REGISTRY_AUTH_FILE", HOME "/.docker/config.json", 0);
     TRY(file_replace(HOME "/.config/containers/policy.json", 0600, bytes_of(policy, strlen(policy)),
                      msg));
-    return credentials != NULL ? file_replace(HOME "/.docker/config.json", 0600,
-                                              bytes_of(credentials, strlen(credentials)), msg)
-                               : status_ok();
+    return credentials != nullptr ? file_replace(HOME "/.docker/config.json", 0600,
+                                                 bytes_of(credentials, strlen(credentials)), msg)
+                                  : status_ok();
 }
 
 static struct status order_take(struct installer *n)
 {
     n->order = builder_head_read(stdin);
-    if (order_text(n, "lock_name") == NULL) {
+    if (order_text(n, "lock_name") == nullptr) {
         return status_fail(&n->msg, STATUS_INVALID, "only skep deploy uses this program here");
     }
     TRY(home_make(&n->msg));
@@ -73,7 +73,7 @@ static struct status order_take(struct installer *n)
     n->project.conda_gpu = json_is_true(json_object_get(n->order, "conda_gpu"));
     ecosystem_begin(&n->build, &n->project, (enum package_set)set, &n->msg);
     ecosystem_begin(&n->conda, &n->project, SET_CONDA, &n->msg);
-    if (set == SET_IMAGE && order_text(n, "image") != NULL) { /* It may be a Dockerfile's. */
+    if (set == SET_IMAGE && order_text(n, "image") != nullptr) { /* It may be a Dockerfile's. */
         n->build.named = (struct words){};
         words_add(&n->build, &n->build.named, order_text(n, "image"));
     }
@@ -119,13 +119,14 @@ static struct status conda_read(struct build *b)
 
 static struct status conda_provide(struct build *conda, const char *lock)
 {
-    char *installed = NULL;
+    char *installed = nullptr;
     conda->lock = lock;
     TRY(quietly(conda_read, conda));
     const bool is_there = status_is_ok(build_read(conda, installed_lock(conda), &installed)) &&
                           strcmp(installed, lock) == 0;
-    return conda->project->conda_python == NULL || is_there ? status_ok()
-                                                            : tree_make(conda, ecosystem_install);
+    return conda->project->conda_python == nullptr || is_there
+               ? status_ok()
+               : tree_make(conda, ecosystem_install);
 }
 
 static struct status tree_send(struct build *b)
@@ -153,7 +154,7 @@ static struct status install(struct installer *n)
 {
     struct build *b = &n->build;
     TRY(order_take(n));
-    if (order_text(n, "conda_lock") != NULL) {
+    if (order_text(n, "conda_lock") != nullptr) {
         TRY(conda_provide(&n->conda, order_text(n, "conda_lock")));
     }
     n->project.python_version = order_text(n, "python");
@@ -166,13 +167,13 @@ static struct status install(struct installer *n)
     TRY(installer_parts_decode(b, json_object_get(n->order, "parts")));
     if (b->parts_count > 0) {
         b->work = installer_work(b);
-        TRY(b->ecosystem->part_make != NULL ? recipes_prepare(b) : status_ok());
+        TRY(b->ecosystem->part_make != nullptr ? recipes_prepare(b) : status_ok());
         TRY(parts_make(b));
     } else {
         TRY(tree_make(b, parts_install));
         TRY(tree_send(b));
     }
-    return builder_result_set("notes", json_string(b->notes != NULL ? b->notes : "")) &&
+    return builder_result_set("notes", json_string(b->notes != nullptr ? b->notes : "")) &&
                    builder_result_set("inferior", json_boolean(b->inferior)) &&
                    builder_result_set("image_bytes", json_integer((json_int_t)b->image_bytes)) &&
                    builder_result_set("image_bytes_min",

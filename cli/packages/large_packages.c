@@ -42,7 +42,7 @@ static void package_add(struct search *s, const char *name, struct words paths)
     if (package.bytes < LARGE_PACKAGE_BYTES_MIN) {
         return;
     }
-    while (*place != NULL && (*place)->bytes >= package.bytes) {
+    while (*place != nullptr && (*place)->bytes >= package.bytes) {
         place = &(*place)->next;
     }
     package.next = *place;
@@ -56,12 +56,12 @@ static void wheel_add(struct search *s, const char *site, const char *info)
     struct build *b = s->build;
     const char *name = build_text(b, "%.*s", (int)strcspn(name_of(info), "-"), name_of(info));
     struct words paths = {};
-    char *record = NULL;
+    char *record = nullptr;
     (void)!status_is_ok(build_read(b, build_text(b, "%s/RECORD", info), &record));
-    for (char *line; (line = strsep(&record, "\n")) != NULL;) {
+    for (char *line; (line = strsep(&record, "\n")) != nullptr;) {
         line[strcspn(line, ",")] = '\0';
-        if (strchr("\"./", line[0]) == NULL && strstr(line, "/..") == NULL &&
-            strstr(line, ".dist-info/") == NULL) {
+        if (strchr("\"./", line[0]) == nullptr && strstr(line, "/..") == nullptr &&
+            strstr(line, ".dist-info/") == nullptr) {
             words_add(b, &paths, build_text(b, "%s/%s", site, line));
         }
     }

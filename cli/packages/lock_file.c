@@ -18,7 +18,7 @@ static bool exists(struct build *b, const char *name)
 /* The author's own pins of Python packages are a requirements file, which uv installs anywhere. */
 static bool is_authors_requirements(struct build *b, const char *name)
 {
-    char *text = NULL;
+    char *text = nullptr;
     return b->ecosystem == &ecosystem_python && status_is_ok(build_read(b, name, &text)) &&
            !lock_file_is_own(text);
 }
@@ -26,7 +26,7 @@ static bool is_authors_requirements(struct build *b, const char *name)
 void lock_file_choose(struct build *b, const char *usual)
 {
     b->lock_name = usual;
-    if (usual == NULL || !b->ecosystem->lock_fits_one_architecture) {
+    if (usual == nullptr || !b->ecosystem->lock_fits_one_architecture) {
         return;
     }
     b->usual_lock_name = usual;
@@ -52,11 +52,11 @@ void lock_file_warn_of_other(struct build *b, const char *usual)
 static const char *current_lock(struct build *b)
 {
     const struct ecosystem *e = b->ecosystem;
-    if (b->on_disk == NULL || strncmp(b->on_disk, b->header, strlen(b->header)) != 0) {
-        return NULL;
+    if (b->on_disk == nullptr || strncmp(b->on_disk, b->header, strlen(b->header)) != 0) {
+        return nullptr;
     }
     const char *lock = b->on_disk + strlen(b->header);
-    return e->lock_is_stale != NULL && e->lock_is_stale(b, lock) ? NULL : lock;
+    return e->lock_is_stale != nullptr && e->lock_is_stale(b, lock) ? nullptr : lock;
 }
 
 /* With the architecture in its header, a file that was renamed for the other is out of date. */
@@ -77,7 +77,7 @@ struct status lock_file_header(struct build *b, struct bytes inputs, bool fits_o
 
 static struct status own_read(struct build *b)
 {
-    char *text = NULL;
+    char *text = nullptr;
     b->header = "";
     if (!b->ecosystem->tool_locks) {
         TRY(lock_file_header(b, bytes_of(b->inputs.data, b->inputs.size),
@@ -91,14 +91,14 @@ static struct status own_read(struct build *b)
 static struct status native_read(struct build *b)
 {
     struct bytes raw;
-    char *text = NULL;
+    char *text = nullptr;
     b->lock_name = b->native.lock_name;
     b->foreign = true;
     TRY(build_read_raw(b, b->lock_name, &raw));
     const struct status read = build_read(b, b->lock_name, &text);
     TRY(b->native.usable ? read : status_ok()); /* A tool that is not run may write binary files. */
-    b->lock = text != NULL ? text : "";
-    build_variant(b, b->native.project != NULL ? b->native.project : "");
+    b->lock = text != nullptr ? text : "";
+    build_variant(b, b->native.project != nullptr ? b->native.project : "");
     return status_ok();
 }
 
@@ -106,28 +106,29 @@ static struct status native_read(struct build *b)
 static void own_use(struct build *b, const char *lock)
 {
     const struct ecosystem *e = b->ecosystem;
-    const char *flaw = e->lock_flaw != NULL ? e->lock_flaw(b, lock) : NULL;
-    if (flaw != NULL) {
+    const char *flaw = e->lock_flaw != nullptr ? e->lock_flaw(b, lock) : nullptr;
+    if (flaw != nullptr) {
         (void)fprintf(stderr, "warning: %s contains %s; %s\n", b->lock_name, flaw,
                       b->project->locked ? "deploy without --locked to correct the file"
                                          : "the file is written again");
     }
-    b->lock = b->project->locked || e->tool_locks || (!b->unstable && flaw == NULL) ? lock : NULL;
+    b->lock =
+        b->project->locked || e->tool_locks || (!b->unstable && flaw == nullptr) ? lock : nullptr;
 }
 
 bool lock_file_is_own(const char *text)
 {
-    return strstr(text, "Written by skep deploy") != NULL;
+    return strstr(text, "Written by skep deploy") != nullptr;
 }
 
 static bool is_foreign(const struct build *b)
 {
-    return b->on_disk != NULL && !b->ecosystem->tool_locks && !lock_file_is_own(b->on_disk);
+    return b->on_disk != nullptr && !b->ecosystem->tool_locks && !lock_file_is_own(b->on_disk);
 }
 
 bool lock_file_holds(struct build *b)
 {
-    return status_is_ok(own_read(b)) && (current_lock(b) != NULL || is_foreign(b));
+    return status_is_ok(own_read(b)) && (current_lock(b) != nullptr || is_foreign(b));
 }
 
 /* A project that has locked all that its manifest names passes --locked. */
@@ -141,30 +142,30 @@ struct status lock_file_read(struct build *b)
     TRY(own_read(b));
     const char *lock = current_lock(b);
     const bool foreign = is_foreign(b);
-    const bool has_lock = lock != NULL || foreign;
-    if (b->native.lock_name != NULL && (b->native.usable || b->native.required || !has_lock)) {
-        if (b->on_disk != NULL) {
+    const bool has_lock = lock != nullptr || foreign;
+    if (b->native.lock_name != nullptr && (b->native.usable || b->native.required || !has_lock)) {
+        if (b->on_disk != nullptr) {
             (void)fprintf(stderr, "packages.%s: %s decides, and %s is not used\n",
                           b->ecosystem->name, b->native.lock_name, b->lock_name);
         }
         return native_read(b);
     }
-    if (b->native.lock_name != NULL) {
+    if (b->native.lock_name != nullptr) {
         (void)fprintf(stderr, "warning: %s is installed instead of %s; to use that file, %s\n",
                       b->lock_name, b->native.lock_name, b->native.advice);
-        b->native.lock_name = NULL;
+        b->native.lock_name = nullptr;
     }
-    if (b->on_disk == NULL && b->usual_lock_name != NULL) {
+    if (b->on_disk == nullptr && b->usual_lock_name != nullptr) {
         lock_file_warn_of_other(b, b->usual_lock_name);
     }
-    if (b->objection != NULL && !has_lock) {
+    if (b->objection != nullptr && !has_lock) {
         return status_fail(b->msg, STATUS_INVALID, "%s", b->objection);
     }
-    if (b->objection != NULL) {
+    if (b->objection != nullptr) {
         (void)fprintf(stderr, "warning: %s\n", b->objection);
     }
     b->outdated = b->on_disk;
-    if (lock != NULL) {
+    if (lock != nullptr) {
         own_use(b, lock);
     } else if (foreign) {
         b->foreign = true;
@@ -172,17 +173,17 @@ struct status lock_file_read(struct build *b)
         (void)fprintf(stderr, "packages.%s: skep did not write %s, and installs it as it is\n",
                       b->ecosystem->name, b->lock_name);
     }
-    return b->lock != NULL || !b->project->locked || is_implied(b)
+    return b->lock != nullptr || !b->project->locked || is_implied(b)
                ? status_ok()
                : status_fail(b->msg, STATUS_FAILED, "%s is %s; deploy without --locked to write it",
-                             b->lock_name, b->on_disk == NULL ? "missing" : "out of date");
+                             b->lock_name, b->on_disk == nullptr ? "missing" : "out of date");
 }
 
 bool lock_file_write(struct build *b)
 {
     const char *text = build_text(b, "%s%s", b->header, b->lock);
     if (b->foreign || (b->project->locked && is_implied(b)) ||
-        (b->on_disk != NULL && strcmp(text, b->on_disk) == 0)) {
+        (b->on_disk != nullptr && strcmp(text, b->on_disk) == 0)) {
         return false;
     }
     if (!status_is_ok(build_write(b, b->lock_name, text))) {

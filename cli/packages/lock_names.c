@@ -8,7 +8,7 @@
 static size_t models_count(const struct function_spec *s, bool folders)
 {
     for (size_t i = 0, size; i < s->packages_models_count; i++) {
-        if ((packages_model_folder(s->packages_models[i].text, &size) != NULL) == folders) {
+        if ((packages_model_folder(s->packages_models[i].text, &size) != nullptr) == folders) {
             return s->packages_models_count;
         }
     }
@@ -104,27 +104,27 @@ static bool may_be_built(const struct function_spec *s, enum package_set set)
 {
     size_t count;
     (void)package_set_list(s, set, &count);
-    return (count > 0 && set != SET_FILES) || (set == SET_PIP && file_of(s, SET_CONDA) != NULL);
+    return (count > 0 && set != SET_FILES) || (set == SET_PIP && file_of(s, SET_CONDA) != nullptr);
 }
 
 static int folder_size(const char *path)
 {
     const char *slash = strrchr(path, '/');
-    return slash != NULL ? (int)(slash + 1 - path) : 0;
+    return slash != nullptr ? (int)(slash + 1 - path) : 0;
 }
 
 static const char *usual_name(struct build *b, const char *file, enum package_set set)
 {
     static const char *const of_lists[] = {"image.lock",        "debian.lock", "environment.lock",
                                            "requirements.lock", "npm.lock",    "models.lock"};
-    if (file == NULL) {
+    if (file == nullptr) {
         return of_lists[set];
     }
     if (set == SET_NPM) {
         return build_text(b, "%.*spackage-lock.json", folder_size(file), file);
     }
     const char *dot = strrchr(file, '.');
-    const bool cut = dot != NULL && strchr(dot, '/') == NULL && strcmp(dot, ".lock") != 0;
+    const bool cut = dot != nullptr && strchr(dot, '/') == nullptr && strcmp(dot, ".lock") != 0;
     return build_text(b, "%.*s.lock", (int)(cut ? (size_t)(dot - file) : strlen(file)), file);
 }
 
@@ -136,24 +136,24 @@ static const char *name_choose(struct build *b, const struct function_spec *cons
     const enum package_set set = (enum package_set)(at % PACKAGE_SETS);
     const char *file = file_of(s, set), *name = usual_name(b, file, set);
     for (size_t i = set; i < at; i += PACKAGE_SETS) {
-        if (names[i] != NULL && package_set_equals(sorted[i / PACKAGE_SETS], s, set)) {
+        if (names[i] != nullptr && package_set_equals(sorted[i / PACKAGE_SETS], s, set)) {
             return names[i];
         }
     }
     for (size_t i = 0; i < at;) {
-        if (names[i] == NULL || strcmp(names[i], name) != 0) {
+        if (names[i] == nullptr || strcmp(names[i], name) != 0) {
             i++;
             continue;
         }
         const char *taken_by =
             file_of(sorted[i / PACKAGE_SETS], (enum package_set)(i % PACKAGE_SETS));
-        const char *whole = file != NULL ? build_text(b, "%s.lock", file) : name;
-        if (strlen(whole) > strlen(name) && (taken_by == NULL || strcmp(taken_by, file) != 0)) {
+        const char *whole = file != nullptr ? build_text(b, "%s.lock", file) : name;
+        if (strlen(whole) > strlen(name) && (taken_by == nullptr || strcmp(taken_by, file) != 0)) {
             name = whole;
         } else {
             const char *slash = strchr(s->name, '/');
             name = build_text(b, "%.*s%s.%s", folder_size(name), name,
-                              slash != NULL ? slash + 1 : s->name, name + folder_size(name));
+                              slash != nullptr ? slash + 1 : s->name, name + folder_size(name));
         }
         i = 0; /* The name has grown, so the search ends. */
     }
@@ -166,8 +166,8 @@ static size_t size_without_run_suffix(const struct function_spec *s)
 {
     enum { RUN_DIGITS = 6 };
     const size_t size = strlen(s->name);
-    const char *end = s->application != NULL ? strchr(s->application, '-') : NULL;
-    for (; end != NULL; end = strchr(end + 1, '-')) {
+    const char *end = s->application != nullptr ? strchr(s->application, '-') : nullptr;
+    for (; end != nullptr; end = strchr(end + 1, '-')) {
         const size_t end_size = strlen(end);
         const bool is_of_run = end[1] == 'r' && end_size == 2 + RUN_DIGITS &&
                                strspn(end + 2, "0123456789abcdef") == RUN_DIGITS;
@@ -207,8 +207,8 @@ static size_t rank_of(const struct manifest_functions *m, size_t place)
 const char *lock_name_of(struct build *b, const struct manifest_functions *m, size_t place,
                          enum package_set set)
 {
-    const char *names[MANIFEST_FUNCTIONS_MAX * PACKAGE_SETS] = {NULL};
-    const struct function_spec *sorted[MANIFEST_FUNCTIONS_MAX] = {NULL};
+    const char *names[MANIFEST_FUNCTIONS_MAX * PACKAGE_SETS] = {nullptr};
+    const struct function_spec *sorted[MANIFEST_FUNCTIONS_MAX] = {nullptr};
     for (size_t i = 0; i < m->count; i++) {
         sorted[rank_of(m, i)] = &m->specs[i];
     }
@@ -218,7 +218,7 @@ const char *lock_name_of(struct build *b, const struct manifest_functions *m, si
             names[at] = name_choose(b, sorted, names, at);
         }
     }
-    return set != SET_FILES ? name_choose(b, sorted, names, wanted) : NULL;
+    return set != SET_FILES ? name_choose(b, sorted, names, wanted) : nullptr;
 }
 
 const char *lock_name_for(struct build *b, const char *usual,
@@ -228,6 +228,6 @@ const char *lock_name_for(struct build *b, const char *usual,
         return usual;
     }
     const char *ending = strrchr(usual, '.');
-    CHECK(ending != NULL);
+    CHECK(ending != nullptr);
     return build_text(b, "%.*s.%s.lock", (int)(ending - usual), usual, architecture->name);
 }

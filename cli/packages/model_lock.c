@@ -47,14 +47,14 @@ static bool content_read(struct build *b, const char *line, struct model_file *f
     }
     char *path = value_of(b, line, CONTENT_MARK);
     const char *size = strsep(&path, " "), *sha256 = strsep(&path, " ");
-    if (path == NULL || strcmp(path, file->path) != 0) {
+    if (path == nullptr || strcmp(path, file->path) != 0) {
         return false;
     }
     const size_t digits = strspn(size, "0123456789");
     if (digits == 0 || digits > SIZE_DIGITS_MAX || size[digits] != '\0') {
         return false;
     }
-    file->bytes = strtoull(size, NULL, 10);
+    file->bytes = strtoull(size, nullptr, 10);
     if (strcmp(sha256, "-") == 0) {
         return true;
     }
@@ -71,10 +71,10 @@ static const char *commit_read(struct build *b, const char *start)
 {
     const char *line = line_after(start);
     if (!begins_with(line, COMMIT_MARK)) {
-        return NULL;
+        return nullptr;
     }
     const char *commit = value_of(b, line, COMMIT_MARK);
-    return is_hex(commit, COMMIT_DIGITS) ? commit : NULL;
+    return is_hex(commit, COMMIT_DIGITS) ? commit : nullptr;
 }
 
 static bool section_read(struct build *b, const char *start, struct model_section *out)
@@ -84,7 +84,7 @@ static bool section_read(struct build *b, const char *start, struct model_sectio
     for (const char *at = line; begins_with(at, FILE_MARK); at = line_after(at)) {
         s.count++;
     }
-    if (s.commit == NULL || s.count == 0) {
+    if (s.commit == nullptr || s.count == 0) {
         return false;
     }
     s.files = mem_must(arena_zalloc(&b->project->arena, s.count, sizeof *s.files));
@@ -112,23 +112,23 @@ static bool section_read(struct build *b, const char *start, struct model_sectio
 /* Finds the line that is `head` up to one of the characters `ends`. */
 static const char *head_find(const char *lock, const char *head, const char *ends)
 {
-    for (const char *at = lock; at != NULL && *at != '\0'; at = line_after(at)) {
+    for (const char *at = lock; at != nullptr && *at != '\0'; at = line_after(at)) {
         if (strcspn(at, ends) == strlen(head) && begins_with(at, head)) {
             return at;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool model_lock_find(struct build *b, const char *lock, const char *entry,
                      struct model_section *out)
 {
     const char *start = head_find(lock, entry, "\n");
-    return start != NULL && section_read(b, start, out);
+    return start != nullptr && section_read(b, start, out);
 }
 
 const char *model_lock_commit(struct build *b, const char *lock, const char *source)
 {
     const char *start = head_find(lock, source, " \n");
-    return start != NULL ? commit_read(b, start) : NULL;
+    return start != nullptr ? commit_read(b, start) : nullptr;
 }

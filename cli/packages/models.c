@@ -38,7 +38,7 @@ static struct status models_inputs(struct build *b)
     for (size_t i = 0, size; i < b->named.count; i++) {
         const char *entry = b->named.items[i], *name = text_before(b, entry, "@ ");
         struct stat st;
-        if (packages_model_folder(entry, &size) != NULL) {
+        if (packages_model_folder(entry, &size) != nullptr) {
             continue;
         }
         if (words_have(&names, name)) {
@@ -79,7 +79,7 @@ static struct status client_run(struct build *b, const char *step, const char *s
 {
     const char *client = build_text(b, "%s/client", b->work);
     struct words command = {};
-    char *error = NULL;
+    char *error = nullptr;
     TRY(access(client, F_OK) == 0 ? status_ok()
                                   : status_prefix(b->msg, uv_install_tool(b, client, WORDS(CLIENT)),
                                                   "install the hub's client"));
@@ -100,11 +100,11 @@ static struct status section_resolve(struct build *b, const char *entry, struct 
 {
     const char *commit = model_lock_commit(b, b->outdated, text_before(b, entry, " "));
     const char *known = build_text(b, "%s\n", entry);
-    char *text = NULL;
-    if (commit != NULL) {
+    char *text = nullptr;
+    if (commit != nullptr) {
         known = build_text(b, "%s  commit %s\n", known, commit);
     }
-    TRY(client_run(b, "resolve", known, NULL));
+    TRY(client_run(b, "resolve", known, nullptr));
     TRY(build_read(b, build_text(b, "%s/section", b->work), &text));
     if (!model_lock_find(b, text, entry, out)) {
         return status_fail(b->msg, STATUS_FAILED, "%s: the hub's list of files is invalid", entry);
@@ -115,15 +115,15 @@ static struct status section_resolve(struct build *b, const char *entry, struct 
 /* For a section without sizes. 0 if the hub does not answer, since the model's layer may exist. */
 static uint64_t section_measure(struct build *b, const struct model_section *section)
 {
-    char *text = NULL;
-    if (!status_is_ok(client_run(b, "measure", section->text, NULL))) {
+    char *text = nullptr;
+    if (!status_is_ok(client_run(b, "measure", section->text, nullptr))) {
         (void)unlink(build_text(b, "%s/error", b->work));
         return 0;
     }
     if (!status_is_ok(build_read(b, build_text(b, "%s/bytes", b->work), &text))) {
         return 0;
     }
-    return strtoull(text, NULL, 10);
+    return strtoull(text, nullptr, 10);
 }
 
 static struct status models_part_make(struct build *b, const char *recipe, const char *tree)
@@ -150,13 +150,13 @@ static void recipe_add(struct build *b, struct words *recipe, const char *kind,
 {
     words_add(b, recipe,
               build_text(b, "  %s %s\n  content %" PRIu64 " %s %s", kind, file->path, file->bytes,
-                         file->sha256 != NULL ? file->sha256 : "-", file->path));
+                         file->sha256 != nullptr ? file->sha256 : "-", file->path));
 }
 
 /* An ONNX loader may refuse external data behind a link that leaves the graph's directory. */
 static bool may_be_blob(const struct model_file *file)
 {
-    return file->sha256 != NULL && strstr(file->path, ".onnx") == NULL;
+    return file->sha256 != nullptr && strstr(file->path, ".onnx") == nullptr;
 }
 
 /* A layer with other files than blobs depends on the commit. */
@@ -221,7 +221,7 @@ static struct status models_install(struct build *b)
 {
     struct model_section *sections =
         mem_must(arena_zalloc(&b->project->arena, b->wanted.count + 1, sizeof *sections));
-    const char *known = b->lock != NULL ? b->lock : b->outdated, *lock = "";
+    const char *known = b->lock != nullptr ? b->lock : b->outdated, *lock = "";
     for (size_t i = 0; i < b->wanted.count; i++) {
         if (!model_lock_find(b, known, b->wanted.items[i], &sections[i])) {
             TRY(section_resolve(b, b->wanted.items[i], &sections[i]));
@@ -229,7 +229,7 @@ static struct status models_install(struct build *b)
         lock = build_text(b, "%s%s", lock, sections[i].text);
     }
     parts_add(b, sections);
-    b->lock = b->lock != NULL ? b->lock : lock;
+    b->lock = b->lock != nullptr ? b->lock : lock;
     return mkdir(b->tree, 0755) == 0 ? status_ok() : build_file_fail(b, b->tree);
 }
 

@@ -22,17 +22,17 @@ static const struct node_tool tools[] = {
     {"pnpm-lock.yaml", "pnpm",
      WORDS("CI=true", "pnpm", "install", "--frozen-lockfile", "--prod", "--ignore-scripts",
            "--config.node-linker=hoisted", "--package-import-method=copy"),
-     NULL},
+     nullptr},
     {"yarn.lock", "yarn",
      WORDS("yarn", "install", "--frozen-lockfile", "--production", "--ignore-scripts",
            "--non-interactive"),
-     NULL},
-    {"bun.lock", "bun", NULL, NULL},
-    {"bun.lockb", "bun", NULL, NULL},
+     nullptr},
+    {"bun.lock", "bun", nullptr, nullptr},
+    {"bun.lockb", "bun", nullptr, nullptr},
     {"npm-shrinkwrap.json", "npm",
      WORDS("npm", "ci", "--omit=dev", "--ignore-scripts", "--no-audit", "--no-fund",
            "--no-update-notifier"),
-     NULL},
+     nullptr},
 };
 enum { TOOLS = countof(tools) };
 
@@ -54,7 +54,7 @@ struct status node_manifest_read(struct build *b, const char *path, json_t **out
     char *text;
     TRY(build_read(b, path, &text));
     *out = json_loads(text, 0, &error);
-    return *out != NULL
+    return *out != nullptr
                ? status_ok()
                : status_fail(b->msg, STATUS_INVALID, "%s:%d: %s", path, error.line, error.text);
 }
@@ -65,9 +65,9 @@ static json_t *manifest_of_list(struct build *b)
     json_t *dependencies = mem_must(json_object());
     for (size_t i = 0; i < b->named.count; i++) {
         const char *name = b->named.items[i], *at = strchr(name + 1, '@');
-        (void)json_object_set_new(dependencies,
-                                  at != NULL ? build_text(b, "%.*s", (int)(at - name), name) : name,
-                                  json_string(at != NULL ? at + 1 : "*"));
+        (void)json_object_set_new(
+            dependencies, at != nullptr ? build_text(b, "%.*s", (int)(at - name), name) : name,
+            json_string(at != nullptr ? at + 1 : "*"));
     }
     return mem_must(json_pack("{s:s, s:o}", "name", "function", "dependencies", dependencies));
 }
@@ -81,14 +81,15 @@ static struct status patterns_read(struct build *b, const char *home, const json
     listed = json_is_object(listed) ? json_object_get(listed, "packages") : listed;
     for (size_t i = 0; i < json_array_size(listed); i++) {
         const char *pattern = json_string_value(json_array_get(listed, i));
-        words_add(b, out, build_text(b, "%s", pattern != NULL ? pattern : "."));
+        words_add(b, out, build_text(b, "%s", pattern != nullptr ? pattern : "."));
     }
     if (exists(b, home, PNPM_WORKSPACE)) {
         struct yamldoc *d;
         TRY(yamldoc_open(&d, build_path(b, build_text(b, "%s" PNPM_WORKSPACE, home)), b->msg));
-        const struct yamlnode *list = d->root != NULL ? yamldoc_find(d, "packages") : NULL;
-        for (const struct yamlnode *n = list != NULL ? list->first : NULL; n != NULL; n = n->next) {
-            words_add(b, out, build_text(b, "%s", n->text != NULL ? n->text : "."));
+        const struct yamlnode *list = d->root != nullptr ? yamldoc_find(d, "packages") : nullptr;
+        for (const struct yamlnode *n = list != nullptr ? list->first : nullptr; n != nullptr;
+             n = n->next) {
+            words_add(b, out, build_text(b, "%s", n->text != nullptr ? n->text : "."));
         }
         yamldoc_close(d);
     }
@@ -119,9 +120,10 @@ static bool path_matches(struct build *b, const char *pattern, const char *path)
 /* Expands {A,B}, from the last such list to the first. */
 static bool pattern_matches(struct build *b, const char *pattern, const char *path)
 {
-    const char *open = strrchr(pattern, '{'), *close = open != NULL ? strchr(open, '}') : NULL;
-    bool found = close == NULL && path_matches(b, pattern, path);
-    for (const char *at = open; close != NULL && at < close && !found;
+    const char *open = strrchr(pattern, '{'),
+               *close = open != nullptr ? strchr(open, '}') : nullptr;
+    bool found = close == nullptr && path_matches(b, pattern, path);
+    for (const char *at = open; close != nullptr && at < close && !found;
          at += 1 + strcspn(at + 1, ",}")) {
         found = pattern_matches(b,
                                 build_text(b, "%.*s%.*s%s", (int)(open - pattern), pattern,
@@ -172,7 +174,7 @@ static const char *lock_find(struct build *b, const char *home)
             return tools[i].lock_name;
         }
     }
-    return exists(b, home, "package-lock.json") ? "package-lock.json" : NULL;
+    return exists(b, home, "package-lock.json") ? "package-lock.json" : nullptr;
 }
 
 /* A member of a workspace has its versions in the lock file at the workspace's root. */
@@ -180,17 +182,17 @@ static void root_check(struct build *b)
 {
     const struct node_build *n = b->own;
     char own[PATH_MAX];
-    if (realpath(build_path(b, build_text(b, "%s.", n->home)), own) == NULL) {
+    if (realpath(build_path(b, build_text(b, "%s.", n->home)), own) == nullptr) {
         return;
     }
     const char *shown = n->home; /* A builder's own paths would mean nothing to the author. */
-    for (size_t size = strlen(own); size-- > 1 && b->objection == NULL;) {
-        const char *root = own[size] == '/' ? build_text(b, "%.*s", (int)size + 1, own) : NULL;
-        shown = root != NULL ? build_text(b, "%s../", shown) : shown;
-        const char *lock = root != NULL ? lock_find(b, root) : NULL;
-        json_auto_t *manifest = NULL;
+    for (size_t size = strlen(own); size-- > 1 && b->objection == nullptr;) {
+        const char *root = own[size] == '/' ? build_text(b, "%.*s", (int)size + 1, own) : nullptr;
+        shown = root != nullptr ? build_text(b, "%s../", shown) : shown;
+        const char *lock = root != nullptr ? lock_find(b, root) : nullptr;
+        json_auto_t *manifest = nullptr;
         struct words patterns = {};
-        if (lock != NULL &&
+        if (lock != nullptr &&
             status_is_ok(node_manifest_read(b, build_text(b, "%spackage.json", root), &manifest)) &&
             status_is_ok(patterns_read(b, root, manifest, &patterns)) &&
             is_member(b, &patterns, own + size + 1)) {
@@ -212,7 +214,7 @@ static const char *local_path(const char *range)
             return range + strlen(marks[i]);
         }
     }
-    return range[0] == '.' ? range : NULL;
+    return range[0] == '.' ? range : nullptr;
 }
 
 /* The path relative to `home`; NULL if it leads elsewhere. Links are not resolved. */
@@ -220,10 +222,10 @@ static const char *path_inside(struct build *b, const char *member, const char *
 {
     char *rest = build_text(b, "%s/%s", member, path), *plain = build_text(b, "%s", rest);
     size_t size = 0;
-    for (const char *part; (part = strsep(&rest, "/")) != NULL;) {
+    for (const char *part; (part = strsep(&rest, "/")) != nullptr;) {
         if (strcmp(part, "..") == 0) {
             if (size == 0) {
-                return NULL;
+                return nullptr;
             }
             while (plain[--size] != '/') {
             }
@@ -233,21 +235,21 @@ static const char *path_inside(struct build *b, const char *member, const char *
             size += 1 + strlen(part);
         }
     }
-    return path[0] == '/' || size == 0 ? NULL : build_text(b, "%.*s", (int)size - 1, plain + 1);
+    return path[0] == '/' || size == 0 ? nullptr : build_text(b, "%.*s", (int)size - 1, plain + 1);
 }
 
 static struct status local_add(struct build *b, const char *member, const char *path, bool needed)
 {
     struct node_build *n = b->own;
-    const char *inside = path_inside(b, member, path), *digest = NULL;
-    if (inside == NULL || !exists(b, n->home, inside)) {
+    const char *inside = path_inside(b, member, path), *digest = nullptr;
+    if (inside == nullptr || !exists(b, n->home, inside)) {
         return !needed ? status_ok()
                        : status_fail(b->msg, STATUS_INVALID, "the dependency %s %s", path,
-                                     inside == NULL ? "is outside the directory of package.json"
-                                                    : "does not exist");
+                                     inside == nullptr ? "is outside the directory of package.json"
+                                                       : "does not exist");
     }
     TRY(build_local_note(b, build_text(b, "%s%s", n->home, inside), &digest));
-    build_input(b, digest != NULL ? digest : "");
+    build_input(b, digest != nullptr ? digest : "");
     words_add(b, &n->locals, inside);
     return status_ok();
 }
@@ -260,8 +262,9 @@ static struct status locals_find(struct build *b, const char *member, const json
         const char *name;
         json_t *range;
         json_object_foreach(json_object_get(manifest, sections[i]), name, range) {
-            const char *path = json_is_string(range) ? local_path(json_string_value(range)) : NULL;
-            TRY(path != NULL ? local_add(b, member, path, i == 0) : status_ok());
+            const char *path =
+                json_is_string(range) ? local_path(json_string_value(range)) : nullptr;
+            TRY(path != nullptr ? local_add(b, member, path, i == 0) : status_ok());
         }
     }
     return status_ok();
@@ -285,15 +288,15 @@ static const char *tool_package(struct build *b, const char *named, const char *
         {"yarn", "", "1"},
     };
     const struct node_build *n = b->own;
-    const char *program = n->tool->program, *at = named != NULL ? strchr(named, '@') : NULL;
-    const char *version = at != NULL && at[1] >= '0' && at[1] <= '9' ? at + 1 : NULL;
-    for (size_t i = 0; version == NULL && i < countof(formats); i++) {
-        if (strcmp(formats[i].program, program) == 0 && strstr(lock, formats[i].mark) != NULL) {
+    const char *program = n->tool->program, *at = named != nullptr ? strchr(named, '@') : nullptr;
+    const char *version = at != nullptr && at[1] >= '0' && at[1] <= '9' ? at + 1 : nullptr;
+    for (size_t i = 0; version == nullptr && i < countof(formats); i++) {
+        if (strcmp(formats[i].program, program) == 0 && strstr(lock, formats[i].mark) != nullptr) {
             version = formats[i].version;
         }
     }
-    version = version != NULL ? version : "latest";
-    const bool is_new_yarn = strcmp(program, "yarn") == 0 && strtol(version, NULL, 10) > 1;
+    version = version != nullptr ? version : "latest";
+    const bool is_new_yarn = strcmp(program, "yarn") == 0 && strtol(version, nullptr, 10) > 1;
     return build_text(b, "%s@%.*s", is_new_yarn ? "@yarnpkg/cli-dist" : program,
                       (int)strspn(version, "0123456789.-abcdefghijklmnopqrstuvwxyz"), version);
 }
@@ -313,26 +316,28 @@ static struct status tool_find(struct build *b, const json_t *manifest)
 {
     struct node_build *n = b->own;
     const char *named = json_string_value(json_object_get(manifest, "packageManager"));
-    for (const struct node_tool *t = tools; t < tools + TOOLS && n->tool == NULL; t++) {
-        const bool allowed = named == NULL || strncmp(named, t->program, strlen(t->program)) == 0;
-        n->tool = allowed && exists(b, n->home, t->lock_name) ? t : NULL;
+    for (const struct node_tool *t = tools; t < tools + TOOLS && n->tool == nullptr; t++) {
+        const bool allowed =
+            named == nullptr || strncmp(named, t->program, strlen(t->program)) == 0;
+        n->tool = allowed && exists(b, n->home, t->lock_name) ? t : nullptr;
     }
-    if (n->tool == NULL) {
+    if (n->tool == nullptr) {
         return status_ok();
     }
     const char *path = build_text(b, "%s%s", n->home, n->tool->lock_name);
     if (strcmp(n->tool->program, "yarn") == 0 || strcmp(n->tool->program, "pnpm") == 0) {
         char *lock;
         TRY(build_read(b, path, &lock));
-        n->tool = strstr(lock, "\n__metadata:") != NULL ? &yarn_since_2 : n->tool;
-        n->tool_package = tool_is_fetched(b, named != NULL) ? tool_package(b, named, lock) : NULL;
+        n->tool = strstr(lock, "\n__metadata:") != nullptr ? &yarn_since_2 : n->tool;
+        n->tool_package =
+            tool_is_fetched(b, named != nullptr) ? tool_package(b, named, lock) : nullptr;
     }
     b->native = (struct native_lock){
         .lock_name = path,
         .tool = n->tool->program,
-        .usable = n->tool_package != NULL ||
-                  (n->tool->install != NULL && build_has_tool(b, n->tool->program)),
-        .advice = n->tool->install != NULL
+        .usable = n->tool_package != nullptr ||
+                  (n->tool->install != nullptr && build_has_tool(b, n->tool->program)),
+        .advice = n->tool->install != nullptr
                       ? build_text(b, "run `npm install --global %s`", n->tool->program)
                       : "run `bun install --production`, and remove packages.npm so that "
                         "node_modules is uploaded"};
@@ -348,7 +353,7 @@ static struct status members_read(struct build *b, const json_t *manifest)
         members_find(b, &patterns, "", 1);
     }
     for (size_t i = 0; i < n->members.count; i++) {
-        json_auto_t *member = NULL;
+        json_auto_t *member = nullptr;
         const char *path = build_text(b, "%s%s", n->home, n->members.items[i]);
         TRY(node_manifest_read(b, build_text(b, "%s/package.json", path), &member));
         TRY(locals_find(b, n->members.items[i], member));
@@ -362,11 +367,11 @@ static struct status members_read(struct build *b, const json_t *manifest)
 struct status node_project_read(struct build *b)
 {
     struct node_build *n = mem_must(arena_zalloc(&b->project->arena, 1, sizeof *n));
-    json_auto_t *manifest = b->file == NULL ? manifest_of_list(b) : NULL;
-    char *text = b->file == NULL ? build_json_text(b, manifest) : NULL;
+    json_auto_t *manifest = b->file == nullptr ? manifest_of_list(b) : nullptr;
+    char *text = b->file == nullptr ? build_json_text(b, manifest) : nullptr;
     b->own = n;
-    n->home = b->file != NULL ? build_home(b, b->file) : "";
-    if (b->file != NULL) {
+    n->home = b->file != nullptr ? build_home(b, b->file) : "";
+    if (b->file != nullptr) {
         TRY(node_manifest_read(b, b->file, &manifest));
         TRY(build_read(b, b->file, &text));
         TRY(members_read(b, manifest));

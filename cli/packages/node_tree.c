@@ -18,7 +18,7 @@ enum { NESTING_MAX = 32 };
 static const char *real_path(struct build *b, const char *path)
 {
     char real[PATH_MAX];
-    return realpath(path, real) != NULL ? build_text(b, "%s", real) : "";
+    return realpath(path, real) != nullptr ? build_text(b, "%s", real) : "";
 }
 
 static bool is_link(const char *path)
@@ -55,11 +55,11 @@ struct scripts {
 
 static bool has_script(struct build *b, const char *folder)
 {
-    json_auto_t *manifest = json_load_file(build_text(b, "%s/package.json", folder), 0, NULL);
+    json_auto_t *manifest = json_load_file(build_text(b, "%s/package.json", folder), 0, nullptr);
     const json_t *scripts = json_object_get(manifest, "scripts");
-    return json_object_get(scripts, "preinstall") != NULL ||
-           json_object_get(scripts, "install") != NULL ||
-           json_object_get(scripts, "postinstall") != NULL;
+    return json_object_get(scripts, "preinstall") != nullptr ||
+           json_object_get(scripts, "install") != nullptr ||
+           json_object_get(scripts, "postinstall") != nullptr;
 }
 
 static bool is_allowed(const struct function_spec *s, const char *name)
@@ -99,7 +99,7 @@ static void gyp_files_remove(struct build *b, const char *folder)
                                         "Release/.deps", "Release/obj.target"};
     const struct words entries = build_list(b, build_text(b, "%s/build", folder));
     for (size_t i = 0; i < entries.count; i++) {
-        if (strstr(strrchr(entries.items[i], '/'), ".target.mk") != NULL) {
+        if (strstr(strrchr(entries.items[i], '/'), ".target.mk") != nullptr) {
             (void)unlink(entries.items[i]);
         }
     }
@@ -177,7 +177,7 @@ static struct status links_retarget(struct build *b, const char *copy)
         if (!is_link(link) || path_is_within(real, tree)) {
             continue;
         }
-        if (real[0] == '\0' || !path_is_within(real, top) || strstr(n->home, "..") != NULL) {
+        if (real[0] == '\0' || !path_is_within(real, top) || strstr(n->home, "..") != nullptr) {
             return status_fail(b->msg, STATUS_INVALID,
                                "%s is a link to code outside the function's directory",
                                names.items[i]);
@@ -214,7 +214,7 @@ struct status node_tree_finish(struct build *b, const char *copy)
         (void)beneath_remove(AT_FDCWD, build_text(b, "%s/%s", b->tree, states[i]));
     }
     /* The inventory of packages recognizes a node_modules by this file. */
-    return b->native.lock_name == NULL
+    return b->native.lock_name == nullptr
                ? status_ok()
                : build_write(b, build_text(b, "%s/.package-lock.json", b->tree), "{}\n");
 }

@@ -19,7 +19,7 @@ static struct status npm_inputs(struct build *b)
     }
     if (s->packages_scripts_count > 0) { /* A script may compile for this Node.js. */
         const char *abi = build_ask(b, WORDS("node", "-p", "process.versions.modules"));
-        build_input(b, abi != NULL ? abi : "");
+        build_input(b, abi != nullptr ? abi : "");
     }
     return status_ok();
 }
@@ -51,7 +51,7 @@ static struct status paths_copy(struct build *b, const char *copy)
               "--target-directory", copy, "--");
     const size_t head = command.count;
     words_add_all(b, &command, n->locals.items);
-    for (size_t i = 0; i < countof(used) && b->native.lock_name != NULL; i++) {
+    for (size_t i = 0; i < countof(used) && b->native.lock_name != nullptr; i++) {
         if (project_has(b, used[i])) {
             words_add(b, &command, used[i]);
         }
@@ -121,40 +121,41 @@ static struct status tool_fetch(struct build *b, const char **path)
         }
     }
     *path = build_text(b, "PATH=%s/node_modules/.bin:%s", folder,
-                       inherited != NULL ? inherited : "/usr/bin");
+                       inherited != nullptr ? inherited : "/usr/bin");
     return status_ok();
 }
 
 static struct status npm_install(struct build *b)
 {
     const struct node_build *n = b->own;
-    const struct node_tool *native = b->native.lock_name != NULL ? n->tool : NULL;
-    const char *tool = native != NULL ? native->program : "npm";
+    const struct node_tool *native = b->native.lock_name != nullptr ? n->tool : nullptr;
+    const char *tool = native != nullptr ? native->program : "npm";
     const char *copy = build_text(b, "%s/function", b->work);
     const char *lock =
-        build_text(b, "%s/%s", copy, native != NULL ? native->lock_name : "package-lock.json");
+        build_text(b, "%s/%s", copy, native != nullptr ? native->lock_name : "package-lock.json");
     struct words command = {};
     char *text;
-    const char *path = NULL;
-    TRY(native != NULL && n->tool_package != NULL ? tool_fetch(b, &path)
-                                                  : build_need_tool(b, tool, NPM_ADVICE));
+    const char *path = nullptr;
+    TRY(native != nullptr && n->tool_package != nullptr ? tool_fetch(b, &path)
+                                                        : build_need_tool(b, tool, NPM_ADVICE));
     WORDS_ADD(b, &command, path);
     TRY(copy_make(b, copy));
-    TRY(b->lock != NULL ? build_write(b, lock, b->lock) : status_ok());
-    if (native != NULL && native->relock != NULL) {
+    TRY(b->lock != nullptr ? build_write(b, lock, b->lock) : status_ok());
+    if (native != nullptr && native->relock != nullptr) {
         struct words first = {};
         WORDS_ADD(b, &first, path);
         words_add_all(b, &first, native->relock);
         TRY(build_run(b, tool, copy, &first));
     }
     words_add_all(b, &command,
-                  native != NULL ? native->install
-                                 : WORDS("npm", b->project->locked ? "ci" : "install", "--omit=dev",
-                                         "--ignore-scripts", "--install-links", "--package-lock",
-                                         "--no-audit", "--no-fund", "--no-update-notifier"));
+                  native != nullptr
+                      ? native->install
+                      : WORDS("npm", b->project->locked ? "ci" : "install", "--omit=dev",
+                              "--ignore-scripts", "--install-links", "--package-lock", "--no-audit",
+                              "--no-fund", "--no-update-notifier"));
     TRY(build_run(b, tool, copy, &command));
     TRY(build_read(b, lock, &text));
-    if (native != NULL && b->lock != NULL && strcmp(text, b->lock) != 0) {
+    if (native != nullptr && b->lock != nullptr && strcmp(text, b->lock) != 0) {
         return status_fail(b->msg, STATUS_FAILED, "%s is out of date; run `%s install`",
                            b->lock_name, tool);
     }

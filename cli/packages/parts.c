@@ -18,9 +18,8 @@
 #include <sys/stat.h>
 
 enum { PYTHON_MAX = 28, CONDA_MAX = 8, NPM_MAX = 3, MODELS_MAX = 12, FILES_MAX = 8 };
-_Static_assert(LAYER_KINDS + PYTHON_MAX + CONDA_MAX + NPM_MAX + MODELS_MAX + FILES_MAX <=
-                   LAYERS_MAX,
-               "a function can have all kinds");
+static_assert(LAYER_KINDS + PYTHON_MAX + CONDA_MAX + NPM_MAX + MODELS_MAX + FILES_MAX <= LAYERS_MAX,
+              "a function can have all kinds");
 
 size_t parts_max(const struct build *b)
 {
@@ -107,8 +106,8 @@ static struct status tree_split(struct build *b)
     size_t count = 0;
     uint64_t bytes = 0;
     const struct large_package *p = large_packages_find(b);
-    TRY(p != NULL && b->ecosystem->keeps_tree ? tree_clone(b) : status_ok());
-    for (; p != NULL && count < parts_max(b); p = p->next, count++) {
+    TRY(p != nullptr && b->ecosystem->keeps_tree ? tree_clone(b) : status_ok());
+    for (; p != nullptr && count < parts_max(b); p = p->next, count++) {
         all[count] = (struct split){.name = p->name, .tree = parts_tree(b, count)};
         TRY(package_move(b, p, all[count].tree));
         bytes += p->bytes;
@@ -116,12 +115,12 @@ static struct status tree_split(struct build *b)
     build_progress(b, "hashing large packages", bytes);
     const struct status s = parallel_run(count, parallel_cpus(), split_hash, all, b->msg);
     meter_end();
-    const char *version = b->python != NULL ? b->project->python_version : NULL;
+    const char *version = b->python != nullptr ? b->project->python_version : nullptr;
     for (size_t i = 0; i < count && status_is_ok(s); i++) {
         char hex[DIGEST_STRING_BYTES];
         digest_format(&all[i].content, hex);
-        build_part_add(b, all[i].name, build_text(b, "%s %s", hex, version != NULL ? version : ""),
-                       NULL);
+        build_part_add(b, all[i].name,
+                       build_text(b, "%s %s", hex, version != nullptr ? version : ""), nullptr);
     }
     return s;
 }
@@ -130,7 +129,7 @@ static struct status tree_split(struct build *b)
 
 static struct status trees_compile(struct build *b, const char *const *trees)
 {
-    return b->python == NULL || trees == NULL
+    return b->python == nullptr || trees == nullptr
                ? status_ok()
                : build_compile(b, b->python, trees,
                                layer_places[layer_kind_find(b->ecosystem->name)].folder);
@@ -140,7 +139,7 @@ static struct status rest_make(struct build *b)
 {
     b->parts_count = 0;
     TRY(ecosystem_install(b));
-    if (b->ecosystem->part_make == NULL && parts_max(b) > 0) {
+    if (b->ecosystem->part_make == nullptr && parts_max(b) > 0) {
         TRY(tree_split(b));
     }
     CHECK(b->parts_count <= parts_max(b));
@@ -153,7 +152,7 @@ static struct status missing_make(struct build *b)
     for (size_t i = 0; i < b->parts_count; i++) {
         const struct build_part *part = &b->parts[i];
         const char *tree = parts_tree(b, i);
-        if (part->missing && part->recipe != NULL && b->ecosystem->part_make != NULL) {
+        if (part->missing && part->recipe != nullptr && b->ecosystem->part_make != nullptr) {
             TRY(mkdir(tree, 0755) == 0 ? status_ok() : build_file_fail(b, tree));
             TRY(b->ecosystem->part_make(b, part->recipe, tree));
         }

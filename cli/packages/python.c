@@ -18,17 +18,17 @@
 
 struct status python_project_ask(struct build *b, const char *const *words, json_t **out)
 {
-    char *text = NULL;
+    char *text = nullptr;
     TRY(build_python(b, program_pyproject, words, &text));
-    *out = json_loads(text, 0, NULL);
-    return *out != NULL ? status_ok()
-                        : status_fail(b->msg, STATUS_FAILED, "python3 gave no answer in JSON");
+    *out = json_loads(text, 0, nullptr);
+    return *out != nullptr ? status_ok()
+                           : status_fail(b->msg, STATUS_FAILED, "python3 gave no answer in JSON");
 }
 
 static const char *answer_text(struct build *b, const json_t *answer, const char *key)
 {
     const char *text = json_string_value(json_object_get(answer, key));
-    return text != NULL ? build_text(b, "%s", text) : NULL;
+    return text != nullptr ? build_text(b, "%s", text) : nullptr;
 }
 
 /* A project outside the function's directory is not uploaded. */
@@ -36,7 +36,7 @@ static void own_package_note(struct build *b, const json_t *package)
 {
     struct python_build *p = b->own;
     const char *home = build_home(b, p->pyproject);
-    if (strstr(home, "..") != NULL) {
+    if (strstr(home, "..") != nullptr) {
         return;
     }
     const bool has_src = access(build_path(b, build_text(b, "%ssrc/.", home)), F_OK) == 0;
@@ -53,29 +53,31 @@ static void own_package_note(struct build *b, const json_t *package)
 static struct status pyproject_read(struct build *b, const char *lock_name, struct words *wanted)
 {
     struct python_build *p = b->own;
-    json_auto_t *answer = NULL;
+    json_auto_t *answer = nullptr;
     char *text;
     TRY(build_read(b, p->pyproject, &text));
     TRY(python_project_ask(
-        b, (const char *[]){"read", build_path(b, p->pyproject), b->project->python_version, NULL},
+        b,
+        (const char *[]){"read", build_path(b, p->pyproject), b->project->python_version, nullptr},
         &answer));
     const char *error = answer_text(b, answer, "error"), *root = answer_text(b, answer, "root");
     const char *refusal = answer_text(b, answer, "refusal");
     const char *objection = answer_text(b, answer, "objection");
-    if (error != NULL || root == NULL) {
+    if (error != nullptr || root == nullptr) {
         return status_fail(b->msg, STATUS_INVALID, "%s: %s", p->pyproject,
-                           error != NULL ? error : "cannot be read");
+                           error != nullptr ? error : "cannot be read");
     }
     const char *home = build_home(b, p->pyproject);
-    const bool is_member = lock_name == NULL && strcmp(root, ".") != 0;
+    const bool is_member = lock_name == nullptr && strcmp(root, ".") != 0;
     python_tool_find(b, is_member ? build_text(b, "%s%s/", home, root) : home, lock_name,
                      answer_text(b, answer, "tool"));
-    if (refusal != NULL && p->tool == NULL) {
+    if (refusal != nullptr && p->tool == nullptr) {
         return status_fail(b->msg, STATUS_INVALID, "%s: %s", p->pyproject, refusal);
     }
-    b->native.required = refusal != NULL || lock_name != NULL;
+    b->native.required = refusal != nullptr || lock_name != nullptr;
     b->native.project = text;
-    b->objection = objection != NULL ? build_text(b, "%s: %s", p->pyproject, objection) : NULL;
+    b->objection =
+        objection != nullptr ? build_text(b, "%s: %s", p->pyproject, objection) : nullptr;
     p->wrong_python = answer_text(b, answer, "wrong_python");
     own_package_note(b, json_object_get(answer, "own"));
     words_add(b, wanted, answer_text(b, answer, "dependencies"));
@@ -94,11 +96,11 @@ static struct status file_read_wanted(struct build *b, struct words *wanted)
             p->pyproject = pyproject;
             return pyproject_read(b, name, wanted);
         }
-        python_tool_find(b, home, name, NULL);
+        python_tool_find(b, home, name, nullptr);
         b->native.required = true;
-    } else if (extension != NULL && strcmp(extension, ".toml") == 0) {
+    } else if (extension != nullptr && strcmp(extension, ".toml") == 0) {
         p->pyproject = b->file;
-        return pyproject_read(b, NULL, wanted);
+        return pyproject_read(b, nullptr, wanted);
     } else {
         words_add(b, wanted, build_text(b, "-r %s", b->file));
     }
@@ -114,7 +116,7 @@ static const char *base_python(struct build *b)
     if (s->python[0] != '\0') {
         return "";
     }
-    if (b->project->conda_lock != NULL) {
+    if (b->project->conda_lock != nullptr) {
         const bool is_bare =
             s->packages_conda_count == 0 ||
             (s->packages_conda_count == 1 &&
@@ -141,8 +143,8 @@ static struct status python_inputs(struct build *b)
     *p = (struct python_build){.package = "null", .place = ""};
     b->own = p;
     TRY(python_version_settle(b));
-    TRY(b->file != NULL ? file_read_wanted(b, &wanted) : status_ok());
-    if (p->tool != NULL && project->conda_pip.count > 0) {
+    TRY(b->file != nullptr ? file_read_wanted(b, &wanted) : status_ok());
+    if (p->tool != nullptr && project->conda_pip.count > 0) {
         b->native.usable = false;
         b->native.advice = "move the pip section of the conda environment into the project";
     }
@@ -150,7 +152,8 @@ static struct status python_inputs(struct build *b)
     words_add_all(b, &wanted, project->conda_pip.items);
     TRY(requirements_scan(b, &wanted));
     build_input(b, project->python_version);
-    const bool has_conda = project->conda_lock != NULL && project->spec->packages_conda_count > 0;
+    const bool has_conda =
+        project->conda_lock != nullptr && project->spec->packages_conda_count > 0;
     build_input(b, has_conda ? project->conda_lock : "");
     build_variant(b, build_text(b, "venv %s %s", base_python(b), system_packages(b)));
     return status_ok();
@@ -163,10 +166,10 @@ static bool has_secret_of(struct build *b, const char *text, const struct words 
 {
     for (size_t i = 0; i < lines->count; i++) {
         const char *at = strstr(lines->items[i], "://");
-        at = at != NULL ? at : strstr(lines->items[i], "@");
-        for (; at != NULL && (at = strstr(at, "${")) != NULL; at++) {
+        at = at != nullptr ? at : strstr(lines->items[i], "@");
+        for (; at != nullptr && (at = strstr(at, "${")) != nullptr; at++) {
             const char *value = getenv(build_text(b, "%.*s", (int)strcspn(at + 2, "}"), at + 2));
-            if (value != NULL && value[0] != '\0' && strstr(text, value) != NULL) {
+            if (value != nullptr && value[0] != '\0' && strstr(text, value) != nullptr) {
                 return true;
             }
         }
@@ -182,11 +185,11 @@ static const char *option_flaw(struct build *b, const char *line)
         return "an absolute path";
     }
     const char *login =
-        host != NULL ? build_text(b, "%.*s", (int)strcspn(host + 3, "/"), host + 3) : "";
-    return strncmp(value, "http", strlen("http")) == 0 && strchr(login, '@') != NULL &&
-                   strstr(login, "${") == NULL
+        host != nullptr ? build_text(b, "%.*s", (int)strcspn(host + 3, "/"), host + 3) : "";
+    return strncmp(value, "http", strlen("http")) == 0 && strchr(login, '@') != nullptr &&
+                   strstr(login, "${") == nullptr
                ? "a password or token, which you should revoke"
-               : NULL;
+               : nullptr;
 }
 
 static const char *python_lock_flaw(struct build *b, const char *lock)
@@ -195,19 +198,19 @@ static const char *python_lock_flaw(struct build *b, const char *lock)
     const struct words lines = build_lines(b, lock);
     for (size_t i = 0; i < lines.count; i++) {
         const char *url = strstr(lines.items[i], " @ ");
-        const char *query = url != NULL ? strchr(url, '?') : NULL;
-        if (lines.items[i][0] == '-' && option_flaw(b, lines.items[i]) != NULL) {
+        const char *query = url != nullptr ? strchr(url, '?') : nullptr;
+        if (lines.items[i][0] == '-' && option_flaw(b, lines.items[i]) != nullptr) {
             return option_flaw(b, lines.items[i]);
         }
-        if (url != NULL && strncmp(url, " @ file:", strlen(" @ file:")) == 0) {
+        if (url != nullptr && strncmp(url, " @ file:", strlen(" @ file:")) == 0) {
             return "an absolute path";
         }
-        if (query != NULL && strstr(query, "${") == NULL &&
+        if (query != nullptr && strstr(query, "${") == nullptr &&
             has_secret_of(b, url, &p->requirements)) {
             return "the value of a variable, which you should revoke if it is a token";
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* ---- Installing ---- */
@@ -228,9 +231,9 @@ static struct status script_adapt(struct build *b, const char *path)
     if (strlen(text) != raw.size || strncmp(text, "#!", 2) != 0) {
         return status_ok();
     }
-    if (strncmp(text, shell, strlen(shell)) == 0 && end != NULL) {
+    if (strncmp(text, shell, strlen(shell)) == 0 && end != nullptr) {
         rest = end + strlen(shell_end);
-    } else if (memmem(text, (size_t)(rest - text), "python", strlen("python")) == NULL) {
+    } else if (memmem(text, (size_t)(rest - text), "python", strlen("python")) == nullptr) {
         return status_ok();
     }
     return build_write(b, path, build_text(b, "#!/usr/bin/env python3%s", rest));
@@ -239,14 +242,14 @@ static struct status script_adapt(struct build *b, const char *path)
 static struct status tree_finish(struct build *b)
 {
     const struct python_build *p = b->own;
-    char *local = NULL;
+    char *local = nullptr;
     TRY(build_python(b, program_site_tree,
                      WORDS("finish", b->work, p->package, p->place, b->project->python_version,
                            base_python(b), system_packages(b)),
                      &local));
     /* Skep's own lock file has the digests of local files. */
-    b->unstable = b->unstable || strstr(local, "directory") != NULL ||
-                  (b->foreign && strstr(local, "file") != NULL);
+    b->unstable = b->unstable || strstr(local, "directory") != nullptr ||
+                  (b->foreign && strstr(local, "file") != nullptr);
     const struct words paths = build_list(b, build_text(b, "%s/bin", b->tree));
     for (size_t i = 0; i < paths.count; i++) {
         TRY(script_adapt(b, paths.items[i]));
@@ -260,8 +263,9 @@ static struct status python_install(struct build *b)
     const char *version = b->project->python_version;
     p->program = python_program_find(b);
     (void)fprintf(stderr, "packages.python: using %s\n", python_version_text(b));
-    const struct status s = b->native.lock_name != NULL ? python_tool_run(b) : uv_install_lock(b);
-    if (s.code == STATUS_FAILED && b->lock == NULL) {
+    const struct status s =
+        b->native.lock_name != nullptr ? python_tool_run(b) : uv_install_lock(b);
+    if (s.code == STATUS_FAILED && b->lock == nullptr) {
         const struct errmsg why = *b->msg;
         return status_fail(b->msg, s.code, "%s. The target is %s", why.text,
                            python_version_text(b));
@@ -269,7 +273,7 @@ static struct status python_install(struct build *b)
     TRY(s);
     TRY(tree_finish(b));
     b->python = p->program;
-    if (p->program == NULL) {
+    if (p->program == nullptr) {
         b->inferior = true;
         (void)fprintf(stderr,
                       "warning: this machine has no python%s, so the layer has no bytecode and "

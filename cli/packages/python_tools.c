@@ -31,7 +31,7 @@ static const struct python_tool tools[] = {
      WORDS("install", "--check", "--frozen-lockfile", "--prod", "--no-self", "--no-editable"),
      false},
     {"pylock.toml", "uv", "pip freeze", WORDS("pip", "sync", "pylock.toml"), true},
-    {"Pipfile.lock", "pipenv", "pipenv requirements", NULL, false},
+    {"Pipfile.lock", "pipenv", "pipenv requirements", nullptr, false},
 };
 enum { TOOLS = countof(tools) };
 
@@ -47,20 +47,20 @@ bool python_tool_reads(const char *file_name)
 void python_tool_find(struct build *b, const char *root, const char *named, const char *program)
 {
     struct python_build *p = b->own;
-    for (const struct python_tool *t = tools; t < tools + TOOLS && p->tool == NULL; t++) {
+    for (const struct python_tool *t = tools; t < tools + TOOLS && p->tool == nullptr; t++) {
         const char *path = build_text(b, "%s%s", root, t->lock_name);
-        if (named != NULL
-                ? strcmp(named, t->lock_name) == 0
-                : t->install != NULL && (program == NULL || strcmp(program, t->program) == 0) &&
-                      access(build_path(b, path), F_OK) == 0) {
+        if (named != nullptr ? strcmp(named, t->lock_name) == 0
+                             : t->install != nullptr &&
+                                   (program == nullptr || strcmp(program, t->program) == 0) &&
+                                   access(build_path(b, path), F_OK) == 0) {
             p->tool = t;
             b->native = (struct native_lock){
                 .lock_name = path,
                 .tool = t->program,
-                .usable =
-                    t->install != NULL && build_has_tool(b, t->is_uv ? uv_program(b) : t->program),
+                .usable = t->install != nullptr &&
+                          build_has_tool(b, t->is_uv ? uv_program(b) : t->program),
                 .advice = build_text(b, "%srun `%s" EXPORTED,
-                                     t->install != NULL
+                                     t->install != nullptr
                                          ? build_text(b, "install %s, or elsewhere ", t->program)
                                          : "",
                                      t->export)};
@@ -103,7 +103,7 @@ static struct status mirror_make(struct build *b, const char *mirror, const char
 static struct status folder_resolve(struct build *b, const char *file, const char **out)
 {
     char real[PATH_MAX];
-    if (realpath(build_path(b, build_text(b, "%s.", build_home(b, file))), real) == NULL) {
+    if (realpath(build_path(b, build_text(b, "%s.", build_home(b, file))), real) == nullptr) {
         return build_file_fail(b, file);
     }
     *out = build_text(b, "%s", real);
@@ -114,7 +114,8 @@ static struct status folder_resolve(struct build *b, const char *file, const cha
 static struct status home_prepare(struct build *b, const char **home)
 {
     const struct python_build *p = b->own;
-    const char *const files[] = {p->pyproject != NULL ? p->pyproject : b->lock_name, b->lock_name};
+    const char *const files[] = {p->pyproject != nullptr ? p->pyproject : b->lock_name,
+                                 b->lock_name};
     const char *mirror = build_text(b, "%s/mirror", b->work), *folder = "";
     TRY(folder_resolve(b, files[0], home));
     if (is_decodable(b, files[0]) && is_decodable(b, files[1])) {
@@ -164,7 +165,7 @@ static struct status venv_make(struct build *b, const char *venv)
     struct python_build *p = b->own;
     struct words command = {};
     const char *version = b->project->python_version;
-    if (p->program != NULL) {
+    if (p->program != nullptr) {
         WORDS_ADD(b, &command, p->program, "-IB", "-m", "venv", "--without-pip", venv);
         return build_run(b, "python3 -m venv", b->work, &command);
     }
@@ -184,8 +185,8 @@ static struct status directories_install(struct build *b, const char *venv, cons
     const struct python_build *p = b->own;
     const char *mirror = build_text(b, "%s/mirror", b->work);
     struct words paths = {}, command = {};
-    for (const char *path; (path = strsep(&listed, "\n")) != NULL;) {
-        if (path[0] != '\0' && (strcmp(path, home) != 0 || p->pyproject == NULL)) {
+    for (const char *path; (path = strsep(&listed, "\n")) != nullptr;) {
+        if (path[0] != '\0' && (strcmp(path, home) != 0 || p->pyproject == nullptr)) {
             /* uv also reads the pyproject.toml above a directory. */
             const bool left_mirror = strstr(home, mirror) == home && strstr(path, mirror) != path;
             words_add(b, &paths, left_mirror ? build_text(b, "%s%s", mirror, path) : path);
@@ -216,16 +217,16 @@ struct status python_tool_run(struct build *b)
 {
     const struct python_build *p = b->own;
     const char *venv = build_text(b, "%s/venv", b->work), *home = "";
-    if (p->wrong_python != NULL) {
+    if (p->wrong_python != nullptr) {
         return status_fail(b->msg, STATUS_INVALID, "%s: %s", p->pyproject, p->wrong_python);
     }
     TRY(venv_make(b, venv));
     TRY(home_prepare(b, &home));
     TRY(tool_run(b, venv, home, p->tool->install));
-    TRY(p->pyproject != NULL && strcmp(p->tool->lock_name, "pylock.toml") == 0
+    TRY(p->pyproject != nullptr && strcmp(p->tool->lock_name, "pylock.toml") == 0
             ? pylock_check(b, venv, home)
             : status_ok());
-    char *listed = NULL;
+    char *listed = nullptr;
     TRY(build_python(b, program_site_tree,
                      WORDS("take", venv, b->work, p->tool->is_uv ? "all" : ""), &listed));
     return directories_install(b, venv, home, listed);

@@ -20,7 +20,7 @@ static bool has_file(struct build *b, const char *name)
 
 static long minor_of(const char *version)
 {
-    return strtol(version + strlen("3."), NULL, 10);
+    return strtol(version + strlen("3."), nullptr, 10);
 }
 
 /* Returns the version, or NULL. A shim of pyenv chooses its interpreter by the working directory,
@@ -30,8 +30,8 @@ static const char *program_ask(struct build *b, const char *name, const char **p
     const char *said =
         build_ask(b, WORDS("/usr/bin/env", "--chdir", b->project->folder, name, "-ISc",
                            "import sys; print(sys.version.split()[0], sys.executable, end='')"));
-    const char *space = said != NULL ? strchr(said, ' ') : NULL;
-    *path = space != NULL ? space + 1 : NULL;
+    const char *space = said != nullptr ? strchr(said, ' ') : nullptr;
+    *path = space != nullptr ? space + 1 : nullptr;
     return build_python_version(b, said);
 }
 
@@ -39,9 +39,9 @@ const char *python_program_find(struct build *b)
 {
     const char *version = b->project->python_version, *program = b->project->conda_python;
     const char *const names[] = {"/usr/bin/python3", build_text(b, "python%s", version), "python3"};
-    for (size_t i = 0; i < countof(names) && program == NULL; i++) {
+    for (size_t i = 0; i < countof(names) && program == nullptr; i++) {
         const char *path, *found = program_ask(b, names[i], &path);
-        program = found != NULL && strcmp(found, version) == 0 ? path : NULL;
+        program = found != nullptr && strcmp(found, version) == 0 ? path : nullptr;
     }
     return program;
 }
@@ -56,19 +56,19 @@ struct wish {
 
 static const char *pyproject_path(struct build *b)
 {
-    const char *file = b->file != NULL ? b->file : "", *home = build_home(b, file);
+    const char *file = b->file != nullptr ? b->file : "", *home = build_home(b, file);
     const char *extension = strrchr(file, '.');
     if (python_tool_reads(file + strlen(home))) {
         return build_path(b, build_text(b, "%spyproject.toml", home));
     }
-    return extension != NULL && strcmp(extension, ".toml") == 0 ? build_path(b, file) : "";
+    return extension != nullptr && strcmp(extension, ".toml") == 0 ? build_path(b, file) : "";
 }
 
 /* The version file has a version such as 3.11 or cpython@3.11, or a range. */
 static struct status wish_read(struct build *b, struct wish *w)
 {
     const char *path, *line = "";
-    if ((w->own = program_ask(b, uv_host_python(b), &path)) == NULL) {
+    if ((w->own = program_ask(b, uv_host_python(b), &path)) == nullptr) {
         return status_fail(b->msg, STATUS_UNSUPPORTED,
                            "python3 is not installed; on Debian: apt install python3%s",
                            build_tool_hint());
@@ -80,13 +80,13 @@ static struct status wish_read(struct build *b, struct wish *w)
         line = lines.count > 0 ? lines.items[0] : "?";
         w->named = build_python_version(b, line + strspn(line, "cpython@-= "));
     }
-    if (w->named != NULL) {
+    if (w->named != nullptr) {
         return status_ok();
     }
-    json_auto_t *answer = NULL;
+    json_auto_t *answer = nullptr;
     TRY(python_project_ask(b, WORDS("allowed", line, pyproject_path(b), w->own), &answer));
     const char *allowed = json_string_value(json_object_get(answer, "allowed"));
-    w->allowed = build_lines(b, allowed != NULL ? allowed : "");
+    w->allowed = build_lines(b, allowed != nullptr ? allowed : "");
     return w->allowed.count > 0
                ? status_ok()
                : status_fail(b->msg, STATUS_INVALID,
@@ -104,15 +104,15 @@ struct status python_version_settle(struct build *b)
 {
     struct project *p = b->project;
     const char *slash = strrchr(p->spec->python, '/');
-    const char *name = slash != NULL ? slash + 1 : p->spec->python;
-    if (p->conda_python == NULL && strncmp(name, "python", strlen("python")) == 0) {
+    const char *name = slash != nullptr ? slash + 1 : p->spec->python;
+    if (p->conda_python == nullptr && strncmp(name, "python", strlen("python")) == 0) {
         const char *named = build_python_version(b, name + strlen("python"));
-        p->python_version = named != NULL ? named : p->python_version;
+        p->python_version = named != nullptr ? named : p->python_version;
     }
-    if (p->python_version == NULL) {
+    if (p->python_version == nullptr) {
         struct wish w = {};
         TRY(wish_read(b, &w));
-        p->python_version = w.named != NULL ? w.named : w.own;
+        p->python_version = w.named != nullptr ? w.named : w.own;
     }
     return status_ok();
 }
@@ -122,7 +122,7 @@ const char *python_version_text(struct build *b)
     const char *source =
         python_is_given(b->project->spec)  ? "for the manifest's interpreter"
         : has_file(b, PYTHON_VERSION_FILE) ? "from " PYTHON_VERSION_FILE
-        : b->project->conda_lock != NULL
+        : b->project->conda_lock != nullptr
             ? "which the project requires"
             : "the default; if your project needs another, write it into " PYTHON_VERSION_FILE;
     return build_text(b, "Python %s, %s", b->project->python_version, source);
@@ -138,19 +138,19 @@ static struct status default_choose(struct build *b, const struct wish *w,
                                     const struct words *nodes, enum conda_use *use)
 {
     const bool allows_own = words_have(&w->allowed, w->own);
-    const char *of_nodes = NULL;
+    const char *of_nodes = nullptr;
     b->project->python_version = w->own;
     if (allows_own && (nodes->count == 0 || words_have(nodes, w->own))) {
         return status_ok();
     }
-    for (size_t i = 0; i < nodes->count && of_nodes == NULL; i++) {
-        of_nodes = words_have(&w->allowed, nodes->items[i]) ? nodes->items[i] : NULL;
+    for (size_t i = 0; i < nodes->count && of_nodes == nullptr; i++) {
+        of_nodes = words_have(&w->allowed, nodes->items[i]) ? nodes->items[i] : nullptr;
     }
     TRY(b->ecosystem->inputs(b));
-    if (allows_own && (of_nodes == NULL || b->native.lock_name != NULL)) {
+    if (allows_own && (of_nodes == nullptr || b->native.lock_name != nullptr)) {
         *use = CONDA_IF_INSTALLED;
     } else if (!lock_file_holds(b)) {
-        b->project->python_version = of_nodes != NULL ? of_nodes : w->allowed.items[0];
+        b->project->python_version = of_nodes != nullptr ? of_nodes : w->allowed.items[0];
         *use = CONDA_REQUIRED;
     }
     return status_ok();
@@ -160,9 +160,9 @@ struct status python_version_choose(struct build *b, const struct words *nodes, 
 {
     struct wish w = {};
     TRY(wish_read(b, &w));
-    enum conda_use use = w.named != NULL && nodes->count > 0 ? CONDA_IF_INSTALLED : CONDA_NO;
+    enum conda_use use = w.named != nullptr && nodes->count > 0 ? CONDA_IF_INSTALLED : CONDA_NO;
     b->project->python_version = w.named;
-    TRY(w.named == NULL ? default_choose(b, &w, nodes, &use) : status_ok());
+    TRY(w.named == nullptr ? default_choose(b, &w, nodes, &use) : status_ok());
     const char *version = b->project->python_version;
     const char *usual_lock = build_text(b, PYTHON_LOCK_FORMAT, version);
     *from_conda = has_file(b, lock_name_for(b, usual_lock, architecture_own()));

@@ -31,14 +31,14 @@ static const char *tls_option(struct build *b, const char *reference, const char
     const char *host = reference + strlen(REGISTRY_SCHEME);
     const char *name = build_text(b, "%.*s", (int)strcspn(host, ":/"), host);
     const bool local = strcmp(name, "localhost") == 0 || strcmp(name, "127.0.0.1") == 0;
-    return local && strchr(host, '/') != NULL ? build_text(b, "--%stls-verify=false", prefix)
-                                              : NULL;
+    return local && strchr(host, '/') != nullptr ? build_text(b, "--%stls-verify=false", prefix)
+                                                 : nullptr;
 }
 
 /* Only an import may be for another architecture than this machine's. */
 static const struct architecture *architecture_of(const struct build *b)
 {
-    return b->project->import_for != NULL ? b->project->import_for : architecture_own();
+    return b->project->import_for != nullptr ? b->project->import_for : architecture_own();
 }
 
 /* skopeo refuses a tag beside a digest. */
@@ -89,7 +89,7 @@ struct status registry_lock_make(struct build *b)
 {
     const char *reference = b->named.items[0], *given = strchr(reference, '@');
     struct bytes manifest;
-    if (given == NULL) {
+    if (given == nullptr) {
         return tag_lock(b, &manifest);
     }
     b->lock = build_text(b, "%s%s\n", repository_of(b, reference), given);
@@ -99,10 +99,10 @@ struct status registry_lock_make(struct build *b)
 /* Gives the manifest or index that the lock names, and makes the lock if there is none. */
 static struct status top_fetch(struct build *b, struct bytes *json)
 {
-    if (b->lock == NULL && strchr(b->named.items[0], '@') == NULL) {
+    if (b->lock == nullptr && strchr(b->named.items[0], '@') == nullptr) {
         return tag_lock(b, json);
     }
-    if (b->lock == NULL) {
+    if (b->lock == nullptr) {
         TRY(registry_lock_make(b));
     }
     return manifest_fetch(b, build_lines(b, b->lock).items[0], json);
@@ -220,7 +220,7 @@ static struct status registry_lock_check(struct build *b)
     const struct words lines = build_lines(b, b->lock);
     const char *reference = b->named.items[0], *given = strchr(reference, '@');
     const char *head =
-        build_text(b, "%s%s", repository_of(b, reference), given != NULL ? given : "@");
+        build_text(b, "%s%s", repository_of(b, reference), given != nullptr ? given : "@");
     return lines.count == 1 && strncmp(lines.items[0], head, strlen(head)) == 0
                ? status_ok()
                : status_fail(b->msg, STATUS_INVALID, "%s does not pin %s; delete the file",
@@ -236,13 +236,13 @@ static struct status registry_install(struct build *b)
     const struct oci_manifest *surveyed = b->own;
     struct words command = {};
     TRY(build_need_tool(b, "skopeo", ADVICE));
-    TRY(b->lock == NULL ? registry_lock_make(b) : status_ok());
+    TRY(b->lock == nullptr ? registry_lock_make(b) : status_ok());
     const char *pinned = build_lines(b, b->lock).items[0];
     b->lock = build_text(b, "%s\n", pinned);
     WORDS_ADD(b, &command, "skopeo", "--override-os=linux",
               build_text(b, "--override-arch=%s", architecture_of(b)->debian), "copy",
               "--retry-times=2", pinned, tls_option(b, pinned, "src-"));
-    return surveyed != NULL ? copy_with_cache(b, surveyed, &command) : copy_whole(b, &command);
+    return surveyed != nullptr ? copy_with_cache(b, surveyed, &command) : copy_whole(b, &command);
 }
 
 const struct ecosystem ecosystem_registry = {.name = "image",
@@ -281,7 +281,8 @@ static struct status import_run(struct build *b, struct client *client, const ch
                                     .likely_bytes = b->image_bytes};
     TRY(space_check(client, need, b->msg));
     const char *tmp = getenv("TMPDIR");
-    char *work = build_text(b, "%s/skep-image.XXXXXX", tmp != NULL && tmp[0] == '/' ? tmp : "/tmp");
+    char *work =
+        build_text(b, "%s/skep-image.XXXXXX", tmp != nullptr && tmp[0] == '/' ? tmp : "/tmp");
     if (!work_folder_make(work)) {
         return build_file_fail(b, work);
     }

@@ -25,7 +25,7 @@ static const char *option_value(const char *line, const char *brief, const char 
     const size_t size = strncmp(line, name, strlen(name)) == 0     ? strlen(name)
                         : strncmp(line, brief, strlen(brief)) == 0 ? strlen(brief)
                                                                    : 0;
-    return size == 0 ? NULL : line + size + strspn(line + size, " \t=");
+    return size == 0 ? nullptr : line + size + strspn(line + size, " \t=");
 }
 
 /* A path that a requirements file names relative to itself. */
@@ -37,13 +37,13 @@ static const char *path_beside(struct build *b, const char *file, const char *pa
 /* A requirement may be a file or a directory of this machine, whose content is an input too. */
 static struct status local_note(struct build *b, const char *line)
 {
-    const char *url = strstr(line, "file:"), *digest = NULL;
-    const char *start = url != NULL ? url + strlen("file:") : line;
+    const char *url = strstr(line, "file:"), *digest = nullptr;
+    const char *start = url != nullptr ? url + strlen("file:") : line;
     const char *path = build_text(b, "%.*s", (int)strcspn(start, " \t;[#"), start);
-    if (path[0] == '.' || strchr(path, '/') != NULL || strstr(path, ".whl") != NULL) {
+    if (path[0] == '.' || strchr(path, '/') != nullptr || strstr(path, ".whl") != nullptr) {
         TRY(build_local_note(b, path, &digest));
     }
-    if (digest != NULL) {
+    if (digest != nullptr) {
         build_input(b, digest);
     }
     return status_ok();
@@ -56,7 +56,7 @@ static const char *line_join(struct build *b, const struct words *lines, size_t 
     while (line[strlen(line) - 1] == '\\' && *at + 1 < lines->count) {
         /* The lines have lost their indentation and comments. Only an option follows a hash. */
         const char *next = lines->items[*at + 1];
-        const bool ends = next[0] != '-' && strstr(line, "--hash") != NULL;
+        const bool ends = next[0] != '-' && strstr(line, "--hash") != nullptr;
         line = build_text(b, "%.*s%s%s", (int)strlen(line) - 1, line, next[0] == '-' ? " " : "",
                           ends ? "" : next);
         *at += !ends;
@@ -91,8 +91,8 @@ static struct status include(struct scan *s, const char *from, const char *path,
 /* An option's value may have quotes, and further options behind it. NULL for NULL. */
 static const char *first_word(struct build *b, const char *text)
 {
-    if (text == NULL) {
-        return NULL;
+    if (text == nullptr) {
+        return nullptr;
     }
     const bool quoted = text[0] == '"' || text[0] == '\'';
     return build_text(b, "%.*s", (int)strcspn(text + quoted, quoted ? "\"'" : " \t"),
@@ -117,7 +117,7 @@ static bool has_packages(struct build *b, const char *folder)
 /* A missing source of packages is skipped, so those of the index would be installed instead. */
 static struct status source_check(struct build *b, const char *source)
 {
-    if (source == NULL || !builder_installs(builder_own())) {
+    if (source == nullptr || !builder_installs(builder_own())) {
         return status_ok();
     }
     const bool is_file_url = strncmp(source, "file://", strlen("file://")) == 0;
@@ -126,7 +126,7 @@ static struct status source_check(struct build *b, const char *source)
     const bool is_there = (path[0] == '/' || !build_is_outside(path)) &&
                           stat(build_path(b, path), &st) == 0 &&
                           (!S_ISDIR(st.st_mode) || has_packages(b, build_path(b, path)));
-    return is_there || strstr(path, "://") != NULL || strstr(path, "${") != NULL
+    return is_there || strstr(path, "://") != nullptr || strstr(path, "${") != nullptr
                ? status_ok()
                : status_fail(b->msg, STATUS_INVALID, "%s has no packages; " BUILD_NOT_SENT, source);
 }
@@ -135,21 +135,21 @@ static struct status line_scan(struct scan *s, const char *file, const char *lin
 {
     struct build *b = s->build;
     const char *required = option_value(line, "-r", "--requirement");
-    const char *value = required != NULL ? required : option_value(line, "-c", "--constraint");
-    if (value != NULL && strstr(value, "://") == NULL) {
-        return include(s, file, value, required != NULL ? to : &s->to->constraints);
+    const char *value = required != nullptr ? required : option_value(line, "-c", "--constraint");
+    if (value != nullptr && strstr(value, "://") == nullptr) {
+        return include(s, file, value, required != nullptr ? to : &s->to->constraints);
     }
-    if (value != NULL) {
+    if (value != nullptr) {
         words_add(b, to, line);
-    } else if ((value = option_value(line, "-f", "--find-links")) != NULL) {
+    } else if ((value = option_value(line, "-f", "--find-links")) != nullptr) {
         const char *beside = path_beside(b, file, value);
         const bool there = access(build_path(b, beside), F_OK) == 0;
         words_add(b, &s->to->options, build_text(b, "--find-links %s", there ? beside : value));
         TRY(source_check(b, there ? beside : first_word(b, value)));
-    } else if ((value = option_value(line, "-e", "--editable")) != NULL || line[0] != '-') {
+    } else if ((value = option_value(line, "-e", "--editable")) != nullptr || line[0] != '-') {
         words_add(b, to, line);
-        const bool bare = value != NULL && value[strcspn(value, "./:")] == '\0';
-        TRY(local_note(b, bare ? build_text(b, "./%s", value) : value != NULL ? value : line));
+        const bool bare = value != nullptr && value[strcspn(value, "./:")] == '\0';
+        TRY(local_note(b, bare ? build_text(b, "./%s", value) : value != nullptr ? value : line));
     } else {
         words_add(b, &s->to->options, line);
         TRY(source_check(

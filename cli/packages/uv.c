@@ -37,7 +37,7 @@ static struct status script_words(struct build *b, struct words *command)
 struct status uv_project_words(struct build *b, struct words *command)
 {
     const bool has_own =
-        build_ask(b, WORDS("/usr/bin/env", "--chdir", b->project->folder, "uv", "-V")) != NULL;
+        build_ask(b, WORDS("/usr/bin/env", "--chdir", b->project->folder, "uv", "-V")) != nullptr;
     TRY(script_words(b, command));
     WORDS_ADD(b, command, "project", has_own ? "uv" : uv_program(b));
     return status_ok();
@@ -67,13 +67,13 @@ static struct status words_set(struct build *b, json_t *plan, const char *key,
 static struct status plan_write(struct build *b, const char *path, const struct step *step)
 {
     const struct python_build *p = step->inputs;
-    const bool checked = b->foreign && b->native.lock_name == NULL;
+    const bool checked = b->foreign && b->native.lock_name == nullptr;
     json_auto_t *plan = json_pack(
         "{s:s, s:s, s:s?, s:s?, s:s?, s:b, s:s?}", "work", b->work, "uv", uv_program(b), "target",
         step->target, "python", p->program, "version", b->project->python_version, "conda",
-        b->project->conda_python != NULL && b->project->spec->packages_conda_count > 0, "foreign",
-        checked ? b->lock_name : NULL);
-    if (plan == NULL) {
+        b->project->conda_python != nullptr && b->project->spec->packages_conda_count > 0,
+        "foreign", checked ? b->lock_name : nullptr);
+    if (plan == nullptr) {
         return status_fail(b->msg, STATUS_INVALID, "%s: the path is not valid UTF-8", b->work);
     }
     TRY(words_set(b, plan, "requirements", &p->requirements));
@@ -118,8 +118,9 @@ struct status uv_install_only(struct build *b, const struct words *requirements)
 
 struct status uv_install_lock(struct build *b)
 {
-    if (b->lock == NULL) {
-        const struct words earlier = requirements_lines(b, b->outdated != NULL ? b->outdated : "");
+    if (b->lock == nullptr) {
+        const struct words earlier =
+            requirements_lines(b, b->outdated != nullptr ? b->outdated : "");
         char *text;
         TRY(step_run(b, &(struct step){.name = "resolve", .inputs = b->own, .lock = earlier}));
         TRY(build_read(b, build_text(b, "%s/lock.txt", b->work), &text));

@@ -13,7 +13,7 @@ enum {
 uint64_t weight_layer_bytes(void)
 {
     const char *text = getenv(WEIGHT_LAYER_VARIABLE);
-    const uint64_t bytes = text != NULL ? strtoull(text, NULL, 10) : 0;
+    const uint64_t bytes = text != nullptr ? strtoull(text, nullptr, 10) : 0;
     if (bytes < SMALL_FILE_PART || bytes > WEIGHT_LAYER_BYTES) {
         return WEIGHT_LAYER_BYTES;
     }

@@ -66,7 +66,7 @@ static const char *text_keep(struct arena *a, const char *text)
 /* Reads the context again, which may have a renewed certificate or other schedulers by now. */
 static struct status reconnect(struct pool_runner *r, struct errmsg *msg)
 {
-    const struct context *context = NULL;
+    const struct context *context = nullptr;
     TRY(contexts_load(&r->cli->contexts, msg));
     TRY(context_find(r->cli->contexts, r->cli->options.context, &context, msg));
     return client_open(&r->client, context, msg);
@@ -77,13 +77,13 @@ static struct status ask(struct pool_runner *r, const struct message *m, struct 
                          struct message *answer, bool *answered, struct errmsg *msg)
 {
     *answered = false;
-    if (r->client == NULL) {
+    if (r->client == nullptr) {
         TRY(reconnect(r, msg));
     }
     struct status s = client_ask(r->client, m, ASK_MS, a, answer, msg);
     if (!status_is_ok(s)) {
         client_close(r->client);
-        r->client = NULL;
+        r->client = nullptr;
         return s;
     }
     const char *text, *leader;
@@ -170,7 +170,7 @@ static struct status order_spawn(struct pool_runner *r, struct order *o, const s
                                  struct errmsg *msg)
 {
     struct buffer token = {}, user_data = {}, text = {};
-    struct status s = r->client == NULL ? reconnect(r, msg) : status_ok();
+    struct status s = r->client == nullptr ? reconnect(r, msg) : status_ok();
     if (status_is_ok(s) && o->action == PROVIDER_ADD) {
         s = credentials_make(r, o->machine, &token, &user_data, msg);
     }
@@ -287,7 +287,7 @@ static void orders_step(struct pool_runner *r)
             continue;
         }
         /* Without a connection, the next poll finds out when the leader is back. */
-        if (now_ms() - o->done_ms > REPORT_MS_MAX || (r->client != NULL && order_report(r, o))) {
+        if (now_ms() - o->done_ms > REPORT_MS_MAX || (r->client != nullptr && order_report(r, o))) {
             /* A failure does not hasten the poll, so that no order is repeated in a tight loop. */
             r->poll_ms = o->answer.error[0] == '\0' ? 0 : r->poll_ms;
             order_free(o);
@@ -375,7 +375,7 @@ static struct status loop(struct pool_runner *r, int signals, struct errmsg *msg
         if (r->stop_ms == 0 && now_ms() >= r->poll_ms) {
             TRY(orders_poll(r, msg));
         }
-        if (r->stop_ms == 0 && r->client != NULL && now_ms() >= r->renewal_ms) {
+        if (r->stop_ms == 0 && r->client != nullptr && now_ms() >= r->renewal_ms) {
             renewal_after(r->cli);
             r->renewal_ms = now_ms() + RENEWAL_CHECK_MS;
         }
@@ -392,7 +392,7 @@ static int signals_open(void)
     (void)sigaddset(&set, SIGINT);
     (void)sigaddset(&set, SIGTERM);
     (void)sigaddset(&set, SIGCHLD);
-    (void)sigprocmask(SIG_BLOCK, &set, NULL);
+    (void)sigprocmask(SIG_BLOCK, &set, nullptr);
     (void)signal(SIGCHLD, SIG_DFL); /* If our parent ignores it, exit codes would be lost. */
     return signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
 }
@@ -410,10 +410,10 @@ int pool_runner_run(struct cli *cli, const struct pool_runner_config *config)
     log_open("skep-pool", LOG_LEVEL_INFO, LOG_FORMAT_KV, STDERR_FILENO);
     int code = CLI_DONE;
     r.client = cli_connect(cli, &code);
-    if (r.client == NULL) {
+    if (r.client == nullptr) {
         return code;
     }
-    client_on_wait(r.client, NULL, NULL); /* ASK_MS bounds the wait for a leader too. */
+    client_on_wait(r.client, nullptr, nullptr); /* ASK_MS bounds the wait for a leader too. */
     struct status s = loop(&r, signals, &msg);
     for (size_t i = 0; i < ORDERS_MAX; i++) {
         order_free(&r.orders[i]);

@@ -4,24 +4,24 @@
 #include "common/json_buffer.h"
 
 static const char *const actions[] = {
-    [PROVIDER_ADD] = "add", [PROVIDER_REMOVE] = "remove", [PROVIDER_LIST] = "list", NULL};
+    [PROVIDER_ADD] = "add", [PROVIDER_REMOVE] = "remove", [PROVIDER_LIST] = "list", nullptr};
 
 /* The element of the list that equals the text, or NULL. */
 static const char *const *word_find(const char *const *words, const char *text)
 {
-    while (*words != NULL && strcmp(*words, text) != 0) {
+    while (*words != nullptr && strcmp(*words, text) != 0) {
         words++;
     }
-    return *words != NULL ? words : NULL;
+    return *words != nullptr ? words : nullptr;
 }
 
 bool provider_action_parse(const char *text, enum provider_action *out)
 {
     const char *const *found = word_find(actions, text);
-    if (found != NULL) {
+    if (found != nullptr) {
         *out = (enum provider_action)(found - actions);
     }
-    return found != NULL;
+    return found != nullptr;
 }
 
 const char *provider_action_name(enum provider_action action)
@@ -60,8 +60,8 @@ struct status provider_request_encode(const struct provider_request *r, struct b
               prefixed_put(o, "options", r->order, "option.") &&
               (r->action != PROVIDER_ADD ||
                (text_put(o, "token", r->token) && text_put(o, "user_data", r->user_data) &&
-                (r->allow_faults == NULL || text_put(o, "allow_faults", r->allow_faults))));
-    struct status s = buffer_append_json(out, ok ? o : NULL, JSON_COMPACT);
+                (r->allow_faults == nullptr || text_put(o, "allow_faults", r->allow_faults))));
+    struct status s = buffer_append_json(out, ok ? o : nullptr, JSON_COMPACT);
     json_decref(o);
     return status_is_ok(s) ? buffer_append(out, "\n", 1) : s;
 }
@@ -73,7 +73,7 @@ static struct status string_get(const json_t *object, const char *key, const cha
                                 struct errmsg *msg)
 {
     const json_t *value = json_object_get(object, key);
-    if (value != NULL && !json_is_null(value) && !json_is_string(value)) {
+    if (value != nullptr && !json_is_null(value) && !json_is_string(value)) {
         return status_fail(msg, STATUS_INVALID, "\"%s\" is not a string", key);
     }
     *out = json_is_string(value) ? json_string_value(value) : "";
@@ -88,7 +88,7 @@ static struct status line_copy(const char *text, size_t max, struct arena *a, co
         size--;
     }
     char *line = arena_text(a, text, size);
-    if (line == NULL) {
+    if (line == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     for (size_t i = 0; i < size; i++) {
@@ -121,7 +121,7 @@ static struct status details_decode(const json_t *object, struct arena *a, const
 static struct status machine_decode(const json_t *object, struct arena *a,
                                     struct provider_machine *out, struct errmsg *msg)
 {
-    static const char *const states[] = {"booting", "running", "stopped", NULL};
+    static const char *const states[] = {"booting", "running", "stopped", nullptr};
     const char *text = "";
     struct name name;
     if (!json_is_object(object)) {
@@ -132,7 +132,7 @@ static struct status machine_decode(const json_t *object, struct arena *a,
     TRY(line_copy(name.text, NAME_BYTES_MAX, a, &out->name));
     TRY(string_get(object, "state", &text, msg));
     const char *const *state = word_find(states, text);
-    if (state == NULL) {
+    if (state == nullptr) {
         return status_fail(msg, STATUS_INVALID, "\"state\" is not booting, running or stopped");
     }
     out->state = *state;
@@ -152,7 +152,7 @@ static struct status machines_decode(const json_t *list, struct arena *a,
                            PROVIDER_MACHINES_MAX);
     }
     out->machines = arena_zalloc(a, out->machines_count + 1, sizeof *out->machines);
-    if (out->machines == NULL) {
+    if (out->machines == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     for (size_t i = 0; i < out->machines_count; i++) {
@@ -167,14 +167,14 @@ static struct status machines_decode(const json_t *list, struct arena *a,
 static struct status failure_decode(const json_t *object, struct provider_answer *out,
                                     struct errmsg *msg)
 {
-    static const char *const errors[] = {"quota", "capacity", "denied", "invalid", "busy", NULL};
+    static const char *const errors[] = {"quota", "capacity", "denied", "invalid", "busy", nullptr};
     const char *text = "";
     TRY(string_get(object, "error", &text, msg));
     const char *const *error = word_find(errors, text);
-    out->error = error != NULL ? *error : "internal";
+    out->error = error != nullptr ? *error : "internal";
     const json_t *retry = json_object_get(object, "retry_after_s");
     double seconds = json_number_value(retry);
-    if (retry != NULL && !json_is_null(retry) && (!json_is_number(retry) || seconds < 0)) {
+    if (retry != nullptr && !json_is_null(retry) && (!json_is_number(retry) || seconds < 0)) {
         return status_fail(msg, STATUS_INVALID, "\"retry_after_s\" is not a number of seconds");
     }
     out->retry_after_s =
@@ -210,7 +210,7 @@ struct status provider_answer_decode(struct bytes text, enum provider_action act
     }
     json_error_t error;
     json_t *root = json_loadb((const char *)text.data, text.size, JSON_REJECT_DUPLICATES, &error);
-    if (root == NULL) {
+    if (root == nullptr) {
         /* jansson's message quotes the output, which may be the join token. */
         return status_fail(msg, STATUS_INVALID, "not one JSON object: error at line %d, column %d",
                            error.line, error.column);

@@ -22,13 +22,13 @@ static bool is_program(const char *path)
 
 struct status provider_process_check(const char *program, struct errmsg *msg)
 {
-    if (strchr(program, '/') != NULL) {
+    if (strchr(program, '/') != nullptr) {
         return is_program(program)
                    ? status_ok()
                    : status_fail(msg, STATUS_NOT_FOUND, "%.300s: not an executable file", program);
     }
     const char *at = getenv("PATH");
-    for (at = at != NULL ? at : "/bin:/usr/bin"; *at != '\0'; at += *at == ':') {
+    for (at = at != nullptr ? at : "/bin:/usr/bin"; *at != '\0'; at += *at == ':') {
         char path[PATH_MAX];
         int size = (int)strcspn(at, ":");
         (void)snprintf(path, sizeof path, "%.*s%s%s", size, at, size > 0 ? "/" : "", program);
@@ -144,7 +144,7 @@ void provider_process_close(struct provider_process *p)
 {
     if (p->pid != 0) {
         (void)kill(-p->pid, SIGKILL);
-        (void)waitpid(p->pid, NULL, 0);
+        (void)waitpid(p->pid, nullptr, 0);
         p->pid = 0;
     }
     output_close(p);

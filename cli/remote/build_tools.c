@@ -32,7 +32,7 @@ enum step_result build_tools_install(struct remote_host *h)
         rolling_say(h->name, "installing the tools for builds in the cluster");
     }
     const enum step_result result = remote_host_run(
-        h, INSTALL_SCRIPT, (const char *[]){program_build_tools, NULL}, bytes_of(NULL, 0));
+        h, INSTALL_SCRIPT, (const char *[]){program_build_tools, nullptr}, bytes_of(nullptr, 0));
     if (result == STEP_WAIT) {
         return result;
     }
@@ -46,10 +46,10 @@ enum step_result build_tools_install(struct remote_host *h)
 static int micromamba_open(void)
 {
     const char *named = getenv("MAMBA_EXE"), *at = getenv("PATH");
-    int fd = named != NULL && strstr(named, "micromamba") != NULL
+    int fd = named != nullptr && strstr(named, "micromamba") != nullptr
                  ? open(named, O_RDONLY | O_CLOEXEC)
                  : -1;
-    for (; fd < 0 && at != NULL && *at != '\0'; at += strspn(at, ":")) {
+    for (; fd < 0 && at != nullptr && *at != '\0'; at += strspn(at, ":")) {
         char path[PATH_MAX];
         const size_t size = strcspn(at, ":");
         (void)snprintf(path, sizeof path, "%.*s/micromamba", (int)size, at);
@@ -63,17 +63,17 @@ enum step_result build_tools_complete(struct remote_host *h)
 {
     struct rolling_item *item = &h->item;
     char *lacking = strstr(h->missing_tools, MICROMAMBA);
-    if (lacking != NULL && !item->started) {
+    if (lacking != nullptr && !item->started) {
         AUTO_CLOSE int program = micromamba_open();
         item->started =
             program >= 0 && status_is_ok(ssh_start(&item->child, h->destination, COPY_SCRIPT,
-                                                   (const char *[]){NULL}, program, &item->why));
+                                                   (const char *[]){nullptr}, program, &item->why));
     }
     const bool ended = item->started && child_has_ended(&item->child);
     if (item->started && !ended && rolling_now_ms() - item->since_ms < COPY_MS) {
         return step_because(item, STEP_WAIT, "micromamba is being copied");
     }
-    if (lacking != NULL && ended &&
+    if (lacking != nullptr && ended &&
         status_is_ok(ssh_outcome(&item->child, h->destination, &item->why))) {
         *lacking = '\0';
     }

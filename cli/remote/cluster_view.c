@@ -21,7 +21,7 @@ bool node_is_connected(const struct record *node)
 bool cluster_view_open(struct cluster_view *v, struct cli *cli, int *code)
 {
     *v = (struct cluster_view){.cli = cli, .link.client = cli_connect(cli, code)};
-    return v->link.client != NULL;
+    return v->link.client != nullptr;
 }
 
 void cluster_view_close(struct cluster_view *v)
@@ -57,7 +57,7 @@ struct status cluster_view_act(struct cluster_view *v, const struct admin *actio
     struct message answer;
     const struct message m = {.type = MESSAGE_ADMIN, .admin = *action};
     struct status s = exchange(v, &m, ACT_MS, &answer, msg);
-    if (status_is_ok(s) && detail != NULL) {
+    if (status_is_ok(s) && detail != nullptr) {
         *detail = answer.reply.detail;
     }
     return s;
@@ -67,13 +67,13 @@ struct status cluster_view_command(const struct cli *cli, struct child *c, const
                                    int input, struct errmsg *msg)
 {
     size_t words = 0;
-    while (args[words] != NULL) {
+    while (args[words] != nullptr) {
         words++;
     }
     const char **argv = mem_must(mem_zalloc(words + 4, sizeof *argv));
     argv[0] = "/proc/self/exe";
     size_t count = 1;
-    if (cli->options.context != NULL) {
+    if (cli->options.context != nullptr) {
         argv[count++] = "--context";
         argv[count++] = cli->options.context;
     }
@@ -108,7 +108,7 @@ bool cluster_view_nodes(struct cluster_view *v, struct arena *a, struct records 
 
 struct status cluster_view_ca(struct cli *cli, uint64_t *ca, struct errmsg *msg)
 {
-    char *pem = NULL;
+    char *pem = nullptr;
     TRY(signer_ca_read(cli, &pem, msg));
     *ca = host_facts_ca(pem, strlen(pem));
     mem_free(pem);

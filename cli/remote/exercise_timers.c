@@ -9,16 +9,16 @@ enum { WORDS_MAX = 24 };
 
 static const char *function_of(const struct host_service *k)
 {
-    return k->function != NULL ? k->function : "";
+    return k->function != nullptr ? k->function : "";
 }
 
 static bool has_timer(const struct host_service *list, const struct host_service *timer)
 {
-    while (list != NULL && (list->is_pool || strcmp(list->name, timer->name) != 0 ||
-                            strcmp(function_of(list), function_of(timer)) != 0)) {
+    while (list != nullptr && (list->is_pool || strcmp(list->name, timer->name) != 0 ||
+                               strcmp(function_of(list), function_of(timer)) != 0)) {
         list = list->next;
     }
-    return list != NULL;
+    return list != nullptr;
 }
 
 static void schedule_send(struct cluster_view *v, const struct host_service *k, bool off)
@@ -28,7 +28,7 @@ static void schedule_send(struct cluster_view *v, const struct host_service *k, 
                           {.key = "off", .value = "true"}};
     const struct admin action = {
         .action = "exercise.schedule", .name = k->name, .args = args, .args_count = off ? 2 : 1};
-    if (!status_is_ok(cluster_view_act(v, &action, NULL, &msg))) {
+    if (!status_is_ok(cluster_view_act(v, &action, nullptr, &msg))) {
         rolling_say(k->name, "warning: the cluster did not record the change of its timer: %s",
                     msg.text);
     }
@@ -39,12 +39,12 @@ static void plan_try(struct cluster_view *v, const struct host_service *k, struc
 {
     const char *words[WORDS_MAX + 1] = {"exercise", "plan", k->name};
     char *rest = mem_must(arena_text(a, k->options, strlen(k->options)));
-    for (size_t count = 3; rest != NULL && rest[0] != '\0' && count < WORDS_MAX; count++) {
+    for (size_t count = 3; rest != nullptr && rest[0] != '\0' && count < WORDS_MAX; count++) {
         words[count] = strsep(&rest, " ");
     }
     struct child c = {.pid = 0};
     struct errmsg msg = {.text = ""};
-    if (k->has_steps && (rest == NULL || rest[0] == '\0') &&
+    if (k->has_steps && (rest == nullptr || rest[0] == '\0') &&
         !status_is_ok(cluster_view_command(v->cli, &c, words, -1, &msg))) {
         rolling_say(k->name, "warning: its timer could not run it now: %s", msg.text);
     }
@@ -60,10 +60,10 @@ static const char *keep(struct arena *a, const struct record *row, const char *k
 /* The timers that the cluster knows. */
 static struct host_service *known_read(struct cluster_view *v, struct arena *a)
 {
-    struct host_service *known = NULL;
+    struct host_service *known = nullptr;
     struct records records;
-    if (!status_is_ok(cluster_view_ask(v, "exercises", "", &records, NULL))) {
-        return NULL;
+    if (!status_is_ok(cluster_view_ask(v, "exercises", "", &records, nullptr))) {
+        return nullptr;
     }
     for (size_t i = 0; i < records.rows_count; i++) {
         const struct record *row = &records.rows[i];
@@ -81,13 +81,13 @@ void exercise_timers_tell(struct cluster_view *v, const struct host_wishes *w)
 {
     struct arena a = {};
     const struct host_service *known =
-        w->prunes_timers || w->services != NULL ? known_read(v, &a) : NULL;
-    for (const struct host_service *k = known; k != NULL; k = k->next) {
+        w->prunes_timers || w->services != nullptr ? known_read(v, &a) : nullptr;
+    for (const struct host_service *k = known; k != nullptr; k = k->next) {
         if (w->prunes_timers && !has_timer(w->services, k)) {
             schedule_send(v, k, true);
         }
     }
-    for (const struct host_service *k = w->services; k != NULL; k = k->next) {
+    for (const struct host_service *k = w->services; k != nullptr; k = k->next) {
         if (!k->is_pool && !has_timer(known, k)) {
             schedule_send(v, k, false);
         }

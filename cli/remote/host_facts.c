@@ -72,7 +72,7 @@ uint64_t host_facts_ca(const char *pem, size_t size)
 {
     uint64_t hash = HASH_FNV1A;
     for (size_t i = 0; i < size; i++) {
-        hash = strchr(" \t\r\n", pem[i]) != NULL ? hash : hash_fnv1a(hash, pem + i, 1);
+        hash = strchr(" \t\r\n", pem[i]) != nullptr ? hash : hash_fnv1a(hash, pem + i, 1);
     }
     return hash == HASH_FNV1A ? 0 : hash;
 }
@@ -97,10 +97,10 @@ static void certificate_take(const struct line *l, struct identity *out)
 {
     char pem[4096];
     (void)snprintf(pem, sizeof pem, "%.*s", (int)l->whole_size, l->whole);
-    for (char *bar = strchr(pem, '|'); bar != NULL; bar = strchr(bar, '|')) {
+    for (char *bar = strchr(pem, '|'); bar != nullptr; bar = strchr(bar, '|')) {
         *bar = '\n';
     }
-    if (!status_is_ok(pki_identity_of(pem, out, NULL))) {
+    if (!status_is_ok(pki_identity_of(pem, out, nullptr))) {
         *out = (struct identity){.not_after_s = 0};
     }
 }
@@ -108,7 +108,7 @@ static void certificate_take(const struct line *l, struct identity *out)
 static void role_take(const struct line *l, size_t role, struct role_facts *f)
 {
     size_t prefix = strlen(host_roles[role].name);
-    if (strcmp(l->key, "listens") == 0 && strtoul(l->value, NULL, 16) == host_roles[role].port) {
+    if (strcmp(l->key, "listens") == 0 && strtoul(l->value, nullptr, 16) == host_roles[role].port) {
         f->port_in_use = true;
     }
     if (strncmp(l->key, host_roles[role].name, prefix) != 0) {
@@ -139,8 +139,8 @@ static void line_take(const struct line *l, struct host_facts *f)
     text_take(l, l->key, "machine", f->machine);
     text_take(l, l->key, "libc", f->libc);
     text_take(l, l->key, "kept", f->kept);
-    f->kept_reads =
-        strcmp(l->key, "kept_reads") == 0 ? (unsigned)strtoul(l->value, NULL, 10) : f->kept_reads;
+    f->kept_reads = strcmp(l->key, "kept_reads") == 0 ? (unsigned)strtoul(l->value, nullptr, 10)
+                                                      : f->kept_reads;
     f->has_archive |= strcmp(l->key, "archive") == 0;
     f->has_python |= strcmp(l->key, "python") == 0;
     if (strcmp(l->key, "unverified") == 0) {
@@ -150,8 +150,8 @@ static void line_take(const struct line *l, struct host_facts *f)
     f->systemd |= strcmp(l->key, "systemd") == 0;
     f->has_log |= strcmp(l->key, "log") == 0;
     f->has_ca_key |= strcmp(l->key, "ca_key") == 0;
-    f->time_s = strcmp(l->key, "time") == 0 ? strtoull(l->value, NULL, 10) : f->time_s;
-    f->free_kib = strcmp(l->key, "free") == 0 ? strtoull(l->value, NULL, 10) : f->free_kib;
+    f->time_s = strcmp(l->key, "time") == 0 ? strtoull(l->value, nullptr, 10) : f->time_s;
+    f->free_kib = strcmp(l->key, "free") == 0 ? strtoull(l->value, nullptr, 10) : f->free_kib;
     for (size_t i = 0; i < PACKAGES; i++) {
         text_take(l, l->key, package_names[i], f->installed[i]);
         text_take(l, l->key, "archive", f->installed[i]);

@@ -29,7 +29,7 @@ static enum step_result gpus_await(const struct node_proof *before, const struct
 {
     const struct node_proof now = proof_of(gpus);
     const struct record *failed = records_find(gpus, "health", "failed");
-    if (records_find(gpus, "dirty", NODE_CHECKS_CUDA_PENDING) != NULL) {
+    if (records_find(gpus, "dirty", NODE_CHECKS_CUDA_PENDING) != nullptr) {
         return step_because(item, STEP_WAIT, "its GPUs are being checked");
     }
     if (now.healthy >= before->healthy && now.unhealthy <= before->unhealthy &&
@@ -37,14 +37,14 @@ static enum step_result gpus_await(const struct node_proof *before, const struct
         return STEP_DONE;
     }
     return step_because(item, STEP_WAIT, "fewer GPUs work than before%s%s; see skep node show %s",
-                        failed != NULL ? ": " : "",
-                        failed != NULL ? record_value(failed, "why") : "", node);
+                        failed != nullptr ? ": " : "",
+                        failed != nullptr ? record_value(failed, "why") : "", node);
 }
 
 enum step_result node_proof_await(const struct node_proof *before, struct cluster_view *v,
                                   struct rolling_item *item, const char *node)
 {
-    const struct record *row = NULL;
+    const struct record *row = nullptr;
     const enum step_result result = cluster_view_node(v, item, node, &row);
     if (result != STEP_DONE) {
         return result;

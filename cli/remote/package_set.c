@@ -104,7 +104,8 @@ static struct status control_take(struct package_set *p, enum host_package packa
     }
     memcpy(p->version, version, sizeof version);
     memcpy(p->architecture, architecture, sizeof architecture);
-    p->cluster_version = reads[0] != '\0' ? (unsigned)strtoul(reads, NULL, 10) : p->cluster_version;
+    p->cluster_version =
+        reads[0] != '\0' ? (unsigned)strtoul(reads, nullptr, 10) : p->cluster_version;
     p->present |= PACKAGE_BIT(package);
     return status_ok();
 }
@@ -114,7 +115,7 @@ static struct status file_take(struct package_set *p, enum host_package package,
 {
     struct child c = {.pid = 0};
     struct status s =
-        child_run(&c, (const char *[]){"dpkg-deb", "--field", "--", path, NULL}, -1, msg);
+        child_run(&c, (const char *[]){"dpkg-deb", "--field", "--", path, nullptr}, -1, msg);
     s = status_is_ok(s) ? control_take(p, package, (const char *)c.text.data, msg)
                         : status_of(STATUS_INVALID);
     child_close(&c);
@@ -140,7 +141,7 @@ static enum host_package package_of(const char *file)
 static struct status directory_take(struct package_set *p, const char *directory, DIR *listing,
                                     struct errmsg *msg)
 {
-    for (const struct dirent *e; (e = readdir(listing)) != NULL;) {
+    for (const struct dirent *e; (e = readdir(listing)) != nullptr;) {
         char path[PATH_MAX + NAME_MAX + 2];
         enum host_package package = package_of(e->d_name);
         if (package != PACKAGES) {
@@ -161,10 +162,11 @@ static struct status debs_open(struct package_set *p, const char *given, const c
                                struct errmsg *msg)
 {
     char earlier[PATH_MAX];
-    (void)snprintf(earlier, sizeof earlier, "%s/earlier/%s", given, version != NULL ? version : "");
-    const char *directory = version != NULL && access(earlier, F_OK) == 0 ? earlier : given;
+    (void)snprintf(earlier, sizeof earlier, "%s/earlier/%s", given,
+                   version != nullptr ? version : "");
+    const char *directory = version != nullptr && access(earlier, F_OK) == 0 ? earlier : given;
     DIR *listing = opendir(directory);
-    if (listing == NULL) {
+    if (listing == nullptr) {
         return status_fail(msg, STATUS_INVALID, "--packages %.200s: %s", directory,
                            strerror(errno));
     }
@@ -202,7 +204,7 @@ static struct status archive_open(struct package_set *p, const char *path, struc
     TRY(checksum_check(path, archive, msg));
     TRY(child_input(bytes_of(archive->data, archive->size), &fd, msg));
     struct status s =
-        child_run(&c, (const char *[]){"tar", "-x", "-z", "-O", "skep/RELEASE", NULL}, fd, msg);
+        child_run(&c, (const char *[]){"tar", "-x", "-z", "-O", "skep/RELEASE", nullptr}, fd, msg);
     s = status_is_ok(s) ? control_take(p, PACKAGE_CLI, (const char *)c.text.data, msg)
                         : status_prefix(msg, status_of(STATUS_INVALID), "is not a release of Skep");
     child_close(&c);
@@ -245,7 +247,7 @@ static struct status own_pack(struct package_set *p, struct errmsg *msg)
                                 "./include",
                                 "./lib",
                                 "./share",
-                                NULL};
+                                nullptr};
     struct status s = child_run(&c, argv, -1, msg);
     child_close(&c);
     TRY(status_prefix(msg, s, "pack %.200s", prefix));
@@ -264,7 +266,7 @@ static struct status archive_install(struct package_set *p, const char *destinat
         TRY(child_input(bytes_of(archive->data, archive->size), &p->bundles[0], msg));
     }
     (void)snprintf(size, sizeof size, "%zu", archive->size);
-    return ssh_start(c, destination, ARCHIVE_SCRIPT, (const char *[]){p->version, size, NULL},
+    return ssh_start(c, destination, ARCHIVE_SCRIPT, (const char *[]){p->version, size, nullptr},
                      p->bundles[0], msg);
 }
 
@@ -281,18 +283,18 @@ static bool is_version(const char *text)
 
 static struct status source_open(struct package_set *p, const struct options *o, struct errmsg *msg)
 {
-    if (o->packages != NULL && o->archive != NULL) {
+    if (o->packages != nullptr && o->archive != nullptr) {
         return status_fail(msg, STATUS_INVALID, "give --archive or --packages, not both");
     }
-    if (o->version != NULL && !is_version(o->version)) {
+    if (o->version != nullptr && !is_version(o->version)) {
         return status_fail(msg, STATUS_INVALID, "--version: \"%.60s\" is not a version",
                            o->version);
     }
-    if (o->packages != NULL) {
+    if (o->packages != nullptr) {
         TRY(debs_open(p, o->packages, o->version, msg));
-    } else if (o->archive != NULL) {
+    } else if (o->archive != nullptr) {
         TRY(status_prefix(msg, archive_open(p, o->archive, msg), "--archive %.200s", o->archive));
-    } else if (o->version != NULL) {
+    } else if (o->version != nullptr) {
         p->source = SOURCE_HOSTS;
         (void)snprintf(p->version, sizeof p->version, "%s", o->version);
     } else {
@@ -301,10 +303,11 @@ static struct status source_open(struct package_set *p, const struct options *o,
     p->present = p->source == SOURCE_DEBS || p->source == SOURCE_NONE ? p->present
                                                                       : PACKAGE_BIT(PACKAGES) - 1;
     if (p->source != SOURCE_NONE &&
-        (!is_version(p->version) || (o->version != NULL && strcmp(o->version, p->version) != 0))) {
+        (!is_version(p->version) ||
+         (o->version != nullptr && strcmp(o->version, p->version) != 0))) {
         return status_fail(msg, STATUS_INVALID, "the files have the version \"%s\"%s%s", p->version,
-                           o->version != NULL ? ", not " : "",
-                           o->version != NULL ? o->version : "");
+                           o->version != nullptr ? ", not " : "",
+                           o->version != nullptr ? o->version : "");
     }
     return status_ok();
 }
@@ -371,7 +374,7 @@ struct status package_set_install(struct package_set *p, unsigned bits, const ch
         TRY(bundle_make(p, bits, msg));
     }
     char sizes[PACKAGES][24];
-    const char *args[PACKAGES + 1] = {NULL};
+    const char *args[PACKAGES + 1] = {nullptr};
     for (size_t i = 0, count = 0; i < PACKAGES; i++) {
         if ((bits & PACKAGE_BIT(i)) != 0) {
             (void)snprintf(sizes[i], sizeof sizes[i], "%zu", p->files[i].size);

@@ -22,14 +22,14 @@ struct remote_host *remote_hosts_find(const struct remote_hosts *l, const char *
             return remote_host_of(l->items[i]);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct status destination_make(const char *destination, const char *user,
                                       char out[SSH_DESTINATION_BYTES_MAX + 1], struct errmsg *msg)
 {
     char whole[2 * SSH_DESTINATION_BYTES_MAX];
-    bool adds = user != NULL && strchr(destination, '@') == NULL;
+    bool adds = user != nullptr && strchr(destination, '@') == nullptr;
     TRY(ssh_destination_check(destination, msg));
     (void)snprintf(whole, sizeof whole, "%s%s%s", adds ? user : "", adds ? "@" : "", destination);
     TRY(ssh_destination_check(whole, msg));
@@ -58,18 +58,19 @@ static struct status entry_take(struct remote_hosts *l, char *entry, unsigned ro
 {
     char name[SSH_DESTINATION_BYTES_MAX + 1], destination[SSH_DESTINATION_BYTES_MAX + 1];
     char *equals = strchr(entry, '=');
-    const char *given = equals == NULL ? entry : equals + 1, *at = strrchr(given, '@');
+    const char *given = equals == nullptr ? entry : equals + 1, *at = strrchr(given, '@');
     TRY(destination_make(given, user, destination, msg));
-    if (equals != NULL) {
+    if (equals != nullptr) {
         *equals = '\0';
     }
-    (void)snprintf(name, sizeof name, "%.255s", equals != NULL || at == NULL ? entry : at + 1);
-    for (char *c = name; equals == NULL && *c != '\0'; c++) {
+    (void)snprintf(name, sizeof name, "%.255s",
+                   equals != nullptr || at == nullptr ? entry : at + 1);
+    for (char *c = name; equals == nullptr && *c != '\0'; c++) {
         *c = *c == ':' ? '-' : (char)tolower((unsigned char)*c);
     }
     struct remote_host *h = remote_hosts_find(l, name);
-    if (h == NULL) {
-        TRY(remote_hosts_add(l, name, destination, NULL, msg));
+    if (h == nullptr) {
+        TRY(remote_hosts_add(l, name, destination, nullptr, msg));
         h = remote_host_of(l->items[l->count - 1]);
     }
     /* A name alone refers to the host that was given before. */
@@ -92,9 +93,9 @@ static struct status entry_take(struct remote_hosts *l, char *entry, unsigned ro
 struct status remote_hosts_parse(struct remote_hosts *l, const char *text, unsigned roles,
                                  const char *user, struct errmsg *msg)
 {
-    char *copy = text == NULL ? NULL : mem_must(mem_strdup(text));
+    char *copy = text == nullptr ? nullptr : mem_must(mem_strdup(text));
     struct status s = status_ok();
-    for (char *rest = copy; rest != NULL && status_is_ok(s);) {
+    for (char *rest = copy; rest != nullptr && status_is_ok(s);) {
         s = entry_take(l, strsep(&rest, ","), roles, user, msg);
     }
     mem_free(copy);
@@ -169,8 +170,8 @@ enum step_result remote_host_run(struct remote_host *h, const char *script, cons
 
 enum step_result remote_host_examine(struct remote_host *h, const char *version)
 {
-    enum step_result result =
-        remote_host_run(h, HOST_FACTS_SCRIPT, (const char *[]){version, NULL}, bytes_of(NULL, 0));
+    enum step_result result = remote_host_run(
+        h, HOST_FACTS_SCRIPT, (const char *[]){version, nullptr}, bytes_of(nullptr, 0));
     if (result != STEP_DONE) {
         return result;
     }
@@ -178,11 +179,11 @@ enum step_result remote_host_examine(struct remote_host *h, const char *version)
         return STEP_FAILED;
     }
     struct host_address own;
-    if (this_machine_is(h->destination) && status_is_ok(host_address_default(1, &own, NULL))) {
+    if (this_machine_is(h->destination) && status_is_ok(host_address_default(1, &own, nullptr))) {
         (void)snprintf(h->facts.address, sizeof h->facts.address, "%.127s", own.host);
     }
     /* The host has read its clock at some moment of the step. */
-    int64_t theirs_s = (int64_t)(h->facts.time_s & INT64_MAX / 2), end_s = (int64_t)time(NULL);
+    int64_t theirs_s = (int64_t)(h->facts.time_s & INT64_MAX / 2), end_s = (int64_t)time(nullptr);
     int64_t start_s = end_s - (int64_t)((rolling_now_ms() - h->item.since_ms) / 1000) - 1;
     h->clock_ahead_s = theirs_s > end_s     ? theirs_s - end_s
                        : theirs_s < start_s ? theirs_s - start_s
@@ -246,7 +247,7 @@ static struct status archive_check(const struct host_facts *f, const struct pack
     enum { GLIBC_MINOR_MIN = 34 };
     const char *minor =
         strncmp(f->libc, "glibc 2.", strlen("glibc 2.")) == 0 ? f->libc + strlen("glibc 2.") : "";
-    if (strtoul(minor, NULL, 10) < GLIBC_MINOR_MIN) {
+    if (strtoul(minor, nullptr, 10) < GLIBC_MINOR_MIN) {
         return status_fail(msg, STATUS_FAILED, "runs %s with %s; Skep needs glibc 2.%d or later",
                            f->system, f->libc[0] != '\0' ? f->libc : "another C library",
                            GLIBC_MINOR_MIN);
@@ -303,7 +304,7 @@ void remote_roles_format(unsigned roles, char text[ROLES_TEXT_BYTES])
 
 int remote_hosts_print(const struct remote_hosts *l, bool json)
 {
-    static const char *const columns[] = {"host", "ssh", "roles", "installed", "action", NULL};
+    static const char *const columns[] = {"host", "ssh", "roles", "installed", "action", nullptr};
     struct arena a = {};
     struct records r = {.rows = mem_must(arena_zalloc(&a, l->count + 1, sizeof *r.rows)),
                         .rows_count = l->count};

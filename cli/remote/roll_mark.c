@@ -53,7 +53,7 @@ bool roll_mark_parse(const char *reason, struct roll_mark *out)
     for (enum roll_hold hold = ROLL_HOLD_NONE; hold <= ROLL_HOLD_DRAINED; hold++) {
         size_t size = strlen(holds[hold]);
         if (strncmp(hash + HASH_DIGITS, holds[hold], size) == 0) {
-            *out = (struct roll_mark){.roll = (uint32_t)strtoul(hash, NULL, 16), .hold = hold};
+            *out = (struct roll_mark){.roll = (uint32_t)strtoul(hash, nullptr, 16), .hold = hold};
             (void)snprintf(out->text, sizeof out->text, "%s",
                            gpus_parse(hash + HASH_DIGITS + size, &out->gpus));
             return true;

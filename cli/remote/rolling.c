@@ -51,7 +51,7 @@ struct status rolling_share_parse(const char *option, const char *text, size_t c
 {
     size_t digits = strspn(text, "0123456789");
     bool percent = strcmp(text + digits, "%") == 0;
-    size_t number = digits > 0 && digits < 9 ? strtoul(text, NULL, 10) : 0;
+    size_t number = digits > 0 && digits < 9 ? strtoul(text, nullptr, 10) : 0;
     if (number == 0 || (percent ? number > 100 : text[digits] != '\0')) {
         return status_fail(msg, STATUS_INVALID,
                            "%s: \"%.40s\" is neither a number from 1 nor a share from 1%% to 100%%",
@@ -95,7 +95,7 @@ static enum step_result waited(const struct rolling *r, struct rolling_item *ite
 static void advance(const struct rolling *r, struct rolling_item *item)
 {
     enum step_result result = STEP_DONE;
-    while (result == STEP_DONE && r->steps[item->step].run != NULL) {
+    while (result == STEP_DONE && r->steps[item->step].run != nullptr) {
         result = r->steps[item->step].run(r->data, item);
         if (result == STEP_DONE) {
             step_enter(item, item->step + 1);
@@ -130,10 +130,10 @@ static bool batch_run(const struct rolling *r, struct rolling_item *const *items
                 good = good && items[i]->state != ROLLING_FAILED;
             }
         }
-        if (active > 0 && r->client != NULL) {
+        if (active > 0 && r->client != nullptr) {
             client_pause(r->client, PAUSE_MS);
         } else if (active > 0) {
-            (void)poll(NULL, 0, PAUSE_MS);
+            (void)poll(nullptr, 0, PAUSE_MS);
         }
     }
     return good;
@@ -143,7 +143,7 @@ bool rolling_run(const struct rolling *r, struct rolling_item *const *items, siz
 {
     bool good = true;
     for (size_t at = 0; at < count && (good || r->keep_going);) {
-        size_t size = r->admit != NULL ? r->admit(r->data, items + at, count - at) : r->batch;
+        size_t size = r->admit != nullptr ? r->admit(r->data, items + at, count - at) : r->batch;
         if (size == 0) {
             return false;
         }

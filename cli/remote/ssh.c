@@ -25,7 +25,7 @@ static const char AS_LOGIN[] =
 const char *ssh_host_of(const char *destination)
 {
     const char *at = strrchr(destination, '@');
-    return at == NULL ? destination : at + 1;
+    return at == nullptr ? destination : at + 1;
 }
 
 struct status ssh_destination_check(const char *destination, struct errmsg *msg)
@@ -39,7 +39,7 @@ struct status ssh_destination_check(const char *destination, struct errmsg *msg)
         return status_fail(msg, STATUS_INVALID, "\"%.80s\" is not an ssh destination: [USER@]HOST",
                            destination);
     }
-    if (colon != NULL && strchr(colon + 1, ':') == NULL) {
+    if (colon != nullptr && strchr(colon + 1, ':') == nullptr) {
         return status_fail(msg, STATUS_INVALID,
                            "\"%.80s\" has a port: set Port in your ssh configuration", destination);
     }
@@ -52,16 +52,16 @@ void ssh_target_find(const char *destination, struct ssh_target *out)
     *out = (struct ssh_target){.is_direct = true};
     (void)snprintf(out->host, sizeof out->host, "%s", ssh_host_of(destination));
     const bool told = status_is_ok(
-        child_run(&c, (const char *[]){"ssh", "-G", "--", destination, NULL}, -1, NULL));
-    for (char *rest = told ? (char *)c.text.data : NULL; rest != NULL;) {
+        child_run(&c, (const char *[]){"ssh", "-G", "--", destination, nullptr}, -1, nullptr));
+    for (char *rest = told ? (char *)c.text.data : nullptr; rest != nullptr;) {
         char *value = strsep(&rest, "\n");
         const char *key = strsep(&value, " ");
-        if (value != NULL && strcmp(key, "hostname") == 0 &&
-            status_is_ok(ssh_destination_check(value, NULL))) {
+        if (value != nullptr && strcmp(key, "hostname") == 0 &&
+            status_is_ok(ssh_destination_check(value, nullptr))) {
             (void)snprintf(out->host, sizeof out->host, "%s", value);
-        } else if (value != NULL && strcmp(key, "user") == 0) {
+        } else if (value != nullptr && strcmp(key, "user") == 0) {
             (void)snprintf(out->user, sizeof out->user, "%s", value);
-        } else if (value != NULL &&
+        } else if (value != nullptr &&
                    (strcmp(key, "proxyjump") == 0 || strcmp(key, "proxycommand") == 0 ||
                     (strcmp(key, "port") == 0 && strcmp(value, "22") != 0))) {
             out->is_direct = false;
@@ -72,7 +72,7 @@ void ssh_target_find(const char *destination, struct ssh_target *out)
 
 static void put(struct buffer *out, const char *text, size_t size)
 {
-    (void)mem_must(status_is_ok(buffer_append(out, text, size)) ? out : NULL);
+    (void)mem_must(status_is_ok(buffer_append(out, text, size)) ? out : nullptr);
 }
 
 /* Backslashes stand outside the quotes too, because fish interprets them inside. */
@@ -97,7 +97,7 @@ void ssh_command(const char *script, const char *const *args, struct buffer *out
     for (size_t i = 0; i < countof(words); i++) {
         word_put(out, words[i]);
     }
-    for (size_t i = 0; args[i] != NULL; i++) {
+    for (size_t i = 0; args[i] != nullptr; i++) {
         word_put(out, args[i]);
     }
     put(out, "", 1);
@@ -113,7 +113,7 @@ static struct status start_here(struct child *c, const char *script, const char 
     const size_t fixed = countof(words);
     size_t count = 0;
     TRY(this_machine_sudo(msg));
-    while (args[count] != NULL) {
+    while (args[count] != nullptr) {
         count++;
     }
     const char **argv = mem_must(mem_zalloc(fixed + count + 1, sizeof *argv));
@@ -143,7 +143,7 @@ struct status ssh_start(struct child *c, const char *destination, const char *sc
                                 "--",
                                 destination,
                                 (const char *)command.data,
-                                NULL};
+                                nullptr};
     struct status s = child_start(c, argv, input, msg);
     buffer_close(&command);
     return s;
@@ -151,8 +151,9 @@ struct status ssh_start(struct child *c, const char *destination, const char *sc
 
 const char *ssh_output(const struct child *c)
 {
-    const char *mark = c->text.data == NULL ? NULL : strstr((const char *)c->text.data, MARK "\n");
-    return mark == NULL ? "" : mark + strlen(MARK "\n");
+    const char *mark =
+        c->text.data == nullptr ? nullptr : strstr((const char *)c->text.data, MARK "\n");
+    return mark == nullptr ? "" : mark + strlen(MARK "\n");
 }
 
 struct status ssh_outcome(const struct child *c, const char *destination, struct errmsg *msg)
@@ -160,7 +161,7 @@ struct status ssh_outcome(const struct child *c, const char *destination, struct
     if (c->code == SSH_UNREACHABLE) {
         return status_fail(msg, STATUS_UNAVAILABLE, "ssh %s failed: %s", destination, c->said.text);
     }
-    if (c->code != 0 && strstr(c->said.text, "sudo: ") != NULL && ssh_output(c)[0] == '\0') {
+    if (c->code != 0 && strstr(c->said.text, "sudo: ") != nullptr && ssh_output(c)[0] == '\0') {
         return status_fail(msg, STATUS_FAILED,
                            "%s; log in as root, or allow sudo without a password", c->said.text);
     }

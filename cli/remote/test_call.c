@@ -18,7 +18,7 @@ static struct status label_set(struct cluster_view *v, const char *node, const c
     struct pair label = {.key = TEST_NAME, .value = value};
     const struct admin action = {
         .action = "node.label", .name = node, .args = &label, .args_count = 1};
-    return cluster_view_act(v, &action, NULL, NULL);
+    return cluster_view_act(v, &action, nullptr, nullptr);
 }
 
 static struct status command(struct cluster_view *v, struct child *c, const char *const *args,
@@ -32,9 +32,10 @@ static struct status deploy_and_call(struct cluster_view *v, const char *directo
                                      struct errmsg *msg)
 {
     struct child c = {.pid = 0};
-    struct status s = command(v, &c, (const char *[]){"deploy", "--at-once", directory, NULL}, msg);
+    struct status s =
+        command(v, &c, (const char *[]){"deploy", "--at-once", directory, nullptr}, msg);
     if (status_is_ok(s)) {
-        s = command(v, &c, (const char *[]){"call", TEST_NAME, "--data", TEST_INPUT, NULL}, msg);
+        s = command(v, &c, (const char *[]){"call", TEST_NAME, "--data", TEST_INPUT, nullptr}, msg);
     }
     if (status_is_ok(s) &&
         strncmp((const char *)c.text.data, TEST_INPUT, strlen(TEST_INPUT)) != 0) {
@@ -48,7 +49,7 @@ static struct status deploy_and_call(struct cluster_view *v, const char *directo
 static void function_delete(struct cluster_view *v)
 {
     const struct admin action = {.action = "function.delete", .name = TEST_NAME};
-    status_ignore(cluster_view_act(v, &action, NULL, NULL));
+    status_ignore(cluster_view_act(v, &action, nullptr, nullptr));
 }
 
 /* node NULL: anywhere. */
@@ -58,8 +59,8 @@ static struct status run_with(struct cluster_view *v, const char *directory, con
     char path[PATH_MAX + 16], manifest[512];
     (void)snprintf(path, sizeof path, "%s/skep.yaml", directory);
     (void)snprintf(manifest, sizeof manifest, "name: " TEST_NAME "\ntimeout: 2m\n%s%s%s%s", runs,
-                   node != NULL ? "placement: {require: {" TEST_NAME ": \"" : "",
-                   node != NULL ? node : "", node != NULL ? "\"}}\n" : "");
+                   node != nullptr ? "placement: {require: {" TEST_NAME ": \"" : "",
+                   node != nullptr ? node : "", node != nullptr ? "\"}}\n" : "");
     struct status s = pki_write(path, false, manifest, msg);
     if (status_is_ok(s)) {
         function_delete(v);
@@ -74,7 +75,7 @@ static struct status run_in(struct cluster_view *v, const char *directory, const
                             bool python, struct errmsg *msg)
 {
     char code[PATH_MAX + 16];
-    const char *pinned = node != NULL && status_is_ok(label_set(v, node, node)) ? node : NULL;
+    const char *pinned = node != nullptr && status_is_ok(label_set(v, node, node)) ? node : nullptr;
     struct status s = run_with(v, directory, pinned,
                                "command: [/bin/cat]\nresources: {cpu: 100m, memory: 32Mi}\n", msg);
     if (status_is_ok(s) && python) {
@@ -88,7 +89,7 @@ static struct status run_in(struct cluster_view *v, const char *directory, const
         s = status_prefix(msg, s, "Python");
         (void)unlink(code);
     }
-    if (pinned != NULL) {
+    if (pinned != nullptr) {
         status_ignore(label_set(v, node, ""));
     }
     return s;
@@ -109,7 +110,7 @@ static bool is_kept_off(struct cluster_view *v, const char *node)
     size_t candidates = 0, usable = 0;
     for (size_t i = 0; i < r.rows_count; i++) {
         const struct record *n = &r.rows[i];
-        if (node != NULL ? record_is(n, "name", node) : record_is(n, "state", "ready")) {
+        if (node != nullptr ? record_is(n, "name", node) : record_is(n, "state", "ready")) {
             candidates++;
             usable += node_is_usable_by(n, NAMESPACE_DEFAULT, confined);
         }
@@ -121,15 +122,15 @@ struct status test_call_run(struct cluster_view *v, const char *node, bool pytho
                             struct errmsg *msg)
 {
     if (is_kept_off(v, node)) {
-        rolling_say(node != NULL ? node : client_cluster(v->link.client),
+        rolling_say(node != nullptr ? node : client_cluster(v->link.client),
                     "test call skipped: a reservation keeps the namespace default out");
         return status_ok();
     }
     char directory[PATH_MAX];
     const char *parent = getenv("TMPDIR");
     (void)snprintf(directory, sizeof directory, "%s/" TEST_NAME ".XXXXXX",
-                   parent != NULL && parent[0] == '/' ? parent : "/tmp");
-    if (mkdtemp(directory) == NULL) {
+                   parent != nullptr && parent[0] == '/' ? parent : "/tmp");
+    if (mkdtemp(directory) == nullptr) {
         return status_fail(msg, status_from_errno(errno), "%.200s: %s", directory, strerror(errno));
     }
     struct status s = run_in(v, directory, node, python, msg);
@@ -137,7 +138,7 @@ struct status test_call_run(struct cluster_view *v, const char *node, bool pytho
     if (!status_is_ok(s) && s.code != STATUS_DENIED) {
         return status_prefix(msg, s, "test call");
     }
-    rolling_say(node != NULL ? node : client_cluster(v->link.client), "test call %s%s",
+    rolling_say(node != nullptr ? node : client_cluster(v->link.client), "test call %s%s",
                 status_is_ok(s) ? "succeeded" : "skipped: ", status_is_ok(s) ? "" : msg->text);
     return status_ok();
 }

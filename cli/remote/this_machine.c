@@ -35,11 +35,11 @@ static bool address_is_own(const struct sockaddr *address, const struct ifaddrs 
     const struct sockaddr_in *v4 = (const void *)address;
     const struct sockaddr_in6 *v6 = (const void *)address;
     bool own = address->sa_family == AF_INET && ntohl(v4->sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
-    for (const struct ifaddrs *a = all; a != NULL && !own; a = a->ifa_next) {
+    for (const struct ifaddrs *a = all; a != nullptr && !own; a = a->ifa_next) {
         const struct sockaddr_in *has4 = (const void *)a->ifa_addr;
         const struct sockaddr_in6 *has6 = (const void *)a->ifa_addr;
         own =
-            a->ifa_addr != NULL && a->ifa_addr->sa_family == address->sa_family &&
+            a->ifa_addr != nullptr && a->ifa_addr->sa_family == address->sa_family &&
             (address->sa_family == AF_INET ? has4->sin_addr.s_addr == v4->sin_addr.s_addr
                                            : IN6_ARE_ADDR_EQUAL(&has6->sin6_addr, &v6->sin6_addr));
     }
@@ -50,15 +50,15 @@ static bool address_is_own(const struct sockaddr *address, const struct ifaddrs 
 static bool name_is_own(const char *host)
 {
     char own[NAME_BYTES_MAX + 1];
-    struct addrinfo *found = NULL;
-    struct ifaddrs *all = NULL;
-    if (getaddrinfo(host, NULL, &(struct addrinfo){.ai_socktype = SOCK_STREAM}, &found) != 0) {
+    struct addrinfo *found = nullptr;
+    struct ifaddrs *all = nullptr;
+    if (getaddrinfo(host, nullptr, &(struct addrinfo){.ai_socktype = SOCK_STREAM}, &found) != 0) {
         host_short_name(own);
         return strcasecmp(host, own) == 0;
     }
     bool is_own = false;
     if (getifaddrs(&all) == 0) {
-        for (const struct addrinfo *a = found; a != NULL && !is_own; a = a->ai_next) {
+        for (const struct addrinfo *a = found; a != nullptr && !is_own; a = a->ai_next) {
             is_own = address_is_own(a->ai_addr, all);
         }
         freeifaddrs(all);
@@ -71,8 +71,8 @@ static bool has_root(struct errmsg *msg)
 {
     struct child c = {.pid = 0};
     bool has = geteuid() == 0;
-    if (!has && status_is_ok(child_start_attached(&c, (const char *[]){"sudo", "-n", "true", NULL},
-                                                  -1, msg))) {
+    if (!has && status_is_ok(child_start_attached(
+                    &c, (const char *[]){"sudo", "-n", "true", nullptr}, -1, msg))) {
         has = status_is_ok(child_finish(&c, msg));
     }
     child_close(&c);
@@ -81,7 +81,7 @@ static bool has_root(struct errmsg *msg)
 
 bool this_machine_is(const char *destination)
 {
-    for (const struct answer *a = answers; a != NULL; a = a->next) {
+    for (const struct answer *a = answers; a != nullptr; a = a->next) {
         if (strcmp(a->destination, destination) == 0) {
             return a->is_this;
         }
@@ -94,9 +94,9 @@ bool this_machine_is(const char *destination)
     ssh_target_find(destination, &target);
     const struct passwd *login = getpwuid(getuid());
     const bool as_self =
-        target.user[0] == '\0' || (login != NULL && strcmp(login->pw_name, target.user) == 0);
+        target.user[0] == '\0' || (login != nullptr && strcmp(login->pw_name, target.user) == 0);
     return remember(destination,
-                    target.is_direct && name_is_own(target.host) && (as_self || has_root(NULL)));
+                    target.is_direct && name_is_own(target.host) && (as_self || has_root(nullptr)));
 }
 
 void this_machine_claim(void)
@@ -106,8 +106,8 @@ void this_machine_claim(void)
 
 struct status this_machine_sudo(struct errmsg *msg)
 {
-    static const char *const argv[] = {"sudo", "-v", "-p",
-                                       "Skep needs root on this machine. Password of %p: ", NULL};
+    static const char *const argv[] = {
+        "sudo", "-v", "-p", "Skep needs root on this machine. Password of %p: ", nullptr};
     const struct child_options terminal = {.fds = {-1, STDERR_FILENO, STDERR_FILENO}, .count = 3};
     pid_t pid = 0;
     if (has_root(msg) ||

@@ -6,8 +6,6 @@
 
 #include "common/status.h"
 
-#include <stdbool.h>
-
 #define THIS_MACHINE "localhost"
 
 /* False if the ssh configuration leads elsewhere, as for a forwarded port, or names another user

@@ -40,7 +40,7 @@ static void staying_find(const struct up *u, struct survey *s)
     const struct records *all = &s->health.rows;
     s->staying.rows = mem_must(arena_zalloc(&s->arena, all->rows_count + 1, sizeof *all->rows));
     for (size_t i = 0; i < all->rows_count; i++) {
-        if (remote_hosts_find(&u->removed, record_value(&all->rows[i], "name")) == NULL) {
+        if (remote_hosts_find(&u->removed, record_value(&all->rows[i], "name")) == nullptr) {
             s->staying.rows[s->staying.rows_count++] = all->rows[i];
         }
     }
@@ -50,7 +50,7 @@ static void staying_find(const struct up *u, struct survey *s)
 static int survey_take(struct up *u, struct survey *s, enum health_state wanted, uint64_t wait_ms)
 {
     int code = CLI_DONE;
-    u->known.members = u->known.nodes = u->known.revoked = NULL;
+    u->known.members = u->known.nodes = u->known.revoked = nullptr;
     for (uint64_t until_ms = rolling_now_ms() + wait_ms;;
          client_pause(u->view.link.client, AGAIN_MS)) {
         survey_close(s);
@@ -74,7 +74,7 @@ static int survey_require(struct up *u, struct survey *s, enum health_state want
 {
     struct errmsg msg;
     int code = survey_take(u, s, wanted, HEALTHY_MS);
-    return code != CLI_DONE || u->known.members != NULL
+    return code != CLI_DONE || u->known.members != nullptr
                ? code
                : cli_fail(status_fail(&msg, STATUS_FAILED, "the cluster is not healthy: %s",
                                       s->health.why),
@@ -94,10 +94,10 @@ static struct status this_machine_add(struct up *u, struct errmsg *msg)
     this_machine_claim();
     u->is_hostless = true;
     const bool is_valid =
-        status_is_ok(name_parse("name", name, strlen(name), &(struct name){.text = ""}, NULL));
-    TRY(given != NULL ? name_parse("--advertise", given, strlen(given), &gateway, msg)
-                      : status_ok());
-    TRY(remote_hosts_add(&u->hosts, is_valid ? name : THIS_MACHINE, THIS_MACHINE, NULL, msg));
+        status_is_ok(name_parse("name", name, strlen(name), &(struct name){.text = ""}, nullptr));
+    TRY(given != nullptr ? name_parse("--advertise", given, strlen(given), &gateway, msg)
+                         : status_ok());
+    TRY(remote_hosts_add(&u->hosts, is_valid ? name : THIS_MACHINE, THIS_MACHINE, nullptr, msg));
     struct remote_host *h = remote_host_of(u->hosts.items[0]);
     h->roles = ROLE_BIT(HOST_ROLES) - 1;
     memcpy(h->role_names[HOST_SCHEDULER], h->name, sizeof h->name);
@@ -122,10 +122,10 @@ static struct status hosts_read(struct up *u, struct errmsg *msg)
     if (u->hosts.count == 0) {
         return this_machine_add(u, msg);
     }
-    TRY(status_prefix(msg, remote_hosts_parse(&u->addresses, o->advertise, 0, NULL, msg),
+    TRY(status_prefix(msg, remote_hosts_parse(&u->addresses, o->advertise, 0, nullptr, msg),
                       "--advertise"));
     for (size_t i = 0; i < u->addresses.count; i++) {
-        if (remote_hosts_find(&u->hosts, u->addresses.items[i]->name) == NULL) {
+        if (remote_hosts_find(&u->hosts, u->addresses.items[i]->name) == nullptr) {
             return status_fail(msg, STATUS_INVALID,
                                "--advertise: no listed host is named %s; write NAME=ADDRESS",
                                u->addresses.items[i]->name);
@@ -146,7 +146,7 @@ void up_remove(struct up *u, const char *name)
 
 static bool is_readmitted(const struct up *u, const struct remote_host *h)
 {
-    return remote_hosts_find(&u->readmitted, h->name) != NULL;
+    return remote_hosts_find(&u->readmitted, h->name) != nullptr;
 }
 
 static struct status hosts_check(struct up *u, struct errmsg *msg)
@@ -158,10 +158,11 @@ static struct status hosts_check(struct up *u, struct errmsg *msg)
     if (schedulers > CONFIG_SCHEDULERS_MAX) {
         return status_fail(msg, STATUS_INVALID, "--schedulers: at most %d", CONFIG_SCHEDULERS_MAX);
     }
-    TRY(status_prefix(msg, remote_hosts_parse(&u->readmitted, u->cli->options.node, 0, NULL, msg),
+    TRY(status_prefix(msg,
+                      remote_hosts_parse(&u->readmitted, u->cli->options.node, 0, nullptr, msg),
                       "--readmit"));
     for (size_t i = 0; i < u->readmitted.count; i++) {
-        if (remote_hosts_find(&u->hosts, u->readmitted.items[i]->name) == NULL) {
+        if (remote_hosts_find(&u->hosts, u->readmitted.items[i]->name) == nullptr) {
             return status_fail(msg, STATUS_INVALID, "--readmit: no listed host is named %s",
                                u->readmitted.items[i]->name);
         }
@@ -174,7 +175,7 @@ static struct status options_read(struct up *u, struct errmsg *msg)
     const struct passwd *login = getpwuid(getuid());
     const char *root = u->cli->options.root;
     struct name cluster;
-    root = root != NULL ? root : login != NULL ? login->pw_name : "";
+    root = root != nullptr ? root : login != nullptr ? login->pw_name : "";
     TRY(name_parse("cluster name", u->known.cluster, strlen(u->known.cluster), &cluster, msg));
     TRY(name_parse("--root", root, strlen(root), &u->root, msg));
     TRY(host_config_check_faults(u->cli->options.allow_faults, msg));
@@ -195,23 +196,23 @@ static struct status options_read(struct up *u, struct errmsg *msg)
 /* A new context is for the same user, unless --root names another. */
 static void context_identify(struct up *u, const struct context *context)
 {
-    char *pem = NULL;
+    char *pem = nullptr;
     struct identity id;
     u->known.context = context;
-    if (context->cert != NULL && status_is_ok(pki_read(context->cert, false, &pem, NULL)) &&
-        status_is_ok(pki_identity_of(pem, &id, NULL))) {
-        u->known.context_expired = id.not_after_s < (int64_t)time(NULL);
-        u->root = u->cli->options.root == NULL && !u->known.restore ? id.name : u->root;
+    if (context->cert != nullptr && status_is_ok(pki_read(context->cert, false, &pem, nullptr)) &&
+        status_is_ok(pki_identity_of(pem, &id, nullptr))) {
+        u->known.context_expired = id.not_after_s < (int64_t)time(nullptr);
+        u->root = u->cli->options.root == nullptr && !u->known.restore ? id.name : u->root;
     }
     mem_free(pem);
 }
 
 static int context_look(struct up *u, struct survey *s)
 {
-    const struct context *context = NULL;
+    const struct context *context = nullptr;
     struct errmsg msg = {.text = ""};
     int code = CLI_DONE;
-    if (!status_is_ok(context_find(u->cli->contexts, u->known.cluster, &context, NULL))) {
+    if (!status_is_ok(context_find(u->cli->contexts, u->known.cluster, &context, nullptr))) {
         return CLI_DONE;
     }
     struct status st = cluster_view_ca(u->cli, &u->known.context_ca, &msg);
@@ -262,27 +263,28 @@ static bool setup_plan(struct up *u)
     u->wishes.revoked = u->known.revoked;
     return host_setup_examine(&u->wishes, &u->hosts) &&
            host_setup_plan(&u->wishes, &u->hosts,
-                           u->known.members != NULL ? &u->survey.staying : NULL);
+                           u->known.members != nullptr ? &u->survey.staying : nullptr);
 }
 
 /* Takes from a host the roles that an operator has ended, and with them all that it would join. */
 static void host_bar(struct up *u, struct remote_host *h)
 {
-    const char *why = NULL;
+    const char *why = nullptr;
     size_t first = 0;
     unsigned roles = 0;
     for (size_t role = HOST_ROLES; role-- > 0;) {
-        const char *bar = (h->roles & ROLE_BIT(role)) != 0 ? up_plan_bar(h, role, &u->known) : NULL;
-        if (bar != NULL && is_readmitted(u, h)) {
+        const char *bar =
+            (h->roles & ROLE_BIT(role)) != 0 ? up_plan_bar(h, role, &u->known) : nullptr;
+        if (bar != nullptr && is_readmitted(u, h)) {
             h->readmits |= ROLE_BIT(role);
-        } else if (bar != NULL) {
+        } else if (bar != nullptr) {
             why = bar;
             first = role;
             roles |= ROLE_BIT(role);
         }
     }
-    if (why == NULL ||
-        !status_is_ok(remote_hosts_add(&u->skipped, h->name, h->destination, NULL, NULL))) {
+    if (why == nullptr ||
+        !status_is_ok(remote_hosts_add(&u->skipped, h->name, h->destination, nullptr, nullptr))) {
         return;
     }
     struct remote_host *skipped = remote_host_of(u->skipped.items[u->skipped.count - 1]);
@@ -299,11 +301,11 @@ static void host_bar(struct up *u, struct remote_host *h)
 static void former_add(struct up *u, const char *name)
 {
     const struct record *member = records_find(u->known.members, "name", name);
-    if (member != NULL) {
+    if (member != nullptr) {
         (void)mem_must(status_is_ok(buffer_printf(&u->former, "\n%s\n%c",
                                                   record_value(member, "address"), '\0'))
                            ? u
-                           : NULL);
+                           : nullptr);
         u->former.size--;
     }
 }
@@ -349,7 +351,7 @@ static struct status hostless_check(const struct up *u, struct errmsg *msg)
     if (f->roles[HOST_SCHEDULER].name[0] != '\0') {
         return status_ok();
     }
-    if (u->known.members != NULL) {
+    if (u->known.members != nullptr) {
         return status_fail(
             msg, STATUS_INVALID,
             "cluster %s runs elsewhere; give hosts with --schedulers, --agents or --web",
@@ -366,7 +368,7 @@ static struct status hostless_check(const struct up *u, struct errmsg *msg)
                                u->known.cluster, endings[i][0] == '\0' ? "./" : "", file);
         }
     }
-    if (strchr(u->known.cluster, '.') != NULL && !u->known.restore) {
+    if (strchr(u->known.cluster, '.') != nullptr && !u->known.restore) {
         return status_fail(msg, STATUS_INVALID,
                            "%s looks like a mistyped file name; to install a cluster on this "
                            "machine, choose a name without a dot",
@@ -411,7 +413,7 @@ static struct status context_join(struct up *u, struct errmsg *msg)
     TRY(child_input(bytes_of(u->token.data, u->token.size), &token, msg));
     struct child c = {.pid = 0};
     struct status s = cluster_view_command(
-        u->cli, &c, (const char *[]){"join", "--token-file", "-", "--name", u->root.text, NULL},
+        u->cli, &c, (const char *[]){"join", "--token-file", "-", "--name", u->root.text, nullptr},
         token, msg);
     child_close(&c);
     TRY(status_prefix(msg, s, "this machine cannot join as user %s", u->root.text));
@@ -422,7 +424,7 @@ static struct status context_join(struct up *u, struct errmsg *msg)
 /* Gives the context the addresses of the members that stay. */
 static struct status context_update(struct up *u, struct errmsg *msg)
 {
-    const struct context *found = NULL;
+    const struct context *found = nullptr;
     char *addresses[CONFIG_SCHEDULERS_MAX];
     TRY(contexts_load(&u->cli->contexts, msg));
     TRY(context_find(u->cli->contexts, u->known.cluster, &found, msg));
@@ -471,11 +473,11 @@ static const struct remote_host *mover_find(const struct up *u)
         char address[UP_ADDRESS_BYTES];
         if ((h->moves & h->roles & ROLE_BIT(HOST_SCHEDULER)) != 0 &&
             up_address_format(h, HOST_SCHEDULER, address) &&
-            records_find(u->known.members, "address", address) == NULL) {
+            records_find(u->known.members, "address", address) == nullptr) {
             return h;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* The context, the gateways and the join tokens take their addresses from the cluster. */
@@ -483,7 +485,7 @@ static int moves_await(struct up *u, struct survey *s, enum health_state wanted)
 {
     int code = survey_require(u, s, wanted);
     for (const uint64_t until_ms = rolling_now_ms() + HEALTHY_MS;
-         code == CLI_DONE && mover_find(u) != NULL;) {
+         code == CLI_DONE && mover_find(u) != nullptr;) {
         if (rolling_now_ms() >= until_ms) {
             rolling_say(mover_find(u)->name,
                         "the cluster still lists its former address; see skep cluster status");
@@ -503,7 +505,7 @@ static int schedulers_add(struct up *u, struct survey *s)
     }
     /* Agents can be added while a scheduler is down. */
     int code = moves_await(
-        u, s, u->cli->options.scheduler_hosts != NULL ? HEALTH_DATA_LOST : HEALTH_DEGRADED);
+        u, s, u->cli->options.scheduler_hosts != nullptr ? HEALTH_DATA_LOST : HEALTH_DEGRADED);
     if (code != CLI_DONE) {
         return code;
     }
@@ -563,7 +565,7 @@ static void firewalls_tell(struct up *u)
         struct records node;
         if ((h->roles & ROLE_BIT(HOST_AGENT)) != 0 &&
             status_is_ok(
-                cluster_view_ask(&u->view, "node", h->role_names[HOST_AGENT], &node, NULL)) &&
+                cluster_view_ask(&u->view, "node", h->role_names[HOST_AGENT], &node, nullptr)) &&
             node.rows_count > 0 && !record_is(node.rows, "egress_why", "")) {
             rolling_say(h->name, "warning: %s", record_value(node.rows, "egress_why"));
         }
@@ -574,7 +576,7 @@ static void firewalls_tell(struct up *u)
 static void alerts_tell(struct up *u)
 {
     struct records alerts;
-    if (status_is_ok(cluster_view_ask(&u->view, "alerts", "", &alerts, NULL)) &&
+    if (status_is_ok(cluster_view_ask(&u->view, "alerts", "", &alerts, nullptr)) &&
         alerts.rows_count > 0) {
         rolling_say(u->known.cluster, "alerts: %zu, such as %s; see skep alerts", alerts.rows_count,
                     record_value(alerts.rows, "alert"));
@@ -589,10 +591,10 @@ static int cluster_test(struct up *u, struct survey *s)
         return code;
     }
     struct status st = status_ok();
-    if (records_find(&s->nodes, "state", "ready") == NULL) {
+    if (records_find(&s->nodes, "state", "ready") == nullptr) {
         rolling_say(u->known.cluster, "no test call, because no node is ready");
     } else if (u->cli->options.no_test == 0 && (u->tests_always || changes_any(u))) {
-        st = test_call_run(&u->view, NULL, false, &msg);
+        st = test_call_run(&u->view, nullptr, false, &msg);
     }
     if (!status_is_ok(st)) {
         return cli_fail(st, msg.text);
@@ -600,7 +602,7 @@ static int cluster_test(struct up *u, struct survey *s)
     up_storage_volumes(u);
     /* This run may have restarted a gateway, or the leader. */
     for (const uint64_t until_ms = rolling_now_ms() + LEADER_MS;
-         strstr(record_value(s->health.rows.rows, "gateways"), "=away") != NULL &&
+         strstr(record_value(s->health.rows.rows, "gateways"), "=away") != nullptr &&
          rolling_now_ms() < until_ms;) {
         client_pause(u->view.link.client, AGAIN_MS);
         if ((code = survey_require(u, s, HEALTH_DEGRADED)) != CLI_DONE) {
@@ -658,15 +660,16 @@ bool up_is_one_machine(const struct up *u)
 {
     const unsigned both = ROLE_BIT(HOST_SCHEDULER) | ROLE_BIT(HOST_AGENT);
     return u->hosts.count == 1 && u->skipped.count == 0 && u->removed.count == 0 &&
-           (remote_host_of(u->hosts.items[0])->roles & both) == both && u->known.members != NULL &&
-           u->known.members->rows_count == 1 && u->known.nodes->rows_count == 1;
+           (remote_host_of(u->hosts.items[0])->roles & both) == both &&
+           u->known.members != nullptr && u->known.members->rows_count == 1 &&
+           u->known.nodes->rows_count == 1;
 }
 
 bool up_misses(const struct up *u, const struct remote_host *h)
 {
-    return h->is_barred || u->plan.start == UP_BOOTSTRAP || u->known.nodes == NULL ||
+    return h->is_barred || u->plan.start == UP_BOOTSTRAP || u->known.nodes == nullptr ||
            ((h->roles & ROLE_BIT(HOST_AGENT)) != 0 &&
-            records_find(u->known.nodes, "name", h->role_names[HOST_AGENT]) == NULL);
+            records_find(u->known.nodes, "name", h->role_names[HOST_AGENT]) == nullptr);
 }
 
 int up_finish(const struct up *u)
@@ -697,9 +700,9 @@ int up_finish(const struct up *u)
         }
     }
     const struct records *members = u->known.members;
-    if (members != NULL && single_points_is_everything(members->rows)) {
+    if (members != nullptr && single_points_is_everything(members->rows)) {
         rolling_say(u->known.cluster, SINGLE_POINTS_ADVICE);
-    } else if (u->view.link.client != NULL) {
+    } else if (u->view.link.client != nullptr) {
         single_points_print(stderr, u->view.link.client, u->known.cluster);
     }
     return code;
@@ -727,8 +730,8 @@ int up_open(struct up *u, struct cli *cli, const char *cluster)
                      .known = {.cluster = cluster,
                                .recovery_path = o->recovery_file,
                                .build_tools = o->no_build_tools == 0,
-                               .restore = o->restore_from != NULL}};
-    if (o->context != NULL && strcmp(o->context, cluster) != 0) {
+                               .restore = o->restore_from != nullptr}};
+    if (o->context != nullptr && strcmp(o->context, cluster) != 0) {
         return cli_usage(
             "--context: hosts are installed in the context that has the cluster's name");
     }
@@ -736,7 +739,8 @@ int up_open(struct up *u, struct cli *cli, const char *cluster)
     o->context = (char *)(uintptr_t)cluster;
     (void)snprintf(u->default_recovery_path, sizeof u->default_recovery_path, "%.63s.recovery",
                    cluster);
-    u->known.recovery_path = o->recovery_file != NULL ? o->recovery_file : u->default_recovery_path;
+    u->known.recovery_path =
+        o->recovery_file != nullptr ? o->recovery_file : u->default_recovery_path;
     struct status s = options_read(u, &msg);
     s = status_is_ok(s) ? package_set_open(&u->packages, o, &msg) : s;
     u->has_packages = status_is_ok(s);

@@ -68,7 +68,7 @@ static bool is_ipv4(const char *text)
 /* Loopback and IPv6 addresses are taken as they are. */
 static bool can_probe(const char *text)
 {
-    return text[0] != '\0' && strchr(text, ':') == NULL && strcmp(text, "localhost") != 0 &&
+    return text[0] != '\0' && strchr(text, ':') == nullptr && strcmp(text, "localhost") != 0 &&
            !(is_ipv4(text) && strncmp(text, "127.", strlen("127.")) == 0);
 }
 
@@ -76,7 +76,7 @@ static void current_find(const struct remote_host *h, size_t role, char out[UP_A
 {
     const char *text = h->facts.roles[role].advertise, *port = strrchr(text, ':');
     const int brackets = text[0] == '[';
-    const int size = port != NULL ? (int)(port - text) - 2 * brackets : 0;
+    const int size = port != nullptr ? (int)(port - text) - 2 * brackets : 0;
     (void)snprintf(out, UP_ADDRESS_BYTES, "%.*s", size > 0 ? size : 0, text + brackets);
 }
 
@@ -85,9 +85,10 @@ static void with_port(const struct remote_host *h, size_t role, const char *addr
 {
     const char *port = strrchr(h->facts.roles[role].advertise, ':');
     const uint16_t number =
-        port != NULL ? (uint16_t)strtoul(port + 1, NULL, 10) : host_roles[role].port;
+        port != nullptr ? (uint16_t)strtoul(port + 1, nullptr, 10) : host_roles[role].port;
     (void)snprintf(out, UP_ADDRESS_BYTES,
-                   strchr(address, ':') != NULL ? "[%.255s]:%hu" : "%.255s:%hu", address, number);
+                   strchr(address, ':') != nullptr ? "[%.255s]:%hu" : "%.255s:%hu", address,
+                   number);
 }
 
 bool up_address_format(const struct remote_host *h, size_t role, char out[UP_ADDRESS_BYTES])
@@ -104,12 +105,12 @@ static bool lists_all_members(const struct up *u)
 {
     const struct records *members = u->known.members;
     size_t listed = 0;
-    for (size_t i = 0; members != NULL && i < members->rows_count; i++) {
+    for (size_t i = 0; members != nullptr && i < members->rows_count; i++) {
         const char *name = record_value(&members->rows[i], "name");
-        listed += remote_hosts_find(&u->hosts, name) != NULL ||
-                  remote_hosts_find(&u->removed, name) != NULL;
+        listed += remote_hosts_find(&u->hosts, name) != nullptr ||
+                  remote_hosts_find(&u->removed, name) != nullptr;
     }
-    return members == NULL || listed == members->rows_count;
+    return members == nullptr || listed == members->rows_count;
 }
 
 /* Whether the cluster has a gateway, and IP addresses for all its schedulers. Its users have then
@@ -117,8 +118,8 @@ static bool lists_all_members(const struct up *u)
 static bool is_known_by_addresses(const struct up *u)
 {
     const struct records *members = u->known.members;
-    bool has_gateway = members != NULL && !record_is(members->rows, "gateways", "");
-    for (size_t i = 0; members != NULL && i < members->rows_count; i++) {
+    bool has_gateway = members != nullptr && !record_is(members->rows, "gateways", "");
+    for (size_t i = 0; members != nullptr && i < members->rows_count; i++) {
         struct host_list host = {""};
         host_list_add_authority(&host, record_value(&members->rows[i], "address"));
         if (host_kind_of(host.text) == HOST_NAME) {
@@ -153,7 +154,7 @@ static void candidates_find(const struct up *u, struct target *t)
                          t->role == HOST_SCHEDULER ? own : literal};
     /* The URLs of a gateway have the address of the scheduler beside it, and laptops seldom resolve
      * a name without a dot. */
-    if (t->role == HOST_SCHEDULER && name[0] != '\0' && strchr(name, '.') == NULL &&
+    if (t->role == HOST_SCHEDULER && name[0] != '\0' && strchr(name, '.') == nullptr &&
         is_known_by_addresses(u)) {
         all[0] = own;
         all[2] = name;
@@ -170,17 +171,17 @@ static void target_make(const struct up *u, struct remote_host *h, struct target
     const struct remote_host *given = remote_hosts_find(&u->addresses, h->name);
     *t = (struct target){.host = h,
                          .role = has_role(h, HOST_SCHEDULER) ? HOST_SCHEDULER : HOST_AGENT,
-                         .given = given != NULL ? given->destination : NULL};
+                         .given = given != nullptr ? given->destination : nullptr};
     if (!has_role(h, t->role)) {
         return;
     }
     current_find(h, t->role, t->current);
     const bool may_be_lost =
         is_ipv4(t->current) && can_probe(t->current) && h->facts.roles[t->role].lacks_address;
-    if (t->given != NULL) {
+    if (t->given != nullptr) {
         t->is_open = t->role == HOST_SCHEDULER && can_probe(t->given) &&
                      (strcmp(t->given, t->current) != 0 || may_be_lost);
-        t->candidates[0] = t->is_open ? t->given : NULL;
+        t->candidates[0] = t->is_open ? t->given : nullptr;
     } else if (h->facts.address[0] != '\0' && (!is_configured(h, t->role) || may_be_lost)) {
         t->is_open = true;
         candidates_find(u, t);
@@ -199,7 +200,7 @@ static void word_add(struct probe *p, const struct target *t, const char *addres
 static void words_add(struct probe *p, size_t role)
 {
     for (const struct target *t = p->targets; t < p->targets + p->count; t++) {
-        for (size_t i = 0; t->role == role && t->candidates[i] != NULL; i++) {
+        for (size_t i = 0; t->role == role && t->candidates[i] != nullptr; i++) {
             word_add(p, t, t->candidates[i]);
         }
         if (t->role == role && can_probe(t->current) && (t->is_open || role == HOST_SCHEDULER)) {
@@ -216,9 +217,9 @@ static enum step_result step_probe(void *data, struct rolling_item *item)
         t++;
     }
     const char *first_of_agents = p->words[p->schedulers_count];
-    p->words[p->schedulers_count] = t - p->targets < AGENT_PROBERS_MAX ? first_of_agents : NULL;
+    p->words[p->schedulers_count] = t - p->targets < AGENT_PROBERS_MAX ? first_of_agents : nullptr;
     const enum step_result result =
-        remote_host_run(t->host, PROBE_SCRIPT, p->words, bytes_of(NULL, 0));
+        remote_host_run(t->host, PROBE_SCRIPT, p->words, bytes_of(nullptr, 0));
     p->words[p->schedulers_count] = first_of_agents;
     if (result == STEP_DONE) {
         const char *said = ssh_output(&item->child);
@@ -229,7 +230,7 @@ static enum step_result step_probe(void *data, struct rolling_item *item)
 
 static bool probe_run(struct probe *p)
 {
-    static const struct rolling_step steps[] = {{step_probe, PROBE_MS}, {NULL, 0}};
+    static const struct rolling_step steps[] = {{step_probe, PROBE_MS}, {nullptr, 0}};
     static const char *const shell[] = {"sh", "-c", PROBE_SCRIPT, "sh"};
     const char **argv =
         mem_must(arena_zalloc(&p->arena, p->count * (CANDIDATES_MAX + 1) + 1 + 4, sizeof *argv));
@@ -262,13 +263,13 @@ static bool says(const char *said, const struct target *t, const char *address, 
 {
     char word[UP_ADDRESS_BYTES], line[UP_ADDRESS_BYTES + 32];
     with_port(t->host, t->role, address, word);
-    (void)snprintf(line, sizeof line, " %s=%s", word, state != NULL ? state : "");
-    return said != NULL && strstr(said, line) != NULL;
+    (void)snprintf(line, sizeof line, " %s=%s", word, state != nullptr ? state : "");
+    return said != nullptr && strstr(said, line) != nullptr;
 }
 
 static bool misses(const char *said, const struct target *t, const char *address)
 {
-    return says(said, t, address, NULL) && !says(said, t, address, "open") &&
+    return says(said, t, address, nullptr) && !says(said, t, address, "open") &&
            !says(said, t, address, "closed");
 }
 
@@ -290,7 +291,7 @@ static const char *objector(const struct probe *p, const struct target *t, const
             return k->host->name;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Another machine may have got the address, and that machine would refuse the connection. */
@@ -310,22 +311,23 @@ static bool is_still_reached(const struct probe *p, const struct target *t)
 static const char *best_find(const struct probe *p, const struct target *t)
 {
     for (int lenient = 0; lenient < 2; lenient++) {
-        for (const char *const *c = t->candidates; *c != NULL; c++) {
-            if (objector(p, t, *c, lenient != 0 && (is_ipv4(*c) || t->given != NULL)) == NULL) {
+        for (const char *const *c = t->candidates; *c != nullptr; c++) {
+            if (objector(p, t, *c, lenient != 0 && (is_ipv4(*c) || t->given != nullptr)) ==
+                nullptr) {
                 return *c;
             }
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void refusal_say(const struct probe *p, const struct target *t)
 {
-    for (const char *const *c = t->candidates; *c != NULL; c++) {
+    for (const char *const *c = t->candidates; *c != nullptr; c++) {
         char word[UP_ADDRESS_BYTES];
         with_port(t->host, t->role, *c, word);
         rolling_say(t->host->name, "%s cannot reach its scheduler at %s",
-                    objector(p, t, *c, is_ipv4(*c) || t->given != NULL), word);
+                    objector(p, t, *c, is_ipv4(*c) || t->given != nullptr), word);
     }
     rolling_say(t->host->name,
                 "open that port, or give another address: --advertise %s=ADDRESS, or the key "
@@ -342,7 +344,7 @@ static void address_set(const struct target *t, const char *address)
         char current[UP_ADDRESS_BYTES];
         current_find(h, role, current);
         if (has_role(h, role) && is_configured(h, role) && strcmp(current, address) != 0 &&
-            (t->given != NULL || (current[0] != '\0' && strcmp(current, t->current) == 0))) {
+            (t->given != nullptr || (current[0] != '\0' && strcmp(current, t->current) == 0))) {
             h->moves |= ROLE_BIT(role);
         }
     }
@@ -352,24 +354,24 @@ static bool target_settle(const struct probe *p, const struct target *t)
 {
     const bool is_new = !is_configured(t->host, t->role);
     if (!t->is_open) {
-        if (t->given != NULL) {
+        if (t->given != nullptr) {
             address_set(t, t->given);
         }
         return true;
     }
-    if (!is_new && t->given == NULL && is_still_reached(p, t)) {
+    if (!is_new && t->given == nullptr && is_still_reached(p, t)) {
         return true;
     }
     const char *best = best_find(p, t);
     /* A new agent knows best which of its own addresses leads to the schedulers. */
     const bool chooses =
         is_new && t->role == HOST_AGENT && (best == t->host->facts.address || p->count == 1);
-    if (best != NULL && !chooses) {
+    if (best != nullptr && !chooses) {
         address_set(t, best);
     }
-    const bool is_decided = t->given != NULL || (is_new && is_ipv4(t->host->facts.address) &&
-                                                 can_probe(t->host->facts.address));
-    if (best == NULL && t->role == HOST_SCHEDULER && is_decided) {
+    const bool is_decided = t->given != nullptr || (is_new && is_ipv4(t->host->facts.address) &&
+                                                    can_probe(t->host->facts.address));
+    if (best == nullptr && t->role == HOST_SCHEDULER && is_decided) {
         refusal_say(p, t);
         return false;
     }

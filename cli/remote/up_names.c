@@ -38,7 +38,7 @@ static bool names_read(struct up *u, const char *gateway, struct names *out)
     struct records settings;
     struct errmsg msg = {.text = ""};
     *out = (struct names){.key = GATEWAY_NAMES_SETTING};
-    if (gateway != NULL) {
+    if (gateway != nullptr) {
         (void)snprintf(out->key, sizeof out->key, GATEWAY_OWN_NAMES_FORMAT, gateway);
     }
     if (!status_is_ok(cluster_view_ask(&u->view, "settings", "", &settings, &msg))) {
@@ -47,7 +47,7 @@ static bool names_read(struct up *u, const char *gateway, struct names *out)
         return false;
     }
     const struct record *row = records_find(&settings, "key", out->key);
-    hosts_append(&out->hosts, row != NULL ? record_value(row, "value") : "");
+    hosts_append(&out->hosts, row != nullptr ? record_value(row, "value") : "");
     return true;
 }
 
@@ -62,7 +62,7 @@ static bool names_replace(struct up *u, const struct names *old, const struct ho
     if (strcmp(old->hosts.text, hosts->text) == 0) {
         return false;
     }
-    if (!status_is_ok(cluster_view_act(&u->view, &set, NULL, &msg))) {
+    if (!status_is_ok(cluster_view_act(&u->view, &set, nullptr, &msg))) {
         rolling_say(u->known.cluster, "warning: skep setting set %s '%s' has failed: %s", old->key,
                     hosts->text, msg.text);
         return false;
@@ -90,7 +90,7 @@ static bool is_signed(const struct up *u, const struct remote_host *h, const cha
     const struct record *member = records_find(u->known.members, "name", gateway);
     struct host_list known = {""};
     host_list_add(&known, gateway);
-    host_list_add_authority(&known, member != NULL ? record_value(member, "address") : "");
+    host_list_add_authority(&known, member != nullptr ? record_value(member, "address") : "");
     if (host_kind_of(h->facts.address) == HOST_PRIVATE_ADDRESS) {
         host_list_add(&known, h->facts.address);
     }
@@ -116,7 +116,7 @@ static void ssh_names_find(const struct up *u, const struct remote_host *h, cons
     struct host_list name = {""};
     ssh_target_find(h->destination, &ssh);
     unsigned_add(u, h, listed, ssh.is_direct ? ssh.host : "", &name);
-    if (name.text[0] != '\0' && strpbrk(name.text, ".:") == NULL) {
+    if (name.text[0] != '\0' && strpbrk(name.text, ".:") == nullptr) {
         host_list_add(out, h->address[0] != '\0' ? h->address : h->facts.address);
     }
     host_list_add(out, name.text);
@@ -135,7 +135,7 @@ static void gateway_certify(struct up *u, const struct remote_host *h, const str
     struct host_list listed = of_all->hosts, more = {""};
     hosts_append(&listed, own.hosts.text);
     const struct remote_host *given = remote_hosts_find(&u->addresses, h->name);
-    if (given != NULL && host_kind_of(given->destination) != HOST_PRIVATE_ADDRESS) {
+    if (given != nullptr && host_kind_of(given->destination) != HOST_PRIVATE_ADDRESS) {
         unsigned_add(u, h, listed.text, given->destination, &more);
     }
     const bool sets_url = gateway_is_new(h) || more.text[0] != '\0';
@@ -150,7 +150,7 @@ static void cluster_name_add(struct up *u, const struct names *of_all)
 {
     const struct remote_host *h = remote_host_of(u->hosts.items[0]);
     const char *given = u->cli->options.advertise;
-    if (has_gateway(h) && given != NULL && strcmp(given, h->facts.address) != 0 &&
+    if (has_gateway(h) && given != nullptr && strcmp(given, h->facts.address) != 0 &&
         !host_list_has(of_all->hosts.text, given)) {
         names_add(u, of_all, given, true);
     }
@@ -159,7 +159,7 @@ static void cluster_name_add(struct up *u, const struct names *of_all)
 void up_names_certify(struct up *u)
 {
     struct names of_all;
-    if (!names_read(u, NULL, &of_all)) {
+    if (!names_read(u, nullptr, &of_all)) {
         return;
     }
     if (u->is_hostless) {
@@ -179,14 +179,14 @@ void up_names_certify(struct up *u)
 
 static void addresses_resolve(const char *name, struct host_list *out)
 {
-    struct addrinfo *found = NULL;
+    struct addrinfo *found = nullptr;
     if (name[0] == '\0' ||
-        getaddrinfo(name, NULL, &(struct addrinfo){.ai_socktype = SOCK_STREAM}, &found) != 0) {
+        getaddrinfo(name, nullptr, &(struct addrinfo){.ai_socktype = SOCK_STREAM}, &found) != 0) {
         return;
     }
-    for (const struct addrinfo *a = found; a != NULL; a = a->ai_next) {
+    for (const struct addrinfo *a = found; a != nullptr; a = a->ai_next) {
         char text[NI_MAXHOST];
-        if (getnameinfo(a->ai_addr, a->ai_addrlen, text, sizeof text, NULL, 0, NI_NUMERICHOST) ==
+        if (getnameinfo(a->ai_addr, a->ai_addrlen, text, sizeof text, nullptr, 0, NI_NUMERICHOST) ==
             0) {
             host_list_add(out, text);
         }
@@ -199,7 +199,7 @@ static void addresses_resolve(const char *name, struct host_list *out)
 static bool leads_elsewhere(const struct remote_host *h, const char *name)
 {
     struct host_list own = {""}, found = {""};
-    if (strchr(name, '.') == NULL || host_kind_of(name) != HOST_NAME) {
+    if (strchr(name, '.') == nullptr || host_kind_of(name) != HOST_NAME) {
         return false;
     }
     addresses_resolve(h->address, &own);
@@ -238,7 +238,7 @@ void up_names_forget(struct up *u, const struct remote_host *h)
     struct host_list of_host = {""}, kept = {""}, dropped = {""};
     gateway_forget(u, h->name);
     gateway_forget(u, h->removal.gateway);
-    if (!names_read(u, NULL, &of_all)) {
+    if (!names_read(u, nullptr, &of_all)) {
         return;
     }
     host_names_find(h, &of_host);
@@ -300,7 +300,7 @@ void up_names_tell(struct up *u)
     }
     struct names of_all;
     struct host_list host = {""};
-    if (!u->adds_gateway || !names_read(u, NULL, &of_all)) {
+    if (!u->adds_gateway || !names_read(u, nullptr, &of_all)) {
         return;
     }
     host_list_add_authority(&host, url + strlen("https://"));

@@ -31,7 +31,7 @@ static struct status merge(struct remote_host *into, const struct remote_host *h
         if ((h->roles & ROLE_BIT(role)) != 0) {
             memcpy(into->role_names[role], h->role_names[role], sizeof h->role_names[role]);
         }
-        if (h->setup.config[role] != NULL) {
+        if (h->setup.config[role] != nullptr) {
             into->setup.config[role] = h->setup.config[role];
         }
     }
@@ -91,7 +91,7 @@ static struct status traces_check(const struct remote_hosts *hosts, const struct
 static bool context_is_outdated(const struct remote_host *holder, const struct up_known *k)
 {
     const struct role_facts *f = &holder->facts.roles[HOST_SCHEDULER];
-    bool knows = k->context == NULL || f->advertise[0] == '\0';
+    bool knows = k->context == nullptr || f->advertise[0] == '\0';
     for (size_t i = 0; !knows && i < k->context->schedulers_count; i++) {
         knows = strcmp(k->context->schedulers[i], f->advertise) == 0;
     }
@@ -134,21 +134,21 @@ static struct status reconnect(struct remote_host *holder, const struct up_known
 struct status up_plan_start(const struct remote_hosts *hosts, const struct up_known *k,
                             struct up_plan *out, struct errmsg *msg)
 {
-    if (k->members != NULL) {
+    if (k->members != nullptr) {
         *out = (struct up_plan){.start = UP_EXISTS, .ca = k->context_ca};
         return status_ok();
     }
-    struct remote_host *first = NULL;
+    struct remote_host *first = nullptr;
     for (size_t i = 0; i < hosts->count; i++) {
         struct remote_host *h = remote_host_of(hosts->items[i]);
         if (h->facts.has_log) {
             return reconnect(h, k, out, msg);
         }
-        bool better = first == NULL ||
+        bool better = first == nullptr ||
                       (is_configured(h, HOST_SCHEDULER) && !is_configured(first, HOST_SCHEDULER));
         first = (h->roles & ROLE_BIT(HOST_SCHEDULER)) != 0 && better ? h : first;
     }
-    if (first == NULL) {
+    if (first == nullptr) {
         return status_fail(msg, STATUS_INVALID, "a new cluster needs --schedulers");
     }
     TRY(k->restore ? status_ok() : traces_check(hosts, k, first, msg));
@@ -164,16 +164,16 @@ static const struct record *row_of(const struct remote_host *h, size_t role,
 {
     const struct records *rows = role == HOST_SCHEDULER ? k->members
                                  : role == HOST_AGENT   ? k->nodes
-                                                        : NULL;
-    return rows == NULL ? NULL : records_find(rows, "name", h->role_names[role]);
+                                                        : nullptr;
+    return rows == nullptr ? nullptr : records_find(rows, "name", h->role_names[role]);
 }
 
 bool up_plan_is_revoked(const struct records *revoked, const char *role, const char *name)
 {
     char who[2 * FACT_BYTES];
     (void)snprintf(who, sizeof who, "%s/%s", role, name);
-    const struct record *row = revoked != NULL ? records_find(revoked, "revoked", who) : NULL;
-    return row != NULL && record_is(row, "except_family", "");
+    const struct record *row = revoked != nullptr ? records_find(revoked, "revoked", who) : nullptr;
+    return row != nullptr && record_is(row, "except_family", "");
 }
 
 /* The name counts even if the host looks new, since a stolen host can erase its files. A restore
@@ -182,8 +182,8 @@ const char *up_plan_bar(const struct remote_host *h, size_t role, const struct u
 {
     const struct role_facts *f = &h->facts.roles[role];
     const char *name = is_configured(h, role) ? f->name : h->role_names[role];
-    if (k->revoked == NULL) {
-        return NULL;
+    if (k->revoked == nullptr) {
+        return nullptr;
     }
     if (up_plan_is_revoked(k->revoked, host_roles[role].name, name)) {
         return "was removed or revoked";
@@ -197,15 +197,15 @@ const char *up_plan_bar(const struct remote_host *h, size_t role, const struct u
         }
     }
     if (k->restore) {
-        return NULL;
+        return nullptr;
     }
     if (!is_configured(h, role)) {
-        return strcmp(f->left, k->cluster) == 0 ? "has left the cluster" : NULL;
+        return strcmp(f->left, k->cluster) == 0 ? "has left the cluster" : nullptr;
     }
     return role == HOST_SCHEDULER && h->facts.has_ca_key && f->ca == k->context_ca &&
-                   records_find(k->members, "name", name) == NULL
+                   records_find(k->members, "name", name) == nullptr
                ? "was removed"
-               : NULL;
+               : nullptr;
 }
 
 /* A scheduler signs its own certificates. */
@@ -220,9 +220,9 @@ unsigned up_plan_roles(const struct remote_host *h, const struct up_known *k)
     unsigned roles = 0;
     for (size_t role = 0; role < HOST_ROLES; role++) {
         const struct record *row = row_of(h, role, k);
-        bool listed = role == HOST_WEB || k->members == NULL ||
-                      (row != NULL && (role == HOST_AGENT ? node_is_connected(row)
-                                                          : record_is(row, "role", "voter")));
+        bool listed = role == HOST_WEB || k->members == nullptr ||
+                      (row != nullptr && (role == HOST_AGENT ? node_is_connected(row)
+                                                             : record_is(row, "role", "voter")));
         roles |=
             h->facts.roles[role].active && listed && !has_expired(h, role) ? 0 : ROLE_BIT(role);
     }
@@ -270,13 +270,13 @@ static struct status new_role_check(const struct remote_host *h, size_t role,
         return status_fail(msg, STATUS_CONFLICT, "port %u, which its %s needs, is in use",
                            host_roles[role].port, host_roles[role].name);
     }
-    if (row != NULL &&
+    if (row != nullptr &&
         (role == HOST_AGENT ? node_is_connected(row) : record_is(row, "connected", "true"))) {
         return status_fail(msg, STATUS_CONFLICT,
                            "another machine is the %s %s; choose a name with NAME=HOST",
                            host_roles[role].name, name);
     }
-    if (row != NULL && role == HOST_SCHEDULER) {
+    if (row != nullptr && role == HOST_SCHEDULER) {
         return status_fail(
             msg, STATUS_CONFLICT,
             "is new, but the cluster still has a scheduler %s; if this host replaces "

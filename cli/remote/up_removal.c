@@ -36,7 +36,7 @@ static const struct {
     const char *words;           /* before that, in a plan */
 } parts[PARTS] = {
     [PART_NODE] = {"node.remove", "", "remove node"},
-    [PART_MEMBER] = {NULL, "", "remove scheduler"},
+    [PART_MEMBER] = {nullptr, "", "remove scheduler"},
     [PART_SCHEDULER] = {"ca.revoke", "scheduler/", "revoke"},
     [PART_WEB] = {"ca.revoke", "web/", "revoke"},
     [PART_OTHER_WEB] = {"ca.revoke", "web/", "revoke"},
@@ -62,7 +62,7 @@ static bool gateway_is_listed(const struct up_known *k, const char *list, const 
 {
     struct arena a = {};
     const struct records gateways = health_gateways(k->members->rows, list, &a);
-    const bool listed = records_find(&gateways, "name", name) != NULL;
+    const bool listed = records_find(&gateways, "name", name) != nullptr;
     arena_close(&a);
     return listed;
 }
@@ -71,10 +71,10 @@ static void parts_find(struct remote_host *h, const struct up_known *k, const st
 {
     char who[WHO_BYTES];
     const struct record *member = records_find(k->members, "name", h->name);
-    bool has[PARTS] = {[PART_NODE] = records_find(k->nodes, "name", h->name) != NULL,
-                       [PART_MEMBER] = member != NULL,
+    bool has[PARTS] = {[PART_NODE] = records_find(k->nodes, "name", h->name) != nullptr,
+                       [PART_MEMBER] = member != nullptr,
                        [PART_SCHEDULER] =
-                           (member != NULL || (h->roles & ROLE_BIT(HOST_SCHEDULER)) != 0) &&
+                           (member != nullptr || (h->roles & ROLE_BIT(HOST_SCHEDULER)) != 0) &&
                            !up_plan_is_revoked(k->revoked, "scheduler", h->name),
                        [PART_WEB] = (gateway_is_listed(k, "gateways", h->name) ||
                                      gateway_is_listed(k, "web_builds", h->name) ||
@@ -82,11 +82,11 @@ static void parts_find(struct remote_host *h, const struct up_known *k, const st
                                     !up_plan_is_revoked(k->revoked, "web", h->name)};
     for (enum part part = PART_POOL; part < PARTS; part++) {
         const struct record *user = records_find(users, "user", who_of(h, part, who));
-        has[part] =
-            user != NULL && !(record_is(user, "state", "revoked") && record_is(user, "roles", ""));
+        has[part] = user != nullptr &&
+                    !(record_is(user, "state", "revoked") && record_is(user, "roles", ""));
     }
     h->removal.parts = 0;
-    h->removal.leaves_itself = member != NULL && record_is(member, "connected", "true");
+    h->removal.leaves_itself = member != nullptr && record_is(member, "connected", "true");
     h->action[0] = '\0';
     for (enum part part = 0; part < PARTS; part++) {
         if (has[part]) {
@@ -100,9 +100,9 @@ static void parts_find(struct remote_host *h, const struct up_known *k, const st
  * the file lists that host as a gateway, and has no entry of its own for the gateway. */
 static void other_gateway_add(const struct up *u, struct remote_host *h, const char *name)
 {
-    const bool has_own_entry = remote_hosts_find(&u->hosts, name) != NULL ||
-                               remote_hosts_find(&u->skipped, name) != NULL ||
-                               remote_hosts_find(&u->removed, name) != NULL;
+    const bool has_own_entry = remote_hosts_find(&u->hosts, name) != nullptr ||
+                               remote_hosts_find(&u->skipped, name) != nullptr ||
+                               remote_hosts_find(&u->removed, name) != nullptr;
     if ((h->roles & ROLE_BIT(HOST_WEB)) == 0 || has_own_entry || has_part(h, PART_OTHER_WEB) ||
         !gateway_is_listed(&u->known, "gateways", name)) {
         return;
@@ -118,7 +118,7 @@ static void address_find(const struct up *u, struct remote_host *h)
 {
     const struct record *member = records_find(u->known.members, "name", h->name);
     struct host_list host = {""};
-    if (member != NULL) {
+    if (member != nullptr) {
         host_list_add_authority(&host, record_value(member, "address"));
         (void)snprintf(h->address, sizeof h->address, "%.255s", host.text);
         other_gateway_add(u, h, h->address);
@@ -161,7 +161,7 @@ static enum step_result step_examine(void *data, struct rolling_item *item)
 
 struct status up_removal_plan(struct up *u, struct errmsg *msg)
 {
-    static const struct rolling_step steps[] = {{step_examine, REMOTE_EXAMINE_MS}, {NULL, 0}};
+    static const struct rolling_step steps[] = {{step_examine, REMOTE_EXAMINE_MS}, {nullptr, 0}};
     struct arena a = {};
     struct records users;
     if (u->removed.count == 0) {
@@ -206,8 +206,8 @@ static enum step_result leave(struct remote_host *h, unsigned roles, const char 
     if (!h->item.started) {
         rolling_say(h->name, "leaving as %s", text);
     }
-    const enum step_result result =
-        remote_host_run(h, LEAVE_SCRIPT, (const char *[]){text, option, NULL}, bytes_of(NULL, 0));
+    const enum step_result result = remote_host_run(
+        h, LEAVE_SCRIPT, (const char *[]){text, option, nullptr}, bytes_of(nullptr, 0));
     if (result == STEP_WAIT && rolling_now_ms() - h->item.since_ms < LEAVE_MS) {
         return STEP_WAIT;
     }
@@ -226,7 +226,7 @@ static enum step_result leave(struct remote_host *h, unsigned roles, const char 
 static void drain_tell(struct up *u, struct rolling_item *item)
 {
     struct records r;
-    if (!status_is_ok(cluster_view_ask(&u->view, "drain", item->name, &r, NULL)) ||
+    if (!status_is_ok(cluster_view_ask(&u->view, "drain", item->name, &r, nullptr)) ||
         r.rows_count == 0 || record_is(r.rows, "function", "")) {
         return;
     }
@@ -240,7 +240,7 @@ static enum step_result step_leave(void *data, struct rolling_item *item)
     struct remote_host *h = remote_host_of(item);
     const unsigned roles =
         h->removal.roles & (h->removal.leaves_itself ? ~0U : ~ROLE_BIT(HOST_SCHEDULER));
-    const enum step_result result = leave(h, roles, NULL);
+    const enum step_result result = leave(h, roles, nullptr);
     if (result == STEP_WAIT && (roles & ROLE_BIT(HOST_AGENT)) != 0 && rolling_tells_soon(item)) {
         drain_tell(data, item);
     }
@@ -252,12 +252,12 @@ static struct status member_remove(struct up *u, struct remote_host *h, struct e
 {
     struct child c = {.pid = 0};
     const struct status s = cluster_view_command(
-        u->cli, &c, (const char *[]){"cluster", "remove", "--yes", h->name, NULL}, -1, msg);
-    const char *warning = !status_is_ok(s) ? NULL
-                          : strstr(c.said.text, "warning") != NULL
+        u->cli, &c, (const char *[]){"cluster", "remove", "--yes", h->name, nullptr}, -1, msg);
+    const char *warning = !status_is_ok(s) ? nullptr
+                          : strstr(c.said.text, "warning") != nullptr
                               ? c.said.text
                               : strstr((const char *)c.text.data, "warning");
-    if (warning != NULL) {
+    if (warning != nullptr) {
         rolling_say(h->name, "%.*s", (int)strcspn(warning, "\n"), warning);
     }
     child_close(&c);
@@ -282,7 +282,7 @@ static enum step_result step_forget(void *data, struct rolling_item *item)
         rolling_say(h->name, "%s %s", parts[part].words, who);
         const struct status s = part == PART_MEMBER
                                     ? member_remove(u, h, &item->why)
-                                    : cluster_view_act(&u->view, &action, NULL, &item->why);
+                                    : cluster_view_act(&u->view, &action, nullptr, &item->why);
         if (!status_is_ok(s) && !(part == PART_NODE && s.code == STATUS_NOT_FOUND)) {
             return STEP_FAILED;
         }
@@ -301,7 +301,7 @@ bool up_removal_run(struct up *u, bool dead)
     static const struct rolling_step steps[] = {{step_leave, STEP_NO_LIMIT},
                                                 {step_forget, STEP_NO_LIMIT},
                                                 {step_clear, STEP_NO_LIMIT},
-                                                {NULL, 0}};
+                                                {nullptr, 0}};
     const struct rolling loop = {
         .steps = steps, .data = u, .client = u->view.link.client, .batch = 1};
     for (size_t i = 0; i < u->removed.count; i++) {

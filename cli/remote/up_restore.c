@@ -12,7 +12,7 @@ enum { WORDS_MAX = 20 };
 
 static bool is_bucket(const char *text)
 {
-    return text != NULL && strncmp(text, "s3://", strlen("s3://")) == 0;
+    return text != nullptr && strncmp(text, "s3://", strlen("s3://")) == 0;
 }
 
 struct status up_restore_check(const struct up *u, struct errmsg *msg)
@@ -23,28 +23,28 @@ struct status up_restore_check(const struct up *u, struct errmsg *msg)
         return status_fail(msg, STATUS_INVALID,
                            "a bucket's options need s3://... in --backups or --restore");
     }
-    if (o->credentials != NULL && o->instance_role != 0) {
+    if (o->credentials != nullptr && o->instance_role != 0) {
         return status_fail(msg, STATUS_INVALID, "give --credentials or --instance-role, not both");
     }
     if (bucket && o->instance_role == 0 &&
-        (o->credentials == NULL || access(o->credentials, R_OK) != 0)) {
+        (o->credentials == nullptr || access(o->credentials, R_OK) != 0)) {
         return status_fail(msg, STATUS_INVALID,
                            "a bucket needs --credentials with a readable file, or --instance-role");
     }
-    if (o->restore_from == NULL) {
+    if (o->restore_from == nullptr) {
         return o->hold == 0 && o->partial == 0
                    ? status_ok()
                    : status_fail(msg, STATUS_INVALID, "%s needs --restore",
                                  o->hold != 0 ? "--hold" : "--partial");
     }
-    if (u->recovery.cluster_key == NULL) {
+    if (u->recovery.cluster_key == nullptr) {
         return status_fail(msg, STATUS_INVALID,
                            "--restore needs the lost cluster's recovery file, and %.200s does not "
                            "exist; give --recovery-file",
                            u->known.recovery_path);
     }
     bool listed = backup_is_listed(o->restore_from);
-    if (listed && o->backups == NULL && u->known.members == NULL) {
+    if (listed && o->backups == nullptr && u->known.members == nullptr) {
         return status_fail(msg, STATUS_INVALID,
                            "--restore %.200s needs --backups with the lost cluster's backup target",
                            o->restore_from);
@@ -75,7 +75,7 @@ static struct status backup_command(struct up *u, const char **words, size_t cou
                                      {"--endpoint-ca", o->endpoint_ca},
                                      {"--region", o->region}};
     for (size_t i = 0; is_bucket(object) && i < countof(bucket); i++) {
-        if (bucket[i][1] != NULL) {
+        if (bucket[i][1] != nullptr) {
             words[count++] = bucket[i][0];
             words[count++] = bucket[i][1];
         }
@@ -85,7 +85,7 @@ static struct status backup_command(struct up *u, const char **words, size_t cou
     }
     words[count++] = "--";
     words[count++] = object;
-    words[count] = NULL;
+    words[count] = nullptr;
     struct child c = {.pid = 0};
     struct status s = cluster_view_command(u->cli, &c, words, input, msg);
     if (status_is_ok(s)) {
@@ -103,7 +103,7 @@ static struct status schedule_set(struct up *u, struct errmsg *msg)
 {
     const char *target = u->cli->options.backups, *words[WORDS_MAX] = {"backup", "schedule"};
     struct records schedule = {.rows_count = 0};
-    if (target == NULL) {
+    if (target == nullptr) {
         return status_ok();
     }
     const struct status s = cluster_view_ask(&u->view, "backup_schedule", "", &schedule, msg);
@@ -115,7 +115,7 @@ static struct status schedule_set(struct up *u, struct errmsg *msg)
         for (size_t i = 0; i < 2; i++) {
             words[count] = own[i][0];
             words[count + 1] = own[i][1];
-            count += own[i][1] != NULL ? 2 : 0;
+            count += own[i][1] != nullptr ? 2 : 0;
         }
         return backup_command(u, words, count, target, -1, msg);
     }
@@ -158,13 +158,13 @@ struct status up_restore_run(struct up *u, struct errmsg *msg)
     const char *from = u->cli->options.restore_from;
     struct errmsg why = {.text = ""};
     const struct status scheduled = schedule_set(u, &why);
-    if (from != NULL && !status_is_ok(scheduled) && backup_is_listed(from)) {
+    if (from != nullptr && !status_is_ok(scheduled) && backup_is_listed(from)) {
         return status_fail(
             msg, scheduled.code,
             "%.380s; to restore without a schedule, give --restore the backup's file "
             "or s3:// address",
             why.text);
     }
-    TRY(from != NULL ? restore(u, msg) : status_ok());
+    TRY(from != nullptr ? restore(u, msg) : status_ok());
     return status_is_ok(scheduled) ? scheduled : status_fail(msg, scheduled.code, "%s", why.text);
 }

@@ -59,7 +59,7 @@ static const char KEY_SCRIPT[] =
 
 static void append(struct buffer *b, const void *data, size_t size)
 {
-    (void)mem_must(size == 0 || status_is_ok(buffer_append(b, data, size)) ? b : NULL);
+    (void)mem_must(size == 0 || status_is_ok(buffer_append(b, data, size)) ? b : nullptr);
 }
 
 static bool run_on(struct up *u, const struct rolling_step *steps,
@@ -86,7 +86,7 @@ static enum step_result step_examine(void *data, struct rolling_item *item)
     if ((h->roles & ROLE_BIT(HOST_SCHEDULER)) == 0) {
         return STEP_SKIP_REST;
     }
-    return u->known.members == NULL
+    return u->known.members == nullptr
                ? result
                : step_because(item, result,
                               "%.300s; if it is dead, write {host: %s, remove: yes} in the cluster "
@@ -96,7 +96,7 @@ static enum step_result step_examine(void *data, struct rolling_item *item)
 
 bool up_steps_examine(struct up *u)
 {
-    static const struct rolling_step steps[] = {{step_examine, REMOTE_EXAMINE_MS}, {NULL, 0}};
+    static const struct rolling_step steps[] = {{step_examine, REMOTE_EXAMINE_MS}, {nullptr, 0}};
     const bool good = run_on(u, steps, u->hosts.items, u->hosts.count, REMOTE_AT_ONCE);
     for (size_t i = 0; i < u->hosts.count;) {
         struct remote_host *h = remote_host_of(u->hosts.items[i]);
@@ -130,12 +130,12 @@ static enum step_result step_check(void *, struct rolling_item *item)
     }
     remote_roles_format(h->roles, roles);
     enum step_result result =
-        remote_host_run(h, CHECK_SCRIPT, (const char *[]){roles, NULL}, bytes_of(NULL, 0));
+        remote_host_run(h, CHECK_SCRIPT, (const char *[]){roles, nullptr}, bytes_of(nullptr, 0));
     if (result == STEP_FAILED) {
-        json_t *report = json_loads(ssh_output(&item->child), JSON_DISABLE_EOF_CHECK, NULL);
+        json_t *report = json_loads(ssh_output(&item->child), JSON_DISABLE_EOF_CHECK, nullptr);
         const char *problem =
             json_string_value(json_array_get(json_object_get(report, "problems"), 0));
-        if (problem != NULL) {
+        if (problem != nullptr) {
             (void)step_because(item, result, "%s; see skep host check there", problem);
         }
         json_decref(report);
@@ -164,7 +164,7 @@ bool up_steps_prepare(struct up *u)
     static const struct rolling_step steps[] = {
         {step_install, REMOTE_INSTALL_MS}, {step_check, HOST_COMMAND_MS},
         {step_tools, REMOTE_INSTALL_MS},   {step_micromamba, HOST_COMMAND_MS},
-        {step_backups, HOST_COMMAND_MS},   {NULL, 0}};
+        {step_backups, HOST_COMMAND_MS},   {nullptr, 0}};
     return run_on(u, steps, u->hosts.items, u->hosts.count, REMOTE_AT_ONCE);
 }
 
@@ -173,9 +173,9 @@ bool up_steps_prepare(struct up *u)
 static struct status init_take(struct up *u, const char *output, struct errmsg *msg)
 {
     size_t line = strcspn(output, "\n");
-    json_t *result = json_loadb(output, line, 0, NULL);
+    json_t *result = json_loadb(output, line, 0, nullptr);
     const char *token = json_string_value(json_object_get(result, "token"));
-    append(&u->token, token, token == NULL ? 0 : strlen(token));
+    append(&u->token, token, token == nullptr ? 0 : strlen(token));
     json_decref(result);
     if (u->token.size == 0) {
         return status_fail(msg, STATUS_FAILED, "skep host init has printed no join token");
@@ -183,7 +183,7 @@ static struct status init_take(struct up *u, const char *output, struct errmsg *
     if (u->known.recovery_ca != 0) {
         return status_ok();
     }
-    TRY(recovery_file_parse(bytes_of(output + line, strlen(output + line)), (int64_t)time(NULL),
+    TRY(recovery_file_parse(bytes_of(output + line, strlen(output + line)), (int64_t)time(nullptr),
                             &u->recovery, msg));
     TRY(recovery_file_write(&u->recovery, u->known.recovery_path, msg));
     rolling_say(u->known.recovery_path, "saved; it has the CA's key and the cluster key, and a "
@@ -204,11 +204,11 @@ static enum step_result step_init(void *data, struct rolling_item *item)
         args[count++] = "--address";
         args[count++] = address;
     }
-    if (bootstrap && u->cli->options.allow_faults != NULL) {
+    if (bootstrap && u->cli->options.allow_faults != nullptr) {
         args[count++] = "--allow-faults";
         args[count++] = u->cli->options.allow_faults;
     }
-    args[count] = restore ? "--restore" : NULL;
+    args[count] = restore ? "--restore" : nullptr;
     struct buffer input = {};
     if (!item->started) {
         rolling_say(h->name, bootstrap ? "bootstrapping the cluster" : "asking for a join token");
@@ -229,7 +229,7 @@ static enum step_result step_init(void *data, struct rolling_item *item)
 
 bool up_steps_init(struct up *u)
 {
-    static const struct rolling_step steps[] = {{step_init, HOST_COMMAND_MS}, {NULL, 0}};
+    static const struct rolling_step steps[] = {{step_init, HOST_COMMAND_MS}, {nullptr, 0}};
     return run_on(u, steps, (struct rolling_item *[]){&u->plan.first->item}, 1, 1);
 }
 
@@ -239,7 +239,7 @@ static enum step_result step_key(void *data, struct rolling_item *item)
 {
     struct up *u = data;
     enum step_result result = remote_host_run(remote_host_of(item), KEY_SCRIPT,
-                                              (const char *[]){NULL}, bytes_of(NULL, 0));
+                                              (const char *[]){nullptr}, bytes_of(nullptr, 0));
     if (result == STEP_DONE) {
         append(&u->cluster_key, ssh_output(&item->child), strlen(ssh_output(&item->child)));
     }
@@ -250,20 +250,21 @@ static enum step_result step_key(void *data, struct rolling_item *item)
  * recovery file may be older, or in its safe. */
 static bool key_fetch(struct up *u)
 {
-    static const struct rolling_step steps[] = {{step_key, REMOTE_EXAMINE_MS}, {NULL, 0}};
+    static const struct rolling_step steps[] = {{step_key, REMOTE_EXAMINE_MS}, {nullptr, 0}};
     for (size_t i = 0; i < u->hosts.count + u->removed.count && u->cluster_key.size == 0; i++) {
         struct rolling_item *item =
             i < u->hosts.count ? u->hosts.items[i] : u->removed.items[i - u->hosts.count];
         const struct remote_host *h = remote_host_of(item);
         const struct role_facts *f = &h->facts.roles[HOST_SCHEDULER];
         const struct record *row = records_find(u->known.members, "name", f->name);
-        const bool member = h == u->plan.first || (f->active && f->ca == u->plan.ca &&
-                                                   row != NULL && record_is(row, "role", "voter"));
+        const bool member =
+            h == u->plan.first ||
+            (f->active && f->ca == u->plan.ca && row != nullptr && record_is(row, "role", "voter"));
         if (member && !run_on(u, steps, &item, 1, 1)) {
             return false;
         }
     }
-    if (u->cluster_key.size == 0 && u->recovery.cluster_key != NULL) {
+    if (u->cluster_key.size == 0 && u->recovery.cluster_key != nullptr) {
         append(&u->cluster_key, u->recovery.cluster_key, strlen(u->recovery.cluster_key));
     }
     return true;
@@ -295,9 +296,9 @@ static const char *key_path_wanted(const struct up *u, const struct remote_host 
     for (size_t i = 0; i < 2; i++) {
         const struct yamlnode *n =
             yamlnode_child(yamlnode_child(configs[i], "seal"), "cluster_key");
-        if (n != NULL && n->text != NULL) {
+        if (n != nullptr && n->text != nullptr) {
             const char *path = wrap_after(n->text, WRAP_FROM_FILE);
-            return path != NULL ? path : "";
+            return path != nullptr ? path : "";
         }
     }
     return "";
@@ -314,7 +315,7 @@ static void former_gateway_forget(struct up *u, const struct remote_host *h)
                                  .args_count = 1};
     struct errmsg ignored = {.text = ""};
     if (former[0] != '\0' && strcmp(former, h->role_names[HOST_WEB]) != 0) {
-        status_ignore(cluster_view_act(&u->view, &forget, NULL, &ignored));
+        status_ignore(cluster_view_act(&u->view, &forget, nullptr, &ignored));
     }
 }
 
@@ -331,7 +332,7 @@ static enum step_result step_join(void *data, struct rolling_item *item)
         args[count++] = "--address";
         args[count++] = address;
     }
-    if (u->role != HOST_WEB && u->cli->options.allow_faults != NULL) {
+    if (u->role != HOST_WEB && u->cli->options.allow_faults != nullptr) {
         args[count++] = "--allow-faults";
         args[count] = u->cli->options.allow_faults;
     }
@@ -354,7 +355,7 @@ static enum step_result step_join(void *data, struct rolling_item *item)
 
 bool up_steps_join(struct up *u, size_t role)
 {
-    static const struct rolling_step steps[] = {{step_join, HOST_COMMAND_MS}, {NULL, 0}};
+    static const struct rolling_step steps[] = {{step_join, HOST_COMMAND_MS}, {nullptr, 0}};
     struct rolling_item **items =
         mem_must(mem_zalloc(u->hosts.count + 1, sizeof(struct rolling_item *)));
     size_t count = 0;

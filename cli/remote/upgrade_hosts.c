@@ -20,17 +20,17 @@ struct search {
 static bool address_try(const struct search *s, struct remote_host *h)
 {
     const struct record *member = records_find(s->members, "name", h->name);
-    if (s->role != HOST_SCHEDULER || member == NULL ||
-        remote_hosts_find(&s->given, h->name) != NULL) {
+    if (s->role != HOST_SCHEDULER || member == nullptr ||
+        remote_hosts_find(&s->given, h->name) != nullptr) {
         return false;
     }
     const char *address = record_value(member, "address"), *port = strrchr(address, ':');
     const char *user = s->view->cli->options.user;
     bool brackets = address[0] == '[';
     char other[sizeof h->destination];
-    (void)snprintf(other, sizeof other, "%s%s%.*s", user == NULL ? "" : user,
-                   user == NULL ? "" : "@", port == NULL ? 0 : (int)(port - address) - 2 * brackets,
-                   address + brackets);
+    (void)snprintf(other, sizeof other, "%s%s%.*s", user == nullptr ? "" : user,
+                   user == nullptr ? "" : "@",
+                   port == nullptr ? 0 : (int)(port - address) - 2 * brackets, address + brackets);
     bool differs = strcmp(other, h->destination) != 0;
     memcpy(h->destination, other, sizeof other);
     return differs;
@@ -43,7 +43,7 @@ static void roles_add(const struct search *s, struct remote_host *h)
         const struct role_facts *f = &h->facts.roles[role];
         bool ours = role == HOST_WEB ? f->active
                                      : records_find(role == HOST_AGENT ? s->nodes : s->members,
-                                                    "name", f->name) != NULL;
+                                                    "name", f->name) != nullptr;
         if (f->ca == s->ca && ours) {
             h->roles |= ROLE_BIT(role);
             (void)snprintf(h->role_names[role], sizeof h->role_names[role], "%.63s", f->name);
@@ -94,13 +94,13 @@ static struct status host_add(struct search *s, const char *name, size_t known, 
         }
     }
     const struct remote_host *given = remote_hosts_find(&s->given, name);
-    TRY(remote_hosts_add(s->hosts, name, given != NULL ? given->destination : name,
+    TRY(remote_hosts_add(s->hosts, name, given != nullptr ? given->destination : name,
                          s->view->cli->options.user, msg));
     struct remote_host *h = remote_host_of(s->hosts->items[s->hosts->count - 1]);
     h->roles = ROLE_BIT(s->role);
     memcpy(h->role_names[s->role], h->name, sizeof h->name);
-    if (s->role == HOST_AGENT && given == NULL &&
-        records_find(&s->machines, "name", name) != NULL) {
+    if (s->role == HOST_AGENT && given == nullptr &&
+        records_find(&s->machines, "name", name) != nullptr) {
         h->stage = STAGE_POOL;
         h->destination[0] = '\0';
     }
@@ -130,7 +130,7 @@ static void doubles_remove(struct remote_hosts *hosts, size_t known)
 
 static int role_search(struct search *s, size_t role, const struct records *daemons)
 {
-    static const struct rolling_step steps[] = {{step_skip_pools, REMOTE_EXAMINE_MS}, {NULL, 0}};
+    static const struct rolling_step steps[] = {{step_skip_pools, REMOTE_EXAMINE_MS}, {nullptr, 0}};
     struct errmsg msg = {.text = ""};
     struct status st = status_ok();
     size_t known = s->hosts->count;
@@ -140,7 +140,7 @@ static int role_search(struct search *s, size_t role, const struct records *daem
     }
     for (size_t i = 0; role == HOST_WEB && i < s->given.count && status_is_ok(st); i++) {
         const struct remote_host *given = remote_host_of(s->given.items[i]);
-        if (given->roles != 0 && records_find(daemons, "name", given->name) == NULL) {
+        if (given->roles != 0 && records_find(daemons, "name", given->name) == nullptr) {
             st = host_add(s, given->name, known, &msg);
         }
     }
@@ -164,7 +164,7 @@ static int role_search(struct search *s, size_t role, const struct records *daem
 static void gateways_read(struct search *s, struct arena *a)
 {
     s->gateways = health_gateways(s->members->rows, "web_builds", a);
-    if (s->gateways.rows_count == 0 && s->view->cli->options.web_hosts == NULL) {
+    if (s->gateways.rows_count == 0 && s->view->cli->options.web_hosts == nullptr) {
         rolling_say("gateways", "the leader lists none; --web names any on hosts of their own");
     }
 }
@@ -174,9 +174,9 @@ static struct status given_check(const struct search *s, struct errmsg *msg)
 {
     for (size_t i = 0; i < s->given.count; i++) {
         const struct remote_host *h = remote_host_of(s->given.items[i]);
-        if (h->roles == 0 && records_find(s->members, "name", h->name) == NULL &&
-            records_find(s->nodes, "name", h->name) == NULL &&
-            records_find(&s->gateways, "name", h->name) == NULL) {
+        if (h->roles == 0 && records_find(s->members, "name", h->name) == nullptr &&
+            records_find(s->nodes, "name", h->name) == nullptr &&
+            records_find(&s->gateways, "name", h->name) == nullptr) {
             return status_fail(msg, STATUS_INVALID,
                                "--ssh: no scheduler, node or connected gateway is named %s",
                                h->name);

@@ -19,7 +19,7 @@ bool upgrade_build_matches(const char *reported, const char *version)
 static const struct record *row_of(const struct remote_host *h, size_t role,
                                    const struct records *rows)
 {
-    return (h->roles & ROLE_BIT(role)) == 0 ? NULL
+    return (h->roles & ROLE_BIT(role)) == 0 ? nullptr
                                             : records_find(rows, "name", h->role_names[role]);
 }
 
@@ -34,10 +34,10 @@ static bool is_current(const struct remote_host *h, const struct record *member,
     }
     return !h->facts.unverified && h->setup.restarts == 0 &&
            remote_host_outdated(h, version) == 0 &&
-           (member == NULL || (record_is(member, "answered", "true") &&
-                               upgrade_build_matches(record_value(member, "build"), version))) &&
-           (node == NULL || (node_is_connected(node) &&
-                             upgrade_build_matches(record_value(node, "build"), version)));
+           (member == nullptr || (record_is(member, "answered", "true") &&
+                                  upgrade_build_matches(record_value(member, "build"), version))) &&
+           (node == nullptr || (node_is_connected(node) &&
+                                upgrade_build_matches(record_value(node, "build"), version)));
 }
 
 static enum upgrade_stage stage_of(const struct remote_host *h, const struct record *member,
@@ -46,7 +46,7 @@ static enum upgrade_stage stage_of(const struct remote_host *h, const struct rec
     if (is_current(h, member, node, version)) {
         return STAGE_CURRENT;
     }
-    if (member != NULL) {
+    if (member != nullptr) {
         return !record_is(member, "answered", "true") ? STAGE_DOWN_SCHEDULER
                : record_is(member, "leader", "true")  ? STAGE_LEADER
                                                       : STAGE_FOLLOWER;
@@ -70,7 +70,7 @@ static int by_stage(const void *a, const void *b)
 static int rank_as_first(const struct remote_host *h, const struct record *node)
 {
     return h->stage == STAGE_FIRST_NODE                        ? 6
-           : h->stage != STAGE_NODE || node == NULL            ? 0
+           : h->stage != STAGE_NODE || node == nullptr         ? 0
            : !node_is_connected(node)                          ? 5
            : !record_is(node, "state", "ready")                ? 1
            : node_is_usable_by(node, NAMESPACE_DEFAULT, true)  ? 4
@@ -90,14 +90,14 @@ void upgrade_plan_make(struct remote_hosts *hosts, const struct records *members
                                           [STAGE_GATEWAY] = "upgrade",
                                           [STAGE_POOL] = "left to its pool",
                                           [STAGE_LOST] = "skipped: lost"};
-    struct remote_host *first = NULL;
+    struct remote_host *first = nullptr;
     int first_rank = 0;
     for (size_t i = 0; i < hosts->count; i++) {
         struct remote_host *h = remote_host_of(hosts->items[i]);
         const struct record *node = row_of(h, HOST_AGENT, nodes);
         if (h->examined) {
             h->stage = stage_of(h, row_of(h, HOST_SCHEDULER, members), node, version);
-        } else if (h->stage == STAGE_POOL && node != NULL && record_is(node, "build", version)) {
+        } else if (h->stage == STAGE_POOL && node != nullptr && record_is(node, "build", version)) {
             h->stage = STAGE_CURRENT;
         }
         h->stage = h->stage == STAGE_NODE && h->facts.unverified ? STAGE_FIRST_NODE : h->stage;
@@ -105,7 +105,7 @@ void upgrade_plan_make(struct remote_hosts *hosts, const struct records *members
         first = rank > first_rank ? h : first;
         first_rank = rank > first_rank ? rank : first_rank;
     }
-    if (first != NULL) {
+    if (first != nullptr) {
         first->stage = STAGE_FIRST_NODE;
     }
     for (size_t i = 0; i < hosts->count; i++) {
@@ -126,7 +126,7 @@ static struct version_range protocol_of(const struct record *member)
 {
     char *end;
     const uint32_t min = (uint32_t)strtoul(record_value(member, "protocol"), &end, 10);
-    return (struct version_range){min, *end == '-' ? (uint32_t)strtoul(end + 1, NULL, 10) : min};
+    return (struct version_range){min, *end == '-' ? (uint32_t)strtoul(end + 1, nullptr, 10) : min};
 }
 
 static bool build_is_too_old(const char *build)
@@ -223,7 +223,8 @@ struct status upgrade_plan_check(const struct remote_hosts *hosts, const struct 
     /* The oldest release still serves older daemons, so going to it cuts none off. A leader that
      * refuses them has none left to cut off. */
     const struct record *leader = records_find(members, "leader", "true");
-    if (reads == VERSION_OLDEST || (leader != NULL && protocol_of(leader).min >= VERSION_OLDEST)) {
+    if (reads == VERSION_OLDEST ||
+        (leader != nullptr && protocol_of(leader).min >= VERSION_OLDEST)) {
         return status_ok();
     }
     TRY(agents_check(members->rows, nodes, msg));

@@ -37,7 +37,7 @@ static enum step_result hand_over(struct upgrade *u, struct remote_host *h)
     h->item.started = true;
     u->former_leader = h;
     /* Whether it has worked shows at the next look. */
-    struct status s = cluster_view_act(u->view, &action, NULL, &h->item.why);
+    struct status s = cluster_view_act(u->view, &action, nullptr, &h->item.why);
     if (!status_is_ok(s) && s.code != STATUS_DENIED) {
         client_pause(u->view->link.client, 1000);
     }
@@ -58,9 +58,9 @@ static enum step_result step_may_restart(void *data, struct rolling_item *item)
     const struct record *own = records_find(&health.rows, "name", h->role_names[HOST_SCHEDULER]);
     enum step_result result = STEP_DONE;
     u->commit = health.commit;
-    u->was_down =
-        own != NULL && !record_is(own, "answered", "true") && !record_is(own, "connected", "true");
-    if (own == NULL || (!u->was_down && health.state < HEALTH_DATA_LOST)) {
+    u->was_down = own != nullptr && !record_is(own, "answered", "true") &&
+                  !record_is(own, "connected", "true");
+    if (own == nullptr || (!u->was_down && health.state < HEALTH_DATA_LOST)) {
         result = step_because(item, STEP_WAIT, "the cluster is not healthy: %s", health.why);
     } else if (!u->was_down && record_is(own, "leader", "true") && health.members > 1) {
         result = hand_over(u, h);
@@ -75,14 +75,14 @@ static enum step_result step_calls_finish(void *data, struct rolling_item *item)
 {
     struct remote_host *h = remote_host_of(item);
     const struct upgrade *u = data;
-    if (h != u->former_leader || u->configure != NULL || h->roles == ROLE_BIT(HOST_SCHEDULER)) {
+    if (h != u->former_leader || u->configure != nullptr || h->roles == ROLE_BIT(HOST_SCHEDULER)) {
         return STEP_DONE;
     }
     if (!item->started) {
         rolling_say(h->name, "finishing its calls");
     }
-    return remote_host_run(h, "systemctl try-restart skep-scheduler", (const char *[]){NULL},
-                           bytes_of(NULL, 0));
+    return remote_host_run(h, "systemctl try-restart skep-scheduler", (const char *[]){nullptr},
+                           bytes_of(nullptr, 0));
 }
 
 /* The file keeps the GPUs of before the first try, since a failed try may have broken them. */
@@ -94,22 +94,22 @@ static enum step_result step_mark(void *, struct rolling_item *item)
                    h->proof.unhealthy);
     return remote_host_run(
         h, "[ -e " UNVERIFIED_FILE " ] || echo \"$1\" >" UNVERIFIED_FILE,
-        (const char *[]){h->proof.usable + h->proof.healthy > 0 ? gpus : "", NULL},
-        bytes_of(NULL, 0));
+        (const char *[]){h->proof.usable + h->proof.healthy > 0 ? gpus : "", nullptr},
+        bytes_of(nullptr, 0));
 }
 
 static enum step_result step_unmark(void *, struct rolling_item *item)
 {
-    return remote_host_run(remote_host_of(item), "rm -f " UNVERIFIED_FILE, (const char *[]){NULL},
-                           bytes_of(NULL, 0));
+    return remote_host_run(remote_host_of(item), "rm -f " UNVERIFIED_FILE,
+                           (const char *[]){nullptr}, bytes_of(nullptr, 0));
 }
 
 static enum step_result step_install(void *data, struct rolling_item *item)
 {
     struct upgrade *u = data;
     struct remote_host *h = remote_host_of(item);
-    return u->configure != NULL ? u->configure(h)
-                                : remote_host_install(h, u->packages, remote_host_packages(h));
+    return u->configure != nullptr ? u->configure(h)
+                                   : remote_host_install(h, u->packages, remote_host_packages(h));
 }
 
 static enum step_result step_scheduler_back(void *data, struct rolling_item *item)
@@ -123,7 +123,7 @@ static enum step_result step_scheduler_back(void *data, struct rolling_item *ite
     health_ask(&health, u->view->link.client, HEALTH_ASK_MS, u->commit);
     const struct record *own = records_find(&health.rows, "name", h->role_names[HOST_SCHEDULER]);
     enum step_result result = STEP_DONE;
-    if (own == NULL || !record_is(own, "answered", "true") ||
+    if (own == nullptr || !record_is(own, "answered", "true") ||
         !record_is(own, "connected", "true") ||
         health.state < (u->was_down ? HEALTH_DEGRADED : HEALTH_DATA_LOST)) {
         result = step_because(item, STEP_WAIT, "the cluster is not healthy: %s", health.why);
@@ -150,7 +150,7 @@ static enum step_result step_node_back(void *data, struct rolling_item *item)
 {
     struct upgrade *u = data;
     const struct remote_host *h = remote_host_of(item);
-    const struct record *node = NULL;
+    const struct record *node = nullptr;
     if (!has_role(h, HOST_AGENT)) {
         return STEP_DONE;
     }
@@ -169,7 +169,7 @@ static enum step_result step_services(void *data, struct rolling_item *item)
     enum step_result result = remote_host_examine(h, u->version);
     for (size_t role = 0; result == STEP_DONE && role < HOST_ROLES; role++) {
         const struct role_facts *f = &h->facts.roles[role];
-        if (has_role(h, role) && (!f->active || (f->stale && u->configure == NULL))) {
+        if (has_role(h, role) && (!f->active || (f->stale && u->configure == nullptr))) {
             result = step_because(item, STEP_FAILED, "skep-%s %s", host_roles[role].name,
                                   f->active ? "still runs the former build" : "is not running");
         }
@@ -213,12 +213,12 @@ static enum step_result step_uncordon(void *data, struct rolling_item *item)
     struct upgrade *u = data;
     const struct remote_host *h = remote_host_of(item);
     const struct admin action = {.action = "node.uncordon", .name = h->role_names[HOST_AGENT]};
-    const struct record *node = NULL;
+    const struct record *node = nullptr;
     const enum step_result result =
         has_role(h, HOST_AGENT) ? cluster_view_node(u->view, item, action.name, &node) : STEP_DONE;
-    return result == STEP_DONE && node != NULL && record_is(node, "state", "cordoned") &&
+    return result == STEP_DONE && node != nullptr && record_is(node, "state", "cordoned") &&
                    strncmp(record_value(node, "reason"), FAILED_REASON, strlen(FAILED_REASON)) == 0
-               ? step_of(cluster_view_act(u->view, &action, NULL, &item->why))
+               ? step_of(cluster_view_act(u->view, &action, nullptr, &item->why))
                : result;
 }
 
@@ -239,7 +239,7 @@ static enum step_result step_test_call(void *data, struct rolling_item *item)
 {
     struct upgrade *u = data;
     const struct remote_host *h = remote_host_of(item);
-    const struct record *node = NULL;
+    const struct record *node = nullptr;
     if (!is_tested(u, h)) {
         return STEP_DONE;
     }
@@ -255,7 +255,7 @@ static enum step_result step_done(void *data, struct rolling_item *item)
 {
     const struct upgrade *u = data;
     rolling_say(item->name, "runs %s",
-                u->configure != NULL ? "with its new configuration" : u->version);
+                u->configure != nullptr ? "with its new configuration" : u->version);
     return STEP_DONE;
 }
 
@@ -274,7 +274,7 @@ static const struct rolling_step steps[] = {{step_note_gpus, STEP_TIMEOUT},
                                             {step_test_call, STEP_TIMEOUT},
                                             {step_unmark, REMOTE_EXAMINE_MS},
                                             {step_done, STEP_TIMEOUT},
-                                            {NULL, 0}};
+                                            {nullptr, 0}};
 
 static size_t admit(void *data, struct rolling_item *const *next, size_t count)
 {
@@ -311,7 +311,7 @@ static void failure_cordon(struct upgrade *u, const struct remote_host *h)
     struct errmsg msg = {.text = ""};
     if (!has_role(h, HOST_AGENT) || h->item.step <= installs ||
         steps[h->item.step].run == step_unmark ||
-        !status_is_ok(cluster_view_ask(u->view, "node", name, &node, NULL)) ||
+        !status_is_ok(cluster_view_ask(u->view, "node", name, &node, nullptr)) ||
         node.rows_count == 0 || !record_is(node.rows, "reason", "") ||
         record_is(node.rows, "state", "cordoned") || record_is(node.rows, "state", "draining")) {
         return;
@@ -324,7 +324,7 @@ static void failure_cordon(struct upgrade *u, const struct remote_host *h)
                                  .name = name,
                                  .args = &(struct pair){.key = "reason", .value = reason},
                                  .args_count = 1};
-    if (status_is_ok(cluster_view_act(u->view, &action, NULL, &msg))) {
+    if (status_is_ok(cluster_view_act(u->view, &action, nullptr, &msg))) {
         rolling_say(h->name, "cordoned until it passes the upgrade's checks");
     } else {
         rolling_say(h->name, "cannot be cordoned: %s", msg.text);
@@ -345,10 +345,10 @@ const struct remote_host *upgrade_steps_run(struct upgrade *u)
                                  .client = u->view->link.client,
                                  .admit = admit};
     (void)rolling_run(&loop, u->hosts.items + first, count);
-    const struct remote_host *failed = NULL;
+    const struct remote_host *failed = nullptr;
     for (size_t i = first; i < first + count; i++) {
         struct remote_host *h = remote_host_of(u->hosts.items[i]);
-        failed = failed == NULL && h->item.state == ROLLING_FAILED ? h : failed;
+        failed = failed == nullptr && h->item.state == ROLLING_FAILED ? h : failed;
         if (h->item.state == ROLLING_FAILED) {
             failure_cordon(u, h);
         }
@@ -372,7 +372,7 @@ int upgrade_steps_restart(struct upgrade *u)
         status_ignore(rolling_share_parse("", "10%", nodes.rows_count, &u->parallel, &msg));
         upgrade_plan_make(&u->hosts, &health.rows, &nodes, u->version);
         health_close(&health);
-        code = upgrade_steps_run(u) == NULL ? CLI_DONE : CLI_FAILED;
+        code = upgrade_steps_run(u) == nullptr ? CLI_DONE : CLI_FAILED;
     }
     arena_close(&a);
     return code;

@@ -90,8 +90,8 @@ static struct status mode_set(struct roll *r, struct roll_node *n, bool drain, c
     const struct admin action = {.action = drain ? "node.drain" : "node.cordon",
                                  .name = n->item.name,
                                  .args = args,
-                                 .args_count = drain && r->options->deadline != NULL ? 2 : 1};
-    return cluster_view_act(&r->view, &action, NULL, msg);
+                                 .args_count = drain && r->options->deadline != nullptr ? 2 : 1};
+    return cluster_view_act(&r->view, &action, nullptr, msg);
 }
 
 /* ---- Steps ---- */
@@ -100,7 +100,7 @@ static struct status mode_set(struct roll *r, struct roll_node *n, bool drain, c
 static bool is_lost(struct roll *r, struct roll_node *n)
 {
     struct records rows;
-    if (!status_is_ok(cluster_view_ask(&r->view, "node", n->item.name, &rows, NULL))) {
+    if (!status_is_ok(cluster_view_ask(&r->view, "node", n->item.name, &rows, nullptr))) {
         n->connected_ms = rolling_now_ms();
         return false;
     }
@@ -111,7 +111,7 @@ static enum step_result step_begin(void *data, struct rolling_item *item)
 {
     struct roll *r = data;
     struct roll_node *n = node_of(item);
-    const struct record *row = NULL;
+    const struct record *row = nullptr;
     n->connected_ms = item->started ? n->connected_ms : rolling_now_ms();
     item->started = true;
     enum step_result result = node_look(r, item, &row);
@@ -150,7 +150,7 @@ static enum step_result step_drained(void *data, struct rolling_item *item)
 {
     struct roll *r = data;
     struct roll_node *n = node_of(item);
-    const struct record *row = NULL;
+    const struct record *row = nullptr;
     if (n->drain_ms == 0) {
         return STEP_DONE;
     }
@@ -174,8 +174,8 @@ static enum step_result step_drained(void *data, struct rolling_item *item)
     }
     (void)step_because(item, STEP_WAIT, "instances left: %s; see skep why %s",
                        record_value(row, "instances_left"), item->name);
-    return r->options->deadline != NULL && deadline_renew(r, n) == STEP_FAILED ? STEP_FAILED
-                                                                               : STEP_WAIT;
+    return r->options->deadline != nullptr && deadline_renew(r, n) == STEP_FAILED ? STEP_FAILED
+                                                                                  : STEP_WAIT;
 }
 
 static enum step_result step_command(void *data, struct rolling_item *item)
@@ -202,7 +202,7 @@ static enum step_result step_back(void *data, struct rolling_item *item)
 {
     struct roll *r = data;
     struct roll_node *n = node_of(item);
-    const struct record *row = NULL;
+    const struct record *row = nullptr;
     enum step_result result = node_look(r, item, &row);
     if (result != STEP_DONE) {
         return result;
@@ -242,7 +242,7 @@ static enum step_result step_return(void *data, struct rolling_item *item)
                    [ROLL_HOLD_DRAINED] = {"node.drain", "done; stays drained"}};
     struct roll *r = data;
     struct roll_node *n = node_of(item);
-    const struct record *row = NULL;
+    const struct record *row = nullptr;
     enum step_result result = node_look(r, item, &row);
     struct pair reason = {.key = "reason", .value = n->mark.text};
     const struct admin action = {.action = returns[n->mark.hold].action,
@@ -250,7 +250,7 @@ static enum step_result step_return(void *data, struct rolling_item *item)
                                  .args = &reason,
                                  .args_count = n->mark.hold == ROLL_HOLD_NONE ? 0 : 1};
     if (result == STEP_DONE && n->marked) {
-        result = step_of(cluster_view_act(&r->view, &action, NULL, &item->why));
+        result = step_of(cluster_view_act(&r->view, &action, nullptr, &item->why));
     }
     if (result == STEP_DONE) {
         rolling_say(item->name, "%s", returns[n->mark.hold].said);
@@ -261,7 +261,7 @@ static enum step_result step_return(void *data, struct rolling_item *item)
 static const struct rolling_step steps[] = {
     {step_begin, STEP_TIMEOUT},     {step_drained, STEP_NO_LIMIT}, {step_note_gpus, STEP_TIMEOUT},
     {step_command, STEP_NO_LIMIT},  {step_back, STEP_TIMEOUT},     {step_works, STEP_TIMEOUT},
-    {step_isolation, STEP_TIMEOUT}, {step_return, STEP_TIMEOUT},   {NULL, 0}};
+    {step_isolation, STEP_TIMEOUT}, {step_return, STEP_TIMEOUT},   {nullptr, 0}};
 
 /* ---- How many may go ---- */
 
@@ -318,10 +318,10 @@ static struct status selector_check(const char *labels, struct errmsg *msg)
 {
     char *copy = mem_must(mem_strdup(labels));
     struct status s = status_ok();
-    for (char *rest = copy; rest != NULL && status_is_ok(s);) {
+    for (char *rest = copy; rest != nullptr && status_is_ok(s);) {
         char *value = strsep(&rest, ","), *key = strsep(&value, "=");
-        s = value == NULL ? status_fail(msg, STATUS_INVALID, "\"%.80s\" is not KEY=VALUE", key)
-                          : label_check(key, value, msg);
+        s = value == nullptr ? status_fail(msg, STATUS_INVALID, "\"%.80s\" is not KEY=VALUE", key)
+                             : label_check(key, value, msg);
     }
     mem_free(copy);
     return status_is_ok(s) ? s : status_prefix(msg, status_of(STATUS_INVALID), "--label");
@@ -353,7 +353,7 @@ static struct status node_offer(struct roll *r, const struct record *row, struct
     if (n.resumes) {
         n.proof = n.mark.gpus; /* The earlier run may have broken GPUs. */
     }
-    if (r->options->label != NULL && !n.resumes) {
+    if (r->options->label != nullptr && !n.resumes) {
         TRY(cluster_view_ask(&r->view, "node", n.item.name, &shown, msg));
         if (shown.rows_count == 0 ||
             !labels_have(node_labels_of(&shown.rows[0], &r->arena), r->options->label)) {
@@ -378,7 +378,7 @@ static struct status limits_set(struct roll *r, const struct records *nodes, str
         }
     }
     r->away_max = others + 1;
-    if (r->options->away != NULL) {
+    if (r->options->away != nullptr) {
         TRY(rolling_share_parse("--away", r->options->away, r->count, &r->away_max, msg));
     }
     if (others >= r->away_max && others < r->count) {
@@ -398,14 +398,14 @@ static int nodes_select(struct roll *r)
     const char *pool = r->options->pool;
     int code = CLI_DONE;
     if (cluster_view_nodes(&r->view, &nodes_arena, &nodes, &code) &&
-        (pool == NULL || cli_records(r->view.cli, r->view.link.client, "machines", pool,
-                                     &machines_arena, &machines, &code))) {
+        (pool == nullptr || cli_records(r->view.cli, r->view.link.client, "machines", pool,
+                                        &machines_arena, &machines, &code))) {
         struct status s = status_ok();
         r->items =
             mem_must(arena_zalloc(&r->arena, nodes.rows_count + 1, sizeof(struct rolling_item *)));
         for (size_t i = 0; i < nodes.rows_count && status_is_ok(s); i++) {
             const char *name = record_value(&nodes.rows[i], "name");
-            if (pool == NULL || records_find(&machines, "name", name) != NULL) {
+            if (pool == nullptr || records_find(&machines, "name", name) != nullptr) {
                 s = node_offer(r, &nodes.rows[i], &msg);
             }
         }
@@ -451,7 +451,7 @@ static int table_print(struct roll *r)
         table.rows[i].fields_count = countof(fields);
     }
     return output_list(r->view.cli->json, &table,
-                       (const char *[]){"node", "action", "?stays", NULL}, "");
+                       (const char *[]){"node", "action", "?stays", nullptr}, "");
 }
 
 /* Leaves each failed node cordoned, with the failure as the reason. */
@@ -488,19 +488,19 @@ static int outcome_settle(struct roll *r, bool good)
 static struct status options_read(struct roll *r, const struct cli *cli, struct errmsg *msg)
 {
     const struct options *o = r->options;
-    if (o->deadline != NULL && o->no_drain != 0) {
+    if (o->deadline != nullptr && o->no_drain != 0) {
         return status_fail(msg, STATUS_INVALID, "--deadline or --no-drain, not both");
     }
-    if (o->pool != NULL && o->pool[0] == '\0') {
+    if (o->pool != nullptr && o->pool[0] == '\0') {
         return status_fail(msg, STATUS_INVALID, "--pool: the name is empty");
     }
-    TRY(o->label == NULL ? status_ok() : selector_check(o->label, msg));
+    TRY(o->label == nullptr ? status_ok() : selector_check(o->label, msg));
     TRY(duration_of("--timeout", o->timeout, TIMEOUT_MS_DEFAULT, &r->timeout_ms, msg));
     TRY(duration_of("--deadline", o->deadline, 0, &r->deadline_ms, msg));
     uint64_t hash = HASH_FNV1A;
     for (int i = -2; i < cli->argc; i++) {
         const char *word = i == -2 ? o->label : i == -1 ? o->pool : cli->args[i];
-        word = word == NULL ? "" : word;
+        word = word == nullptr ? "" : word;
         hash = hash_fnv1a(hash, word, strlen(word) + 1);
     }
     r->hash = (uint32_t)(hash ^ hash >> 32);

@@ -186,13 +186,13 @@ static void *forward(void *data)
     }
     terminal_restore(f);
     arena_close(&b.exchange.arena);
-    return NULL;
+    return nullptr;
 }
 
 struct status forwarder_start(struct forwarder *f, struct errmsg *msg)
 {
-    client_on_wait(f->client, wait_limit, NULL);
-    const int error = pthread_create(&f->thread, NULL, forward, f);
+    client_on_wait(f->client, wait_limit, nullptr);
+    const int error = pthread_create(&f->thread, nullptr, forward, f);
     return error == 0 ? status_ok()
                       : status_fail(msg, status_from_errno(error), "cannot start a thread: %s",
                                     strerror(error));
@@ -208,8 +208,9 @@ struct status forwarder_catch(struct errmsg *msg)
     const struct sigaction action = {.sa_handler = event_send, .sa_flags = SA_RESTART};
     for (size_t i = 0; i < countof(signals); i++) {
         struct sigaction before;
-        if (sigaction(signals[i], NULL, &before) == 0 && before.sa_handler != SIG_IGN) { /* nohup */
-            (void)sigaction(signals[i], &action, NULL);
+        /* nohup */
+        if (sigaction(signals[i], nullptr, &before) == 0 && before.sa_handler != SIG_IGN) {
+            (void)sigaction(signals[i], &action, nullptr);
         }
     }
     return status_ok();
@@ -223,5 +224,5 @@ void forwarder_attach(void)
 void forwarder_stop(struct forwarder *f)
 {
     event_send(EVENT_STOP);
-    (void)pthread_join(f->thread, NULL);
+    (void)pthread_join(f->thread, nullptr);
 }

@@ -60,7 +60,7 @@ static struct status hold_await(struct sandbox *s, struct client *c, struct errm
     while (status_is_ok(status = client_request(c, &m, CLIENT_REQUEST_MS, &a, &answer, msg)) &&
            o->state == INVOCATION_QUEUED && id_is_zero(o->instance)) {
         wait_tell(s, o);
-        if (s->gives_up != NULL && s->gives_up(s)) {
+        if (s->gives_up != nullptr && s->gives_up(s)) {
             status = status_fail(msg, STATUS_CANCELED, "%s got no instance", s->function);
             break;
         }
@@ -197,7 +197,7 @@ void sandbox_end(const struct sandbox *s, struct client *c)
     struct arena a = {};
     struct message answer;
     struct errmsg ignored = {.text = ""};
-    client_on_wait(c, NULL, NULL);
+    client_on_wait(c, nullptr, nullptr);
     if (client_request(c, &m, END_MS, &a, &answer, &ignored).code == STATUS_UNKNOWN) {
         (void)!status_is_ok(client_request(c, &m, END_MS, &a, &answer, &ignored));
     }

@@ -24,5 +24,5 @@ static int files_save(struct cli *cli, struct cli_answer *with)
 
 int verb_sandbox_save(struct cli *cli)
 {
-    return cli_connect_then(cli, files_save, NULL);
+    return cli_connect_then(cli, files_save, nullptr);
 }

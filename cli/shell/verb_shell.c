@@ -136,7 +136,7 @@ static int sandbox_use(const struct cli *cli, struct sandbox *s, struct client *
     arena_close(&x.arena);
     const int failure = status_is_ok(status) ? CLI_DONE : cli_fail(status, msg.text);
     const bool is_shell = cli->argc == 1; /* It exits with the code of its last command. */
-    if (cli->options.save_as != NULL && status_is_ok(status) && (code == 0 || is_shell)) {
+    if (cli->options.save_as != nullptr && status_is_ok(status) && (code == 0 || is_shell)) {
         const int unsaved = files_save(s, c, cli->options.save_as);
         if (unsaved != CLI_DONE) {
             return unsaved;
@@ -157,15 +157,15 @@ static struct status options_check(const struct cli *cli, bool visits, uint32_t 
                                  {"--subdirectory", o->subdirectory, 0}};
     for (const struct pair *p = names; p < names + countof(names); p++) {
         struct name name;
-        TRY(p->value == NULL ? status_ok()
-                             : name_parse(p->key, p->value, strlen(p->value), &name, msg));
+        TRY(p->value == nullptr ? status_ok()
+                                : name_parse(p->key, p->value, strlen(p->value), &name, msg));
     }
-    if (visits && (o->saved != NULL || o->subdirectory != NULL || o->timeout != NULL)) {
+    if (visits && (o->saved != nullptr || o->subdirectory != nullptr || o->timeout != nullptr)) {
         return status_fail(
             msg, STATUS_INVALID,
             "--saved, --subdirectory and --timeout need a function's name, not an open sandbox");
     }
-    if (o->revision != NULL && (visits || o->revision[0] == '\0')) {
+    if (o->revision != nullptr && (visits || o->revision[0] == '\0')) {
         return status_fail(msg, STATUS_INVALID, "--revision needs %s",
                            visits ? "a function's name, not an open sandbox"
                                   : "the first digits of a revision");
@@ -187,14 +187,15 @@ static int command_verb(struct cli *cli, struct exec_words words, const char *pr
     const bool tty = cli->options.tty != 0 ||
                      (isatty(STDIN_FILENO) && isatty(STDOUT_FILENO) && isatty(STDERR_FILENO));
     char term[80];
-    (void)snprintf(term, sizeof term, "TERM=%s", getenv("TERM") != NULL ? getenv("TERM") : "xterm");
+    (void)snprintf(term, sizeof term, "TERM=%s",
+                   getenv("TERM") != nullptr ? getenv("TERM") : "xterm");
     const char *const env[] = {term, prompt};
     struct exec_message start = {.op = "start",
                                  .key = key,
                                  .arg = words,
-                                 .env = {env, !tty             ? 0
-                                              : prompt != NULL ? 2
-                                                               : 1},
+                                 .env = {env, !tty                ? 0
+                                              : prompt != nullptr ? 2
+                                                                  : 1},
                                  .tty = tty,
                                  .attached = 1,
                                  .output = 1};
@@ -208,9 +209,9 @@ static int command_verb(struct cli *cli, struct exec_words words, const char *pr
     struct client *c = cli_connect(cli, &code);
     struct forwarder f = {.sandbox = &s, .key = key, .tty = tty, .visits = visits};
     struct name function;
-    if (c != NULL && cli_leader_find(c, CLIENT_REQUEST_MS, &code) &&
+    if (c != nullptr && cli_leader_find(c, CLIENT_REQUEST_MS, &code) &&
         (!visits || invocation_find(cli, c, cli->args[0], &s.hold, &code)) &&
-        (f.client = cli_connect(cli, &code)) != NULL) {
+        (f.client = cli_connect(cli, &code)) != nullptr) {
         status = visits ? sandbox_attach(&s, c, &function, &msg) : status;
         status = status_is_ok(status) ? forwarder_catch(&msg) : status;
         status = status_is_ok(status) && !visits ? sandbox_create(&s, c, &msg) : status;
@@ -228,21 +229,21 @@ int verb_sandbox_renew(struct cli *cli)
     struct id128 id;
     char text[ID_STRING_BYTES];
     struct client *c = cli_connect(cli, &code);
-    const bool found = c != NULL && invocation_find(cli, c, cli->args[0], &id, &code);
+    const bool found = c != nullptr && invocation_find(cli, c, cli->args[0], &id, &code);
     client_close(c);
     if (!found) {
         return code;
     }
     id_format(id, INVOCATION_PREFIX, text);
     struct pair timeout = {.key = "timeout",
-                           .value = cli->options.timeout != NULL ? cli->options.timeout : ""};
+                           .value = cli->options.timeout != nullptr ? cli->options.timeout : ""};
     return cli_admin(cli, cli->request->action, text, &timeout, 1, cli->request->done);
 }
 
 int verb_exec(struct cli *cli)
 {
     const struct exec_words words = {(const char *const *)cli->args + 1, (size_t)cli->argc - 1};
-    return command_verb(cli, words, NULL);
+    return command_verb(cli, words, nullptr);
 }
 
 int verb_shell(struct cli *cli)

@@ -60,8 +60,8 @@ static void signals_catch(struct sigaction before[SIGNALS])
 {
     const struct sigaction action = {.sa_handler = on_signal, .sa_flags = SA_RESTART};
     for (size_t i = 0; i < SIGNALS; i++) {
-        if (sigaction(signals[i], NULL, &before[i]) == 0 && before[i].sa_handler != SIG_IGN) {
-            (void)sigaction(signals[i], &action, NULL);
+        if (sigaction(signals[i], nullptr, &before[i]) == 0 && before[i].sa_handler != SIG_IGN) {
+            (void)sigaction(signals[i], &action, nullptr);
         }
     }
 }
@@ -83,15 +83,15 @@ static void visit_start(struct bundle *b, struct visit *v, uint64_t until_ms)
     (void)snprintf(since, sizeof since, "%" PRIu64, b->since_ms / 1000);
     (void)snprintf(bytes, sizeof bytes, "%d", HOST_REPORTS_LOG_BYTES_MAX);
     (void)snprintf(seconds, sizeof seconds, "%" PRIu64, (until_ms - now_ms) / 2000 + 1);
-    const char *const args[] = {since, bytes, seconds, NULL};
+    const char *const args[] = {since, bytes, seconds, nullptr};
     v->source = source_add(b, "host", v->host->name, v->kind);
     if (interrupted) {
         support_files_missing(b, v->source, "the command was interrupted before it asked the host");
-        v->host = NULL;
+        v->host = nullptr;
     } else if (now_ms >= until_ms || !status_is_ok(ssh_start(&v->child, v->host->destination,
                                                              v->kind->script, args, -1, &why))) {
         support_files_missing(b, v->source, why.text);
-        v->host = NULL;
+        v->host = nullptr;
     }
 }
 
@@ -122,7 +122,7 @@ static struct status visit_look(struct bundle *b, struct visit *v, uint64_t unti
         support_files_missing(b, v->source, why.text);
     }
     child_close(&v->child);
-    v->host = NULL;
+    v->host = nullptr;
     return s;
 }
 
@@ -135,23 +135,23 @@ struct status host_reports_write(struct bundle *b, const struct remote_hosts *ho
     size_t next = 0;
     struct sigaction before[SIGNALS];
     signals_catch(before);
-    for (bool busy = true; busy && status_is_ok(s); (void)poll(NULL, 0, POLL_MS)) {
+    for (bool busy = true; busy && status_is_ok(s); (void)poll(nullptr, 0, POLL_MS)) {
         busy = false;
         for (struct visit *v = visits; v < visits + VISITS_AT_ONCE && status_is_ok(s); v++) {
-            s = v->host != NULL ? visit_look(b, v, until_ms, msg) : s;
-            for (; v->host == NULL && next < KINDS * hosts->count; next++) {
+            s = v->host != nullptr ? visit_look(b, v, until_ms, msg) : s;
+            for (; v->host == nullptr && next < KINDS * hosts->count; next++) {
                 v->host = remote_host_of(hosts->items[next / KINDS]);
                 v->kind = &kinds[next % KINDS];
                 visit_start(b, v, until_ms);
             }
-            busy = busy || v->host != NULL;
+            busy = busy || v->host != nullptr;
         }
     }
     for (size_t i = 0; i < VISITS_AT_ONCE; i++) {
         child_close(&visits[i].child);
     }
     for (size_t i = 0; i < SIGNALS; i++) {
-        (void)sigaction(signals[i], &before[i], NULL);
+        (void)sigaction(signals[i], &before[i], nullptr);
     }
     mem_free(visits);
     return s;

@@ -12,7 +12,7 @@
 
 static void put(struct buffer *out, struct bytes text)
 {
-    (void)mem_must(status_is_ok(buffer_append(out, text.data, text.size)) ? out : NULL);
+    (void)mem_must(status_is_ok(buffer_append(out, text.data, text.size)) ? out : nullptr);
 }
 
 static struct bytes text_of(const char *text)
@@ -34,14 +34,14 @@ static bool begins(struct bytes text, const char *prefix)
 static size_t find(struct bytes text, const char *part)
 {
     const uint8_t *at = memmem(text.data, text.size, part, strlen(part));
-    return at == NULL ? text.size : (size_t)(at - text.data);
+    return at == nullptr ? text.size : (size_t)(at - text.data);
 }
 
 /* Returns the offset of the first control character, or of the first byte of `stops`. */
 static size_t span_until(struct bytes text, const char *stops)
 {
     size_t at = 0;
-    while (at < text.size && text.data[at] >= ' ' && strchr(stops, text.data[at]) == NULL) {
+    while (at < text.size && text.data[at] >= ' ' && strchr(stops, text.data[at]) == nullptr) {
         at++;
     }
     return at;
@@ -81,7 +81,7 @@ static void url_put(struct bytes url, struct buffer *out)
 {
     const size_t path = span_until(url, "/?#");
     const uint8_t *at = memrchr(url.data, '@', url.size);
-    const size_t host = at == NULL ? 0 : (size_t)(at - url.data) + 1;
+    const size_t host = at == nullptr ? 0 : (size_t)(at - url.data) + 1;
     /* The password may contain a slash. */
     if (host > path || has_secret(bytes_of(url.data + host, path - host))) {
         put(out, text_of(REDACTION_MARK));

@@ -39,7 +39,7 @@ struct request {
 
 static struct status file_hosts_add(struct request *q, const struct options *o, struct errmsg *msg)
 {
-    struct cluster_file file = {.doc = NULL};
+    struct cluster_file file = {.doc = nullptr};
     struct file_hosts listed = {.present = false};
     struct status s = cluster_file_open(&file, o->file, msg);
     s = status_is_ok(s) ? file_hosts_read(&listed, &file, msg) : s;
@@ -48,7 +48,7 @@ static struct status file_hosts_add(struct request *q, const struct options *o, 
     }
     for (size_t role = 0; role < HOST_ROLES && status_is_ok(s); role++) {
         s = remote_hosts_parse(&q->hosts, listed.lists[role], 0,
-                               o->user != NULL ? o->user : listed.user, msg);
+                               o->user != nullptr ? o->user : listed.user, msg);
     }
     cluster_file_close(&file);
     return s;
@@ -67,17 +67,17 @@ static struct status request_read(struct request *q, const struct options *o, st
     q->since_ms = q->now_ms - SINCE_MS_DEFAULT;
     TRY(when_parse("--since", o->since, &q->since_ms, msg));
     TRY(duration_of("--timeout", o->timeout, TIMEOUT_MS_DEFAULT, &q->timeout_ms, msg));
-    if (o->no_hosts != 0 && (o->ssh != NULL || o->file != NULL)) {
+    if (o->no_hosts != 0 && (o->ssh != nullptr || o->file != nullptr)) {
         return status_fail(msg, STATUS_INVALID, "--no-hosts excludes --hosts and --file");
     }
-    TRY(o->file != NULL ? file_hosts_add(q, o, msg) : status_ok());
+    TRY(o->file != nullptr ? file_hosts_add(q, o, msg) : status_ok());
     TRY(remote_hosts_parse(&q->hosts, o->ssh, 0, o->user, msg));
     struct date d;
     date_of_unix(q->now_ms / 1000, &d);
-    const int size = o->to != NULL ? snprintf(q->path, sizeof q->path, "%s", o->to)
-                                   : snprintf(q->path, sizeof q->path,
-                                              FOLDER "-%04u%02u%02u-%02u%02u%02u.tar.gz", d.year,
-                                              d.month, d.day, d.hour, d.minute, d.second);
+    const int size = o->to != nullptr ? snprintf(q->path, sizeof q->path, "%s", o->to)
+                                      : snprintf(q->path, sizeof q->path,
+                                                 FOLDER "-%04u%02u%02u-%02u%02u%02u.tar.gz", d.year,
+                                                 d.month, d.day, d.hour, d.minute, d.second);
     if (size >= PATH_MAX || strcmp(q->path, "-") == 0) { /* tar would take - for its output. */
         return status_fail(msg, STATUS_INVALID, "--to needs the path of a file");
     }
@@ -90,9 +90,9 @@ static struct status request_read(struct request *q, const struct options *o, st
 
 static bool dev_of_cli(const struct cli *cli, struct dev *d)
 {
-    const struct context *k = NULL;
-    return cli->contexts != NULL &&
-           status_is_ok(context_find(cli->contexts, cli->options.context, &k, NULL)) &&
+    const struct context *k = nullptr;
+    return cli->contexts != nullptr &&
+           status_is_ok(context_find(cli->contexts, cli->options.context, &k, nullptr)) &&
            dev_context_read(k, d);
 }
 
@@ -125,7 +125,7 @@ static struct status hosts_write(const struct cli *cli, struct request *q,
         return status_ok();
     }
     this_machine_claim();
-    TRY(remote_hosts_add(&q->hosts, THIS_MACHINE, THIS_MACHINE, NULL, msg));
+    TRY(remote_hosts_add(&q->hosts, THIS_MACHINE, THIS_MACHINE, nullptr, msg));
     return host_reports_write(b, &q->hosts, q->timeout_ms, msg);
 }
 
@@ -161,7 +161,7 @@ static struct status pack(const char *temporary, const char *path, struct errmsg
 {
     const char *const argv[] = {"tar",         "--create",  "--gzip", "--force-local",
                                 "--owner=0",   "--group=0", "--file", path,
-                                "--directory", temporary,   FOLDER,   NULL};
+                                "--directory", temporary,   FOLDER,   nullptr};
     struct child tar = {.pid = 0};
     TRY(target_create(path, msg));
     const struct status s = child_run(&tar, argv, -1, msg);
@@ -192,7 +192,7 @@ static int bundle_make(struct cli *cli, struct request *q)
     char temporary[PATH_MAX], directory[PATH_MAX + sizeof FOLDER];
     struct errmsg msg = {.text = ""};
     (void)snprintf(temporary, sizeof temporary, "%s/" FOLDER "-XXXXXX",
-                   parent != NULL && parent[0] == '/' ? parent : "/tmp");
+                   parent != nullptr && parent[0] == '/' ? parent : "/tmp");
     if (!work_folder_make(temporary)) {
         const struct status s = file_error(&msg, "create", temporary);
         return cli_fail(s, msg.text);

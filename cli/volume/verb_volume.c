@@ -28,10 +28,10 @@ struct volume_command {
 static struct status name_take(struct volume_command *v, const char *text)
 {
     const char *slash = strchr(text, '/'), *in = v->cli->options.in;
-    const char *name = slash != NULL ? slash + 1 : text;
-    const char *space = slash != NULL ? text : in != NULL ? in : NAMESPACE_DEFAULT;
-    TRY(name_parse("the namespace", space, slash != NULL ? (size_t)(slash - text) : strlen(space),
-                   &v->space, &v->msg));
+    const char *name = slash != nullptr ? slash + 1 : text;
+    const char *space = slash != nullptr ? text : in != nullptr ? in : NAMESPACE_DEFAULT;
+    TRY(name_parse("the namespace", space,
+                   slash != nullptr ? (size_t)(slash - text) : strlen(space), &v->space, &v->msg));
     TRY(v->cli->argc > 0 ? name_parse("the volume's name", name, strlen(name), &v->volume, &v->msg)
                          : status_ok());
     (void)snprintf(v->path, sizeof v->path, "%s", v->volume.text);
@@ -65,12 +65,12 @@ static const char *argument(const struct volume_command *v, int at, const char *
 static struct volume_access access_of(const struct volume_command *v, const char *command)
 {
     const bool deletes = strcmp(command, "delete") == 0;
-    const bool whole = deletes && strchr(v->path, '/') == NULL;
+    const bool whole = deletes && strchr(v->path, '/') == nullptr;
     return (struct volume_access){.command = command,
                                   .volume =
-                                      whole || v->volume.text[0] == '\0' ? NULL : v->volume.text,
+                                      whole || v->volume.text[0] == '\0' ? nullptr : v->volume.text,
                                   .write = deletes || strcmp(command, "put") == 0,
-                                  .deleted = whole ? v->volume.text : NULL};
+                                  .deleted = whole ? v->volume.text : nullptr};
 }
 
 /* path_at: the place of the argument that is a path in the volume. */
@@ -83,10 +83,10 @@ static int command_run(struct cli *cli, const char *command, int path_at,
     int code = CLI_DONE;
     struct status s = name_take(&v, argument(&v, 0, ""));
     s = status_is_ok(s) ? path_add(&v, argument(&v, path_at, "")) : s;
-    v.client = status_is_ok(s) ? cli_connect(cli, &code) : NULL;
-    s = v.client != NULL && prepare != NULL ? prepare(&v) : s;
+    v.client = status_is_ok(s) ? cli_connect(cli, &code) : nullptr;
+    s = v.client != nullptr && prepare != nullptr ? prepare(&v) : s;
     cli->options.in = v.space.text;
-    if (v.client != NULL && status_is_ok(s) &&
+    if (v.client != nullptr && status_is_ok(s) &&
         volume_tool_open(&v.tool, cli, v.client, access_of(&v, command), &code)) {
         s = run(&v);
     }
@@ -151,8 +151,8 @@ static struct status users_find(struct volume_command *v, const struct records *
 
 static struct status list(struct volume_command *v)
 {
-    static const char *const columns[] = {"name", "modified=modified_ms", "used_by", NULL};
-    json_auto_t *entries = NULL;
+    static const char *const columns[] = {"name", "modified=modified_ms", "used_by", nullptr};
+    json_auto_t *entries = nullptr;
     struct records uses;
     TRY(cli_records_ask(v->client, "shared_volumes", "", &v->arena, &uses, &v->msg));
     const struct status listed = volume_tool_list(&v->tool, "", &entries, &v->msg);
@@ -191,11 +191,11 @@ static bool is_directory(const json_t *entry)
 static struct status ls(struct volume_command *v)
 {
     static const char *const columns[] = {"name", "type", "size=bytes", "modified=modified_ms",
-                                          NULL};
-    json_auto_t *entry = NULL;
+                                          nullptr};
+    json_auto_t *entry = nullptr;
     TRY(describe(v, &entry));
-    json_auto_t *entries = is_directory(entry) ? NULL : mem_must(json_pack("[O]", entry));
-    TRY(entries == NULL
+    json_auto_t *entries = is_directory(entry) ? nullptr : mem_must(json_pack("[O]", entry));
+    TRY(entries == nullptr
             ? status_prefix(&v->msg, volume_tool_list(&v->tool, v->path, &entries, &v->msg), "%s",
                             v->path)
             : status_ok());
@@ -218,7 +218,7 @@ static struct status ls(struct volume_command *v)
 /* Empty for ., .. and a path that ends in a slash: then the directory's content is copied. */
 static const char *last_name(const char *path)
 {
-    const char *name = strrchr(path, '/') != NULL ? strrchr(path, '/') + 1 : path;
+    const char *name = strrchr(path, '/') != nullptr ? strrchr(path, '/') + 1 : path;
     return strcmp(name, ".") == 0 || strcmp(name, "..") == 0 ? "" : name;
 }
 
@@ -254,7 +254,7 @@ static struct status put(struct volume_command *v)
 {
     struct volume_copy c = {.tool = &v->tool, .msg = &v->msg};
     const char *local = argument(v, 1, "");
-    json_auto_t *entry = NULL;
+    json_auto_t *entry = nullptr;
     const struct status there = describe(v, &entry);
     TRY(there.code == STATUS_NOT_FOUND ? status_ok() : there);
     if (is_directory(entry) || last_name(argument(v, 2, ""))[0] == '\0') {
@@ -305,7 +305,7 @@ static struct status unused_check(struct volume_command *v)
 {
     struct records uses;
     const char *users = "";
-    if (strchr(v->path, '/') != NULL) {
+    if (strchr(v->path, '/') != nullptr) {
         return status_ok();
     }
     TRY(cli_records_ask(v->client, "shared_volumes", "", &v->arena, &uses, &v->msg));
@@ -321,7 +321,7 @@ static struct status unused_check(struct volume_command *v)
 
 static struct status delete_prepare(struct volume_command *v)
 {
-    const bool whole = strchr(v->path, '/') == NULL;
+    const bool whole = strchr(v->path, '/') == nullptr;
     if (whole && v->cli->argc > 1) {
         return status_fail(&v->msg, STATUS_INVALID,
                            "PATH names no entry; leave it out to delete the whole volume");
@@ -339,7 +339,7 @@ static struct status delete(struct volume_command *v)
 {
     TRY(unused_check(v)); /* The prompt may have been open during a deploy. */
     for (bool more = true, first = true; more; first = false) {
-        json_auto_t *answer = NULL;
+        json_auto_t *answer = nullptr;
         const struct volume_request request = {
             .op = "delete", .path = v->path, .more = json_pack("{sb}", "first", first)};
         TRY(status_prefix(&v->msg, volume_tool_ask(&v->tool, request, &answer, &v->msg), "%s",
@@ -353,12 +353,12 @@ static struct status delete(struct volume_command *v)
 
 int verb_volume_list(struct cli *cli)
 {
-    return command_run(cli, "list", 1, NULL, list);
+    return command_run(cli, "list", 1, nullptr, list);
 }
 
 int verb_volume_ls(struct cli *cli)
 {
-    return command_run(cli, "ls", 1, NULL, ls);
+    return command_run(cli, "ls", 1, nullptr, ls);
 }
 
 int verb_volume_put(struct cli *cli)
@@ -368,7 +368,7 @@ int verb_volume_put(struct cli *cli)
 
 int verb_volume_get(struct cli *cli)
 {
-    return command_run(cli, "get", 1, NULL, get);
+    return command_run(cli, "get", 1, nullptr, get);
 }
 
 int verb_volume_delete(struct cli *cli)

@@ -22,21 +22,21 @@ static const struct test {
     const char *steps[5];
     const char *caveat; /* a step whose failure is only a warning, with the remedy SQUASHED */
 } tests[] = {
-    {"writing", "export the filesystem writable; " OWNERS, {"1begin"}, NULL},
+    {"writing", "export the filesystem writable; " OWNERS, {"1begin"}, nullptr},
     {"ownership", OWNERS, {"2miss", "1create", "2append"}, "2own"},
     {"visibility",
      "turn off the client's caches: on NFS, mount with lookupcache=positive and without nocto",
      {"2see create", "1overwrite", "2see overwrite"},
-     NULL},
+     nullptr},
     {"rename",
      "use a filesystem with atomic renames; a mounted bucket has none",
      {"1rename", "2see rename"},
-     NULL},
-    {"links", "use a filesystem with symbolic and hard links", {"1link", "2see link"}, NULL},
+     nullptr},
+    {"links", "use a filesystem with symbolic and hard links", {"1link", "2see link"}, nullptr},
     {"locks",
      "on NFS, mount without nolock and local_lock; on other filesystems, turn on flock",
      {"1lock", "2see lock"},
-     NULL},
+     nullptr},
 };
 enum { TESTS = countof(tests) };
 
@@ -105,8 +105,8 @@ static struct status node_check(struct check *c, const struct record *node, stru
                                    : SHARED_SETTING " is not set",
                 false);
     }
-    if (available && c->nodes[1] == NULL && node_is_usable_by(node, c->space, c->confined)) {
-        c->nodes[c->nodes[0] != NULL] = keep(c, name);
+    if (available && c->nodes[1] == nullptr && node_is_usable_by(node, c->space, c->confined)) {
+        c->nodes[c->nodes[0] != nullptr] = keep(c, name);
     }
     c->unavailable = c->unavailable || !available;
     arena_close(&a);
@@ -118,7 +118,7 @@ static struct status nodes_check(struct check *c, struct errmsg *msg)
     struct records nodes;
     TRY(cli_records_ask(c->client, "nodes", "", &c->arena, &nodes, msg));
     records_sort_first(&nodes);
-    c->space = c->cli->options.in != NULL ? c->cli->options.in : NAMESPACE_DEFAULT;
+    c->space = c->cli->options.in != nullptr ? c->cli->options.in : NAMESPACE_DEFAULT;
     c->confined = namespace_is_confined(c->client, c->space);
     c->rows.rows =
         mem_must(arena_zalloc(&c->arena, nodes.rows_count + TESTS, sizeof *c->rows.rows));
@@ -126,11 +126,11 @@ static struct status nodes_check(struct check *c, struct errmsg *msg)
         TRY(record_is(&nodes.rows[i], "state", "ready") ? node_check(c, &nodes.rows[i], msg)
                                                         : status_ok());
     }
-    c->nodes[1] = c->nodes[1] != NULL ? c->nodes[1] : c->nodes[0];
+    c->nodes[1] = c->nodes[1] != nullptr ? c->nodes[1] : c->nodes[0];
     if (c->rows.rows_count == 0) {
         return status_fail(msg, STATUS_FAILED, "no node is ready");
     }
-    return c->nodes[0] != NULL || c->unavailable
+    return c->nodes[0] != nullptr || c->unavailable
                ? status_ok()
                : status_fail(msg, STATUS_FAILED,
                              "reservations leave the namespace %s no ready node; choose another "
@@ -146,7 +146,7 @@ static struct status step_run(struct check *c, const char *step, struct errmsg *
                                            .cleans_up = strcmp(step + 1, "end") == 0,
                                            .path = path,
                                            .more = json_pack("{ss}", "step", step + 1)};
-    return volume_tool_ask(&c->tools[step[0] == '2'], request, NULL, msg);
+    return volume_tool_ask(&c->tools[step[0] == '2'], request, nullptr, msg);
 }
 
 /* The other tests need the first two. */
@@ -158,13 +158,14 @@ static struct status tests_run(struct check *c, struct errmsg *msg)
     for (const struct test *t = tests; t < tests + TESTS && (status_is_ok(s) || t > tests + 2);
          t++) {
         s = status_ok();
-        for (const char *const *step = t->steps; *step != NULL && status_is_ok(s); step++) {
+        for (const char *const *step = t->steps; *step != nullptr && status_is_ok(s); step++) {
             s = step_run(c, *step, msg);
             TRY(c->tools[(*step)[0] == '2'].answered && s.code != STATUS_CANCELED ? status_ok()
                                                                                   : s);
         }
         const bool passed = status_is_ok(s);
-        const struct status caveat = passed && t->caveat != NULL ? step_run(c, t->caveat, msg) : s;
+        const struct status caveat =
+            passed && t->caveat != nullptr ? step_run(c, t->caveat, msg) : s;
         TRY(caveat.code != STATUS_CANCELED ? status_ok() : caveat);
         (void)snprintf(problem, sizeof problem, "%s; %s", msg->text, passed ? SQUASHED : t->remedy);
         row_add(c, t->name, where, status_is_ok(caveat) ? "" : problem, passed);
@@ -179,7 +180,7 @@ static void marker_advise(struct check *c)
     struct records r = {.rows_count = 0};
     struct errmsg ignored;
     const char *root = volume_root_ask(c->client, &c->arena);
-    if (root == NULL || root[0] == '\0') {
+    if (root == nullptr || root[0] == '\0') {
         (void)fputs(VOLUME_ROOT_ADVICE "\n", stderr);
     } else if (status_is_ok(cli_records_ask(c->client, "cluster", "", &a, &r, &ignored)) &&
                r.rows_count > 0) {
@@ -198,15 +199,15 @@ static struct volume_access access_on(const char *node)
 
 int verb_volume_check(struct cli *cli)
 {
-    static const char *const columns[] = {"test", "nodes", "result", "?problem", NULL};
+    static const char *const columns[] = {"test", "nodes", "result", "?problem", nullptr};
     struct errmsg msg = {.text = ""};
     int code = CLI_DONE;
     struct check c = {.cli = cli, .client = cli_connect(cli, &code)};
-    if (c.client == NULL) {
+    if (c.client == nullptr) {
         return code;
     }
     struct status s = nodes_check(&c, &msg);
-    if (status_is_ok(s) && c.nodes[0] != NULL &&
+    if (status_is_ok(s) && c.nodes[0] != nullptr &&
         volume_tool_open(&c.tools[0], cli, c.client, access_on(c.nodes[0]), &code) &&
         volume_tool_open(&c.tools[1], cli, c.client, access_on(c.nodes[1]), &code)) {
         struct errmsg ignored;

@@ -19,13 +19,13 @@ struct status volume_batch_add(struct volume_batch *b, struct volume_request req
                                     (json_int_t)request.data.size);
     const size_t bytes =
         FIELDS_BYTES + ESCAPE_BYTES * strlen(request.path) + request.data.size + expected;
-    if (fields == NULL || (more != NULL && json_object_update(fields, more) != 0)) {
+    if (fields == nullptr || (more != nullptr && json_object_update(fields, more) != 0)) {
         return status_fail(b->msg, STATUS_INVALID, "%s: the name is not valid UTF-8", request.path);
     }
     if (b->bytes + bytes > BATCH_BYTES_MAX || json_array_size(b->requests) == BATCH_REQUESTS_MAX) {
         TRY(volume_batch_flush(b));
     }
-    b->requests = b->requests != NULL ? b->requests : mem_must(json_array());
+    b->requests = b->requests != nullptr ? b->requests : mem_must(json_array());
     if (!status_is_ok(buffer_append(&b->pieces, request.data.data, request.data.size)) ||
         json_array_append(b->requests, fields) != 0) {
         return status_fail(b->msg, STATUS_NOMEM, "out of memory");
@@ -63,7 +63,7 @@ static struct status answers_take(struct volume_batch *b, const json_t *answers,
 struct status volume_batch_flush(struct volume_batch *b)
 {
     while (json_array_size(b->requests) > 0) {
-        json_auto_t *answer = NULL;
+        json_auto_t *answer = nullptr;
         const struct volume_request all = {.op = "batch",
                                            .path = "",
                                            .more = json_pack("{sO}", "requests", b->requests),

@@ -38,7 +38,7 @@ static void progress(struct volume_copy *c, const char *name, uint64_t done, uin
     c->shown_ms = now_ms;
     c->line_open = terminal;
     terminal_filter_bypass(stderr, terminal ? "\r\033[K" : "");
-    output_text(stderr, strrchr(name, '/') != NULL ? strrchr(name, '/') + 1 : name);
+    output_text(stderr, strrchr(name, '/') != nullptr ? strrchr(name, '/') + 1 : name);
     (void)fprintf(stderr, ": %" PRIu64 " MiB", done >> 20);
     if (all > 0) {
         (void)fprintf(stderr, " of %" PRIu64 " MiB (%" PRIu64 "%%)", all >> 20, done * 100 / all);
@@ -91,7 +91,7 @@ static void upload_abort(struct volume_copy *c, const char *remote)
                                              .cleans_up = true,
                                              .path = remote,
                                              .more = json_pack("{ss}", "upload", c->tool->id)};
-        (void)!status_is_ok(volume_tool_ask(c->tool, abort, NULL, &ignored));
+        (void)!status_is_ok(volume_tool_ask(c->tool, abort, nullptr, &ignored));
     }
 }
 
@@ -155,13 +155,13 @@ static struct status file_put_once(struct volume_copy *c, int fd, const struct s
     char inode[48];
     (void)snprintf(inode, sizeof inode, "%lu %lu", st->st_dev, st->st_ino);
     json_t *first = json_object_get(c->stored, inode);
-    if (first != NULL) {
+    if (first != nullptr) {
         TRY(volume_batch_flush(&c->batch));
         const struct volume_request link = {
             .op = "link",
             .path = remote,
             .more = json_pack("{sssO}", "upload", c->tool->id, "to", first)};
-        if (status_is_ok(ask(c, link, NULL))) {
+        if (status_is_ok(ask(c, link, nullptr))) {
             c->files++;
             return status_ok();
         }
@@ -205,8 +205,8 @@ static struct status path_put(struct volume_copy *c, const char *local, const ch
     if (depth == DEPTH_MAX) {
         return status_fail(c->msg, STATUS_LIMIT, "%.200s: more than %d levels", local, DEPTH_MAX);
     }
-    struct dirent **names = NULL;
-    const int count = scandir(local, &names, NULL, alphasort);
+    struct dirent **names = nullptr;
+    const int count = scandir(local, &names, nullptr, alphasort);
     struct status s =
         count < 0 ? file_error(c->msg, "list", local)
                   : volume_batch_add(&c->batch,
@@ -245,7 +245,7 @@ static struct status pieces_get(struct volume_copy *c, const char *remote, int f
     char version[64] = "";
     uint64_t offset = 0, size = 1;
     while (offset < size) {
-        json_auto_t *piece = NULL;
+        json_auto_t *piece = nullptr;
         json_t *more =
             json_pack("{sIsi}", "offset", (json_int_t)offset, "size", VOLUME_PIECE_BYTES);
         TRY(ask(c, (struct volume_request){.op = "read", .path = remote, .more = more}, &piece));
@@ -274,7 +274,7 @@ static struct status pieces_get(struct volume_copy *c, const char *remote, int f
 static struct status content_get(struct volume_copy *c, const char *remote, int fd,
                                  const char *local, const struct bytes *whole)
 {
-    if (whole == NULL) {
+    if (whole == nullptr) {
         return pieces_get(c, remote, fd, local);
     }
     if (!file_write(fd, *whole)) {
@@ -300,14 +300,14 @@ static struct status file_get(struct volume_copy *c, const char *remote, const c
     }
     const char *slash = strrchr(local, '/');
     (void)snprintf(fresh, sizeof fresh, "%.*s.skep-download-%s",
-                   slash != NULL ? (int)(slash + 1 - local) : 0, local, c->tool->id);
+                   slash != nullptr ? (int)(slash + 1 - local) : 0, local, c->tool->id);
     AUTO_DRAFT struct file_draft d = {};
     if (!file_draft_open(&d, AT_FDCWD, local, fresh, executable ? 0777 : 0666) ||
         (exists && fchmod(d.fd, st.st_mode & 0777) != 0)) {
         return file_error(c->msg, "create", local);
     }
     TRY(content_get(c, remote, d.fd, local, whole));
-    return file_draft_commit(&d, bytes_of(NULL, 0), FILE_SYNCED)
+    return file_draft_commit(&d, bytes_of(nullptr, 0), FILE_SYNCED)
                ? status_ok()
                : file_error(c->msg, "write", local);
 }
@@ -341,7 +341,7 @@ static struct status file_plan(struct volume_copy *c, const char *remote, const 
         return request_plan(c, "read", remote, "", volume_number(entry, "bytes"));
     }
     TRY(local_find(c, remote, local));
-    return file_get(c, remote, local, entry, NULL);
+    return file_get(c, remote, local, entry, nullptr);
 }
 
 static struct status directory_plan(struct volume_copy *c, const char *remote)
@@ -366,7 +366,7 @@ static struct status entry_plan(struct volume_copy *c, const char *remote, const
 {
     const char *name = volume_text(entry, "name"), *type = volume_text(entry, "type");
     char path[PATH_MAX];
-    if (strchr(name, '/') != NULL || strcmp(name, "..") == 0) {
+    if (strchr(name, '/') != nullptr || strcmp(name, "..") == 0) {
         return status_fail(c->msg, STATUS_CORRUPT, "%s has an entry with an invalid name", remote);
     }
     TRY(join(c, path, remote, name));
@@ -394,7 +394,7 @@ static struct status on_got(void *data, const json_t *request, const json_t *ans
         char local[PATH_MAX];
         TRY(local_find(c, remote, local));
         return file_get(c, remote, local, answer,
-                        volume_number(answer, "bytes") == piece.size ? &piece : NULL);
+                        volume_number(answer, "bytes") == piece.size ? &piece : nullptr);
     }
     const json_t *entries = json_object_get(answer, "entries");
     const char *after = volume_text(answer, "after");
@@ -426,13 +426,13 @@ static struct status directory_get(struct volume_copy *c)
 
 struct status volume_copy_get(struct volume_copy *c, const char *remote, const char *local)
 {
-    json_auto_t *entry = NULL;
+    json_auto_t *entry = nullptr;
     if (strcmp(local, "-") == 0) {
         return finish(c, pieces_get(c, remote, STDOUT_FILENO, "standard output"));
     }
     TRY(ask(c, (struct volume_request){.op = "describe", .path = remote}, &entry));
     if (strcmp(volume_text(entry, "type"), "directory") != 0) {
-        return finish(c, file_get(c, remote, local, entry, NULL));
+        return finish(c, file_get(c, remote, local, entry, nullptr));
     }
     c->remote = remote;
     c->local = local;

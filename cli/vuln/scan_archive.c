@@ -21,14 +21,15 @@ struct tar {
 static struct tar tar_open(int fd)
 {
     struct archive *a = archive_write_new();
-    return (struct tar){a, a == NULL || archive_write_set_format_pax_restricted(a) != ARCHIVE_OK ||
+    return (struct tar){a, a == nullptr ||
+                               archive_write_set_format_pax_restricted(a) != ARCHIVE_OK ||
                                archive_write_open_fd(a, fd) != ARCHIVE_OK};
 }
 
 static void tar_add(struct tar *t, const char *path, struct bytes content)
 {
-    struct archive_entry *e = t->failed ? NULL : archive_entry_new();
-    if (e == NULL) {
+    struct archive_entry *e = t->failed ? nullptr : archive_entry_new();
+    if (e == nullptr) {
         t->failed = true;
         return;
     }
@@ -55,10 +56,10 @@ __attribute__((format(printf, 3, 4))) static void tar_print(struct tar *t, const
 static struct status tar_close(struct tar *t, struct errmsg *msg)
 {
     const bool written = !t->failed && archive_write_close(t->archive) == ARCHIVE_OK;
-    const char *why = written || t->archive == NULL ? NULL : archive_error_string(t->archive);
+    const char *why = written || t->archive == nullptr ? nullptr : archive_error_string(t->archive);
     const struct status s = written ? status_ok()
                                     : status_fail(msg, STATUS_IO, "cannot write the archive: %s",
-                                                  why != NULL ? why : "out of memory");
+                                                  why != nullptr ? why : "out of memory");
     (void)archive_write_free(t->archive);
     return s;
 }
@@ -179,10 +180,10 @@ struct status scan_archive_write(struct bytes inventory, const struct architectu
 {
     AUTO_CLOSE int layer = -1;
     TRY(archive_load(msg));
-    TRY(child_input(bytes_of(NULL, 0), &layer, msg));
+    TRY(child_input(bytes_of(nullptr, 0), &layer, msg));
     TRY(layer_write(inventory, architecture, layer, msg));
     const size_t size = (size_t)lseek(layer, 0, SEEK_END);
-    void *bytes = mmap(NULL, size, PROT_READ, MAP_PRIVATE, layer, 0);
+    void *bytes = mmap(nullptr, size, PROT_READ, MAP_PRIVATE, layer, 0);
     if (bytes == MAP_FAILED) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }

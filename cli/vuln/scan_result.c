@@ -33,7 +33,7 @@ struct reading {
 };
 
 #define JSON_EACH(item, list)                                                                      \
-    for (size_t item##_at = 0; ((item) = json_array_get(list, item##_at)) != NULL; item##_at++)
+    for (size_t item##_at = 0; ((item) = json_array_get(list, item##_at)) != nullptr; item##_at++)
 
 static const char *text_or_empty(const json_t *value)
 {
@@ -55,9 +55,10 @@ static struct status document_load(struct bytes json, json_t **out, struct errms
     }
     *out = json_loadb((const char *)json.data, json.size, JSON_ALLOW_NUL | JSON_DECODE_INT_AS_REAL,
                       &error);
-    return *out != NULL ? status_ok()
-                        : status_fail(msg, STATUS_INVALID, "line %d, column %d is not valid JSON",
-                                      error.line, error.column);
+    return *out != nullptr
+               ? status_ok()
+               : status_fail(msg, STATUS_INVALID, "line %d, column %d is not valid JSON",
+                             error.line, error.column);
 }
 
 /* ---- Known exploited vulnerabilities ---- */
@@ -65,10 +66,10 @@ static struct status document_load(struct bytes json, json_t **out, struct errms
 struct status exploited_list_parse(struct bytes json, struct exploited_list *out,
                                    struct errmsg *msg)
 {
-    json_t *root = NULL, *v;
+    json_t *root = nullptr, *v;
     TRY(document_load(json, &root, msg));
     json_t *ids = json_object();
-    struct status s = status_of(ids == NULL ? STATUS_NOMEM : STATUS_OK);
+    struct status s = status_of(ids == nullptr ? STATUS_NOMEM : STATUS_OK);
     JSON_EACH(v, json_object_get(root, "vulnerabilities")) {
         if (vuln_id_is_valid(text_at(v, "cveID")) &&
             json_object_set_new(ids, text_at(v, "cveID"), json_true()) != 0) {
@@ -90,7 +91,7 @@ struct status exploited_list_parse(struct bytes json, struct exploited_list *out
 void exploited_list_close(struct exploited_list *l)
 {
     json_decref(l->ids);
-    l->ids = NULL;
+    l->ids = nullptr;
 }
 
 /* ---- Entries ---- */
@@ -99,7 +100,7 @@ void exploited_list_close(struct exploited_list *l)
 static void word_add(char list[TEXT_BYTES], const char *word)
 {
     const size_t used = strlen(list), size = strlen(word);
-    for (const char *at = list; size > 0 && (at = strstr(at, word)) != NULL; at++) {
+    for (const char *at = list; size > 0 && (at = strstr(at, word)) != nullptr; at++) {
         if ((at == list || at[-1] == ' ') && (at[size] == ' ' || at[size] == '\0')) {
             return;
         }
@@ -111,7 +112,7 @@ static void word_add(char list[TEXT_BYTES], const char *word)
 
 static void related_note(const struct reading *r, struct entry *e, const char *id)
 {
-    e->exploited = e->exploited || json_object_get(r->exploited->ids, id) != NULL;
+    e->exploited = e->exploited || json_object_get(r->exploited->ids, id) != nullptr;
 }
 
 static void alias_add(const struct reading *r, struct entry *e, const char *id)
@@ -122,7 +123,7 @@ static void alias_add(const struct reading *r, struct entry *e, const char *id)
     related_note(r, e, id);
     word_add(e->aliases, id);
     if (strncmp(id, "CVE-", 4) == 0) {
-        e->several_cves = e->several_cves || (e->cve != NULL && strcmp(e->cve, id) != 0);
+        e->several_cves = e->several_cves || (e->cve != nullptr && strcmp(e->cve, id) != 0);
         e->cve = id;
     }
 }
@@ -165,12 +166,12 @@ static struct status match_add(struct reading *r, const struct entry *e, const c
                                  .summary = kept(r, e->summary),
                                  .severity = e->severity,
                                  .exploited = e->exploited};
-    struct vuln_match *all = NULL;
-    if (m.id != NULL && m.aliases != NULL && m.package != NULL && m.installed != NULL &&
-        m.fixed != NULL && m.summary != NULL) {
+    struct vuln_match *all = nullptr;
+    if (m.id != nullptr && m.aliases != nullptr && m.package != nullptr && m.installed != nullptr &&
+        m.fixed != nullptr && m.summary != nullptr) {
         all = mem_grow(r->out.matches, r->out.count, &r->capacity, sizeof m);
     }
-    TRY(status_of(all == NULL ? STATUS_NOMEM : STATUS_OK));
+    TRY(status_of(all == nullptr ? STATUS_NOMEM : STATUS_OK));
     r->out.matches = all;
     all[r->out.count++] = m;
     return status_ok();
@@ -179,10 +180,10 @@ static struct status match_add(struct reading *r, const struct entry *e, const c
 /* An entry that cannot be understood fails the report, since skipping it could close a finding. */
 static struct status entry_take(struct reading *r, const struct entry *e)
 {
-    const json_t *source = e->of_system ? json_object_get(r->sources, e->package) : NULL;
-    const char *id = e->cve != NULL && !e->several_cves ? e->cve : e->id;
+    const json_t *source = e->of_system ? json_object_get(r->sources, e->package) : nullptr;
+    const char *id = e->cve != nullptr && !e->several_cves ? e->cve : e->id;
     char package[TEXT_BYTES], key[VULN_ID_BYTES_MAX + 1 + TEXT_BYTES];
-    line_copy(source != NULL ? json_string_value(source) : e->package, package);
+    line_copy(source != nullptr ? json_string_value(source) : e->package, package);
     if (!vuln_id_is_valid(e->id) || package[0] == '\0') {
         char quoted[QUOTE_STRING_BYTES];
         text_quote(e->id, strlen(e->id), quoted);
@@ -194,13 +195,13 @@ static struct status entry_take(struct reading *r, const struct entry *e)
     }
     (void)snprintf(key, sizeof key, "%s %s", id, package);
     const json_t *before = json_object_get(r->seen, key);
-    if (before != NULL && json_integer_value(before) >= 0) {
+    if (before != nullptr && json_integer_value(before) >= 0) {
         struct vuln_match *m = &r->out.matches[json_integer_value(before)];
         m->severity = e->severity > m->severity ? e->severity : m->severity;
         m->exploited = m->exploited || e->exploited;
         return status_ok();
     }
-    if (before == NULL && json_object_size(r->seen) >= SCAN_RESULT_MATCHES_MAX) {
+    if (before == nullptr && json_object_size(r->seen) >= SCAN_RESULT_MATCHES_MAX) {
         return status_fail(r->msg, STATUS_LIMIT, "it has more than %d vulnerabilities",
                            SCAN_RESULT_MATCHES_MAX);
     }
@@ -249,8 +250,8 @@ static bool osv_applies(const json_t *affected, const json_t *package)
     const json_t *listed = json_object_get(affected, "package");
     const char *wanted = text_at(package, "ecosystem"), *has = text_at(listed, "ecosystem");
     const size_t size = strlen(wanted) < strlen(has) ? strlen(wanted) : strlen(has);
-    return strncmp(wanted, has, size) == 0 && strchr(":", wanted[size]) != NULL &&
-           strchr(":", has[size]) != NULL &&
+    return strncmp(wanted, has, size) == 0 && strchr(":", wanted[size]) != nullptr &&
+           strchr(":", has[size]) != nullptr &&
            names_equal(text_at(listed, "name"), text_at(package, "name"));
 }
 
@@ -368,7 +369,7 @@ static struct status grype_read(struct reading *r, const json_t *match)
     JSON_EACH(each, json_object_get(fix, "versions")) {
         word_add(e.fixed, text_or_empty(each));
     }
-    JSON_EACH(each, e.fixed[0] == '\0' ? json_object_get(match, "matchDetails") : NULL) {
+    JSON_EACH(each, e.fixed[0] == '\0' ? json_object_get(match, "matchDetails") : nullptr) {
         word_add(e.fixed, text_at(json_object_get(each, "fix"), "suggestedVersion"));
     }
     return entry_take(r, &e);
@@ -390,10 +391,10 @@ static struct status report_read(struct reading *r, const json_t *root)
 {
     for (const struct format *f = formats; f < formats + countof(formats); f++) {
         const json_t *list = json_object_get(root, f->list), *item;
-        if (json_object_get(root, f->mark) == NULL) {
+        if (json_object_get(root, f->mark) == nullptr) {
             continue;
         }
-        if (list != NULL && !json_is_null(list) && !json_is_array(list)) {
+        if (list != nullptr && !json_is_null(list) && !json_is_array(list)) {
             return status_fail(r->msg, STATUS_INVALID, "%s is not a list", f->list);
         }
         r->out.scanner = f->scanner;
@@ -425,12 +426,12 @@ struct status scan_result_parse(struct bytes json, struct bytes inventory,
                                 const struct exploited_list *exploited, struct scan_result *out,
                                 struct errmsg *msg)
 {
-    json_t *root = NULL;
+    json_t *root = nullptr;
     TRY(document_load(json, &root, msg));
     struct reading r = {
         .exploited = exploited, .sources = json_object(), .seen = json_object(), .msg = msg};
-    struct status s =
-        r.sources == NULL || r.seen == NULL ? status_of(STATUS_NOMEM) : sources_read(&r, inventory);
+    struct status s = r.sources == nullptr || r.seen == nullptr ? status_of(STATUS_NOMEM)
+                                                                : sources_read(&r, inventory);
     s = status_is_ok(s) ? report_read(&r, root) : s;
     json_decref(root);
     json_decref(r.sources);

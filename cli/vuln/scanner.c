@@ -19,7 +19,7 @@ static char **arguments_make(char *const *argv, char *archive, struct arena *a)
 {
     size_t count = 0;
     bool placed = false;
-    while (argv[count] != NULL) {
+    while (argv[count] != nullptr) {
         count++;
     }
     char **all = mem_must(arena_zalloc(a, count + 2, sizeof *all));
@@ -27,14 +27,14 @@ static char **arguments_make(char *const *argv, char *archive, struct arena *a)
         const char *mark = strstr(argv[i], "{}");
         const size_t size = strlen(argv[i]) + strlen(archive) + 1;
         all[i] = argv[i];
-        if (mark != NULL) {
+        if (mark != nullptr) {
             all[i] = mem_must(arena_alloc(a, size));
             (void)snprintf(all[i], size, "%.*s%s%s", (int)(mark - argv[i]), argv[i], archive,
                            mark + 2);
             placed = true;
         }
     }
-    all[count] = placed ? NULL : archive;
+    all[count] = placed ? nullptr : archive;
     return all;
 }
 
@@ -72,14 +72,14 @@ static struct status report_take(const struct scanner *s, struct bytes inventory
                                  int code, struct scan_result *out, struct errmsg *msg)
 {
     const size_t size = size_of(output);
-    void *json = size == 0 ? NULL : mmap(NULL, size, PROT_READ, MAP_PRIVATE, output, 0);
+    void *json = size == 0 ? nullptr : mmap(nullptr, size, PROT_READ, MAP_PRIVATE, output, 0);
     if (json == MAP_FAILED) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     struct scan_result r = {.scanner = ""};
     const struct status read =
         scan_result_parse(bytes_of(json, size), inventory, &s->exploited, &r, msg);
-    if (json != NULL) {
+    if (json != nullptr) {
         (void)munmap(json, size);
     }
     const bool found = strcmp(r.scanner, "osv-scanner") == 0 && r.count + r.unfixed > 0;
@@ -98,9 +98,9 @@ struct status scanner_run(const struct scanner *s, struct bytes inventory, struc
     char path[PATH_MAX];
     const char *tmp = getenv("TMPDIR");
     AUTO_CLOSE int output = -1;
-    TRY(child_input(bytes_of(NULL, 0), &output, msg));
+    TRY(child_input(bytes_of(nullptr, 0), &output, msg));
     (void)snprintf(path, sizeof path, "%s/skep-inventory.XXXXXX.tar",
-                   tmp == NULL || tmp[0] == '\0' ? "/tmp" : tmp);
+                   tmp == nullptr || tmp[0] == '\0' ? "/tmp" : tmp);
     AUTO_CLOSE int archive = mkostemps(path, SUFFIX_BYTES, O_CLOEXEC);
     if (archive < 0) {
         return status_fail(msg, STATUS_IO, "cannot create %.300s: %s", path, strerror(errno));

@@ -48,7 +48,7 @@ static struct status result_send(struct scan *s, const struct digest *inventory,
         const size_t count = left < VULN_REPORT_MATCHES_MAX ? left : VULN_REPORT_MATCHES_MAX;
         const struct message m = {.type = MESSAGE_VULN_REPORT,
                                   .vuln_report = {.inventory = *inventory,
-                                                  .matches = count == 0 ? NULL : r->matches + at,
+                                                  .matches = count == 0 ? nullptr : r->matches + at,
                                                   .matches_count = count,
                                                   .unfixed = r->unfixed,
                                                   .partial = count < left,
@@ -211,7 +211,7 @@ int verb_vuln_scan(struct cli *cli)
     struct scanner scanner = {.argv = cli->args};
     struct status s =
         duration_of("--timeout", cli->options.timeout, SCANNER_MS, &scanner.timeout_ms, &msg);
-    if (status_is_ok(s) && cli->options.file != NULL) {
+    if (status_is_ok(s) && cli->options.file != nullptr) {
         s = exploited_read(cli->options.file, &scanner.exploited, &msg);
     }
     const int code = status_is_ok(s) ? cli_query_then(cli, "inventories", "", scan_all, &scanner)
@@ -225,8 +225,8 @@ int verb_vuln_scan(struct cli *cli)
 /* Open findings come first, the most urgent at the top. */
 static int by_urgency(const void *a, const void *b)
 {
-    const uint64_t x = strtoull(record_value(a, "due_ms"), NULL, 10);
-    const uint64_t y = strtoull(record_value(b, "due_ms"), NULL, 10);
+    const uint64_t x = strtoull(record_value(a, "due_ms"), nullptr, 10);
+    const uint64_t y = strtoull(record_value(b, "due_ms"), nullptr, 10);
     const int order = record_is(b, "closed_ms", "0") - record_is(a, "closed_ms", "0");
     return order != 0 ? order
            : x != y   ? (x < y ? -1 : 1)
@@ -237,7 +237,7 @@ static void findings_select(struct records *r, const char *in)
 {
     size_t kept = 0;
     for (size_t i = 0; i < r->rows_count; i++) {
-        if (in == NULL ||
+        if (in == nullptr ||
             record_is(&r->rows[i], "namespace", strcmp(in, "cluster") == 0 ? "" : in)) {
             r->rows[kept++] = r->rows[i];
         }
@@ -257,14 +257,14 @@ static int list_print(struct cli *cli, struct cli_answer *answer)
 
 int verb_vuln_list(struct cli *cli)
 {
-    return cli_query_then(cli, "vulns", cli->options.all != 0 ? "all" : "", list_print, NULL);
+    return cli_query_then(cli, "vulns", cli->options.all != 0 ? "all" : "", list_print, nullptr);
 }
 
 static int show_print(struct cli *cli, struct cli_answer *answer)
 {
     struct errmsg msg = {.text = ""};
     findings_select(&answer->records, cli->options.in);
-    if (cli->options.in != NULL && answer->records.rows_count == 0) {
+    if (cli->options.in != nullptr && answer->records.rows_count == 0) {
         const struct status s = status_fail(&msg, STATUS_NOT_FOUND, "%s has no finding in %s",
                                             cli->args[0], cli->options.in);
         return cli_fail(s, msg.text);
@@ -274,5 +274,5 @@ static int show_print(struct cli *cli, struct cli_answer *answer)
 
 int verb_vuln_show(struct cli *cli)
 {
-    return cli_query_then(cli, cli->request->query, cli->args[0], show_print, NULL);
+    return cli_query_then(cli, cli->request->query, cli->args[0], show_print, nullptr);
 }

@@ -16,7 +16,7 @@ static bool starts(const char *text, const char *prefix)
 /* Whether the text is the word, or goes on after it with one of those separators. */
 static bool starts_word(const char *text, const char *word, const char *separators)
 {
-    return starts(text, word) && strchr(separators, text[strlen(word)]) != NULL;
+    return starts(text, word) && strchr(separators, text[strlen(word)]) != nullptr;
 }
 
 /* The value of a KEY= in the detail, up to a space; NULL: there is none. Free text comes last. */
@@ -29,7 +29,7 @@ static const char *detail_find(const char *detail, const char *key)
         detail += strcspn(detail, " ");
         detail += strspn(detail, " ");
     }
-    return NULL;
+    return nullptr;
 }
 
 /* The gate gives its records a scope with in=. This is for the records of commands, and for records
@@ -52,7 +52,7 @@ static bool is_qualified(const struct audit_line *r)
 {
     struct name name;
     return names_function_or_secret(r) &&
-           status_is_ok(name_parse("", r->object, strcspn(r->object, " "), &name, NULL));
+           status_is_ok(name_parse("", r->object, strcspn(r->object, " "), &name, nullptr));
 }
 
 /* Writes "NAMESPACE" or "NAMESPACE/FUNCTION"; empty for a record of no namespace. */
@@ -62,15 +62,15 @@ static void scope_of(const struct audit_line *r, char out[SCOPE_BYTES])
     const char *grant = detail_find(r->detail, "grant=");
     const char *prefix = "", *scope = "";
     size_t size = strcspn(r->object, " ");
-    if (in != NULL || (grant != NULL && strchr(grant, '@') != NULL)) {
-        scope = in != NULL ? in : strchr(grant, '@') + 1;
+    if (in != nullptr || (grant != nullptr && strchr(grant, '@') != nullptr)) {
+        scope = in != nullptr ? in : strchr(grant, '@') + 1;
         size = strcspn(scope, " ");
     } else if (starts(r->action, "namespace.") || strcmp(r->action, "api_token.use") == 0 ||
                strcmp(r->action, "audit") == 0 || strcmp(r->action, "access_review") == 0) {
         scope = r->object;
     } else if (starts(r->action, "setting.") && starts(r->object, "namespace.")) {
         scope = r->object + strlen("namespace.");
-        size = strrchr(scope, '.') == NULL ? 0 : (size_t)(strrchr(scope, '.') - scope);
+        size = strrchr(scope, '.') == nullptr ? 0 : (size_t)(strrchr(scope, '.') - scope);
     } else if (is_qualified(r)) {
         prefix = NAMESPACE_DEFAULT "/";
         scope = r->object;
@@ -82,8 +82,8 @@ static void scope_of(const struct audit_line *r, char out[SCOPE_BYTES])
 static bool is_id(const char *text)
 {
     struct id128 id;
-    return status_is_ok(id_parse(text, INVOCATION_PREFIX, &id, NULL)) ||
-           status_is_ok(id_parse(text, INSTANCE_PREFIX, &id, NULL));
+    return status_is_ok(id_parse(text, INVOCATION_PREFIX, &id, nullptr)) ||
+           status_is_ok(id_parse(text, INSTANCE_PREFIX, &id, nullptr));
 }
 
 struct name audit_filter_namespace(const struct audit_line *r)
@@ -91,22 +91,22 @@ struct name audit_filter_namespace(const struct audit_line *r)
     char own[SCOPE_BYTES];
     struct name space = {.text = ""};
     const char *exercised =
-        starts(r->action, "exercise.") ? detail_find(r->detail, "function=") : NULL;
+        starts(r->action, "exercise.") ? detail_find(r->detail, "function=") : nullptr;
     const bool image = starts(r->action, "image.") || strcmp(r->action, "saved.put") == 0;
     scope_of(r, own);
     const char *scope = own;
-    if (exercised != NULL) {
+    if (exercised != nullptr) {
         scope = exercised[strcspn(exercised, "/ ")] == '/' ? exercised : NAMESPACE_DEFAULT;
-    } else if (image && detail_find(r->detail, "namespace=") != NULL) {
+    } else if (image && detail_find(r->detail, "namespace=") != nullptr) {
         const char *word = detail_find(r->detail, "namespace=");
         (void)snprintf(own, sizeof own, "%.*s", (int)strcspn(word, " "), word);
     } else if (own[0] == '\0' && (image || names_function_or_secret(r)) &&
-               strchr(r->object, '/') != NULL) {
+               strchr(r->object, '/') != nullptr) {
         scope = r->object;
     } else if (is_id(qname_strip_default(own))) {
         scope = "";
     }
-    return status_is_ok(name_parse("", scope, strcspn(scope, "/"), &space, NULL))
+    return status_is_ok(name_parse("", scope, strcspn(scope, "/"), &space, nullptr))
                ? space
                : (struct name){.text = ""};
 }
@@ -115,10 +115,10 @@ struct name audit_filter_namespace(const struct audit_line *r)
 static bool detail_has(const char *detail, const char *key, const char *wanted)
 {
     const char *value = detail_find(detail, key);
-    while (value != NULL && !starts_word(value, wanted, " :")) {
+    while (value != nullptr && !starts_word(value, wanted, " :")) {
         value = detail_find(value + strcspn(value, " "), key);
     }
-    return value != NULL;
+    return value != nullptr;
 }
 
 /* Whether the record has the text as it is. An object may be two words, a function and an
@@ -129,8 +129,8 @@ static bool has_name(const struct audit_line *r, const char *scope, const char *
         "token=", "user=", "sandbox=", "function=", "image=", "directory=", "pool="};
     const char *second = strchr(r->object, ' ');
     bool found = starts_word(r->object, wanted, " @") ||
-                 (second != NULL && strcmp(second + 1, wanted) == 0) ||
-                 (strchr(scope, '/') != NULL &&
+                 (second != nullptr && strcmp(second + 1, wanted) == 0) ||
+                 (strchr(scope, '/') != nullptr &&
                   strcmp(qname_strip_default(scope), qname_strip_default(wanted)) == 0);
     for (size_t i = 0; i < countof(keys) && !found; i++) {
         found = detail_has(r->detail, keys[i], wanted);
@@ -153,7 +153,7 @@ static bool has_plain_name(const struct audit_line *r, const char *plain)
 static bool has_caller(const struct audit_line *r, const char *function)
 {
     return (starts(r->object, ACCESS_CALLER_PREFIX) ||
-            strstr(r->detail, ACCESS_CALLER_PREFIX) != NULL) &&
+            strstr(r->detail, ACCESS_CALLER_PREFIX) != nullptr) &&
            has_name(r, "", access_caller_name(qname_strip_default(function)).text);
 }
 
@@ -161,23 +161,25 @@ static bool has_caller(const struct audit_line *r, const char *function)
 static bool mounts_all(const struct audit_filter *f, const struct audit_line *r)
 {
     const char *slash = strchr(r->object, '/');
-    return f->action != NULL && starts(r->action, "volume.") &&
-           strcmp(slash != NULL ? slash + 1 : r->object, "*") == 0;
+    return f->action != nullptr && starts(r->action, "volume.") &&
+           strcmp(slash != nullptr ? slash + 1 : r->object, "*") == 0;
 }
 
 static bool is_about(const struct audit_filter *f, const struct audit_line *r)
 {
     char scope[SCOPE_BYTES], space[SCOPE_BYTES], qualified[2 * SCOPE_BYTES];
-    const char *slash = strchr(f->object, '/'), *plain = slash != NULL ? slash + 1 : f->object;
-    const char *in = slash != NULL ? f->object : f->space != NULL ? f->space : NAMESPACE_DEFAULT;
+    const char *slash = strchr(f->object, '/'), *plain = slash != nullptr ? slash + 1 : f->object;
+    const char *in = slash != nullptr      ? f->object
+                     : f->space != nullptr ? f->space
+                                           : NAMESPACE_DEFAULT;
     (void)snprintf(space, sizeof space, "%.*s", (int)strcspn(in, "/"), in);
     const bool own = space[0] != '\0' && strcmp(audit_filter_namespace(r).text, space) == 0;
     scope_of(r, scope);
-    if (slash != NULL && plain[0] == '\0') {
+    if (slash != nullptr && plain[0] == '\0') {
         return own || starts(r->object, f->object) || starts(scope, f->object) ||
                strcmp(scope, space) == 0;
     }
-    if (slash != NULL && plain[strlen(plain) - 1] == '/') {
+    if (slash != nullptr && plain[strlen(plain) - 1] == '/') {
         return starts(r->object, f->object); /* such as a backup's target */
     }
     (void)snprintf(qualified, sizeof qualified, "%s/%s", space, plain);
@@ -188,8 +190,8 @@ static bool is_about(const struct audit_filter *f, const struct audit_line *r)
 bool audit_filter_selects(const struct audit_filter *f, const struct audit_line *record)
 {
     const char *who = record->who;
-    return (f->user == NULL || strcmp(who, f->user) == 0 ||
+    return (f->user == nullptr || strcmp(who, f->user) == 0 ||
             (starts(who, "user/") && strcmp(who + strlen("user/"), f->user) == 0)) &&
-           (f->action == NULL || starts_word(record->action, f->action, ".")) &&
-           (f->object == NULL || is_about(f, record));
+           (f->action == nullptr || starts_word(record->action, f->action, ".")) &&
+           (f->object == nullptr || is_about(f, record));
 }

@@ -62,15 +62,15 @@ static struct status check(json_t *all, const char *ca_pem, struct audit_head *o
     int of_export = 0;
     struct audit_head h = {.first = 0};
     uint8_t signature[SIGNATURE_BYTES_MAX];
-    if (all == NULL ||
+    if (all == nullptr ||
         json_unpack(all, "{s:s,s:I,s:I,s:s,s:I,s?b,s:s,s:s!}", "cluster", &cluster, "first", &first,
                     "number", &number, "head", &head, "time_ms", &time_ms, "export", &of_export,
                     "signature", &digits, "certificate", &cert_pem) != 0 ||
         first < 1 || number < first || time_ms < 0 ||
-        !status_is_ok(name_parse("cluster", cluster, strlen(cluster), &h.cluster, NULL)) ||
-        strlen(head) != 2 * sizeof h.head.v || !hex_parse(head, h.head.v, DIGEST_BYTES, NULL) ||
+        !status_is_ok(name_parse("cluster", cluster, strlen(cluster), &h.cluster, nullptr)) ||
+        strlen(head) != 2 * sizeof h.head.v || !hex_parse(head, h.head.v, DIGEST_BYTES, nullptr) ||
         strlen(digits) % 2 != 0 || strlen(digits) > 2 * sizeof signature ||
-        !hex_parse(digits, signature, strlen(digits) / 2, NULL)) {
+        !hex_parse(digits, signature, strlen(digits) / 2, nullptr)) {
         return status_fail(msg, STATUS_CORRUPT, "it is not a signed head of an audit log");
     }
     h.first = (uint64_t)first;
@@ -98,8 +98,8 @@ struct status audit_head_check(struct bytes text, const char *ca_pem, struct aud
 {
     json_t *all =
         text.size == 0 || text.size > AUDIT_HEAD_BYTES_MAX
-            ? NULL
-            : json_loadb((const char *)text.data, text.size, JSON_REJECT_DUPLICATES, NULL);
+            ? nullptr
+            : json_loadb((const char *)text.data, text.size, JSON_REJECT_DUPLICATES, nullptr);
     struct status s = check(all, ca_pem, out, msg);
     json_decref(all);
     return s;

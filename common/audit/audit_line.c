@@ -10,15 +10,15 @@
 #include <string.h>
 
 enum { TEXTS = 6, FRAME_BYTES_MAX = 512 };
-_Static_assert(TEXTS * 2 * AUDIT_TEXT_BYTES_MAX + FRAME_BYTES_MAX <= AUDIT_LINE_BYTES_MAX,
-               "a line fits texts of which each byte is escaped");
+static_assert(TEXTS * 2 * AUDIT_TEXT_BYTES_MAX + FRAME_BYTES_MAX <= AUDIT_LINE_BYTES_MAX,
+              "a line fits texts of which each byte is escaped");
 
 /* Returns where the line goes on. */
 static size_t text_put(char line[AUDIT_LINE_BYTES_MAX], size_t at, const char *key,
                        const char *text)
 {
     at += (size_t)snprintf(line + at, AUDIT_LINE_BYTES_MAX - at, ",\"%s\":\"", key);
-    for (size_t i = 0; text != NULL && text[i] != '\0' && i < AUDIT_TEXT_BYTES_MAX; i++) {
+    for (size_t i = 0; text != nullptr && text[i] != '\0' && i < AUDIT_TEXT_BYTES_MAX; i++) {
         unsigned char byte = (unsigned char)text[i];
         if (byte == '"' || byte == '\\') {
             line[at++] = '\\';
@@ -86,7 +86,7 @@ struct status audit_line_read(struct bytes line, struct audit_span *out, struct 
     expect(&r, "\",\"time_ms\":");
     s.first_ms = s.last_ms = number_read(&r);
     if (r.failed || line.size >= AUDIT_LINE_BYTES_MAX || s.first == 0 || s.first > INT64_MAX ||
-        !hex_parse((const char *)before.data, s.before.v, DIGEST_BYTES, NULL)) {
+        !hex_parse((const char *)before.data, s.before.v, DIGEST_BYTES, nullptr)) {
         return status_fail(msg, STATUS_CORRUPT, "the line is not an audit record");
     }
     TRY(digest_of(&line, 1, &s.head));

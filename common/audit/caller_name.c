@@ -11,19 +11,19 @@ struct name access_caller_name(const char *function)
 {
     struct name out = {.text = ""};
     const struct bytes name = bytes_of(function, strlen(function));
-    if (strchr(function, '.') == NULL &&
+    if (strchr(function, '.') == nullptr &&
         name.size + strlen(ACCESS_CALLER_PREFIX) <= NAME_BYTES_MAX) {
         (void)snprintf(out.text, sizeof out.text, ACCESS_CALLER_PREFIX "%.54s", function);
     } else {
         struct digest d;
         char hex[DIGEST_STRING_BYTES];
-        (void)mem_must(status_is_ok(digest_of(&name, 1, &d)) ? &d : NULL);
+        (void)mem_must(status_is_ok(digest_of(&name, 1, &d)) ? &d : nullptr);
         digest_format(&d, hex);
         (void)snprintf(out.text, sizeof out.text, ACCESS_CALLER_PREFIX "%.*s..%.24s",
                        CALLER_READABLE_BYTES, function, hex);
     }
     char *slash = strchr(out.text, '/');
-    if (slash != NULL) {
+    if (slash != nullptr) {
         *slash = '.';
     }
     return out;

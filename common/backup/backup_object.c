@@ -11,7 +11,7 @@ enum { RUN_AT = 2 * BACKUP_OBJECT_ID_BYTES + 1, DIGEST_AT = RUN_AT + 2 * sizeof(
 struct status backup_objects_add(struct backup_objects *l, const struct backup_object *o)
 {
     struct backup_object *items = mem_grow(l->items, l->count, &l->capacity, sizeof *items);
-    if (items == NULL) {
+    if (items == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     l->items = items;
@@ -38,9 +38,9 @@ bool backup_object_parse(const char *name, struct backup_object *out)
 {
     struct backup_object o = {.bytes = 0};
     if (strlen(name) != BACKUP_OBJECT_NAME_BYTES - 1 || name[RUN_AT - 1] != '-' ||
-        name[DIGEST_AT - 1] != '-' || !hex_parse(name, o.id, sizeof o.id, NULL) ||
-        !hex_parse(name + RUN_AT, (uint8_t *)&o.run, sizeof o.run, NULL) ||
-        !hex_parse(name + DIGEST_AT, o.digest.v, DIGEST_BYTES, NULL)) {
+        name[DIGEST_AT - 1] != '-' || !hex_parse(name, o.id, sizeof o.id, nullptr) ||
+        !hex_parse(name + RUN_AT, (uint8_t *)&o.run, sizeof o.run, nullptr) ||
+        !hex_parse(name + DIGEST_AT, o.digest.v, DIGEST_BYTES, nullptr)) {
         return false;
     }
     o.run = be64toh(o.run);

@@ -126,7 +126,7 @@ static struct status take_u32(struct backup_reader *r, bool digested, uint32_t *
 static bool text_take(struct reader *in, char out[BACKUP_TEXT_BYTES_MAX + 1])
 {
     struct bytes text = reader_blob(in, BACKUP_TEXT_BYTES_MAX);
-    if (in->failed || (text.size > 0 && memchr(text.data, '\0', text.size) != NULL)) {
+    if (in->failed || (text.size > 0 && memchr(text.data, '\0', text.size) != nullptr)) {
         in->failed = true;
         return false;
     }
@@ -209,7 +209,7 @@ static struct status header_take(struct backup_reader *r, struct errmsg *msg)
     }
     if (wrapped.size > 0) {
         uint8_t *copy = mem_dup(wrapped.data, wrapped.size);
-        if (copy == NULL) {
+        if (copy == nullptr) {
             return no_memory(msg);
         }
         h->wrapped = bytes_of(copy, wrapped.size);
@@ -221,14 +221,15 @@ struct status backup_reader_open(struct backup_reader **out, const struct backup
                                  struct errmsg *msg)
 {
     struct backup_reader *r = mem_zalloc(1, sizeof *r);
-    if (r == NULL) {
+    if (r == nullptr) {
         return no_memory(msg);
     }
     r->source = *source;
     r->sha = EVP_MD_CTX_new();
     r->zstd = ZSTD_createDCtx();
     struct status s = status_ok();
-    if (r->sha == NULL || r->zstd == NULL || EVP_DigestInit_ex(r->sha, EVP_sha256(), NULL) != 1) {
+    if (r->sha == nullptr || r->zstd == nullptr ||
+        EVP_DigestInit_ex(r->sha, EVP_sha256(), nullptr) != 1) {
         s = no_memory(msg);
     }
     if (status_is_ok(s)) {
@@ -244,7 +245,7 @@ struct status backup_reader_open(struct backup_reader **out, const struct backup
 
 void backup_reader_close(struct backup_reader *r)
 {
-    if (r == NULL) {
+    if (r == nullptr) {
         return;
     }
     EVP_MD_CTX_free(r->sha);
@@ -362,7 +363,7 @@ static struct status data_take(struct backup_reader *r, struct bytes plain,
 static struct status tail_take(struct backup_reader *r, struct errmsg *msg)
 {
     struct digest actual;
-    if (EVP_DigestFinal_ex(r->sha, actual.v, NULL) != 1) {
+    if (EVP_DigestFinal_ex(r->sha, actual.v, nullptr) != 1) {
         return no_memory(msg);
     }
     TRY(take(r, &r->tail, DIGEST_BYTES, false, msg));
@@ -383,7 +384,7 @@ static struct status tail_take(struct backup_reader *r, struct errmsg *msg)
     }
     TRY(take(r, &r->stored, size, false, msg));
     r->cert_pem = mem_alloc((size_t)size + 1);
-    if (r->cert_pem == NULL) {
+    if (r->cert_pem == nullptr) {
         return no_memory(msg);
     }
     if (size > 0) {
@@ -421,8 +422,8 @@ static struct status block_take(struct backup_reader *r, struct backup_block *ou
     struct block_head h = {.kind = 0};
     TRY(head_take(r, &h, msg));
     TRY(take(r, &r->stored, h.stored, true, msg));
-    bool opened = (h.flags & BLOCK_SEALED) == 0 || r->seal != NULL;
-    struct bytes plain = bytes_of(NULL, 0);
+    bool opened = (h.flags & BLOCK_SEALED) == 0 || r->seal != nullptr;
+    struct bytes plain = bytes_of(nullptr, 0);
     if (opened) {
         TRY(block_open(r, &h, &plain, msg));
     }
@@ -459,7 +460,7 @@ static struct status object_load(struct backup_reader *r, size_t i, struct errms
     const struct backup_object *o = &r->header.objects.items[i];
     if (!r->objects_apart) {
         TRY(fill(r, &r->object, o->bytes, msg));
-    } else if (r->objects.get != NULL) {
+    } else if (r->objects.get != nullptr) {
         TRY(r->objects.get(r->objects.data, &r->header.objects, i, &r->object, msg));
     } else {
         return corrupt(r, msg, "it lacks its objects");
@@ -497,9 +498,9 @@ static struct status object_advance(struct backup_reader *r, struct errmsg *msg)
     }
     r->ended = i >= count || r->objects_skipped;
     const struct status s = r->ended ? status_ok() : object_load(r, i, msg);
-    const bool skipped = s.code == STATUS_CORRUPT && r->objects.skips != NULL &&
+    const bool skipped = s.code == STATUS_CORRUPT && r->objects.skips != nullptr &&
                          r->objects.skips(r->objects.data, &r->header.objects.items[i],
-                                          msg != NULL ? msg->text : "");
+                                          msg != nullptr ? msg->text : "");
     return skipped ? status_ok() : s;
 }
 

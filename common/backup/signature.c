@@ -20,15 +20,15 @@ static void signed_bytes(const struct digest *digest, uint8_t out[SIGNED_BYTES])
 struct status backup_sign(const char *key_pem, const struct digest *digest, struct buffer *out,
                           struct errmsg *msg)
 {
-    AUTO_KEY EVP_PKEY *key = NULL;
+    AUTO_KEY EVP_PKEY *key = nullptr;
     TRY(x509_key_read("the scheduler's key", key_pem, &key, msg));
     EVP_MD_CTX *ctx = EVP_MD_CTX_new();
     uint8_t text[SIGNED_BYTES];
     signed_bytes(digest, text);
     size_t size = 0;
     struct status s = status_ok();
-    if (ctx == NULL || EVP_DigestSignInit(ctx, NULL, EVP_sha256(), NULL, key) != 1 ||
-        EVP_DigestSign(ctx, NULL, &size, text, sizeof text) != 1) {
+    if (ctx == nullptr || EVP_DigestSignInit(ctx, nullptr, EVP_sha256(), nullptr, key) != 1 ||
+        EVP_DigestSign(ctx, nullptr, &size, text, sizeof text) != 1) {
         s = x509_fail(msg, STATUS_INVALID, "sign the backup");
     }
     if (status_is_ok(s)) {
@@ -70,7 +70,7 @@ static struct status check_chain(X509 *cert, STACK_OF(X509) * cas, STACK_OF(X509
     X509_STORE *store = X509_STORE_new();
     X509_STORE_CTX *ctx = X509_STORE_CTX_new();
     struct status s = status_ok();
-    if (store == NULL || ctx == NULL) {
+    if (store == nullptr || ctx == nullptr) {
         s = x509_fail(msg, STATUS_NOMEM, "check the signer");
     } else if (!chain_good(store, ctx, cert, cas, chain, at_s)) {
         s = status_fail(msg, STATUS_DENIED,
@@ -91,8 +91,8 @@ static struct status check_bytes(X509 *cert, const struct digest *digest, struct
     signed_bytes(digest, text);
     EVP_MD_CTX *ctx = EVP_MD_CTX_new();
     EVP_PKEY *key = X509_get0_pubkey(cert);
-    bool good = ctx != NULL && key != NULL &&
-                EVP_DigestVerifyInit(ctx, NULL, EVP_sha256(), NULL, key) == 1 &&
+    bool good = ctx != nullptr && key != nullptr &&
+                EVP_DigestVerifyInit(ctx, nullptr, EVP_sha256(), nullptr, key) == 1 &&
                 EVP_DigestVerify(ctx, signature.data, signature.size, text, sizeof text) == 1;
     EVP_MD_CTX_free(ctx);
     ERR_clear_error();
@@ -105,8 +105,8 @@ struct status backup_signature_check(const char *ca_pem, const char *cert_pem, c
                                      int64_t at_s, const struct digest *digest,
                                      struct bytes signature, char *signer, struct errmsg *msg)
 {
-    AUTO_CERTS STACK_OF(X509) *cas = NULL;
-    AUTO_CERTS STACK_OF(X509) *chain = NULL;
+    AUTO_CERTS STACK_OF(X509) *cas = nullptr;
+    AUTO_CERTS STACK_OF(X509) *chain = nullptr;
     TRY(x509_read_all("CA certificate", ca_pem, &cas, msg));
     struct status s = x509_read_all("the signer's certificate", cert_pem, &chain, msg);
     struct identity id = {.role = ROLE_NONE};
@@ -125,7 +125,7 @@ struct status backup_signature_check(const char *ca_pem, const char *cert_pem, c
                            cluster, role_name(id.role), id.name.text, id.cluster.text);
     }
     TRY(check_bytes(cert, digest, signature, msg));
-    if (signer != NULL) {
+    if (signer != nullptr) {
         (void)snprintf(signer, NAME_BYTES_MAX + 1, "%s", id.name.text);
     }
     return status_ok();

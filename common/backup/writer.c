@@ -94,33 +94,34 @@ struct status backup_writer_open(struct backup_writer **out, struct backup_sink 
                                  const struct backup_header *header, const struct backup_seal *seal,
                                  struct errmsg *msg)
 {
-    if (header != NULL && header->objects.count > BACKUP_OBJECTS_MAX) {
+    if (header != nullptr && header->objects.count > BACKUP_OBJECTS_MAX) {
         return status_fail(msg, STATUS_LIMIT,
                            "code and images exceed a backup's limit of %d objects",
                            BACKUP_OBJECTS_MAX);
     }
-    if (header != NULL && ((seal == NULL) != (header->wrapped.size == 0) ||
-                           header->wrapped.size > BACKUP_WRAPPED_BYTES_MAX)) {
+    if (header != nullptr && ((seal == nullptr) != (header->wrapped.size == 0) ||
+                              header->wrapped.size > BACKUP_WRAPPED_BYTES_MAX)) {
         return status_fail(msg, STATUS_INVALID,
                            "the backup's encryption setting does not match its key");
     }
     struct backup_writer *w = mem_zalloc(1, sizeof *w);
-    if (w == NULL) {
+    if (w == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     w->sink = sink;
-    w->is_object = header == NULL;
+    w->is_object = header == nullptr;
     w->seal = seal;
     w->sha = EVP_MD_CTX_new();
     w->zstd = ZSTD_createCCtx();
     struct status s = status_ok();
-    if (w->sha == NULL || w->zstd == NULL || EVP_DigestInit_ex(w->sha, EVP_sha256(), NULL) != 1) {
+    if (w->sha == nullptr || w->zstd == nullptr ||
+        EVP_DigestInit_ex(w->sha, EVP_sha256(), nullptr) != 1) {
         s = status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    if (status_is_ok(s) && header != NULL) {
+    if (status_is_ok(s) && header != nullptr) {
         s = header_encode(header, &w->out);
     }
-    if (status_is_ok(s) && header != NULL) {
+    if (status_is_ok(s) && header != nullptr) {
         s = put(w, bytes_of(w->out.data, w->out.size), true, msg);
     }
     if (!status_is_ok(s)) {
@@ -133,7 +134,7 @@ struct status backup_writer_open(struct backup_writer **out, struct backup_sink 
 
 void backup_writer_close(struct backup_writer *w)
 {
-    if (w == NULL) {
+    if (w == nullptr) {
         return;
     }
     EVP_MD_CTX_free(w->sha);
@@ -178,7 +179,7 @@ static struct status block_put(struct backup_writer *w, enum backup_kind kind, s
                            plain.size);
     }
     TRY(pack(w, plain, &stored, &flags, msg));
-    if (w->seal != NULL) {
+    if (w->seal != nullptr) {
         const struct block_about about =
             block_about_of(w->ordinal, (uint8_t)kind, (uint32_t)plain.size);
         w->sealed.size = 0;
@@ -270,7 +271,7 @@ struct status backup_writer_finish(struct backup_writer *w, uint64_t dropped, co
     }
     TRY(block_put(w, BACKUP_END, bytes_of(w->plain.data, w->plain.size), msg));
     struct digest digest;
-    if (EVP_DigestFinal_ex(w->sha, digest.v, NULL) != 1) {
+    if (EVP_DigestFinal_ex(w->sha, digest.v, nullptr) != 1) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     struct buffer signature = {};

@@ -10,8 +10,8 @@
 #include <string.h>
 #include <sys/sysinfo.h>
 
-static const char *const auto_or_off[] = {"auto", "off", NULL};
-static const char *const gvisor_choices[] = {"auto", "kvm", "systrap", "ptrace", NULL};
+static const char *const auto_or_off[] = {"auto", "off", nullptr};
+static const char *const gvisor_choices[] = {"auto", "kvm", "systrap", "ptrace", nullptr};
 
 const char *gvisor_choice_name(enum gvisor_choice choice)
 {
@@ -55,7 +55,7 @@ static bool etc_is_refused(const char *name)
 static struct status etc_parse(const struct yamlnode *n, void *member, struct errmsg *msg)
 {
     const char *name = n->text;
-    if (name[0] == '.' || strpbrk(name, "/,") != NULL || strlen(name) > CONFIG_ETC_BYTES_MAX) {
+    if (name[0] == '.' || strpbrk(name, "/,") != nullptr || strlen(name) > CONFIG_ETC_BYTES_MAX) {
         return status_fail(msg, STATUS_INVALID,
                            "\"%.64s\" is not the name of a file or directory directly under /etc",
                            name);
@@ -65,10 +65,10 @@ static struct status etc_parse(const struct yamlnode *n, void *member, struct er
     }
     char **names = member;
     char all[CONFIG_CELLS_ETC_MAX * (CONFIG_ETC_BYTES_MAX + 1) + 1];
-    (void)snprintf(all, sizeof all, "%s%s,", *names != NULL ? *names : "", name);
+    (void)snprintf(all, sizeof all, "%s%s,", *names != nullptr ? *names : "", name);
     mem_free(*names);
     *names = mem_strdup(all);
-    return status_of(*names == NULL ? STATUS_NOMEM : STATUS_OK);
+    return status_of(*names == nullptr ? STATUS_NOMEM : STATUS_OK);
 }
 
 /* The row names no member, so this function gets the whole record. */
@@ -296,7 +296,7 @@ static struct status agent_finish(const struct yamldoc *d, void *record, struct 
 {
     struct agent_config *c = record;
     const char *fault = agent_advertise_fault(c);
-    if (fault != NULL) {
+    if (fault != nullptr) {
         return yamldoc_fail(d, "advertise", STATUS_INVALID, msg, "%s", fault);
     }
     TRY(config_directories_finish(d, c, msg));
@@ -304,7 +304,7 @@ static struct status agent_finish(const struct yamldoc *d, void *record, struct 
     if (c->image_bytes_max == 0) {
         c->image_bytes_max = config_disk_limit(c->data, "images", CONFIG_AGENT_IMAGE_BYTES_DEFAULT);
     }
-    if (yamlkeys_value(d->root, "network.resolver") == NULL) {
+    if (yamlkeys_value(d->root, "network.resolver") == nullptr) {
         c->network.host_resolver = HOST_RESOLVER_INTERNET;
     }
     uint32_t count = 0;
@@ -331,7 +331,7 @@ const struct config_table agent_config_table = {.keys = agent_keys,
 
 struct status agent_config_load(const char *path, struct agent_config **out, struct errmsg *msg)
 {
-    static const char *const notable[] = {"cells.root", "cells.io_bps", "network.egress", NULL};
+    static const char *const notable[] = {"cells.root", "cells.io_bps", "network.egress", nullptr};
     struct yamldoc *d;
     TRY(yamldoc_open(&d, path, msg));
     config_warn_without_value(d, notable);
@@ -354,9 +354,10 @@ struct status agent_config_load_unjoined(const char *path, struct agent_config *
     struct config_table table = agent_config_table;
     table.partial = true;
     static const char least[] = "name: unjoined"; /* An empty document is an error. */
-    struct yamldoc *d = NULL;
-    TRY(path != NULL ? yamldoc_open(&d, path, msg) : status_ok());
-    if (d == NULL || d->root == NULL || (d->root->kind == YAMLNODE_MAP && d->root->count == 0)) {
+    struct yamldoc *d = nullptr;
+    TRY(path != nullptr ? yamldoc_open(&d, path, msg) : status_ok());
+    if (d == nullptr || d->root == nullptr ||
+        (d->root->kind == YAMLNODE_MAP && d->root->count == 0)) {
         yamldoc_close(d);
         TRY(yamldoc_parse(&d, "the defaults", bytes_of(least, sizeof least - 1), msg));
     }

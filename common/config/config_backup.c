@@ -30,7 +30,7 @@ static struct status bucket_check(const char *text, struct errmsg *msg)
     }
     prefix += prefix[0] == '/' ? 1 : 0;
     if (prefix[strspn(prefix, plain)] != '\0' || strlen(prefix) > PREFIX_BYTES_MAX ||
-        prefix[0] == '/' || strstr(prefix, "//") != NULL || strstr(prefix, "..") != NULL) {
+        prefix[0] == '/' || strstr(prefix, "//") != nullptr || strstr(prefix, "..") != nullptr) {
         return refuse(text, "has a prefix with characters other than a-z, A-Z, 0-9, ._-/", msg);
     }
     return status_ok();
@@ -49,19 +49,19 @@ struct status backup_to_check(const char *text, struct errmsg *msg)
 
 struct status backup_endpoint_check(const char *text, struct errmsg *msg)
 {
-    const char *host = NULL;
+    const char *host = nullptr;
     if (strncmp(text, "https://", 8) == 0) {
         host = text + 8;
     } else if (strncmp(text, "http://", 7) == 0) {
         host = text + 7;
     }
-    if (host == NULL || host[0] == '\0' || host[0] == '/' || host[0] == ':' ||
+    if (host == nullptr || host[0] == '\0' || host[0] == '/' || host[0] == ':' ||
         strlen(host) > CONFIG_ADDRESS_BYTES_MAX) {
         return refuse(text, "is not of the form https://HOST[:PORT]", msg);
     }
     for (const char *at = host; *at != '\0'; at++) {
         bool last_slash = *at == '/' && at[1] == '\0';
-        if ((strchr(plain, *at) == NULL && strchr(":[]", *at) == NULL) ||
+        if ((strchr(plain, *at) == nullptr && strchr(":[]", *at) == nullptr) ||
             (*at == '/' && !last_slash)) {
             return refuse(text, "is not of the form https://HOST[:PORT]", msg);
         }
@@ -79,30 +79,31 @@ struct status backup_region_check(const char *text, struct errmsg *msg)
 
 bool config_backup_is_folder(const struct config_backup *b)
 {
-    return b->to != NULL && strncmp(b->to, CONFIG_BACKUP_FOLDER, strlen(CONFIG_BACKUP_FOLDER)) == 0;
+    return b->to != nullptr &&
+           strncmp(b->to, CONFIG_BACKUP_FOLDER, strlen(CONFIG_BACKUP_FOLDER)) == 0;
 }
 
 static struct status bucket_options_check(const struct config_backup *b, struct errmsg *msg)
 {
-    if ((b->credentials != NULL || b->credentials_text != NULL) == b->instance_role) {
+    if ((b->credentials != nullptr || b->credentials_text != nullptr) == b->instance_role) {
         return status_fail(msg, STATUS_INVALID,
                            "a bucket needs --credentials FILE or --instance-role%s",
                            b->instance_role ? ", not both" : "");
     }
-    if (b->endpoint != NULL) {
+    if (b->endpoint != nullptr) {
         TRY(status_prefix(msg, backup_endpoint_check(b->endpoint, msg), "endpoint"));
     }
-    if (b->endpoint_ca_text != NULL &&
-        strstr(b->endpoint_ca_text, "-----BEGIN CERTIFICATE-----") == NULL) {
+    if (b->endpoint_ca_text != nullptr &&
+        strstr(b->endpoint_ca_text, "-----BEGIN CERTIFICATE-----") == nullptr) {
         return status_fail(msg, STATUS_INVALID, "--endpoint-ca is not a PEM certificate");
     }
-    return status_prefix(msg, backup_region_check(b->region == NULL ? "" : b->region, msg),
+    return status_prefix(msg, backup_region_check(b->region == nullptr ? "" : b->region, msg),
                          "region");
 }
 
 struct status config_backup_check(const struct config_backup *b, struct errmsg *msg)
 {
-    TRY(status_prefix(msg, backup_to_check(b->to == NULL ? "" : b->to, msg), "target"));
+    TRY(status_prefix(msg, backup_to_check(b->to == nullptr ? "" : b->to, msg), "target"));
     if (b->every_ms < CONFIG_BACKUP_EVERY_MS_MIN || b->every_ms > CONFIG_BACKUP_EVERY_MS_MAX) {
         return status_fail(msg, STATUS_INVALID, "every: the interval must be from 1s to 8784h");
     }
@@ -113,8 +114,8 @@ struct status config_backup_check(const struct config_backup *b, struct errmsg *
     if (!config_backup_is_folder(b)) {
         return bucket_options_check(b, msg);
     }
-    if (b->endpoint != NULL || b->endpoint_ca != NULL || b->endpoint_ca_text != NULL ||
-        b->region != NULL || b->credentials != NULL || b->credentials_text != NULL ||
+    if (b->endpoint != nullptr || b->endpoint_ca != nullptr || b->endpoint_ca_text != nullptr ||
+        b->region != nullptr || b->credentials != nullptr || b->credentials_text != nullptr ||
         b->instance_role) {
         return status_fail(msg, STATUS_INVALID,
                            "--endpoint, --endpoint-ca, --region, --instance-role and --credentials "
@@ -125,7 +126,7 @@ struct status config_backup_check(const struct config_backup *b, struct errmsg *
 
 void config_backup_close(struct config_backup *b)
 {
-    if (b->credentials_text != NULL) {
+    if (b->credentials_text != nullptr) {
         mem_wipe(b->credentials_text, strlen(b->credentials_text));
     }
     mem_free(b->to);
@@ -135,5 +136,5 @@ void config_backup_close(struct config_backup *b)
     mem_free(b->credentials);
     mem_free(b->endpoint_ca_text);
     mem_free(b->credentials_text);
-    *b = (struct config_backup){.to = NULL};
+    *b = (struct config_backup){.to = nullptr};
 }

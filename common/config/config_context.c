@@ -18,13 +18,13 @@
 /* clang-format off */
 #define RECORD struct context
 static const struct config_key context_keys[] = {
-    {KEY("name", name), TEXT(NULL), .required = true, .help = "The context's name"},
-    {LIST("schedulers", schedulers, 1, CONFIG_SCHEDULERS_MAX), TEXT(NULL), .required = true,
+    {KEY("name", name), TEXT(nullptr), .required = true, .help = "The context's name"},
+    {LIST("schedulers", schedulers, 1, CONFIG_SCHEDULERS_MAX), TEXT(nullptr), .required = true,
      .help = "Scheduler addresses; one must be reachable"},
-    {KEY("ca", ca), TEXT(NULL), .required = true, .help = "CA certificate, a PEM file"},
-    {KEY("cert", cert), TEXT(NULL), .default_help = "from `skep login`",
+    {KEY("ca", ca), TEXT(nullptr), .required = true, .help = "CA certificate, a PEM file"},
+    {KEY("cert", cert), TEXT(nullptr), .default_help = "from `skep login`",
      .help = "Your certificate, a PEM file"},
-    {KEY("key", key), TEXT(NULL), .default_help = "from `skep login`",
+    {KEY("key", key), TEXT(nullptr), .default_help = "from `skep login`",
      .help = "Your private key, a PEM file. Set both `cert` and `key`, or neither"},
     {0},
 };
@@ -32,7 +32,7 @@ static const struct config_key context_keys[] = {
 
 #define RECORD struct context_config
 static const struct config_key file_keys[] = {
-    {KEY("current", current), TEXT(NULL), .default_help = "the only context",
+    {KEY("current", current), TEXT(nullptr), .default_help = "the only context",
      .help = "Context used without `--context`"},
     {LIST("contexts", contexts, 0, CONFIG_CONTEXTS_MAX), RECORDS(context_keys), .required = true,
      .help = "Clusters, each with your identity in it"},
@@ -57,7 +57,7 @@ static struct context *context_get(const struct context_config *c, const char *n
             return &c->contexts[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* key receives the faulty key, in the context. */
@@ -82,7 +82,7 @@ static struct status context_check(const struct context *c, char key[YAMLDOC_PAT
     } paths[] = {{"ca", c->ca}, {"cert", c->cert}, {"key", c->key}};
     for (size_t i = 0; i < countof(paths); i++) {
         (void)snprintf(key, YAMLDOC_PATH_BYTES, "%s", paths[i].key);
-        TRY(paths[i].path != NULL
+        TRY(paths[i].path != nullptr
                 ? path_check(paths[i].path, msg)
                 : status_fail(msg, STATUS_INVALID, "is missing; give cert and key, or neither"));
     }
@@ -103,7 +103,7 @@ static struct status contexts_check(const struct yamldoc *d, const struct contex
         (void)snprintf(path, sizeof path, "contexts[%u].%s", i, key);
         TRY(yamldoc_blame(d, path, s, msg));
     }
-    if (c->current != NULL && context_get(c, c->current) == NULL) {
+    if (c->current != nullptr && context_get(c, c->current) == nullptr) {
         char quoted[QUOTE_STRING_BYTES];
         text_quote(c->current, strlen(c->current), quoted);
         return yamldoc_fail(d, "current", STATUS_INVALID, msg, "there is no context \"%s\"",
@@ -121,10 +121,10 @@ bool context_is_login(const struct context *c)
 void context_login_stem(const char *file, const char *name, char out[CONTEXT_STEM_BYTES])
 {
     char resolved[PATH_MAX];
-    const char *path = file[0] != '/' && realpath(file, resolved) != NULL ? resolved : file;
+    const char *path = file[0] != '/' && realpath(file, resolved) != nullptr ? resolved : file;
     const char *slash = strrchr(path, '/');
-    (void)snprintf(out, CONTEXT_STEM_BYTES, "%.*s%s", slash == NULL ? 0 : (int)(slash + 1 - path),
-                   path, name);
+    (void)snprintf(out, CONTEXT_STEM_BYTES, "%.*s%s",
+                   slash == nullptr ? 0 : (int)(slash + 1 - path), path, name);
 }
 
 static char *login_path(const char *file, const char *name, const char *suffix)
@@ -140,10 +140,10 @@ static struct status logins_fill(const char *file, struct context_config *all)
 {
     for (uint32_t i = 0; i < all->contexts_count; i++) {
         struct context *c = &all->contexts[i];
-        if (c->cert == NULL && c->key == NULL) {
+        if (c->cert == nullptr && c->key == nullptr) {
             c->cert = login_path(file, c->name, CONTEXT_LOGIN_CERT);
             c->key = login_path(file, c->name, CONTEXT_LOGIN_KEY);
-            TRY(status_of(c->cert == NULL || c->key == NULL ? STATUS_NOMEM : STATUS_OK));
+            TRY(status_of(c->cert == nullptr || c->key == nullptr ? STATUS_NOMEM : STATUS_OK));
         }
     }
     return status_ok();
@@ -176,8 +176,8 @@ struct status context_config_parse(const char *name, struct bytes text, struct c
 struct status context_find(const struct context_config *c, const char *name,
                            const struct context **out, struct errmsg *msg)
 {
-    const char *wanted = name != NULL ? name : c->current;
-    if (wanted == NULL && c->contexts_count == 1) {
+    const char *wanted = name != nullptr ? name : c->current;
+    if (wanted == nullptr && c->contexts_count == 1) {
         *out = &c->contexts[0];
         return status_ok();
     }
@@ -187,11 +187,11 @@ struct status context_find(const struct context_config *c, const char *name,
             snprintf(all + used, sizeof all - used, "%s%s", i > 0 ? ", " : "", c->contexts[i].name);
         used += wrote > 0 ? (uint32_t)wrote : 0;
     }
-    if (wanted == NULL) {
+    if (wanted == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND, "no context is selected; available: %s", all);
     }
-    *out = context_get(c, wanted) != NULL ? context_get(c, wanted) : *out;
-    if (context_get(c, wanted) == NULL) {
+    *out = context_get(c, wanted) != nullptr ? context_get(c, wanted) : *out;
+    if (context_get(c, wanted) == nullptr) {
         char quoted[QUOTE_STRING_BYTES];
         text_quote(wanted, strlen(wanted), quoted);
         return status_fail(msg, STATUS_NOT_FOUND, "there is no context \"%s\"; available: %s",
@@ -209,11 +209,11 @@ static struct status context_copy(const struct context *from, struct context *to
         .cert = mem_strdup(from->cert),
         .key = mem_strdup(from->key),
     };
-    bool whole =
-        c.name != NULL && c.schedulers != NULL && c.ca != NULL && c.cert != NULL && c.key != NULL;
+    bool whole = c.name != nullptr && c.schedulers != nullptr && c.ca != nullptr &&
+                 c.cert != nullptr && c.key != nullptr;
     for (uint32_t i = 0; whole && i < from->schedulers_count; i++) {
         c.schedulers[i] = mem_strdup(from->schedulers[i]);
-        whole = c.schedulers[i] != NULL;
+        whole = c.schedulers[i] != nullptr;
         c.schedulers_count++;
     }
     if (!whole) {
@@ -232,7 +232,7 @@ static struct status slot_make(struct context_config *c, struct context **out, s
                            CONFIG_CONTEXTS_MAX);
     }
     struct context *grown = mem_realloc(c->contexts, (c->contexts_count + 1) * sizeof *grown);
-    if (grown == NULL) {
+    if (grown == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     c->contexts = grown;
@@ -249,13 +249,13 @@ struct status context_put(struct context_config *c, const struct context *contex
         return status_prefix(msg, s, "%s", key);
     }
     struct context *slot = context_get(c, context->name);
-    bool added = slot == NULL;
+    bool added = slot == nullptr;
     if (added) {
         TRY(slot_make(c, &slot, msg));
     }
     struct context copy;
-    char *chosen = current ? mem_strdup(context->name) : NULL;
-    s = current && chosen == NULL ? status_of(STATUS_NOMEM) : context_copy(context, &copy);
+    char *chosen = current ? mem_strdup(context->name) : nullptr;
+    s = current && chosen == nullptr ? status_of(STATUS_NOMEM) : context_copy(context, &copy);
     if (!status_is_ok(s)) {
         mem_free(chosen);
         return status_fail(msg, s.code, "out of memory");
@@ -276,12 +276,12 @@ struct status context_put(struct context_config *c, const struct context *contex
 struct status context_remove(struct context_config *c, const char *name)
 {
     struct context *gone = context_get(c, name);
-    if (gone == NULL) {
+    if (gone == nullptr) {
         return status_of(STATUS_NOT_FOUND);
     }
-    if (c->current != NULL && strcmp(c->current, name) == 0) {
+    if (c->current != nullptr && strcmp(c->current, name) == 0) {
         mem_free(c->current);
-        c->current = NULL;
+        c->current = nullptr;
     }
     config_record_close(context_keys, gone);
     size_t after = (size_t)(&c->contexts[c->contexts_count] - (gone + 1));

@@ -14,10 +14,10 @@ static struct status namespace_parse(const struct yamlnode *n, void *name, struc
     return name_parse("namespace", n->text, strlen(n->text), name, msg);
 }
 
-static const char *const mount_words[] = {"auto", "required", "optional", NULL};
+static const char *const mount_words[] = {"auto", "required", "optional", nullptr};
 
 /* clang-format off */
-_Static_assert(CONFIG_DIRECTORIES_MAX == 32 && CONFIG_DIRECTORY_NAMESPACES_MAX == 64,
+static_assert(CONFIG_DIRECTORIES_MAX == 32 && CONFIG_DIRECTORY_NAMESPACES_MAX == 64,
                "the rows name these limits in `expected`");
 
 #define RECORD struct config_directory
@@ -50,7 +50,7 @@ static struct status path_finish(char *path, const char *data, struct errmsg *ms
             return status_fail(msg, STATUS_INVALID, "must not contain //, . or ..");
         }
     }
-    return data != NULL && (path_is_within(data, path) || path_is_within(path, data))
+    return data != nullptr && (path_is_within(data, path) || path_is_within(path, data))
                ? status_fail(msg, STATUS_INVALID,
                              "overlaps the agent's data directory, which no function may see")
                : status_ok();
@@ -60,11 +60,12 @@ struct status config_directories_finish(const struct yamldoc *d, struct agent_co
                                         struct errmsg *msg)
 {
     const struct yamlnode *all = yamlkeys_value(d->root, "directories");
-    for (const struct yamlnode *n = all != NULL ? all->first : NULL; n != NULL; n = n->next) {
+    for (const struct yamlnode *n = all != nullptr ? all->first : nullptr; n != nullptr;
+         n = n->next) {
         struct config_directory *entry = &c->directories[n->index];
         struct status s = name_parse("directory", n->key, strlen(n->key), &entry->name, msg);
         TRY(yamldoc_blame_node(d, n, s, msg));
-        if (entry->path == NULL || entry->namespaces_count == 0) {
+        if (entry->path == nullptr || entry->namespaces_count == 0) {
             return yamldoc_fail_node(
                 d, n, STATUS_INVALID, msg,
                 "needs path and namespaces, as in {path: /srv/a, namespaces: [default]}");

@@ -30,7 +30,7 @@ static size_t line_start(const struct yamldoc *d, uint32_t line)
     size_t at = 0;
     for (uint32_t i = 1; i < line && at < d->size; i++) {
         const uint8_t *end = memchr(d->bytes + at, '\n', d->size - at);
-        at = end == NULL ? d->size : (size_t)(end - d->bytes) + 1;
+        at = end == nullptr ? d->size : (size_t)(end - d->bytes) + 1;
     }
     return at;
 }
@@ -46,9 +46,9 @@ static bool says_nothing(const struct yamldoc *d, size_t at)
 
 static struct status check_lines(const struct yamldoc *d, struct errmsg *msg)
 {
-    const struct yamlnode *child = d->root == NULL ? NULL : d->root->first;
+    const struct yamlnode *child = d->root == nullptr ? nullptr : d->root->first;
     uint32_t last = 0;
-    for (; child != NULL; child = child->next) {
+    for (; child != nullptr; child = child->next) {
         size_t at = line_start(d, child->line), size = strlen(child->key);
         at += at < d->size && (d->bytes[at] == '"' || d->bytes[at] == '\'') ? 1 : 0;
         if (child->line == last || d->size - at < size ||
@@ -65,10 +65,10 @@ static struct status check_lines(const struct yamldoc *d, struct errmsg *msg)
 static struct status parse(struct config_edit *e, const char *path, struct bytes text,
                            struct errmsg *msg)
 {
-    struct yamldoc *doc = NULL;
+    struct yamldoc *doc = nullptr;
     TRY(yamldoc_parse(&doc, path, text, msg));
     struct status s = check_lines(doc, msg);
-    if (status_is_ok(s) && doc->root != NULL && doc->root->kind != YAMLNODE_MAP) {
+    if (status_is_ok(s) && doc->root != nullptr && doc->root->kind != YAMLNODE_MAP) {
         s = status_fail(msg, STATUS_INVALID, "%s: not a mapping of keys to values", path);
     }
     if (!status_is_ok(s)) {
@@ -82,14 +82,14 @@ static struct status parse(struct config_edit *e, const char *path, struct bytes
 
 static struct status open_file(struct config_edit *e, const char *path, struct errmsg *msg)
 {
-    if (realpath(path, e->path) == NULL) {
+    if (realpath(path, e->path) == nullptr) {
         if (errno != ENOENT || strlen(path) >= sizeof e->path) {
             return status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
         }
         (void)snprintf(e->path, sizeof e->path, "%s", path);
         return parse(e, path, bytes_of("", 0), msg);
     }
-    struct yamldoc *read = NULL;
+    struct yamldoc *read = nullptr;
     if (stat(e->path, &e->old) != 0) {
         return status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
     }
@@ -115,7 +115,7 @@ static struct status write_file(const struct config_edit *e, bool keep, struct e
 {
     AUTO_DRAFT struct file_draft d = {};
     const bool able =
-        file_draft_open(&d, AT_FDCWD, e->path, NULL, 0600) && take_after(d.fd, e) &&
+        file_draft_open(&d, AT_FDCWD, e->path, nullptr, 0600) && take_after(d.fd, e) &&
         (!keep || file_draft_commit(&d, bytes_of(e->doc->bytes, e->doc->size), FILE_SYNCED));
     return able ? status_ok() : file_error(msg, "write", e->path);
 }
@@ -123,7 +123,7 @@ static struct status write_file(const struct config_edit *e, bool keep, struct e
 struct status config_edit_open(struct config_edit **out, const char *path, struct errmsg *msg)
 {
     struct config_edit *e = mem_zalloc(1, sizeof *e);
-    if (e == NULL) {
+    if (e == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "%s: out of memory", path);
     }
     struct status s = open_file(e, path, msg);
@@ -143,7 +143,7 @@ struct status config_edit_parse(struct config_edit **out, const char *name, stru
                                 struct errmsg *msg)
 {
     struct config_edit *e = mem_zalloc(1, sizeof *e);
-    if (e == NULL) {
+    if (e == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "%s: out of memory", name);
     }
     (void)snprintf(e->path, sizeof e->path, "%s", name);
@@ -163,7 +163,7 @@ const struct yamldoc *config_edit_doc(const struct config_edit *e)
 
 void config_edit_close(struct config_edit *e)
 {
-    if (e != NULL) {
+    if (e != nullptr) {
         yamldoc_close(e->doc);
         buffer_close(&e->changed);
         mem_free(e);
@@ -173,7 +173,7 @@ void config_edit_close(struct config_edit *e)
 const char *config_edit_get(const struct config_edit *e, const char *path)
 {
     const struct yamlnode *n = yamldoc_find(e->doc, path);
-    return n == NULL || n->kind != YAMLNODE_SCALAR ? "" : n->text;
+    return n == nullptr || n->kind != YAMLNODE_SCALAR ? "" : n->text;
 }
 
 /* Do two values mean the same, in whatever order their parts are? Texts are at most a few dozen
@@ -182,18 +182,18 @@ const char *config_edit_get(const struct config_edit *e, const char *path)
 static bool same(const struct yamlnode *a, const struct yamlnode *b)
 {
     if (a->kind != b->kind || a->count != b->count ||
-        (a->key != NULL && b->key != NULL && strcmp(a->key, b->key) != 0)) {
+        (a->key != nullptr && b->key != nullptr && strcmp(a->key, b->key) != 0)) {
         return false;
     }
     if (a->kind == YAMLNODE_SCALAR) {
         return strcmp(a->text, b->text) == 0;
     }
-    for (const struct yamlnode *i = a->first; i != NULL; i = i->next) {
+    for (const struct yamlnode *i = a->first; i != nullptr; i = i->next) {
         const struct yamlnode *k = b->first;
-        while (k != NULL && !same(i, k)) {
+        while (k != nullptr && !same(i, k)) {
             k = k->next;
         }
-        if (k == NULL) {
+        if (k == nullptr) {
             return false;
         }
     }
@@ -203,8 +203,8 @@ static bool same(const struct yamlnode *a, const struct yamlnode *b)
 /* The range that the key's lines take: without comments and blank lines before the next key. */
 static void range_of(const struct yamldoc *d, const struct yamlnode *n, size_t *from, size_t *to)
 {
-    uint32_t end = n->next != NULL ? n->next->line : n->line + 1;
-    while (n->next == NULL && line_start(d, end) < d->size) {
+    uint32_t end = n->next != nullptr ? n->next->line : n->line + 1;
+    while (n->next == nullptr && line_start(d, end) < d->size) {
         end++;
     }
     while (end > n->line + 1 && says_nothing(d, line_start(d, end - 1))) {
@@ -218,7 +218,7 @@ static struct status replace(const struct yamldoc *d, const struct yamlnode *n, 
                              struct buffer *out)
 {
     size_t from = d->size, to = d->size;
-    if (n != NULL) {
+    if (n != nullptr) {
         range_of(d, n, &from, &to);
     }
     TRY(buffer_append(out, d->bytes, from));
@@ -232,11 +232,11 @@ static struct status replace(const struct yamldoc *d, const struct yamlnode *n, 
 static struct status put(struct config_edit *e, const char *key, struct bytes line,
                          struct errmsg *msg)
 {
-    struct yamldoc *wanted = NULL;
+    struct yamldoc *wanted = nullptr;
     struct buffer text = {};
     TRY(yamldoc_parse(&wanted, key, line, msg));
     const struct yamlnode *now = yamldoc_find(e->doc, key);
-    bool change = now == NULL || wanted->root == NULL || !same(now, wanted->root->first) ||
+    bool change = now == nullptr || wanted->root == nullptr || !same(now, wanted->root->first) ||
                   !same(wanted->root->first, now);
     yamldoc_close(wanted);
     if (!change) {
@@ -270,7 +270,7 @@ struct status config_edit_merge(struct config_edit *e, const struct yamlnode *ma
 {
     struct buffer value = {};
     struct status s = status_ok();
-    for (const struct yamlnode *n = map->first; n != NULL && status_is_ok(s); n = n->next) {
+    for (const struct yamlnode *n = map->first; n != nullptr && status_is_ok(s); n = n->next) {
         value.size = 0;
         s = yaml_write_merged(&value, yamldoc_find(e->doc, n->key), n);
         s = status_is_ok(s) ? buffer_append(&value, "", 1) : s;

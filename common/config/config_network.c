@@ -32,9 +32,9 @@ struct status address_check(const char *text, uint16_t port_min, struct errmsg *
     }
     const char *colon = strrchr(text, ':');
     uint64_t port = 0;
-    if (colon == NULL || !host_ok(text, (size_t)(colon - text)) ||
+    if (colon == nullptr || !host_ok(text, (size_t)(colon - text)) ||
         colon[1 + strspn(colon + 1, "0123456789")] != '\0' ||
-        !status_is_ok(unit_parse(UNIT_COUNT, colon + 1, strlen(colon + 1), &port, NULL))) {
+        !status_is_ok(unit_parse(UNIT_COUNT, colon + 1, strlen(colon + 1), &port, nullptr))) {
         return status_fail(msg, STATUS_INVALID, "\"%s\" is not of the form HOST:PORT", quoted);
     }
     if (port < port_min || port > UINT16_MAX) {
@@ -77,7 +77,7 @@ struct status network_resolver_parse(const char *text, struct ip_range *out, str
     }
     for (size_t i = 0; i < countof(none); i++) {
         struct ip_range range;
-        struct status s = ip_range_parse(none[i].range, &range, NULL);
+        struct status s = ip_range_parse(none[i].range, &range, nullptr);
         CHECK(status_is_ok(s));
         if (ip_range_holds(&range, &r)) {
             return status_fail(msg, STATUS_INVALID, "%s: no resolver can be at %s", none[i].why,
@@ -96,10 +96,10 @@ bool config_address_is_any(const char *address)
 
 const char *agent_advertise_fault(const struct agent_config *c)
 {
-    if (c->listen == NULL) {
-        return c->advertise != NULL ? "needs the key listen" : NULL;
+    if (c->listen == nullptr) {
+        return c->advertise != nullptr ? "needs the key listen" : nullptr;
     }
-    return c->advertise == NULL && config_address_is_any(c->listen)
+    return c->advertise == nullptr && config_address_is_any(c->listen)
                ? "is needed when listen names no address of the machine"
-               : NULL;
+               : nullptr;
 }

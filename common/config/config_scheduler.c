@@ -8,7 +8,7 @@
 
 #define REGION_DEFAULT "us-east-1"
 
-static const char *const access_modes[] = {"off", "report", "enforce", NULL};
+static const char *const access_modes[] = {"off", "report", "enforce", nullptr};
 
 static struct status root_parse(const struct yamlnode *n, void *name, struct errmsg *msg)
 {
@@ -131,19 +131,19 @@ static const struct config_key scheduler_keys[] = {
 static struct status backup_finish(const struct yamldoc *d, struct config_backup *b,
                                    struct errmsg *msg)
 {
-    if (b->to == NULL) {
+    if (b->to == nullptr) {
         return config_has_values(yamldoc_find(d, "backup"))
                    ? yamldoc_fail(d, "backup", STATUS_INVALID, msg, "needs the key \"to\"")
                    : status_ok();
     }
     const bool s3 = !config_backup_is_folder(b);
-    if (s3 && (b->credentials != NULL) == b->instance_role) {
+    if (s3 && (b->credentials != nullptr) == b->instance_role) {
         return yamldoc_fail(d, "backup", STATUS_INVALID, msg,
                             "needs credentials, a file, for a bucket, or instance_role: yes%s",
                             b->instance_role ? ", not both" : "");
     }
-    if (!s3 && (b->endpoint != NULL || b->endpoint_ca != NULL || b->region != NULL ||
-                b->credentials != NULL || b->instance_role)) {
+    if (!s3 && (b->endpoint != nullptr || b->endpoint_ca != nullptr || b->region != nullptr ||
+                b->credentials != nullptr || b->instance_role)) {
         return yamldoc_fail(
             d, "backup", STATUS_INVALID, msg,
             "endpoint, endpoint_ca, region, instance_role and credentials apply only to a bucket");
@@ -155,7 +155,7 @@ static struct status backup_finish(const struct yamldoc *d, struct config_backup
 static struct status access_check(const struct yamldoc *d, const struct config_access *a,
                                   struct errmsg *msg)
 {
-    if (yamldoc_find(d, "access.mode") == NULL && config_has_values(yamldoc_find(d, "access"))) {
+    if (yamldoc_find(d, "access.mode") == nullptr && config_has_values(yamldoc_find(d, "access"))) {
         return yamldoc_fail(d, "access", STATUS_INVALID, msg, "needs mode: off, report or enforce");
     }
     if (a->mode != CONFIG_ACCESS_OFF && a->roots_count == 0) {
@@ -178,13 +178,13 @@ static bool is_peer(const struct scheduler_config *c)
 static struct status scheduler_finish(const struct yamldoc *d, void *record, struct errmsg *msg)
 {
     struct scheduler_config *c = record;
-    if (c->seal.cluster_key == NULL &&
-        (c->seal.cluster_key_old != NULL || c->seal.pkcs11_module != NULL)) {
+    if (c->seal.cluster_key == nullptr &&
+        (c->seal.cluster_key_old != nullptr || c->seal.pkcs11_module != nullptr)) {
         return yamldoc_fail(d, "seal", STATUS_INVALID, msg, "needs cluster_key");
     }
     TRY(backup_finish(d, &c->backup, msg));
     TRY(access_check(d, &c->access, msg));
-    if (c->advertise == NULL && !status_is_ok(address_check(c->listen, 1, NULL))) {
+    if (c->advertise == nullptr && !status_is_ok(address_check(c->listen, 1, nullptr))) {
         return yamldoc_fail(d, "advertise", STATUS_INVALID, msg,
                             "is needed when listen has port 0");
     }
@@ -210,7 +210,7 @@ struct status scheduler_config_load(const char *path, struct scheduler_config **
                                     struct errmsg *msg)
 {
     static const char *const notable[] = {
-        "seal", "access", "backup", "backup.endpoint", "backup.endpoint_ca", NULL};
+        "seal", "access", "backup", "backup.endpoint", "backup.endpoint_ca", nullptr};
     struct yamldoc *d;
     TRY(yamldoc_open(&d, path, msg));
     config_warn_without_value(d, notable);

@@ -48,7 +48,7 @@ static struct status word_parse(const char *const *words, const char *text, uint
                                 struct errmsg *msg)
 {
     char all[QUOTE_STRING_BYTES] = "", quoted[QUOTE_STRING_BYTES];
-    for (size_t i = 0; words[i] != NULL; i++) {
+    for (size_t i = 0; words[i] != nullptr; i++) {
         if (strcmp(words[i], text) == 0 || (strcmp(words[i], "off") == 0 && yamldoc_off(text))) {
             *out = i;
             return status_ok();
@@ -62,10 +62,10 @@ static struct status word_parse(const char *const *words, const char *text, uint
 
 struct status config_text_default(char **member, const char *text)
 {
-    if (*member == NULL) {
+    if (*member == nullptr) {
         *member = mem_strdup(text);
     }
-    return status_of(*member == NULL ? STATUS_NOMEM : STATUS_OK);
+    return status_of(*member == nullptr ? STATUS_NOMEM : STATUS_OK);
 }
 
 static struct status scalar_parse(const struct config_key *k, const struct yamlnode *n,
@@ -73,8 +73,8 @@ static struct status scalar_parse(const struct config_key *k, const struct yamln
 {
     uint64_t value = 0;
     bool on = false;
-    TRY(k->check != NULL ? k->check(n->text, msg) : status_ok());
-    TRY(k->words != NULL ? word_parse(k->words, n->text, &value, msg) : status_ok());
+    TRY(k->check != nullptr ? k->check(n->text, msg) : status_ok());
+    TRY(k->words != nullptr ? word_parse(k->words, n->text, &value, msg) : status_ok());
     switch (k->kind) {
     case CONFIG_NAME:
         return name_parse("the name", n->text, strlen(n->text), member, msg);
@@ -102,13 +102,14 @@ static struct status scalar_parse(const struct config_key *k, const struct yamln
 
 static struct status default_set(const struct config_key *k, void *member, struct errmsg *msg)
 {
-    if (k->default_text != NULL) {
+    if (k->default_text != nullptr) {
         char text[CONFIG_PATH_BYTES_MAX + 1];
         (void)snprintf(text, sizeof text, "%s", k->default_text);
         return scalar_parse(k, &(struct yamlnode){.text = text}, member, msg);
     }
     if (k->kind == CONFIG_NUMBER && k->shape == CONFIG_ONE) {
-        integer_set(member, k->size, k->default_of != NULL ? k->default_of() : k->default_number);
+        integer_set(member, k->size,
+                    k->default_of != nullptr ? k->default_of() : k->default_number);
     }
     return status_ok();
 }
@@ -118,10 +119,10 @@ static struct status default_set(const struct config_key *k, void *member, struc
 /* Whether an earlier entry has the same text. The node is a list entry, or a key of one. */
 static bool is_repeated(const struct yamlnode *n)
 {
-    const struct yamlnode *entry = n->key != NULL ? n->parent : n;
+    const struct yamlnode *entry = n->key != nullptr ? n->parent : n;
     for (const struct yamlnode *e = entry->parent->first; e != entry; e = e->next) {
-        const struct yamlnode *other = n->key != NULL ? yamlkeys_value(e, n->key) : e;
-        if (other != NULL && strcmp(other->text, n->text) == 0) {
+        const struct yamlnode *other = n->key != nullptr ? yamlkeys_value(e, n->key) : e;
+        if (other != nullptr && strcmp(other->text, n->text) == 0) {
             return true;
         }
     }
@@ -154,9 +155,9 @@ static struct status list_load(const struct loader *l, const struct config_key *
                                const struct yamlnode *n, char *record)
 {
     const bool fits = n->count >= k->entries_min && n->count <= k->entries_max;
-    if (n->kind != (k->keyed ? YAMLNODE_MAP : YAMLNODE_LIST) || (!fits && k->expected != NULL)) {
+    if (n->kind != (k->keyed ? YAMLNODE_MAP : YAMLNODE_LIST) || (!fits && k->expected != nullptr)) {
         const char *plain = k->keyed ? "a mapping of keys to values" : "a list";
-        return REFUSE(l, n, "must be %s", k->expected != NULL ? k->expected : plain);
+        return REFUSE(l, n, "must be %s", k->expected != nullptr ? k->expected : plain);
     }
     if (!fits) {
         return yamldoc_fail_node(l->doc, n, STATUS_LIMIT, l->msg,
@@ -166,7 +167,7 @@ static struct status list_load(const struct loader *l, const struct config_key *
     char *entries = record + k->offset;
     if (k->shape == CONFIG_LIST && n->count > 0) {
         entries = mem_zalloc(n->count, k->size);
-        if (entries == NULL) {
+        if (entries == nullptr) {
             return status_of(STATUS_NOMEM);
         }
         memcpy(record + k->offset, &entries, sizeof entries);
@@ -174,7 +175,7 @@ static struct status list_load(const struct loader *l, const struct config_key *
     if (k->shape != CONFIG_SET) {
         integer_set(record + k->count_offset, k->count_size, n->count);
     }
-    for (const struct yamlnode *e = n->first; e != NULL; e = e->next) {
+    for (const struct yamlnode *e = n->first; e != nullptr; e = e->next) {
         TRY(value_load(l, k, e, entries + (k->shape == CONFIG_SET ? 0 : e->index * k->size)));
     }
     return status_ok();
@@ -183,20 +184,20 @@ static struct status list_load(const struct loader *l, const struct config_key *
 static bool is_required(const struct loader *l, const struct config_key *k,
                         const struct yamlnode *map)
 {
-    return k->required && !(l->partial && map->parent == NULL);
+    return k->required && !(l->partial && map->parent == nullptr);
 }
 
 static struct status key_load(const struct loader *l, const struct config_key *k,
                               const struct yamlnode *map, char *record)
 {
     const struct yamlnode *n = yamlkeys_value(map, k->path);
-    const struct yamlnode *alias = k->alias != NULL ? yamlkeys_value(map, k->alias) : NULL;
-    if (n != NULL && alias != NULL) {
+    const struct yamlnode *alias = k->alias != nullptr ? yamlkeys_value(map, k->alias) : nullptr;
+    if (n != nullptr && alias != nullptr) {
         return REFUSE(l, alias, "is an alias of %s, which is also set; remove one of the two keys",
                       k->path);
     }
-    n = n != NULL ? n : alias;
-    if (n != NULL) {
+    n = n != nullptr ? n : alias;
+    if (n != nullptr) {
         return k->shape == CONFIG_ONE ? value_load(l, k, n, record + k->offset)
                                       : list_load(l, k, n, record);
     }
@@ -213,15 +214,15 @@ static struct status key_load(const struct loader *l, const struct config_key *k
 static struct status record_load(const struct loader *l, const struct config_key *keys,
                                  const struct yamlnode *map, char *record)
 {
-    struct yamlkeys known = {.top = map->parent == NULL};
-    for (const struct config_key *k = keys; k->path != NULL; k++) {
+    struct yamlkeys known = {.top = map->parent == nullptr};
+    for (const struct config_key *k = keys; k->path != nullptr; k++) {
         yamlkeys_add(&known, k->path, is_required(l, k, map));
-        if (k->alias != NULL) {
+        if (k->alias != nullptr) {
             yamlkeys_add(&known, k->alias, false);
         }
     }
     TRY(yamlkeys_check(&known, l->doc, map, l->msg));
-    for (const struct config_key *k = keys; k->path != NULL; k++) {
+    for (const struct config_key *k = keys; k->path != nullptr; k++) {
         TRY(key_load(l, k, map, record));
     }
     return status_ok();
@@ -229,7 +230,7 @@ static struct status record_load(const struct loader *l, const struct config_key
 
 void config_record_close(const struct config_key *keys, void *record)
 {
-    for (const struct config_key *k = keys; k->path != NULL; k++) {
+    for (const struct config_key *k = keys; k->path != nullptr; k++) {
         char *entries = (char *)record + k->offset;
         size_t count = 1;
         if (k->count_size != 0) {
@@ -257,18 +258,18 @@ void config_record_close(const struct config_key *keys, void *record)
 
 bool config_has_values(const struct yamlnode *map)
 {
-    const struct yamlnode *n = map != NULL ? map->first : NULL;
-    while (n != NULL && n->empty) {
+    const struct yamlnode *n = map != nullptr ? map->first : nullptr;
+    while (n != nullptr && n->empty) {
         n = n->next;
     }
-    return n != NULL;
+    return n != nullptr;
 }
 
 static struct status document_load(const struct config_table *t, const struct yamldoc *d,
                                    void *record, struct errmsg *msg)
 {
     const struct loader l = {.doc = d, .partial = t->partial, .msg = msg};
-    TRY(d->root != NULL ? record_load(&l, t->keys, d->root, record) : status_ok());
+    TRY(d->root != nullptr ? record_load(&l, t->keys, d->root, record) : status_ok());
     return config_has_values(d->root) ? t->finish(d, record, msg)
                                       : status_fail(msg, STATUS_INVALID, "%s: is empty", d->name);
 }
@@ -277,7 +278,8 @@ struct status config_table_take(const struct config_table *t, struct yamldoc *d,
                                 struct errmsg *msg)
 {
     void *record = mem_zalloc(1, t->size);
-    struct status s = record != NULL ? document_load(t, d, record, msg) : status_of(STATUS_NOMEM);
+    struct status s =
+        record != nullptr ? document_load(t, d, record, msg) : status_of(STATUS_NOMEM);
     if (s.code == STATUS_NOMEM) {
         s = status_fail(msg, STATUS_NOMEM, "%s: out of memory", d->name);
     }
@@ -292,10 +294,10 @@ struct status config_table_take(const struct config_table *t, struct yamldoc *d,
 
 void config_table_free(const struct config_table *t, void *record)
 {
-    if (record == NULL) {
+    if (record == nullptr) {
         return;
     }
-    if (t->close != NULL) {
+    if (t->close != nullptr) {
         t->close(record);
     }
     config_record_close(t->keys, record);

@@ -63,7 +63,7 @@ struct config_key {
 
 /* A row begins with a shape and a kind. Define RECORD as the table's struct first. */
 /* clang-format off */
-#define MEMBER(member) (((RECORD *)NULL)->member)
+#define MEMBER(member) (((RECORD *)nullptr)->member)
 #define KEY(path_, member) \
     .path = (path_), .offset = offsetof(RECORD, member), .size = sizeof MEMBER(member)
 #define ENTRIES(shape_, min_, max_) .shape = (shape_), .entries_min = (min_), .entries_max = (max_)

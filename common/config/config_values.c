@@ -38,14 +38,14 @@ struct status config_fault_parse(const struct yamlnode *n, void *set, struct err
     return fault_set_add(set, n->text, strlen(n->text), msg);
 }
 
-const char *const config_log_levels[] = {"debug", "info", "warn", "error", NULL};
-const char *const config_log_formats[] = {"kv", "json", NULL};
+const char *const config_log_levels[] = {"debug", "info", "warn", "error", nullptr};
+const char *const config_log_formats[] = {"kv", "json", nullptr};
 
 void config_warn_without_value(const struct yamldoc *d, const char *const *paths)
 {
-    for (; *paths != NULL; paths++) {
+    for (; *paths != nullptr; paths++) {
         const struct yamlnode *n = yamldoc_find(d, *paths);
-        if (n != NULL && n->empty) {
+        if (n != nullptr && n->empty) {
             LOG_WARN("a key has no value, so its default applies", LOG_STR("file", d->name),
                      LOG_UINT("line", n->line), LOG_STR("key", *paths));
         }
@@ -60,7 +60,7 @@ uint64_t config_disk_limit(const char *data, const char *store, uint64_t bytes_m
     while (statvfs(path, &st) != 0) {
         path[strlen(path) - 1] = '\0';
         char *slash = strrchr(path, '/');
-        if (slash == NULL) {
+        if (slash == nullptr) {
             return bytes_min;
         }
         slash[1] = '\0';

@@ -87,22 +87,22 @@ static const struct config_key web_keys[] = {
 static struct status web_finish(const struct yamldoc *d, void *record, struct errmsg *msg)
 {
     struct web_config *c = record;
-    if ((c->http_certificate == NULL) != (c->http_key == NULL)) {
+    if ((c->http_certificate == nullptr) != (c->http_key == nullptr)) {
         return yamldoc_fail(d, "http", STATUS_INVALID, msg,
                             "set both certificate and key, or neither");
     }
-    if (c->functions_token_file != NULL && c->functions_listen == NULL) {
+    if (c->functions_token_file != nullptr && c->functions_listen == nullptr) {
         return yamldoc_fail(d, "functions.token_file", STATUS_INVALID, msg,
                             "has no effect without functions.listen");
     }
-    if (c->relay && (c->listen != NULL || c->advertise != NULL)) {
-        return yamldoc_fail(d, c->listen != NULL ? "listen" : "advertise", STATUS_INVALID, msg,
+    if (c->relay && (c->listen != nullptr || c->advertise != nullptr)) {
+        return yamldoc_fail(d, c->listen != nullptr ? "listen" : "advertise", STATUS_INVALID, msg,
                             "has no effect with relay: yes");
     }
-    if (c->acme_listen != NULL && c->acme_webroot == NULL) {
+    if (c->acme_listen != nullptr && c->acme_webroot == nullptr) {
         return yamldoc_fail(d, "acme.listen", STATUS_INVALID, msg, "needs acme.webroot");
     }
-    return c->acme_webroot != NULL
+    return c->acme_webroot != nullptr
                ? config_text_default(&c->acme_listen, CONFIG_WEB_ACME_LISTEN_DEFAULT)
                : status_ok();
 }
@@ -112,7 +112,7 @@ const struct config_table web_config_table = {
 
 struct status web_config_load(const char *path, struct web_config **out, struct errmsg *msg)
 {
-    static const char *const notable[] = {"http.listen", NULL};
+    static const char *const notable[] = {"http.listen", nullptr};
     struct yamldoc *d;
     TRY(yamldoc_open(&d, path, msg));
     config_warn_without_value(d, notable);

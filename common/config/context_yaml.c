@@ -7,7 +7,7 @@
 /* libyaml numbers the nodes of a document from 1, and returns 0 after a failure. */
 static int text_add(yaml_document_t *d, const char *text)
 {
-    return yaml_document_add_scalar(d, NULL, (const yaml_char_t *)text, -1,
+    return yaml_document_add_scalar(d, nullptr, (const yaml_char_t *)text, -1,
                                     YAML_PLAIN_SCALAR_STYLE);
 }
 
@@ -25,8 +25,8 @@ static bool entry_add(yaml_document_t *d, int list, int entry)
 
 static int context_add(yaml_document_t *d, const struct context *c)
 {
-    const int map = yaml_document_add_mapping(d, NULL, YAML_ANY_MAPPING_STYLE);
-    const int list = yaml_document_add_sequence(d, NULL, YAML_ANY_SEQUENCE_STYLE);
+    const int map = yaml_document_add_mapping(d, nullptr, YAML_ANY_MAPPING_STYLE);
+    const int list = yaml_document_add_sequence(d, nullptr, YAML_ANY_SEQUENCE_STYLE);
     bool ok = pair_add(d, map, "name", text_add(d, c->name)) &&
               pair_add(d, map, "schedulers", list) && pair_add(d, map, "ca", text_add(d, c->ca)) &&
               pair_add(d, map, "cert", text_add(d, c->cert)) &&
@@ -40,12 +40,12 @@ static int context_add(yaml_document_t *d, const struct context *c)
 static struct status document_emit(yaml_emitter_t *emitter, const struct context_config *c)
 {
     yaml_document_t d;
-    if (!yaml_document_initialize(&d, NULL, NULL, NULL, 1, 1)) {
+    if (!yaml_document_initialize(&d, nullptr, nullptr, nullptr, 1, 1)) {
         return status_of(STATUS_NOMEM);
     }
-    const int map = yaml_document_add_mapping(&d, NULL, YAML_ANY_MAPPING_STYLE);
-    const int list = yaml_document_add_sequence(&d, NULL, YAML_ANY_SEQUENCE_STYLE);
-    bool ok = (c->current == NULL || pair_add(&d, map, "current", text_add(&d, c->current))) &&
+    const int map = yaml_document_add_mapping(&d, nullptr, YAML_ANY_MAPPING_STYLE);
+    const int list = yaml_document_add_sequence(&d, nullptr, YAML_ANY_SEQUENCE_STYLE);
+    bool ok = (c->current == nullptr || pair_add(&d, map, "current", text_add(&d, c->current))) &&
               pair_add(&d, map, "contexts", list);
     for (uint32_t i = 0; ok && i < c->contexts_count; i++) {
         ok = entry_add(&d, list, context_add(&d, &c->contexts[i]));

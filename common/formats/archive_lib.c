@@ -15,11 +15,11 @@ static char error[256]; /* "": it is loaded */
 static void load(void)
 {
     void *library = dlopen(ARCHIVE_SONAME, RTLD_NOW | RTLD_LOCAL);
-    const char *why = library == NULL ? dlerror() : "";
+    const char *why = library == nullptr ? dlerror() : "";
 #define X(name)                                                                                    \
-    if (library != NULL) {                                                                         \
+    if (library != nullptr) {                                                                      \
         *(void **)&archive_functions.name = dlsym(library, #name);                                 \
-        why = archive_functions.name == NULL ? "it lacks " #name : why;                            \
+        why = archive_functions.name == nullptr ? "it lacks " #name : why;                         \
     }
     ARCHIVE_FUNCTIONS(X)
 #undef X

@@ -125,7 +125,7 @@ static struct status block_list(const struct erofs *e, const uint8_t *block, siz
         const size_t to = k + 1 < count ? number(entry + ENTRY_BYTES + ENTRY_NAME, 2) : size;
         const size_t length =
             from < to && to <= size ? strnlen((const char *)block + from, to - from) : 0;
-        if (length == 0 || length > NAME_MAX || memchr(block + from, '/', length) != NULL) {
+        if (length == 0 || length > NAME_MAX || memchr(block + from, '/', length) != nullptr) {
             return erofs_corrupt(e, "a name is malformed");
         }
         char name[NAME_MAX + 1] = "";
@@ -144,7 +144,7 @@ struct status erofs_list(const struct erofs *e, const struct erofs_inode *direct
 {
     uint8_t *block =
         mem_zalloc(1, EROFS_BLOCK_BYTES); /* Visits recurse, so it is not on the stack. */
-    if (block == NULL) {
+    if (block == nullptr) {
         return status_fail(e->msg, STATUS_NOMEM, "out of memory");
     }
     struct status s = status_ok();

@@ -71,7 +71,7 @@ static uint8_t type_of(uint32_t mode)
 
 static bool is_name(const char *name, size_t size)
 {
-    return size > 0 && size <= NAME_MAX && memchr(name, '/', size) == NULL &&
+    return size > 0 && size <= NAME_MAX && memchr(name, '/', size) == nullptr &&
            (size > 2 || memcmp(name, "..", size) != 0);
 }
 
@@ -163,13 +163,13 @@ static const char *cursor_next(const struct encoder *c, struct cursor *at, uint3
 {
     const struct node *n = &c->nodes[at->directory];
     const uint32_t child = n->first_child + at->child;
-    const char *name = at->child < n->children ? c->text + c->entries[child].name : NULL;
+    const char *name = at->child < n->children ? c->text + c->entries[child].name : nullptr;
     const char *dot = at->dots == 0 ? "." : "..";
-    if (at->dots < 2 && (name == NULL || strcmp(dot, name) < 0)) {
+    if (at->dots < 2 && (name == nullptr || strcmp(dot, name) < 0)) {
         *entry = at->dots++ == 0 ? at->directory : c->entries[at->directory].parent;
         return dot;
     }
-    if (name != NULL) {
+    if (name != nullptr) {
         *entry = c->entries[child].first != 0 ? c->entries[child].first : child;
         at->child++;
     }
@@ -183,15 +183,15 @@ static size_t block_encode(const struct encoder *c, struct cursor *at, uint8_t *
     size_t count = 0, size = 0;
     uint32_t entry = 0;
     const char *name;
-    while ((name = cursor_next(c, &ahead, &entry)) != NULL &&
+    while ((name = cursor_next(c, &ahead, &entry)) != nullptr &&
            size + ENTRY_BYTES + strlen(name) <= BLOCK) {
         size += ENTRY_BYTES + strlen(name);
         count++;
     }
     size_t text_at = count * ENTRY_BYTES;
-    for (size_t k = 0; k < count && (name = cursor_next(c, at, &entry)) != NULL; k++) {
+    for (size_t k = 0; k < count && (name = cursor_next(c, at, &entry)) != nullptr; k++) {
         const size_t length = strlen(name);
-        if (out != NULL) {
+        if (out != nullptr) {
             uint8_t *row = out + k * ENTRY_BYTES;
             number_put(row, 8, c->nodes[entry].inode_at / SHORT_BYTES);
             number_put(row + ENTRY_NAME, 2, text_at);
@@ -207,13 +207,13 @@ static size_t body_encode(const struct encoder *c, uint32_t i, uint8_t *out)
 {
     const struct layer_entry *e = &c->entries[i];
     size_t size = S_ISLNK(e->mode) ? strlen(c->text + e->target) : 0;
-    if (out != NULL) {
+    if (out != nullptr) {
         memcpy(out, c->text + e->target, size);
     }
     struct cursor at = {.directory = i};
     while (S_ISDIR(e->mode) && (at.dots < 2 || at.child < c->nodes[i].children)) {
         size = round_up(size, BLOCK);
-        size += block_encode(c, &at, out != NULL ? out + size : NULL);
+        size += block_encode(c, &at, out != nullptr ? out + size : nullptr);
     }
     return size;
 }
@@ -228,7 +228,7 @@ static size_t xattrs_encode(const struct encoder *c, uint32_t i, uint8_t *out)
     const char *name = e->opaque != 0 ? "overlay.opaque" : "overlay.redirect";
     const char *value = e->opaque != 0 ? "y" : c->text + e->target;
     const size_t name_bytes = strlen(name), value_bytes = strlen(value);
-    if (out != NULL) {
+    if (out != nullptr) {
         uint8_t *row = out + XATTRS_HEAD_BYTES;
         row[0] = (uint8_t)name_bytes;
         row[1] = XATTR_TRUSTED;
@@ -247,8 +247,8 @@ static void metadata_place(struct encoder *c)
             continue;
         }
         struct node *n = &c->nodes[i];
-        const size_t inode = LONG_BYTES + xattrs_encode(c, i, NULL);
-        n->body_bytes = (uint32_t)body_encode(c, i, NULL);
+        const size_t inode = LONG_BYTES + xattrs_encode(c, i, nullptr);
+        n->body_bytes = (uint32_t)body_encode(c, i, nullptr);
         const bool fits = inode + n->body_bytes < BLOCK;
         if (at % BLOCK + inode + (fits ? n->body_bytes : 0) >= BLOCK) {
             at = round_up(at, BLOCK);
@@ -325,7 +325,7 @@ static struct status encode(struct encoder *c, const struct layer_listing *l, st
         return corrupt(msg, "its listing is malformed");
     }
     c->nodes = mem_zalloc(count, sizeof *c->nodes);
-    if (c->nodes == NULL) {
+    if (c->nodes == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     if (!tree_read(c)) {
@@ -333,7 +333,7 @@ static struct status encode(struct encoder *c, const struct layer_listing *l, st
     }
     metadata_place(c);
     c->metadata = mem_zalloc(1, c->metadata_bytes);
-    if (c->metadata == NULL) {
+    if (c->metadata == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     for (uint32_t i = 0; i < c->count; i++) {

@@ -27,7 +27,7 @@ static struct status child_write(struct buffer *out, size_t *count, const struct
                                  const struct yamlnode *n)
 {
     TRY((*count)++ > 0 ? buffer_printf(out, ", ") : status_ok());
-    if (n->key != NULL) {
+    if (n->key != nullptr) {
         TRY(yaml_write_scalar(out, n->key));
         TRY(buffer_printf(out, ": "));
     }
@@ -44,13 +44,13 @@ struct status yaml_write_merged(struct buffer *out, const struct yamlnode *base,
     size_t count = 0;
     TRY(buffer_printf(out, is_map ? "{" : "["));
     for (const struct yamlnode *n =
-             is_map && base != NULL && base->kind == YAMLNODE_MAP ? base->first : NULL;
-         n != NULL; n = n->next) {
-        TRY(yamlnode_child(value, n->key) == NULL ? child_write(out, &count, NULL, n)
-                                                  : status_ok());
+             is_map && base != nullptr && base->kind == YAMLNODE_MAP ? base->first : nullptr;
+         n != nullptr; n = n->next) {
+        TRY(yamlnode_child(value, n->key) == nullptr ? child_write(out, &count, nullptr, n)
+                                                     : status_ok());
     }
-    for (const struct yamlnode *n = value->first; n != NULL; n = n->next) {
-        TRY(child_write(out, &count, is_map ? yamlnode_child(base, n->key) : NULL, n));
+    for (const struct yamlnode *n = value->first; n != nullptr; n = n->next) {
+        TRY(child_write(out, &count, is_map ? yamlnode_child(base, n->key) : nullptr, n));
     }
     return buffer_printf(out, is_map ? "}" : "]");
 }

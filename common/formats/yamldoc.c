@@ -24,21 +24,21 @@
 static const struct yamlnode *child_at(const struct yamlnode *n, const char *path,
                                        const char **rest)
 {
-    const struct yamlnode *best = NULL;
+    const struct yamlnode *best = nullptr;
     size_t best_size = 0;
     if (*path == '[') {
         unsigned index = 0;
         int used = 0;
         if (sscanf(path, "[%9u]%n", &index, &used) != 1 || used == 0) {
-            return NULL;
+            return nullptr;
         }
-        best = n->kind == YAMLNODE_LIST ? n->first : NULL;
-        while (best != NULL && best->index != index) {
+        best = n->kind == YAMLNODE_LIST ? n->first : nullptr;
+        while (best != nullptr && best->index != index) {
             best = best->next;
         }
         best_size = (size_t)used;
     } else if (n->kind == YAMLNODE_MAP) {
-        for (const struct yamlnode *c = n->first; c != NULL; c = c->next) {
+        for (const struct yamlnode *c = n->first; c != nullptr; c = c->next) {
             size_t size = strlen(c->key);
             if (size > best_size && strncmp(c->key, path, size) == 0 &&
                 (path[size] == '\0' || path[size] == '.' || path[size] == '[')) {
@@ -56,23 +56,23 @@ static const struct yamlnode *deepest_at(const struct yamldoc *d, const char *pa
 {
     const struct yamlnode *n = d->root;
     *whole = false;
-    while (n != NULL && *path != '\0') {
+    while (n != nullptr && *path != '\0') {
         const char *rest = path;
         const struct yamlnode *child = child_at(n, path, &rest);
-        if (child == NULL) {
+        if (child == nullptr) {
             return n;
         }
         n = child;
         path = rest;
     }
-    *whole = n != NULL;
+    *whole = n != nullptr;
     return n;
 }
 
 const struct yamlnode *yamlnode_child(const struct yamlnode *map, const char *key)
 {
-    const struct yamlnode *n = map != NULL && map->kind == YAMLNODE_MAP ? map->first : NULL;
-    while (n != NULL && strcmp(n->key, key) != 0) {
+    const struct yamlnode *n = map != nullptr && map->kind == YAMLNODE_MAP ? map->first : nullptr;
+    while (n != nullptr && strcmp(n->key, key) != 0) {
         n = n->next;
     }
     return n;
@@ -82,7 +82,7 @@ const struct yamlnode *yamldoc_find(const struct yamldoc *d, const char *path)
 {
     bool whole;
     const struct yamlnode *n = deepest_at(d, path, &whole);
-    return whole ? n : NULL;
+    return whole ? n : nullptr;
 }
 
 struct status yamldoc_blame(const struct yamldoc *d, const char *path, struct status s,
@@ -90,7 +90,7 @@ struct status yamldoc_blame(const struct yamldoc *d, const char *path, struct st
 {
     bool whole;
     const struct yamlnode *n = deepest_at(d, path, &whole);
-    return status_prefix(msg, s, "%s:%" PRIu32 "%s%s", d->name, n != NULL ? n->line : 1,
+    return status_prefix(msg, s, "%s:%" PRIu32 "%s%s", d->name, n != nullptr ? n->line : 1,
                          *path != '\0' ? ": " : "", path);
 }
 
@@ -103,7 +103,7 @@ struct status yamldoc_fail(const struct yamldoc *d, const char *path, enum statu
     (void)vsnprintf(what.text, sizeof what.text, format, args);
     va_end(args);
     struct status s = yamldoc_blame(d, path, status_of(code), &what);
-    if (msg != NULL) {
+    if (msg != nullptr) {
         *msg = what;
     }
     return s;
@@ -113,7 +113,7 @@ void yamlnode_path(const struct yamlnode *n, char path[YAMLDOC_PATH_BYTES])
 {
     const struct yamlnode *chain[YAMLDOC_DEPTH_MAX + 1];
     size_t depth = 0;
-    for (; n != NULL && n->parent != NULL && depth < YAMLDOC_DEPTH_MAX + 1; n = n->parent) {
+    for (; n != nullptr && n->parent != nullptr && depth < YAMLDOC_DEPTH_MAX + 1; n = n->parent) {
         chain[depth++] = n;
     }
     size_t used = 0;
@@ -121,7 +121,7 @@ void yamlnode_path(const struct yamlnode *n, char path[YAMLDOC_PATH_BYTES])
     while (depth-- > 0 && used < YAMLDOC_PATH_BYTES - 1) {
         size_t room = YAMLDOC_PATH_BYTES - used;
         int wrote =
-            chain[depth]->key != NULL
+            chain[depth]->key != nullptr
                 ? snprintf(path + used, room, "%s%s", used > 0 ? "." : "", chain[depth]->key)
                 : snprintf(path + used, room, "[%" PRIu32 "]", chain[depth]->index);
         CHECK(wrote >= 0);
@@ -141,7 +141,7 @@ struct status yamldoc_blame_node(const struct yamldoc *d, const struct yamlnode 
 struct status yamldoc_fail_node(const struct yamldoc *d, const struct yamlnode *n,
                                 enum status_code code, struct errmsg *msg, const char *format, ...)
 {
-    if (msg != NULL) {
+    if (msg != nullptr) {
         va_list args;
         va_start(args, format);
         (void)vsnprintf(msg->text, sizeof msg->text, format, args);
@@ -155,11 +155,11 @@ struct status yamldoc_unknown_key(const struct yamldoc *d, const struct yamlnode
 {
     bool digit = n->key[0] >= '0' && n->key[0] <= '9';
     const char *why =
-        n->empty && strchr(n->key, ':') != NULL ? "; put a space after the colon"
+        n->empty && strchr(n->key, ':') != nullptr ? "; put a space after the colon"
         : n->empty && digit
             ? "; a comma separates entries: use a decimal point, or put the value in quotes"
-        : strchr(n->key, '.') != NULL ? "; write a.b as a: {b: ...}"
-                                      : "";
+        : strchr(n->key, '.') != nullptr ? "; write a.b as a: {b: ...}"
+                                         : "";
     if (why[0] == '\0' && nearest[0] != '\0') {
         return yamldoc_fail_node(d, n, STATUS_INVALID, msg, "unknown key; did you mean %s?",
                                  nearest);
@@ -180,8 +180,8 @@ static struct status fail_line(const struct yamldoc *d, size_t line, enum status
 static void yamlnode_free(struct yamlnode *root)
 {
     struct yamlnode *n = root;
-    while (n != NULL) {
-        if (n->first != NULL) {
+    while (n != nullptr) {
+        if (n->first != nullptr) {
             struct yamlnode *child = n->first;
             n->first = child->next;
             n = child;
@@ -213,7 +213,7 @@ static struct status key_take(struct builder *b, const yaml_event_t *e, struct e
         return status_fail(msg, STATUS_LIMIT, "%s:%zu: a key has 1 to %d bytes, this has %zu",
                            b->d->name, line + 1, YAMLDOC_KEY_BYTES_MAX, size);
     }
-    if (strstr(text, "\xc2\xa0") != NULL) {
+    if (strstr(text, "\xc2\xa0") != nullptr) {
         return fail_line(b->d, line, STATUS_INVALID, msg, NO_BREAK_SPACE);
     }
     for (size_t i = 0; i < size; i++) {
@@ -231,10 +231,10 @@ static struct status key_take(struct builder *b, const yaml_event_t *e, struct e
     }
     b->key = mem_dup(text, size + 1); /* libyaml ends its texts with a NUL */
     b->key_line = (uint32_t)line + 1;
-    if (b->key == NULL) {
+    if (b->key == nullptr) {
         return status_of(STATUS_NOMEM);
     }
-    for (const struct yamlnode *c = b->at->first; c != NULL; c = c->next) {
+    for (const struct yamlnode *c = b->at->first; c != nullptr; c = c->next) {
         if (strcmp(c->key, b->key) == 0) {
             char path[YAMLDOC_PATH_BYTES];
             yamlnode_path(c, path);
@@ -254,19 +254,19 @@ static struct status node_add(struct builder *b, enum yamlnode_kind kind, size_t
                            line + 1, b->d->nodes_max);
     }
     struct yamlnode *n = mem_zalloc(1, sizeof *n);
-    if (n == NULL) {
+    if (n == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     b->d->nodes_count++;
     n->kind = kind;
-    n->line = b->key != NULL ? b->key_line : (uint32_t)line + 1;
+    n->line = b->key != nullptr ? b->key_line : (uint32_t)line + 1;
     n->key = PTR_STEAL(b->key);
     n->parent = b->at;
-    if (b->at == NULL) {
+    if (b->at == nullptr) {
         b->d->root = n;
     } else {
         n->index = b->at->count++;
-        *(b->at->last != NULL ? &b->at->last->next : &b->at->first) = n;
+        *(b->at->last != nullptr ? &b->at->last->next : &b->at->first) = n;
         b->at->last = n;
     }
     *out = n;
@@ -295,7 +295,7 @@ static struct status scalar_add(struct builder *b, const yaml_event_t *e, struct
     TRY(node_add(b, YAMLNODE_SCALAR, e->start_mark.line, &n, msg));
     bool plain = e->data.scalar.style == YAML_PLAIN_SCALAR_STYLE;
     n->empty = plain && (size == 0 || strcmp(text, "~") == 0 || strcmp(text, "null") == 0);
-    if (n->empty && (n->parent == NULL || n->parent->kind == YAMLNODE_LIST)) {
+    if (n->empty && (n->parent == nullptr || n->parent->kind == YAMLNODE_LIST)) {
         return yamldoc_fail_node(b->d, n, STATUS_INVALID, msg, "has no value");
     }
     for (size_t i = 0; i < size; i++) {
@@ -306,18 +306,18 @@ static struct status scalar_add(struct builder *b, const yaml_event_t *e, struct
         }
     }
     n->text = mem_dup(text, size + 1);
-    return n->text != NULL ? status_ok() : status_of(STATUS_NOMEM);
+    return n->text != nullptr ? status_ok() : status_of(STATUS_NOMEM);
 }
 
 static bool has_tag_or_anchor(const yaml_event_t *e)
 {
     switch (e->type) {
     case YAML_SCALAR_EVENT:
-        return e->data.scalar.anchor != NULL || e->data.scalar.tag != NULL;
+        return e->data.scalar.anchor != nullptr || e->data.scalar.tag != nullptr;
     case YAML_SEQUENCE_START_EVENT:
-        return e->data.sequence_start.anchor != NULL || e->data.sequence_start.tag != NULL;
+        return e->data.sequence_start.anchor != nullptr || e->data.sequence_start.tag != nullptr;
     case YAML_MAPPING_START_EVENT:
-        return e->data.mapping_start.anchor != NULL || e->data.mapping_start.tag != NULL;
+        return e->data.mapping_start.anchor != nullptr || e->data.mapping_start.tag != nullptr;
     default:
         return e->type == YAML_ALIAS_EVENT;
     }
@@ -331,7 +331,7 @@ static struct status event_take(struct builder *b, const yaml_event_t *e, struct
                          "aliases, anchors and tags are not allowed; put a value that starts with "
                          "*, & or ! in quotes");
     }
-    bool key_due = b->at != NULL && b->at->kind == YAMLNODE_MAP && b->key == NULL;
+    bool key_due = b->at != nullptr && b->at->kind == YAMLNODE_MAP && b->key == nullptr;
     switch (e->type) {
     case YAML_DOCUMENT_START_EVENT:
         return b->ended ? fail_line(b->d, line, STATUS_INVALID, msg, "holds a second document")
@@ -366,8 +366,8 @@ static struct bytes line_at(const struct yamldoc *d, size_t number)
     const uint8_t *line = d->bytes, *end = line + d->size;
     for (;; number--) {
         const uint8_t *stop = memchr(line, '\n', (size_t)(end - line));
-        if (number == 0 || stop == NULL) {
-            return bytes_of(line, number > 0 ? 0 : (size_t)((stop != NULL ? stop : end) - line));
+        if (number == 0 || stop == nullptr) {
+            return bytes_of(line, number > 0 ? 0 : (size_t)((stop != nullptr ? stop : end) - line));
         }
         line = stop + 1;
     }
@@ -382,10 +382,10 @@ static const char *line_explain(const struct yamldoc *d, const yaml_mark_t *at)
     while (blanks < size && (line[blanks] == ' ' || line[blanks] == '\t')) {
         blanks++;
     }
-    if (memchr(line, '\t', blanks) != NULL || (at->column < size && line[at->column] == '\t')) {
+    if (memchr(line, '\t', blanks) != nullptr || (at->column < size && line[at->column] == '\t')) {
         return "a tab; YAML needs spaces";
     }
-    if (memmem(line, size, "\xc2\xa0", 2) != NULL) {
+    if (memmem(line, size, "\xc2\xa0", 2) != nullptr) {
         return NO_BREAK_SPACE;
     }
     if (blanks < size && line[blanks] == '`') {
@@ -393,11 +393,11 @@ static const char *line_explain(const struct yamldoc *d, const yaml_mark_t *at)
     }
     for (size_t i = 0; i + 2 < size; i++) {
         if (line[i] == ']' && line[i + 1] == ':' && line[i + 2] >= '0' && line[i + 2] <= '9' &&
-            memchr(line, '"', i) == NULL && memchr(line, '\'', i) == NULL) {
+            memchr(line, '"', i) == nullptr && memchr(line, '\'', i) == nullptr) {
             return "an IPv6 address in brackets reads as a list; put it in quotes";
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* What to do about libyaml's errors. `says` is part of its problem or of its context. */
@@ -430,10 +430,10 @@ static bool colon_line_find(const struct yamldoc *d, size_t error_line, size_t *
 {
     const uint8_t *found = memmem(d->bytes, d->size, ":\xc2\xa0", 3);
     *out = 0;
-    for (const uint8_t *at = d->bytes; found != NULL && at < found; at++) {
+    for (const uint8_t *at = d->bytes; found != nullptr && at < found; at++) {
         *out += *at == '\n';
     }
-    return found != NULL && *out <= error_line;
+    return found != nullptr && *out <= error_line;
 }
 
 static struct status syntax_error(const struct yamldoc *d, const yaml_parser_t *p,
@@ -442,33 +442,34 @@ static struct status syntax_error(const struct yamldoc *d, const yaml_parser_t *
     if (p->error == YAML_MEMORY_ERROR) {
         return status_of(STATUS_NOMEM);
     }
-    const char *problem = p->problem != NULL ? p->problem : "is not YAML";
+    const char *problem = p->problem != nullptr ? p->problem : "is not YAML";
     if (p->error == YAML_READER_ERROR) {
         size_t line = 0;
         for (size_t i = 0; i < d->size && i < p->problem_offset; i++) {
             line += d->bytes[i] == '\n';
         }
         return fail_line(d, line, STATUS_INVALID, msg,
-                         strstr(problem, "UTF-8") != NULL ? "invalid UTF-8; save the file as UTF-8"
-                                                          : problem);
+                         strstr(problem, "UTF-8") != nullptr
+                             ? "invalid UTF-8; save the file as UTF-8"
+                             : problem);
     }
     /* Where a line was misread, the next one may be what does not fit. */
     const yaml_mark_t *marks[] = {&p->problem_mark, &p->context_mark};
-    for (size_t i = 0; i < (p->context != NULL ? 2 : 1); i++) {
+    for (size_t i = 0; i < (p->context != nullptr ? 2 : 1); i++) {
         const char *why = line_explain(d, marks[i]);
-        if (why != NULL) {
+        if (why != nullptr) {
             return fail_line(d, marks[i]->line, STATUS_INVALID, msg, why);
         }
     }
     size_t line;
-    if (strstr(problem, "mapping values") != NULL &&
+    if (strstr(problem, "mapping values") != nullptr &&
         colon_line_find(d, p->problem_mark.line, &line)) {
         return fail_line(d, line, STATUS_INVALID, msg, NO_BREAK_SPACE);
     }
     for (size_t i = 0; i < countof(syntax_advice); i++) {
         const char *says = syntax_advice[i].says;
-        if (strstr(problem, says) != NULL ||
-            (p->context != NULL && strstr(p->context, says) != NULL)) {
+        if (strstr(problem, says) != nullptr ||
+            (p->context != nullptr && strstr(p->context, says) != nullptr)) {
             return fail_line(d, marks[syntax_advice[i].at_context]->line, STATUS_INVALID, msg,
                              syntax_advice[i].advice);
         }
@@ -539,7 +540,7 @@ static bool surrogates_join(struct yamldoc *d)
 
 void yamldoc_close(struct yamldoc *d)
 {
-    if (d != NULL) {
+    if (d != nullptr) {
         yamlnode_free(d->root);
         mem_free(d->bytes);
         mem_free(d->name);
@@ -563,19 +564,19 @@ struct status yamldoc_parse_within(struct yamldoc **out, const char *name, struc
     }
     struct yamldoc *d = mem_zalloc(1, sizeof *d);
     struct status s = status_of(STATUS_NOMEM);
-    if (d != NULL) {
+    if (d != nullptr) {
         d->name = mem_strdup(name);
         d->bytes = mem_dup(text.data, text.size);
         d->size = text.size;
         d->nodes_max = limits.nodes_max;
-        if (d->name != NULL && d->bytes != NULL) {
+        if (d->name != nullptr && d->bytes != nullptr) {
             s = tree_build(d, msg);
         }
         if (s.code == STATUS_INVALID && surrogates_join(d)) {
             yamlnode_free(d->root);
-            d->root = NULL;
+            d->root = nullptr;
             d->nodes_count = 0;
-            if (msg != NULL) {
+            if (msg != nullptr) {
                 msg->text[0] = '\0';
             }
             s = tree_build(d, msg);
@@ -603,7 +604,7 @@ struct status yamldoc_open(struct yamldoc **out, const char *path, struct errmsg
     }
     size_t room = YAMLDOC_BYTES_MAX + 1;
     uint8_t *bytes = mem_alloc(room);
-    if (bytes == NULL) {
+    if (bytes == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "%s: out of memory", path);
     }
     const ssize_t got = file_read(fd, bytes, room);

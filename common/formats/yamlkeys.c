@@ -16,10 +16,10 @@ void yamlkeys_add(struct yamlkeys *keys, const char *path, bool required)
 const struct yamlnode *yamlkeys_find(const struct yamlnode *map, const char *path, size_t size)
 {
     const struct yamlnode *n = map;
-    for (size_t at = 0; n != NULL && at < size;) {
+    for (size_t at = 0; n != nullptr && at < size;) {
         size_t part = strcspn(path + at, ".");
-        n = n->kind == YAMLNODE_MAP ? n->first : NULL;
-        while (n != NULL && (strncmp(n->key, path + at, part) != 0 || n->key[part] != '\0')) {
+        n = n->kind == YAMLNODE_MAP ? n->first : nullptr;
+        while (n != nullptr && (strncmp(n->key, path + at, part) != 0 || n->key[part] != '\0')) {
             n = n->next;
         }
         at += part + 1;
@@ -30,14 +30,14 @@ const struct yamlnode *yamlkeys_find(const struct yamlnode *map, const char *pat
 const struct yamlnode *yamlkeys_value(const struct yamlnode *map, const char *path)
 {
     const struct yamlnode *n = yamlkeys_find(map, path, strlen(path));
-    return n != NULL && !n->empty ? n : NULL;
+    return n != nullptr && !n->empty ? n : nullptr;
 }
 
 struct status yamlkeys_need_value(const struct yamldoc *d, const struct yamlnode *map,
                                   const char *path, struct errmsg *msg)
 {
     const struct yamlnode *n = yamlkeys_find(map, path, strlen(path));
-    return n != NULL && n->empty
+    return n != nullptr && n->empty
                ? yamldoc_fail_node(d, n, STATUS_INVALID, msg,
                                    "has no value; give it a value, or remove the key")
                : status_ok();
@@ -47,19 +47,19 @@ struct status yamlkeys_need_value(const struct yamldoc *d, const struct yamlnode
 static struct status section_list(const struct yamlkeys *keys, const char *prefix, size_t size,
                                   struct status s, struct errmsg *msg)
 {
-    if (msg == NULL || (keys->top && size == 0)) {
+    if (msg == nullptr || (keys->top && size == 0)) {
         return s;
     }
-    const char *last = NULL;
+    const char *last = nullptr;
     for (size_t i = 0; i < keys->count; i++) {
         if (strncmp(keys->paths[i], prefix, size) != 0) {
             continue;
         }
         const char *part = keys->paths[i] + size;
         const size_t length = strcspn(part, "."), used = strlen(msg->text);
-        if (last == NULL || strncmp(last, part, length + 1) != 0) {
+        if (last == nullptr || strncmp(last, part, length + 1) != 0) {
             (void)snprintf(msg->text + used, sizeof msg->text - used, "%s%.*s",
-                           last == NULL ? "; the keys are " : ", ", (int)length, part);
+                           last == nullptr ? "; the keys are " : ", ", (int)length, part);
         }
         last = part;
     }
@@ -76,9 +76,9 @@ static struct status section_check(const struct yamlkeys *keys, const struct yam
             yamldoc_fail_node(d, map, STATUS_INVALID, msg, "must be a mapping of keys to values");
         return section_list(keys, prefix, size, s, msg);
     }
-    for (const struct yamlnode *n = map->first; n != NULL; n = n->next) {
+    for (const struct yamlnode *n = map->first; n != nullptr; n = n->next) {
         struct nearest near = nearest_to(n->key);
-        if (map->parent == NULL && keys->suggest != NULL) {
+        if (map->parent == nullptr && keys->suggest != nullptr) {
             nearest_offer(&near, keys->suggest);
         }
         size_t i = 0;

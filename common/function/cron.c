@@ -25,8 +25,8 @@ static const char *const weekday_names[] = {"sun", "mon", "tue", "wed", "thu", "
 
 enum { MINUTE, HOUR, DAY, MONTH, WEEKDAY };
 static const struct field fields[FIELDS] = {
-    [MINUTE] = {"minute", 0, 59, NULL, 0},           [HOUR] = {"hour", 0, 23, NULL, 0},
-    [DAY] = {"day of month", 1, 31, NULL, 0},        [MONTH] = {"month", 1, 12, month_names, 12},
+    [MINUTE] = {"minute", 0, 59, nullptr, 0},        [HOUR] = {"hour", 0, 23, nullptr, 0},
+    [DAY] = {"day of month", 1, 31, nullptr, 0},     [MONTH] = {"month", 1, 12, month_names, 12},
     [WEEKDAY] = {"weekday", 0, 7, weekday_names, 7},
 };
 
@@ -192,11 +192,11 @@ struct status cron_parse(const char *text, struct cron *out, struct errmsg *msg)
     if (strncmp(text, "@every", 6) == 0 && blank(text[6])) {
         TRY(take_every(text + 6, &c, msg));
     } else if (text[0] == '@') {
-        const char *wanted = NULL;
+        const char *wanted = nullptr;
         for (size_t i = 0; i < countof(shorthands); i++) {
             wanted = strcmp(text, shorthands[i].name) == 0 ? shorthands[i].fields : wanted;
         }
-        if (wanted == NULL) {
+        if (wanted == nullptr) {
             return status_fail(msg, STATUS_INVALID,
                                "\"%s\" is not one of @hourly, @daily, @weekly, @monthly, @yearly, "
                                "@every TIME",
@@ -312,8 +312,8 @@ static size_t bits_write(uint64_t bits, char *out, size_t out_size)
 /* crontab(5) takes a step beyond the field as once an hour, a day and so on. */
 static struct status step_check(size_t field, const char *token, struct errmsg *msg)
 {
-    for (const char *at = strchr(token, '/'); at != NULL; at = strchr(at + 1, '/')) {
-        unsigned long step = strtoul(at + 1, NULL, 10);
+    for (const char *at = strchr(token, '/'); at != nullptr; at = strchr(at + 1, '/')) {
+        unsigned long step = strtoul(at + 1, nullptr, 10);
         if (step > field_span(field) && step < 100000) {
             char hint[64] = "";
             if (field == MINUTE || field == HOUR) {
@@ -359,9 +359,9 @@ static struct status fields_write(char *text, char out[CRON_TEXT_BYTES_MAX + 1],
 {
     static const char blanks[] = " \t\r\n";
     size_t count = 0, used = 0;
-    char *rest = NULL;
-    for (char *token = strtok_r(text, blanks, &rest); token != NULL && token[0] != '#';
-         token = strtok_r(NULL, blanks, &rest)) {
+    char *rest = nullptr;
+    for (char *token = strtok_r(text, blanks, &rest); token != nullptr && token[0] != '#';
+         token = strtok_r(nullptr, blanks, &rest)) {
         char part[CRON_TEXT_BYTES_MAX + 1];
         if (count == FIELDS) {
             return status_fail(msg, STATUS_INVALID,
@@ -387,7 +387,7 @@ static bool is_written(const char *text)
     size_t digits = strspn(text + strcspn(text, "0123456789"), "0123456789");
     const char *unit = text + strcspn(text, "0123456789") + digits;
     bool every = strncmp(text, "@every", 6) == 0;
-    return status_is_ok(cron_parse(text, &c, NULL)) &&
+    return status_is_ok(cron_parse(text, &c, nullptr)) &&
            (!every || strcmp(unit, "ms") == 0 || strcmp(unit, "s") == 0 || strcmp(unit, "m") == 0 ||
             strcmp(unit, "h") == 0);
 }
@@ -403,7 +403,7 @@ struct status cron_write(const char *text, char out[CRON_TEXT_BYTES_MAX + 1], st
     memcpy(copy, text, size + 1);
     char *at = copy + strspn(copy, " \t\r\n");
     if (*at == '@') {
-        for (char *end = copy + size; end > at && strchr(" \t\r\n", end[-1]) != NULL;) {
+        for (char *end = copy + size; end > at && strchr(" \t\r\n", end[-1]) != nullptr;) {
             *--end = '\0';
         }
         for (char *c_at = at; *c_at != '\0' && !blank(*c_at); c_at++) {

@@ -31,14 +31,14 @@ static const struct egress_refusal refusals[] = {
 
 const struct egress_refusal *egress_refusal_at(size_t i)
 {
-    return i < countof(refusals) ? &refusals[i] : NULL;
+    return i < countof(refusals) ? &refusals[i] : nullptr;
 }
 
 const char *egress_private_range_at(size_t i)
 {
     static const char *const ranges[] = {"10.0.0.0/8",   "100.64.0.0/10",  "172.16.0.0/12",
                                          "192.0.0.0/24", "192.168.0.0/16", "198.18.0.0/15"};
-    return i < countof(ranges) ? ranges[i] : NULL;
+    return i < countof(ranges) ? ranges[i] : nullptr;
 }
 
 /* ---- Numbers ---- */
@@ -152,7 +152,7 @@ struct status ip_range_parse(const char *text, struct ip_range *out, struct errm
 void ip_range_format(const struct ip_range *r, char out[IP_RANGE_BYTES])
 {
     char text[INET6_ADDRSTRLEN];
-    CHECK(inet_ntop(r->v6 ? AF_INET6 : AF_INET, r->address, text, sizeof text) != NULL);
+    CHECK(inet_ntop(r->v6 ? AF_INET6 : AF_INET, r->address, text, sizeof text) != nullptr);
     (void)snprintf(out, IP_RANGE_BYTES, "%s/%u", text, r->bits);
 }
 
@@ -197,7 +197,7 @@ static struct status refusal_check(const struct egress_rule *r, struct errmsg *m
 {
     for (size_t i = 0; i < countof(refusals); i++) {
         struct ip_range range;
-        struct status s = ip_range_parse(refusals[i].range, &range, NULL);
+        struct status s = ip_range_parse(refusals[i].range, &range, nullptr);
         CHECK(status_is_ok(s));
         if (ip_range_holds(&range, &r->to)) {
             return status_fail(msg, STATUS_INVALID, "%s is always refused: %s", refusals[i].range,
@@ -275,9 +275,9 @@ void egress_rule_format(const struct egress_rule *r, char out[EGRESS_RULE_BYTES]
 
 static bool touches_private_range(const struct ip_range *r)
 {
-    for (size_t i = 0; egress_private_range_at(i) != NULL; i++) {
+    for (size_t i = 0; egress_private_range_at(i) != nullptr; i++) {
         struct ip_range range;
-        struct status s = ip_range_parse(egress_private_range_at(i), &range, NULL);
+        struct status s = ip_range_parse(egress_private_range_at(i), &range, nullptr);
         CHECK(status_is_ok(s));
         if (ip_range_holds(&range, r) || ip_range_holds(r, &range)) {
             return true;

@@ -10,7 +10,7 @@ static bool name_read(const char *text, size_t size, struct gpu_name *out)
     for (; size > 0 && text[0] == ' '; size--) {
         text++;
     }
-    while (size > 0 && strchr(" !+", text[size - 1]) != NULL) {
+    while (size > 0 && strchr(" !+", text[size - 1]) != nullptr) {
         size--;
     }
     (void)snprintf(out->text, sizeof out->text, "%.*s", (int)size, text);
@@ -35,7 +35,8 @@ static bool entry_read(const char **at, struct gpu_name *name, struct gpu_name *
     const size_t size = strcspn(text, ","), left = strcspn(text, ",=");
     *at += size + (text[size] == ',');
     return left < size && name_read(text, left, name) &&
-           name_read(text + left + 1, size - left - 1, model) && strpbrk(model->text, "=*") == NULL;
+           name_read(text + left + 1, size - left - 1, model) &&
+           strpbrk(model->text, "=*") == nullptr;
 }
 
 static bool entry_find(const char *setting, const char *wanted, struct gpu_name *out)

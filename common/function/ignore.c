@@ -65,19 +65,19 @@ static const char *mistake_in(const char *pattern)
     if (isblank((unsigned char)pattern[0]) || pattern[size - 1] == '\t') {
         return "starts with a blank or ends with a tab, which is part of the name";
     }
-    if (strstr(pattern, "\xc2\xa0") != NULL || strstr(pattern, TEXT_UTF8_MARK) != NULL ||
-        strstr(pattern, "\xe2\x80\x8b") != NULL) {
+    if (strstr(pattern, "\xc2\xa0") != nullptr || strstr(pattern, TEXT_UTF8_MARK) != nullptr ||
+        strstr(pattern, "\xe2\x80\x8b") != nullptr) {
         return "has a no-break space or an invisible character, which is part of the name";
     }
     if (strncmp(pattern, "./", 2) == 0) {
         return "starts with ./ and matches nothing; start it with / instead";
     }
-    if (size > 1 && strchr("\"'", pattern[0]) != NULL && pattern[size - 1] == pattern[0]) {
+    if (size > 1 && strchr("\"'", pattern[0]) != nullptr && pattern[size - 1] == pattern[0]) {
         return "is in quotes, which are part of the name";
     }
-    return strstr(pattern, " #") != NULL || strstr(pattern, "\t#") != NULL
+    return strstr(pattern, " #") != nullptr || strstr(pattern, "\t#") != nullptr
                ? "has a #, which starts a comment only at the start of a line"
-               : NULL;
+               : nullptr;
 }
 
 static struct status line_take(struct ignore *i, const struct source *from, const char *line,
@@ -97,7 +97,7 @@ static struct status line_take(struct ignore *i, const struct source *from, cons
         r.folders = true;
         size--;
     }
-    r.whole = memchr(line, '/', size) != NULL;
+    r.whole = memchr(line, '/', size) != nullptr;
     if (size > 0 && line[0] == '/') {
         line++;
         size--;
@@ -114,20 +114,21 @@ static struct status line_take(struct ignore *i, const struct source *from, cons
                            IGNORE_RULES_MAX);
     }
     struct ignore_rule *grown = mem_realloc(i->rules, (i->count + 1) * sizeof *grown);
-    if (grown == NULL) {
+    if (grown == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     i->rules = grown;
     r.pattern = mem_alloc(size + 1);
-    if (r.pattern == NULL) {
+    if (r.pattern == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     memcpy(r.pattern, line, size);
     r.pattern[size] = '\0';
     i->rules[i->count++] = r;
-    const char *mistake = r.pattern[strspn(r.pattern, " \t")] == '#' ? NULL : mistake_in(r.pattern);
-    return mistake == NULL || status_is_ok(buffer_printf(&i->warnings, "%s:%zu: the rule %s\n",
-                                                         from->name, from->line, mistake))
+    const char *mistake =
+        r.pattern[strspn(r.pattern, " \t")] == '#' ? nullptr : mistake_in(r.pattern);
+    return mistake == nullptr || status_is_ok(buffer_printf(&i->warnings, "%s:%zu: the rule %s\n",
+                                                            from->name, from->line, mistake))
                ? status_ok()
                : status_fail(msg, STATUS_NOMEM, "out of memory");
 }
@@ -159,7 +160,7 @@ static struct status lines_take(struct ignore *i, struct source *from, const cha
     }
     while (size > 0) {
         size_t line = line_size(text, size);
-        if (memchr(text, '\0', line) != NULL) {
+        if (memchr(text, '\0', line) != nullptr) {
             return status_fail(msg, STATUS_INVALID,
                                "%s: is UTF-16 or not a text file; save it as UTF-8", from->name);
         }
@@ -215,7 +216,7 @@ struct status ignore_load(struct ignore *i, const char *base, int directory, str
         return read_failed(i, base, errno, msg);
     }
     AUTO_FREE uint8_t *text = mem_alloc(IGNORE_BYTES_MAX + 1);
-    if (text == NULL) {
+    if (text == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     const ssize_t got = file_read(fd, text, IGNORE_BYTES_MAX + 1);
@@ -262,7 +263,7 @@ static const char *behind(const char *part, size_t size)
 /* The whole path, part by part; ** stands for any number of parts, at the end for one at least. */
 static bool path_matches(const char *pattern, const char *path)
 {
-    const char *any = NULL, *taken = NULL;
+    const char *any = nullptr, *taken = nullptr;
     while (*path != '\0') {
         size_t part = strcspn(pattern, "/"), name = strcspn(path, "/");
         if (is_any(pattern, part)) {
@@ -274,7 +275,7 @@ static bool path_matches(const char *pattern, const char *path)
         } else if (part > 0 && part_matches(pattern, part, path, name)) {
             pattern = behind(pattern, part);
             path = behind(path, name);
-        } else if (any != NULL) {
+        } else if (any != nullptr) {
             pattern = any;
             path = taken = behind(taken, strcspn(taken, "/"));
         } else {
@@ -288,7 +289,7 @@ static bool path_matches(const char *pattern, const char *path)
 static const struct ignore_rule *rule_find(const struct ignore *i, const char *path, bool folder)
 {
     const char *slash = strrchr(path, '/');
-    const char *name = slash != NULL ? slash + 1 : path;
+    const char *name = slash != nullptr ? slash + 1 : path;
     for (size_t k = i->count; k > 0; k--) {
         const struct ignore_rule *r = &i->rules[k - 1];
         if ((folder || !r->folders) && (r->whole ? path_matches(r->pattern, path + r->base)
@@ -296,13 +297,13 @@ static const struct ignore_rule *rule_find(const struct ignore *i, const char *p
             return r;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool ignore_has(const struct ignore *i, const char *path, bool folder)
 {
     const struct ignore_rule *r = rule_find(i, path, folder);
-    return r != NULL && !r->back;
+    return r != nullptr && !r->back;
 }
 
 bool ignore_names_default(const char *pattern, size_t size)
@@ -321,5 +322,5 @@ bool ignore_names_default(const char *pattern, size_t size)
 bool ignore_keeps(const struct ignore *i, const char *path)
 {
     const struct ignore_rule *r = rule_find(i, path, false);
-    return r != NULL && r->back && strpbrk(r->pattern, "*?[") == NULL;
+    return r != nullptr && r->back && strpbrk(r->pattern, "*?[") == nullptr;
 }

@@ -14,12 +14,12 @@ struct status image_ref_parse(const char *text, struct image_ref *out, struct er
         text += head + 1;
     }
     const char *at = strchr(text, '@');
-    size_t size = at == NULL ? strlen(text) : (size_t)(at - text);
+    size_t size = at == nullptr ? strlen(text) : (size_t)(at - text);
     TRY(name_parse("the image's name", text, size, &r.name, msg));
     if (strcmp(r.name.text, IMAGE_DEFAULT) == 0) {
         return status_fail(msg, STATUS_INVALID, "no image may be named " IMAGE_DEFAULT);
     }
-    if (at != NULL) {
+    if (at != nullptr) {
         if (strncmp(at, digest_mark, sizeof digest_mark - 1) != 0) {
             return status_fail(msg, STATUS_INVALID,
                                "an image's version is given as NAME@sha256:DIGEST");

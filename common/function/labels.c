@@ -35,15 +35,15 @@ struct status label_change_parse(const char *text, struct label_change *out, str
 {
     const char *equals = strchr(text, '=');
     const size_t size = strlen(text);
-    if (equals == NULL && (size == 0 || text[size - 1] != '-')) {
+    if (equals == nullptr && (size == 0 || text[size - 1] != '-')) {
         char quoted[QUOTE_STRING_BYTES];
         text_quote(text, size, quoted);
         return status_fail(msg, STATUS_INVALID,
                            "\"%s\": write KEY=VALUE, or KEY- to remove a label", quoted);
     }
-    struct label_change change = {.value = equals == NULL ? "" : equals + 1};
-    TRY(name_parse("label", text, equals == NULL ? size - 1 : (size_t)(equals - text), &change.key,
-                   msg));
+    struct label_change change = {.value = equals == nullptr ? "" : equals + 1};
+    TRY(name_parse("label", text, equals == nullptr ? size - 1 : (size_t)(equals - text),
+                   &change.key, msg));
     TRY(change.value[0] == '\0' ? status_ok() : label_check(change.key.text, change.value, msg));
     *out = change;
     return status_ok();
@@ -69,10 +69,10 @@ struct status text_pairs_put(struct text_pair **pairs, size_t *count, const char
         return status_of(STATUS_EXISTS);
     }
     struct text_pair pair = {mem_strdup(key), mem_strdup(value)};
-    struct text_pair *grown = pair.key != NULL && pair.value != NULL
+    struct text_pair *grown = pair.key != nullptr && pair.value != nullptr
                                   ? mem_realloc(*pairs, (*count + 1) * sizeof *grown)
-                                  : NULL;
-    if (grown == NULL) {
+                                  : nullptr;
+    if (grown == nullptr) {
         mem_free(pair.key);
         mem_free(pair.value);
         return status_of(STATUS_NOMEM);

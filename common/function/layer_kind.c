@@ -6,8 +6,8 @@ const struct layer_place layer_places[LAYER_KINDS] = {
     [LAYER_PYTHON] = {"python", LAYER_PYTHON_FOLDER, LAYER_PYTHON_FOLDER "/bin"},
     [LAYER_NPM] = {"npm", "/node_modules", "/node_modules/.bin"},
     [LAYER_CONDA] = {"conda", LAYER_CONDA_FOLDER, LAYER_CONDA_FOLDER "/bin"},
-    [LAYER_MODELS] = {"models", LAYER_MODELS_FOLDER, NULL},
-    [LAYER_FILES] = {"files", LAYER_FILES_FOLDER, NULL},
+    [LAYER_MODELS] = {"models", LAYER_MODELS_FOLDER, nullptr},
+    [LAYER_FILES] = {"files", LAYER_FILES_FOLDER, nullptr},
 };
 
 enum layer_kind layer_kind_find(const char *name)
@@ -28,5 +28,5 @@ bool layer_name_is(const char *image_name)
 
 bool layer_pin_is_step(const char *pin)
 {
-    return pin != NULL && strncmp(pin, LAYER_STEP_NAME "@", strlen(LAYER_STEP_NAME "@")) == 0;
+    return pin != nullptr && strncmp(pin, LAYER_STEP_NAME "@", strlen(LAYER_STEP_NAME "@")) == 0;
 }

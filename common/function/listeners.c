@@ -15,7 +15,7 @@ struct bytes listeners_encode(const struct listeners *l, uint8_t out[LISTENERS_B
 {
     CHECK(l->count <= LISTENERS_MAX);
     if (l->count == 0) {
-        return bytes_of(NULL, 0);
+        return bytes_of(nullptr, 0);
     }
     size_t size = number_put(out, 0, l->key);
     size = number_put(out, size, l->expected);

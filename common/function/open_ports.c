@@ -24,13 +24,13 @@ struct status open_port_append(const struct open_port *port, struct buffer *text
 static struct status line_parse(struct bytes line, struct open_port *out, struct errmsg *msg)
 {
     char text[OPEN_PORT_LINE_BYTES];
-    if (line.size >= sizeof text || memchr(line.data, '\0', line.size) != NULL) {
+    if (line.size >= sizeof text || memchr(line.data, '\0', line.size) != nullptr) {
         return status_fail(msg, STATUS_INVALID, "a line is too long, or is no text");
     }
     memcpy(text, line.data, line.size);
     text[line.size] = '\0';
     const char *space = strchr(text, ' ');
-    if (space == NULL) {
+    if (space == nullptr) {
         return status_fail(msg, STATUS_INVALID, "a line lacks its rule");
     }
     TRY(name_parse("the namespace", text, (size_t)(space - text), &out->space, msg));
@@ -54,7 +54,7 @@ struct status open_ports_parse(struct bytes text, struct open_ports *out, struct
         return status_fail(msg, STATUS_INVALID, "the last line is incomplete");
     }
     struct open_ports ports = {.all = mem_zalloc(lines + 1, sizeof *ports.all), .count = lines};
-    if (ports.all == NULL) {
+    if (ports.all == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     for (size_t i = 0; i < lines; i++) {

@@ -17,7 +17,7 @@
 
 static struct status tap_feed(const struct package_tap *tap, struct bytes part, struct errmsg *msg)
 {
-    return tap == NULL || status_is_ok(tap->take(tap->data, part))
+    return tap == nullptr || status_is_ok(tap->take(tap->data, part))
                ? status_ok()
                : status_fail(msg, STATUS_NOMEM, "out of memory");
 }
@@ -26,7 +26,7 @@ static struct status tap_head(const struct package_tap *tap, const struct packag
                               mode_t mode, struct errmsg *msg)
 {
     char numbers[48];
-    const char *target = e->target != NULL ? e->target : "";
+    const char *target = e->target != nullptr ? e->target : "";
     (void)snprintf(numbers, sizeof numbers, "%o %" PRIu64, mode, e->size);
     TRY(tap_feed(tap, bytes_of(e->path, strlen(e->path) + 1), msg));
     TRY(tap_feed(tap, bytes_of(target, strlen(target) + 1), msg));
@@ -40,8 +40,8 @@ static struct status data_write(struct archive *a, const struct package_list *li
 {
     enum { PIECE_BYTES = 64 << 10 };
     AUTO_CLOSE int fd = openat(list->root, e->path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC | O_NONBLOCK);
-    AUTO_FREE uint8_t *piece = fd >= 0 ? mem_alloc(PIECE_BYTES) : NULL;
-    if (piece == NULL) {
+    AUTO_FREE uint8_t *piece = fd >= 0 ? mem_alloc(PIECE_BYTES) : nullptr;
+    if (piece == nullptr) {
         return fd < 0 ? package_fail_errno(msg, e->path, errno)
                       : status_fail(msg, STATUS_NOMEM, "out of memory");
     }
@@ -73,7 +73,7 @@ static struct status entry_write(struct archive *a, const struct package_list *l
     const mode_t permissions = executable ? 0755 : 0644;
     TRY(tap_head(tap, e, (e->mode & S_IFMT) | permissions, msg));
     struct archive_entry *ae = archive_entry_new();
-    if (ae == NULL) {
+    if (ae == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     archive_entry_set_pathname(ae, e->path);
@@ -83,13 +83,13 @@ static struct status entry_write(struct archive *a, const struct package_list *l
     archive_entry_set_mtime(ae, 0, 0);
     archive_entry_set_uid(ae, 0);
     archive_entry_set_gid(ae, 0);
-    if (e->target != NULL) {
+    if (e->target != nullptr) {
         archive_entry_set_symlink(ae, e->target);
     }
     struct status s = archive_write_header(a, ae) == ARCHIVE_OK
                           ? status_ok()
                           : package_fail(msg, STATUS_IO, e->path, archive_error_string(a));
-    if (status_is_ok(s) && e->content != NULL) {
+    if (status_is_ok(s) && e->content != nullptr) {
         const bool whole = archive_write_data(a, e->content, e->size) == (ssize_t)e->size;
         s = whole ? tap_feed(tap, bytes_of(e->content, e->size), msg)
                   : package_fail(msg, STATUS_IO, e->path, archive_error_string(a));
@@ -114,8 +114,8 @@ static struct status archive_write_all(struct archive *a, const struct package_l
     }
     for (size_t i = 0; i < list->count; i++) {
         const struct package_entry *e = &list->entries[i];
-        const bool tapped = tap != NULL && strcmp(e->path, tap->except) != 0;
-        TRY(entry_write(a, list, e, tapped ? tap : NULL, msg));
+        const bool tapped = tap != nullptr && strcmp(e->path, tap->except) != 0;
+        TRY(entry_write(a, list, e, tapped ? tap : nullptr, msg));
     }
     return archive_write_close(a) == ARCHIVE_OK
                ? status_ok()
@@ -142,8 +142,8 @@ struct status package_pack(struct package *out, const struct package_list *list,
     TRY(size_check(list, msg));
     TRY(archive_load(msg));
     AUTO_CLOSE int fd = memfd_create("skep-package", MFD_CLOEXEC);
-    struct archive *a = fd >= 0 ? archive_write_new() : NULL;
-    if (a == NULL) {
+    struct archive *a = fd >= 0 ? archive_write_new() : nullptr;
+    if (a == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     struct status s = archive_write_all(a, list, fd, tap, msg);
@@ -165,8 +165,8 @@ struct status package_pack(struct package *out, const struct package_list *list,
 struct status package_open(struct package *out, const char *folder, struct errmsg *msg)
 {
     struct package_list list;
-    TRY(package_list_open(&list, folder, NULL, msg));
-    struct status s = package_pack(out, &list, NULL, msg);
+    TRY(package_list_open(&list, folder, nullptr, msg));
+    struct status s = package_pack(out, &list, nullptr, msg);
     package_list_close(&list);
     return s;
 }

@@ -19,7 +19,7 @@ static const char *below(const struct package_list *list, const char *path)
 {
     size_t size = list->path[1] == '\0' ? 0 : strlen(list->path);
     if (strncmp(path, list->path, size) != 0 || (path[size] != '/' && path[size] != '\0')) {
-        return NULL;
+        return nullptr;
     }
     return path + size + (path[size] == '/');
 }
@@ -76,20 +76,20 @@ static bool target_resolve(const struct package_list *list, const char *link, ch
         (void)snprintf(whole, sizeof whole, "%s", target);
     } else {
         (void)snprintf(whole, sizeof whole, "%s/%.*s/%s", list->path,
-                       slash != NULL ? (int)(slash - link) : 0, link, target);
+                       slash != nullptr ? (int)(slash - link) : 0, link, target);
     }
     char *last = strrchr(whole, '/');
     const char *name = "";
-    if (realpath(whole, real) == NULL) {
+    if (realpath(whole, real) == nullptr) {
         name = last + 1;
         *last = '\0';
-        if (realpath(whole, real) == NULL || strcmp(name, "..") == 0) {
+        if (realpath(whole, real) == nullptr || strcmp(name, "..") == 0) {
             return false;
         }
     }
     const char *inside = below(list, real);
     char to[4 * PATH_MAX + 2];
-    if (inside == NULL) {
+    if (inside == nullptr) {
         return false;
     }
     (void)snprintf(to, sizeof to, "%s%s%s", inside, inside[0] != '\0' ? "/" : "", name);
@@ -120,7 +120,7 @@ static struct status entry_add(struct walk *w, const char *path, const struct st
     if (w->list.count == w->capacity) {
         size_t capacity = w->capacity == 0 ? 64 : 2 * w->capacity;
         struct package_entry *grown = mem_realloc(w->list.entries, capacity * sizeof *grown);
-        if (grown == NULL) {
+        if (grown == nullptr) {
             return status_fail(msg, STATUS_NOMEM, "out of memory");
         }
         w->list.entries = grown;
@@ -132,7 +132,7 @@ static struct status entry_add(struct walk *w, const char *path, const struct st
                               .device = st->st_dev,
                               .inode = st->st_ino,
                               .kept = ignore_keeps(&w->ignored, path)};
-    if (e.path == NULL) {
+    if (e.path == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     w->list.entries[w->list.count] = e;
@@ -159,7 +159,7 @@ static struct status link_add(const struct walk *w, struct package_entry *e, str
         memcpy(target, ".", sizeof ".");
     }
     e->target = mem_strdup(target);
-    return e->target != NULL ? status_ok() : status_fail(msg, STATUS_NOMEM, "out of memory");
+    return e->target != nullptr ? status_ok() : status_fail(msg, STATUS_NOMEM, "out of memory");
 }
 
 /* What a file that cannot travel is; NULL for what can. */
@@ -169,7 +169,7 @@ static const char *odd_kind(mode_t mode)
     case S_IFREG:
     case S_IFDIR:
     case S_IFLNK:
-        return NULL;
+        return nullptr;
     case S_IFIFO:
         return "a fifo cannot be packed";
     case S_IFSOCK:
@@ -181,12 +181,12 @@ static const char *odd_kind(mode_t mode)
 
 static bool is_left_out(const struct walk *w, const char *path, const struct stat *st)
 {
-    bool without = w->without != NULL &&
+    bool without = w->without != nullptr &&
                    (strcmp(path, w->without) == 0 ||
                     (st->st_dev == w->left_out.st_dev && st->st_ino == w->left_out.st_ino));
     const struct package_omissions *o = &w->omissions;
     return without || ignore_has(&w->ignored, path, S_ISDIR(st->st_mode)) ||
-           (o->excludes != NULL && o->excludes(o->data, path, st->st_mode));
+           (o->excludes != nullptr && o->excludes(o->data, path, st->st_mode));
 }
 
 /* Takes the folder's descriptor. path holds the folder's own path, of `used` bytes, and has room
@@ -211,12 +211,12 @@ static struct status walk_name(struct walk *w, int folder, const char *name, cha
     }
     memcpy(path + whole - size, name, size + 1);
     struct stat st;
-    struct package_entry *e = NULL;
+    struct package_entry *e = nullptr;
     if (fstatat(folder, name, &st, AT_SYMLINK_NOFOLLOW) != 0) {
         return package_fail_errno(msg, path, errno);
     }
     const bool is_rules = S_ISLNK(st.st_mode) && strcmp(name, IGNORE_FILE) == 0;
-    const bool forced = w->omissions.forced != NULL && (S_ISREG(st.st_mode) || is_rules) &&
+    const bool forced = w->omissions.forced != nullptr && (S_ISREG(st.st_mode) || is_rules) &&
                         w->omissions.forced(name);
     if (!forced && is_left_out(w, path, &st)) {
         return status_ok();
@@ -226,7 +226,7 @@ static struct status walk_name(struct walk *w, int folder, const char *name, cha
                             "a path must be printable UTF-8 of at most 64 levels");
     }
     const char *odd = odd_kind(st.st_mode);
-    if (odd != NULL) {
+    if (odd != nullptr) {
         return package_fail(msg, STATUS_INVALID, path, odd);
     }
     TRY(entry_add(w, path, &st, &e, msg));
@@ -246,7 +246,7 @@ static struct status walk_folder(struct walk *w, int fd, char *path, size_t used
                                  struct errmsg *msg)
 {
     DIR *dir = fdopendir(fd);
-    if (dir == NULL) {
+    if (dir == nullptr) {
         (void)close(fd);
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
@@ -255,7 +255,7 @@ static struct status walk_folder(struct walk *w, int fd, char *path, size_t used
     while (status_is_ok(s)) {
         errno = 0;
         struct dirent *d = readdir(dir);
-        if (d == NULL) {
+        if (d == nullptr) {
             path[used] = '\0';
             s = errno == 0 ? status_ok() : package_fail_errno(msg, path, errno);
             break;
@@ -278,8 +278,8 @@ static struct status walk_top(struct walk *w, const char *folder, struct bytes r
                               struct errmsg *msg)
 {
     char path[PACKAGE_PATH_BYTES_MAX + 1] = "";
-    if (w->without != NULL && fstatat(w->list.root, w->without, &w->left_out, 0) != 0) {
-        w->without = NULL; /* There is none to leave out. */
+    if (w->without != nullptr && fstatat(w->list.root, w->without, &w->left_out, 0) != 0) {
+        w->without = nullptr; /* There is none to leave out. */
     }
     TRY(ignore_open(&w->ignored, msg));
     TRY(rules.size > 0 ? ignore_parse(&w->ignored, "", rules, msg) : status_ok());
@@ -290,16 +290,16 @@ static struct status walk_top(struct walk *w, const char *folder, struct bytes r
 struct status package_list_open(struct package_list *out, const char *folder,
                                 const struct package_omissions *without, struct errmsg *msg)
 {
-    struct walk w = {.without = without != NULL ? without->file : NULL,
-                     .omissions = without != NULL ? *without : (struct package_omissions){}};
-    w.list.root = realpath(folder, w.list.path) != NULL
+    struct walk w = {.without = without != nullptr ? without->file : nullptr,
+                     .omissions = without != nullptr ? *without : (struct package_omissions){}};
+    w.list.root = realpath(folder, w.list.path) != nullptr
                       ? open(w.list.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
                       : -1;
     if (w.list.root < 0) {
         return package_fail_errno(msg, folder, errno);
     }
     struct status s =
-        walk_top(&w, folder, without != NULL ? without->rules : bytes_of(NULL, 0), msg);
+        walk_top(&w, folder, without != nullptr ? without->rules : bytes_of(nullptr, 0), msg);
     w.list.warnings = w.ignored.warnings;
     w.ignored.warnings = (struct buffer){};
     ignore_close(&w.ignored);
@@ -335,7 +335,7 @@ enum { LINKS_FOLLOWED_MAX = 40 }; /* as in the kernel */
 static const struct package_entry *entry_find(const struct package_list *list, char *path)
 {
     const struct package_entry key = {.path = path};
-    return list->count == 0 ? NULL
+    return list->count == 0 ? nullptr
                             : bsearch(&key, list->entries, list->count, sizeof key, entry_compare);
 }
 
@@ -349,7 +349,7 @@ static bool path_follow(const struct package_list *list, char at[PATH_MAX], cons
         part = strcspn(path, "/");
         if (part == 2 && strncmp(path, "..", 2) == 0) {
             char *slash = strrchr(at, '/');
-            *(slash != NULL ? slash : at) = '\0';
+            *(slash != nullptr ? slash : at) = '\0';
             continue;
         }
         if (part == 0 || (part == 1 && path[0] == '.')) {
@@ -357,10 +357,10 @@ static bool path_follow(const struct package_list *list, char at[PATH_MAX], cons
         }
         (void)snprintf(at + used, PATH_MAX - used, "%s%.*s", used > 0 ? "/" : "", (int)part, path);
         const struct package_entry *e = entry_find(list, at);
-        if (e == NULL) {
+        if (e == nullptr) {
             return false;
         }
-        if (e->target != NULL) {
+        if (e->target != nullptr) {
             at[used] = '\0';
             if (++*links > LINKS_FOLLOWED_MAX || !path_follow(list, at, e->target, links)) {
                 return false;

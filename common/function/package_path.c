@@ -47,7 +47,7 @@ bool package_path_ok(const char *path, size_t size)
     size_t depth = 0;
     for (size_t at = 0; at <= size;) {
         const char *slash = memchr(path + at, '/', size - at);
-        size_t end = slash != NULL ? (size_t)(slash - path) : size;
+        size_t end = slash != nullptr ? (size_t)(slash - path) : size;
         size_t part = end - at;
         if (part == 0 || part > NAME_MAX || (part == 1 && path[at] == '.') ||
             (part == 2 && memcmp(path + at, "..", 2) == 0) || ++depth > PACKAGE_DEPTH_MAX) {

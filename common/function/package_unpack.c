@@ -47,7 +47,7 @@ static struct status fail_entry_errno(struct errmsg *msg, const char *path, int 
 static int parent_open(int root, const char *path, const char **name)
 {
     int at = fcntl(root, F_DUPFD_CLOEXEC, 0);
-    for (const char *slash; at >= 0 && (slash = strchr(path, '/')) != NULL; path = slash + 1) {
+    for (const char *slash; at >= 0 && (slash = strchr(path, '/')) != nullptr; path = slash + 1) {
         char part[NAME_MAX + 1];
         size_t size = (size_t)(slash - path);
         CHECK(size < sizeof part); /* package_path_ok */
@@ -80,7 +80,7 @@ static struct status fail_archive(struct unpack *u, struct archive *a, struct er
     }
     const char *why = archive_error_string(a);
     char quoted[QUOTE_STRING_BYTES]; /* it may repeat the archive's bytes */
-    text_quote(why != NULL ? why : "damaged", why != NULL ? strlen(why) : 7, quoted);
+    text_quote(why != nullptr ? why : "damaged", why != nullptr ? strlen(why) : 7, quoted);
     return status_fail(msg, STATUS_CORRUPT, "the archive cannot be read: %s", quoted);
 }
 
@@ -135,7 +135,7 @@ static struct status link_make(struct archive_entry *e, int parent, const char *
                                const char *path, struct errmsg *msg)
 {
     const char *target = archive_entry_symlink(e);
-    if (target == NULL || !package_link_ok(path, target)) {
+    if (target == nullptr || !package_link_ok(path, target)) {
         return fail_entry(msg, STATUS_INVALID, path,
                           "a symbolic link that points outside the directory");
     }
@@ -147,13 +147,13 @@ static struct status entry_make(struct unpack *u, struct archive *a, struct arch
 {
     const char *raw = archive_entry_pathname(e);
     char path[PACKAGE_PATH_BYTES_MAX + 1];
-    size_t size = raw != NULL ? strlen(raw) : 0;
+    size_t size = raw != nullptr ? strlen(raw) : 0;
     unsigned type = archive_entry_filetype(e);
     if (type == AE_IFDIR && size > 1 && raw[size - 1] == '/') {
         size--; /* tar marks folders so */
     }
     if (size == 0 || !package_path_ok(raw, size)) {
-        return fail_entry(msg, STATUS_INVALID, raw != NULL ? raw : "",
+        return fail_entry(msg, STATUS_INVALID, raw != nullptr ? raw : "",
                           "is not a path inside the directory");
     }
     memcpy(path, raw, size);
@@ -161,7 +161,7 @@ static struct status entry_make(struct unpack *u, struct archive *a, struct arch
     if (++u->entries > PACKAGE_FILES_MAX) {
         return fail_entry(msg, STATUS_LIMIT, path, "exceeds the limit on the number of files");
     }
-    if (archive_entry_hardlink(e) != NULL) {
+    if (archive_entry_hardlink(e) != nullptr) {
         return fail_entry(msg, STATUS_INVALID, path, "hard links are not supported");
     }
     if (type != AE_IFREG && type != AE_IFDIR && type != AE_IFLNK) {
@@ -198,7 +198,7 @@ static struct status entries_make(struct unpack *u, struct archive *a, struct er
 {
     if (archive_read_support_filter_none(a) != ARCHIVE_OK ||
         archive_read_support_format_tar(a) != ARCHIVE_OK ||
-        archive_read_open(a, u, NULL, on_read, NULL) != ARCHIVE_OK) {
+        archive_read_open(a, u, nullptr, on_read, nullptr) != ARCHIVE_OK) {
         return fail_archive(u, a, msg);
     }
     for (;;) {
@@ -227,8 +227,8 @@ static struct status root_finish(struct unpack *u, struct errmsg *msg)
 static struct status unpack_into(struct unpack *u, struct errmsg *msg)
 {
     struct archive *a = archive_read_new();
-    struct status s = a != NULL ? entries_make(u, a, msg) : status_of(STATUS_NOMEM);
-    if (a != NULL) {
+    struct status s = a != nullptr ? entries_make(u, a, msg) : status_of(STATUS_NOMEM);
+    if (a != nullptr) {
         (void)archive_read_free(a);
     }
     if (status_is_ok(s)) {
@@ -247,7 +247,7 @@ struct status package_unpack(package_read_fn read, void *data, const char *folde
         return status_fail(msg, STATUS_LIMIT,
                            "the path of the directory to unpack into is too long");
     }
-    if (mkdtemp(build) == NULL) {
+    if (mkdtemp(build) == nullptr) {
         return status_fail(msg, status_from_errno(errno), "%s: %s", folder, strerror(errno));
     }
     AUTO_CLOSE int root = open(build, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
@@ -260,7 +260,7 @@ struct status package_unpack(package_read_fn read, void *data, const char *folde
         s = status_fail(msg, code, "%s: %s", folder, strerror(errno));
     }
     if (!status_is_ok(s)) {
-        struct status ignored = package_remove(build, NULL);
+        struct status ignored = package_remove(build, nullptr);
         (void)ignored;
     }
     return s;
@@ -270,7 +270,7 @@ static struct status bytes_read(void *data, struct bytes *piece, struct errmsg *
 {
     struct bytes *rest = data;
     *piece = *rest;
-    *rest = bytes_of(NULL, 0);
+    *rest = bytes_of(nullptr, 0);
     return status_ok();
 }
 
@@ -314,8 +314,8 @@ static int folder_unlock(int parent, const char *name)
 /* Empties the folder, whose descriptor it takes. */
 static int folder_empty(struct removal *r, int fd, unsigned depth)
 {
-    DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
-    if (dir == NULL) {
+    DIR *dir = fd >= 0 ? fdopendir(fd) : nullptr;
+    if (dir == nullptr) {
         int error = errno;
         if (fd >= 0) {
             (void)close(fd);
@@ -324,7 +324,7 @@ static int folder_empty(struct removal *r, int fd, unsigned depth)
         return -1;
     }
     int failed = 0;
-    for (struct dirent *d = readdir(dir); d != NULL && failed == 0; d = readdir(dir)) {
+    for (struct dirent *d = readdir(dir); d != nullptr && failed == 0; d = readdir(dir)) {
         if (strcmp(d->d_name, ".") == 0 || strcmp(d->d_name, "..") == 0 ||
             unlinkat(fd, d->d_name, 0) == 0) {
             continue;

@@ -125,15 +125,15 @@ static const struct remedy {
 
 static bool contains(struct bytes text, const char *part)
 {
-    return text.size > 0 && memmem(text.data, text.size, part, strlen(part)) != NULL;
+    return text.size > 0 && memmem(text.data, text.size, part, strlen(part)) != nullptr;
 }
 
 static bool matches(const struct remedy *r, struct bytes text, unsigned facts)
 {
-    if ((facts & r->facts) != r->facts || (r->context != NULL && !contains(text, r->context))) {
+    if ((facts & r->facts) != r->facts || (r->context != nullptr && !contains(text, r->context))) {
         return false;
     }
-    for (size_t i = 0; i < SIGNS_MAX && r->signs[i] != NULL; i++) {
+    for (size_t i = 0; i < SIGNS_MAX && r->signs[i] != nullptr; i++) {
         if (contains(text, r->signs[i])) {
             return true;
         }
@@ -148,12 +148,12 @@ const char *remedy_find(struct bytes text, unsigned facts)
             return remedies[i].advice;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 void remedy_add(char *message, size_t size, const char *advice)
 {
-    if (advice == NULL || strstr(message, advice) != NULL) {
+    if (advice == nullptr || strstr(message, advice) != nullptr) {
         return;
     }
     const size_t added = strlen("; ") + strlen(advice);

@@ -14,7 +14,7 @@ enum { SEARCHES_MAX = 64 }; /* for $NAME, since each reads the text again */
 #define RESERVED_PREFIX "SKEP_"
 #define NAME_MISTAKE "a name has up to 127 letters, digits, '_', '.' and '-'"
 #define OPEN_QUOTE_MISTAKE "a quote is not closed"
-_Static_assert(MANIFEST_ENV_KEY_BYTES_MAX == 127, "as NAME_MISTAKE says");
+static_assert(MANIFEST_ENV_KEY_BYTES_MAX == 127, "as NAME_MISTAKE says");
 
 struct parser {
     struct bytes text;
@@ -35,7 +35,7 @@ static int peek(const struct parser *p)
 
 static bool next_is_among(const struct parser *p, const char *bytes)
 {
-    return peek(p) > 0 && strchr(bytes, peek(p)) != NULL;
+    return peek(p) > 0 && strchr(bytes, peek(p)) != nullptr;
 }
 
 static bool looks_at(const struct parser *p, const char *word)
@@ -66,7 +66,7 @@ static bool at_line_end(const struct parser *p)
 static void put(struct parser *p, int byte)
 {
     CHECK(p->size <= p->text.size);
-    if (p->out != NULL) {
+    if (p->out != nullptr) {
         p->out[p->size] = (uint8_t)byte;
     }
     p->size++;
@@ -75,7 +75,7 @@ static void put(struct parser *p, int byte)
 /* Returns false. */
 static bool fail(struct parser *p, size_t at, const char *mistake)
 {
-    if (p->mistake == NULL) {
+    if (p->mistake == nullptr) {
         p->mistake = mistake;
         p->mistake_at = at;
     }
@@ -89,7 +89,7 @@ static bool name_read(struct parser *p)
         (void)fail(p, from, "names that start with " RESERVED_PREFIX " are set by the agent");
     }
     if (++p->count > VARIABLE_SET_MAX) {
-        _Static_assert(VARIABLE_SET_MAX == 512, "as the message says");
+        static_assert(VARIABLE_SET_MAX == 512, "as the message says");
         (void)fail(p, from, "a secret has at most 512 variables");
     }
     while ((peek(p) > 0 && peek(p) < 0x80 && isalnum(peek(p)) != 0) || next_is_among(p, "_.-")) {
@@ -109,7 +109,7 @@ static bool escape_read(struct parser *p, const char *letters)
     }
     const int letter = p->text.data[p->at++];
     const char *control = strchr(controls, letter);
-    put(p, control != NULL ? control[1] : letter);
+    put(p, control != nullptr ? control[1] : letter);
     return true;
 }
 
@@ -153,7 +153,7 @@ static bool reference_follows(struct parser *p)
 static void reference_note(struct parser *p)
 {
     static const char more[] = ", ...";
-    if (p->referrers == NULL || p->name.size == 0 || !reference_follows(p)) {
+    if (p->referrers == nullptr || p->name.size == 0 || !reference_follows(p)) {
         return;
     }
     const size_t used = strlen(p->referrers), left = VARIABLE_SET_NAMES_BYTES - used;
@@ -162,7 +162,7 @@ static void reference_note(struct parser *p)
                        (const char *)p->name.data);
     } else {
         (void)snprintf(p->referrers + used, left, "%s", more);
-        p->referrers = NULL;
+        p->referrers = nullptr;
     }
     p->name.size = 0;
 }
@@ -351,10 +351,10 @@ static void object_read(struct parser *p)
 
 static void text_read(struct parser *p)
 {
-    const uint8_t *nul = p->text.size > 0 ? memchr(p->text.data, '\0', p->text.size) : NULL;
+    const uint8_t *nul = p->text.size > 0 ? memchr(p->text.data, '\0', p->text.size) : nullptr;
     (void)take(p, TEXT_UTF8_MARK);
     skip(p, " \t\r\n");
-    if (nul != NULL) {
+    if (nul != nullptr) {
         (void)fail(p, (size_t)(nul - p->text.data), "it has a NUL byte; save the file as UTF-8");
     } else if (take(p, "{")) {
         object_read(p);
@@ -368,7 +368,7 @@ bool variable_set_find_references(struct bytes text, char out[VARIABLE_SET_NAMES
     out[0] = '\0';
     struct parser p = {.text = text, .referrers = out};
     text_read(&p);
-    return p.mistake == NULL && out[0] != '\0';
+    return p.mistake == nullptr && out[0] != '\0';
 }
 
 struct status variable_set_parse(struct bytes text, uint8_t *out, size_t *size, struct errmsg *msg)
@@ -382,6 +382,6 @@ struct status variable_set_parse(struct bytes text, uint8_t *out, size_t *size, 
         const bool lf_follows = i + 1 < text.size && text.data[i + 1] == '\n';
         line += text.data[i] == '\n' || (text.data[i] == '\r' && !lf_follows);
     }
-    return p.mistake == NULL ? status_ok()
-                             : status_fail(msg, STATUS_INVALID, "line %zu: %s", line, p.mistake);
+    return p.mistake == nullptr ? status_ok()
+                                : status_fail(msg, STATUS_INVALID, "line %zu: %s", line, p.mistake);
 }

@@ -26,7 +26,7 @@ static const char *name_fault(const char *text)
             return "each label has 1 to 63 bytes, and neither begins nor ends with '-'";
         }
         if (label[size] == '\0') {
-            return strspn(label, DIGITS) == size ? "an IP address is always the API's" : NULL;
+            return strspn(label, DIGITS) == size ? "an IP address is always the API's" : nullptr;
         }
         label += size;
     }
@@ -36,7 +36,7 @@ static struct status name_refuse(const char *text, const char *fault, struct err
 {
     char quoted[QUOTE_STRING_BYTES];
     text_quote(text, strlen(text), quoted);
-    return fault == NULL
+    return fault == nullptr
                ? status_ok()
                : status_fail(msg, STATUS_INVALID, "\"%s\" is not a host name: %s", quoted, fault);
 }
@@ -58,13 +58,13 @@ struct status web_parent_check(const char *text, struct errmsg *msg)
 struct status web_host_check(const char *text, struct errmsg *msg)
 {
     TRY(web_base_check(text, msg));
-    return name_refuse(text, strchr(text, '.') == NULL ? "it needs at least two labels" : NULL,
-                       msg);
+    return name_refuse(
+        text, strchr(text, '.') == nullptr ? "it needs at least two labels" : nullptr, msg);
 }
 
 struct status web_domain_check(const char *text, struct errmsg *msg)
 {
-    TRY(name_refuse(text, strlen(text) > WEB_HOST_BYTES_MAX ? name_fault(text) : NULL, msg));
+    TRY(name_refuse(text, strlen(text) > WEB_HOST_BYTES_MAX ? name_fault(text) : nullptr, msg));
     return web_host_check(strncmp(text, "*.", 2) == 0 ? text + 2 : text, msg);
 }
 
@@ -72,14 +72,14 @@ bool web_domain_covers(const char *domain, const char *host)
 {
     const char *parent = strchr(host, '.');
     return strcmp(domain, host) == 0 ||
-           (domain[0] == '*' && parent != NULL && strcmp(domain + 1, parent) == 0);
+           (domain[0] == '*' && parent != nullptr && strcmp(domain + 1, parent) == 0);
 }
 
 void web_wildcard_of(const char *host, char out[WEB_HOST_BYTES_MAX + 2])
 {
     const char *parent = strchr(host, '.');
     out[0] = '\0';
-    if (parent != NULL) {
+    if (parent != nullptr) {
         (void)snprintf(out, WEB_HOST_BYTES_MAX + 2, "*%s", parent);
     }
 }
@@ -93,8 +93,8 @@ bool web_host_is_within(const char *host, const char *base)
 
 bool web_host_of(const char *authority, char out[WEB_HOST_BYTES_MAX + 1])
 {
-    const char *bracket = authority[0] == '[' ? strchr(authority, ']') : NULL;
-    size_t size = bracket != NULL ? (size_t)(bracket + 1 - authority) : strcspn(authority, ":");
+    const char *bracket = authority[0] == '[' ? strchr(authority, ']') : nullptr;
+    size_t size = bracket != nullptr ? (size_t)(bracket + 1 - authority) : strcspn(authority, ":");
     size -= size > 0 && authority[size - 1] == '.' ? 1 : 0;
     if (size > WEB_HOST_BYTES_MAX) {
         return false;
@@ -114,19 +114,19 @@ static const char *path_fault(const char *text)
     if (text[0] != '/') {
         return "it must begin with '/'";
     }
-    if (strchr(text, '*') != NULL) {
+    if (strchr(text, '*') != nullptr) {
         return "omit the '*': a path also matches everything below it";
     }
     if (text[strspn(text, LOWER DIGITS "ABCDEFGHIJKLMNOPQRSTUVWXYZ/-._~!$&'()+;=:@")] != '\0') {
         return "use only letters, digits and / - . _ ~ ! $ & ' ( ) + ; = : @";
     }
-    for (const char *at = text; at != NULL && at[1] != '\0'; at = strchr(at + 1, '/')) {
+    for (const char *at = text; at != nullptr && at[1] != '\0'; at = strchr(at + 1, '/')) {
         const size_t size = strcspn(at + 1, "/");
         if (size <= 2 && strspn(at + 1, ".") == size) {
             return "it has an empty, \".\" or \"..\" segment";
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct status web_path_check(const char *text, struct errmsg *msg)
@@ -134,7 +134,7 @@ struct status web_path_check(const char *text, struct errmsg *msg)
     const char *fault = path_fault(text);
     char quoted[QUOTE_STRING_BYTES];
     text_quote(text, strlen(text), quoted);
-    return fault == NULL
+    return fault == nullptr
                ? status_ok()
                : status_fail(msg, STATUS_INVALID, "\"%s\" is not a path prefix: %s", quoted, fault);
 }

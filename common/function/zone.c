@@ -210,13 +210,13 @@ static const struct zone_exception *exception_from(const struct zone *z, uint64_
             return &z->exceptions[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 int32_t zone_ahead_s(const struct zone *z, uint64_t unix_s)
 {
     const struct zone_exception *e = exception_from(z, unix_s);
-    if (e != NULL && e->from_s <= unix_s) {
+    if (e != nullptr && e->from_s <= unix_s) {
         return e->ahead_s;
     }
     if (!z->changes) {
@@ -231,10 +231,10 @@ int32_t zone_ahead_s(const struct zone *z, uint64_t unix_s)
 uint64_t zone_change_after_s(const struct zone *z, uint64_t unix_s)
 {
     const struct zone_exception *e = exception_from(z, unix_s);
-    if (e != NULL && e->from_s <= unix_s) {
+    if (e != nullptr && e->from_s <= unix_s) {
         return e->to_s;
     }
-    uint64_t next = e != NULL ? e->from_s : UINT64_MAX;
+    uint64_t next = e != nullptr ? e->from_s : UINT64_MAX;
     uint32_t year = year_of(z, unix_s);
     for (uint32_t y = year > DATE_YEAR_MIN ? year - 1 : year;
          z->changes && y <= year + 1 && y <= DATE_YEAR_MAX; y++) {

@@ -111,7 +111,7 @@ struct status zone_decode(struct bytes file, struct zone_texts *out, struct errm
     char text[ZONE_TEXT_BYTES_MAX + 1] = "";
     /* The first table repeats the second with 32-bit times. */
     if (!table_read(&r, 4, &t) || !table_read(&r, 8, &t) || !footer_read(r.rest, text) ||
-        !status_is_ok(zone_parse(text, &rule, NULL))) {
+        !status_is_ok(zone_parse(text, &rule, nullptr))) {
         return status_fail(msg, STATUS_INVALID, "contains no time zone rule");
     }
     struct zone_exception period = {.from_s = ZONE_FILE_SINCE_S};
@@ -141,7 +141,7 @@ struct status zone_find(const char *name, struct zone_texts *out, struct errmsg 
     }
     (void)snprintf(path, sizeof path, "%s/%s", FOLDER, name);
     AUTO_CLOSE int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
-    AUTO_FREE char *data = fd >= 0 ? mem_alloc(FILE_BYTES_MAX) : NULL;
+    AUTO_FREE char *data = fd >= 0 ? mem_alloc(FILE_BYTES_MAX) : nullptr;
     if (fd < 0 && errno == ENOENT) {
         return access(FOLDER, F_OK) == 0
                    ? status_fail(msg, STATUS_INVALID,
@@ -151,7 +151,7 @@ struct status zone_find(const char *name, struct zone_texts *out, struct errmsg 
                    : status_fail(msg, STATUS_NOT_FOUND,
                                  "this machine has no " FOLDER ": install tzdata");
     }
-    if (data == NULL) {
+    if (data == nullptr) {
         return fd < 0 ? status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno))
                       : status_fail(msg, STATUS_NOMEM, "out of memory");
     }

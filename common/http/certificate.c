@@ -17,7 +17,7 @@ enum { CHAIN_CERTIFICATES_MAX = 8 };
 static struct status openssl_fail(struct errmsg *msg, enum status_code code, const char *what)
 {
     const char *text = ERR_reason_error_string(ERR_get_error());
-    return status_fail(msg, code, "%s: %s", what, text != NULL ? text : "unknown error");
+    return status_fail(msg, code, "%s: %s", what, text != nullptr ? text : "unknown error");
 }
 
 /* A key with a passphrase is refused instead of asking on the terminal. */
@@ -30,7 +30,7 @@ static int on_alpn(SSL *, const unsigned char **chosen, unsigned char *chosen_si
                    const unsigned char *offered, unsigned offered_size, void *)
 {
     static const unsigned char ours[] = "\x02h2\x08http/1.1\x08http/1.0";
-    unsigned char *found = NULL;
+    unsigned char *found = nullptr;
     if (offered_size == 0 ||
         SSL_select_next_proto(&found, chosen_size, ours, sizeof ours - 1, offered, offered_size) !=
             OPENSSL_NPN_NEGOTIATED) {
@@ -45,7 +45,7 @@ static struct status settings_apply(SSL_CTX *ctx, struct errmsg *msg)
     SSL_CTX_set_options(ctx, SSL_OP_NO_TICKET | SSL_OP_NO_COMPRESSION);
     SSL_CTX_set_mode(ctx, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_NO_AUTO_CHAIN);
     (void)SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
-    SSL_CTX_set_alpn_select_cb(ctx, on_alpn, NULL);
+    SSL_CTX_set_alpn_select_cb(ctx, on_alpn, nullptr);
     bool ok = SSL_CTX_set_min_proto_version(ctx, TLS1_3_VERSION) == 1 &&
               SSL_CTX_set_num_tickets(ctx, 0) == 1 &&
               SSL_CTX_set1_groups_list(ctx, "X25519:P-256:P-384") == 1 &&
@@ -57,14 +57,15 @@ static struct status settings_apply(SSL_CTX *ctx, struct errmsg *msg)
 static struct status chain_load(SSL_CTX *ctx, BIO *pem, struct errmsg *msg)
 {
     for (unsigned count = 0;; count++) {
-        X509 *certificate = PEM_read_bio_X509(pem, NULL, no_passphrase, NULL);
-        if (certificate == NULL && count > 0 &&
+        X509 *certificate = PEM_read_bio_X509(pem, nullptr, no_passphrase, nullptr);
+        if (certificate == nullptr && count > 0 &&
             ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE) {
             ERR_clear_error();
             return status_ok();
         }
-        bool ok = certificate != NULL && (count == 0 ? SSL_CTX_use_certificate(ctx, certificate)
-                                                     : SSL_CTX_add1_chain_cert(ctx, certificate));
+        bool ok =
+            certificate != nullptr && (count == 0 ? SSL_CTX_use_certificate(ctx, certificate)
+                                                  : SSL_CTX_add1_chain_cert(ctx, certificate));
         X509_free(certificate);
         if (!ok) {
             return openssl_fail(msg, STATUS_INVALID,
@@ -80,8 +81,8 @@ static struct status chain_load(SSL_CTX *ctx, BIO *pem, struct errmsg *msg)
 
 static struct status key_load(SSL_CTX *ctx, BIO *pem, struct errmsg *msg)
 {
-    EVP_PKEY *key = PEM_read_bio_PrivateKey(pem, NULL, no_passphrase, NULL);
-    if (key == NULL) {
+    EVP_PKEY *key = PEM_read_bio_PrivateKey(pem, nullptr, no_passphrase, nullptr);
+    if (key == nullptr) {
         return openssl_fail(msg, STATUS_INVALID, "the key cannot be read");
     }
     bool ok = SSL_CTX_use_PrivateKey(ctx, key) == 1 && SSL_CTX_check_private_key(ctx) == 1;
@@ -92,7 +93,7 @@ static struct status key_load(SSL_CTX *ctx, BIO *pem, struct errmsg *msg)
 
 static struct status context_fill(SSL_CTX *ctx, BIO *chain, BIO *key, struct errmsg *msg)
 {
-    if (ctx == NULL || chain == NULL || key == NULL) {
+    if (ctx == nullptr || chain == nullptr || key == nullptr) {
         return openssl_fail(msg, STATUS_NOMEM, "OpenSSL");
     }
     TRY(settings_apply(ctx, msg));
@@ -104,7 +105,7 @@ struct status http_certificate_new(const char *chain_pem, const char *key_pem,
                                    struct http_certificate **out, struct errmsg *msg)
 {
     struct http_certificate *c = mem_zalloc(1, sizeof *c);
-    if (c == NULL) {
+    if (c == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     ERR_clear_error();
@@ -124,7 +125,7 @@ struct status http_certificate_new(const char *chain_pem, const char *key_pem,
 
 void http_certificate_free(struct http_certificate *c)
 {
-    if (c != NULL) {
+    if (c != nullptr) {
         SSL_CTX_free(c->context); /* Each connection has a reference of its own. */
         mem_free(c);
     }
@@ -137,20 +138,20 @@ bool http_certificate_covers(const struct http_certificate *c, const char *host)
                            X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS |
                            (host[0] == '*' ? X509_CHECK_FLAG_NO_WILDCARDS : 0);
     return host[0] != '.' && host[0] != '\0' &&
-           X509_check_host(SSL_CTX_get0_certificate(c->context), host, 0, flags, NULL) == 1;
+           X509_check_host(SSL_CTX_get0_certificate(c->context), host, 0, flags, nullptr) == 1;
 }
 
 size_t http_certificate_names(const struct http_certificate *c,
                               char (*out)[HTTP_CERTIFICATE_NAME_BYTES], size_t max)
 {
-    GENERAL_NAMES *names =
-        X509_get_ext_d2i(SSL_CTX_get0_certificate(c->context), NID_subject_alt_name, NULL, NULL);
+    GENERAL_NAMES *names = X509_get_ext_d2i(SSL_CTX_get0_certificate(c->context),
+                                            NID_subject_alt_name, nullptr, nullptr);
     size_t count = 0;
     for (int i = 0; i < sk_GENERAL_NAME_num(names) && count < max; i++) {
         const GENERAL_NAME *name = sk_GENERAL_NAME_value(names, i);
         const int size = name->type == GEN_DNS ? ASN1_STRING_length(name->d.dNSName) : 0;
-        const uint8_t *text = size > 0 ? ASN1_STRING_get0_data(name->d.dNSName) : NULL;
-        if (text != NULL && size < HTTP_CERTIFICATE_NAME_BYTES && text[0] != '*') {
+        const uint8_t *text = size > 0 ? ASN1_STRING_get0_data(name->d.dNSName) : nullptr;
+        if (text != nullptr && size < HTTP_CERTIFICATE_NAME_BYTES && text[0] != '*') {
             for (int k = 0; k < size; k++) {
                 out[count][k] = (char)tolower(text[k]);
             }

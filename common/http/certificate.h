@@ -8,7 +8,6 @@
 #include "common/status.h"
 
 #include <openssl/types.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { HTTP_CERTIFICATE_NAME_BYTES = 254 };

@@ -106,7 +106,7 @@ void http_conn_refuse(struct http_conn *c, enum http_cause cause, const char *re
 
 static bool session_begin(struct http_conn *c)
 {
-    const unsigned char *name = NULL;
+    const unsigned char *name = nullptr;
     unsigned size = 0;
     if (c->secure) {
         SSL_get0_alpn_selected(c->tls.ssl, &name, &size);
@@ -299,7 +299,7 @@ static bool session_flush(struct http_conn *c)
 {
     struct http_session *s = &c->session;
     bool full;
-    if (s->exchanges != NULL) {
+    if (s->exchanges != nullptr) {
         c->active_ms = c->server->shared.now_ms;
     }
     if (s->unframed) {
@@ -437,8 +437,8 @@ struct http_conn *http_conn_accept(struct http_listener *li)
 {
     struct http_server *server = li->server;
     struct http_conn *c = mem_zalloc(1, sizeof *c);
-    if (c == NULL) {
-        return NULL;
+    if (c == nullptr) {
+        return nullptr;
     }
     li->waiting = false;
     c->server = server;
@@ -459,5 +459,5 @@ struct http_conn *http_conn_accept(struct http_listener *li)
         http_conn_close(c);
     }
     reading_update(c);
-    return c->state == HTTP_CONN_CLOSED ? NULL : c;
+    return c->state == HTTP_CONN_CLOSED ? nullptr : c;
 }

@@ -25,9 +25,9 @@ struct http_exchange *http_exchange_new(struct http_session *s, size_t headers_c
     size_t bytes =
         sizeof(struct http_exchange) + headers_count * sizeof(struct http_header) + text_bytes;
     struct http_exchange *x = mem_alloc(bytes);
-    if (x == NULL) {
+    if (x == nullptr) {
         s->broken = true;
-        return NULL;
+        return nullptr;
     }
     *x = (struct http_exchange){
         .request = {.method = "",
@@ -79,14 +79,14 @@ const char *http_header_find(const struct http_request *r, const char *name)
             return r->headers[i].value;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void upload_end(struct http_exchange *x)
 {
-    if (x->older != NULL) {
+    if (x->older != nullptr) {
         DL_DELETE2(x->holder->uploads, x, older, younger);
-        x->older = NULL;
+        x->older = nullptr;
     }
 }
 
@@ -104,7 +104,7 @@ void http_body_drop(struct http_request *r)
     upload_end(x);
     buffer_close(&x->body);
     x->body_at = 0;
-    r->body = bytes_of(NULL, 0);
+    r->body = bytes_of(nullptr, 0);
 }
 
 static void release(struct http_exchange *x)
@@ -124,9 +124,9 @@ void http_exchange_gone(struct http_exchange *x)
     if (x->owned) {
         release(x);
         shared->stats.gone_total++;
-        if (x->request.handler != NULL) {
+        if (x->request.handler != nullptr) {
             x->request.handler->on_gone(&x->request);
-        } else if (shared->config.on_gone != NULL) {
+        } else if (shared->config.on_gone != nullptr) {
             shared->config.on_gone(shared->config.data, &x->request);
         }
     }
@@ -136,9 +136,9 @@ void http_exchange_gone(struct http_exchange *x)
 
 static const char *date_now(struct http_shared *shared)
 {
-    time_t now = time(NULL);
+    time_t now = time(nullptr);
     struct tm parts;
-    if (now != shared->date_s && gmtime_r(&now, &parts) != NULL) {
+    if (now != shared->date_s && gmtime_r(&now, &parts) != nullptr) {
         shared->date_s = now;
         (void)strftime(shared->date, sizeof shared->date, "%a, %d %b %Y %H:%M:%S GMT", &parts);
     }
@@ -193,12 +193,12 @@ static void head_fill(struct http_head *head, const struct http_exchange *x,
     struct http_shared *shared = x->session->shared;
     const struct http_config *config = &shared->config;
     CHECK((answer->status >= 200 && answer->status <= 599) || x->tunnel);
-    const bool has_extra = x->request.extra.name != NULL && !has_control(x->request.extra.value);
+    const bool has_extra = x->request.extra.name != nullptr && !has_control(x->request.extra.value);
     CHECK(answer->headers_count + config->headers_count + x->request.strict_transport + has_extra <=
           HTTP_ANSWER_HEADERS_MAX);
     struct http_header *field = head->fields;
     *field++ = (struct http_header){"date", date_now(shared)};
-    if (answer->type != NULL && !has_control(answer->type)) {
+    if (answer->type != nullptr && !has_control(answer->type)) {
         *field++ = (struct http_header){"content-type", answer->type};
     }
     bool announced = x->streamed || (answer->relayed && is_head(x));
@@ -241,7 +241,7 @@ static void answer_write(struct http_exchange *x, const struct http_answer *answ
     x->discard = !x->whole && !refusal && !x->expects && r->length >= 0 &&
                  (uint64_t)r->length - x->received <= HTTP_DISCARD_BYTES_MAX;
     s->shared->stats.answers_total[x->tunnel ? 0 : answer->status / 100 - 2]++;
-    s->protocol->answer(x, &head, bodyless || x->streamed ? bytes_of(NULL, 0) : answer->body);
+    s->protocol->answer(x, &head, bodyless || x->streamed ? bytes_of(nullptr, 0) : answer->body);
     s->shared->wake(s);
 }
 
@@ -299,7 +299,7 @@ void http_stream_begin(struct http_request *r, const struct http_answer *answer,
     struct http_session *s = x->session;
     CHECK(x->owned && !x->streamed);
     x->streamed = true;
-    x->events = !answer->relayed && !answer->sized && answer->type != NULL &&
+    x->events = !answer->relayed && !answer->sized && answer->type != nullptr &&
                 strncmp(answer->type, events, sizeof events - 1) == 0;
     x->sized = answer->sized && !x->tunnel;
     x->left = answer->length;
@@ -326,7 +326,7 @@ void http_stream_begin_paced(struct http_request *r, const struct http_answer *a
 {
     struct http_exchange *x = exchange_of(r);
     x->tunnel = answer->status == 101;
-    CHECK(r->handler != NULL && (!x->tunnel || (x->whole && r->version == 1 && !r->old)));
+    CHECK(r->handler != nullptr && (!x->tunnel || (x->whole && r->version == 1 && !r->old)));
     x->paced = x->session->patient = true;
     x->session->paced++;
     http_stream_begin(r, answer, SIZE_MAX);
@@ -379,8 +379,8 @@ struct http_kept_window {
 void http_stream_keep_window(struct http_request *r, struct stream_window *w)
 {
     struct http_session *s = exchange_of(r)->session;
-    struct http_kept_window *kept = w->extra > 0 ? mem_alloc(sizeof *kept) : NULL;
-    if (kept != NULL) {
+    struct http_kept_window *kept = w->extra > 0 ? mem_alloc(sizeof *kept) : nullptr;
+    if (kept != nullptr) {
         *kept = (struct http_kept_window){.window = *w, .next = s->kept_windows};
         s->kept_windows = kept;
         w->extra = 0;
@@ -389,7 +389,7 @@ void http_stream_keep_window(struct http_request *r, struct stream_window *w)
 
 void http_session_windows_free(struct http_session *s)
 {
-    while (s->kept_windows != NULL) {
+    while (s->kept_windows != nullptr) {
         struct http_kept_window *kept = s->kept_windows;
         s->kept_windows = kept->next;
         stream_window_close(&kept->window);
@@ -420,14 +420,14 @@ static void refusal_answer(struct http_exchange *x, const struct http_refusal *r
     struct buffer body = {};
     struct http_answer answer = {
         .status = refusal->status, .headers = &retry, .headers_count = refusal->status == 503};
-    if (config->refusal_format != NULL) {
+    if (config->refusal_format != nullptr) {
         answer.type = config->refusal_format(config->data, refusal, &body);
     }
-    if (answer.type == NULL) {
+    if (answer.type == nullptr) {
         answer.type = "text/plain";
         body.size = 0;
         if (!status_is_ok(buffer_printf(&body, "%s\n", refusal->text))) {
-            answer.type = NULL;
+            answer.type = nullptr;
         }
     }
     answer.body = bytes_of(body.data, body.size);
@@ -447,7 +447,7 @@ void http_exchange_refuse(struct http_exchange *x, enum http_cause cause, unsign
     x->session->shared->stats.refusals_total[cause]++;
     x->request.refusal = &refusal;
     http_exchange_gone(x);
-    x->request.refusal = NULL;
+    x->request.refusal = nullptr;
     if (x->answered) {
         http_exchange_abort(x);
     } else {
@@ -461,7 +461,7 @@ void http_exchange_refuse(struct http_exchange *x, enum http_cause cause, unsign
 /* What is wrong with the head, or NULL. */
 static const char *head_fault(const struct http_request *r)
 {
-    if (r->host == NULL) {
+    if (r->host == nullptr) {
         return "the request has no Host header";
     }
     for (size_t i = 0; i < r->headers_count; i++) {
@@ -471,7 +471,7 @@ static const char *head_fault(const struct http_request *r)
             return "the request names more than one host";
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* The holder's oldest upload if that has taken longer than rate_ms, else NULL. */
@@ -479,7 +479,8 @@ static struct http_exchange *slow_upload(const struct http_shared *shared,
                                          const struct http_holder *holder)
 {
     struct http_exchange *x = holder->uploads;
-    return x != NULL && shared->now_ms - x->upload_ms > shared->config.limits.rate_ms ? x : NULL;
+    return x != nullptr && shared->now_ms - x->upload_ms > shared->config.limits.rate_ms ? x
+                                                                                         : nullptr;
 }
 
 /* The request to refuse when x's body does not fit. It is never that of a smaller holder. */
@@ -491,8 +492,8 @@ static struct http_exchange *upload_to_refuse(struct http_exchange *x)
         largest = shared->holders[i].bytes > largest->bytes ? &shared->holders[i] : largest;
     }
     struct http_exchange *slow = slow_upload(shared, largest);
-    slow = slow != NULL ? slow : slow_upload(shared, x->holder);
-    return slow != NULL ? slow : x;
+    slow = slow != nullptr ? slow : slow_upload(shared, x->holder);
+    return slow != nullptr ? slow : x;
 }
 
 static bool holder_fits(const struct http_exchange *x, uint64_t more)
@@ -505,7 +506,7 @@ static bool holder_fits(const struct http_exchange *x, uint64_t more)
 bool http_body_move(struct http_request *r, uint64_t holder)
 {
     struct http_exchange *x = exchange_of(r);
-    const bool uploads = x->older != NULL;
+    const bool uploads = x->older != nullptr;
     upload_end(x);
     x->holder->bytes -= x->body.size;
     r->body_holder = holder;
@@ -545,24 +546,24 @@ void http_exchange_begin(struct http_exchange *x, char *target)
     struct http_request *r = &x->request;
     struct http_target parts;
     const char *fault = http_target_split(target, &parts);
-    fault = fault != NULL ? fault : head_fault(r);
+    fault = fault != nullptr ? fault : head_fault(r);
     const char *expect = http_header_find(r, "expect");
-    if (fault != NULL) {
+    if (fault != nullptr) {
         http_exchange_refuse(x, HTTP_CAUSE_MALFORMED, 400, "%s", fault);
         return;
     }
-    if (expect != NULL && strcasecmp(expect, "100-continue") != 0) {
+    if (expect != nullptr && strcasecmp(expect, "100-continue") != 0) {
         http_exchange_refuse(x, HTTP_CAUSE_MALFORMED, 417, "Expect can only be 100-continue");
         return;
     }
     r->path = parts.path;
     r->query = parts.query;
-    r->host = parts.host != NULL ? parts.host : r->host;
-    x->expects = expect != NULL && !x->whole;
+    r->host = parts.host != nullptr ? parts.host : r->host;
+    x->expects = expect != nullptr && !x->whole;
     x->owned = x->session->served = true;
     shared->stats.requests++;
     shared->stats.requests_total[r->version - 1]++;
-    if (shared->config.on_head != NULL) {
+    if (shared->config.on_head != nullptr) {
         shared->config.on_head(shared->config.data, r);
     }
     if (x->answered) {
@@ -594,7 +595,7 @@ void http_exchange_body(struct http_exchange *x, struct bytes piece)
     if (status_is_ok(buffer_append(&x->body, piece.data, piece.size))) {
         shared->stats.bodies_bytes += piece.size;
         x->holder->bytes += piece.size;
-        if (x->older == NULL) {
+        if (x->older == nullptr) {
             x->upload_ms = shared->now_ms;
             DL_APPEND2(x->holder->uploads, x, older, younger);
         }
@@ -616,7 +617,7 @@ void http_exchange_finish(struct http_exchange *x)
     } else if (!x->answered) {
         x->request.body = bytes_of(x->body.data, x->body.size);
         x->delivered = true;
-        if (x->request.handler != NULL) {
+        if (x->request.handler != nullptr) {
             x->request.handler->on_request(&x->request);
         } else {
             config->on_request(config->data, &x->request);

@@ -60,7 +60,7 @@ static int on_header_field(llhttp_t *parser, const char *at, size_t size)
         h->last = true; /* Trailers are ignored, and nothing behind them is trusted. */
         return 0;
     }
-    if (size == 0 || at[size] != ':' || memchr(at, ' ', size) != NULL ||
+    if (size == 0 || at[size] != ':' || memchr(at, ' ', size) != nullptr ||
         x->request.headers_count == h->headers_max) {
         llhttp_set_error_reason(parser, "Invalid header name");
         return HPE_USER;
@@ -118,7 +118,7 @@ static struct http_exchange *no_request(struct h1 *h)
 static void head_refuse(struct h1 *h, unsigned status, const char *text)
 {
     struct http_exchange *x = no_request(h);
-    if (x != NULL) {
+    if (x != nullptr) {
         http_exchange_refuse(x, status == 400 ? HTTP_CAUSE_MALFORMED : HTTP_CAUSE_HEAD_SIZE, status,
                              "%s", text);
     }
@@ -128,7 +128,7 @@ static void head_refuse(struct h1 *h, unsigned status, const char *text)
 static const char *line_fault(const uint8_t *line, size_t size)
 {
     const uint8_t *cr = memchr(line, '\r', size);
-    if (cr == NULL) {
+    if (cr == nullptr) {
         return "a header line ends with LF alone, not with CR LF";
     }
     if (cr != line + size - 1) {
@@ -137,13 +137,13 @@ static const char *line_fault(const uint8_t *line, size_t size)
     if (line[0] == ' ' || line[0] == '\t') {
         return "a header is folded over two lines";
     }
-    return NULL;
+    return nullptr;
 }
 
 /* The size of the head that `in` begins with; 0 while it is incomplete, and when it is refused. */
 static size_t head_scan(struct h1 *h, struct bytes in)
 {
-    _Static_assert(HTTP_HEAD_BYTES_MAX == 16 << 10 && HTTP_HEADERS_MAX == 100, "the texts");
+    static_assert(HTTP_HEAD_BYTES_MAX == 16 << 10 && HTTP_HEADERS_MAX == 100, "the texts");
     if (in.data[0] < 'A' || in.data[0] > 'Z') {
         head_refuse(h, 400,
                     in.data[0] == 0x16 ? "this port speaks plain HTTP, not TLS"
@@ -152,10 +152,10 @@ static size_t head_scan(struct h1 *h, struct bytes in)
     }
     size_t size = in.size < HTTP_HEAD_BYTES_MAX ? in.size : HTTP_HEAD_BYTES_MAX;
     const uint8_t *lf;
-    while ((lf = memchr(in.data + h->scanned, '\n', size - h->scanned)) != NULL) {
+    while ((lf = memchr(in.data + h->scanned, '\n', size - h->scanned)) != nullptr) {
         size_t line_size = (size_t)(lf - in.data) - h->scanned;
         const char *fault = line_fault(in.data + h->scanned, line_size);
-        if (fault != NULL) {
+        if (fault != nullptr) {
             head_refuse(h, 400, fault);
             return 0;
         }
@@ -244,7 +244,7 @@ static void parser_refuse(struct h1 *h, struct http_exchange *x, const char *par
     const char *reason = llhttp_get_error_reason(&h->parser);
     h->last = true;
     http_exchange_refuse(x, HTTP_CAUSE_MALFORMED, 400, "the %s is malformed: %s", part,
-                         reason != NULL ? reason : "no detail");
+                         reason != nullptr ? reason : "no detail");
 }
 
 static void head_take(struct h1 *h, struct bytes head)
@@ -253,7 +253,7 @@ static void head_take(struct h1 *h, struct bytes head)
     h->scanned = h->lines = 0;
     h->session->head_ms = -1;
     struct http_exchange *x = http_exchange_new(h->session, h->headers_max, head.size + 1);
-    if (x == NULL) {
+    if (x == nullptr) {
         return;
     }
     memcpy(x->text, head.data, head.size);
@@ -267,7 +267,7 @@ static void head_take(struct h1 *h, struct bytes head)
     }
     llhttp_init(&h->parser, HTTP_REQUEST, &settings);
     h->parser.data = h;
-    h->target = NULL;
+    h->target = nullptr;
     h->wire_bytes = 0;
     h->in_head = true;
     llhttp_errno_t error = llhttp_execute(&h->parser, x->text, head.size);
@@ -277,7 +277,7 @@ static void head_take(struct h1 *h, struct bytes head)
         http_exchange_refuse(x, HTTP_CAUSE_MALFORMED, 501, "the request's method is unknown");
         return;
     }
-    if ((error != HPE_OK && error != HPE_PAUSED) || h->target == NULL) {
+    if ((error != HPE_OK && error != HPE_PAUSED) || h->target == nullptr) {
         parser_refuse(h, x, "head");
         return;
     }
@@ -290,7 +290,7 @@ static void head_take(struct h1 *h, struct bytes head)
     x->whole = error == HPE_PAUSED;
     x->request.method = llhttp_method_name((llhttp_method_t)h->parser.method);
     x->request.host = http_header_find(&x->request, "host");
-    if (x->request.host == NULL && h->old) {
+    if (x->request.host == nullptr && h->old) {
         x->request.host = "";
     }
     h->last |= h->parser.method == HTTP_CONNECT;
@@ -342,23 +342,23 @@ static size_t run(struct h1 *h, struct bytes in)
     size_t used = 0;
     while (!s->broken && !s->over) {
         struct http_exchange *x = current(h);
-        struct bytes rest = bytes_of(used < in.size ? in.data + used : NULL, in.size - used);
-        bool body_due = x != NULL && !x->whole && (http_exchange_takes_body(x) || x->discard);
+        struct bytes rest = bytes_of(used < in.size ? in.data + used : nullptr, in.size - used);
+        bool body_due = x != nullptr && !x->whole && (http_exchange_takes_body(x) || x->discard);
         if (body_due && rest.size > 0) {
             used += body_step(h, x, rest);
-        } else if (x != NULL && x->ended && !x->owned && !body_due) {
+        } else if (x != nullptr && x->ended && !x->owned && !body_due) {
             http_exchange_free(x);
             s->over = h->last || s->stopping;
-        } else if (x != NULL && x->tunnel && x->owned && !x->ended && rest.size > 0) {
+        } else if (x != nullptr && x->tunnel && x->owned && !x->ended && rest.size > 0) {
             x->request.handler->on_input(&x->request, rest);
             used = in.size;
-        } else if (x != NULL) {
+        } else if (x != nullptr) {
             return h->last ? in.size : used;
         } else if (rest.size == 0 || s->out.size + s->unsent >= HTTP_UNSENT_BYTES_MAX) {
             return used;
         } else {
             size_t step = head_step(h, rest);
-            if (step == 0 && current(h) == NULL) {
+            if (step == 0 && current(h) == nullptr) {
                 return used;
             }
             used += step;
@@ -373,7 +373,7 @@ static void h1_pump(struct http_session *s)
     buffer_consume(&h->in, run(h, bytes_of(h->in.data, h->in.size)));
     if (h->in.size == 0) {
         http_buffer_clear(&h->in);
-        s->over |= s->stopping && current(h) == NULL;
+        s->over |= s->stopping && current(h) == nullptr;
     }
 }
 
@@ -394,13 +394,13 @@ static bool h1_wants_input(const struct http_session *s)
     const struct h1 *h = s->state;
     const struct http_exchange *x = current(h);
     return h->in.size < AHEAD_BYTES_MAX &&
-           (x == NULL || x->ended || !(x->paused || http_upload_is_full(x)));
+           (x == nullptr || x->ended || !(x->paused || http_upload_is_full(x)));
 }
 
 static void h1_head_late(struct http_session *s)
 {
     struct http_exchange *x = no_request(s->state);
-    if (x != NULL) {
+    if (x != nullptr) {
         http_exchange_refuse(x, HTTP_CAUSE_SLOW, 408,
                              "the request headers are incomplete after %u ms",
                              s->shared->config.limits.head_ms);
@@ -415,16 +415,16 @@ static void h1_stop(struct http_session *s)
 static bool h1_open(struct http_session *s)
 {
     struct h1 *h = s->state = mem_zalloc(1, sizeof *h);
-    if (h != NULL) {
+    if (h != nullptr) {
         h->session = s;
     }
-    return h != NULL;
+    return h != nullptr;
 }
 
 static void h1_close(struct http_session *s)
 {
     struct h1 *h = s->state;
-    if (h != NULL) {
+    if (h != nullptr) {
         buffer_close(&h->in);
         mem_free(h);
     }

@@ -25,7 +25,7 @@ enum {
 };
 
 #define TEXT_HEAD_SIZE "the request's headers have more than 16 KiB"
-_Static_assert(HTTP_HEAD_BYTES_MAX == 16 << 10, "the text");
+static_assert(HTTP_HEAD_BYTES_MAX == 16 << 10, "the text");
 
 enum pseudo { PSEUDO_METHOD, PSEUDO_PATH, PSEUDO_AUTHORITY, PSEUDO_MAX_ };
 
@@ -183,7 +183,7 @@ static int on_error(nghttp2_session *, int error, const char *text, size_t size,
     static const char length[] = "name: [content-length]";
     struct h2 *h = ((struct http_session *)data)->state;
     h->head.length_bad =
-        error == NGHTTP2_ERR_HTTP_HEADER && memmem(text, size, length, strlen(length)) != NULL;
+        error == NGHTTP2_ERR_HTTP_HEADER && memmem(text, size, length, strlen(length)) != nullptr;
     return 0;
 }
 
@@ -208,7 +208,7 @@ static void headers_copy(const struct h2 *h, struct http_exchange *x)
 static char *pseudo_find(const struct gathered *head, const struct http_exchange *x,
                          enum pseudo which)
 {
-    return head->pseudo[which] == 0 ? NULL : x->text + head->pseudo[which] - 1;
+    return head->pseudo[which] == 0 ? nullptr : x->text + head->pseudo[which] - 1;
 }
 
 static void head_judge(const struct gathered *head, struct http_exchange *x)
@@ -216,7 +216,7 @@ static void head_judge(const struct gathered *head, struct http_exchange *x)
     struct http_request *r = &x->request;
     const char *method = pseudo_find(head, x, PSEUDO_METHOD);
     char *target = pseudo_find(head, x, PSEUDO_PATH);
-    r->method = method != NULL ? method : "";
+    r->method = method != nullptr ? method : "";
     if (head->bytes > HTTP_HEAD_BYTES_MAX) {
         http_exchange_refuse(x, HTTP_CAUSE_HEAD_SIZE, 431, TEXT_HEAD_SIZE);
     } else if (r->headers_count > HTTP_HEADERS_MAX) {
@@ -225,14 +225,14 @@ static void head_judge(const struct gathered *head, struct http_exchange *x)
     } else if (head->invalid) {
         http_exchange_refuse(x, HTTP_CAUSE_MALFORMED, 400,
                              "a header has a character that is not allowed, such as CR or LF");
-    } else if (target == NULL) {
+    } else if (target == nullptr) {
         http_exchange_refuse(x, HTTP_CAUSE_MALFORMED, 400, "the request has no :path");
     } else {
         /* nghttp2 has checked the number, and holds the body against it. */
         const char *length = x->whole ? "0" : http_header_find(r, "content-length");
-        r->length = length != NULL ? strtoll(length, NULL, 10) : -1;
+        r->length = length != nullptr ? strtoll(length, nullptr, 10) : -1;
         r->host = pseudo_find(head, x, PSEUDO_AUTHORITY);
-        r->host = r->host != NULL ? r->host : http_header_find(r, "host");
+        r->host = r->host != nullptr ? r->host : http_header_find(r, "host");
         http_exchange_begin(x, target);
     }
 }
@@ -243,7 +243,7 @@ static void head_take(struct http_session *s, bool whole)
     struct gathered head = h->head;
     struct http_exchange *x =
         http_exchange_new(s, head.count + 1, h->text.size + h->cookie.size + 1);
-    if (x == NULL) {
+    if (x == nullptr) {
         return;
     }
     if (h->text.size > 0) {
@@ -288,7 +288,7 @@ static int on_frame(nghttp2_session *nghttp2, const nghttp2_frame *frame, void *
     } else if (ends_stream(frame)) {
         struct http_exchange *x =
             nghttp2_session_get_stream_user_data(nghttp2, frame->hd.stream_id);
-        if (x != NULL && !x->whole) {
+        if (x != nullptr && !x->whole) {
             http_exchange_finish(x);
         }
     }
@@ -351,8 +351,8 @@ static void window_open(struct http_exchange *x)
 static void windows_open(struct http_session *s)
 {
     struct h2 *h = s->state;
-    struct http_exchange *x = h->withholds ? s->exchanges : NULL;
-    for (h->withholds = false; x != NULL; x = x->next) {
+    struct http_exchange *x = h->withholds ? s->exchanges : nullptr;
+    for (h->withholds = false; x != nullptr; x = x->next) {
         window_open(x);
     }
 }
@@ -362,7 +362,7 @@ static int on_data(nghttp2_session *nghttp2, uint8_t, int32_t id, const uint8_t 
 {
     struct http_exchange *x = nghttp2_session_get_stream_user_data(nghttp2, id);
     submitted(data, nghttp2_session_consume_connection(nghttp2, size));
-    if (x != NULL) {
+    if (x != nullptr) {
         http_exchange_body(x, bytes_of(piece, size));
         x->withheld += size;
         window_open(x);
@@ -386,8 +386,8 @@ static int on_frame_sent(nghttp2_session *nghttp2, const nghttp2_frame *frame, v
     const struct http_session *s = data;
     struct http_exchange *x =
         ends_stream(frame) ? nghttp2_session_get_stream_user_data(nghttp2, frame->hd.stream_id)
-                           : NULL;
-    if (x != NULL) {
+                           : nullptr;
+    if (x != nullptr) {
         x->sent = true;
         x->written_ms = s->shared->now_ms;
     }
@@ -399,8 +399,8 @@ static int on_stream_close(nghttp2_session *nghttp2, int32_t id, uint32_t, void 
     struct http_session *s = data;
     const struct h2 *h = s->state;
     struct http_exchange *x = nghttp2_session_get_stream_user_data(nghttp2, id);
-    if (x != NULL) {
-        (void)nghttp2_session_set_stream_user_data(nghttp2, id, NULL);
+    if (x != nullptr) {
+        (void)nghttp2_session_set_stream_user_data(nghttp2, id, nullptr);
         http_exchange_free(x);
     } else if (h->head.id == id) {
         head_forget(s);
@@ -468,9 +468,9 @@ static void h2_stop(struct http_session *s)
 
 static nghttp2_session *nghttp2_new(struct http_session *s)
 {
-    nghttp2_session_callbacks *callbacks = NULL;
-    nghttp2_option *option = NULL;
-    nghttp2_session *made = NULL;
+    nghttp2_session_callbacks *callbacks = nullptr;
+    nghttp2_option *option = nullptr;
+    nghttp2_session *made = nullptr;
     if (nghttp2_session_callbacks_new(&callbacks) == 0 && nghttp2_option_new(&option) == 0) {
         nghttp2_session_callbacks_set_on_begin_headers_callback(callbacks, on_begin_headers);
         nghttp2_session_callbacks_set_on_header_callback2(callbacks, on_header);
@@ -486,7 +486,7 @@ static nghttp2_session *nghttp2_new(struct http_session *s)
         nghttp2_option_set_no_closed_streams(option, 1);
         nghttp2_option_set_no_auto_window_update(option, 1);
         if (nghttp2_session_server_new2(&made, callbacks, s, option) != 0) {
-            made = NULL;
+            made = nullptr;
         }
     }
     nghttp2_option_del(option);
@@ -502,7 +502,7 @@ static bool h2_open(struct http_session *s)
         {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1},
     };
     struct h2 *h = s->state = mem_zalloc(1, sizeof *h);
-    if (h == NULL || (h->nghttp2 = nghttp2_new(s)) == NULL) {
+    if (h == nullptr || (h->nghttp2 = nghttp2_new(s)) == nullptr) {
         return false;
     }
     submitted(s, nghttp2_submit_settings(h->nghttp2, 0, settings, countof(settings)));
@@ -514,7 +514,7 @@ static bool h2_open(struct http_session *s)
 static void h2_close(struct http_session *s)
 {
     struct h2 *h = s->state;
-    if (h != NULL) {
+    if (h != nullptr) {
         nghttp2_session_del(h->nghttp2);
         buffer_close(&h->text);
         buffer_close(&h->cookie);
@@ -558,7 +558,7 @@ static ssize_t on_data_wanted(nghttp2_session *nghttp2, int32_t id, uint8_t *out
                               uint32_t *flags, nghttp2_data_source *, void *)
 {
     struct http_exchange *x = nghttp2_session_get_stream_user_data(nghttp2, id);
-    if (x == NULL || x->aborted || (h2_queued(x) == 0 && !x->ended)) {
+    if (x == nullptr || x->aborted || (h2_queued(x) == 0 && !x->ended)) {
         return NGHTTP2_ERR_DEFERRED;
     }
     if (h2_queued(x) == 0 && x->cut) {
@@ -595,8 +595,8 @@ static void pending_put(struct http_exchange *x, struct bytes piece)
 static void h2_proceed(struct http_exchange *x)
 {
     nghttp2_nv status = field_of(":status", "100");
-    submitted(x->session,
-              nghttp2_submit_headers(nghttp2_of(x->session), 0, x->id, NULL, &status, 1, NULL));
+    submitted(x->session, nghttp2_submit_headers(nghttp2_of(x->session), 0, x->id, nullptr, &status,
+                                                 1, nullptr));
 }
 
 static void h2_answer(struct http_exchange *x, const struct http_head *head, struct bytes body)
@@ -613,7 +613,7 @@ static void h2_answer(struct http_exchange *x, const struct http_head *head, str
     if (!x->aborted && !x->session->over) {
         submitted(x->session,
                   nghttp2_submit_response(nghttp2_of(x->session), x->id, fields, head->count + 1,
-                                          x->ended && body.size == 0 ? NULL : &provider));
+                                          x->ended && body.size == 0 ? nullptr : &provider));
     }
 }
 

@@ -4,8 +4,6 @@
 #ifndef COMMON_HTTP_HEADER_H
 #define COMMON_HTTP_HEADER_H
 
-#include <stdbool.h>
-
 /* Names are in lower case, in both directions. Values have no control characters but tabs. */
 struct http_header {
     const char *name;

@@ -25,11 +25,11 @@ struct form {
 static bool has_form(struct bytes text, const struct form *f)
 {
     const uint8_t *at = text.data, *end = text.data + text.size;
-    while ((at = memmem(at, (size_t)(end - at), f->prefix, strlen(f->prefix))) != NULL) {
+    while ((at = memmem(at, (size_t)(end - at), f->prefix, strlen(f->prefix))) != nullptr) {
         at += strlen(f->prefix);
         size_t size = 0;
         while (size < f->bytes_min && at + size < end && at[size] != '\0' &&
-               strchr(f->alphabet, at[size]) != NULL) {
+               strchr(f->alphabet, at[size]) != nullptr) {
             size++;
         }
         if (size == f->bytes_min) {
@@ -46,7 +46,7 @@ static bool has_plain_token(struct bytes text)
     static const struct form forms[] = {{TOKEN_PREFIX, "0123456789abcdef", TOKEN_DIGITS},
                                         {INVITATION_PREFIX, base64url, ENCODED_BYTES_MIN},
                                         {JOIN_TOKEN_V1_PREFIX, base64url, ENCODED_BYTES_MIN}};
-    if (memmem(text.data, text.size, COMMON_PREFIX, strlen(COMMON_PREFIX)) == NULL) {
+    if (memmem(text.data, text.size, COMMON_PREFIX, strlen(COMMON_PREFIX)) == nullptr) {
         return false;
     }
     for (size_t i = 0; i < countof(forms); i++) {
@@ -72,7 +72,7 @@ static bool has_basic_token(struct bytes text)
         const uint8_t byte = text.data[at];
         if (byte == '=') { /* The gateway's login takes padding for zeros anywhere. */
             encoded[count++] = 'A';
-        } else if (byte != '\0' && strchr(digits, byte) != NULL) {
+        } else if (byte != '\0' && strchr(digits, byte) != nullptr) {
             encoded[count++] = byte;
         }
     }

@@ -40,7 +40,7 @@ static double range_quality(const char *range)
     while (*(range += strcspn(range, ",;")) == ';') {
         range += strspn(range, "; \t");
         if (strncasecmp(range, "q=", 2) == 0) {
-            return strtod(range + 2, NULL);
+            return strtod(range + 2, nullptr);
         }
     }
     return 1;
@@ -91,7 +91,7 @@ static struct status lines_append(struct item_writer *w, struct bytes data, stru
 static bool survives_as_text(struct bytes data)
 {
     return data.size == 0 ||
-           (memchr(data.data, '\r', data.size) == NULL && utf8_is_valid(data.data, data.size));
+           (memchr(data.data, '\r', data.size) == nullptr && utf8_is_valid(data.data, data.size));
 }
 
 static struct status event_append(struct item_writer *w, enum item_kind kind, struct bytes data,
@@ -147,6 +147,6 @@ struct status item_writer_end(const struct item_writer *w, bool ok, struct bytes
     }
     /* Any further event would deliver the part of a value as if it were whole. */
     return w->format == ITEM_FORMAT_EVENTS && !w->mid_value
-               ? http_event_format(out, NULL, ok ? "end" : "error", json)
+               ? http_event_format(out, nullptr, ok ? "end" : "error", json)
                : status_ok();
 }

@@ -35,7 +35,7 @@ static int value_end(struct http_response *p)
 static bool is_token(unsigned char c)
 {
     return (c >= 'a' && c <= 'z') || c == '-' || (c >= '0' && c <= '9') ||
-           (c != '\0' && strchr("!#$%&'*+.^_`|~", c) != NULL);
+           (c != '\0' && strchr("!#$%&'*+.^_`|~", c) != nullptr);
 }
 
 static int on_name(llhttp_t *parser, const char *at, size_t size)
@@ -66,7 +66,7 @@ static int on_name_end(llhttp_t *parser)
     if (p->in_value || p->text.size == 0 || p->text.data[p->text.size - 1] == '\0') {
         return fail(p, STATUS_INVALID, "a header has no name");
     }
-    _Static_assert(HTTP_RESPONSE_HEADERS_MAX == 128, "the text");
+    static_assert(HTTP_RESPONSE_HEADERS_MAX == 128, "the text");
     if (p->headers_count++ == HTTP_RESPONSE_HEADERS_MAX) {
         return fail(p, STATUS_INVALID, "it has more than 128 headers");
     }
@@ -153,7 +153,7 @@ static int on_head_end(llhttp_t *parser)
 static int on_body(llhttp_t *parser, const char *at, size_t size)
 {
     struct http_response *p = parser->data;
-    return p->body != NULL ? keep(p, p->body, at, size) : 0;
+    return p->body != nullptr ? keep(p, p->body, at, size) : 0;
 }
 
 static int on_end(llhttp_t *parser)
@@ -191,7 +191,7 @@ void http_response_init(struct http_response *p, bool head_request)
 void http_response_head_drop(struct http_response *p)
 {
     buffer_close(&p->text);
-    p->headers = NULL;
+    p->headers = nullptr;
     p->headers_count = 0;
 }
 
@@ -208,7 +208,7 @@ static struct status parser_fail(struct http_response *p, struct errmsg *msg)
     }
     return status_fail(msg, STATUS_INVALID, "the response is malformed: %s",
                        p->failure != STATUS_OK ? p->reason
-                       : reason != NULL        ? reason
+                       : reason != nullptr     ? reason
                                                : "no detail");
 }
 
@@ -252,8 +252,8 @@ struct status http_response_feed(struct http_response *p, struct bytes in, struc
     while (in.size > 0 && (p->state == HTTP_RESPONSE_HEAD || p->state == HTTP_RESPONSE_BODY)) {
         TRY(step(p, &in, msg));
     }
-    p->body = NULL;
-    if (p->state == HTTP_RESPONSE_TUNNEL && body != NULL &&
+    p->body = nullptr;
+    if (p->state == HTTP_RESPONSE_TUNNEL && body != nullptr &&
         !status_is_ok(buffer_append(body, in.data, in.size))) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }

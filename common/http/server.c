@@ -38,7 +38,7 @@ static void queue_count(struct http_server *s, enum http_queue queue, int change
 
 void http_queue_put(struct http_conn *c, enum http_queue queue)
 {
-    if (c->queues[queue].prev == NULL) {
+    if (c->queues[queue].prev == nullptr) {
         DL_APPEND2(c->server->queues[queue], c, queues[queue].prev, queues[queue].next);
         queue_count(c->server, queue, 1);
     }
@@ -46,9 +46,9 @@ void http_queue_put(struct http_conn *c, enum http_queue queue)
 
 void http_queue_drop(struct http_conn *c, enum http_queue queue)
 {
-    if (c->queues[queue].prev != NULL) {
+    if (c->queues[queue].prev != nullptr) {
         DL_DELETE2(c->server->queues[queue], c, queues[queue].prev, queues[queue].next);
-        c->queues[queue].prev = NULL;
+        c->queues[queue].prev = nullptr;
         queue_count(c->server, queue, -1);
     }
 }
@@ -56,7 +56,7 @@ void http_queue_drop(struct http_conn *c, enum http_queue queue)
 /* `visit` may close the connection that it is given, and no other. */
 static void each(struct http_server *s, void (*visit)(struct http_conn *c))
 {
-    for (struct http_conn *c = s->queues[HTTP_QUEUE_ALL], *next; c != NULL; c = next) {
+    for (struct http_conn *c = s->queues[HTTP_QUEUE_ALL], *next; c != nullptr; c = next) {
         next = c->queues[HTTP_QUEUE_ALL].next;
         visit(c);
     }
@@ -99,7 +99,7 @@ void http_server_cut(struct http_server *s, bool is_cut)
 {
     s->is_cut = is_cut;
     s->has_cut_conns = true;
-    for (const struct http_listener *li = s->listeners; li != NULL; li = li->next) {
+    for (const struct http_listener *li = s->listeners; li != nullptr; li = li->next) {
         handle_cut(&li->tcp, is_cut);
     }
     each(s, conn_cut);
@@ -115,10 +115,10 @@ static bool half_open_make_room(struct http_server *s)
     if (s->shared.stats.half_open < s->shared.config.limits.half_open_max) {
         return true;
     }
-    for (struct http_conn *c = s->queues[HTTP_QUEUE_HALF_OPEN]; c != NULL;
+    for (struct http_conn *c = s->queues[HTTP_QUEUE_HALF_OPEN]; c != nullptr;
          c = c->queues[HTTP_QUEUE_HALF_OPEN].next) {
         if (s->shared.now_ms - c->state_ms > HALF_OPEN_SAFE_MS && !c->session.served &&
-            c->queues[HTTP_QUEUE_GREETING].prev == NULL) {
+            c->queues[HTTP_QUEUE_GREETING].prev == nullptr) {
             http_conn_refuse(c, HTTP_CAUSE_CROWD, "too many connections without a request");
             return true;
         }
@@ -128,7 +128,7 @@ static bool half_open_make_room(struct http_server *s)
 
 static bool is_idle(const struct http_conn *c)
 {
-    return c->session.exchanges == NULL && c->session.out.size == 0 && c->held == 0;
+    return c->session.exchanges == nullptr && c->session.out.size == 0 && c->held == 0;
 }
 
 /* The newcomer is one of them, so there is one. */
@@ -148,10 +148,10 @@ static struct http_conn *longest_idle(struct http_server *s, struct http_conn *n
 static bool only_drains(const struct http_conn *c)
 {
     const struct http_exchange *x = c->session.exchanges;
-    while (x != NULL && !x->owned) {
+    while (x != nullptr && !x->owned) {
         x = x->next;
     }
-    return x == NULL && !is_idle(c) && c->session.served;
+    return x == nullptr && !is_idle(c) && c->session.served;
 }
 
 /* NULL: no connection only drains. */
@@ -162,7 +162,7 @@ static struct http_conn *slowest_draining(struct http_server *s)
         unsigned count;
         struct http_conn *slowest;
     } holders[BUCKETS] = {}, *most = holders;
-    for (struct http_conn *c = s->queues[HTTP_QUEUE_ALL]; c != NULL;
+    for (struct http_conn *c = s->queues[HTTP_QUEUE_ALL]; c != nullptr;
          c = c->queues[HTTP_QUEUE_ALL].next) {
         if (only_drains(c)) {
             struct drainers *h = &holders[c->session.holder % BUCKETS];
@@ -178,8 +178,8 @@ static struct http_conn *displaced_by(struct http_server *s, struct http_conn *n
 {
     struct http_conn *idle = longest_idle(s, newcomer);
     const bool young = idle == newcomer || s->shared.now_ms - idle->active_ms <= HALF_OPEN_SAFE_MS;
-    struct http_conn *draining = young ? slowest_draining(s) : NULL;
-    return draining != NULL ? draining : idle;
+    struct http_conn *draining = young ? slowest_draining(s) : nullptr;
+    return draining != nullptr ? draining : idle;
 }
 
 static void on_tick(uv_timer_t *timer);
@@ -199,9 +199,9 @@ static void admit(struct http_listener *li)
         return;
     }
     ticker_start(s);
-    struct http_conn *c = half_open_make_room(s) ? http_conn_accept(li) : NULL;
+    struct http_conn *c = half_open_make_room(s) ? http_conn_accept(li) : nullptr;
     s->crowded = s->crowded || li->waiting;
-    if (c != NULL && s->shared.stats.connections > s->shared.config.limits.connections_max) {
+    if (c != nullptr && s->shared.stats.connections > s->shared.config.limits.connections_max) {
         http_conn_refuse(displaced_by(s, c), HTTP_CAUSE_CROWD, "too many connections");
     }
 }
@@ -231,7 +231,7 @@ static size_t paced_answers_of(const struct http_conn *c)
 static bool paced_hold_half(const struct http_server *s)
 {
     size_t bytes = 0;
-    for (const struct http_conn *c = s->queues[HTTP_QUEUE_ALL]; c != NULL;
+    for (const struct http_conn *c = s->queues[HTTP_QUEUE_ALL]; c != nullptr;
          c = c->queues[HTTP_QUEUE_ALL].next) {
         bytes += paced_answers_of(c);
     }
@@ -246,7 +246,7 @@ static size_t heads_of(const struct http_conn *c)
 static void largest_refuse(struct http_server *s, size_t (*bytes_held)(const struct http_conn *c))
 {
     struct http_conn *largest = s->queues[HTTP_QUEUE_ALL];
-    for (struct http_conn *c = largest; c != NULL; c = c->queues[HTTP_QUEUE_ALL].next) {
+    for (struct http_conn *c = largest; c != nullptr; c = c->queues[HTTP_QUEUE_ALL].next) {
         largest = bytes_held(c) > bytes_held(largest) ? c : largest;
     }
     http_conn_refuse(largest, HTTP_CAUSE_MEMORY,
@@ -266,7 +266,7 @@ static void memory_bound(struct http_server *s)
 
 static void flush_all(struct http_server *s)
 {
-    while (s->queues[HTTP_QUEUE_DUE] != NULL) {
+    while (s->queues[HTTP_QUEUE_DUE] != nullptr) {
         http_conn_flush(s->queues[HTTP_QUEUE_DUE]);
         memory_bound(s);
     }
@@ -275,7 +275,7 @@ static void flush_all(struct http_server *s)
 void http_server_handle_closed(struct http_server *s)
 {
     if (--s->handles == 0) {
-        if (s->done != NULL) {
+        if (s->done != nullptr) {
             s->done(s->shared.config.data);
         }
         http_certificate_free(s->certificate);
@@ -306,7 +306,7 @@ static void stop_step(struct http_server *s)
 {
     if (s->state == HTTP_SERVER_STOP_ASKED) {
         s->state = HTTP_SERVER_STOPPING;
-        while (s->listeners != NULL) {
+        while (s->listeners != nullptr) {
             listener_close(s->listeners);
         }
         s->shared.stopping = true;
@@ -322,7 +322,7 @@ static void stop_step(struct http_server *s)
     if (s->shared.now_ms >= s->stop_ms) {
         each(s, http_conn_close);
     }
-    if (s->queues[HTTP_QUEUE_ALL] == NULL) {
+    if (s->queues[HTTP_QUEUE_ALL] == nullptr) {
         s->state = HTTP_SERVER_CLOSING;
         uv_close((uv_handle_t *)&s->turn, on_own_closed);
         uv_close((uv_handle_t *)&s->ticker, on_own_closed);
@@ -342,18 +342,19 @@ static void on_turn(uv_idle_t *turn)
         each(s, conn_close_if_cut);
     }
     flush_all(s);
-    for (unsigned i = 0; i < HANDSHAKES_PER_TURN && s->queues[HTTP_QUEUE_GREETING] != NULL; i++) {
+    for (unsigned i = 0; i < HANDSHAKES_PER_TURN && s->queues[HTTP_QUEUE_GREETING] != nullptr;
+         i++) {
         http_conn_greet(s->queues[HTTP_QUEUE_GREETING]);
         flush_all(s);
     }
-    struct http_listener *li = s->crowded ? s->listeners : NULL;
-    for (s->crowded = false; li != NULL; li = li->next) {
+    struct http_listener *li = s->crowded ? s->listeners : nullptr;
+    for (s->crowded = false; li != nullptr; li = li->next) {
         admit(li);
     }
     if (s->state != HTTP_SERVER_RUNNING) {
         stop_step(s);
     }
-    if (s->queues[HTTP_QUEUE_DUE] == NULL && s->queues[HTTP_QUEUE_GREETING] == NULL) {
+    if (s->queues[HTTP_QUEUE_DUE] == nullptr && s->queues[HTTP_QUEUE_GREETING] == nullptr) {
         (void)uv_idle_stop(turn);
     }
 }
@@ -371,7 +372,7 @@ static void on_tick(uv_timer_t *timer)
     if (s->is_cut) {
         return;
     }
-    if (s->queues[HTTP_QUEUE_ALL] == NULL && !s->crowded) {
+    if (s->queues[HTTP_QUEUE_ALL] == nullptr && !s->crowded) {
         (void)uv_timer_stop(timer);
     }
     s->shared.now_ms += s->tick_ms;
@@ -389,9 +390,9 @@ static unsigned at_most(unsigned value, uint64_t most)
 struct status http_server_new(uv_loop_t *loop, const struct http_config *config,
                               struct http_server **out)
 {
-    CHECK(config->on_request != NULL && config->headers_count < HTTP_ANSWER_HEADERS_MAX);
+    CHECK(config->on_request != nullptr && config->headers_count < HTTP_ANSWER_HEADERS_MAX);
     struct http_server *s = mem_zalloc(1, sizeof *s);
-    if (s == NULL) {
+    if (s == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     http_shared_init(&s->shared, config, http_conn_wake);
@@ -414,11 +415,11 @@ static int on_server_name(SSL *ssl, int *alert, void *data)
 {
     const struct http_config *config = &((struct http_server *)data)->shared.config;
     const char *name = SSL_get_servername(ssl, TLSEXT_NAMETYPE_host_name);
-    const struct http_certificate *found = name != NULL && config->certificate_find != NULL
+    const struct http_certificate *found = name != nullptr && config->certificate_find != nullptr
                                                ? config->certificate_find(config->data, name)
-                                               : NULL;
+                                               : nullptr;
     *alert = SSL_AD_INTERNAL_ERROR;
-    return found == NULL || SSL_set_SSL_CTX(ssl, found->context) != NULL
+    return found == nullptr || SSL_set_SSL_CTX(ssl, found->context) != nullptr
                ? SSL_TLSEXT_ERR_OK
                : SSL_TLSEXT_ERR_ALERT_FATAL;
 }
@@ -429,7 +430,7 @@ static int on_certificate(SSL *ssl, void *data)
     const struct http_config *config = &((struct http_server *)data)->shared.config;
     const char *name = SSL_get_servername(ssl, TLSEXT_NAMETYPE_host_name);
     int alert = 0;
-    if (name != NULL && config->certificate_is_pending != NULL &&
+    if (name != nullptr && config->certificate_is_pending != nullptr &&
         config->certificate_is_pending(config->data, name)) {
         return -1;
     }
@@ -452,7 +453,7 @@ void http_server_resume_handshakes(struct http_server *s)
 struct status http_server_certificate_put(struct http_server *s, const char *chain_pem,
                                           const char *key_pem, struct errmsg *msg)
 {
-    struct http_certificate *c = NULL;
+    struct http_certificate *c = nullptr;
     TRY(http_certificate_new(chain_pem, key_pem, &c, msg));
     (void)SSL_CTX_set_tlsext_servername_callback(c->context, on_server_name);
     (void)SSL_CTX_set_tlsext_servername_arg(c->context, s);
@@ -469,7 +470,7 @@ const struct http_certificate *http_server_certificate(const struct http_server 
 
 int64_t http_server_certificate_expiry_s(const struct http_server *s)
 {
-    return s->certificate != NULL ? http_certificate_expiry_s(s->certificate) : 0;
+    return s->certificate != nullptr ? http_certificate_expiry_s(s->certificate) : 0;
 }
 
 const struct http_limits *http_server_limits(const struct http_server *s)
@@ -499,8 +500,8 @@ void http_server_stop(struct http_server *s, void (*done)(void *data))
 static struct status address_resolve(const char *address, struct addrinfo **out, struct errmsg *msg)
 {
     const char *colon = strrchr(address, ':');
-    size_t digits = colon == NULL ? 0 : strspn(colon + 1, "0123456789");
-    if (digits == 0 || colon[1 + digits] != '\0' || strtoul(colon + 1, NULL, 10) > UINT16_MAX) {
+    size_t digits = colon == nullptr ? 0 : strspn(colon + 1, "0123456789");
+    if (digits == 0 || colon[1 + digits] != '\0' || strtoul(colon + 1, nullptr, 10) > UINT16_MAX) {
         return status_fail(msg, STATUS_INVALID, "the address has no port from 0 to 65535");
     }
     int size = (int)(colon - address);
@@ -564,7 +565,7 @@ static struct status listener_open(struct http_server *s, union socket_address *
     TRY(socket_listen(a, size, secure && side_port == 0, &fd, msg));
     socket_cut(fd, s->is_cut); /* A kept socket may come from a process that died during a cut. */
     struct http_listener *li = mem_zalloc(1, sizeof *li);
-    if (li == NULL) {
+    if (li == nullptr) {
         (void)close(fd);
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
@@ -590,10 +591,10 @@ static struct status listener_add(struct http_server *s, const char *address,
     if (s->listeners_count == HTTP_LISTENERS_MAX) {
         return status_fail(msg, STATUS_LIMIT, "more than %d listeners", HTTP_LISTENERS_MAX);
     }
-    if (secure && s->certificate == NULL) {
+    if (secure && s->certificate == nullptr) {
         return status_fail(msg, STATUS_INVALID, "there is no certificate");
     }
-    struct addrinfo *found = NULL;
+    struct addrinfo *found = nullptr;
     TRY(address_resolve(address, &found, msg));
     union socket_address a = {};
     socklen_t size = found->ai_addrlen;
@@ -605,7 +606,7 @@ static struct status listener_add(struct http_server *s, const char *address,
     }
     TRY(listener_open(s, &a, size, secure, 0, msg));
     s->listeners_count++;
-    if (port != NULL) {
+    if (port != nullptr) {
         *port = ntohs(a.any.sa_family == AF_INET6 ? a.v6.sin6_port : a.v4.sin_port);
     }
     return status_ok();
@@ -625,7 +626,8 @@ static socklen_t secure_address(const struct http_server *s, union socket_addres
     const struct http_listener *li;
     DL_SEARCH_SCALAR(s->listeners, li, secure, true);
     int size = sizeof *out;
-    return li != NULL && uv_tcp_getsockname(&li->tcp, &out->any, &size) == 0 ? (socklen_t)size : 0;
+    return li != nullptr && uv_tcp_getsockname(&li->tcp, &out->any, &size) == 0 ? (socklen_t)size
+                                                                                : 0;
 }
 
 void http_server_address(const struct http_server *s, char out[HTTP_ADDRESS_BYTES])
@@ -653,7 +655,7 @@ void http_server_side_close(struct http_server *s, uint16_t port)
     CHECK(port != 0);
     struct http_listener *li;
     DL_SEARCH_SCALAR(s->listeners, li, side_port, port);
-    if (li != NULL) {
+    if (li != nullptr) {
         listener_close(li);
     }
 }

@@ -57,7 +57,7 @@ struct status http_session_open(struct http_session *s, struct http_shared *shar
 
 void http_session_close(struct http_session *s)
 {
-    if (s->protocol == NULL) {
+    if (s->protocol == nullptr) {
         return;
     }
     /* From on_gone the owner may answer other requests of this session: all are still whole. */
@@ -66,17 +66,17 @@ void http_session_close(struct http_session *s)
         http_exchange_gone(x);
     }
     s->protocol->close(s);
-    while (s->exchanges != NULL) {
+    while (s->exchanges != nullptr) {
         http_exchange_free(s->exchanges);
     }
     buffer_close(&s->out);
-    s->protocol = NULL;
+    s->protocol = nullptr;
     s->over = true;
 }
 
 static bool session_runs(const struct http_session *s)
 {
-    return s->protocol != NULL && !s->over && !s->broken;
+    return s->protocol != nullptr && !s->over && !s->broken;
 }
 
 void http_session_feed(struct http_session *s, struct bytes plain)
@@ -105,7 +105,7 @@ void http_session_pump(struct http_session *s)
 
 void http_session_sent(struct http_session *s)
 {
-    for (struct http_exchange *x = s->exchanges; x != NULL && s->paced > 0; x = x->next) {
+    for (struct http_exchange *x = s->exchanges; x != nullptr && s->paced > 0; x = x->next) {
         if (x->undrained && x->owned && !x->ended && s->protocol->drained(x)) {
             x->undrained = false;
             x->request.handler->on_drained(&x->request);
@@ -162,7 +162,7 @@ static void quiet_judge(struct http_session *s)
             s->protocol->head_late(s);
             s->shared->wake(s);
         }
-    } else if (s->exchanges != NULL || s->unsent > 0) {
+    } else if (s->exchanges != nullptr || s->unsent > 0) {
         s->quiet_ms = now_ms;
     } else if (now_ms - s->quiet_ms > (s->served ? limits->idle_ms : limits->head_ms)) {
         http_session_stop(s);

@@ -3,7 +3,6 @@
 #include "common/percent.h"
 
 #include <ctype.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -21,7 +20,7 @@ static void path_normalize(char *path)
     char *to = path;
     for (const char *at = path; *at != '\0'; at++) {
         const int c = percent_escape_read(at);
-        if (c > 0 && c < 0x7f && (isalnum(c) || strchr("-._~", c) != NULL) &&
+        if (c > 0 && c < 0x7f && (isalnum(c) || strchr("-._~", c) != nullptr) &&
             !(isxdigit(c) && ends_inside_escape(path, to))) {
             *to++ = (char)c;
             at += PERCENT_ESCAPE_BYTES - 1;
@@ -48,7 +47,7 @@ const char *http_target_split(char *text, struct http_target *out)
             return "the request's target has a character that must be percent-encoded";
         }
     }
-    if (scheme > 0 && (host == 0 || memchr(text + scheme, '@', host) != NULL)) {
+    if (scheme > 0 && (host == 0 || memchr(text + scheme, '@', host) != nullptr)) {
         return "the request's target has no host, or has a user name";
     }
     char *path = text + scheme + host, *query = path + strcspn(path, "?");
@@ -61,6 +60,6 @@ const char *http_target_split(char *text, struct http_target *out)
     }
     path_normalize(path);
     *out = (struct http_target){
-        .host = scheme > 0 ? text : NULL, .path = path[0] != '\0' ? path : "/", .query = query};
-    return NULL;
+        .host = scheme > 0 ? text : nullptr, .path = path[0] != '\0' ? path : "/", .query = query};
+    return nullptr;
 }

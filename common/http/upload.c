@@ -14,9 +14,9 @@ static struct http_exchange *exchange_of(struct http_request *r)
 void http_upload_begin(struct http_request *r)
 {
     struct http_exchange *x = exchange_of(r);
-    CHECK(x->owned && !x->answered && r->handler != NULL && r->handler->on_upload != NULL);
+    CHECK(x->owned && !x->answered && r->handler != nullptr && r->handler->on_upload != nullptr);
     r->upload = true;
-    r->body = bytes_of(NULL, 0);
+    r->body = bytes_of(nullptr, 0);
     r->length = x->whole ? (int64_t)x->received : r->length;
     x->rate_ms = x->session->shared->now_ms;
 }
@@ -35,7 +35,7 @@ struct bytes http_upload_peek(const struct http_request *r)
 {
     const struct http_exchange *x = (const struct http_exchange *)r;
     const size_t size = x->body.size - x->body_at;
-    return bytes_of(size > 0 ? x->body.data + x->body_at : NULL, size);
+    return bytes_of(size > 0 ? x->body.data + x->body_at : nullptr, size);
 }
 
 bool http_upload_is_done(const struct http_request *r)

@@ -77,10 +77,10 @@ static struct status line_put(struct buffer *out, const char *field, const void 
 static struct status event_put(struct buffer *out, const char *id, const char *name,
                                struct bytes data)
 {
-    if (id != NULL) {
+    if (id != nullptr) {
         TRY(line_put(out, "id: ", id, strcspn(id, "\r\n")));
     }
-    if (name != NULL) {
+    if (name != nullptr) {
         TRY(line_put(out, "event: ", name, strcspn(name, "\r\n")));
     }
     /* A reader ends a line at CR, LF or both: none of them may let the data forge a field. */
@@ -92,7 +92,7 @@ static struct status event_put(struct buffer *out, const char *id, const char *n
             from = i + 1;
         }
     }
-    TRY(line_put(out, "data: ", from < data.size ? data.data + from : NULL, data.size - from));
+    TRY(line_put(out, "data: ", from < data.size ? data.data + from : nullptr, data.size - from));
     return buffer_put_u8(out, '\n');
 }
 

@@ -86,8 +86,8 @@ static void pause_start(struct injector *j, const struct step *s)
     (void)sigemptyset(&child);
     (void)sigaddset(&child, SIGCHLD);
     (void)pthread_sigmask(SIG_BLOCK, &child, &before);
-    (void)clock_nanosleep(CLOCK_MONOTONIC, 0, &hold, NULL);
-    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
+    (void)clock_nanosleep(CLOCK_MONOTONIC, 0, &hold, nullptr);
+    (void)pthread_sigmask(SIG_SETMASK, &before, nullptr);
     j->paused_ms += (now_us() - s->started_us) / 1000;
     uv_update_time(j->timer.loop);
 }
@@ -111,7 +111,7 @@ static void network_recalled(void *data)
 
 static void clients_cut(const struct injector *j, bool is_cut)
 {
-    if (j->network.cuts_clients && j->config.cut_clients != NULL) {
+    if (j->network.cuts_clients && j->config.cut_clients != nullptr) {
         j->config.cut_clients(j->config.owner, is_cut);
     }
 }
@@ -173,8 +173,8 @@ static const struct fault_row {
     void (*end)(struct injector *j);             /* NULL: the fault is over when start returns */
     uint64_t (*total)(const struct injector *j); /* rises while the fault has an effect */
 } rows[FAULT_KINDS_COUNT_] = {
-    [FAULT_PROCESS_KILL] = {kill_start, NULL, NULL},
-    [FAULT_PROCESS_PAUSE] = {pause_start, NULL, pause_total},
+    [FAULT_PROCESS_KILL] = {kill_start, nullptr, nullptr},
+    [FAULT_PROCESS_PAUSE] = {pause_start, nullptr, pause_total},
     [FAULT_NET_CUT] = {network_start, network_end, network_total},
     [FAULT_NET_SLOW] = {network_start, network_end, network_total},
     [FAULT_DISK_FULL] = {full_start, full_end, full_total},
@@ -190,7 +190,7 @@ static bool is_open(const struct step *s)
 
 static uint64_t total_of(const struct injector *j, const struct step *s)
 {
-    return rows[s->kind].total != NULL ? rows[s->kind].total(j) : 0;
+    return rows[s->kind].total != nullptr ? rows[s->kind].total(j) : 0;
 }
 
 static void step_measure(const struct injector *j, struct step *s)
@@ -205,7 +205,7 @@ static void step_end(struct injector *j, struct step *s, const char *why)
 {
     char run[ID_STRING_BYTES];
     step_measure(j, s);
-    if (s->state == STEP_ACTIVE && rows[s->kind].end != NULL) {
+    if (s->state == STEP_ACTIVE && rows[s->kind].end != nullptr) {
         rows[s->kind].end(j);
     }
     s->state = STEP_ENDED;
@@ -225,7 +225,7 @@ static void step_start(struct injector *j, struct step *s)
     s->started_us = now_us();
     s->total_before = total_of(j, s);
     rows[s->kind].start(j, s);
-    if (rows[s->kind].end == NULL) {
+    if (rows[s->kind].end == nullptr) {
         step_end(j, s, "expired");
     }
 }
@@ -289,7 +289,7 @@ static struct step *step_find(struct injector *j, const struct drill *d)
             return s;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* ---- Orders ---- */
@@ -324,14 +324,14 @@ static struct status order_check(struct injector *j, const struct drill *d, stru
 /* Records the order that order_check has accepted, in place of the oldest step that has ended. */
 static struct step *order_accept(struct injector *j, const struct drill *d)
 {
-    _Static_assert(INJECTOR_STEPS_MAX > (int)FAULT_KINDS_COUNT_, "some step is not open");
-    struct step *oldest = NULL;
+    static_assert(INJECTOR_STEPS_MAX > (int)FAULT_KINDS_COUNT_, "some step is not open");
+    struct step *oldest = nullptr;
     for (struct step *s = j->steps; s < j->steps + INJECTOR_STEPS_MAX; s++) {
-        if (!is_open(s) && (oldest == NULL || s->ordered_us < oldest->ordered_us)) {
+        if (!is_open(s) && (oldest == nullptr || s->ordered_us < oldest->ordered_us)) {
             oldest = s;
         }
     }
-    CHECK(oldest != NULL);
+    CHECK(oldest != nullptr);
     *oldest = (struct step){.state = STEP_ORDERED,
                             .run = d->run,
                             .number = d->step,
@@ -350,7 +350,7 @@ static struct step *order_accept(struct injector *j, const struct drill *d)
 void injector_take(struct injector *j, const struct drill *d, struct drill_state *out)
 {
     *out = (struct drill_state){.run = d->run, .step = d->step, .message = ""};
-    if (j == NULL) {
+    if (j == nullptr) {
         out->state = DRILL_REFUSED;
         out->message = "the daemon is stopping";
         return;
@@ -362,15 +362,15 @@ void injector_take(struct injector *j, const struct drill *d, struct drill_state
         stop_run(j, d->run, "stopped");
     }
     /* A repeated order finds its step, and so prolongs nothing. */
-    struct step *s = d->check ? NULL : step_find(j, d);
-    if (s == NULL && !d->stop && !d->status) {
+    struct step *s = d->check ? nullptr : step_find(j, d);
+    if (s == nullptr && !d->stop && !d->status) {
         j->message.text[0] = '\0';
         bool able = status_is_ok(order_check(j, d, &j->message));
         out->state = able ? DRILL_ABLE : DRILL_REFUSED;
         out->message = j->message.text;
-        s = able && !d->check ? order_accept(j, d) : NULL;
+        s = able && !d->check ? order_accept(j, d) : nullptr;
     }
-    if (s != NULL) {
+    if (s != nullptr) {
         step_measure(j, s);
         out->state = is_open(s) ? DRILL_ACTIVE : DRILL_ENDED;
         out->held_us = s->held_us;
@@ -382,8 +382,8 @@ struct injector *injector_new(uv_loop_t *loop, const struct injector_config *con
 {
     char path[PATH_MAX];
     struct injector *j = mem_zalloc(1, sizeof *j);
-    if (j == NULL) {
-        return NULL;
+    if (j == nullptr) {
+        return nullptr;
     }
     j->config = *config;
     j->link =
@@ -404,7 +404,7 @@ static void on_closed(uv_handle_t *handle)
 
 void injector_close(struct injector *j)
 {
-    if (j != NULL) {
+    if (j != nullptr) {
         stop_run(j, (struct id128){}, "the daemon is stopping");
         uv_close((uv_handle_t *)&j->timer, on_closed);
     }

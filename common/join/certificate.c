@@ -72,7 +72,7 @@ static struct status renew(struct certificate *c, const char *cert, const char *
                                 .cert = mem_strdup(cert),
                                 .key = key_taken};
     struct status s = status_ok();
-    if (fresh.ca == NULL || fresh.cert == NULL) {
+    if (fresh.ca == nullptr || fresh.cert == nullptr) {
         s = status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     if (status_is_ok(s)) {

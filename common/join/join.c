@@ -78,7 +78,7 @@ static bool send_message(struct link *l, const struct message *m)
 
 static char *text_or_null(const char *text)
 {
-    return text[0] == '\0' ? NULL : mem_must(mem_strdup(text));
+    return text[0] == '\0' ? nullptr : mem_must(mem_strdup(text));
 }
 
 static struct status reply_check(struct joining *j, const struct join_reply *r,
@@ -87,7 +87,7 @@ static struct status reply_check(struct joining *j, const struct join_reply *r,
     if (r->cert[0] == '\0' || r->ca[0] == '\0') {
         return status_fail(j->msg, STATUS_INVALID, "join: the answer holds no certificate");
     }
-    struct status s = pki_check(r->ca, r->cert, j->key_pem, (int64_t)time(NULL), j->msg);
+    struct status s = pki_check(r->ca, r->cert, j->key_pem, (int64_t)time(nullptr), j->msg);
     if (status_is_ok(s)) {
         s = pki_identity_of(r->cert, who, j->msg);
     }
@@ -116,9 +116,9 @@ static void reply_use(struct joining *j, const struct join_reply *r)
         .ca_pem = text_or_null(r->ca),
         .ca_key_pem = text_or_null(r->ca_key),
     };
-    j->key_pem = NULL;
+    j->key_pem = nullptr;
     (void)mem_must(status_is_ok(buffer_append(&out->keys, r->keys.data, r->keys.size)) ? out
-                                                                                       : NULL);
+                                                                                       : nullptr);
     for (size_t i = 0; i < r->schedulers_count && out->schedulers_count < JOIN_SCHEDULERS_MAX;
          i++) {
         out->scheduler_names[out->schedulers_count] = mem_must(mem_strdup(r->schedulers[i].key));
@@ -158,7 +158,7 @@ static void on_retry(uv_timer_t *timer)
 /* Asks the next scheduler that was not asked in this round; after the round, a pause. */
 static void join_next(struct joining *j)
 {
-    if (j->asked != NULL || j->done) {
+    if (j->asked != nullptr || j->done) {
         return;
     }
     const struct message m = {
@@ -171,7 +171,7 @@ static void join_next(struct joining *j)
     };
     for (size_t i = 0; i < JOIN_PEERS_MAX; i++) {
         struct join_peer *p = &j->peers[i];
-        if (p->link != NULL && p->hello && !p->tried) {
+        if (p->link != nullptr && p->hello && !p->tried) {
             p->tried = true;
             if (send_message(p->link, &m)) {
                 j->asked = p;
@@ -185,7 +185,7 @@ static void join_next(struct joining *j)
 static void answer_take(struct joining *j, enum status_code code, const char *text,
                         const char *leader)
 {
-    j->asked = NULL;
+    j->asked = nullptr;
     if (code == STATUS_NOT_LEADER || code == STATUS_UNAVAILABLE) {
         (void)snprintf(j->last, sizeof j->last, "%.200s", text);
         if (leader[0] != '\0') {
@@ -218,7 +218,7 @@ static void on_open(void *data, struct link *l)
 {
     struct joining *j = data;
     for (size_t i = 0; i < JOIN_PEERS_MAX; i++) {
-        if (j->peers[i].link == NULL) {
+        if (j->peers[i].link == nullptr) {
             j->peers[i] = (struct join_peer){.link = l};
             j->reached = true;
             link_set_data(l, &j->peers[i]);
@@ -241,7 +241,7 @@ static void on_message(void *data, struct link *l, struct bytes payload)
     struct join_peer *p = link_data(l);
     struct message m;
     struct errmsg why = {};
-    if (p == NULL || j->done) {
+    if (p == nullptr || j->done) {
         return;
     }
     if (!status_is_ok(message_decode(payload, &j->arena, &m, &why))) {
@@ -264,7 +264,7 @@ static void on_close(void *data, struct link *l, struct status, const char *reas
 {
     struct joining *j = data;
     struct join_peer *p = link_data(l);
-    if (p == NULL) {
+    if (p == nullptr) {
         return;
     }
     bool asked = p == j->asked;
@@ -317,7 +317,7 @@ static struct status connect_all(struct joining *j, struct errmsg *msg)
 static void on_hub_closed(void *data)
 {
     struct joining *j = data;
-    j->hub = NULL;
+    j->hub = nullptr;
 }
 
 static struct status join_on_loop(struct joining *j, struct errmsg *msg)
@@ -336,9 +336,9 @@ static struct status join_on_loop(struct joining *j, struct errmsg *msg)
         s = j->status;
     }
     j->done = true;
-    uv_close((uv_handle_t *)&j->timeout, NULL);
-    uv_close((uv_handle_t *)&j->retry, NULL);
-    if (j->hub != NULL) {
+    uv_close((uv_handle_t *)&j->timeout, nullptr);
+    uv_close((uv_handle_t *)&j->retry, nullptr);
+    if (j->hub != nullptr) {
         link_hub_close(j->hub, on_hub_closed, j);
     }
     (void)uv_run(&j->loop, UV_RUN_DEFAULT);
@@ -350,11 +350,11 @@ struct status join_run(const struct join_request *request, struct join_result *o
 {
     struct joining *j = mem_must(mem_zalloc(1, sizeof *j));
     struct errmsg local = {};
-    *j = (struct joining){.request = request, .out = out, .msg = msg != NULL ? msg : &local};
+    *j = (struct joining){.request = request, .out = out, .msg = msg != nullptr ? msg : &local};
     int rc = uv_loop_init(&j->loop);
     CHECK(rc == 0);
     struct status s = pki_check(request->token->ca_pem, request->token->cert_pem,
-                                request->token->key_pem, (int64_t)time(NULL), j->msg);
+                                request->token->key_pem, (int64_t)time(nullptr), j->msg);
     if (!status_is_ok(s)) {
         s = status_prefix(j->msg, s, "join token");
     } else {
@@ -404,7 +404,8 @@ struct status join_result_write(const struct join_result *r, const char *folder,
                                   .cert_pem = r->cert_pem,
                                   .key_pem = r->key_pem};
     TRY(pki_identity_write(&pair, paths[CA], r->ca_pem, msg));
-    return r->ca_key_pem == NULL ? status_ok() : pki_write(paths[CA_KEY], true, r->ca_key_pem, msg);
+    return r->ca_key_pem == nullptr ? status_ok()
+                                    : pki_write(paths[CA_KEY], true, r->ca_key_pem, msg);
 }
 
 struct status join_token_read(const char *path, struct pki_token *out, struct errmsg *msg)

@@ -41,7 +41,7 @@ static struct status put_addresses(struct config_edit *e, const char *address, s
     bool apart = all || (reached[0] != '\0' && strcmp(listen, reached) != 0);
     const char *port = strrchr(address, ':'),
                *old = strrchr(reached[0] != '\0' ? reached : listen, ':');
-    if (!apart || port == NULL || old == NULL || strcmp(old, port) != 0) {
+    if (!apart || port == nullptr || old == nullptr || strcmp(old, port) != 0) {
         char any[sizeof "0.0.0.0:65535"];
         (void)snprintf(any, sizeof any, "%s%.6s", address[0] == '[' ? "[::]" : "0.0.0.0",
                        address + address_host_size(address));
@@ -112,7 +112,8 @@ struct status join_config_scheduler(struct config_edit *e, const char *data, con
     TRY(put_addresses(e, address, msg));
     TRY(put_file(e, "ca_key", data, "ca.key", msg));
     /* Given by hand, as the key is: no message carries it. */
-    if (cluster_key != NULL && strcmp(config_edit_get(e, "seal.cluster_key"), cluster_key) != 0) {
+    if (cluster_key != nullptr &&
+        strcmp(config_edit_get(e, "seal.cluster_key"), cluster_key) != 0) {
         char seal[CONFIG_PATH_BYTES_MAX + 64];
         (void)snprintf(seal, sizeof seal, "{cluster_key: \"%s\"}", cluster_key);
         TRY(config_edit_put(e, "seal", seal, msg));

@@ -34,8 +34,8 @@ struct status join_data_finish(const char *data, const struct pki_token *token, 
 
 bool join_data_has_token(const char *data, const struct pki_token *token)
 {
-    char *id = NULL;
-    bool same = status_is_ok(pki_read(path_in(data, "pki/token").text, false, &id, NULL)) &&
+    char *id = nullptr;
+    bool same = status_is_ok(pki_read(path_in(data, "pki/token").text, false, &id, nullptr)) &&
                 strcmp(id, token->id) == 0;
     mem_free(id);
     return same;
@@ -55,10 +55,11 @@ bool join_data_repeats(const char *data, const char *config, const struct pki_to
     const struct data_path cert = path_in(data, "pki/cert.pem"), key = path_in(data, "pki/key.pem");
     struct pki_pair pair = {.cert_path = cert.text, .key_path = key.text};
     struct identity who;
-    bool repeats = join_data_has_token(data, token) && access(config, F_OK) == 0 &&
-                   status_is_ok(pki_pair_read(&pair, token->ca_pem, (int64_t)time(NULL), NULL)) &&
-                   status_is_ok(pki_identity_of(pair.cert_pem, &who, NULL)) &&
-                   (name == NULL || strcmp(who.name.text, name) == 0);
+    bool repeats =
+        join_data_has_token(data, token) && access(config, F_OK) == 0 &&
+        status_is_ok(pki_pair_read(&pair, token->ca_pem, (int64_t)time(nullptr), nullptr)) &&
+        status_is_ok(pki_identity_of(pair.cert_pem, &who, nullptr)) &&
+        (name == nullptr || strcmp(who.name.text, name) == 0);
     pki_pair_close(&pair);
     if (repeats) {
         (void)printf("joined already: %s %s of %s; configuration in %s\n", role_name(who.role),
@@ -70,7 +71,7 @@ bool join_data_repeats(const char *data, const char *config, const struct pki_to
 bool join_same_ca(const char *a_pem, const char *b_pem)
 {
     return a_pem[0] != '\0' && b_pem[0] != '\0' &&
-           (strstr(a_pem, b_pem) != NULL || strstr(b_pem, a_pem) != NULL);
+           (strstr(a_pem, b_pem) != nullptr || strstr(b_pem, a_pem) != nullptr);
 }
 
 struct status join_data_check_agent(const char *data, const char *config_ca,
@@ -82,10 +83,11 @@ struct status join_data_check_agent(const char *data, const char *config_ca,
     if (!*running) {
         return status_ok();
     }
-    char *ca = NULL;
+    char *ca = nullptr;
     const struct data_path joined = path_in(data, "pki/ca.pem");
     const char *path = access(joined.text, F_OK) == 0 ? joined.text : config_ca;
-    bool same = status_is_ok(pki_read(path, false, &ca, NULL)) && join_same_ca(ca, token->ca_pem);
+    bool same =
+        status_is_ok(pki_read(path, false, &ca, nullptr)) && join_same_ca(ca, token->ca_pem);
     mem_free(ca);
     return same ? status_ok()
                 : status_fail(msg, STATUS_CONFLICT,

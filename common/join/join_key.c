@@ -27,25 +27,25 @@ static void head_format(const char *token_id, char out[HEAD_BYTES])
 
 static bool stored_take(const char *path, const char *head, char **csr_pem, char **key_pem)
 {
-    char *text = NULL;
-    if (!status_is_ok(pki_read(path, true, &text, NULL))) {
+    char *text = nullptr;
+    if (!status_is_ok(pki_read(path, true, &text, nullptr))) {
         return false;
     }
-    char *end = strncmp(text, head, strlen(head)) == 0 ? strstr(text, request_end) : NULL;
-    if (end != NULL) {
+    char *end = strncmp(text, head, strlen(head)) == 0 ? strstr(text, request_end) : nullptr;
+    if (end != nullptr) {
         end += strlen(request_end);
         *key_pem = mem_must(mem_strdup(end));
         mem_wipe(end, strlen(end));
         *csr_pem = mem_must(mem_strdup(text + strlen(head)));
     }
     pki_key_free(text);
-    return end != NULL;
+    return end != nullptr;
 }
 
 struct status join_key_get(const char *path, const char *token_id, char **csr_pem, char **key_pem,
                            struct errmsg *msg)
 {
-    if (path == NULL) {
+    if (path == nullptr) {
         return pki_request_create(csr_pem, key_pem, msg);
     }
     char head[HEAD_BYTES];
@@ -53,7 +53,7 @@ struct status join_key_get(const char *path, const char *token_id, char **csr_pe
     if (stored_take(path, head, csr_pem, key_pem)) {
         return status_ok();
     }
-    char *csr = NULL, *key = NULL, text[PKI_PEM_BYTES_MAX];
+    char *csr = nullptr, *key = nullptr, text[PKI_PEM_BYTES_MAX];
     TRY(pki_request_create(&csr, &key, msg));
     (void)snprintf(text, sizeof text, "%s%s%s", head, csr, key);
     const struct status s = pki_write(path, true, text, msg);

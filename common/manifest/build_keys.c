@@ -15,7 +15,7 @@ enum { PATH_BYTES_MAX = 1023, CACHES_MAX = 4, ENTRIES_MAX = 64 };
 
 static bool is_set(const char *text)
 {
-    return text != NULL && text[0] != '\0';
+    return text != nullptr && text[0] != '\0';
 }
 
 const struct base_release *base_release_find(const char *image)
@@ -30,7 +30,7 @@ const struct base_release *base_release_find(const char *image)
             return &releases[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool spec_is_built(const struct function_spec *spec)
@@ -52,13 +52,13 @@ bool spec_has_context(const struct function_spec *spec)
 
 static struct status line_check(const char *text, struct errmsg *msg)
 {
-    return strpbrk(text, "\r\n") == NULL ? status_ok()
-                                         : status_fail(msg, STATUS_INVALID, "must be one line");
+    return strpbrk(text, "\r\n") == nullptr ? status_ok()
+                                            : status_fail(msg, STATUS_INVALID, "must be one line");
 }
 
 static bool leads_up(const char *path)
 {
-    for (const char *at = path; (at = strstr(at, "..")) != NULL; at += 2) {
+    for (const char *at = path; (at = strstr(at, "..")) != nullptr; at += 2) {
         if ((at == path || at[-1] == '/') && (at[2] == '/' || at[2] == '\0')) {
             return true;
         }
@@ -77,7 +77,7 @@ static struct status source_check(const char *text, struct errmsg *msg)
 static struct status lock_check(const char *text, struct errmsg *msg)
 {
     const char *ending = strrchr(text, '.');
-    if (ending == NULL || strcmp(ending, ".lock") != 0) {
+    if (ending == nullptr || strcmp(ending, ".lock") != 0) {
         return status_fail(msg, STATUS_INVALID, "must end in .lock");
     }
     return source_check(text, msg);
@@ -100,7 +100,7 @@ static struct status mode_check(const char *text, struct errmsg *msg)
 
 static struct status user_check(const char *text, struct errmsg *msg)
 {
-    return strpbrk(text, " \t\r\n\"'\\") == NULL && text[0] != ':' && text[0] != '-'
+    return strpbrk(text, " \t\r\n\"'\\") == nullptr && text[0] != ':' && text[0] != '-'
                ? status_ok()
                : status_fail(msg, STATUS_INVALID, "must be USER or USER:GROUP, by name or number");
 }
@@ -129,7 +129,7 @@ static struct status volume_check(const char *path, const char *name, struct err
 struct status build_keys_from_check(const char *text, struct errmsg *msg)
 {
     if (strncmp(text, BASE_IMAGE_PREFIX, strlen(BASE_IMAGE_PREFIX)) == 0 &&
-        base_release_find(text) == NULL) {
+        base_release_find(text) == nullptr) {
         return status_fail(msg, STATUS_INVALID,
                            "Skep's base images are skep:debian, skep:bookworm and skep:trixie");
     }
@@ -147,7 +147,7 @@ struct status build_keys_context_check(const char *text, struct errmsg *msg)
                            "must be inside the function's directory, such as ./api; for a larger "
                            "context, move skep.yaml up");
     }
-    if (strpbrk(text, "*?[\\") != NULL) {
+    if (strpbrk(text, "*?[\\") != nullptr) {
         return status_fail(msg, STATUS_INVALID, "must not have any of * ? [ \\");
     }
     return line_check(text, msg);
@@ -251,14 +251,14 @@ static struct status step_rules(const struct manifest_checker *c, const struct s
         {"entrypoint", s->has_entrypoint, true, ""},
     };
     const size_t used = strlen(c->key);
-    const char *kind = NULL;
+    const char *kind = nullptr;
     bool any = false;
     for (const struct key_use *u = uses; u < uses + countof(uses); u++) {
         any = any || u->given;
-        kind = kind == NULL && u->given && strcmp(u->key, u->kinds) == 0 ? u->key : kind;
-        if (u->given && (kind != NULL ? strstr(u->kinds, kind) == NULL : !u->configures)) {
+        kind = kind == nullptr && u->given && strcmp(u->key, u->kinds) == 0 ? u->key : kind;
+        if (u->given && (kind != nullptr ? strstr(u->kinds, kind) == nullptr : !u->configures)) {
             (void)snprintf(c->key + used, MANIFEST_KEY_BYTES - used, ".%s", u->key);
-            return kind != NULL
+            return kind != nullptr
                        ? status_fail(c->msg, STATUS_INVALID, "cannot be in one step with %s", kind)
                        : status_fail(c->msg, STATUS_INVALID, "needs %s in its step", u->kinds);
         }

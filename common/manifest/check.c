@@ -20,7 +20,7 @@ struct status manifest_range_check(const struct manifest_key *k, struct manifest
                            max);
     }
     return status_fail(msg, STATUS_LIMIT, "%s is out of range; %s to %s are allowed",
-                       written != NULL ? written : text, min, max);
+                       written != nullptr ? written : text, min, max);
 }
 
 static bool is_loose(const struct manifest_checker *c, const struct manifest_key *k)
@@ -35,7 +35,7 @@ static struct status amount_check(const struct manifest_checker *c, const struct
         return status_ok();
     }
     bool wider = c->age == MANIFEST_STORED && k->stored.max != 0;
-    return manifest_range_check(k, wider ? k->stored : k->range, value, NULL, c->msg);
+    return manifest_range_check(k, wider ? k->stored : k->range, value, nullptr, c->msg);
 }
 
 static struct status size_check(const struct manifest_checker *c, const struct manifest_key *k,
@@ -51,12 +51,12 @@ static struct status size_check(const struct manifest_checker *c, const struct m
 static struct status word_check(const char *const *words, const char *text, struct errmsg *msg)
 {
     char all[ERRMSG_BYTES_MAX] = "", quoted[QUOTE_STRING_BYTES];
-    for (size_t i = 0; words[i] != NULL; i++) {
+    for (size_t i = 0; words[i] != nullptr; i++) {
         if (strcmp(words[i], text) == 0) {
             return status_ok();
         }
         size_t used = strlen(all);
-        const char *last = words[i + 1] == NULL ? " or " : ", ";
+        const char *last = words[i + 1] == nullptr ? " or " : ", ";
         (void)snprintf(all + used, sizeof all - used, "%s%s", i == 0 ? "" : last, words[i]);
     }
     text_quote(text, strlen(text), quoted);
@@ -67,10 +67,10 @@ static struct status text_check(const struct manifest_checker *c, const struct m
                                 const char *text)
 {
     TRY(size_check(c, k, strlen(text)));
-    if (k->check != NULL && !is_loose(c, k)) {
+    if (k->check != nullptr && !is_loose(c, k)) {
         TRY(k->check(text, c->msg));
     }
-    return k->words != NULL ? word_check(k->words, text, c->msg) : status_ok();
+    return k->words != nullptr ? word_check(k->words, text, c->msg) : status_ok();
 }
 
 static struct status pair_check(const struct manifest_checker *c, const struct manifest_key *k,
@@ -79,7 +79,7 @@ static struct status pair_check(const struct manifest_checker *c, const struct m
     const struct pair *p = &pairs[at];
     TRY(size_check(c, k, strlen(p->value)));
     if (is_loose(c, k)) {
-        return p->key[0] == '\0' || strchr(p->key, '=') != NULL
+        return p->key[0] == '\0' || strchr(p->key, '=') != nullptr
                    ? status_fail(c->msg, STATUS_INVALID, "the key is empty or contains '='")
                    : size_check(c, k, strlen(p->key));
     }
@@ -156,7 +156,7 @@ static struct status record_check(const struct manifest_checker *c, const struct
                                   const void *record)
 {
     size_t used = strlen(c->key);
-    for (const struct manifest_key *k = keys; k->path != NULL; k++) {
+    for (const struct manifest_key *k = keys; k->path != nullptr; k++) {
         (void)snprintf(c->key + used, MANIFEST_KEY_BYTES - used, "%s%s", used > 0 ? "." : "",
                        k->path);
         TRY(key_check(c, k, record));

@@ -43,7 +43,7 @@ static struct status schedule_name_check(const char *text, struct errmsg *msg)
 static struct status secret_name_check(const char *text, struct errmsg *msg)
 {
     struct name name;
-    if (strchr(text, '/') != NULL) {
+    if (strchr(text, '/') != nullptr) {
         return status_fail(msg, STATUS_INVALID,
                            "a function can use only the secrets of its own namespace; name the "
                            "secret without a namespace");
@@ -104,7 +104,7 @@ static struct status ascii_check(const char *text, struct errmsg *msg)
 static struct status interpreter_check(const char *text, struct errmsg *msg)
 {
     TRY(ascii_check(text, msg));
-    const bool is_name = strpbrk(text, "/ ") == NULL;
+    const bool is_name = strpbrk(text, "/ ") == nullptr;
     return is_name || (text[0] == '/' && text[strlen(text) - 1] != '/')
                ? status_ok()
                : status_fail(msg, STATUS_INVALID,
@@ -161,9 +161,9 @@ struct status manifest_env_check(const char *key, const char *, struct errmsg *m
 
 /* ---- Stored forms and computed defaults ---- */
 
-_Static_assert((int)MANIFEST_REWRITE_BYTES > (int)CRON_TEXT_BYTES_MAX &&
-                   (int)MANIFEST_REWRITE_BYTES >= (int)EGRESS_RULE_BYTES,
-               "every rewritten text fits");
+static_assert((int)MANIFEST_REWRITE_BYTES > (int)CRON_TEXT_BYTES_MAX &&
+                  (int)MANIFEST_REWRITE_BYTES >= (int)EGRESS_RULE_BYTES,
+              "every rewritten text fits");
 
 static struct status egress_rewrite(const char *text, char *out, struct errmsg *msg)
 {
@@ -228,7 +228,7 @@ static bool has_web_port(const struct function_spec *spec)
 
 static bool has_web_metrics(const struct function_spec *spec)
 {
-    return spec->web_metrics != NULL && spec->web_metrics[0] != '\0';
+    return spec->web_metrics != nullptr && spec->web_metrics[0] != '\0';
 }
 
 static bool is_web(const struct function_spec *spec)
@@ -244,7 +244,7 @@ static bool has_sandbox_section(const struct function_spec *spec)
 bool spec_admits_invokers(const struct function_spec *spec)
 {
     return has_sandbox_section(spec) &&
-           (spec->sandbox_invokers == NULL || strcmp(spec->sandbox_invokers, "no") != 0);
+           (spec->sandbox_invokers == nullptr || strcmp(spec->sandbox_invokers, "no") != 0);
 }
 
 static bool has_cpu_limit(const struct function_spec *spec)
@@ -314,7 +314,7 @@ static struct status idle_show(const struct function_spec *spec, struct buffer *
 /* Quotes the word as for a shell, to show where it ends. */
 static struct status word_append(struct buffer *out, const char *word)
 {
-    bool plain = word[0] != '\0' && strpbrk(word, " \t\n'\"\\") == NULL;
+    bool plain = word[0] != '\0' && strpbrk(word, " \t\n'\"\\") == nullptr;
     TRY(buffer_printf(out, "%s%s", out->size == 0 ? "" : " ", plain ? "" : "'"));
     for (const char *at = word; *at != '\0'; at++) {
         TRY(*at == '\'' ? buffer_append(out, "'\\''", 4) : buffer_append(out, at, 1));
@@ -355,7 +355,7 @@ static struct status root_show(const struct function_spec *spec, struct buffer *
     return buffer_printf(out, "%s",
                          spec_root_needs_writable(spec)   ? "writable"
                          : spec_root_wants_writable(spec) ? "writable where possible"
-                         : spec->root != NULL             ? spec->root
+                         : spec->root != nullptr          ? spec->root
                                                           : "");
 }
 
@@ -770,7 +770,7 @@ const struct manifest_key manifest_keys[] = {
              "without a namespace is in the function's own."},
     {LIST("network.egress", TEXTS, egress, 0, MANIFEST_EGRESS_MAX), .default_text = "none",
      .flags = KEY_MAY_BE_OFF,
-     .singles = (const char *const[]){EGRESS_INTERNET, EGRESS_DEFAULT, NULL},
+     .singles = (const char *const[]){EGRESS_INTERNET, EGRESS_DEFAULT, nullptr},
      .expected = "none or a list of rules, such as [\"10.0.0.0/8:443\"], or internet",
      .rewrite = egress_rewrite, .check = egress_check, .text_field = "egress",
      .help = "[Destinations](../guides/egress.md) that the function may reach: `internet`, or "
@@ -863,7 +863,7 @@ const struct manifest_key manifest_keys[] = {
 uint64_t manifest_number_get(const struct manifest_key *k, const void *record)
 {
     const void *field = (const char *)record + k->offset;
-    if (k->get != NULL) {
+    if (k->get != nullptr) {
         return k->get(record);
     }
     return k->size == sizeof(uint32_t) ? *(const uint32_t *)field : *(const uint64_t *)field;
@@ -872,7 +872,7 @@ uint64_t manifest_number_get(const struct manifest_key *k, const void *record)
 void manifest_number_set(const struct manifest_key *k, void *record, uint64_t value)
 {
     void *field = (char *)record + k->offset;
-    if (k->set != NULL) {
+    if (k->set != nullptr) {
         k->set(record, value);
     } else if (k->size == sizeof(uint32_t)) {
         *(uint32_t *)field = (uint32_t)value;
@@ -888,7 +888,7 @@ struct bytes manifest_text_get(const struct manifest_key *k, const void *record)
         return *(const struct bytes *)field;
     }
     const char *text = *(const char *const *)field;
-    return text == NULL ? bytes_of("", 0) : bytes_of(text, strlen(text));
+    return text == nullptr ? bytes_of("", 0) : bytes_of(text, strlen(text));
 }
 
 const void *manifest_list_get(const struct manifest_key *k, const void *record, size_t *count)

@@ -34,14 +34,14 @@ static struct status blame(const struct loader *l, const struct yamlnode *n, str
 static struct status text_copy(struct arena *a, const char *text, const char **out)
 {
     *out = arena_text(a, text, strlen(text));
-    return status_of(*out == NULL ? STATUS_NOMEM : STATUS_OK);
+    return status_of(*out == nullptr ? STATUS_NOMEM : STATUS_OK);
 }
 
 static struct status keys_check(const struct loader *l, const struct manifest_key *keys,
                                 const struct yamlnode *map)
 {
     struct yamlkeys known = {.top = keys == manifest_keys, .suggest = "functions"};
-    for (const struct manifest_key *k = keys; k->path != NULL; k++) {
+    for (const struct manifest_key *k = keys; k->path != nullptr; k++) {
         if ((k->flags & KEY_DERIVED) == 0) {
             yamlkeys_add(&known, k->path, (k->flags & KEY_REQUIRED) != 0);
         }
@@ -66,7 +66,7 @@ static struct status scalar_check(const struct loader *l, const struct yamlnode 
 
 static bool says_default(const struct manifest_key *k, const struct yamlnode *n)
 {
-    return n->kind == YAMLNODE_SCALAR && k->default_text != NULL &&
+    return n->kind == YAMLNODE_SCALAR && k->default_text != nullptr &&
            (strcmp(n->text, k->default_text) == 0 ||
             ((k->flags & KEY_MAY_BE_OFF) != 0 && yamldoc_off(n->text)));
 }
@@ -75,12 +75,12 @@ static bool says_default(const struct manifest_key *k, const struct yamlnode *n)
 static struct status number_load(const struct loader *l, const struct manifest_key *k,
                                  const struct yamlnode *n, void *record)
 {
-    uint64_t value = k->default_of != NULL ? k->default_of(record) : k->default_number;
-    if (n != NULL) {
+    uint64_t value = k->default_of != nullptr ? k->default_of(record) : k->default_number;
+    if (n != nullptr) {
         TRY(scalar_check(l, n, false));
         struct status s = unit_parse(k->unit, n->text, strlen(n->text), &value, l->msg);
         s = status_is_ok(s) ? manifest_range_check(k, k->range, value, n->text, l->msg) : s;
-        if (!status_is_ok(s) && k->expected != NULL) {
+        if (!status_is_ok(s) && k->expected != nullptr) {
             char quoted[QUOTE_STRING_BYTES];
             text_quote(n->text, strlen(n->text), quoted);
             return yamldoc_fail_node(l->doc, n, s.code, l->msg, "\"%s\" is not %s", quoted,
@@ -99,13 +99,13 @@ static struct status text_load(const struct loader *l, const struct manifest_key
     char stored[MANIFEST_REWRITE_BYTES];
     TRY(scalar_check(l, n, k->kind != MANIFEST_TEXT));
     bool on; /* A switch whose default is yes is stored as a text. */
-    if (k->words != NULL && strcmp(k->words[0], "yes") == 0 && yamldoc_bool(n->text, &on)) {
+    if (k->words != nullptr && strcmp(k->words[0], "yes") == 0 && yamldoc_bool(n->text, &on)) {
         return text_copy(l->arena, on ? "yes" : "no", out);
     }
-    if (k->rewrite != NULL) {
+    if (k->rewrite != nullptr) {
         TRY(blame(l, n, k->rewrite(n->text, stored, l->msg)));
     }
-    return text_copy(l->arena, k->rewrite != NULL ? stored : n->text, out);
+    return text_copy(l->arena, k->rewrite != nullptr ? stored : n->text, out);
 }
 
 static struct status record_load(const struct loader *l, const struct manifest_key *keys,
@@ -120,10 +120,10 @@ static struct status entry_load(const struct loader *l, const struct manifest_ke
     if (k->kind == MANIFEST_PAIRS) {
         struct pair *p = entry;
         TRY(text_copy(l->arena, n->key, &p->key));
-        if (k->entry != NULL && n->kind == YAMLNODE_MAP) {
+        if (k->entry != nullptr && n->kind == YAMLNODE_MAP) {
             TRY(keys_check(l, k->entry, n));
             const struct yamlnode *value = yamlnode_child(n, k->entry->path);
-            if (value == NULL) {
+            if (value == nullptr) {
                 return REFUSE(l, n, "needs the key %s", k->entry->path);
             }
             return text_load(l, k, value, &p->value);
@@ -149,7 +149,7 @@ static struct status file_load(const struct loader *l, const struct manifest_key
     const size_t count = 1, size = sizeof PACKAGES_FILE_MARK + strlen(n->text);
     struct text *entry = arena_zalloc(l->arena, count, sizeof *entry);
     char *text = arena_alloc(l->arena, size);
-    if (entry == NULL || text == NULL) {
+    if (entry == nullptr || text == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     (void)snprintf(text, size, PACKAGES_FILE_MARK "%s", n->text);
@@ -165,7 +165,7 @@ static struct status list_load(const struct loader *l, const struct manifest_key
 {
     bool pairs = k->kind == MANIFEST_PAIRS, keyed = (k->flags & KEY_KEYED) != 0;
     bool one = false;
-    for (const char *const *word = k->singles; word != NULL && *word != NULL; word++) {
+    for (const char *const *word = k->singles; word != nullptr && *word != nullptr; word++) {
         one = one || (n->kind == YAMLNODE_SCALAR && strcmp(n->text, *word) == 0);
     }
     if (n->kind == YAMLNODE_SCALAR && (k->flags & KEY_MAY_BE_FILE) != 0) {
@@ -173,16 +173,16 @@ static struct status list_load(const struct loader *l, const struct manifest_key
     }
     if (!one && n->kind != (pairs || keyed ? YAMLNODE_MAP : YAMLNODE_LIST)) {
         const char *plain = pairs ? "a mapping of keys to values" : "a list";
-        return REFUSE(l, n, "must be %s", k->expected != NULL ? k->expected : plain);
+        return REFUSE(l, n, "must be %s", k->expected != nullptr ? k->expected : plain);
     }
     size_t count = one ? 1 : n->count;
-    TRY(blame(l, n, manifest_range_check(k, k->range, count, NULL, l->msg)));
+    TRY(blame(l, n, manifest_range_check(k, k->range, count, nullptr, l->msg)));
     char *entries = arena_zalloc(l->arena, count + 1, k->size);
-    if (entries == NULL) {
+    if (entries == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     TRY(one ? entry_load(l, k, n, entries) : status_ok());
-    for (const struct yamlnode *c = n->first; c != NULL; c = c->next) {
+    for (const struct yamlnode *c = n->first; c != nullptr; c = c->next) {
         TRY(entry_load(l, k, c, entries + c->index * k->size));
     }
     if (pairs || keyed) {
@@ -203,14 +203,14 @@ static struct status key_load(const struct loader *l, const struct manifest_key 
     case MANIFEST_NUMBER:
         return number_load(l, k, n, record);
     case MANIFEST_SWITCH:
-        return n == NULL || (n->kind == YAMLNODE_SCALAR && yamldoc_bool(n->text, field))
+        return n == nullptr || (n->kind == YAMLNODE_SCALAR && yamldoc_bool(n->text, field))
                    ? status_ok()
                    : REFUSE(l, n, "must be yes or no");
     case MANIFEST_TEXT:
     case MANIFEST_BYTES:
-        if (n != NULL) {
+        if (n != nullptr) {
             TRY(text_load(l, k, n, &text));
-        } else if (k->default_text != NULL && (k->flags & KEY_ZERO_IS_DEFAULT) == 0) {
+        } else if (k->default_text != nullptr && (k->flags & KEY_ZERO_IS_DEFAULT) == 0) {
             text = k->default_text;
         }
         if (k->kind == MANIFEST_TEXT) {
@@ -224,13 +224,13 @@ static struct status key_load(const struct loader *l, const struct manifest_key 
     case MANIFEST_RECORDS:
         break;
     }
-    return n == NULL ? status_ok() : list_load(l, k, n, record);
+    return n == nullptr ? status_ok() : list_load(l, k, n, record);
 }
 
 /* n is NULL, or the value of a key with KEY_HAS_LIMIT. */
 static bool limit_is_auto(const struct yamlnode *n)
 {
-    return n != NULL && n->kind == YAMLNODE_LIST && n->count == 2 &&
+    return n != nullptr && n->kind == YAMLNODE_LIST && n->count == 2 &&
            n->last->kind == YAMLNODE_SCALAR && strcmp(n->last->text, "auto") == 0;
 }
 
@@ -239,7 +239,7 @@ static bool limit_is_auto(const struct yamlnode *n)
 static struct status size_load(const struct loader *l, const struct manifest_key *k,
                                const struct yamlnode *n, void *record)
 {
-    if (n == NULL || n->kind == YAMLNODE_SCALAR) {
+    if (n == nullptr || n->kind == YAMLNODE_SCALAR) {
         return number_load(l, k, n, record);
     }
     if (n->kind != YAMLNODE_LIST || n->count != 2) {
@@ -247,7 +247,7 @@ static struct status size_load(const struct loader *l, const struct manifest_key
                       k->unit == UNIT_CPU ? "[500m, 2]" : "[1Gi, 8Gi]");
     }
     TRY(number_load(l, k, n->first, record));
-    TRY(number_load(l, k + 1, limit_is_auto(n) ? NULL : n->last, record));
+    TRY(number_load(l, k + 1, limit_is_auto(n) ? nullptr : n->last, record));
     if (manifest_number_get(k + 1, record) == manifest_number_get(k, record)) {
         manifest_number_set(k + 1, record, 0);
     }
@@ -258,13 +258,13 @@ static struct status size_load(const struct loader *l, const struct manifest_key
 static struct status record_load(const struct loader *l, const struct manifest_key *keys,
                                  const struct yamlnode *n, void *record)
 {
-    for (const struct manifest_key *k = keys; k->path != NULL; k++) {
+    for (const struct manifest_key *k = keys; k->path != nullptr; k++) {
         const struct yamlnode *value =
             n->kind == YAMLNODE_SCALAR && k == keys ? n : yamlkeys_value(n, k->path);
         if ((k->flags & KEY_WITH_SECTION) != 0) {
             const struct yamlnode *section =
                 yamlkeys_find(n, k->path, (size_t)(strrchr(k->path, '.') - k->path));
-            if (section == NULL || section->empty) {
+            if (section == nullptr || section->empty) {
                 continue;
             }
         }
@@ -273,7 +273,7 @@ static struct status record_load(const struct loader *l, const struct manifest_k
             k++;
             continue;
         }
-        TRY(key_load(l, k, value != NULL && says_default(k, value) ? NULL : value, record));
+        TRY(key_load(l, k, value != nullptr && says_default(k, value) ? nullptr : value, record));
     }
     return status_ok();
 }
@@ -295,7 +295,7 @@ static struct status runtime_resolve(const struct loader *l, struct function_spe
 static struct status idle_resolve(const struct loader *l, struct function_spec *spec)
 {
     const struct yamlnode *n = yamlkeys_value(l->doc->root, "scaling.idle");
-    spec->idle_auto = n == NULL || strcmp(n->text, "auto") == 0;
+    spec->idle_auto = n == nullptr || strcmp(n->text, "auto") == 0;
     return spec->idle_auto || spec->warm[0] == '\0'
                ? status_ok()
                : yamldoc_fail(l->doc, "scaling.warm", STATUS_INVALID, l->msg,
@@ -306,7 +306,7 @@ static struct status idle_resolve(const struct loader *l, struct function_spec *
 static void sections_resolve(const struct loader *l, struct function_spec *spec)
 {
     spec->web = spec->server_count > 0;
-    for (const struct yamlnode *n = l->doc->root->first; n != NULL; n = n->next) {
+    for (const struct yamlnode *n = l->doc->root->first; n != nullptr; n = n->next) {
         spec->web = spec->web || strcmp(n->key, "web") == 0;
         if (strcmp(n->key, "release") == 0) {
             spec_release_default(spec);
@@ -325,7 +325,7 @@ static bool server_resolve(const struct loader *l, struct function_spec *spec)
         spec->runtime = "server";
     }
     const bool implied = spec->web && spec->batch_max == 0 &&
-                         yamlkeys_value(l->doc->root, "scaling.concurrency") == NULL;
+                         yamlkeys_value(l->doc->root, "scaling.concurrency") == nullptr;
     if (implied) {
         spec->concurrency = WEB_CONCURRENCY_DEFAULT;
     }
@@ -340,7 +340,7 @@ static bool may_have_entry_point(const struct function_spec *spec)
             return true;
         }
     }
-    return spec->image[0] != '\0' && base_release_find(spec->build_from) == NULL;
+    return spec->image[0] != '\0' && base_release_find(spec->build_from) == nullptr;
 }
 
 /* Without web, an image's entry point runs once for each invocation. */
@@ -354,7 +354,7 @@ static void job_resolve(struct function_spec *spec)
 
 static bool is_omitted(const struct loader *l, const char *path)
 {
-    return yamlkeys_value(l->doc->root, path) == NULL;
+    return yamlkeys_value(l->doc->root, path) == nullptr;
 }
 
 static uint32_t sizes_omitted(const struct loader *l)
@@ -425,7 +425,7 @@ static struct status name_qualify(struct arena *a, const char *space, const char
     char joined[2 * sizeof name];
     const char *stripped = qname_strip_default(*text);
     TRY(qname_parse("the function's name", stripped, strlen(stripped), &name, msg));
-    if (strchr(*text, '/') == NULL) {
+    if (strchr(*text, '/') == nullptr) {
         (void)snprintf(joined, sizeof joined, "%s/%s", space, name.text);
         stripped = qname_strip_default(joined);
         TRY(qname_parse("the function's name", stripped, strlen(stripped), &name, msg));
@@ -478,12 +478,12 @@ static void volumes_resolve(const struct loader *l, struct function_spec *spec)
         struct volume_use *v = &spec->volumes[i];
         const struct yamlnode *entry = yamlnode_child(yamldoc_find(l->doc, "volumes"), v->path);
         const struct yamlnode *write = yamlnode_child(entry, "write");
-        v->write = v->write || (volume_is_shared(v) && (write == NULL || write->empty));
+        v->write = v->write || (volume_is_shared(v) && (write == nullptr || write->empty));
         /* GPU frameworks load the kernels that they have compiled. */
         const struct yamlnode *exec = yamlnode_child(entry, "exec");
         const bool may_hold_kernels =
             spec->gpu_count > 0 && (volume_is_cache(v) || volume_is_shared(v));
-        if (may_hold_kernels && (exec == NULL || exec->empty)) {
+        if (may_hold_kernels && (exec == nullptr || exec->empty)) {
             v->exec = spec->tmp_exec;
         }
     }
@@ -514,7 +514,7 @@ static struct status context_resolve(const struct loader *l, struct function_spe
         return status_ok(); /* The validator refuses an absolute path. */
     }
     char *clean = arena_zalloc(l->arena, strlen(spec->build_context) + 1, 1);
-    if (clean == NULL) {
+    if (clean == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     size_t used = 0;
@@ -541,14 +541,14 @@ static struct status read_only_resolve(const struct loader *l, const struct yaml
         return status_ok();
     }
     step->read_only = arena_zalloc(l->arena, step->volumes_count, sizeof *step->read_only);
-    if (step->read_only == NULL) {
+    if (step->read_only == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     for (size_t i = 0; i < step->volumes_count; i++) {
         const char *path = step->volumes[i].key;
         const struct yamlnode *write = yamlnode_child(yamlnode_child(volumes, path), "write");
         bool writes = true;
-        if (write != NULL &&
+        if (write != nullptr &&
             (write->kind != YAMLNODE_SCALAR || !yamldoc_bool(write->text, &writes))) {
             return REFUSE(l, write, "must be yes or no");
         }
@@ -567,11 +567,11 @@ static struct status steps_resolve(const struct loader *l, struct function_spec 
         return status_ok();
     }
     *lines = arena_zalloc(l->arena, spec->build_steps_count, sizeof **lines);
-    TRY(status_of(*lines == NULL ? STATUS_NOMEM : STATUS_OK));
+    TRY(status_of(*lines == nullptr ? STATUS_NOMEM : STATUS_OK));
     const struct yamlnode *steps = yamlkeys_value(l->doc->root, "build.steps");
-    for (const struct yamlnode *n = steps->first; n != NULL; n = n->next) {
+    for (const struct yamlnode *n = steps->first; n != nullptr; n = n->next) {
         (*lines)[n->index] = (uint32_t)n->line;
-        spec->build_steps[n->index].has_entrypoint = yamlkeys_value(n, "entrypoint") != NULL;
+        spec->build_steps[n->index].has_entrypoint = yamlkeys_value(n, "entrypoint") != nullptr;
         TRY(read_only_resolve(l, yamlkeys_value(n, "volumes"), &spec->build_steps[n->index]));
     }
     return status_ok();
@@ -585,7 +585,7 @@ static struct status image_resolve(const struct loader *l, struct function_spec 
     }
     TRY(yamldoc_blame(l->doc, "image", registry_reference_check(spec->image, l->msg), l->msg));
     spec->image_source = arena_zalloc(l->arena, 1, sizeof *spec->image_source);
-    TRY(status_of(spec->image_source == NULL ? STATUS_NOMEM : STATUS_OK));
+    TRY(status_of(spec->image_source == nullptr ? STATUS_NOMEM : STATUS_OK));
     spec->image_source[spec->image_source_count++].text = spec->image;
     spec->image = PACKAGES_REGISTRY_IMAGE;
     return status_ok();
@@ -608,7 +608,7 @@ static struct status spec_load(const struct loader *l, struct manifest_functions
 {
     struct function_spec *spec = &m->specs[place];
     char key[MANIFEST_KEY_BYTES];
-    if (l->doc->root == NULL) {
+    if (l->doc->root == nullptr) {
         return status_fail(l->msg, STATUS_INVALID, "%s: is empty", l->doc->name);
     }
     TRY(keys_check(l, manifest_keys, l->doc->root));
@@ -640,16 +640,16 @@ static struct status function_load(const struct loader *l, const struct yamlnode
     if (n->kind != YAMLNODE_MAP) {
         return REFUSE(l, n, "must be a mapping, such as {handler: main.py:handle}");
     }
-    if (yamlkeys_value(n, "name") != NULL) {
+    if (yamlkeys_value(n, "name") != nullptr) {
         return REFUSE(l, n, "has a name, but the key in functions is the name");
     }
     struct yamldoc merged = *l->doc;
     merged.root = manifest_defaults_apply(n, l->arena);
-    if (merged.root == NULL) {
+    if (merged.root == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     const struct status s = spec_load(&(struct loader){&merged, l->arena, l->msg}, m, n->index);
-    if (!status_is_ok(s) && strstr(l->msg->text, ": functions.") == NULL) {
+    if (!status_is_ok(s) && strstr(l->msg->text, ": functions.") == nullptr) {
         const size_t used = strlen(l->msg->text);
         (void)snprintf(l->msg->text + used, sizeof l->msg->text - used, " (function %s)", n->key);
     }
@@ -659,7 +659,7 @@ static struct status function_load(const struct loader *l, const struct yamlnode
 static struct status functions_load(const struct loader *l, struct manifest_functions *m)
 {
     const struct yamlnode *all = yamldoc_find(l->doc, "functions");
-    m->several = all != NULL;
+    m->several = all != nullptr;
     m->count = m->several ? all->count : 1;
     if (m->several && (all->kind != YAMLNODE_MAP || m->count == 0)) {
         return REFUSE(l, all, "must be a mapping of names to settings");
@@ -668,15 +668,15 @@ static struct status functions_load(const struct loader *l, struct manifest_func
         return REFUSE(l, all, "has %zu entries; at most %d are allowed", m->count,
                       MANIFEST_FUNCTIONS_MAX);
     }
-    if (m->several && yamldoc_find(l->doc, "name") != NULL) {
+    if (m->several && yamldoc_find(l->doc, "name") != nullptr) {
         return REFUSE(l, yamldoc_find(l->doc, "name"),
                       "cannot be combined with functions, whose keys are the names");
     }
     m->specs = arena_zalloc(l->arena, m->count, sizeof *m->specs);
-    if (m->specs == NULL) {
+    if (m->specs == nullptr) {
         return status_of(STATUS_NOMEM);
     }
-    for (const struct yamlnode *n = m->several ? all->first : NULL; n != NULL; n = n->next) {
+    for (const struct yamlnode *n = m->several ? all->first : nullptr; n != nullptr; n = n->next) {
         TRY(function_load(l, n, m));
     }
     return m->several ? status_ok() : spec_load(l, m, 0);

@@ -10,7 +10,7 @@ const char *packages_file(const struct text *list, size_t count)
 {
     const size_t mark = strlen(PACKAGES_FILE_MARK);
     return count == 1 && strncmp(list[0].text, PACKAGES_FILE_MARK, mark) == 0 ? list[0].text + mark
-                                                                              : NULL;
+                                                                              : nullptr;
 }
 
 bool packages_are_named(const struct function_spec *s)
@@ -39,7 +39,7 @@ struct status registry_reference_check(const char *text, struct errmsg *msg)
     const char *end = name + strspn(name, ALPHANUMERICS "._-:/");
     struct digest digest;
     const bool pinned = strncmp(end, pin, strlen(pin)) == 0 &&
-                        status_is_ok(digest_parse(end + strlen(pin), &digest, NULL));
+                        status_is_ok(digest_parse(end + strlen(pin), &digest, nullptr));
     return strspn(name, ALPHANUMERICS) > 0 && (*end == '\0' || pinned) &&
                    strlen(text) <= PACKAGES_TEXT_BYTES_MAX
                ? status_ok()
@@ -61,15 +61,15 @@ struct status packages_entry_check(const char *text, struct errmsg *msg)
 {
     char quoted[QUOTE_STRING_BYTES];
     const char *file = packages_file(&(struct text){.text = text}, 1);
-    const char *name = file != NULL ? file : text;
+    const char *name = file != nullptr ? file : text;
     text_quote(name, strlen(name), quoted);
-    if (file != NULL && (file[0] == '/' || file[0] == '\0')) {
+    if (file != nullptr && (file[0] == '/' || file[0] == '\0')) {
         return status_fail(msg, STATUS_INVALID,
                            "\"%s\" is not a path relative to the function's directory", quoted);
     }
-    if (name[0] == '\0' || name[0] == '-' || name[0] == ' ' || strpbrk(name, "\t\r\n") != NULL) {
+    if (name[0] == '\0' || name[0] == '-' || name[0] == ' ' || strpbrk(name, "\t\r\n") != nullptr) {
         return status_fail(msg, STATUS_INVALID, "\"%s\" is not a %s", quoted,
-                           file != NULL ? "file name" : "package; put options into a file");
+                           file != nullptr ? "file name" : "package; put options into a file");
     }
     return status_ok();
 }
@@ -77,7 +77,7 @@ struct status packages_entry_check(const char *text, struct errmsg *msg)
 const char *packages_model_folder(const char *entry, size_t *size)
 {
     if (strncmp(entry, "./", 2) != 0) {
-        return NULL;
+        return nullptr;
     }
     const char *path = entry + 2;
     *size = strlen(path);
@@ -94,7 +94,7 @@ static const char *names_skip(const char *at, size_t parts_max)
             return at;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Without empty parts, "." and "..". */
@@ -117,11 +117,11 @@ struct status packages_model_check(const char *text, struct errmsg *msg)
     size_t size;
     const char *folder = packages_model_folder(text, &size);
     text_quote(text, strlen(text), quoted);
-    if (strstr(text, "://") != NULL) {
+    if (strstr(text, "://") != nullptr) {
         return status_fail(msg, STATUS_INVALID, "is a URL; write the model's name, as OWNER/NAME");
     }
     if (text[0] == '.' || text[0] == '/' || text[0] == '~') {
-        return folder != NULL && is_plain_path(folder)
+        return folder != nullptr && is_plain_path(folder)
                    ? status_ok()
                    : status_fail(
                          msg, STATUS_INVALID,
@@ -129,8 +129,8 @@ struct status packages_model_check(const char *text, struct errmsg *msg)
                          quoted);
     }
     const char *end = names_skip(text, 2);
-    end = end != NULL && *end == '@' ? names_skip(end + 1, SIZE_MAX) : end;
-    return end != NULL && (*end == '\0' || *end == ' ') && strpbrk(end, "\t\r\n") == NULL
+    end = end != nullptr && *end == '@' ? names_skip(end + 1, SIZE_MAX) : end;
+    return end != nullptr && (*end == '\0' || *end == ' ') && strpbrk(end, "\t\r\n") == nullptr
                ? status_ok()
                : status_fail(msg, STATUS_INVALID,
                              "\"%s\" is neither OWNER/NAME[@REVISION] [PATTERN...] nor ./DIRECTORY",
@@ -140,9 +140,10 @@ struct status packages_model_check(const char *text, struct errmsg *msg)
 static bool layer_key_is(const char *key)
 {
     const char *dot = strchr(key, '.');
-    const size_t size = dot != NULL ? strspn(dot + 1, "abcdefghijklmnopqrstuvwxyz0123456789-") : 0;
+    const size_t size =
+        dot != nullptr ? strspn(dot + 1, "abcdefghijklmnopqrstuvwxyz0123456789-") : 0;
     return layer_kind_find(key) != LAYER_KINDS && strlen(key) <= NAME_BYTES_MAX &&
-           (dot == NULL || (size > 0 && dot[1 + size] == '\0'));
+           (dot == nullptr || (size > 0 && dot[1 + size] == '\0'));
 }
 
 struct status packages_layer_check(const char *key, const char *image, struct errmsg *msg)
@@ -161,18 +162,18 @@ struct status packages_built_check(const struct function_spec *s, struct errmsg 
                                    [LAYER_NPM] = s->packages_npm_count,
                                    [LAYER_CONDA] = s->packages_conda_count};
     for (size_t i = 0, size; i < s->packages_models_count; i++) {
-        const bool is_folder = packages_model_folder(s->packages_models[i].text, &size) != NULL;
+        const bool is_folder = packages_model_folder(s->packages_models[i].text, &size) != nullptr;
         lacking[is_folder ? LAYER_FILES : LAYER_MODELS]++;
     }
-    if (s->image_source_count > 0 && strchr(s->image, '@') == NULL) {
+    if (s->image_source_count > 0 && strchr(s->image, '@') == nullptr) {
         return status_fail(msg, STATUS_INVALID, "image: was not copied; deploy with skep deploy");
     }
-    if (spec_is_built(s) && strchr(s->image, '@') == NULL) {
+    if (spec_is_built(s) && strchr(s->image, '@') == nullptr) {
         return status_fail(msg, STATUS_INVALID, "image: was not built; deploy with skep deploy");
     }
     const char *key = s->packages_debian_count > 0 && !spec_is_built(s) && !layer_name_is(s->image)
                           ? "debian"
-                          : NULL;
+                          : nullptr;
     for (enum layer_kind kind = 0; kind < LAYER_KINDS; kind++) {
         for (size_t i = 0; i < s->layers_count; i++) {
             lacking[kind] = layer_kind_find(s->layers[i].key) == kind ? 0 : lacking[kind];
@@ -180,7 +181,7 @@ struct status packages_built_check(const struct function_spec *s, struct errmsg 
         key =
             lacking[kind] > 0 ? layer_places[kind == LAYER_FILES ? LAYER_MODELS : kind].name : key;
     }
-    return key == NULL ? status_ok()
-                       : status_fail(msg, STATUS_INVALID,
-                                     "packages.%s: was not built; deploy with skep deploy", key);
+    return key == nullptr ? status_ok()
+                          : status_fail(msg, STATUS_INVALID,
+                                        "packages.%s: was not built; deploy with skep deploy", key);
 }

@@ -13,7 +13,7 @@ struct status release_weight_parse(const char *text, uint32_t *out, struct errms
     char quoted[QUOTE_STRING_BYTES];
     text_quote(text, size, quoted);
     if (size == 0 || text[size - 1] != '%' ||
-        !status_is_ok(unit_parse(UNIT_FACTOR, text, size - 1, &milli_percent, NULL)) ||
+        !status_is_ok(unit_parse(UNIT_FACTOR, text, size - 1, &milli_percent, nullptr)) ||
         milli_percent % 100 != 0) {
         return status_fail(msg, STATUS_INVALID, "\"%s\" is not a percentage such as 10%% or 0.5%%",
                            quoted);
@@ -112,10 +112,10 @@ size_t release_section_cut(uint8_t *text, size_t size)
 {
     size_t kept = 0, content = 0; /* Only comments and empty lines are kept behind `content`. */
     bool inside = false;
-    const char line_end = size > 0 && memchr(text, '\n', size) == NULL ? '\r' : '\n';
+    const char line_end = size > 0 && memchr(text, '\n', size) == nullptr ? '\r' : '\n';
     for (size_t at = 0, end; at < size; at = end) {
         const uint8_t *newline = memchr(text + at, line_end, size - at);
-        end = newline == NULL ? size : (size_t)(newline - text) + 1;
+        end = newline == nullptr ? size : (size_t)(newline - text) + 1;
         const bool continues = text[at] == ' ' || text[at] == '\t' || text[at] == '}';
         const bool neutral = text[at] == '#' || text[at] == '\n' || text[at] == '\r';
         if (!continues && !neutral) {

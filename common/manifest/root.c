@@ -8,7 +8,7 @@
 
 static bool is_set(const char *text)
 {
-    return text != NULL && text[0] != '\0';
+    return text != nullptr && text[0] != '\0';
 }
 
 static bool has_root_or_default(const struct function_spec *spec)

@@ -18,7 +18,7 @@
 /* A text that a client does not know is NULL. */
 static bool is(const char *text, const char *word)
 {
-    return strcmp(text == NULL ? "" : text, word) == 0;
+    return strcmp(text == nullptr ? "" : text, word) == 0;
 }
 
 /* Names the key that the following failure is about. */
@@ -49,23 +49,23 @@ static const char *identifier_end(const char *text)
 {
     static const char allowed[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_0123456789";
     size_t size = strspn(text, allowed);
-    return size > 0 && (text[0] < '0' || text[0] > '9') ? text + size : NULL;
+    return size > 0 && (text[0] < '0' || text[0] > '9') ? text + size : nullptr;
 }
 
 bool manifest_is_identifier(const char *text)
 {
     const char *end = identifier_end(text);
-    return end != NULL && *end == '\0';
+    return end != nullptr && *end == '\0';
 }
 
 /* One identifier, or several with dots between them. */
 static bool is_dotted_name(const char *text)
 {
     const char *end = identifier_end(text);
-    while (end != NULL && *end == '.') {
+    while (end != nullptr && *end == '.') {
         end = identifier_end(end + 1);
     }
-    return end != NULL && *end == '\0';
+    return end != nullptr && *end == '\0';
 }
 
 struct status manifest_runtime_check(const char *text, struct errmsg *msg)
@@ -311,7 +311,7 @@ static bool relative_path(const char *path, size_t size)
     }
     while (at <= size) {
         const char *slash = memchr(path + at, '/', size - at);
-        size_t end = slash != NULL ? (size_t)(slash - path) : size;
+        size_t end = slash != nullptr ? (size_t)(slash - path) : size;
         size_t part = end - at;
         if (part == 0 || (part == 1 && path[at] == '.') ||
             (part == 2 && memcmp(path + at, "..", 2) == 0)) {
@@ -344,7 +344,7 @@ static struct status handler_rules(const struct manifest_checker *c, const struc
                             "\"%s\" is not the path of a program inside the directory", quoted);
     }
     const char *colon = strrchr(handler, ':');
-    size_t file = colon != NULL ? (size_t)(colon - handler) : 0;
+    size_t file = colon != nullptr ? (size_t)(colon - handler) : 0;
     if (file <= 3 || memcmp(colon - 3, ".py", 3) != 0 || !relative_path(handler, file) ||
         !printable(handler) || !is_dotted_name(colon + 1)) {
         return REFUSE(c, "handler", "\"%s\" is not of the form FILE.py:FUNCTION", quoted);
@@ -374,8 +374,8 @@ static struct status python_rules(const struct manifest_checker *c, const struct
     const char *key = !is(s->python, "")      ? "python"
                       : !is(s->arguments, "") ? "arguments"
                       : batches               ? "batch"
-                                              : NULL;
-    if (key != NULL && !is(s->runtime, "python")) {
+                                              : nullptr;
+    if (key != nullptr && !is(s->runtime, "python")) {
         return REFUSE(c, key, "requires runtime: python");
     }
     if (s->web && !is(s->arguments, "")) {

@@ -16,7 +16,7 @@ static uint64_t number_of(const struct manifest_key *k, const void *record)
 
 uint64_t manifest_number_show(const struct manifest_key *k, const void *record)
 {
-    if (k->show_number != NULL) {
+    if (k->show_number != nullptr) {
         return k->show_number(record);
     }
     if (k->kind == MANIFEST_NUMBER) {
@@ -62,8 +62,8 @@ struct status manifest_text_show(const struct manifest_key *k, const void *recor
                                  struct buffer *out)
 {
     out->size = 0;
-    TRY(k->show_text != NULL ? k->show_text(record, out) : value_append(k, record, out));
-    if (out->size == 0 && k->default_text != NULL) {
+    TRY(k->show_text != nullptr ? k->show_text(record, out) : value_append(k, record, out));
+    if (out->size == 0 && k->default_text != nullptr) {
         TRY(buffer_printf(out, "%s", k->default_text));
     }
     return buffer_append(out, "", 1);
@@ -92,7 +92,7 @@ static struct status setting_add(struct lister *l, const char *path, struct byte
         value = bytes_of(hex, strlen(hex));
     }
     struct manifest_setting *s = arena_zalloc(l->arena, 1, sizeof *s);
-    if (s == NULL) {
+    if (s == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     s->path = arena_text(l->arena, path, strlen(path));
@@ -100,7 +100,7 @@ static struct status setting_add(struct lister *l, const char *path, struct byte
     s->hidden = hidden;
     *l->end = s;
     l->end = &s->next;
-    return status_of(s->path == NULL || s->value == NULL ? STATUS_NOMEM : STATUS_OK);
+    return status_of(s->path == nullptr || s->value == nullptr ? STATUS_NOMEM : STATUS_OK);
 }
 
 static struct status record_list(struct lister *l, const struct manifest_key *keys,
@@ -129,7 +129,7 @@ static struct status entries_list(struct lister *l, const struct manifest_key *k
 static struct status record_list(struct lister *l, const struct manifest_key *keys,
                                  const void *record, const char *prefix)
 {
-    for (const struct manifest_key *k = keys; k->path != NULL; k++) {
+    for (const struct manifest_key *k = keys; k->path != nullptr; k++) {
         char path[MANIFEST_KEY_BYTES];
         const bool is_taken = keys == manifest_keys && strcmp(k->path, MANIFEST_SETTING_CODE) == 0;
         (void)snprintf(path, sizeof path, "%s%s%s", prefix, k->path, is_taken ? ".path" : "");
@@ -152,7 +152,7 @@ static struct status record_list(struct lister *l, const struct manifest_key *ke
 struct status manifest_settings(const struct function_spec *spec, struct arena *a,
                                 struct manifest_setting **out)
 {
-    struct manifest_setting *first = NULL;
+    struct manifest_setting *first = nullptr;
     struct lister l = {.spec = spec, .arena = a, .end = &first};
     struct status s = record_list(&l, manifest_keys, spec, "");
     buffer_close(&l.text);
@@ -166,14 +166,14 @@ struct status manifest_files_setting(const struct function_spec *spec, struct ar
                                      struct manifest_setting **out)
 {
     struct lister l = {.spec = spec, .arena = a, .end = out};
-    *out = NULL;
+    *out = nullptr;
     return spec->files_digest.size == 0 ? status_ok()
                                         : setting_add(&l, "files", spec->files_digest, true);
 }
 
 struct status manifest_digests_write(const struct manifest_setting *settings, struct buffer *out)
 {
-    for (const struct manifest_setting *s = settings; s != NULL; s = s->next) {
+    for (const struct manifest_setting *s = settings; s != nullptr; s = s->next) {
         TRY(s->hidden ? buffer_printf(out, "\n%s=%s", s->path, s->value) : status_ok());
     }
     return buffer_append(out, "", 1);
@@ -181,14 +181,14 @@ struct status manifest_digests_write(const struct manifest_setting *settings, st
 
 void manifest_settings_conceal(struct manifest_setting *settings, const char *digests)
 {
-    for (struct manifest_setting *s = settings; s != NULL; s = s->next) {
+    for (struct manifest_setting *s = settings; s != nullptr; s = s->next) {
         if (!s->hidden) {
             continue;
         }
         char start[2 * MANIFEST_KEY_BYTES + 2];
         (void)snprintf(start, sizeof start, "\n%s=", s->path);
         const char *line = strstr(digests, start);
-        const char *given = line != NULL ? line + strlen(start) : "";
+        const char *given = line != nullptr ? line + strlen(start) : "";
         size_t size = strlen(s->value);
         if (strnlen(given, size) < size || CRYPTO_memcmp(given, s->value, size) != 0) {
             s->value = "";
@@ -200,17 +200,17 @@ void manifest_settings_conceal(struct manifest_setting *settings, const char *di
 
 static const char *value_find(const struct manifest_setting *s, const char *path)
 {
-    while (s != NULL && strcmp(s->path, path) != 0) {
+    while (s != nullptr && strcmp(s->path, path) != 0) {
         s = s->next;
     }
-    return s != NULL ? s->value : NULL;
+    return s != nullptr ? s->value : nullptr;
 }
 
 static struct status change_add(struct arena *a, struct manifest_change ***end,
                                 struct manifest_change change)
 {
     struct manifest_change *c = arena_alloc(a, sizeof *c);
-    if (c == NULL) {
+    if (c == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     *c = change;
@@ -223,17 +223,17 @@ struct status manifest_diff(const struct manifest_setting *before,
                             const struct manifest_setting *after, struct arena *a,
                             struct manifest_change **out)
 {
-    struct manifest_change *first = NULL, **end = &first;
-    for (const struct manifest_setting *s = before; s != NULL; s = s->next) {
-        if (value_find(after, s->path) == NULL) {
+    struct manifest_change *first = nullptr, **end = &first;
+    for (const struct manifest_setting *s = before; s != nullptr; s = s->next) {
+        if (value_find(after, s->path) == nullptr) {
             TRY(change_add(a, &end,
                            (struct manifest_change){
                                .path = s->path, .before = s->value, .hidden = s->hidden}));
         }
     }
-    for (const struct manifest_setting *s = after; s != NULL; s = s->next) {
+    for (const struct manifest_setting *s = after; s != nullptr; s = s->next) {
         const char *old = value_find(before, s->path);
-        if (old == NULL || strcmp(old, s->value) != 0) {
+        if (old == nullptr || strcmp(old, s->value) != 0) {
             TRY(change_add(
                 a, &end,
                 (struct manifest_change){
@@ -246,9 +246,9 @@ struct status manifest_diff(const struct manifest_setting *before,
 
 void manifest_diff_drop_code(struct manifest_change **changes)
 {
-    for (struct manifest_change **c = changes; *c != NULL; c = &(*c)->next) {
+    for (struct manifest_change **c = changes; *c != nullptr; c = &(*c)->next) {
         if (strcmp((*c)->path, MANIFEST_SETTING_CODE) == 0) {
-            *c = c == changes && (*c)->next == NULL ? *c : (*c)->next;
+            *c = c == changes && (*c)->next == nullptr ? *c : (*c)->next;
             return;
         }
     }

@@ -127,16 +127,16 @@ static const char *kernel_cache_find(const struct function_spec *spec)
 {
     for (size_t i = 0; i < spec->volumes_count; i++) {
         const struct volume_use *v = &spec->volumes[i];
-        if (v->exec && v->cache != NULL && strcmp(v->cache, "kernels") == 0) {
+        if (v->exec && v->cache != nullptr && strcmp(v->cache, "kernels") == 0) {
             return v->path;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const char *spec_kernel_cache(const struct function_spec *spec)
 {
-    return omits(spec, SIZE_KERNEL_CACHE) ? kernel_cache_find(spec) : NULL;
+    return omits(spec, SIZE_KERNEL_CACHE) ? kernel_cache_find(spec) : nullptr;
 }
 
 void spec_sizes_follow_gpus(struct function_spec *spec)
@@ -151,7 +151,7 @@ void spec_sizes_follow_gpus(struct function_spec *spec)
     if (omits(spec, SIZE_CPU) && spec->cpu_millis == MANIFEST_CPU_MILLIS_DEFAULT) {
         spec->sizes_omitted |= SIZE_CPU_BY_GPUS;
     }
-    if (kernel_cache_find(spec) != NULL) {
+    if (kernel_cache_find(spec) != nullptr) {
         spec->sizes_omitted |= SIZE_KERNEL_CACHE;
     }
 }

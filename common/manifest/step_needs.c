@@ -12,7 +12,7 @@
 static int prefix_size(const char *name)
 {
     const char *slash = strchr(name, '/');
-    return slash != NULL ? (int)(slash + 1 - name) : 0;
+    return slash != nullptr ? (int)(slash + 1 - name) : 0;
 }
 
 struct status step_needs_name(const struct function_spec *needs, struct name *out,
@@ -53,7 +53,7 @@ struct name step_needs_cache(const char *owner, const char *function)
     struct digest digest;
     struct name cache;
     char hex[DIGEST_STRING_BYTES];
-    digest_format(mem_must(status_is_ok(digest_of(parts, 2, &digest)) ? &digest : NULL), hex);
+    digest_format(mem_must(status_is_ok(digest_of(parts, 2, &digest)) ? &digest : nullptr), hex);
     (void)snprintf(cache.text, sizeof cache.text, STEP_CACHE_PREFIX "%.16s", hex);
     return cache;
 }

@@ -12,7 +12,7 @@
 
 static bool is(const char *text, const char *word)
 {
-    return strcmp(text == NULL ? "" : text, word) == 0;
+    return strcmp(text == nullptr ? "" : text, word) == 0;
 }
 
 static bool overlap(const char *a, const char *b)
@@ -52,7 +52,7 @@ static const char *reserved_by(const char *path)
             return layer_places[kind].folder;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct status volumes_path_check(const char *text, struct errmsg *msg)
@@ -62,7 +62,7 @@ struct status volumes_path_check(const char *text, struct errmsg *msg)
                            "is not an absolute path of letters, digits and . _ -, such as /models");
     }
     const char *reserved = reserved_by(text);
-    return reserved == NULL
+    return reserved == nullptr
                ? status_ok()
                : status_fail(msg, STATUS_INVALID,
                              "the sandbox needs %s for itself; choose another path, such as /data",
@@ -91,7 +91,7 @@ struct status volumes_image_path_check(const char *text, struct errmsg *msg)
 struct status volumes_name_check(const char *text, struct errmsg *msg)
 {
     struct name name;
-    if (strchr(text, '/') != NULL) {
+    if (strchr(text, '/') != nullptr) {
         return status_fail(msg, STATUS_INVALID, "must be a name, without a path or a namespace");
     }
     return name_parse("the name", text, strlen(text), &name, msg);
@@ -106,8 +106,8 @@ struct status volumes_root_check(const char *text, struct errmsg *msg)
 {
     const size_t size = strlen(text);
     return text[0] == '/' && size <= SHARED_ROOT_BYTES_MAX &&
-                   strchr("/.", text[size - 1]) == NULL && strstr(text, "//") == NULL &&
-                   strstr(text, "/./") == NULL && strstr(text, "/../") == NULL
+                   strchr("/.", text[size - 1]) == nullptr && strstr(text, "//") == nullptr &&
+                   strstr(text, "/./") == nullptr && strstr(text, "/../") == nullptr
                ? status_ok()
                : status_fail(msg, STATUS_INVALID,
                              "is not an absolute path of at most %d bytes without a slash at its "

@@ -14,17 +14,17 @@ enum {
 
 bool spec_is_public(const struct function_spec *spec)
 {
-    return spec->web_login != NULL && strcmp(spec->web_login, "none") == 0;
+    return spec->web_login != nullptr && strcmp(spec->web_login, "none") == 0;
 }
 
 bool spec_is_server(const struct function_spec *spec)
 {
-    return spec->web && spec->runtime != NULL && strcmp(spec->runtime, "server") == 0;
+    return spec->web && spec->runtime != nullptr && strcmp(spec->runtime, "server") == 0;
 }
 
 bool spec_runs_entrypoint(const struct function_spec *spec)
 {
-    if (spec->runtime != NULL && strcmp(spec->runtime, "command") == 0) {
+    if (spec->runtime != nullptr && strcmp(spec->runtime, "command") == 0) {
         return spec->command_count == 0;
     }
     return spec_is_server(spec) && spec->server_count == 0;
@@ -37,7 +37,7 @@ bool spec_health_lasts(const struct function_spec *spec)
 
 void spec_web_defaults_add(struct function_spec *spec, bool concurrency_implied)
 {
-    if (spec_is_server(spec) && (spec->web_ready == NULL || spec->web_ready[0] == '\0')) {
+    if (spec_is_server(spec) && (spec->web_ready == nullptr || spec->web_ready[0] == '\0')) {
         spec->web_ready = "http";
     }
     if (concurrency_implied && spec->web_connections == 0) {
@@ -94,7 +94,7 @@ const struct text *spec_web_paths(const struct function_spec *spec, size_t *coun
 /* A name begins with a letter or digit. */
 static bool is_plain(const char *name)
 {
-    return strpbrk(name, "._") == NULL && strstr(name, "--") == NULL &&
+    return strpbrk(name, "._") == nullptr && strstr(name, "--") == nullptr &&
            name[strlen(name) - 1] != '-';
 }
 
@@ -102,10 +102,10 @@ struct status web_label_of(const char *function, char out[WEB_LABEL_BYTES_MAX + 
 {
     struct name space;
     char joined[2 * sizeof space.text + 2], hex[DIGEST_STRING_BYTES];
-    const char *slash = strchr(function, '/'), *name = slash != NULL ? slash + 1 : function;
+    const char *slash = strchr(function, '/'), *name = slash != nullptr ? slash + 1 : function;
     qname_namespace(function, &space);
     const int size = snprintf(joined, sizeof joined, "%s--%s", name, space.text);
-    if (slash == NULL && is_plain(name)) {
+    if (slash == nullptr && is_plain(name)) {
         (void)snprintf(out, WEB_LABEL_BYTES_MAX + 1, "%s", name);
         return status_ok();
     }
@@ -117,7 +117,7 @@ struct status web_label_of(const char *function, char out[WEB_LABEL_BYTES_MAX + 
     }
     size_t used = 0;
     for (const char *at = joined; *at != '\0' && used < LABEL_READABLE_MAX; at++) {
-        if (strchr("._-", *at) == NULL) {
+        if (strchr("._-", *at) == nullptr) {
             out[used++] = *at;
         } else if (used > 0 && out[used - 1] != '-') {
             out[used++] = '-';

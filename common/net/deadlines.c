@@ -29,7 +29,7 @@ void deadline_put(struct deadlines *d, struct deadline *e, int64_t at_ms, int64_
 
 void deadline_drop(struct deadlines *d, struct deadline *e)
 {
-    if (e->next != NULL) {
+    if (e->next != nullptr) {
         e->prev->next = e->next;
         e->next->prev = e->prev;
         *e = (struct deadline){};
@@ -51,7 +51,7 @@ struct deadline *deadlines_take(struct deadlines *d, int64_t now_ms)
     if (d->slot <= now) { /* All are empty. */
         d->slot = now + 1;
     }
-    return NULL;
+    return nullptr;
 }
 
 int64_t deadlines_next(const struct deadlines *d)

@@ -29,7 +29,7 @@ static void dial_failed(struct dialer *d, struct status why, const char *reason)
 {
     struct link_hub *hub = d->hub;
     redial_plan(d);
-    if (hub->events.on_dial_failed != NULL) {
+    if (hub->events.on_dial_failed != nullptr) {
         hub->events.on_dial_failed(hub->events.data, d->address, why, reason);
     }
 }
@@ -40,7 +40,7 @@ static void dial_failed(struct dialer *d, struct status why, const char *reason)
 static int host_dial(struct dialer *d)
 {
     char url[LINK_ADDRESS_BYTES + 16];
-    nng_stream_dialer *nng = NULL;
+    nng_stream_dialer *nng = nullptr;
     (void)snprintf(url, sizeof url, "tcp://%s:%s", d->hosts.text[d->host % d->hosts.count],
                    d->port);
     int rv = nng_stream_dialer_alloc(&nng, url);
@@ -48,7 +48,7 @@ static int host_dial(struct dialer *d)
         rv = nng_stream_dialer_set_bool(nng, NNG_OPT_TCP_NODELAY, true);
     }
     if (rv != 0) {
-        if (nng != NULL) {
+        if (nng != nullptr) {
             nng_stream_dialer_free(nng);
         }
         return rv;
@@ -96,18 +96,18 @@ void dialer_letter_take(struct dialer *d)
 {
     d->busy = false;
     int rv = nng_aio_result(d->aio);
-    nng_stream *stream = rv == 0 ? nng_aio_get_output(d->aio, 0) : NULL;
+    nng_stream *stream = rv == 0 ? nng_aio_get_output(d->aio, 0) : nullptr;
     nng_stream_dialer_free(d->nng);
-    d->nng = NULL;
+    d->nng = nullptr;
     if (d->state == DIALER_STOPPED) {
-        if (stream != NULL) {
+        if (stream != nullptr) {
             nng_stream_close(stream);
             nng_stream_free(stream);
         }
         hub_timer_by(d->hub, hub_now(d->hub));
         return;
     }
-    if (stream == NULL) {
+    if (stream == nullptr) {
         bool late = d->timed_out || rv == NNG_ETIMEDOUT;
         host_failed(d, late ? status_of(STATUS_TIMEOUT) : hub_nng_status(rv),
                     late ? "no answer in time" : hub_nng_text(rv));
@@ -116,7 +116,7 @@ void dialer_letter_take(struct dialer *d)
     struct status why;
     char reason[LINK_REASON_BYTES];
     d->link = link_new(d->hub, stream, d, &why, reason);
-    if (d->link == NULL) {
+    if (d->link == nullptr) {
         dial_failed(d, why, reason);
         return;
     }
@@ -150,7 +150,7 @@ void dialer_found_take(struct dialer *d)
     struct errmsg msg = {};
     struct host_addresses found;
     struct status s = lookup_finish(d->lookup, &found, &msg);
-    d->lookup = NULL;
+    d->lookup = nullptr;
     if (d->state == DIALER_STOPPED) {
         hub_timer_by(d->hub, hub_now(d->hub));
         return;
@@ -176,7 +176,7 @@ static void dial_start(struct dialer *d)
         return;
     }
     /* The question of an earlier attempt may still be open. */
-    if (d->lookup == NULL) {
+    if (d->lookup == nullptr) {
         char host[HOST_BYTES];
         (void)snprintf(host, sizeof host, "%.*s", (int)(d->port - 1 - d->address), d->address);
         struct status s =
@@ -228,7 +228,7 @@ int64_t dialer_tick(struct dialer *d, int64_t now_ms)
 void dialer_unlinked(struct dialer *d, int64_t lived_ms)
 {
     CHECK(d->state == DIALER_LINKED);
-    d->link = NULL;
+    d->link = nullptr;
     d->host += lived_ms == 0; /* Somebody else may answer there. */
     if (lived_ms >= d->hub->limits.redial_ms_max) {
         d->backoff_ms = d->hub->limits.redial_ms_min;
@@ -250,20 +250,20 @@ void dialer_stop(struct dialer *d)
     if (d->busy) {
         nng_stream_dialer_close(d->nng);
     }
-    if (d->lookup != NULL && lookup_abandon(d->lookup)) {
-        d->lookup = NULL;
+    if (d->lookup != nullptr && lookup_abandon(d->lookup)) {
+        d->lookup = nullptr;
     }
-    if (d->link != NULL) {
-        d->link->dialer = NULL;
+    if (d->link != nullptr) {
+        d->link->dialer = nullptr;
         link_end(d->link, status_of(STATUS_CANCELED), "no longer needed");
-        d->link = NULL;
+        d->link = nullptr;
     }
     hub_timer_by(d->hub, hub_now(d->hub));
 }
 
 bool dialer_idle(const struct dialer *d)
 {
-    return d->state == DIALER_STOPPED && !d->busy && d->lookup == NULL;
+    return d->state == DIALER_STOPPED && !d->busy && d->lookup == nullptr;
 }
 
 void dialer_free(struct dialer *d)
@@ -290,7 +290,7 @@ struct status link_hub_dial(struct link_hub *hub, const char *address,
     CHECK(!hub->closing);
     size_t size = strlen(address);
     const char *colon = strrchr(address, ':');
-    if (colon == NULL || colon == address || colon[1] == '\0') {
+    if (colon == nullptr || colon == address || colon[1] == '\0') {
         return status_fail(msg, STATUS_INVALID, "dial %.300s: an address has the form HOST:PORT",
                            address);
     }
@@ -299,7 +299,7 @@ struct status link_hub_dial(struct link_hub *hub, const char *address,
                            size >= LINK_ADDRESS_BYTES ? "address too long" : "too many dialers");
     }
     struct dialer *d = mem_zalloc(1, sizeof *d);
-    if (d == NULL || nng_aio_alloc(&d->aio, on_dialled, d) != 0) {
+    if (d == nullptr || nng_aio_alloc(&d->aio, on_dialled, d) != 0) {
         mem_free(d);
         return status_fail(msg, STATUS_NOMEM, "dial %s", address);
     }
@@ -309,7 +309,7 @@ struct status link_hub_dial(struct link_hub *hub, const char *address,
     d->port = d->address + (colon - address) + 1;
     host_read(d);
     d->tag = tag;
-    if (expect != NULL) {
+    if (expect != nullptr) {
         d->expect = *expect;
     }
     d->backoff_ms = hub->limits.redial_ms_min;
@@ -326,7 +326,7 @@ struct status link_hub_dial(struct link_hub *hub, const char *address,
 
 void link_hub_undial(struct link_hub *hub, const char *address, uint64_t tag)
 {
-    for (struct dialer *d = hub->dialers; d != NULL; d = d->next) {
+    for (struct dialer *d = hub->dialers; d != nullptr; d = d->next) {
         if (d->tag == tag && strcmp(d->address, address) == 0) {
             dialer_stop(d);
         }

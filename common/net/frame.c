@@ -153,7 +153,7 @@ static struct status wire_next(struct frame_reader *r, struct frame *out, bool *
         }
     }
     struct status s = buffer_append(&r->partial, r->input.data, r->input.size);
-    r->input = bytes_of(NULL, 0);
+    r->input = bytes_of(nullptr, 0);
     return s;
 }
 

@@ -71,7 +71,7 @@ void hub_hurry(struct link_hub *hub)
 void hub_work(struct link_hub *hub, struct link *l)
 {
     if (!l->in_work) {
-        if (hub->work == NULL && !hub->settling) {
+        if (hub->work == nullptr && !hub->settling) {
             hub_hurry(hub);
         }
         l->in_work = true;
@@ -98,7 +98,7 @@ void hub_stall(struct link_hub *hub, struct link *l)
 
 static void stalled_take(struct link_hub *hub)
 {
-    while (hub->stalled != NULL) {
+    while (hub->stalled != nullptr) {
         struct link *l = hub->stalled;
         hub->stalled = l->stalled_next;
         l->in_stalled = false;
@@ -148,19 +148,19 @@ static const struct nng_row *nng_row_find(int rv)
             return &nng_rows[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct status hub_nng_status(int rv)
 {
     const struct nng_row *row = nng_row_find(rv);
-    return status_of(row != NULL ? row->code : STATUS_IO);
+    return status_of(row != nullptr ? row->code : STATUS_IO);
 }
 
 const char *hub_nng_text(int rv)
 {
     const struct nng_row *row = nng_row_find(rv);
-    return row != NULL ? row->text : nng_strerror(rv);
+    return row != nullptr ? row->text : nng_strerror(rv);
 }
 
 /* --- the turn of the loop --- */
@@ -168,7 +168,7 @@ const char *hub_nng_text(int rv)
 static void hub_mail(struct link_hub *hub)
 {
     struct letter *letter = mailbox_take(&hub->mailbox);
-    while (letter != NULL) {
+    while (letter != nullptr) {
         struct letter *next = letter->next;
         switch ((enum letter_kind)letter->kind) {
         case LETTER_ACCEPTED:
@@ -191,8 +191,8 @@ static void hub_mail(struct link_hub *hub)
         letter = next;
     }
 }
-_Static_assert(offsetof(struct slot, letter) == 0, "a slot is found by its letter");
-_Static_assert(offsetof(struct link_letter, base) == 0, "a link is found by its letter");
+static_assert(offsetof(struct slot, letter) == 0, "a slot is found by its letter");
+static_assert(offsetof(struct link_letter, base) == 0, "a link is found by its letter");
 
 static void hub_free(struct link_hub *hub)
 {
@@ -211,7 +211,7 @@ static void on_handle_closed(uv_handle_t *handle)
     void (*cb)(void *) = hub->close_cb;
     void *data = hub->close_data;
     hub_free(hub);
-    if (cb != NULL) {
+    if (cb != nullptr) {
         cb(data); /* Last touch. */
     }
 }
@@ -229,7 +229,7 @@ static void hub_handles_close(struct link_hub *hub)
 /* Frees listeners and dialers that were stopped and came back. */
 static void hub_sweep(struct link_hub *hub)
 {
-    for (struct listener **at = &hub->listeners; *at != NULL;) {
+    for (struct listener **at = &hub->listeners; *at != nullptr;) {
         struct listener *li = *at;
         if (listener_idle(li)) {
             *at = li->next;
@@ -239,7 +239,7 @@ static void hub_sweep(struct link_hub *hub)
             at = &li->next;
         }
     }
-    for (struct dialer **at = &hub->dialers; *at != NULL;) {
+    for (struct dialer **at = &hub->dialers; *at != nullptr;) {
         struct dialer *d = *at;
         if (dialer_idle(d)) {
             *at = d->next;
@@ -258,15 +258,15 @@ static void hub_settle(struct link_hub *hub)
     hub->settling = true;
     stalled_take(hub);
     lobby_admit(hub);
-    for (unsigned round = 0; hub->work != NULL; round++) {
+    for (unsigned round = 0; hub->work != nullptr; round++) {
         if (round == SETTLE_ROUNDS_MAX) {
             /* Callbacks keep making work: other handles of the loop get their turn first. */
             hub_hurry(hub);
             break;
         }
         struct link *l = hub->work;
-        hub->work = NULL;
-        while (l != NULL) {
+        hub->work = nullptr;
+        while (l != nullptr) {
             struct link *next = l->work_next;
             l->in_work = false;
             link_settle(l);
@@ -274,12 +274,12 @@ static void hub_settle(struct link_hub *hub)
         }
     }
     hub->settling = false;
-    if (hub->work == NULL && !lobby_busy(hub)) {
+    if (hub->work == nullptr && !lobby_busy(hub)) {
         CHECK(uv_idle_stop(&hub->hurry) == 0);
     }
     if (hub->closing && !hub->ending) {
         hub_sweep(hub);
-        if (hub->links == NULL && hub->listeners == NULL && hub->dialers == NULL) {
+        if (hub->links == nullptr && hub->listeners == nullptr && hub->dialers == nullptr) {
             hub->ending = true;
             hub_handles_close(hub);
         }
@@ -325,13 +325,13 @@ static int64_t earlier(int64_t a, int64_t b)
 static void hub_forgive(struct link_hub *hub, int64_t paused_ms)
 {
     int64_t now_ms = hub_now(hub);
-    for (struct link *l = hub->links; l != NULL; l = l->next) {
+    for (struct link *l = hub->links; l != nullptr; l = l->next) {
         l->heard_ms = earlier(l->heard_ms + paused_ms, now_ms);
         l->born_ms = earlier(l->born_ms + paused_ms, now_ms);
         l->place.step_ms = earlier(l->place.step_ms + paused_ms, now_ms);
         l->deadline_ms += paused_ms;
     }
-    for (struct dialer *d = hub->dialers; d != NULL; d = d->next) {
+    for (struct dialer *d = hub->dialers; d != nullptr; d = d->next) {
         d->deadline_ms += paused_ms;
         d->host_deadline_ms += paused_ms;
     }
@@ -348,7 +348,7 @@ static void on_timer(uv_timer_t *handle)
     }
     hub->timer_due_ms = NEVER_MS;
     struct deadline *look;
-    while ((look = deadlines_take(&hub->deadlines, now_ms)) != NULL) {
+    while ((look = deadlines_take(&hub->deadlines, now_ms)) != nullptr) {
         struct link *l = (struct link *)(void *)((char *)look - offsetof(struct link, look));
         int64_t next = link_tick(l, now_ms);
         if (next != NEVER_MS) {
@@ -359,11 +359,11 @@ static void on_timer(uv_timer_t *handle)
         hub_lanes_review(hub);
     }
     int64_t due = earlier(deadlines_next(&hub->deadlines), hub->lanes_review_ms);
-    for (struct dialer *d = hub->dialers; d != NULL && !hub->closing; d = d->next) {
+    for (struct dialer *d = hub->dialers; d != nullptr && !hub->closing; d = d->next) {
         int64_t next = dialer_tick(d, now_ms);
         due = next < due ? next : due;
     }
-    for (struct listener *li = hub->listeners; li != NULL && !hub->closing; li = li->next) {
+    for (struct listener *li = hub->listeners; li != nullptr && !hub->closing; li = li->next) {
         int64_t next = listener_tick(li, now_ms);
         due = next < due ? next : due;
     }
@@ -387,7 +387,7 @@ void hub_timer_by(struct link_hub *hub, int64_t when_ms)
 
 void hub_look_by(struct link *l, int64_t when_ms)
 {
-    if (l->look.next == NULL || when_ms < l->look.at_ms) {
+    if (l->look.next == nullptr || when_ms < l->look.at_ms) {
         deadline_put(&l->hub->deadlines, &l->look, when_ms, hub_now(l->hub));
     }
     hub_timer_by(l->hub, l->look.at_ms);
@@ -408,7 +408,7 @@ static uint32_t half_open_default(void)
 
 static struct link_limits limits_filled(const struct link_limits *given)
 {
-    struct link_limits l = given == NULL ? (struct link_limits){} : *given;
+    struct link_limits l = given == nullptr ? (struct link_limits){} : *given;
     l.connections_max = l.connections_max != 0 ? l.connections_max : CONNECTIONS_DEFAULT;
     l.half_open_max = l.half_open_max != 0 ? l.half_open_max : half_open_default();
     l.handshake_ms = l.handshake_ms != 0 ? l.handshake_ms : HANDSHAKE_MS_DEFAULT;
@@ -447,9 +447,10 @@ struct status link_hub_open(struct link_hub **out, uv_loop_t *loop, const struct
                             const struct link_limits *limits, const struct link_events *events,
                             struct errmsg *msg)
 {
-    CHECK(events->on_open != NULL && events->on_message != NULL && events->on_close != NULL);
+    CHECK(events->on_open != nullptr && events->on_message != nullptr &&
+          events->on_close != nullptr);
     struct link_hub *hub = mem_zalloc(1, sizeof *hub);
-    if (hub == NULL) {
+    if (hub == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "link");
     }
     lobby_init(&hub->lobby);
@@ -459,7 +460,7 @@ struct status link_hub_open(struct link_hub **out, uv_loop_t *loop, const struct
     hub->limits = limits_filled(limits);
     hub->events = *events;
     hub->lanes = lanes_new();
-    const bool has_memory = hub->plain != NULL && hub->lanes != NULL;
+    const bool has_memory = hub->plain != nullptr && hub->lanes != nullptr;
     struct status s =
         has_memory ? link_hub_renew(hub, own, msg) : status_fail(msg, STATUS_NOMEM, "link");
     if (status_is_ok(s) && RAND_bytes((unsigned char *)&hub->random, sizeof hub->random) != 1) {
@@ -489,10 +490,10 @@ void link_hub_close(struct link_hub *hub, void (*cb)(void *data), void *data)
     hub->close_data = data;
     link_hub_unlisten(hub);
     lanes_shut(hub);
-    for (struct dialer *d = hub->dialers; d != NULL; d = d->next) {
+    for (struct dialer *d = hub->dialers; d != nullptr; d = d->next) {
         dialer_stop(d);
     }
-    for (struct link *l = hub->links; l != NULL; l = l->next) {
+    for (struct link *l = hub->links; l != nullptr; l = l->next) {
         link_end(l, status_of(STATUS_CANCELED), "shutting down");
     }
     CHECK(uv_async_send(&hub->wake) == 0);
@@ -500,7 +501,7 @@ void link_hub_close(struct link_hub *hub, void (*cb)(void *data), void *data)
 
 void link_hub_each(struct link_hub *hub, void (*fn)(void *arg, struct link *l), void *arg)
 {
-    for (struct link *l = hub->links; l != NULL; l = l->next) {
+    for (struct link *l = hub->links; l != nullptr; l = l->next) {
         if (l->state == LINK_OPEN) {
             fn(arg, l);
         }
@@ -509,7 +510,7 @@ void link_hub_each(struct link_hub *hub, void (*fn)(void *arg, struct link *l), 
 
 void link_follow(struct link *l)
 {
-    for (struct link *k = l->hub->links; k != NULL; k = k->next) {
+    for (struct link *k = l->hub->links; k != nullptr; k = k->next) {
         k->followed = k == l;
     }
 }
@@ -517,7 +518,7 @@ void link_follow(struct link *l)
 struct link_stats link_hub_stats(const struct link_hub *hub)
 {
     struct link_stats stats = hub->stats;
-    for (const struct link *l = hub->links; l != NULL; l = l->next) {
+    for (const struct link *l = hub->links; l != nullptr; l = l->next) {
         stats.connections++;
         stats.half_open += l->state == LINK_HALF_OPEN || l->state == LINK_LINGERING;
         stats.send_queue_bytes += link_queued_bytes(l);
@@ -533,7 +534,7 @@ const struct identity *link_hub_own(const struct link_hub *hub)
 struct status link_hub_renew(struct link_hub *hub, const struct tls_identity *own,
                              struct errmsg *msg)
 {
-    SSL_CTX *tls = NULL;
+    SSL_CTX *tls = nullptr;
     struct identity id = {};
     TRY(tls_context_new(own, &tls, &id, msg));
     SSL_CTX_free(hub->tls); /* Connections keep what they use. */

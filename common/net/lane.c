@@ -23,11 +23,11 @@ struct lane *lane_new(struct lanes *lanes, int fd, uint32_t silence_ms)
 {
     struct lane *l = mem_zalloc(1, sizeof *l);
     uint8_t *received = mem_alloc(RECEIVE_BYTES);
-    if (l == NULL || received == NULL) {
+    if (l == nullptr || received == nullptr) {
         mem_free(l);
         mem_free(received);
         (void)close(fd);
-        return NULL;
+        return nullptr;
     }
     lanes_hold(lanes);
     l->lanes = lanes;
@@ -43,7 +43,7 @@ struct lane *lane_new(struct lanes *lanes, int fd, uint32_t silence_ms)
 
 void lane_close(struct lane *l)
 {
-    if (l == NULL) {
+    if (l == nullptr) {
         return;
     }
     lanes_remove(l);
@@ -67,7 +67,7 @@ struct status lane_interruption(const struct lane *l, struct errmsg *msg)
         return status_fail(msg, STATUS_DENIED, "the certificate of %s %s was revoked",
                            role_name(l->peer.role), l->peer.name.text);
     }
-    if (l->verdict == LANE_SHUT || (l->canceled != NULL && *l->canceled)) {
+    if (l->verdict == LANE_SHUT || (l->canceled != nullptr && *l->canceled)) {
         return status_fail(msg, STATUS_CANCELED, "canceled");
     }
     return status_ok();
@@ -93,7 +93,7 @@ static struct status round_trip_delay(struct lane *l, struct errmsg *msg)
     for (uint32_t waited_ms = 0; waited_ms < 2 * l->delay_ms;) {
         TRY(lane_interruption(l, msg));
         const uint32_t step_ms = waited_ms + WAIT_SLICE_MS <= 2 * l->delay_ms ? WAIT_SLICE_MS : 1;
-        (void)poll(NULL, 0, (int)step_ms);
+        (void)poll(nullptr, 0, (int)step_ms);
         waited_ms += step_ms;
     }
     return status_ok();
@@ -176,7 +176,7 @@ static struct status receive(struct lane *l, struct errmsg *msg)
 static struct status step_follow(struct lane *l, enum tls_step step, struct errmsg *msg)
 {
     if (step == TLS_REFUSED) {
-        (void)!status_is_ok(flush(l, NULL)); /* the alert */
+        (void)!status_is_ok(flush(l, nullptr)); /* the alert */
         return status_fail(msg, refusal_status(l->tls.check.refusal).code, "%s",
                            l->tls.check.reason);
     }
@@ -193,7 +193,7 @@ struct status lane_handshake(struct lane *l, struct errmsg *msg)
 {
     while (l->tls.state != TLS_STATE_SECURED) {
         size_t got;
-        TRY(step_follow(l, tls_conn_step(&l->tls, NULL, 0, &got), msg));
+        TRY(step_follow(l, tls_conn_step(&l->tls, nullptr, 0, &got), msg));
     }
     l->peer = l->tls.check.peer;
     return flush(l, msg);

@@ -14,14 +14,14 @@ enum { SERVING_NICE = 5 };
 
 void link_hub_serve_lanes(struct link_hub *hub, const struct lane_service *service)
 {
-    CHECK(service->admits != NULL && service->serve != NULL);
+    CHECK(service->admits != nullptr && service->serve != nullptr);
     hub->lane_service = *service;
 }
 
 bool lane_is_asked(const struct link *from)
 {
     const char *name = SSL_get_servername(from->tls.ssl, TLSEXT_NAMETYPE_host_name);
-    return !from->dialled && name != NULL && strcmp(name, TLS_NAME_LANE) == 0;
+    return !from->dialled && name != nullptr && strcmp(name, TLS_NAME_LANE) == 0;
 }
 
 static void *lane_serve(void *data)
@@ -32,19 +32,19 @@ static void *lane_serve(void *data)
     const id_t thread = (id_t)gettid();
     (void)setpriority(PRIO_PROCESS, thread, getpriority(PRIO_PROCESS, thread) + SERVING_NICE);
     (void)pthread_setname_np(pthread_self(), "lane");
-    if (status_is_ok(lane_send(l, bytes_of(LANE_GREETING, LANE_GREETING_BYTES), NULL))) {
+    if (status_is_ok(lane_send(l, bytes_of(LANE_GREETING, LANE_GREETING_BYTES), nullptr))) {
         hub->lane_service.serve(hub->lane_service.data, l);
     }
     lane_close(l);
     mailbox_put(&hub->mailbox, &link->lane_letter.base);
-    return NULL;
+    return nullptr;
 }
 
 struct status lane_accept(struct link *from, struct errmsg *msg)
 {
     struct link_hub *hub = from->hub;
     const struct lane_service *service = &hub->lane_service;
-    if (service->admits == NULL || !service->admits(service->data, &from->peer)) {
+    if (service->admits == nullptr || !service->admits(service->data, &from->peer)) {
         return status_fail(msg, STATUS_DENIED, "%s %s may not have a lane",
                            role_name(from->peer.role), from->peer.name.text);
     }
@@ -56,7 +56,7 @@ struct status lane_accept(struct link *from, struct errmsg *msg)
         return status_fail(msg, STATUS_LIMIT, "too many open files");
     }
     struct lane *l = lane_new(hub->lanes, fd, LANE_IDLE_MS);
-    if (l == NULL) {
+    if (l == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     l->link = from;
@@ -66,7 +66,7 @@ struct status lane_accept(struct link *from, struct errmsg *msg)
     struct status s = lanes_add(l, msg);
     if (status_is_ok(s)) {
         hub_lanes_review(hub); /* A fault applies before the greeting. */
-        if (pthread_create(&from->lane_thread, NULL, lane_serve, l) != 0) {
+        if (pthread_create(&from->lane_thread, nullptr, lane_serve, l) != 0) {
             s = status_fail(msg, STATUS_LIMIT, "cannot start a thread for a lane");
         }
     }

@@ -14,7 +14,7 @@
 static struct status address_resolve(const char *address, struct addrinfo **out, struct errmsg *msg)
 {
     const char *colon = strrchr(address, ':');
-    if (colon == NULL || colon - address >= HOST_BYTES) {
+    if (colon == nullptr || colon - address >= HOST_BYTES) {
         return status_fail(msg, STATUS_INVALID, "the address is not HOST:PORT");
     }
     char host[HOST_BYTES];
@@ -50,11 +50,11 @@ static struct status reason_read(struct lane *l, struct frame_reader *reader,
     struct frame frame;
     bool is_whole = false;
     uint8_t byte;
-    TRY(frame_reader_next(reader, &frame, &is_whole, NULL));
+    TRY(frame_reader_next(reader, &frame, &is_whole, nullptr));
     while (!is_whole) {
-        TRY(lane_read(l, &byte, 1, NULL));
+        TRY(lane_read(l, &byte, 1, nullptr));
         frame_reader_feed(reader, bytes_of(&byte, 1));
-        TRY(frame_reader_next(reader, &frame, &is_whole, NULL));
+        TRY(frame_reader_next(reader, &frame, &is_whole, nullptr));
     }
     if (frame.kind != FRAME_BYE || frame.payload.size == 0) {
         return status_of(STATUS_INVALID);
@@ -104,7 +104,7 @@ static struct status address_dial(struct lane **out, struct lanes *lanes,
         return status_fail(msg, STATUS_UNAVAILABLE, "cannot open a socket: %s", strerror(errno));
     }
     struct lane *l = lane_new(lanes, fd, target->silence_ms);
-    if (l == NULL) {
+    if (l == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     l->canceled = target->canceled;
@@ -121,11 +121,11 @@ struct status lane_dial(struct lane **out, struct lanes *lanes, const struct lan
                         struct errmsg *msg)
 {
     CHECK(target->silence_ms > 0);
-    struct addrinfo *found = NULL;
+    struct addrinfo *found = nullptr;
     TRY(address_resolve(target->address, &found, msg));
     struct status s = status_of(STATUS_UNAVAILABLE);
     const struct addrinfo *to = found;
-    for (unsigned tried = 0; to != NULL && tried < HOST_ADDRESSES_MAX; tried++) {
+    for (unsigned tried = 0; to != nullptr && tried < HOST_ADDRESSES_MAX; tried++) {
         s = address_dial(out, lanes, target, to, msg);
         if (s.code != STATUS_UNAVAILABLE && s.code != STATUS_TIMEOUT) {
             break;

@@ -61,7 +61,7 @@ struct lane_puts {
 static void lane_drop(struct worker *w)
 {
     lane_close(w->lane);
-    w->lane = NULL;
+    w->lane = nullptr;
     w->proven = false;
     w->written = 0;
 }
@@ -81,16 +81,16 @@ static bool is_same_upload(const struct item *a, const struct item *b)
 static void window_fill(struct worker *w)
 {
     struct lane_puts *p = w->puts;
-    while (p->queue != NULL && w->count < WINDOW) {
+    while (p->queue != nullptr && w->count < WINDOW) {
         struct item *i = p->queue;
-        if (w->window != NULL && !is_same_upload(i, w->window)) {
+        if (w->window != nullptr && !is_same_upload(i, w->window)) {
             return;
         }
         DL_DELETE(p->queue, i);
         if (has_failed(p, &i->request.owner)) {
             mailbox_put(&p->finished, &i->letter);
         } else {
-            if (w->window == NULL) {
+            if (w->window == nullptr) {
                 w->peer = i->tag.peer;
                 w->canceled = p->closing;
             }
@@ -108,7 +108,7 @@ static void window_await(struct worker *w)
     uv_mutex_lock(&p->lock);
     window_fill(w);
     while (w->count == 0 && !p->closing && !idle) {
-        if (w->lane != NULL) {
+        if (w->lane != nullptr) {
             idle = uv_cond_timedwait(&p->added, &p->lock, IDLE_NS) != 0;
         } else {
             uv_cond_wait(&p->added, &p->lock);
@@ -141,7 +141,7 @@ static struct status dial(struct worker *w)
                                        .expect = {.role = ROLE_SCHEDULER},
                                        .silence_ms = SILENCE_MS,
                                        .canceled = &w->canceled};
-    const struct status s = lane_dial(&w->lane, p->lanes, &target, NULL);
+    const struct status s = lane_dial(&w->lane, p->lanes, &target, nullptr);
     if (s.code == STATUS_TIMEOUT) {
         uv_mutex_lock(&p->lock);
         p->pause_until_ns = uv_hrtime() + PAUSE_NS;
@@ -159,19 +159,19 @@ static struct status exchange(struct worker *w)
     if (strcmp(w->address, w->window->address) != 0) {
         lane_drop(w);
     }
-    if (w->lane == NULL) {
+    if (w->lane == nullptr) {
         TRY(dial(w));
     }
     size_t place = 0;
-    for (const struct item *i = w->window; i != NULL; i = i->next, place++) {
+    for (const struct item *i = w->window; i != nullptr; i = i->next, place++) {
         if (place >= w->written) {
             TRY(lane_request_write(w->lane, &i->request, bytes_of(i->chunk, i->request.size),
-                                   NULL));
+                                   nullptr));
         }
     }
     struct lane_answer answer;
     struct buffer ignored = {};
-    const struct status read = lane_answer_read(w->lane, &answer, &ignored, NULL);
+    const struct status read = lane_answer_read(w->lane, &answer, &ignored, nullptr);
     buffer_close(&ignored);
     TRY(read);
     w->proven = answer.code == STATUS_OK;
@@ -188,7 +188,7 @@ static void failure_take(struct worker *w, struct status why)
 {
     const bool redials = w->proven && why.code == STATUS_UNAVAILABLE;
     lane_drop(w);
-    while (!redials && w->window != NULL) {
+    while (!redials && w->window != nullptr) {
         oldest_finish(w, false);
     }
 }
@@ -198,7 +198,7 @@ static void on_thread(void *data)
     struct worker *w = data;
     while (!w->puts->closing) {
         window_await(w);
-        if (w->window == NULL) {
+        if (w->window == nullptr) {
             lane_drop(w);
             continue;
         }
@@ -208,7 +208,7 @@ static void on_thread(void *data)
         }
     }
     lane_drop(w);
-    while (w->window != NULL) {
+    while (w->window != nullptr) {
         oldest_finish(w, false);
     }
 }
@@ -219,7 +219,7 @@ static void on_wake(uv_async_t *wake)
 {
     struct lane_puts *p = wake->data;
     struct letter *next;
-    for (struct letter *l = mailbox_take(&p->finished); l != NULL; l = next) {
+    for (struct letter *l = mailbox_take(&p->finished); l != nullptr; l = next) {
         struct item *i = (struct item *)l;
         next = l->next;
         p->count--;
@@ -252,7 +252,7 @@ bool lane_puts_add(struct lane_puts *p, const struct lane_put *put)
         return false;
     }
     struct item *i = mem_alloc(sizeof *i + put->chunk.size);
-    if (i == NULL) {
+    if (i == nullptr) {
         return false;
     }
     *i = (struct item){.request = {.kind = LANE_PUT,
@@ -272,7 +272,7 @@ bool lane_puts_add(struct lane_puts *p, const struct lane_put *put)
 
 void lane_puts_abandon(struct lane_puts *p, uint64_t peer)
 {
-    if (p == NULL) {
+    if (p == nullptr) {
         return;
     }
     struct item *i, *next;
@@ -295,8 +295,8 @@ struct lane_puts *lane_puts_open(uv_loop_t *loop, struct link_hub *hub, lane_put
                                  void *data)
 {
     struct lane_puts *p = mem_zalloc(1, sizeof *p);
-    if (p == NULL) {
-        return NULL;
+    if (p == nullptr) {
+        return nullptr;
     }
     p->lanes = link_hub_lanes(hub);
     p->done = done;
@@ -313,7 +313,7 @@ static void on_closed(uv_handle_t *wake)
 {
     struct lane_puts *p = wake->data;
     on_wake(&p->wake);
-    while (p->queue != NULL) {
+    while (p->queue != nullptr) {
         struct item *i = p->queue;
         DL_DELETE(p->queue, i);
         mem_free(i);
@@ -325,7 +325,7 @@ static void on_closed(uv_handle_t *wake)
 
 void lane_puts_close(struct lane_puts *p)
 {
-    if (p == NULL) {
+    if (p == nullptr) {
         return;
     }
     uv_mutex_lock(&p->lock);

@@ -30,7 +30,7 @@ void lanes_hold(struct lanes *lanes)
 
 void lanes_release(struct lanes *lanes)
 {
-    if (lanes == NULL) {
+    if (lanes == nullptr) {
         return;
     }
     lock(lanes);
@@ -39,7 +39,7 @@ void lanes_release(struct lanes *lanes)
     if (!is_last) {
         return;
     }
-    CHECK(lanes->all == NULL);
+    CHECK(lanes->all == nullptr);
     SSL_CTX_free(lanes->tls);
     CHECK(pthread_cond_destroy(&lanes->reviewed) == 0);
     CHECK(pthread_mutex_destroy(&lanes->lock) == 0);
@@ -51,7 +51,7 @@ struct status lanes_tls_open(struct lane *l, const struct identity *expect, stru
     struct lanes *lanes = l->lanes;
     struct status s = status_of(STATUS_CANCELED);
     lock(lanes);
-    if (lanes->wake != NULL) {
+    if (lanes->wake != nullptr) {
         const struct tls_check check = {.cluster = lanes->cluster, .expect = *expect};
         s = tls_conn_open(&l->tls, lanes->tls, false, &check);
     }
@@ -73,9 +73,9 @@ struct status lanes_add(struct lane *l, struct errmsg *msg)
     lock(lanes);
     DL_APPEND(lanes->all, l);
     l->is_listed = true;
-    if (lanes->wake == NULL) {
+    if (lanes->wake == nullptr) {
         l->verdict = LANE_SHUT;
-    } else if (l->link == NULL && lanes->needs_review) {
+    } else if (l->link == nullptr && lanes->needs_review) {
         lanes->has_new = true;
         CHECK(uv_async_send(lanes->wake) == 0);
     } else {
@@ -103,11 +103,11 @@ void lanes_remove(struct lane *l)
 struct lanes *lanes_new(void)
 {
     struct lanes *lanes = mem_zalloc(1, sizeof *lanes);
-    if (lanes == NULL) {
-        return NULL;
+    if (lanes == nullptr) {
+        return nullptr;
     }
-    CHECK(pthread_mutex_init(&lanes->lock, NULL) == 0);
-    CHECK(pthread_cond_init(&lanes->reviewed, NULL) == 0);
+    CHECK(pthread_mutex_init(&lanes->lock, nullptr) == 0);
+    CHECK(pthread_cond_init(&lanes->reviewed, nullptr) == 0);
     lanes->references = 1;
     return lanes;
 }
@@ -126,8 +126,8 @@ void lanes_follow(struct link_hub *hub)
     SSL_CTX_free(lanes->tls);
     lanes->tls = hub->tls;
     lanes->cluster = hub->own.cluster;
-    lanes->needs_review = hub->events.allow != NULL;
-    lanes->wake = hub->closing ? NULL : &hub->wake;
+    lanes->needs_review = hub->events.allow != nullptr;
+    lanes->wake = hub->closing ? nullptr : &hub->wake;
     unlock(lanes);
 }
 
@@ -142,8 +142,8 @@ void lanes_shut(struct link_hub *hub)
 {
     struct lanes *lanes = hub->lanes;
     lock(lanes);
-    lanes->wake = NULL;
-    for (struct lane *l = lanes->all; l != NULL; l = l->next) {
+    lanes->wake = nullptr;
+    for (struct lane *l = lanes->all; l != nullptr; l = l->next) {
         lane_end(l, LANE_SHUT);
     }
     CHECK(pthread_cond_broadcast(&lanes->reviewed) == 0);
@@ -152,10 +152,10 @@ void lanes_shut(struct link_hub *hub)
 
 static bool is_allowed(const struct link_hub *hub, const struct lane *l)
 {
-    if (hub->events.allow != NULL && !hub->events.allow(hub->events.data, &l->peer)) {
+    if (hub->events.allow != nullptr && !hub->events.allow(hub->events.data, &l->peer)) {
         return false;
     }
-    return l->link == NULL || hub->lane_service.admits(hub->lane_service.data, &l->peer);
+    return l->link == nullptr || hub->lane_service.admits(hub->lane_service.data, &l->peer);
 }
 
 static void lane_review(const struct link_hub *hub, struct lane *l)
@@ -168,7 +168,7 @@ static void lane_review(const struct link_hub *hub, struct lane *l)
         return;
     }
     const struct link_fault *fault = link_fault_active;
-    const bool is_affected = fault != NULL && fault->affects(fault->data, &l->peer);
+    const bool is_affected = fault != nullptr && fault->affects(fault->data, &l->peer);
     l->is_cut = is_affected && fault->delay_ms == 0;
     l->delay_ms = is_affected ? fault->delay_ms : 0;
     l->verdict = LANE_ACCEPTED;
@@ -179,10 +179,10 @@ bool lanes_review(struct link_hub *hub)
     struct lanes *lanes = hub->lanes;
     lock(lanes);
     lanes->has_new = false;
-    for (struct lane *l = lanes->all; l != NULL; l = l->next) {
+    for (struct lane *l = lanes->all; l != nullptr; l = l->next) {
         lane_review(hub, l);
     }
-    const bool has_lanes = lanes->all != NULL;
+    const bool has_lanes = lanes->all != nullptr;
     CHECK(pthread_cond_broadcast(&lanes->reviewed) == 0);
     unlock(lanes);
     return has_lanes;
@@ -200,8 +200,8 @@ bool lanes_have_capacity(struct lanes *lanes, const struct identity *peer)
     unsigned of_users = 0;
     unsigned of_peer = 0;
     lock(lanes);
-    for (const struct lane *l = lanes->all; l != NULL; l = l->next) {
-        if (l->link != NULL) {
+    for (const struct lane *l = lanes->all; l != nullptr; l = l->next) {
+        if (l->link != nullptr) {
             served++;
             of_users += !is_machine(l->peer.role);
             of_peer +=

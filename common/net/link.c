@@ -52,7 +52,7 @@ static void link_free(struct link *l)
 {
     struct link_hub *hub = l->hub;
     CHECK(!l->in_work);
-    CHECK(l->dialer == NULL);
+    CHECK(l->dialer == nullptr);
     nng_aio_free(l->recv_aio);
     nng_aio_free(l->send_aio);
     nng_aio_free(l->quick_aio);
@@ -63,12 +63,12 @@ static void link_free(struct link *l)
     mem_free(l->recv_data);
     buffer_close(&l->pending);
     buffer_close(&l->flight);
-    if (l->prev != NULL) {
+    if (l->prev != nullptr) {
         l->prev->next = l->next;
     } else {
         hub->links = l->next;
     }
-    if (l->next != NULL) {
+    if (l->next != nullptr) {
         l->next->prev = l->prev;
     }
     lobby_forget(l);
@@ -141,7 +141,7 @@ static struct status link_prepare(struct link *l)
 {
     if (nng_aio_alloc(&l->recv_aio, on_received, l) != 0 ||
         nng_aio_alloc(&l->send_aio, on_sent, l) != 0 ||
-        nng_aio_alloc(&l->quick_aio, NULL, NULL) != 0) {
+        nng_aio_alloc(&l->quick_aio, nullptr, nullptr) != 0) {
         return status_of(STATUS_NOMEM);
     }
     nng_aio_set_timeout(l->recv_aio, NNG_DURATION_INFINITE);
@@ -152,7 +152,7 @@ static struct status link_prepare(struct link *l)
     l->lane_letter = (struct link_letter){.base.kind = LETTER_SERVED, .link = l};
     l->recv_capacity = RECV_BYTES_MIN;
     l->recv_data = mem_alloc(l->recv_capacity);
-    return status_of(l->recv_data == NULL ? STATUS_NOMEM : STATUS_OK);
+    return status_of(l->recv_data == nullptr ? STATUS_NOMEM : STATUS_OK);
 }
 
 static bool is_outsider(enum role role)
@@ -166,16 +166,17 @@ static bool tls_begin(struct link *l)
     const struct link_hub *hub = l->hub;
     struct tls_check check = {
         .cluster = hub->own.cluster, .allow = hub->events.allow, .data = hub->events.data};
-    if (l->dialer != NULL) {
+    if (l->dialer != nullptr) {
         check.expect = l->dialer->expect;
     }
     if (!status_is_ok(tls_conn_open(&l->tls, hub->tls, !l->dialled, &check))) {
         link_end(l, status_of(STATUS_NOMEM), "out of memory");
         return false;
     }
-    if (!l->dialled && hub->events.allow_guests != NULL &&
+    if (!l->dialled && hub->events.allow_guests != nullptr &&
         hub->events.allow_guests(hub->events.data)) {
-        SSL_set_verify(l->tls.ssl, SSL_VERIFY_PEER, NULL); /* A certificate must still be valid. */
+        /* A certificate must still be valid. */
+        SSL_set_verify(l->tls.ssl, SSL_VERIFY_PEER, nullptr);
     }
     if (l->dialled && (hub->own.role == ROLE_USER || hub->own.role == ROLE_WEB ||
                        hub->own.role == ROLE_SCHEDULER)) {
@@ -187,15 +188,15 @@ static bool tls_begin(struct link *l)
 
 bool link_urgent(const struct link *l)
 {
-    return l->tls.ssl != NULL || memmem(l->recv_data, l->recv_filled, TLS_NAME_URGENT,
-                                        sizeof TLS_NAME_URGENT - 1) != NULL;
+    return l->tls.ssl != nullptr || memmem(l->recv_data, l->recv_filled, TLS_NAME_URGENT,
+                                           sizeof TLS_NAME_URGENT - 1) != nullptr;
 }
 
 static void link_start(struct link *l)
 {
     struct link_hub *hub = l->hub;
     l->next = hub->links;
-    if (l->next != NULL) {
+    if (l->next != nullptr) {
         l->next->prev = l;
     }
     hub->links = l;
@@ -208,7 +209,7 @@ static void link_start(struct link *l)
     if (!l->dialled) {
         lobby_enter(l);
     } else if (tls_begin(l)) {
-        link_received(l, bytes_of(NULL, 0)); /* A client begins the handshake. */
+        link_received(l, bytes_of(nullptr, 0)); /* A client begins the handshake. */
     }
 }
 
@@ -217,7 +218,7 @@ struct link *link_new(struct link_hub *hub, nng_stream *stream, struct dialer *d
 {
     struct link *l = mem_zalloc(1, sizeof *l);
     struct status s = status_of(STATUS_NOMEM);
-    if (l != NULL) {
+    if (l != nullptr) {
         l->hub = hub;
         l->stream = stream;
         s = link_prepare(l);
@@ -225,7 +226,7 @@ struct link *link_new(struct link_hub *hub, nng_stream *stream, struct dialer *d
     if (!status_is_ok(s)) {
         nng_stream_close(stream);
         nng_stream_free(stream);
-        if (l != NULL) {
+        if (l != nullptr) {
             nng_aio_free(l->recv_aio);
             nng_aio_free(l->send_aio);
             nng_aio_free(l->quick_aio);
@@ -234,9 +235,9 @@ struct link *link_new(struct link_hub *hub, nng_stream *stream, struct dialer *d
         }
         *why = s;
         (void)snprintf(reason, LINK_REASON_BYTES, "%s", status_text(s.code));
-        return NULL;
+        return nullptr;
     }
-    if (dialer != NULL) {
+    if (dialer != nullptr) {
         /* nng does not always know the peer of a connection that it has just dialled. */
         (void)snprintf(l->address, sizeof l->address, "%s:%s",
                        dialer->hosts.text[dialer->host % dialer->hosts.count], dialer->port);
@@ -365,7 +366,7 @@ static void link_secured(struct link *l)
         lane_begin(l);
     } else if (!l->dialled && !lobby_member(l, text)) {
         link_turn_away(l, REFUSAL_LIMIT, text);
-    } else if (!status_is_ok(append_frame(l, FRAME_HEARTBEAT, NULL, 0, 0))) {
+    } else if (!status_is_ok(append_frame(l, FRAME_HEARTBEAT, nullptr, 0, 0))) {
         link_end(l, status_of(STATUS_NOMEM), "out of memory");
     }
 }
@@ -373,7 +374,7 @@ static void link_secured(struct link *l)
 /* A link that cannot have a watch goes on with letters. */
 static void watch_try(struct link *l)
 {
-    if (nng_aio_alloc(&l->ready_aio, NULL, NULL) == 0) {
+    if (nng_aio_alloc(&l->ready_aio, nullptr, nullptr) == 0) {
         nng_aio_set_timeout(l->ready_aio, NNG_DURATION_INFINITE);
         if (watch_open(&l->watch, l->hub->loop, l->stream, l)) {
             hub_retransmit_soon(l->watch.fd);
@@ -386,7 +387,7 @@ static void watch_try(struct link *l)
 static void link_opens(struct link *l)
 {
     struct link_hub *hub = l->hub;
-    if (hub->events.allow != NULL && !hub->events.allow(hub->events.data, &l->peer)) {
+    if (hub->events.allow != nullptr && !hub->events.allow(hub->events.data, &l->peer)) {
         link_refused(l, REFUSAL_REVOKED, "the certificate was revoked");
         return;
     }
@@ -405,7 +406,7 @@ static void link_bye(struct link *l, struct bytes text)
 {
     static const char prefix[] = "closed by the peer: ";
     char reason[sizeof prefix + FRAME_BYE_BYTES_MAX];
-    _Static_assert(sizeof reason > LINK_REASON_BYTES, "link_end cuts it");
+    static_assert(sizeof reason > LINK_REASON_BYTES, "link_end cuts it");
     size_t used = (size_t)snprintf(reason, sizeof reason, "%s",
                                    text.size > 0 ? prefix : "closed by the peer");
     for (size_t i = 0; i < text.size; i++) {
@@ -415,7 +416,7 @@ static void link_bye(struct link *l, struct bytes text)
     reason[used] = '\0';
     if (l->state == LINK_HALF_OPEN) { /* The peer has no room for us. */
         hub_refuse(l->hub, REFUSAL_BY_PEER, l->address, reason);
-        if (l->dialer != NULL) {
+        if (l->dialer != nullptr) {
             dialer_unwelcome(l->dialer);
         }
     }
@@ -463,7 +464,7 @@ static void link_piece(struct link *l, struct bytes bytes)
         if (f.kind > FRAME_BYE) {
             l->heard_ms = heard_ms;
             hold_signal_take(l, &f);
-        } else if (l->hold != NULL) {
+        } else if (l->hold != nullptr) {
             hold_incoming(l, &f);
         } else {
             l->heard_ms = heard_ms = hub_now(l->hub);
@@ -543,7 +544,7 @@ static void recv_grow(struct link *l, size_t count)
         return;
     }
     uint8_t *larger = mem_alloc(2 * l->recv_capacity);
-    if (larger != NULL) {
+    if (larger != nullptr) {
         mem_free(l->recv_data);
         l->recv_data = larger;
         l->recv_capacity *= 2;
@@ -610,7 +611,7 @@ static void recv_ended(struct link *l)
     if (l->state == LINK_LANE) {
         return;
     }
-    if (rv != 0 && l->place.later != NULL && l->tls.ssl != NULL) {
+    if (rv != 0 && l->place.later != nullptr && l->tls.ssl != nullptr) {
         l->recv_error = rv; /* What waits may say why. */
     } else if (rv != 0) {
         link_failed(l, rv);
@@ -629,7 +630,7 @@ static void recv_ended(struct link *l)
 
 void link_greet(struct link *l)
 {
-    if (l->tls.ssl != NULL || tls_begin(l)) {
+    if (l->tls.ssl != nullptr || tls_begin(l)) {
         size_t said = l->tls.out.size;
         recv_take(l);
         if (link_half_open(l) && (l->secured || l->tls.out.size > said)) {
@@ -662,7 +663,7 @@ void link_letter_take(struct link_letter *letter)
     if (letter->base.kind == LETTER_RECEIVED) {
         recv_ended(l);
     } else if (letter->base.kind == LETTER_SERVED) {
-        CHECK(pthread_join(l->lane_thread, NULL) == 0);
+        CHECK(pthread_join(l->lane_thread, nullptr) == 0);
         l->lane_busy = false;
         link_end(l, status_ok(), "the lane has ended");
     } else {
@@ -681,12 +682,12 @@ static void link_report(struct link *l)
     }
     l->reported = true;
     struct dialer *d = l->dialer;
-    l->dialer = NULL;
+    l->dialer = nullptr;
     if (l->opened) {
         hub->events.on_close(hub->events.data, l, l->why, l->reason);
     }
-    if (d != NULL) {
-        if (!l->opened && !hub->closing && hub->events.on_dial_failed != NULL) {
+    if (d != nullptr) {
+        if (!l->opened && !hub->closing && hub->events.on_dial_failed != nullptr) {
             hub->events.on_dial_failed(hub->events.data, d->address, l->why, l->reason);
         }
         if (d->link == l) {
@@ -721,7 +722,7 @@ static bool flight_finish(struct link *l)
     if (l->flight_plain > 0 && l->flight_sent == l->flight.size) {
         l->queued_bytes -= l->flight_plain;
         l->flight_plain = 0;
-        if (l->on_sent != NULL && l->state == LINK_OPEN) {
+        if (l->on_sent != nullptr && l->state == LINK_OPEN) {
             l->on_sent(l->sent_data);
         }
     }
@@ -801,7 +802,7 @@ static int64_t half_open_tick(struct link *l, int64_t now_ms)
     if (l->state == LINK_LINGERING) {
         due = l->deadline_ms;
     }
-    if (l->place.later != NULL) { /* It waits for us. */
+    if (l->place.later != nullptr) { /* It waits for us. */
         due = now_ms + QUIET_MS;
     }
     if (now_ms < due) {
@@ -827,7 +828,8 @@ static int64_t state_tick(struct link *l, int64_t now_ms)
         link_end(l, status_of(STATUS_TIMEOUT), l->reason);
         return NEVER_MS;
     }
-    if (now_ms >= l->heard_ms + hub_dead_ms(l) && l->hold == NULL && watch_has_bytes(&l->watch)) {
+    if (now_ms >= l->heard_ms + hub_dead_ms(l) && l->hold == nullptr &&
+        watch_has_bytes(&l->watch)) {
         l->heard_ms = now_ms; /* Timers run before the poll: it is we who are late. */
     }
     if (now_ms >= l->heard_ms + hub_dead_ms(l)) {
@@ -835,7 +837,7 @@ static int64_t state_tick(struct link *l, int64_t now_ms)
         return NEVER_MS;
     }
     if (now_ms >= l->sent_ms + limits->heartbeat_ms && l->state == LINK_OPEN &&
-        !status_is_ok(append_frame(l, FRAME_HEARTBEAT, NULL, 0, 0))) {
+        !status_is_ok(append_frame(l, FRAME_HEARTBEAT, nullptr, 0, 0))) {
         link_end(l, status_of(STATUS_NOMEM), "out of memory");
         return NEVER_MS;
     }
@@ -849,11 +851,11 @@ static int64_t state_tick(struct link *l, int64_t now_ms)
 
 int64_t link_tick(struct link *l, int64_t now_ms)
 {
-    if (l->hold != NULL) {
+    if (l->hold != nullptr) {
         hold_tick(l, now_ms);
     }
     int64_t due = state_tick(l, now_ms);
-    int64_t held = l->hold != NULL ? hold_due_ms(l) : NEVER_MS;
+    int64_t held = l->hold != nullptr ? hold_due_ms(l) : NEVER_MS;
     return held < due ? held : due;
 }
 

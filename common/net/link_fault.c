@@ -34,13 +34,13 @@ struct link_hold {
     int64_t poll_ms;
 };
 
-_Thread_local struct link_fault *link_fault_active;
-static _Thread_local struct link_hold *holds;
+thread_local struct link_fault *link_fault_active;
+static thread_local struct link_hold *holds;
 
 static bool is_affected(const struct link *l)
 {
     const struct link_fault *f = link_fault_active;
-    return f != NULL && l->secured && f->affects(f->data, &l->peer);
+    return f != nullptr && l->secured && f->affects(f->data, &l->peer);
 }
 
 static bool is_cut(const struct link *l)
@@ -117,8 +117,8 @@ static void queue_compact(struct held_queue *q)
 
 bool hold_attach(struct link *l)
 {
-    l->hold = is_affected(l) ? mem_zalloc(1, sizeof *l->hold) : NULL;
-    if (l->hold == NULL) {
+    l->hold = is_affected(l) ? mem_zalloc(1, sizeof *l->hold) : nullptr;
+    if (l->hold == nullptr) {
         return false;
     }
     l->hold->link = l;
@@ -129,12 +129,12 @@ bool hold_attach(struct link *l)
 
 void hold_free(struct link *l)
 {
-    if (l->hold != NULL) {
+    if (l->hold != nullptr) {
         DL_DELETE(holds, l->hold);
         buffer_close(&l->hold->in.bytes);
         buffer_close(&l->hold->out.bytes);
         mem_free(l->hold);
-        l->hold = NULL;
+        l->hold = nullptr;
     }
 }
 
@@ -179,7 +179,7 @@ static bool may_read(const struct link_hold *h)
 
 bool hold_stalls(struct link *l)
 {
-    if (l->hold == NULL || may_read(l->hold)) {
+    if (l->hold == nullptr || may_read(l->hold)) {
         return false;
     }
     stall(l);
@@ -199,7 +199,7 @@ bool hold_parks(struct link *l)
 
 bool hold_is_parked(const struct link *l)
 {
-    return l->hold != NULL && l->hold->parked_until_ms != 0;
+    return l->hold != nullptr && l->hold->parked_until_ms != 0;
 }
 
 /* ---- Stopping a fault from the other end ---- */
@@ -226,7 +226,7 @@ static void poll_send(struct link *l, int64_t now_ms)
     const uint64_t age_ms = htole64((uint64_t)(now_ms - f->started_ms));
     const struct bytes parts[] = {bytes_of(&f->run, sizeof f->run),
                                   bytes_of(&age_ms, sizeof age_ms)};
-    _Static_assert(sizeof f->run + sizeof age_ms == FRAME_FAULT_BYTES, "a run and an age");
+    static_assert(sizeof f->run + sizeof age_ms == FRAME_FAULT_BYTES, "a run and an age");
     signal_send(l, FRAME_FAULT_POLL, parts, 2, FRAME_FAULT_BYTES);
     l->hold->poll_ms = now_ms + POLL_MS;
 }
@@ -256,7 +256,7 @@ void hold_signal_take(struct link *l, const struct frame *f)
             is_recalled(l->hub, run, le64toh(age_ms))) {
             signal_send(l, FRAME_FAULT_STOP, &f->payload, 1, f->payload.size);
         }
-    } else if (scheduler && fault != NULL && id_compare(fault->run, run) == 0) {
+    } else if (scheduler && fault != nullptr && id_compare(fault->run, run) == 0) {
         fault->on_recall(fault->data);
     }
 }
@@ -348,14 +348,14 @@ int64_t hold_due_ms(const struct link *l)
 
 void link_fault_start(struct link_fault *fault)
 {
-    CHECK(link_fault_active == NULL);
+    CHECK(link_fault_active == nullptr);
     link_fault_active = fault;
 }
 
 void link_fault_end(void)
 {
-    link_fault_active = NULL;
-    for (struct link_hold *h = holds; h != NULL; h = h->next) {
+    link_fault_active = nullptr;
+    for (struct link_hold *h = holds; h != nullptr; h = h->next) {
         hub_look_by(h->link, hub_now(h->link->hub));
     }
 }

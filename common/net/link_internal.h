@@ -329,7 +329,7 @@ void link_stream_ended(struct link *l, int rv);
 void link_read_on(struct link *l);
 
 /* link_fault.c */
-extern _Thread_local struct link_fault *link_fault_active;
+extern thread_local struct link_fault *link_fault_active;
 /* Gives the link a hold if the active fault affects it. */
 bool hold_attach(struct link *l);
 void hold_free(struct link *l);
@@ -337,7 +337,7 @@ void hold_free(struct link *l);
 /* Whether the link's frames must go through its hold. */
 static inline bool hold_applies(struct link *l)
 {
-    return l->hold != NULL || (link_fault_active != NULL && hold_attach(l));
+    return l->hold != nullptr || (link_fault_active != nullptr && hold_attach(l));
 }
 
 /* These need a hold. They keep a frame, or the end of the stream with nng's error, for later. */

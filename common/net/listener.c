@@ -58,7 +58,7 @@ static struct status listener_listen(struct listener *li, uint16_t *port, struct
 {
     char url[LINK_ADDRESS_BYTES + 16];
     (void)snprintf(url, sizeof url, "tcp://%s", li->address);
-    nng_stream_listener *nng = NULL;
+    nng_stream_listener *nng = nullptr;
     int bound = 0;
     int rv = nng_stream_listener_alloc(&nng, url);
     if (rv == 0) {
@@ -71,7 +71,7 @@ static struct status listener_listen(struct listener *li, uint16_t *port, struct
         rv = nng_stream_listener_get_int(nng, NNG_OPT_TCP_BOUND_PORT, &bound);
     }
     if (rv != 0) {
-        if (nng != NULL) {
+        if (nng != nullptr) {
             nng_stream_listener_free(nng);
         }
         return status_fail(msg, hub_nng_status(rv).code, "listen on %s: %s", li->address,
@@ -100,7 +100,7 @@ static void stream_take(struct link_hub *hub, nng_stream *stream)
         return;
     }
     link_address_read(stream, address);
-    if (link_new(hub, stream, NULL, &why, reason) == NULL) {
+    if (link_new(hub, stream, nullptr, &why, reason) == nullptr) {
         hub_refuse(hub, REFUSAL_LIMIT, address, reason);
     }
 }
@@ -118,7 +118,7 @@ static void slot_free(struct slot *slot)
 void listener_slot_serve(struct slot *slot)
 {
     nng_stream *stream = slot->stream;
-    slot->stream = NULL;
+    slot->stream = nullptr;
     stream_take(slot->listener->hub, stream);
     slot_free(slot);
 }
@@ -169,7 +169,7 @@ int64_t listener_tick(struct listener *li, int64_t now_ms)
     }
     if (li->state == LISTENER_ENDING && !slots_busy(li)) {
         nng_stream_listener_free(li->nng);
-        li->nng = NULL;
+        li->nng = nullptr;
         li->state = LISTENER_WAITING;
         li->retry_ms = now_ms;
     }
@@ -192,7 +192,7 @@ static void listener_stop(struct listener *li)
 {
     if (li->state != LISTENER_STOPPED) {
         li->state = LISTENER_STOPPED;
-        if (li->nng != NULL) {
+        if (li->nng != nullptr) {
             nng_stream_listener_close(li->nng);
         }
     }
@@ -200,7 +200,7 @@ static void listener_stop(struct listener *li)
 
 void link_hub_unlisten(struct link_hub *hub)
 {
-    for (struct listener *li = hub->listeners; li != NULL; li = li->next) {
+    for (struct listener *li = hub->listeners; li != nullptr; li = li->next) {
         listener_stop(li);
     }
 }
@@ -213,7 +213,7 @@ bool listener_idle(const struct listener *li)
 void listener_free(struct listener *li)
 {
     slots_free(li);
-    if (li->nng != NULL) {
+    if (li->nng != nullptr) {
         nng_stream_listener_free(li->nng);
     }
     mem_free(li);
@@ -230,11 +230,11 @@ struct status link_hub_listen(struct link_hub *hub, const char *address, uint16_
     }
     const char *colon = strrchr(address, ':');
     struct listener *li = mem_zalloc(1, sizeof *li);
-    if (li == NULL || colon == NULL) {
+    if (li == nullptr || colon == nullptr) {
         mem_free(li);
-        return colon == NULL ? status_fail(msg, STATUS_INVALID,
-                                           "listen on %s: the address has no port", address)
-                             : status_fail(msg, STATUS_NOMEM, "listen on %s", address);
+        return colon == nullptr ? status_fail(msg, STATUS_INVALID,
+                                              "listen on %s: the address has no port", address)
+                                : status_fail(msg, STATUS_NOMEM, "listen on %s", address);
     }
     li->hub = hub;
     (void)snprintf(li->address, sizeof li->address, "%s", address);
@@ -260,7 +260,7 @@ struct status link_hub_listen(struct link_hub *hub, const char *address, uint16_
     hub->listeners = li;
     hub->listeners_count++;
     listener_begin(li);
-    if (port_out != NULL) {
+    if (port_out != nullptr) {
         *port_out = port;
     }
     return status_ok();

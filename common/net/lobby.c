@@ -41,29 +41,29 @@ void lobby_init(struct lobby *lobby)
 static void place_append(struct lobby *lobby, struct link *l)
 {
     l->place.prev = lobby->last;
-    l->place.next = NULL;
+    l->place.next = nullptr;
     l->place.step_ms = hub_now(l->hub);
-    *(lobby->last != NULL ? &lobby->last->place.next : &lobby->first) = l;
+    *(lobby->last != nullptr ? &lobby->last->place.next : &lobby->first) = l;
     lobby->last = l;
 }
 
 static void place_remove(struct lobby *lobby, struct link *l)
 {
     struct place *p = &l->place;
-    *(p->prev != NULL ? &p->prev->place.next : &lobby->first) = p->next;
-    *(p->next != NULL ? &p->next->place.prev : &lobby->last) = p->prev;
+    *(p->prev != nullptr ? &p->prev->place.next : &lobby->first) = p->next;
+    *(p->next != nullptr ? &p->next->place.prev : &lobby->last) = p->prev;
 }
 
 void lobby_wait(struct link *l)
 {
     struct lobby *lobby = &l->hub->lobby;
     struct place *p = &l->place;
-    if (p->later == NULL) {
+    if (p->later == nullptr) {
         p->later = link_urgent(l) ? &lobby->urgent : &lobby->later;
         p->later_ms = hub_now(l->hub);
-        p->later_prev = NULL;
+        p->later_prev = nullptr;
         p->later_next = *p->later;
-        if (p->later_next != NULL) {
+        if (p->later_next != nullptr) {
             p->later_next->place.later_prev = l;
         }
         *p->later = l;
@@ -73,16 +73,16 @@ void lobby_wait(struct link *l)
 static void later_remove(struct link *l)
 {
     struct place *p = &l->place;
-    *(p->later_prev != NULL ? &p->later_prev->place.later_next : p->later) = p->later_next;
-    if (p->later_next != NULL) {
+    *(p->later_prev != nullptr ? &p->later_prev->place.later_next : p->later) = p->later_next;
+    if (p->later_next != nullptr) {
         p->later_next->place.later_prev = p->later_prev;
     }
-    p->later = NULL;
+    p->later = nullptr;
 }
 
 static struct link *later_first(const struct lobby *lobby)
 {
-    return lobby->urgent != NULL ? lobby->urgent : lobby->later;
+    return lobby->urgent != nullptr ? lobby->urgent : lobby->later;
 }
 
 void lobby_enter(struct link *l)
@@ -102,10 +102,10 @@ void lobby_leave(struct link *l)
     struct lobby *lobby = &l->hub->lobby;
     place_remove(lobby, l);
     lobby->count--;
-    if (l->place.later != NULL) {
+    if (l->place.later != nullptr) {
         later_remove(l);
     }
-    if (lobby->crowd != NULL) {
+    if (lobby->crowd != nullptr) {
         hub_hurry(l->hub);
     }
 }
@@ -115,8 +115,8 @@ void lobby_leave(struct link *l)
 static bool place_free(struct link_hub *hub)
 {
     struct link *l = hub->lobby.first;
-    for (unsigned i = 0; i < QUIET_LOOKS_MAX && l != NULL; i++) {
-        if (l->place.later == NULL) {
+    for (unsigned i = 0; i < QUIET_LOOKS_MAX && l != nullptr; i++) {
+        if (l->place.later == nullptr) {
             int64_t due_ms = l->place.step_ms + QUIET_MS;
             if (hub_now(hub) < due_ms) {
                 hub_timer_by(hub, due_ms);
@@ -136,7 +136,7 @@ static bool place_free(struct link_hub *hub)
 void lobby_crowd(struct slot *slot)
 {
     struct lobby *lobby = &slot->listener->hub->lobby;
-    slot->crowd_next = NULL;
+    slot->crowd_next = nullptr;
     *lobby->crowd_end = slot;
     lobby->crowd_end = &slot->crowd_next;
 }
@@ -144,11 +144,11 @@ void lobby_crowd(struct slot *slot)
 void lobby_admit(struct link_hub *hub)
 {
     struct lobby *lobby = &hub->lobby;
-    while (lobby->crowd != NULL &&
+    while (lobby->crowd != nullptr &&
            (hub->closing || lobby->count < hub->limits.half_open_max || place_free(hub))) {
         struct slot *slot = lobby->crowd;
         lobby->crowd = slot->crowd_next;
-        if (lobby->crowd == NULL) {
+        if (lobby->crowd == nullptr) {
             lobby->crowd_end = &lobby->crowd;
         }
         listener_slot_serve(slot);
@@ -171,7 +171,7 @@ void lobby_handshakes(struct link_hub *hub)
 {
     struct lobby *lobby = &hub->lobby;
     struct link *l = later_first(lobby);
-    if (l == NULL) {
+    if (l == nullptr) {
         return;
     }
     uint64_t begun_us = clock_now_us(lobby->work);
@@ -184,9 +184,9 @@ void lobby_handshakes(struct link_hub *hub)
         later_serve(hub, l);
         l = later_first(lobby);
         now_us = clock_now_us(lobby->work);
-    } while (l != NULL && now_us - begun_us < budget_us);
-    lobby->left_us = l != NULL ? now_us : 0;
-    if (l != NULL) {
+    } while (l != nullptr && now_us - begun_us < budget_us);
+    lobby->left_us = l != nullptr ? now_us : 0;
+    if (l != nullptr) {
         hub_hurry(hub);
     }
 }
@@ -194,8 +194,8 @@ void lobby_handshakes(struct link_hub *hub)
 bool lobby_busy(const struct link_hub *hub)
 {
     const struct lobby *lobby = &hub->lobby;
-    return later_first(lobby) != NULL ||
-           (lobby->crowd != NULL && lobby->count < hub->limits.half_open_max);
+    return later_first(lobby) != nullptr ||
+           (lobby->crowd != nullptr && lobby->count < hub->limits.half_open_max);
 }
 
 /* ---- Members ---- */

@@ -6,7 +6,7 @@
 
 void mailbox_init(struct mailbox *box, uv_async_t *wake)
 {
-    atomic_init(&box->newest, NULL);
+    atomic_init(&box->newest, nullptr);
     box->wake = wake;
 }
 
@@ -20,16 +20,16 @@ void mailbox_put(struct mailbox *box, struct letter *letter)
         letter->next = before;
     } while (!atomic_compare_exchange_weak_explicit(&box->newest, &before, letter,
                                                     memory_order_acq_rel, memory_order_relaxed));
-    if (before == NULL) {
+    if (before == nullptr) {
         CHECK(uv_async_send(wake) == 0);
     }
 }
 
 struct letter *mailbox_take(struct mailbox *box)
 {
-    struct letter *newest = atomic_exchange_explicit(&box->newest, NULL, memory_order_acq_rel);
-    struct letter *oldest = NULL;
-    while (newest != NULL) {
+    struct letter *newest = atomic_exchange_explicit(&box->newest, nullptr, memory_order_acq_rel);
+    struct letter *oldest = nullptr;
+    while (newest != nullptr) {
         struct letter *next = newest->next;
         newest->next = oldest;
         oldest = newest;

@@ -11,14 +11,14 @@
 #include <string.h>
 #include <sys/ioctl.h>
 
-_Static_assert(OWN_INTERFACE_BYTES == IFNAMSIZ, "an interface's name fits");
+static_assert(OWN_INTERFACE_BYTES == IFNAMSIZ, "an interface's name fits");
 
 enum { LINE_BYTES = OWN_ADDRESS_BYTES + OWN_INTERFACE_BYTES + 2, LINK_LOCAL_PREFIX = 0xa9fe };
 
 int address_host_size(const char *address)
 {
     const char *colon = strrchr(address, ':');
-    return (int)(colon != NULL ? (size_t)(colon - address) : strlen(address));
+    return (int)(colon != nullptr ? (size_t)(colon - address) : strlen(address));
 }
 
 static bool host_is(const char *address, const char *host)
@@ -75,7 +75,7 @@ static struct ifreq *interfaces_list(size_t *count)
     if (fd >= 0 && ioctl(fd, SIOCGIFCONF, &list) == 0 && list.ifc_len > 0) {
         list.ifc_req = mem_zalloc(1, (size_t)list.ifc_len);
     }
-    if (list.ifc_req != NULL && ioctl(fd, SIOCGIFCONF, &list) == 0) {
+    if (list.ifc_req != nullptr && ioctl(fd, SIOCGIFCONF, &list) == 0) {
         *count = (size_t)list.ifc_len / sizeof *list.ifc_req;
     }
     return list.ifc_req;
@@ -145,7 +145,7 @@ bool own_address_refresh(struct own_address *a, uint64_t now_ms)
     look(a);
     if (!a->saved) { /* A full disk makes the next look try again. */
         (void)snprintf(line, sizeof line, "%s %s\n", a->configured, a->interface);
-        a->saved = status_is_ok(file_replace(a->path, 0644, bytes_of(line, strlen(line)), NULL));
+        a->saved = status_is_ok(file_replace(a->path, 0644, bytes_of(line, strlen(line)), nullptr));
     }
     if (strcmp(before, a->text) == 0) {
         return false;

@@ -9,7 +9,6 @@
 #define COMMON_NET_OWN_ADDRESS_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

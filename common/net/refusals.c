@@ -47,7 +47,7 @@ void refusal_count(struct link_stats *stats, enum refusal kind)
 static void host_of(const char *address, char out[REFUSAL_HOST_BYTES])
 {
     const char *colon = strrchr(address, ':');
-    size_t size = colon == NULL ? strlen(address) : (size_t)(colon - address);
+    size_t size = colon == nullptr ? strlen(address) : (size_t)(colon - address);
     (void)snprintf(out, REFUSAL_HOST_BYTES, "%.*s", (int)size, address);
 }
 

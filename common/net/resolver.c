@@ -35,8 +35,8 @@ int getaddrinfo(const char *node, const char *service, const struct addrinfo *hi
 {
     host_source next = (host_source)dlsym(RTLD_NEXT, "getaddrinfo");
     struct addrinfo plain = {.ai_family = AF_UNSPEC};
-    CHECK(next != NULL);
-    if (node != NULL && hints != NULL && host_numeric(node)) {
+    CHECK(next != nullptr);
+    if (node != nullptr && hints != nullptr && host_numeric(node)) {
         plain = *hints;
         plain.ai_flags = (plain.ai_flags & ~AI_ADDRCONFIG) | AI_NUMERICHOST;
         hints = &plain;
@@ -69,12 +69,12 @@ static void lookup_leave(struct lookup *l)
 
 static void addresses_read(const struct addrinfo *list, struct host_addresses *out)
 {
-    for (const struct addrinfo *a = list; a != NULL && out->count < HOST_ADDRESSES_MAX;
+    for (const struct addrinfo *a = list; a != nullptr && out->count < HOST_ADDRESSES_MAX;
          a = a->ai_next) {
         char text[HOST_ADDRESS_BYTES - 2];
         bool v6 = a->ai_family == AF_INET6;
         if ((v6 || a->ai_family == AF_INET) &&
-            getnameinfo(a->ai_addr, a->ai_addrlen, text, sizeof text, NULL, 0, NI_NUMERICHOST) ==
+            getnameinfo(a->ai_addr, a->ai_addrlen, text, sizeof text, nullptr, 0, NI_NUMERICHOST) ==
                 0) {
             (void)snprintf(out->text[out->count++], HOST_ADDRESS_BYTES, v6 ? "[%s]" : "%s", text);
         }
@@ -86,13 +86,13 @@ static void addresses_read(const struct addrinfo *list, struct host_addresses *o
 static void *lookup_run(void *arg)
 {
     struct lookup *l = arg;
-    struct addrinfo *list = NULL;
+    struct addrinfo *list = nullptr;
     struct addrinfo hints = {
         .ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM, .ai_flags = AI_ADDRCONFIG};
-    int rv = l->source(l->host, NULL, &hints, &list);
+    int rv = l->source(l->host, nullptr, &hints, &list);
     if (rv != 0 && rv != EAI_AGAIN) {
         hints.ai_flags = 0;
-        rv = l->source(l->host, NULL, &hints, &list);
+        rv = l->source(l->host, nullptr, &hints, &list);
     }
     l->system_error = errno;
     l->rv = rv;
@@ -104,12 +104,12 @@ static void *lookup_run(void *arg)
     /* The owner of the box takes the lock before the box goes. */
     CHECK(pthread_mutex_lock(&l->lock) == 0);
     l->answered = true;
-    if (l->box != NULL) {
+    if (l->box != nullptr) {
         mailbox_put(l->box, l->letter);
     }
     CHECK(pthread_mutex_unlock(&l->lock) == 0);
     lookup_leave(l);
-    return NULL;
+    return nullptr;
 }
 
 /* Signals are for the program's other threads. */
@@ -118,8 +118,8 @@ static int thread_start(struct lookup *l)
     sigset_t all, before;
     pthread_t thread;
     CHECK(sigfillset(&all) == 0 && pthread_sigmask(SIG_SETMASK, &all, &before) == 0);
-    int rv = pthread_create(&thread, NULL, lookup_run, l);
-    CHECK(pthread_sigmask(SIG_SETMASK, &before, NULL) == 0);
+    int rv = pthread_create(&thread, nullptr, lookup_run, l);
+    CHECK(pthread_sigmask(SIG_SETMASK, &before, nullptr) == 0);
     if (rv == 0) {
         CHECK(pthread_detach(thread) == 0);
     }
@@ -134,15 +134,15 @@ struct status lookup_start(struct lookup **out, const char *host, host_source so
         return status_of(STATUS_LIMIT);
     }
     struct lookup *l = mem_zalloc(1, sizeof *l);
-    if (l != NULL) {
+    if (l != nullptr) {
         (void)snprintf(l->host, sizeof l->host, "%s", host);
         l->source = source;
         l->box = box;
         l->letter = letter;
         l->owners = 2;
-        CHECK(pthread_mutex_init(&l->lock, NULL) == 0);
+        CHECK(pthread_mutex_init(&l->lock, nullptr) == 0);
     }
-    if (l == NULL || thread_start(l) != 0) {
+    if (l == nullptr || thread_start(l) != 0) {
         (void)atomic_fetch_sub(&lookups, 1);
         mem_free(l);
         return status_of(STATUS_NOMEM);
@@ -180,7 +180,7 @@ bool lookup_abandon(struct lookup *l)
 {
     CHECK(pthread_mutex_lock(&l->lock) == 0);
     bool answered = l->answered;
-    l->box = NULL;
+    l->box = nullptr;
     CHECK(pthread_mutex_unlock(&l->lock) == 0);
     if (!answered) {
         lookup_leave(l);

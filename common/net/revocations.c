@@ -38,7 +38,7 @@ static void list_free(struct entry *items, size_t count)
 
 void revocations_free(struct revocations *r)
 {
-    if (r == NULL) {
+    if (r == nullptr) {
         return;
     }
     list_free(r->items, r->count);
@@ -54,19 +54,19 @@ static int compare(const void *a, const void *b)
 static bool entry_make(const char *text, struct entry *out)
 {
     out->what = mem_strdup(text);
-    char *mark = out->what == NULL ? NULL : strchr(out->what, '#');
-    if (mark != NULL) {
+    char *mark = out->what == nullptr ? nullptr : strchr(out->what, '#');
+    if (mark != nullptr) {
         *mark = '\0';
         out->kept = mark + 1;
     }
-    return out->what != NULL;
+    return out->what != nullptr;
 }
 
 /* Reads the first SERIAL_FAMILY_DIGITS digits. */
 static bool family_parse(const char *text, uint64_t *out)
 {
     uint8_t bytes[SERIAL_FAMILY_DIGITS / 2];
-    if (!hex_parse(text, bytes, sizeof bytes, NULL)) {
+    if (!hex_parse(text, bytes, sizeof bytes, nullptr)) {
         return false;
     }
     *out = 0;
@@ -108,7 +108,7 @@ struct status revocations_set(struct revocations *r, const char *const *what, si
 {
     struct revocations fresh = {.items = mem_zalloc(count, sizeof *fresh.items),
                                 .ranges = mem_zalloc(count, sizeof *fresh.ranges)};
-    bool made = fresh.items != NULL && fresh.ranges != NULL;
+    bool made = fresh.items != nullptr && fresh.ranges != nullptr;
     for (size_t i = 0; i < count && made; i++) {
         if (range_parse(what[i], &fresh.ranges[fresh.ranges_count])) {
             fresh.ranges_count++;
@@ -130,7 +130,7 @@ struct status revocations_set(struct revocations *r, const char *const *what, si
 static struct status range_add(struct revocations *r, struct range range)
 {
     struct range *ranges = mem_realloc(r->ranges, (r->ranges_count + 1) * sizeof *ranges);
-    if (ranges == NULL) {
+    if (ranges == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     r->ranges = ranges;
@@ -147,8 +147,8 @@ struct status revocations_add(struct revocations *r, const char *what)
     }
     struct entry e = {};
     struct entry *items =
-        entry_make(what, &e) ? mem_realloc(r->items, (r->count + 1) * sizeof *items) : NULL;
-    if (items == NULL) {
+        entry_make(what, &e) ? mem_realloc(r->items, (r->count + 1) * sizeof *items) : nullptr;
+    if (items == nullptr) {
         mem_free(e.what);
         return status_of(STATUS_NOMEM);
     }
@@ -177,7 +177,8 @@ static bool in_ranges(const struct revocations *r, const char *serial)
 {
     uint64_t family;
     return r->ranges_count > 0 && serial_has_family(serial) && family_parse(serial, &family) &&
-           bsearch(&family, r->ranges, r->ranges_count, sizeof *r->ranges, compare_within) != NULL;
+           bsearch(&family, r->ranges, r->ranges_count, sizeof *r->ranges, compare_within) !=
+               nullptr;
 }
 
 static int compare_family(const void *a, const void *b)
@@ -190,7 +191,7 @@ static const struct entry *find(const struct revocations *r, const char *what,
                                 int (*by)(const void *, const void *))
 {
     const struct entry wanted = {.what = (char *)(uintptr_t)what};
-    return r->count == 0 ? NULL : bsearch(&wanted, r->items, r->count, sizeof *r->items, by);
+    return r->count == 0 ? nullptr : bsearch(&wanted, r->items, r->count, sizeof *r->items, by);
 }
 
 bool revocations_hit(const struct revocations *r, const struct identity *peer)
@@ -199,7 +200,8 @@ bool revocations_hit(const struct revocations *r, const struct identity *peer)
     (void)snprintf(who, sizeof who, "%s/%s", role_name(peer->role), peer->name.text);
     const struct entry *name = find(r, who, compare);
     return in_ranges(r, peer->serial) ||
-           (name != NULL && (name->kept == NULL || !serial_is_of(peer->serial, name->kept))) ||
-           find(r, peer->serial, compare) != NULL ||
-           (serial_has_family(peer->serial) && find(r, peer->serial, compare_family) != NULL);
+           (name != nullptr &&
+            (name->kept == nullptr || !serial_is_of(peer->serial, name->kept))) ||
+           find(r, peer->serial, compare) != nullptr ||
+           (serial_has_family(peer->serial) && find(r, peer->serial, compare_family) != nullptr);
 }

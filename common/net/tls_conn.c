@@ -52,7 +52,7 @@ static pthread_once_t wire_once = PTHREAD_ONCE_INIT;
 static void wire_open(void)
 {
     BIO_METHOD *m = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "skep wire");
-    if (m != NULL && BIO_meth_set_write(m, wire_write) == 1 &&
+    if (m != nullptr && BIO_meth_set_write(m, wire_write) == 1 &&
         BIO_meth_set_read(m, wire_read) == 1 && BIO_meth_set_ctrl(m, wire_control) == 1 &&
         BIO_meth_set_create(m, wire_create) == 1) {
         wire_method = m;
@@ -84,9 +84,9 @@ struct status tls_conn_open(struct tls_conn *c, SSL_CTX *context, bool server,
     *c = (struct tls_conn){.check = *check, .end = TLS_WANTS};
     CHECK(pthread_once(&wire_once, wire_open) == 0);
     ERR_clear_error();
-    c->ssl = wire_method == NULL ? NULL : SSL_new(context);
-    BIO *bio = c->ssl == NULL ? NULL : BIO_new(wire_method);
-    if (bio == NULL) {
+    c->ssl = wire_method == nullptr ? nullptr : SSL_new(context);
+    BIO *bio = c->ssl == nullptr ? nullptr : BIO_new(wire_method);
+    if (bio == nullptr) {
         ERR_clear_error();
         tls_conn_close(c);
         return status_of(STATUS_NOMEM);
@@ -109,7 +109,7 @@ void tls_conn_move(struct tls_conn *to, struct tls_conn *from)
     CHECK(from->state == TLS_STATE_SECURED);
     *to = *from;
     *from = (struct tls_conn){.state = TLS_STATE_OVER, .end = TLS_WANTS};
-    to->in = bytes_of(NULL, 0);
+    to->in = bytes_of(nullptr, 0);
     BIO_set_data(SSL_get_rbio(to->ssl), to);
     tls_check_bind(&to->check, to->ssl);
     SSL_set_msg_callback_arg(to->ssl, to);
@@ -119,8 +119,8 @@ void tls_conn_close(struct tls_conn *c)
 {
     SSL_free(c->ssl);
     buffer_close(&c->out);
-    c->ssl = NULL;
-    c->in = bytes_of(NULL, 0);
+    c->ssl = nullptr;
+    c->in = bytes_of(nullptr, 0);
 }
 
 void tls_conn_feed(struct tls_conn *c, struct bytes wire)
@@ -227,7 +227,7 @@ enum tls_step tls_conn_step(struct tls_conn *c, uint8_t *plain, size_t room, siz
     }
     enum tls_step end = c->end;
     c->end = TLS_WANTS;
-    c->in = bytes_of(NULL, 0);
+    c->in = bytes_of(nullptr, 0);
     return end;
 }
 

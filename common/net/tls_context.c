@@ -27,13 +27,13 @@ static const char *error_text(void)
 {
     const char *text = ERR_reason_error_string(ERR_get_error());
     ERR_clear_error();
-    return text != NULL ? text : "unknown error";
+    return text != nullptr ? text : "unknown error";
 }
 
 static int64_t asn1_seconds(const ASN1_TIME *t)
 {
     struct tm parts = {};
-    if (t == NULL || ASN1_TIME_to_tm(t, &parts) != 1) {
+    if (t == nullptr || ASN1_TIME_to_tm(t, &parts) != 1) {
         return 0;
     }
     return (int64_t)timegm(&parts);
@@ -43,7 +43,7 @@ static void date_format(const ASN1_TIME *t, char out[DATE_BYTES])
 {
     time_t seconds = (time_t)asn1_seconds(t);
     struct tm parts = {};
-    if (gmtime_r(&seconds, &parts) == NULL ||
+    if (gmtime_r(&seconds, &parts) == nullptr ||
         strftime(out, DATE_BYTES, "%Y-%m-%d %H:%M:%S UTC", &parts) == 0) {
         (void)snprintf(out, DATE_BYTES, "an unknown time");
     }
@@ -64,7 +64,7 @@ static struct status serial_read(X509 *certificate, char out[SERIAL_STRING_BYTES
 /* The one skep:// URI among the names; NULL when there is none or more than one. */
 static const ASN1_STRING *uri_find(const GENERAL_NAMES *names)
 {
-    const ASN1_STRING *found = NULL;
+    const ASN1_STRING *found = nullptr;
     for (int i = 0; i < sk_GENERAL_NAME_num(names); i++) {
         const GENERAL_NAME *name = sk_GENERAL_NAME_value(names, i);
         if (name->type != GEN_URI) {
@@ -76,8 +76,8 @@ static const ASN1_STRING *uri_find(const GENERAL_NAMES *names)
             memcmp(ASN1_STRING_get0_data(uri), scheme, sizeof scheme - 1) != 0) {
             continue;
         }
-        if (found != NULL) {
-            return NULL;
+        if (found != nullptr) {
+            return nullptr;
         }
         found = uri;
     }
@@ -86,11 +86,11 @@ static const ASN1_STRING *uri_find(const GENERAL_NAMES *names)
 
 struct status tls_identity_read(X509 *certificate, struct identity *out, struct errmsg *msg)
 {
-    GENERAL_NAMES *names = X509_get_ext_d2i(certificate, NID_subject_alt_name, NULL, NULL);
-    const ASN1_STRING *uri = names == NULL ? NULL : uri_find(names);
+    GENERAL_NAMES *names = X509_get_ext_d2i(certificate, NID_subject_alt_name, nullptr, nullptr);
+    const ASN1_STRING *uri = names == nullptr ? nullptr : uri_find(names);
     struct identity id = {};
     struct status s;
-    if (uri == NULL) {
+    if (uri == nullptr) {
         s = status_fail(msg, STATUS_INVALID,
                         "the certificate does not carry exactly one skep:// identity");
     } else {
@@ -152,7 +152,7 @@ static int policy_judge(struct tls_check *check, X509 *certificate)
                named ? " " : "", check->expect.name.text);
         return X509_V_ERR_APPLICATION_VERIFICATION;
     }
-    if (check->allow != NULL && !check->allow(check->data, &peer)) {
+    if (check->allow != nullptr && !check->allow(check->data, &peer)) {
         refuse(check, REFUSAL_REVOKED, "certificate %s of %s is revoked", peer.serial, uri);
         return X509_V_ERR_CERT_REVOKED;
     }
@@ -169,7 +169,7 @@ static void chain_explain(struct tls_check *check, X509_STORE_CTX *ctx)
     char who[IDENTITY_URI_BYTES] = "the peer";
     char date[DATE_BYTES];
     struct identity id;
-    if (leaf != NULL && status_is_ok(tls_identity_read(leaf, &id, NULL))) {
+    if (leaf != nullptr && status_is_ok(tls_identity_read(leaf, &id, nullptr))) {
         identity_format(&id, who);
     }
     const char *of = at == leaf ? "certificate" : "a CA certificate";
@@ -195,8 +195,8 @@ static void chain_explain(struct tls_check *check, X509_STORE_CTX *ctx)
 static int on_verify(X509_STORE_CTX *ctx, void *)
 {
     SSL *ssl = X509_STORE_CTX_get_ex_data(ctx, SSL_get_ex_data_X509_STORE_CTX_idx());
-    struct tls_check *check = ssl == NULL ? NULL : SSL_get_app_data(ssl);
-    CHECK(check != NULL);
+    struct tls_check *check = ssl == nullptr ? nullptr : SSL_get_app_data(ssl);
+    CHECK(check != nullptr);
     if (X509_verify_cert(ctx) != 1) {
         if (X509_STORE_CTX_get_error(ctx) == X509_V_OK) {
             X509_STORE_CTX_set_error(ctx, X509_V_ERR_UNSPECIFIED);
@@ -241,7 +241,7 @@ static const struct alert_row alerts[] = {
 static void dates_explain(struct tls_check *check, X509 *own)
 {
     char from[DATE_BYTES], until[DATE_BYTES];
-    if (own == NULL) {
+    if (own == nullptr) {
         refuse(check, REFUSAL_BY_PEER, "peer refused our certificate: expired or not valid yet");
         return;
     }
@@ -304,7 +304,7 @@ void tls_check_explain(struct tls_check *check, const SSL *ssl)
     } else {
         const char *text = ERR_reason_error_string(error);
         refuse(check, REFUSAL_PROTOCOL, "peer does not speak TLS 1.3 correctly (%s)",
-               text != NULL ? text : "no detail");
+               text != nullptr ? text : "no detail");
     }
     ERR_clear_error();
 }
@@ -313,7 +313,7 @@ void tls_check_explain(struct tls_check *check, const SSL *ssl)
 
 static BIO *text_bio(const char *pem)
 {
-    return pem == NULL ? NULL : BIO_new_mem_buf(pem, -1);
+    return pem == nullptr ? nullptr : BIO_new_mem_buf(pem, -1);
 }
 
 /* A key with a passphrase is refused instead of asking on the terminal. */
@@ -327,9 +327,9 @@ static struct status anchors_load(SSL_CTX *ctx, const char *pem, struct errmsg *
     BIO *bio = text_bio(pem);
     int count = 0;
     X509_STORE *store = SSL_CTX_get_cert_store(ctx);
-    X509 *certificate = NULL;
-    while (bio != NULL && count < CERTIFICATES_MAX &&
-           (certificate = PEM_read_bio_X509(bio, NULL, no_passphrase, NULL)) != NULL) {
+    X509 *certificate = nullptr;
+    while (bio != nullptr && count < CERTIFICATES_MAX &&
+           (certificate = PEM_read_bio_X509(bio, nullptr, no_passphrase, nullptr)) != nullptr) {
         count += X509_STORE_add_cert(store, certificate) == 1;
         X509_free(certificate);
     }
@@ -345,16 +345,16 @@ static struct status certificate_load(SSL_CTX *ctx, const char *pem, struct iden
                                       struct errmsg *msg)
 {
     BIO *bio = text_bio(pem);
-    X509 *leaf = bio == NULL ? NULL : PEM_read_bio_X509(bio, NULL, no_passphrase, NULL);
+    X509 *leaf = bio == nullptr ? nullptr : PEM_read_bio_X509(bio, nullptr, no_passphrase, nullptr);
     struct status s = status_ok();
-    if (leaf == NULL || SSL_CTX_use_certificate(ctx, leaf) != 1) {
+    if (leaf == nullptr || SSL_CTX_use_certificate(ctx, leaf) != 1) {
         s = status_fail(msg, STATUS_INVALID, "our certificate cannot be used: %s", error_text());
     } else {
         s = status_prefix(msg, tls_identity_read(leaf, own, msg), "our certificate");
     }
-    X509 *next = NULL;
+    X509 *next = nullptr;
     for (int i = 0; status_is_ok(s) && i < CERTIFICATES_MAX &&
-                    (next = PEM_read_bio_X509(bio, NULL, no_passphrase, NULL)) != NULL;
+                    (next = PEM_read_bio_X509(bio, nullptr, no_passphrase, nullptr)) != nullptr;
          i++) {
         if (SSL_CTX_add0_chain_cert(ctx, next) != 1) {
             X509_free(next);
@@ -371,10 +371,11 @@ static struct status certificate_load(SSL_CTX *ctx, const char *pem, struct iden
 static struct status key_load(SSL_CTX *ctx, const char *pem, struct errmsg *msg)
 {
     BIO *bio = text_bio(pem);
-    EVP_PKEY *key = bio == NULL ? NULL : PEM_read_bio_PrivateKey(bio, NULL, no_passphrase, NULL);
+    EVP_PKEY *key =
+        bio == nullptr ? nullptr : PEM_read_bio_PrivateKey(bio, nullptr, no_passphrase, nullptr);
     BIO_free(bio);
     struct status s = status_ok();
-    if (key == NULL) {
+    if (key == nullptr) {
         s = status_fail(msg, STATUS_INVALID, "our key cannot be read: %s", error_text());
     } else if (SSL_CTX_use_PrivateKey(ctx, key) != 1 || SSL_CTX_check_private_key(ctx) != 1) {
         s = status_fail(msg, STATUS_INVALID, "our key does not belong to our certificate");
@@ -393,8 +394,8 @@ static struct status settings_apply(SSL_CTX *ctx, struct errmsg *msg)
     (void)SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_max_cert_list(ctx, PEER_CHAIN_BYTES_MAX);
     SSL_CTX_set_verify_depth(ctx, PEER_CHAIN_DEPTH_MAX);
-    SSL_CTX_set_verify(ctx, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
-    SSL_CTX_set_cert_verify_callback(ctx, on_verify, NULL);
+    SSL_CTX_set_verify(ctx, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nullptr);
+    SSL_CTX_set_cert_verify_callback(ctx, on_verify, nullptr);
     bool ok = SSL_CTX_set_min_proto_version(ctx, TLS1_3_VERSION) == 1 &&
               SSL_CTX_set_max_proto_version(ctx, TLS1_3_VERSION) == 1 &&
               SSL_CTX_set_num_tickets(ctx, 0) == 1 &&
@@ -412,7 +413,7 @@ struct status tls_context_new(const struct tls_identity *texts, SSL_CTX **out, s
 {
     ERR_clear_error();
     SSL_CTX *ctx = SSL_CTX_new(TLS_method());
-    if (ctx == NULL) {
+    if (ctx == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "OpenSSL: %s", error_text());
     }
     struct status s = settings_apply(ctx, msg);

@@ -8,7 +8,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-static _Thread_local int asked_fd;
+static thread_local int asked_fd;
 
 /* Stands before libc's for the whole program. nng does not tell a stream's descriptor, but names it
  * here, on the thread that asks for the peer's address. */

@@ -9,7 +9,6 @@
 #define COMMON_NET_WATCH_H
 
 #include <nng/nng.h>
-#include <stdbool.h>
 #include <uv.h>
 
 /* All zeros is a valid closed one. */

@@ -45,7 +45,7 @@ struct status pki_read(const char *path, bool secret, char **pem, struct errmsg 
     size_t size = 0;
     TRY(check_file(fd, path, secret, &size, msg));
     char *text = mem_zalloc(1, size + 1);
-    if (text == NULL) {
+    if (text == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "read %s: out of memory", path);
     }
     struct status s = status_ok();
@@ -54,7 +54,7 @@ struct status pki_read(const char *path, bool secret, char **pem, struct errmsg 
         s = file_error(msg, "read", path);
     } else if ((size_t)got < size) {
         s = status_fail(msg, STATUS_CONFLICT, "read %s: it changed while it was read", path);
-    } else if (memchr(text, '\0', size) != NULL) {
+    } else if (memchr(text, '\0', size) != nullptr) {
         s = status_fail(msg, STATUS_INVALID, "read %s: not a PEM text", path);
     }
     if (!status_is_ok(s)) {

@@ -63,7 +63,7 @@ void host_list_add(struct host_list *l, const char *host)
         const bool mapped = IN6_IS_ADDR_V4MAPPED(&v6);
         (void)inet_ntop(mapped ? AF_INET : AF_INET6, &v6.s6_addr[mapped ? 12 : 0], plain,
                         sizeof plain);
-    } else if (strlen(host) < sizeof plain && strpbrk(host, ", :") == NULL) {
+    } else if (strlen(host) < sizeof plain && strpbrk(host, ", :") == nullptr) {
         for (size_t i = 0; host[i] != '\0'; i++) {
             plain[i] = (char)tolower((unsigned char)host[i]);
         }
@@ -90,28 +90,28 @@ static bool interface_format(const struct ifaddrs *i, bool with_ipv6, char out[I
 {
     struct sockaddr_in v4;
     struct sockaddr_in6 v6;
-    const int family = i->ifa_addr != NULL ? i->ifa_addr->sa_family : AF_UNSPEC;
+    const int family = i->ifa_addr != nullptr ? i->ifa_addr->sa_family : AF_UNSPEC;
     if (family == AF_INET) {
         memcpy(&v4, i->ifa_addr, sizeof v4);
         return !is_within(ntohl(v4.sin_addr.s_addr), 0xA9FE0000, 16) &&
-               inet_ntop(AF_INET, &v4.sin_addr, out, INET6_ADDRSTRLEN) != NULL;
+               inet_ntop(AF_INET, &v4.sin_addr, out, INET6_ADDRSTRLEN) != nullptr;
     }
     if (family == AF_INET6 && with_ipv6) {
         memcpy(&v6, i->ifa_addr, sizeof v6);
         return !IN6_IS_ADDR_LINKLOCAL(&v6.sin6_addr) &&
-               inet_ntop(AF_INET6, &v6.sin6_addr, out, INET6_ADDRSTRLEN) != NULL;
+               inet_ntop(AF_INET6, &v6.sin6_addr, out, INET6_ADDRSTRLEN) != nullptr;
     }
     return false;
 }
 
 void host_list_add_interfaces(struct host_list *l, bool with_ipv6)
 {
-    struct ifaddrs *all = NULL;
+    struct ifaddrs *all = nullptr;
     if (getifaddrs(&all) != 0) {
         return;
     }
     unsigned count = 0;
-    for (const struct ifaddrs *i = all; i != NULL && count < HOST_LIST_INTERFACES_MAX;
+    for (const struct ifaddrs *i = all; i != nullptr && count < HOST_LIST_INTERFACES_MAX;
          i = i->ifa_next) {
         char text[INET6_ADDRSTRLEN];
         if ((i->ifa_flags & IFF_RUNNING) != 0 && interface_format(i, with_ipv6, text) &&

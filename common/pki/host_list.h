@@ -5,8 +5,6 @@
 #ifndef COMMON_PKI_HOST_LIST_H
 #define COMMON_PKI_HOST_LIST_H
 
-#include <stdbool.h>
-
 enum { HOST_LIST_BYTES = 4096, HOST_LIST_ENTRY_BYTES = 256, HOST_LIST_INTERFACES_MAX = 32 };
 
 /* All zeros is empty. */

@@ -11,11 +11,11 @@
 struct status https_sign(const char *ca_cert_pem, const char *ca_key_pem, const char *csr_pem,
                          const struct https_terms *terms, char **cert_pem, struct errmsg *msg)
 {
-    AUTO_X509_REQ X509_REQ *request = NULL;
+    AUTO_X509_REQ X509_REQ *request = nullptr;
     TRY(x509_request_read(csr_pem, &request, msg));
     struct signer signer = {};
     TRY(signer_open(&signer, ca_cert_pem, ca_key_pem, terms->not_before_s, msg));
-    AUTO_X509 X509 *cert = NULL;
+    AUTO_X509 X509 *cert = nullptr;
     const struct status s =
         signer_sign_https(&signer, X509_REQ_get0_pubkey(request), terms, &cert, msg);
     signer_close(&signer);
@@ -42,13 +42,13 @@ static bool is_signed(X509 *cert, STACK_OF(X509) * cas)
 
 static void hosts_read(const X509 *cert, struct host_list *out)
 {
-    GENERAL_NAMES *names = X509_get_ext_d2i(cert, NID_subject_alt_name, NULL, NULL);
+    GENERAL_NAMES *names = X509_get_ext_d2i(cert, NID_subject_alt_name, nullptr, nullptr);
     for (int i = 0; i < sk_GENERAL_NAME_num(names); i++) {
         const GENERAL_NAME *name = sk_GENERAL_NAME_value(names, i);
         const ASN1_STRING *value = name->type == GEN_DNS     ? name->d.dNSName
                                    : name->type == GEN_IPADD ? name->d.iPAddress
-                                                             : NULL;
-        const int size = value != NULL ? ASN1_STRING_length(value) : 0;
+                                                             : nullptr;
+        const int size = value != nullptr ? ASN1_STRING_length(value) : 0;
         char host[HOST_LIST_ENTRY_BYTES] = "";
         if (name->type == GEN_DNS) {
             (void)snprintf(host, sizeof host, "%.*s", size, ASN1_STRING_get0_data(value));
@@ -64,8 +64,8 @@ static void hosts_read(const X509 *cert, struct host_list *out)
 struct status https_read(const char *ca_pem, const char *cert_pem, const struct name *gateway,
                          int64_t now_s, struct https_terms *out, struct errmsg *msg)
 {
-    AUTO_CERTS STACK_OF(X509) *cas = NULL;
-    AUTO_X509 X509 *cert = NULL;
+    AUTO_CERTS STACK_OF(X509) *cas = nullptr;
+    AUTO_X509 X509 *cert = nullptr;
     TRY(x509_read_all("CA certificate", ca_pem, &cas, msg));
     TRY(x509_read("HTTPS certificate", cert_pem, &cert, msg));
     if (!is_signed(cert, cas) || !subject_has(cert, NID_organizationalUnitName, SIGN_HTTPS_UNIT) ||

@@ -47,9 +47,9 @@ struct status identity_parse(const char *uri, size_t size, struct identity *out,
     const char *end = uri + size;
     const char *cluster = uri + SCHEME_BYTES;
     const char *slash = memchr(cluster, '/', (size_t)(end - cluster));
-    const char *role = slash == NULL ? NULL : slash + 1;
-    const char *second = role == NULL ? NULL : memchr(role, '/', (size_t)(end - role));
-    if (second == NULL) {
+    const char *role = slash == nullptr ? nullptr : slash + 1;
+    const char *second = role == nullptr ? nullptr : memchr(role, '/', (size_t)(end - role));
+    if (second == nullptr) {
         return status_fail(msg, STATUS_INVALID,
                            "the identity does not have the form skep://CLUSTER/ROLE/NAME");
     }

@@ -8,7 +8,6 @@
 #include "common/ids.h"
 #include "common/status.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum role { ROLE_NONE, ROLE_SCHEDULER, ROLE_AGENT, ROLE_USER, ROLE_JOIN, ROLE_WEB, ROLE_COUNT_ };

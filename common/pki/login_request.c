@@ -13,7 +13,8 @@ enum { BYTES = LOGIN_HEX_DIGITS / 2 };
 
 static void sha256(const char *text, uint8_t out[BYTES])
 {
-    (void)mem_must(EVP_Digest(text, strlen(text), out, NULL, EVP_sha256(), NULL) == 1 ? out : NULL);
+    (void)mem_must(
+        EVP_Digest(text, strlen(text), out, nullptr, EVP_sha256(), nullptr) == 1 ? out : nullptr);
 }
 
 void login_digest(const char *text, char out[LOGIN_HEX_BYTES])
@@ -46,7 +47,7 @@ struct status login_request_make(const char *base, const char *csr, struct login
     char nonce[LOGIN_HEX_BYTES], challenge[BASE64_TEXT_BYTES(BYTES)];
     TRY(login_secret_draw(out->state, msg));
     TRY(login_secret_draw(out->verifier, msg));
-    login_digest(csr != NULL ? csr : out->verifier, nonce);
+    login_digest(csr != nullptr ? csr : out->verifier, nonce);
     sha256(out->verifier, of_verifier);
     (void)base64_format(bytes_of(of_verifier, BYTES), BASE64_URL, challenge);
     const int size = snprintf(out->url, sizeof out->url, "%s&state=%s&nonce=%s&code_challenge=%s",

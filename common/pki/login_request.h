@@ -7,8 +7,6 @@
 
 #include "common/status.h"
 
-#include <stdbool.h>
-
 enum { LOGIN_HEX_DIGITS = 64, LOGIN_HEX_BYTES = LOGIN_HEX_DIGITS + 1, LOGIN_URL_BYTES = 8 << 10 };
 
 struct login_request {

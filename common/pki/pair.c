@@ -32,11 +32,11 @@ static bool new_key_take(struct pki_pair *p, const char *ca_pem, int64_t now_s)
     char path[PATH_MAX];
     char *key;
     new_key_path(p, path);
-    if (!status_is_ok(pki_read(path, true, &key, NULL))) {
+    if (!status_is_ok(pki_read(path, true, &key, nullptr))) {
         return false;
     }
-    if (!status_is_ok(pki_check(ca_pem, p->cert_pem, key, now_s, NULL)) ||
-        !status_is_ok(new_key_rename(p, NULL))) {
+    if (!status_is_ok(pki_check(ca_pem, p->cert_pem, key, now_s, nullptr)) ||
+        !status_is_ok(new_key_rename(p, nullptr))) {
         pki_key_free(key);
         return false;
     }
@@ -77,9 +77,9 @@ struct status pki_pair_read(struct pki_pair *p, const char *ca_pem, int64_t now_
 /* INVALID: the file can be read, but does not hold that. */
 static struct status file_holds(const char *path, bool key, struct errmsg *msg)
 {
-    AUTO_CERTS STACK_OF(X509) *certs = NULL;
-    AUTO_KEY EVP_PKEY *found = NULL;
-    char *pem = NULL;
+    AUTO_CERTS STACK_OF(X509) *certs = nullptr;
+    AUTO_KEY EVP_PKEY *found = nullptr;
+    char *pem = nullptr;
     TRY(pki_read(path, false, &pem, msg));
     struct status s =
         key ? x509_key_read(path, pem, &found, msg) : x509_read_all(path, pem, &certs, msg);
@@ -95,8 +95,8 @@ struct status pki_files_blame(struct status s, const char *ca_path, const struct
     }
     struct errmsg why = {.text = ""};
     bool bad_cert = file_holds(p->cert_path, false, &why).code == STATUS_INVALID;
-    if (bad_cert && status_is_ok(file_holds(p->cert_path, true, NULL)) &&
-        status_is_ok(file_holds(p->key_path, false, NULL))) {
+    if (bad_cert && status_is_ok(file_holds(p->cert_path, true, nullptr)) &&
+        status_is_ok(file_holds(p->key_path, false, nullptr))) {
         return status_fail(msg, STATUS_INVALID,
                            "cert and key are swapped: %s holds the private key", p->cert_path);
     }
@@ -130,8 +130,8 @@ static struct status both_write(const char *path, const char *old_pem, const cha
 struct status pki_identity_write(const struct pki_pair *p, const char *ca_path, const char *ca_pem,
                                  struct errmsg *msg)
 {
-    char *old = NULL;
-    if (!status_is_ok(pki_read(ca_path, false, &old, NULL))) {
+    char *old = nullptr;
+    if (!status_is_ok(pki_read(ca_path, false, &old, nullptr))) {
         TRY(pki_write(ca_path, false, ca_pem, msg));
         return pki_pair_write(p, msg);
     }
@@ -147,6 +147,6 @@ void pki_pair_close(struct pki_pair *p)
 {
     mem_free(p->cert_pem);
     pki_key_free(p->key_pem);
-    p->cert_pem = NULL;
-    p->key_pem = NULL;
+    p->cert_pem = nullptr;
+    p->key_pem = nullptr;
 }

@@ -17,7 +17,7 @@
 
 void pki_key_free(char *key_pem)
 {
-    if (key_pem != NULL) {
+    if (key_pem != nullptr) {
         mem_wipe(key_pem, strlen(key_pem));
         mem_free(key_pem);
     }
@@ -27,7 +27,7 @@ void pki_key_free(char *key_pem)
 static struct status give_texts(char **cert_out, char *cert_take, EVP_PKEY *key, char **key_out,
                                 struct errmsg *msg)
 {
-    char *key_pem = NULL;
+    char *key_pem = nullptr;
     struct status s = x509_key_text(key, &key_pem, msg);
     if (!status_is_ok(s)) {
         mem_free(cert_take);
@@ -42,11 +42,11 @@ struct status pki_ca_create(const struct name *cluster, int64_t now_s, int64_t v
                             char **cert_pem, char **key_pem, struct errmsg *msg)
 {
     CHECK(cluster->text[0] != '\0');
-    AUTO_KEY EVP_PKEY *key = NULL;
-    AUTO_X509 X509 *cert = NULL;
+    AUTO_KEY EVP_PKEY *key = nullptr;
+    AUTO_X509 X509 *cert = nullptr;
     TRY(key_make(&key, msg));
     TRY(ca_make(key, cluster, now_s, valid_s, &cert, msg));
-    char *text = NULL;
+    char *text = nullptr;
     TRY(x509_cert_text(cert, &text, msg));
     return give_texts(cert_pem, text, key, key_pem, msg);
 }
@@ -62,16 +62,16 @@ struct status pki_ca_check(const char *ca_cert_pem, const char *ca_key_pem, int6
 
 struct status pki_request_create(char **csr_pem, char **key_pem, struct errmsg *msg)
 {
-    AUTO_KEY EVP_PKEY *key = NULL;
+    AUTO_KEY EVP_PKEY *key = nullptr;
     TRY(key_make(&key, msg));
     AUTO_X509_REQ X509_REQ *request = X509_REQ_new();
     AUTO_BIO BIO *bio = BIO_new(BIO_s_mem());
-    if (request == NULL || bio == NULL || X509_REQ_set_version(request, 0) != 1 ||
+    if (request == nullptr || bio == nullptr || X509_REQ_set_version(request, 0) != 1 ||
         X509_REQ_set_pubkey(request, key) != 1 || X509_REQ_sign(request, key, EVP_sha256()) <= 0 ||
         PEM_write_bio_X509_REQ(bio, request) != 1) {
         return x509_fail(msg, STATUS_INTERNAL, "create certificate request");
     }
-    char *text = NULL;
+    char *text = nullptr;
     TRY(x509_text(bio, &text, msg));
     return give_texts(csr_pem, text, key, key_pem, msg);
 }
@@ -101,13 +101,13 @@ struct status pki_renew(const char *ca_cert_pem, const char *ca_key_pem, const c
                         const struct identity *old, int64_t now_s, int64_t valid_s, char **cert_pem,
                         struct errmsg *msg)
 {
-    AUTO_X509_REQ X509_REQ *request = NULL;
+    AUTO_X509_REQ X509_REQ *request = nullptr;
     TRY(x509_request_read(csr_pem, &request, msg));
     struct serial serial;
     TRY(serial_make_next(old->serial, &serial, msg));
     struct signer signer = {};
     TRY(signer_open(&signer, ca_cert_pem, ca_key_pem, now_s, msg));
-    AUTO_X509 X509 *cert = NULL;
+    AUTO_X509 X509 *cert = nullptr;
     struct status s = signer_sign(&signer, X509_REQ_get0_pubkey(request), old, &serial, now_s,
                                   life_of(old, valid_s), &cert, msg);
     signer_close(&signer);
@@ -125,7 +125,7 @@ struct status pki_serial_draw(char out[SERIAL_STRING_BYTES], struct errmsg *msg)
 
 struct status pki_identity_of(const char *cert_pem, struct identity *out, struct errmsg *msg)
 {
-    AUTO_X509 X509 *cert = NULL;
+    AUTO_X509 X509 *cert = nullptr;
     TRY(x509_read("certificate", cert_pem, &cert, msg));
     return x509_identity(cert, out, msg);
 }
@@ -218,7 +218,7 @@ static struct status check_chain(X509 *cert, STACK_OF(X509) * cas, STACK_OF(X509
     X509_STORE *store = X509_STORE_new();
     X509_STORE_CTX *ctx = X509_STORE_CTX_new();
     struct status s = status_ok();
-    if (store == NULL || ctx == NULL) {
+    if (store == nullptr || ctx == nullptr) {
         s = x509_fail(msg, STATUS_NOMEM, "check certificate");
     } else if (!verify_with(store, ctx, cert, cas, chain, now_s)) {
         s = status_fail(msg, STATUS_DENIED,
@@ -261,9 +261,9 @@ static void subject_format(const struct identity *id, char out[SUBJECT_STRING_BY
 struct status pki_check(const char *ca_pem, const char *cert_pem, const char *key_pem,
                         int64_t now_s, struct errmsg *msg)
 {
-    AUTO_CERTS STACK_OF(X509) *cas = NULL;
-    AUTO_CERTS STACK_OF(X509) *chain = NULL;
-    AUTO_KEY EVP_PKEY *key = NULL;
+    AUTO_CERTS STACK_OF(X509) *cas = nullptr;
+    AUTO_CERTS STACK_OF(X509) *chain = nullptr;
+    AUTO_KEY EVP_PKEY *key = nullptr;
     TRY(x509_read_all("CA certificate", ca_pem, &cas, msg));
     TRY(x509_read_all("certificate", cert_pem, &chain, msg));
     TRY(x509_key_read("private key", key_pem, &key, msg));

@@ -35,7 +35,7 @@ struct status serial_make_next(const char *of, struct serial *out, struct errmsg
     TRY(serial_make(&made, msg));
     for (size_t i = 0; serial_has_family(of) && i < SERIAL_FAMILY_DIGITS / 2; i++) {
         const char digits[] = {of[2 * i], of[2 * i + 1], '\0'};
-        made.v[i] = (uint8_t)strtoul(digits, NULL, 16);
+        made.v[i] = (uint8_t)strtoul(digits, nullptr, 16);
     }
     *out = made;
     return status_ok();
@@ -49,8 +49,8 @@ void serial_format(const struct serial *serial, char out[SERIAL_STRING_BYTES])
 struct status key_make(EVP_PKEY **out, struct errmsg *msg)
 {
     ERR_clear_error();
-    EVP_PKEY *key = EVP_PKEY_Q_keygen(NULL, NULL, "EC", "P-256");
-    if (key == NULL) {
+    EVP_PKEY *key = EVP_PKEY_Q_keygen(nullptr, nullptr, "EC", "P-256");
+    if (key == nullptr) {
         return x509_fail(msg, STATUS_INTERNAL, "create key");
     }
     *out = key;
@@ -105,7 +105,7 @@ struct status signer_open(struct signer *s, const char *ca_cert_pem, const char 
 
 static bool set_time(ASN1_TIME *time, int64_t at_s)
 {
-    return ASN1_TIME_set(time, (time_t)at_s) != NULL;
+    return ASN1_TIME_set(time, (time_t)at_s) != nullptr;
 }
 
 /* Version, serial, key and validity: what every certificate of ours has. The range of the times is
@@ -121,9 +121,10 @@ static struct status cert_start(EVP_PKEY *subject_key, const struct serial *seri
             (long long)valid_s, (long long)now_s);
     }
     AUTO_X509 X509 *cert = X509_new();
-    BIGNUM *number = BN_bin2bn(serial->v, sizeof serial->v, NULL);
-    bool ok = cert != NULL && number != NULL && X509_set_version(cert, X509_VERSION_OF_V3) == 1 &&
-              BN_to_ASN1_INTEGER(number, X509_get_serialNumber(cert)) != NULL &&
+    BIGNUM *number = BN_bin2bn(serial->v, sizeof serial->v, nullptr);
+    bool ok = cert != nullptr && number != nullptr &&
+              X509_set_version(cert, X509_VERSION_OF_V3) == 1 &&
+              BN_to_ASN1_INTEGER(number, X509_get_serialNumber(cert)) != nullptr &&
               X509_set_pubkey(cert, subject_key) == 1 &&
               set_time(X509_getm_notBefore(cert), now_s - PKI_BACKDATE_S) &&
               set_time(X509_getm_notAfter(cert), now_s + valid_s);
@@ -144,9 +145,9 @@ static bool add_name(X509_NAME *name, int nid, const char *text)
 static bool add_extension(X509 *cert, X509 *issuer, int nid, const char *value)
 {
     X509V3_CTX ctx;
-    X509V3_set_ctx(&ctx, issuer, cert, NULL, NULL, 0);
-    X509_EXTENSION *extension = X509V3_EXT_nconf_nid(NULL, &ctx, nid, value);
-    bool ok = extension != NULL && X509_add_ext(cert, extension, -1) == 1;
+    X509V3_set_ctx(&ctx, issuer, cert, nullptr, nullptr, 0);
+    X509_EXTENSION *extension = X509V3_EXT_nconf_nid(nullptr, &ctx, nid, value);
+    bool ok = extension != nullptr && X509_add_ext(cert, extension, -1) == 1;
     X509_EXTENSION_free(extension);
     return ok;
 }
@@ -156,15 +157,15 @@ static bool name_push(GENERAL_NAMES *names, int type, const char *text)
 {
     GENERAL_NAME *name = GENERAL_NAME_new();
     ASN1_STRING *value = type == GEN_IPADD ? a2i_IPADDRESS(text) : ASN1_IA5STRING_new();
-    bool ok = name != NULL && value != NULL &&
+    bool ok = name != nullptr && value != nullptr &&
               (type == GEN_IPADD || ASN1_STRING_set(value, text, -1) == 1);
     if (ok) {
         GENERAL_NAME_set0_value(name, type, value);
-        value = NULL;
+        value = nullptr;
         ok = sk_GENERAL_NAME_push(names, name) > 0;
     }
     ASN1_STRING_free(value);
-    GENERAL_NAME_free(ok ? NULL : name);
+    GENERAL_NAME_free(ok ? nullptr : name);
     return ok;
 }
 
@@ -197,7 +198,7 @@ static bool add_names(X509 *cert, const char *uri, const struct identity *id)
 {
     GENERAL_NAMES *names = GENERAL_NAMES_new();
     bool ok =
-        names != NULL && name_push(names, GEN_URI, uri) &&
+        names != nullptr && name_push(names, GEN_URI, uri) &&
         (id->role == ROLE_WEB ? hosts_push(names, id->name.text) : no_host_push(names, id->role)) &&
         X509_add1_ext_i2d(cert, NID_subject_alt_name, names, 0, 0) == 1;
     GENERAL_NAMES_free(names);
@@ -210,7 +211,7 @@ struct status ca_make(EVP_PKEY *key, const struct name *cluster, int64_t now_s, 
     ERR_clear_error();
     struct serial serial;
     TRY(serial_make(&serial, msg));
-    AUTO_X509 X509 *cert = NULL;
+    AUTO_X509 X509 *cert = nullptr;
     TRY(cert_start(key, &serial, now_s, valid_s, &cert, msg));
     X509_NAME *subject = X509_get_subject_name(cert);
     bool ok = add_name(subject, NID_organizationName, cluster->text) &&
@@ -260,7 +261,7 @@ struct status signer_sign(const struct signer *s, EVP_PKEY *subject_key, const s
                           const struct serial *serial, int64_t now_s, int64_t valid_s, X509 **out,
                           struct errmsg *msg)
 {
-    CHECK(s->cert != NULL && s->key != NULL);
+    CHECK(s->cert != nullptr && s->key != nullptr);
     ERR_clear_error();
     /* Reading back what is about to be signed refuses an empty name or a wrong role before it is in
      * the world. */
@@ -268,7 +269,7 @@ struct status signer_sign(const struct signer *s, EVP_PKEY *subject_key, const s
     struct identity same;
     identity_format(id, uri);
     TRY(identity_parse(uri, strlen(uri), &same, msg));
-    AUTO_X509 X509 *cert = NULL;
+    AUTO_X509 X509 *cert = nullptr;
     TRY(cert_start(subject_key, serial, now_s, valid_s, &cert, msg));
     TRY(limit_end(cert, s->cert, msg));
     X509_NAME *subject = X509_get_subject_name(cert);
@@ -287,7 +288,7 @@ struct status signer_sign(const struct signer *s, EVP_PKEY *subject_key, const s
 static bool add_hosts(X509 *cert, const char *list)
 {
     GENERAL_NAMES *names = GENERAL_NAMES_new();
-    bool ok = names != NULL;
+    bool ok = names != nullptr;
     for (char host[HOST_LIST_ENTRY_BYTES]; ok && host_list_next(&list, host);) {
         const bool is_name = host_kind_of(host) == HOST_NAME || strcmp(host, "localhost") == 0;
         ok = name_push(names, is_name ? GEN_DNS : GEN_IPADD, host);
@@ -303,7 +304,7 @@ struct status signer_sign_https(const struct signer *s, EVP_PKEY *subject_key,
 {
     struct serial serial;
     TRY(serial_make(&serial, msg));
-    AUTO_X509 X509 *cert = NULL;
+    AUTO_X509 X509 *cert = nullptr;
     TRY(cert_start(subject_key, &serial, terms->not_before_s,
                    terms->not_after_s - terms->not_before_s, &cert, msg));
     TRY(limit_end(cert, s->cert, msg));

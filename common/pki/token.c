@@ -43,7 +43,7 @@ enum {
 
 static void wipe_buffer(struct buffer *b)
 {
-    if (b->data != NULL) {
+    if (b->data != nullptr) {
         mem_wipe(b->data, b->capacity);
     }
     buffer_close(b);
@@ -52,14 +52,14 @@ static void wipe_buffer(struct buffer *b)
 static bool sha256(const uint8_t *data, size_t size, uint8_t out[DIGEST_BYTES])
 {
     unsigned used = 0;
-    return EVP_Digest(data, size, out, &used, EVP_sha256(), NULL) == 1 && used == DIGEST_BYTES;
+    return EVP_Digest(data, size, out, &used, EVP_sha256(), nullptr) == 1 && used == DIGEST_BYTES;
 }
 
 /* HOST:PORT as far as it matters here: printable, without spaces, with a colon. Who dials it knows
  * the rest. */
 static bool address_plausible(const char *text, size_t size)
 {
-    if (size == 0 || size > PKI_ADDRESS_BYTES_MAX || memchr(text, ':', size) == NULL) {
+    if (size == 0 || size > PKI_ADDRESS_BYTES_MAX || memchr(text, ':', size) == nullptr) {
         return false;
     }
     for (size_t i = 0; i < size; i++) {
@@ -82,7 +82,7 @@ struct token_parts {
 /* i2d_X509 or i2d_PrivateKey gave this; it is wiped as it may be a key. */
 static struct status put_der(struct buffer *b, unsigned char *der_take, int size)
 {
-    if (der_take == NULL || size <= 0) {
+    if (der_take == nullptr || size <= 0) {
         return status_of(STATUS_NOMEM);
     }
     struct status s = buffer_put_blob(b, bytes_of(der_take, (size_t)size));
@@ -92,14 +92,14 @@ static struct status put_der(struct buffer *b, unsigned char *der_take, int size
 
 static struct status put_cert(struct buffer *b, const X509 *cert)
 {
-    unsigned char *der = NULL;
+    unsigned char *der = nullptr;
     int size = i2d_X509(cert, &der);
     return put_der(b, der, size);
 }
 
 static struct status put_key(struct buffer *b, const EVP_PKEY *key)
 {
-    unsigned char *der = NULL;
+    unsigned char *der = nullptr;
     int size = i2d_PrivateKey(key, &der);
     return put_der(b, der, size);
 }
@@ -139,8 +139,8 @@ static struct status body_seal(struct buffer *b)
 static char *text_of(const struct buffer *body)
 {
     char *text = mem_alloc(TOKEN_PREFIX_BYTES + BASE64_TEXT_BYTES(body->size));
-    if (text == NULL) {
-        return NULL;
+    if (text == nullptr) {
+        return nullptr;
     }
     memcpy(text, token_prefix, TOKEN_PREFIX_BYTES);
     (void)base64_format(bytes_of(body->data, body->size), BASE64_URL, text + TOKEN_PREFIX_BYTES);
@@ -163,9 +163,9 @@ static struct status token_encode(const struct token_parts *p, char **text, stru
                            "the token would have over %d characters; give fewer addresses",
                            PKI_TOKEN_BYTES_MAX);
     }
-    char *made = status_is_ok(s) ? text_of(&body) : NULL;
+    char *made = status_is_ok(s) ? text_of(&body) : nullptr;
     wipe_buffer(&body);
-    if (made == NULL) {
+    if (made == nullptr) {
         return x509_fail(msg, status_is_ok(s) ? STATUS_NOMEM : s.code, "create join token");
     }
     *text = made;
@@ -215,9 +215,9 @@ struct status pki_token_create(const char *ca_cert_pem, const char *ca_key_pem,
                                char id[SERIAL_STRING_BYTES], struct errmsg *msg)
 {
     TRY(check_addresses(addresses, addresses_count, msg));
-    AUTO_CERTS STACK_OF(X509) *cas = NULL;
-    AUTO_KEY EVP_PKEY *key = NULL;
-    AUTO_X509 X509 *cert = NULL;
+    AUTO_CERTS STACK_OF(X509) *cas = nullptr;
+    AUTO_KEY EVP_PKEY *key = nullptr;
+    AUTO_X509 X509 *cert = nullptr;
     TRY(x509_read_all("CA certificate", ca_cert_pem, &cas, msg));
     TRY(key_make(&key, msg));
     TRY(join_sign(ca_cert_pem, ca_key_pem, cluster, now_s, valid_s, key, &cert, msg));
@@ -236,9 +236,9 @@ struct status pki_token_format(const struct pki_token *t, char **text, struct er
         addresses[i] = t->addresses[i];
     }
     TRY(check_addresses(addresses, t->addresses_count, msg));
-    AUTO_CERTS STACK_OF(X509) *cas = NULL;
-    AUTO_KEY EVP_PKEY *key = NULL;
-    AUTO_X509 X509 *cert = NULL;
+    AUTO_CERTS STACK_OF(X509) *cas = nullptr;
+    AUTO_KEY EVP_PKEY *key = nullptr;
+    AUTO_X509 X509 *cert = nullptr;
     TRY(x509_read_all("CA certificate", t->ca_pem, &cas, msg));
     TRY(x509_read("certificate", t->cert_pem, &cert, msg));
     TRY(x509_key_read("private key", t->key_pem, &key, msg));
@@ -363,10 +363,10 @@ static X509 *take_cert(struct reader *r)
 {
     struct bytes der = reader_blob(r, DER_BYTES_MAX);
     const unsigned char *at = der.data;
-    X509 *cert = r->failed ? NULL : d2i_X509(NULL, &at, (long)der.size);
-    if (cert != NULL && at != der.data + der.size) {
+    X509 *cert = r->failed ? nullptr : d2i_X509(nullptr, &at, (long)der.size);
+    if (cert != nullptr && at != der.data + der.size) {
         X509_free(cert);
-        return NULL;
+        return nullptr;
     }
     return cert;
 }
@@ -378,12 +378,12 @@ static struct status take_cas(struct reader *r, struct pki_token *t, struct errm
         return status_of(STATUS_INVALID);
     }
     AUTO_BIO BIO *bio = BIO_new(BIO_s_mem());
-    if (bio == NULL) {
+    if (bio == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     for (unsigned i = 0; i < count; i++) {
         AUTO_X509 X509 *ca = take_cert(r);
-        if (ca == NULL || PEM_write_bio_X509(bio, ca) != 1) {
+        if (ca == nullptr || PEM_write_bio_X509(bio, ca) != 1) {
             return status_of(STATUS_INVALID);
         }
     }
@@ -395,14 +395,15 @@ static struct status take_pair(struct reader *r, struct pki_token *t, struct err
     AUTO_X509 X509 *cert = take_cert(r);
     struct bytes der = reader_blob(r, DER_BYTES_MAX);
     const unsigned char *at = der.data;
-    AUTO_KEY EVP_PKEY *key =
-        cert == NULL || r->failed ? NULL : d2i_PrivateKey(EVP_PKEY_EC, NULL, &at, (long)der.size);
-    if (key == NULL || r->rest.size != 0 || !x509_key_is_p256(key) ||
+    AUTO_KEY EVP_PKEY *key = cert == nullptr || r->failed
+                                 ? nullptr
+                                 : d2i_PrivateKey(EVP_PKEY_EC, nullptr, &at, (long)der.size);
+    if (key == nullptr || r->rest.size != 0 || !x509_key_is_p256(key) ||
         X509_check_private_key(cert, key) != 1) {
         return status_of(STATUS_INVALID);
     }
     struct identity id;
-    if (!status_is_ok(x509_identity(cert, &id, NULL)) || id.role != ROLE_JOIN) {
+    if (!status_is_ok(x509_identity(cert, &id, nullptr)) || id.role != ROLE_JOIN) {
         return status_of(STATUS_INVALID);
     }
     memcpy(t->id, id.serial, sizeof t->id);

@@ -4,7 +4,6 @@
 #ifndef COMMON_PKI_TOKEN_FORM_H
 #define COMMON_PKI_TOKEN_FORM_H
 
-#include <stdbool.h>
 #include <string.h>
 
 #define TOKEN_PREFIX "skep_"
@@ -18,7 +17,7 @@ enum { TOKEN_DIGITS = 64, TOKEN_STRING_BYTES = sizeof TOKEN_PREFIX + TOKEN_DIGIT
 static inline const char *token_form_find(const char *text)
 {
     const char *at = strstr(text, TOKEN_PREFIX);
-    while (at != NULL && strspn(at + strlen(TOKEN_PREFIX), "0123456789abcdef") != TOKEN_DIGITS) {
+    while (at != nullptr && strspn(at + strlen(TOKEN_PREFIX), "0123456789abcdef") != TOKEN_DIGITS) {
         at = strstr(at + 1, TOKEN_PREFIX);
     }
     return at;
@@ -27,7 +26,7 @@ static inline const char *token_form_find(const char *text)
 /* Whether the text is a token and nothing else. */
 static inline bool token_form_matches(const char *text)
 {
-    return strlen(text) == TOKEN_STRING_BYTES - 1 && token_form_find(text) != NULL;
+    return strlen(text) == TOKEN_STRING_BYTES - 1 && token_form_find(text) != nullptr;
 }
 
 #endif

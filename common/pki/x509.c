@@ -19,9 +19,9 @@ struct status x509_fail(struct errmsg *msg, enum status_code code, const char *w
     if (ERR_GET_REASON(error) == ERR_R_MALLOC_FAILURE) {
         code = STATUS_NOMEM;
     }
-    const char *reason = error == 0 ? NULL : ERR_reason_error_string(error);
+    const char *reason = error == 0 ? nullptr : ERR_reason_error_string(error);
     struct status s =
-        status_fail(msg, code, "%s: %s", what, reason != NULL ? reason : status_text(code));
+        status_fail(msg, code, "%s: %s", what, reason != nullptr ? reason : status_text(code));
     ERR_clear_error();
     return s;
 }
@@ -40,7 +40,7 @@ static struct status open_text(const char *what, const char *pem, BIO **out, str
         return status_fail(msg, STATUS_LIMIT, "%s: over %d bytes", what, PKI_PEM_BYTES_MAX);
     }
     BIO *bio = BIO_new_mem_buf(pem, (int)size);
-    if (bio == NULL) {
+    if (bio == nullptr) {
         return x509_fail(msg, STATUS_NOMEM, what);
     }
     *out = bio;
@@ -66,10 +66,10 @@ static struct status unreadable(const char *what, const char *kind, struct errms
 
 struct status x509_read(const char *what, const char *pem, X509 **out, struct errmsg *msg)
 {
-    AUTO_BIO BIO *bio = NULL;
+    AUTO_BIO BIO *bio = nullptr;
     TRY(open_text(what, pem, &bio, msg));
-    X509 *cert = PEM_read_bio_X509(bio, NULL, no_passphrase, NULL);
-    if (cert == NULL) {
+    X509 *cert = PEM_read_bio_X509(bio, nullptr, no_passphrase, nullptr);
+    if (cert == nullptr) {
         return unreadable(what, "certificate", msg);
     }
     ERR_clear_error();
@@ -80,15 +80,15 @@ struct status x509_read(const char *what, const char *pem, X509 **out, struct er
 struct status x509_read_all(const char *what, const char *pem, STACK_OF(X509) * *out,
                             struct errmsg *msg)
 {
-    AUTO_BIO BIO *bio = NULL;
+    AUTO_BIO BIO *bio = nullptr;
     TRY(open_text(what, pem, &bio, msg));
     AUTO_CERTS STACK_OF(X509) *certs = sk_X509_new_null();
-    if (certs == NULL) {
+    if (certs == nullptr) {
         return x509_fail(msg, STATUS_NOMEM, what);
     }
     for (;;) {
-        AUTO_X509 X509 *cert = PEM_read_bio_X509(bio, NULL, no_passphrase, NULL);
-        if (cert == NULL) {
+        AUTO_X509 X509 *cert = PEM_read_bio_X509(bio, nullptr, no_passphrase, nullptr);
+        if (cert == nullptr) {
             break;
         }
         if (sk_X509_num(certs) == X509_CERTS_MAX) {
@@ -97,7 +97,7 @@ struct status x509_read_all(const char *what, const char *pem, STACK_OF(X509) * 
         if (sk_X509_push(certs, cert) == 0) {
             return x509_fail(msg, STATUS_NOMEM, what);
         }
-        cert = NULL;
+        cert = nullptr;
     }
     if (sk_X509_num(certs) == 0 || !at_end()) {
         return unreadable(what, "certificate", msg);
@@ -120,18 +120,18 @@ bool x509_key_is_p256(const EVP_PKEY *key)
 
 struct status x509_key_read(const char *what, const char *pem, EVP_PKEY **out, struct errmsg *msg)
 {
-    AUTO_BIO BIO *bio = NULL;
+    AUTO_BIO BIO *bio = nullptr;
     TRY(open_text(what, pem, &bio, msg));
-    AUTO_KEY EVP_PKEY *key = PEM_read_bio_PrivateKey(bio, NULL, no_passphrase, NULL);
-    if (key == NULL) {
-        if (strstr(pem, "ENCRYPTED") != NULL) {
+    AUTO_KEY EVP_PKEY *key = PEM_read_bio_PrivateKey(bio, nullptr, no_passphrase, nullptr);
+    if (key == nullptr) {
+        if (strstr(pem, "ENCRYPTED") != nullptr) {
             ERR_clear_error();
             return status_fail(
                 msg, STATUS_INVALID,
                 "%s: is protected by a passphrase; store it unencrypted with mode 0600", what);
         }
         /* OpenSSL's decoders report many reasons, of which the last says little. */
-        struct status s = x509_fail(NULL, STATUS_INVALID, what);
+        struct status s = x509_fail(nullptr, STATUS_INVALID, what);
         return status_fail(msg, s.code, "%s: holds no readable private key in PEM form", what);
     }
     ERR_clear_error();
@@ -144,10 +144,10 @@ struct status x509_key_read(const char *what, const char *pem, EVP_PKEY **out, s
 
 struct status x509_text(BIO *from, char **out, struct errmsg *msg)
 {
-    char *data = NULL;
+    char *data = nullptr;
     long size = BIO_get_mem_data(from, &data);
-    char *text = size < 0 ? NULL : mem_alloc((size_t)size + 1);
-    if (text == NULL) {
+    char *text = size < 0 ? nullptr : mem_alloc((size_t)size + 1);
+    if (text == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     if (size > 0) {
@@ -161,7 +161,7 @@ struct status x509_text(BIO *from, char **out, struct errmsg *msg)
 struct status x509_cert_text(X509 *cert, char **out, struct errmsg *msg)
 {
     AUTO_BIO BIO *bio = BIO_new(BIO_s_mem());
-    if (bio == NULL || PEM_write_bio_X509(bio, cert) != 1) {
+    if (bio == nullptr || PEM_write_bio_X509(bio, cert) != 1) {
         return x509_fail(msg, STATUS_INTERNAL, "write certificate");
     }
     return x509_text(bio, out, msg);
@@ -171,7 +171,8 @@ struct status x509_key_text(EVP_PKEY *key, char **out, struct errmsg *msg)
 {
     /* A memory BIO wipes its bytes when it grows and when it is freed. */
     AUTO_BIO BIO *bio = BIO_new(BIO_s_secmem());
-    if (bio == NULL || PEM_write_bio_PrivateKey(bio, key, NULL, NULL, 0, NULL, NULL) != 1) {
+    if (bio == nullptr ||
+        PEM_write_bio_PrivateKey(bio, key, nullptr, nullptr, 0, nullptr, nullptr) != 1) {
         return x509_fail(msg, STATUS_INTERNAL, "write private key");
     }
     return x509_text(bio, out, msg);
@@ -204,20 +205,20 @@ struct status x509_time(const ASN1_TIME *time, int64_t *out_s, struct errmsg *ms
 static struct status names_identity(const GENERAL_NAMES *names, struct identity *out,
                                     struct errmsg *msg)
 {
-    const ASN1_IA5STRING *uri = NULL;
+    const ASN1_IA5STRING *uri = nullptr;
     for (int i = 0; i < sk_GENERAL_NAME_num(names); i++) {
         const GENERAL_NAME *name = sk_GENERAL_NAME_value(names, i);
         if (name->type != GEN_URI) {
             continue;
         }
-        if (uri != NULL) {
+        if (uri != nullptr) {
             return status_fail(
                 msg, STATUS_INVALID,
                 "the certificate has more than one URI, so its identity is ambiguous");
         }
         uri = name->d.uniformResourceIdentifier;
     }
-    if (uri == NULL) {
+    if (uri == nullptr) {
         return status_fail(msg, STATUS_INVALID,
                            "the certificate has no skep://CLUSTER/ROLE/NAME identity");
     }
@@ -229,9 +230,9 @@ struct status x509_identity(const X509 *cert, struct identity *out, struct errms
 {
     ERR_clear_error();
     /* With no place for the index, a second extension of the kind answers NULL: refused as well. */
-    GENERAL_NAMES *names = X509_get_ext_d2i(cert, NID_subject_alt_name, NULL, NULL);
+    GENERAL_NAMES *names = X509_get_ext_d2i(cert, NID_subject_alt_name, nullptr, nullptr);
     ERR_clear_error();
-    if (names == NULL) {
+    if (names == nullptr) {
         return status_fail(msg, STATUS_INVALID,
                            "the certificate has no skep://CLUSTER/ROLE/NAME identity");
     }
@@ -256,12 +257,12 @@ struct status x509_request_read(const char *csr_pem, X509_REQ **out, struct errm
     }
     AUTO_BIO BIO *bio = BIO_new_mem_buf(csr_pem, (int)size);
     AUTO_X509_REQ X509_REQ *request =
-        bio == NULL ? NULL : PEM_read_bio_X509_REQ(bio, NULL, NULL, (void *)"");
-    if (request == NULL) {
+        bio == nullptr ? nullptr : PEM_read_bio_X509_REQ(bio, nullptr, nullptr, (void *)"");
+    if (request == nullptr) {
         return x509_fail(msg, STATUS_INVALID, "certificate request: not readable");
     }
     EVP_PKEY *key = X509_REQ_get0_pubkey(request);
-    if (key == NULL || !x509_key_is_p256(key)) {
+    if (key == nullptr || !x509_key_is_p256(key)) {
         ERR_clear_error();
         return status_fail(msg, STATUS_INVALID, "certificate request: its key is not a P-256 key");
     }

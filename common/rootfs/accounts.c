@@ -21,9 +21,10 @@ struct row {
 /* Takes the text before the separator, or all of it. */
 static struct bytes piece_take(struct bytes *rest, char separator)
 {
-    const uint8_t *end = rest->size > 0 ? memchr(rest->data, separator, rest->size) : NULL;
-    const struct bytes piece = {rest->data, end != NULL ? (size_t)(end - rest->data) : rest->size};
-    *rest = end != NULL ? bytes_of(end + 1, rest->size - piece.size - 1) : bytes_of("", 0);
+    const uint8_t *end = rest->size > 0 ? memchr(rest->data, separator, rest->size) : nullptr;
+    const struct bytes piece = {rest->data,
+                                end != nullptr ? (size_t)(end - rest->data) : rest->size};
+    *rest = end != nullptr ? bytes_of(end + 1, rest->size - piece.size - 1) : bytes_of("", 0);
     return piece;
 }
 

@@ -36,7 +36,7 @@ static void part_pop(struct walk *w)
 {
     if (w->depth > 0) {
         const char *slash = strrchr(w->out, '/');
-        w->size = slash == NULL ? 0 : (size_t)(slash - w->out);
+        w->size = slash == nullptr ? 0 : (size_t)(slash - w->out);
         w->out[w->size] = '\0';
         w->depth--;
     }

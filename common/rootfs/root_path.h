@@ -5,8 +5,6 @@
 #ifndef COMMON_ROOTFS_ROOT_PATH_H
 #define COMMON_ROOTFS_ROOT_PATH_H
 
-#include <stdbool.h>
-
 enum { ROOT_PATH_BYTES_MAX = 4095, ROOT_DEPTH_MAX = 100 };
 
 /* Follows the links in a path as a process does whose root is that directory: ".." ends there, and

@@ -56,7 +56,7 @@ static bool number_parse(const char *text, uint64_t *out)
 static const char *value_of(const char *field, const char *key)
 {
     const size_t size = strlen(key);
-    return strncmp(field, key, size) == 0 && field[size] == '=' ? field + size + 1 : NULL;
+    return strncmp(field, key, size) == 0 && field[size] == '=' ? field + size + 1 : nullptr;
 }
 
 static const char *field_next(const char *field)
@@ -81,15 +81,15 @@ static struct status words_decode(const char *head, const char *key, struct aren
 {
     size_t count = 0;
     for (const char *f = head; *f != '\0'; f = field_next(f)) {
-        count += value_of(f, key) != NULL;
+        count += value_of(f, key) != nullptr;
     }
     const char **items = arena_zalloc(arena, count + 1, sizeof *items);
-    if (items == NULL) {
+    if (items == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     *out = (struct exec_words){items, count};
     for (const char *f = head; *f != '\0'; f = field_next(f)) {
-        if (value_of(f, key) != NULL) {
+        if (value_of(f, key) != nullptr) {
             *items++ = value_of(f, key);
         }
     }
@@ -102,13 +102,13 @@ static struct status field_decode(const char *head, const struct field *field, s
     if (field->kind == FIELD_WORDS) {
         return words_decode(head, field->key, arena, out, msg);
     }
-    const char *value = NULL;
-    for (const char *f = head; *f != '\0' && value == NULL; f = field_next(f)) {
+    const char *value = nullptr;
+    for (const char *f = head; *f != '\0' && value == nullptr; f = field_next(f)) {
         value = value_of(f, field->key);
     }
     if (field->kind == FIELD_TEXT) {
-        *(const char **)out = value != NULL ? value : "";
-    } else if (value != NULL && !number_parse(value, out)) {
+        *(const char **)out = value != nullptr ? value : "";
+    } else if (value != nullptr && !number_parse(value, out)) {
         return status_fail(msg, STATUS_INVALID, "the field %s is not a number", field->key);
     }
     return status_ok();
@@ -151,7 +151,7 @@ static struct status field_encode(const struct field *field, const void *value, 
         }
     } else if (field->kind == FIELD_TEXT) {
         const char *text = *(const char *const *)value;
-        TRY(text != NULL && text[0] != '\0' ? text_put(out, field->key, text) : status_ok());
+        TRY(text != nullptr && text[0] != '\0' ? text_put(out, field->key, text) : status_ok());
     } else if (*(const uint64_t *)value != 0) {
         TRY(buffer_printf(out, "%s=%" PRIu64, field->key, *(const uint64_t *)value));
         TRY(buffer_put_u8(out, 0));

@@ -7,7 +7,6 @@
 
 #include "common/buffer.h"
 
-#include <stdbool.h>
 #include <string.h>
 #include <strings.h>
 
@@ -32,7 +31,7 @@ static inline bool http_head_lasts(struct bytes response)
         http_head_line_has(at, left, "HTTP/1.0 101")) {
         return true;
     }
-    for (; left > 0 && (end = memchr(at, '\n', left)) != NULL && end - at > 1; at = end + 1) {
+    for (; left > 0 && (end = memchr(at, '\n', left)) != nullptr && end - at > 1; at = end + 1) {
         const size_t size = (size_t)(end - at);
         if (http_head_line_has(at, size, "content-type:")) {
             size_t k = strlen("content-type:");
@@ -61,8 +60,8 @@ static inline uint32_t http_head_status(struct bytes response)
             return status < 100 ? 0 : status;
         }
         const uint8_t *end = memmem(at, left, "\r\n\r\n", 4); /* of an interim response */
-        left = end == NULL ? 0 : left - (size_t)(end + 4 - at);
-        at = end == NULL ? at : end + 4;
+        left = end == nullptr ? 0 : left - (size_t)(end + 4 - at);
+        at = end == nullptr ? at : end + 4;
     }
     return 0;
 }
@@ -73,7 +72,7 @@ static inline bool http_head_is_alone(struct bytes response)
     const uint8_t *at = response.data;
     for (size_t left = response.size; left > 0;) {
         const uint8_t *end = memmem(at, left, "\r\n\r\n", 4);
-        const size_t size = end != NULL ? (size_t)(end + 4 - at) : left;
+        const size_t size = end != nullptr ? (size_t)(end + 4 - at) : left;
         if (http_head_status(bytes_of(at, size)) != 0) { /* It is no interim response. */
             return size == left && http_head_status(response) != 101;
         }

@@ -14,7 +14,6 @@
 
 #include "common/stream_window.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

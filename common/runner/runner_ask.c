@@ -125,7 +125,7 @@ struct runner_answer runner_answer_decode(const struct runner_frame *f)
     a.state = reader_u8(&r);
     a.flags = reader_u8(&r);
     a.result_code = reader_u16(&r);
-    a.data = r.failed ? bytes_of(NULL, 0) : r.rest;
+    a.data = r.failed ? bytes_of(nullptr, 0) : r.rest;
     a.failure_output = runner_failure_output_take(&a.data, f->arg >> 32);
     return a;
 }

@@ -178,7 +178,7 @@ static struct id128 split_name(const struct runner_split *s)
 
 static struct bytes split_trace(const struct runner_split *s)
 {
-    return s->begun ? bytes_of(NULL, 0) : s->frame.trace;
+    return s->begun ? bytes_of(nullptr, 0) : s->frame.trace;
 }
 
 static size_t split_size(const struct runner_split *s)

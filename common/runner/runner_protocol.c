@@ -5,7 +5,7 @@
 #include <endian.h>
 #include <string.h>
 
-_Static_assert((int)ITEM_DATA_MAX <= (int)RUNNER_PACKET_DATA_MAX, "an item is one packet");
+static_assert((int)ITEM_DATA_MAX <= (int)RUNNER_PACKET_DATA_MAX, "an item is one packet");
 
 size_t runner_header_encode(const struct runner_header *h, uint8_t out[RUNNER_HEADER_BYTES_MAX])
 {

@@ -167,7 +167,7 @@ static inline uint64_t runner_result_arg(enum item_kind kind, uint64_t offset)
 static inline struct bytes runner_failure_output_take(struct bytes *data, uint64_t size)
 {
     if (size == 0 || size > data->size) {
-        return bytes_of(NULL, 0);
+        return bytes_of(nullptr, 0);
     }
     data->size -= (size_t)size;
     return bytes_of(data->data + data->size, (size_t)size);

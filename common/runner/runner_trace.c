@@ -24,7 +24,7 @@ static bool has_valid_sizes(const struct runner_trace *t)
 struct bytes runner_trace_encode(const struct runner_trace *t, uint8_t room[RUNNER_TRACE_BYTES_MAX])
 {
     if (t->context.size == 0 && t->scheduled_ms == 0) {
-        return bytes_of(NULL, 0);
+        return bytes_of(nullptr, 0);
     }
     CHECK(has_valid_sizes(t));
     uint8_t *at = u64_put(room, t->queue_us);

@@ -6,7 +6,6 @@
 #define COMMON_RUNNER_STEP_SANDBOX_H
 
 #include <fnmatch.h>
-#include <stdbool.h>
 
 /* The runners are mounted here, so that a step can change all of /opt. */
 #define STEP_RUNNERS_FOLDER "/.skep"

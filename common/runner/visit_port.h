@@ -12,11 +12,11 @@
 static inline uint16_t visit_port_of(struct bytes request)
 {
     static const char prefix[] = "\nhost: localhost:";
-    const char *line = request.size > 0 ? memchr(request.data, '\n', request.size) : NULL;
+    const char *line = request.size > 0 ? memchr(request.data, '\n', request.size) : nullptr;
     const size_t size =
-        line != NULL ? request.size - (size_t)(line - (const char *)request.data) : 0;
+        line != nullptr ? request.size - (size_t)(line - (const char *)request.data) : 0;
     uint32_t port = 0;
-    if (line == NULL || !http_head_line_has(line, size, prefix)) {
+    if (line == nullptr || !http_head_line_has(line, size, prefix)) {
         return 0;
     }
     for (size_t i = strlen(prefix);

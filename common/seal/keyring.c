@@ -24,19 +24,19 @@ struct keyring {
 struct keyring *keyring_new(void)
 {
     struct keyring *k = mem_zalloc(1, sizeof *k);
-    if (k == NULL) {
-        return NULL;
+    if (k == nullptr) {
+        return nullptr;
     }
     size_t page = (size_t)sysconf(_SC_PAGESIZE);
     k->slots_bytes = (KEYRING_KEYS_MAX * sizeof *k->slots + page - 1) / page * page;
     void *at =
-        mmap(NULL, k->slots_bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-    if (at == MAP_FAILED || pthread_mutex_init(&k->lock, NULL) != 0) {
+        mmap(nullptr, k->slots_bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    if (at == MAP_FAILED || pthread_mutex_init(&k->lock, nullptr) != 0) {
         if (at != MAP_FAILED) {
             (void)munmap(at, k->slots_bytes);
         }
         mem_free(k);
-        return NULL;
+        return nullptr;
     }
     k->slots = at;
     k->locked = mlock(k->slots, k->slots_bytes) == 0;
@@ -47,7 +47,7 @@ struct keyring *keyring_new(void)
 
 void keyring_free(struct keyring *k)
 {
-    if (k == NULL) {
+    if (k == nullptr) {
         return;
     }
     mem_wipe(k->slots, k->slots_bytes);
@@ -63,16 +63,16 @@ static const struct slot *slot_find(const struct keyring *k, uint32_t id)
             return &k->slots[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* The place of the oldest key but key 1. */
 static struct slot *slot_oldest(struct keyring *k)
 {
-    struct slot *oldest = NULL;
+    struct slot *oldest = nullptr;
     for (size_t i = 0; i < k->count; i++) {
         struct slot *s = &k->slots[i];
-        oldest = s->id != KEYRING_FIRST && (oldest == NULL || s->id < oldest->id) ? s : oldest;
+        oldest = s->id != KEYRING_FIRST && (oldest == nullptr || s->id < oldest->id) ? s : oldest;
     }
     return oldest;
 }
@@ -80,7 +80,7 @@ static struct slot *slot_oldest(struct keyring *k)
 static struct status put_locked(struct keyring *k, uint32_t id, const struct seal_key *key)
 {
     const struct slot *known = slot_find(k, id);
-    if (known != NULL) {
+    if (known != nullptr) {
         return status_of(seal_key_equal(&known->key, key) ? STATUS_OK : STATUS_CONFLICT);
     }
     struct slot *at = k->count < KEYRING_KEYS_MAX ? &k->slots[k->count++] : slot_oldest(k);
@@ -103,11 +103,11 @@ struct status keyring_find(struct keyring *k, uint32_t id, struct seal_key *out)
 {
     (void)pthread_mutex_lock(&k->lock);
     const struct slot *found = slot_find(k, id);
-    if (found != NULL) {
+    if (found != nullptr) {
         *out = found->key;
     }
     (void)pthread_mutex_unlock(&k->lock);
-    return status_of(found != NULL ? STATUS_OK : STATUS_NOT_FOUND);
+    return status_of(found != nullptr ? STATUS_OK : STATUS_NOT_FOUND);
 }
 
 uint32_t keyring_current(struct keyring *k)

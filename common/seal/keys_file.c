@@ -15,7 +15,7 @@ enum { MARK_BYTES = sizeof mark - 1, SUM_BYTES = 32, HEAD_BYTES = MARK_BYTES + S
 
 static bool sum_of(struct bytes content, uint8_t out[SUM_BYTES])
 {
-    return EVP_Digest(content.data, content.size, out, NULL, EVP_sha256(), NULL) == 1;
+    return EVP_Digest(content.data, content.size, out, nullptr, EVP_sha256(), nullptr) == 1;
 }
 
 /* ---- Writing ---- */

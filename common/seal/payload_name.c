@@ -9,15 +9,15 @@
 void payload_names_init(struct payload_names *n, struct keyring *ring)
 {
     *n = (struct payload_names){.ring = ring};
-    CHECK(pthread_mutex_init(&n->lock, NULL) == 0);
+    CHECK(pthread_mutex_init(&n->lock, nullptr) == 0);
 }
 
 void payload_names_close(struct payload_names *n)
 {
-    if (n->ring != NULL) {
+    if (n->ring != nullptr) {
         seal_key_wipe(&n->key);
         (void)pthread_mutex_destroy(&n->lock);
-        *n = (struct payload_names){.ring = NULL};
+        *n = (struct payload_names){.ring = nullptr};
     }
 }
 
@@ -28,7 +28,7 @@ static struct status key_learn(struct payload_names *n)
     if (!status_is_ok(s)) {
         return status_of(s.code == STATUS_NOT_FOUND ? STATUS_UNAVAILABLE : s.code);
     }
-    TRY(seal_derive(&data_key, "payload names", bytes_of(NULL, 0), &n->key));
+    TRY(seal_derive(&data_key, "payload names", bytes_of(nullptr, 0), &n->key));
     n->known = true;
     return status_ok();
 }
@@ -51,13 +51,13 @@ static struct status wrap(struct payload_names *n, bool make, struct bytes from,
     AUTO_SEAL_KEY struct seal_key key;
     TRY(key_of(n, &key));
     EVP_CIPHER_CTX *ctx = EVP_CIPHER_CTX_new();
-    if (ctx == NULL) {
+    if (ctx == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     EVP_CIPHER_CTX_set_flags(ctx, EVP_CIPHER_CTX_FLAG_WRAP_ALLOW);
     uint8_t text[PAYLOAD_NAME_BYTES + 8];
     int written = 0;
-    bool begun = EVP_CipherInit_ex(ctx, EVP_aes_256_wrap(), NULL, key.v, NULL, make) == 1;
+    bool begun = EVP_CipherInit_ex(ctx, EVP_aes_256_wrap(), nullptr, key.v, nullptr, make) == 1;
     bool done = begun && EVP_CipherUpdate(ctx, text, &written, from.data, (int)from.size) == 1 &&
                 written == size;
     EVP_CIPHER_CTX_free(ctx);

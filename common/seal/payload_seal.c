@@ -56,7 +56,7 @@ struct status payload_seal(struct keyring *k, const struct digest *digest, struc
     }
     TRY(wrapping_key(k, id, digest, &wrapping));
     struct sealer *s = sealer_new();
-    if (s == NULL) {
+    if (s == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     size_t file_size = file->size, key_size = key_file->size;
@@ -97,7 +97,7 @@ static struct status open_both(struct sealer *s, const struct seal_key *wrapping
         memcpy(own.v, opened.data, sizeof own.v);
         status = sealer_open(s, &own, aad_of("payload", digest, aad), file, plain);
     }
-    if (opened.data != NULL) {
+    if (opened.data != nullptr) {
         mem_wipe(opened.data, opened.capacity);
     }
     buffer_close(&opened);
@@ -119,7 +119,7 @@ struct status payload_open(struct keyring *k, const struct digest *digest, struc
     }
     TRY(wrapping_key(k, seal_key_id(key_file), digest, &wrapping));
     struct sealer *s = sealer_new();
-    if (s == NULL) {
+    if (s == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     struct status status = open_both(s, &wrapping, digest, file, key_file, plain);

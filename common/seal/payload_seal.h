@@ -34,7 +34,7 @@ enum {
     PAYLOAD_KEY_BYTES = 1 + SEAL_EXTRA_BYTES + (int)SEAL_KEY_BYTES, /* the size of PATH.key */
 };
 #define PAYLOAD_KEY_SUFFIX ".key"
-_Static_assert((int)PAYLOAD_KEY_BYTES == 65, "as above, and in docs/internals/file-formats.md");
+static_assert((int)PAYLOAD_KEY_BYTES == 65, "as above, and in docs/internals/file-formats.md");
 
 /* Appends the contents of PATH to file and of PATH.key to key_file. UNAVAILABLE (no data key yet),
  * NOMEM, IO (no random bytes); both are unchanged then. */

@@ -51,21 +51,21 @@ struct status seal_key_make(struct seal_key *out)
 struct sealer *sealer_new(void)
 {
     struct sealer *s = mem_zalloc(1, sizeof *s);
-    if (s == NULL) {
-        return NULL;
+    if (s == nullptr) {
+        return nullptr;
     }
     s->seal.ctx = EVP_CIPHER_CTX_new();
     s->open.ctx = EVP_CIPHER_CTX_new();
-    if (s->seal.ctx == NULL || s->open.ctx == NULL) {
+    if (s->seal.ctx == nullptr || s->open.ctx == nullptr) {
         sealer_free(s);
-        return NULL;
+        return nullptr;
     }
     return s;
 }
 
 void sealer_free(struct sealer *s)
 {
-    if (s == NULL) {
+    if (s == nullptr) {
         return;
     }
     EVP_CIPHER_CTX_free(s->seal.ctx); /* OpenSSL wipes the key schedules */
@@ -92,7 +92,7 @@ static struct status cipher_set(struct cipher *c, const struct seal_key *key, bo
         return status_ok();
     }
     c->keyed = false;
-    if (EVP_CipherInit_ex(c->ctx, EVP_aes_256_gcm(), NULL, key->v, NULL, sealing) != 1) {
+    if (EVP_CipherInit_ex(c->ctx, EVP_aes_256_gcm(), nullptr, key->v, nullptr, sealing) != 1) {
         ERR_clear_error();
         return status_of(STATUS_NOMEM);
     }
@@ -107,11 +107,11 @@ static bool cipher_run(struct cipher *c, const uint8_t *head, struct bytes aad, 
                        uint8_t *out)
 {
     int used = 0;
-    bool fine = EVP_CipherInit_ex(c->ctx, NULL, NULL, NULL, head + ID_BYTES, -1) == 1 &&
-                EVP_CipherUpdate(c->ctx, NULL, &used, head, ID_BYTES) == 1;
+    bool fine = EVP_CipherInit_ex(c->ctx, nullptr, nullptr, nullptr, head + ID_BYTES, -1) == 1 &&
+                EVP_CipherUpdate(c->ctx, nullptr, &used, head, ID_BYTES) == 1;
     if (fine && aad.size > 0) {
         fine = aad.size <= STEP_BYTES &&
-               EVP_CipherUpdate(c->ctx, NULL, &used, aad.data, (int)aad.size) == 1;
+               EVP_CipherUpdate(c->ctx, nullptr, &used, aad.data, (int)aad.size) == 1;
     }
     for (size_t at = 0; fine && at < in.size; at += STEP_BYTES) {
         size_t step = in.size - at < STEP_BYTES ? in.size - at : STEP_BYTES;
@@ -216,10 +216,10 @@ struct status sealer_open(struct sealer *s, const struct seal_key *key, struct b
 struct status seal_derive(const struct seal_key *from, const char *purpose, struct bytes context,
                           struct seal_key *out)
 {
-    EVP_KDF *kdf = EVP_KDF_fetch(NULL, "HKDF", NULL);
-    EVP_KDF_CTX *ctx = kdf == NULL ? NULL : EVP_KDF_CTX_new(kdf);
+    EVP_KDF *kdf = EVP_KDF_fetch(nullptr, "HKDF", nullptr);
+    EVP_KDF_CTX *ctx = kdf == nullptr ? nullptr : EVP_KDF_CTX_new(kdf);
     EVP_KDF_free(kdf);
-    if (ctx == NULL) {
+    if (ctx == nullptr) {
         ERR_clear_error();
         return status_of(STATUS_NOMEM);
     }

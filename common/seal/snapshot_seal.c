@@ -75,7 +75,7 @@ static struct status seal_parts(struct sealer *s, const struct snapshot_head *h,
     struct parts all = {.items = mem_zalloc(plain->count + 1, sizeof *all.items),
                         .count = plain->count + 1,
                         .capacity = plain->count + 1};
-    if (all.items == NULL) {
+    if (all.items == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     struct status status = put_head(h, &all.items[0]);
@@ -110,7 +110,7 @@ static struct status seal_all(struct keyring *k, struct snapshot_head *h, struct
     }
     TRY(snapshot_key(k, h->key_id, h->id, &key));
     struct sealer *s = sealer_new();
-    if (s == NULL) {
+    if (s == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     struct status status = seal_parts(s, h, &key, plain, out);
@@ -174,7 +174,7 @@ static struct status open_parts(struct sealer *s, const struct snapshot_head *h,
                                "part %u of %u of the encrypted snapshot is damaged", i + 1,
                                h->parts);
         }
-        if (each != NULL) {
+        if (each != nullptr) {
             each->part(each->data, bytes_of(plain->data, plain->size));
             plain->size = 0;
         }
@@ -196,9 +196,9 @@ static struct status open_all(struct keyring *k, const struct snapshot_head *hea
                            head->key_id);
     }
     size_t before = plain->size;
-    TRY(buffer_reserve(plain, each == NULL ? head->rest.size : 0));
+    TRY(buffer_reserve(plain, each == nullptr ? head->rest.size : 0));
     struct sealer *sealer = sealer_new();
-    if (sealer == NULL) {
+    if (sealer == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     s = open_parts(sealer, head, &key, each, plain, msg);
@@ -212,7 +212,7 @@ static struct status open_all(struct keyring *k, const struct snapshot_head *hea
 struct status snapshot_open(struct keyring *k, const struct snapshot_head *head,
                             struct buffer *plain, struct errmsg *msg)
 {
-    return open_all(k, head, NULL, plain, msg);
+    return open_all(k, head, nullptr, plain, msg);
 }
 
 struct status snapshot_read(struct keyring *k, const struct snapshot_head *head,

@@ -23,8 +23,8 @@ struct token_key {
 static struct status fail(struct errmsg *msg, enum status_code code, const char *what)
 {
     const char *reason = ERR_reason_error_string(ERR_peek_last_error());
-    struct status s = status_fail(msg, code, "%s%s%s", what, reason == NULL ? "" : ": ",
-                                  reason == NULL ? "" : reason);
+    struct status s = status_fail(msg, code, "%s%s%s", what, reason == nullptr ? "" : ": ",
+                                  reason == nullptr ? "" : reason);
     ERR_clear_error();
     return s;
 }
@@ -33,14 +33,14 @@ static struct status engine_open(struct token_key *t, const char *module, struct
 {
     ENGINE_load_dynamic();
     ENGINE *e = ENGINE_by_id("pkcs11");
-    if (e == NULL) {
+    if (e == nullptr) {
         return fail(msg, STATUS_UNSUPPORTED,
                     "OpenSSL's engine pkcs11 is not installed (Debian: libengine-pkcs11-openssl)");
     }
     /* It would print the URI, which may hold a PIN. */
-    (void)ENGINE_ctrl_cmd_string(e, "QUIET", NULL, 0);
+    (void)ENGINE_ctrl_cmd_string(e, "QUIET", nullptr, 0);
     ERR_clear_error();
-    if ((module != NULL && ENGINE_ctrl_cmd_string(e, "MODULE_PATH", module, 0) != 1) ||
+    if ((module != nullptr && ENGINE_ctrl_cmd_string(e, "MODULE_PATH", module, 0) != 1) ||
         ENGINE_init(e) != 1) {
         ENGINE_free(e);
         return fail(msg, STATUS_UNAVAILABLE, "the PKCS#11 module cannot be loaded");
@@ -54,13 +54,14 @@ static struct status keys_load(struct token_key *t, const char *uri, struct errm
 {
     /* Without functions: nothing ever asks the terminal for a PIN. */
     UI_METHOD *silent = UI_create_method("skep: no terminal");
-    if (silent == NULL) {
+    if (silent == nullptr) {
         return fail(msg, STATUS_NOMEM, "out of memory");
     }
-    t->private = ENGINE_load_private_key(t->engine, uri, silent, NULL);
-    t->public = t->private == NULL ? NULL : ENGINE_load_public_key(t->engine, uri, silent, NULL);
+    t->private = ENGINE_load_private_key(t->engine, uri, silent, nullptr);
+    t->public =
+        t->private == nullptr ? nullptr : ENGINE_load_public_key(t->engine, uri, silent, nullptr);
     UI_destroy_method(silent);
-    if (t->private == NULL || t->public == NULL) {
+    if (t->private == nullptr || t->public == nullptr) {
         return fail(msg, STATUS_UNAVAILABLE,
                     "the PKCS#11 token has no such key pair, or needs its PIN");
     }
@@ -77,7 +78,7 @@ struct status token_key_open(const char *uri, const char *module, struct token_k
                              struct errmsg *msg)
 {
     struct token_key *t = mem_zalloc(1, sizeof *t);
-    if (t == NULL) {
+    if (t == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     struct status s = engine_open(t, module, msg);
@@ -94,12 +95,12 @@ struct status token_key_open(const char *uri, const char *module, struct token_k
 
 void token_key_free(struct token_key *t)
 {
-    if (t == NULL) {
+    if (t == nullptr) {
         return;
     }
     EVP_PKEY_free(t->public);
     EVP_PKEY_free(t->private);
-    if (t->engine != NULL) {
+    if (t->engine != nullptr) {
         (void)ENGINE_finish(t->engine);
     }
     ERR_clear_error();
@@ -108,9 +109,9 @@ void token_key_free(struct token_key *t)
 
 struct status token_key_digest(const struct token_key *t, uint8_t out[32])
 {
-    unsigned char *der = NULL;
+    unsigned char *der = nullptr;
     int size = i2d_PUBKEY(t->public, &der);
-    bool made = size > 0 && EVP_Digest(der, (size_t)size, out, NULL, EVP_sha256(), NULL) == 1;
+    bool made = size > 0 && EVP_Digest(der, (size_t)size, out, nullptr, EVP_sha256(), nullptr) == 1;
     OPENSSL_free(der);
     ERR_clear_error();
     return status_of(made ? STATUS_OK : STATUS_NOMEM);
@@ -122,9 +123,9 @@ typedef int (*oaep_run)(EVP_PKEY_CTX *ctx, unsigned char *out, size_t *out_size,
 
 static bool oaep(EVP_PKEY *key, oaep_init init, oaep_run run, struct bytes in, struct buffer *out)
 {
-    EVP_PKEY_CTX *ctx = EVP_PKEY_CTX_new(key, NULL);
+    EVP_PKEY_CTX *ctx = EVP_PKEY_CTX_new(key, nullptr);
     size_t size = (size_t)EVP_PKEY_get_size(key);
-    bool fine = ctx != NULL && init(ctx) == 1 &&
+    bool fine = ctx != nullptr && init(ctx) == 1 &&
                 EVP_PKEY_CTX_set_rsa_padding(ctx, RSA_PKCS1_OAEP_PADDING) == 1 &&
                 status_is_ok(buffer_reserve(out, size)) &&
                 run(ctx, out->data + out->size, &size, in.data, in.size) == 1;

@@ -31,7 +31,7 @@ struct cluster_key {
 static struct status credential_path(const char *name, char out[PATH_BYTES], struct errmsg *msg)
 {
     const char *folder = getenv("CREDENTIALS_DIRECTORY");
-    if (folder == NULL || folder[0] != '/') {
+    if (folder == nullptr || folder[0] != '/') {
         return status_fail(msg, STATUS_NOT_FOUND,
                            "credential %s: $CREDENTIALS_DIRECTORY is not set; start the scheduler "
                            "by a systemd unit with LoadCredential=%s:PATH",
@@ -48,7 +48,7 @@ static struct status credential_path(const char *name, char out[PATH_BYTES], str
 static bool key_parse(const char *text, struct seal_key *out)
 {
     const char *hex = wrap_after(text, key_prefix);
-    if (hex == NULL || !hex_parse(hex, out->v, sizeof out->v, NULL)) {
+    if (hex == nullptr || !hex_parse(hex, out->v, sizeof out->v, nullptr)) {
         return false;
     }
     return strcmp(hex + KEY_HEX_BYTES, "\n") == 0 || hex[KEY_HEX_BYTES] == '\0';
@@ -70,7 +70,7 @@ struct status cluster_key_text_create(char **text, struct errmsg *msg)
         return status_fail(msg, STATUS_IO, "cannot get random bytes");
     }
     char *made = mem_alloc(KEY_TEXT_BYTES);
-    if (made == NULL) {
+    if (made == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     key_format(&key, made);
@@ -87,7 +87,7 @@ struct status cluster_key_text_check(const char *text, struct errmsg *msg)
 
 struct status cluster_key_create(const char *path, struct errmsg *msg)
 {
-    char *text = NULL;
+    char *text = nullptr;
     if (access(path, F_OK) == 0 || errno != ENOENT) {
         return status_fail(
             msg, STATUS_EXISTS,
@@ -113,7 +113,7 @@ static struct status open_local(struct cluster_key *c, const char *path, bool gu
                                 struct errmsg *msg)
 {
     AUTO_SEAL_KEY struct seal_key key, print;
-    char *text = NULL;
+    char *text = nullptr;
     TRY(status_prefix(msg, pki_read(path, !guarded, &text, msg), "cluster key"));
     bool parsed = key_parse(text, &key);
     pki_key_free(text);
@@ -121,9 +121,9 @@ static struct status open_local(struct cluster_key *c, const char *path, bool gu
         return status_fail(msg, STATUS_INVALID,
                            "%s does not hold a cluster key; skep key create generates a key", path);
     }
-    TRY(seal_derive(&key, "skep cluster key fingerprint", bytes_of(NULL, 0), &print));
+    TRY(seal_derive(&key, "skep cluster key fingerprint", bytes_of(nullptr, 0), &print));
     fingerprint_format(print.v, c->fingerprint);
-    return seal_derive(&key, "skep cluster key wrap", bytes_of(NULL, 0), &c->wrapping);
+    return seal_derive(&key, "skep cluster key wrap", bytes_of(nullptr, 0), &c->wrapping);
 }
 
 static struct status open_token(struct cluster_key *c, const char *uri, const char *module,
@@ -141,10 +141,10 @@ static struct status open_from(struct cluster_key *c, const char *from, const ch
 {
     char path[PATH_BYTES];
     TRY(cluster_key_check(from, msg));
-    if (wrap_after(from, WRAP_FROM_TOKEN) != NULL) {
+    if (wrap_after(from, WRAP_FROM_TOKEN) != nullptr) {
         return open_token(c, from, module, msg);
     }
-    if (wrap_after(from, WRAP_FROM_FILE) != NULL) {
+    if (wrap_after(from, WRAP_FROM_FILE) != nullptr) {
         return open_local(c, wrap_after(from, WRAP_FROM_FILE), false, msg);
     }
     TRY(credential_path(wrap_after(from, WRAP_FROM_CREDENTIAL), path, msg));
@@ -155,7 +155,7 @@ struct status cluster_key_open(const char *from, const char *module, struct clus
                                struct errmsg *msg)
 {
     struct cluster_key *c = mem_zalloc(1, sizeof *c);
-    if (c == NULL || (c->sealer = sealer_new()) == NULL) {
+    if (c == nullptr || (c->sealer = sealer_new()) == nullptr) {
         mem_free(c);
         return status_fail(msg, STATUS_NOMEM, "cluster key: out of memory");
     }
@@ -170,7 +170,7 @@ struct status cluster_key_open(const char *from, const char *module, struct clus
 
 void cluster_key_free(struct cluster_key *c)
 {
-    if (c == NULL) {
+    if (c == nullptr) {
         return;
     }
     token_key_free(c->token);
@@ -209,8 +209,8 @@ struct status cluster_key_wrap(struct cluster_key *c, uint32_t id, const struct 
 {
     char aad[32];
     size_t before = out->size;
-    struct status s = buffer_put_u8(out, c->token == NULL ? WRAP_LOCAL : WRAP_TOKEN);
-    if (status_is_ok(s) && c->token != NULL) {
+    struct status s = buffer_put_u8(out, c->token == nullptr ? WRAP_LOCAL : WRAP_TOKEN);
+    if (status_is_ok(s) && c->token != nullptr) {
         s = wrap_by_token(c, id, key, out, msg);
     } else if (status_is_ok(s)) {
         s = sealer_seal(c->sealer, id, &c->wrapping, aad_of(id, aad),
@@ -226,7 +226,7 @@ static struct status unwrap_into(struct cluster_key *c, uint32_t id, struct byte
                                  struct buffer *opened, struct errmsg *msg)
 {
     char aad[32];
-    bool local = c->token == NULL;
+    bool local = c->token == nullptr;
     if (wrapped.size < 2 || wrapped.size > WRAP_BYTES_MAX ||
         wrapped.data[0] != (local ? WRAP_LOCAL : WRAP_TOKEN)) {
         return status_fail(msg, STATUS_CORRUPT, "data key %u was not wrapped by this cluster key",
@@ -257,7 +257,7 @@ struct status cluster_key_unwrap(struct cluster_key *c, uint32_t id, struct byte
     if (status_is_ok(s)) {
         memcpy(out->v, opened.data, sizeof out->v);
     }
-    if (opened.data != NULL) {
+    if (opened.data != nullptr) {
         mem_wipe(opened.data, opened.capacity);
     }
     buffer_close(&opened);

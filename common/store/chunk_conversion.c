@@ -41,7 +41,7 @@ struct conversion {
 struct chunk_census chunk_store_census(const struct chunk_store *s)
 {
     const uint64_t plain = s->files[0], sealed = s->files[1];
-    const uint32_t key_id = s->names == NULL ? KEYRING_FIRST : keyring_current(s->names->ring);
+    const uint32_t key_id = s->names == nullptr ? KEYRING_FIRST : keyring_current(s->names->ring);
     const uint64_t old_key = key_id == KEYRING_FIRST    ? 0
                              : s->counted_key == key_id ? s->old_key
                                                         : sealed;
@@ -162,7 +162,7 @@ static struct status convert_one(struct chunk_store *s, const struct chunk_file 
         c->was_sealed[c->count++] = f->sealed;
         if (f->sealed) {
             const long pause_ns = (long)data->size * 1000000000 / REWRITE_BYTES_PER_SECOND;
-            (void)nanosleep(&(struct timespec){.tv_nsec = pause_ns}, NULL);
+            (void)nanosleep(&(struct timespec){.tv_nsec = pause_ns}, nullptr);
         }
     } else {
         if (w->status.code == STATUS_CORRUPT || w->status.code == STATUS_NOT_FOUND) {
@@ -233,7 +233,7 @@ struct status chunk_store_convert(struct chunk_store *s, struct chunk_key_rule r
                                   const atomic_bool *canceled, struct errmsg *msg)
 {
     struct conversion *c = mem_zalloc(1, sizeof *c);
-    if (c == NULL) {
+    if (c == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     c->canceled = canceled;

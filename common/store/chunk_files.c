@@ -50,7 +50,7 @@ size_t chunk_files_of(const struct chunk_store *s, const struct digest *digest,
 {
     uint8_t sealed[PAYLOAD_NAME_BYTES];
     name_format(digest->v, DIGEST_BYTES, &out[0]);
-    if (s->names == NULL || !status_is_ok(payload_name_make(s->names, digest, sealed))) {
+    if (s->names == nullptr || !status_is_ok(payload_name_make(s->names, digest, sealed))) {
         return 1;
     }
     name_format(sealed, sizeof sealed, &out[1]);
@@ -63,7 +63,8 @@ struct status chunk_file_digest(const struct chunk_store *s, const struct chunk_
     uint8_t v[PAYLOAD_NAME_BYTES] = {};
     name_parse_hex(f->name, v);
     if (f->sealed) {
-        return s->names == NULL ? status_of(STATUS_CORRUPT) : payload_name_open(s->names, v, out);
+        return s->names == nullptr ? status_of(STATUS_CORRUPT)
+                                   : payload_name_open(s->names, v, out);
     }
     memcpy(out->v, v, DIGEST_BYTES);
     return status_ok();
@@ -76,11 +77,11 @@ struct status chunk_files_each(struct chunk_store *s, unsigned folder, chunk_fil
     CHECK(folder < CHUNK_FOLDERS);
     (void)snprintf(fan, sizeof fan, "%02x", folder);
     DIR *dir = folders_list(s->folder, fan);
-    if (dir == NULL) {
+    if (dir == nullptr) {
         return errno == ENOENT ? status_ok() : chunk_store_fail(s, fan, errno, msg);
     }
     struct status st = status_ok();
-    for (struct dirent *d = readdir(dir); d != NULL && status_is_ok(st); d = readdir(dir)) {
+    for (struct dirent *d = readdir(dir); d != nullptr && status_is_ok(st); d = readdir(dir)) {
         const size_t rest = strspn(d->d_name, hex_digits), digits = CHUNK_FAN_BYTES + rest;
         struct chunk_file f = {.name = {fan[0], fan[1], '/'},
                                .sealed = digits == 2 * PAYLOAD_NAME_BYTES};
@@ -113,7 +114,7 @@ bool chunk_file_touch(const struct chunk_store *s, const struct chunk_file *f)
     (void)clock_gettime(CLOCK_REALTIME, &now);
     /* Only the file's owner may choose the time. */
     return utimensat(s->folder, f->name, (struct timespec[]){now, now}, AT_SYMLINK_NOFOLLOW) == 0 ||
-           (errno == EPERM && utimensat(s->folder, f->name, NULL, AT_SYMLINK_NOFOLLOW) == 0);
+           (errno == EPERM && utimensat(s->folder, f->name, nullptr, AT_SYMLINK_NOFOLLOW) == 0);
 }
 
 uint64_t chunk_file_bytes(const struct chunk_file *f, const struct stat *st)
@@ -163,7 +164,7 @@ struct status chunk_file_remove_older(struct chunk_store *s, const struct chunk_
         chunk_file_count(s, f, &st, false);
     }
     CHECK(pthread_mutex_unlock(&s->lock) == 0);
-    if (bytes != NULL) {
+    if (bytes != nullptr) {
         *bytes = removed ? chunk_file_bytes(f, &st) : 0;
     }
     return error == 0 || error == ENOENT ? status_ok() : chunk_store_fail(s, f->name, error, msg);
@@ -172,7 +173,7 @@ struct status chunk_file_remove_older(struct chunk_store *s, const struct chunk_
 struct status chunk_file_remove(struct chunk_store *s, const struct chunk_file *f,
                                 struct errmsg *msg)
 {
-    return chunk_file_remove_older(s, f, UINT64_MAX, NULL, msg);
+    return chunk_file_remove_older(s, f, UINT64_MAX, nullptr, msg);
 }
 
 /* ---- Content ---- */
@@ -193,8 +194,8 @@ struct status chunk_file_seal(const struct chunk_store *s, uint32_t key_id,
     TRY(key_derive(s, key_id, digest, &key));
     struct sealer *sealer = sealer_new();
     const struct status st =
-        sealer == NULL ? status_of(STATUS_NOMEM)
-                       : sealer_seal(sealer, key_id, &key, bytes_of("chunk", 5), data, out);
+        sealer == nullptr ? status_of(STATUS_NOMEM)
+                          : sealer_seal(sealer, key_id, &key, bytes_of("chunk", 5), data, out);
     sealer_free(sealer);
     return st;
 }
@@ -210,8 +211,8 @@ static struct status chunk_open(const struct chunk_store *s, const struct digest
     }
     TRY(st);
     struct sealer *sealer = sealer_new();
-    st = sealer == NULL ? status_of(STATUS_NOMEM)
-                        : sealer_open(sealer, &key, bytes_of("chunk", 5), sealed, out);
+    st = sealer == nullptr ? status_of(STATUS_NOMEM)
+                           : sealer_open(sealer, &key, bytes_of("chunk", 5), sealed, out);
     sealer_free(sealer);
     return st;
 }
@@ -266,7 +267,7 @@ struct status chunk_store_read_unverified(const struct chunk_store *s, const str
     struct chunk_file files[2];
     (void)chunk_files_of(s, digest, files);
     out->size = 0;
-    return status_is_ok(stored_read(s, files[0].name, out, NULL))
+    return status_is_ok(stored_read(s, files[0].name, out, nullptr))
                ? status_ok()
                : chunk_store_read(s, digest, out, msg);
 }

@@ -19,10 +19,10 @@ enum { COUNTED_AT_OPEN = 4096 }; /* chunks, by chunk_store_open_uncounted */
 static struct status store_clean(struct chunk_store *s, struct errmsg *msg)
 {
     DIR *dir = folders_list(s->folder, ".");
-    if (dir == NULL) {
+    if (dir == nullptr) {
         return chunk_store_fail(s, "open", errno, msg);
     }
-    for (struct dirent *d = readdir(dir); d != NULL; d = readdir(dir)) {
+    for (struct dirent *d = readdir(dir); d != nullptr; d = readdir(dir)) {
         if (strncmp(d->d_name, CHUNK_TEMPORARY_PREFIX, strlen(CHUNK_TEMPORARY_PREFIX)) == 0) {
             (void)unlinkat(s->folder, d->d_name, 0);
         }
@@ -37,15 +37,15 @@ static struct status store_open(struct chunk_store **out, const char *folder, ui
 {
     struct chunk_store *s = mem_zalloc(1, sizeof *s);
     char *path = mem_strdup(folder);
-    if (s == NULL || path == NULL) {
+    if (s == nullptr || path == nullptr) {
         mem_free(s);
         mem_free(path);
         return status_fail(msg, STATUS_NOMEM, "%s: out of memory", folder);
     }
     *s = (struct chunk_store){
         .folder = -1, .path = path, .bytes_max = bytes_max, .uncounted = CHUNK_FOLDERS};
-    CHECK(pthread_mutex_init(&s->lock, NULL) == 0);
-    CHECK(pthread_cond_init(&s->published, NULL) == 0);
+    CHECK(pthread_mutex_init(&s->lock, nullptr) == 0);
+    CHECK(pthread_cond_init(&s->published, nullptr) == 0);
     struct status st = status_ok();
     if (mkdir(folder, 0700) != 0 && errno != EEXIST) {
         st = chunk_store_fail(s, "create the directory", errno, msg);
@@ -78,7 +78,7 @@ struct status chunk_store_open_uncounted(struct chunk_store **out, const char *f
 
 void chunk_store_close(struct chunk_store *s)
 {
-    if (s != NULL) {
+    if (s != nullptr) {
         if (s->folder >= 0) {
             (void)close(s->folder);
         }
@@ -114,7 +114,7 @@ uint64_t chunk_store_disk_available(const struct chunk_store *s)
 
 void chunk_store_encrypt(struct chunk_store *s)
 {
-    CHECK(s->names != NULL);
+    CHECK(s->names != nullptr);
     s->encrypts = true;
 }
 
@@ -226,7 +226,7 @@ struct status chunk_store_get(struct chunk_store *s, const struct digest *digest
         return status_fail(msg, STATUS_CORRUPT, "%s", why.text);
     }
     if (st.code == STATUS_CORRUPT) {
-        (void)!status_is_ok(chunk_file_remove(s, &file, NULL));
+        (void)!status_is_ok(chunk_file_remove(s, &file, nullptr));
         s->misses++; /* Only now does a scan find the chunk missing. */
         return status_fail(msg, STATUS_CORRUPT, "%s; it was removed", why.text);
     }
@@ -271,7 +271,7 @@ struct status chunk_store_collect(struct chunk_store *s,
     while (c.folder < CHUNK_FOLDERS && status_is_ok(st)) {
         st = chunk_store_collect_part(s, &c, msg);
     }
-    if (removed_bytes != NULL) {
+    if (removed_bytes != nullptr) {
         *removed_bytes = c.removed_bytes;
     }
     return st;
@@ -281,7 +281,7 @@ struct status chunk_reader_read(void *reader, struct bytes *piece, struct errmsg
 {
     struct chunk_reader *r = reader;
     if (r->next == r->count) {
-        *piece = bytes_of(NULL, 0);
+        *piece = bytes_of(nullptr, 0);
         return status_ok();
     }
     TRY(chunk_store_get(r->store, &r->digests[r->next], &r->buffer, msg));

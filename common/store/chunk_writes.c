@@ -49,7 +49,7 @@ static void draft_fail(struct chunk_store *s, struct draft *d, int error)
 {
     d->write->status = chunk_store_fail(s, d->file.name, error, &d->write->msg);
     if (d->published && !d->replaced) {
-        (void)!status_is_ok(chunk_file_remove(s, &d->file, NULL));
+        (void)!status_is_ok(chunk_file_remove(s, &d->file, nullptr));
     }
     draft_close(s, d);
 }
@@ -219,7 +219,7 @@ void chunk_store_settle(struct chunk_store *s)
 {
     CHECK(pthread_mutex_lock(&s->lock) == 0);
     const uint64_t last = s->publication_last;
-    while (s->publications != NULL && s->publications->number <= last) {
+    while (s->publications != nullptr && s->publications->number <= last) {
         CHECK(pthread_cond_wait(&s->published, &s->lock) == 0);
     }
     CHECK(pthread_mutex_unlock(&s->lock) == 0);

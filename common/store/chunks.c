@@ -28,7 +28,7 @@ static struct status list_init(struct chunk_list *l, uint64_t bytes, struct errm
     }
     *l = (struct chunk_list){.count = chunks_in(bytes), .bytes = bytes};
     l->digests = mem_zalloc(l->count, sizeof l->digests[0]);
-    return l->digests != NULL ? status_ok() : status_fail(msg, STATUS_NOMEM, "out of memory");
+    return l->digests != nullptr ? status_ok() : status_fail(msg, STATUS_NOMEM, "out of memory");
 }
 
 struct status chunk_list_of_bytes(struct bytes from, struct chunk_list *out, struct errmsg *msg)

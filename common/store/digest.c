@@ -8,25 +8,25 @@ static pthread_once_t fetch_once = PTHREAD_ONCE_INIT;
 
 static void fetch(void)
 {
-    fetched = EVP_MD_fetch(NULL, "SHA256", NULL);
+    fetched = EVP_MD_fetch(nullptr, "SHA256", nullptr);
 }
 
 /* With EVP_sha256, OpenSSL looks the algorithm up for each digest, which takes longer than that of
  * a token. */
 static const EVP_MD *sha256(void)
 {
-    return pthread_once(&fetch_once, fetch) == 0 && fetched != NULL ? fetched : EVP_sha256();
+    return pthread_once(&fetch_once, fetch) == 0 && fetched != nullptr ? fetched : EVP_sha256();
 }
 
 struct status digest_of(const struct bytes *parts, size_t count, struct digest *out)
 {
     EVP_MD_CTX *ctx = EVP_MD_CTX_new();
-    bool good = ctx != NULL && EVP_DigestInit_ex(ctx, sha256(), NULL) == 1;
+    bool good = ctx != nullptr && EVP_DigestInit_ex(ctx, sha256(), nullptr) == 1;
     for (size_t i = 0; good && i < count; i++) {
         good = EVP_DigestUpdate(ctx, parts[i].data, parts[i].size) == 1;
     }
     struct digest d;
-    good = good && EVP_DigestFinal_ex(ctx, d.v, NULL) == 1;
+    good = good && EVP_DigestFinal_ex(ctx, d.v, nullptr) == 1;
     EVP_MD_CTX_free(ctx);
     if (!good) {
         return status_of(STATUS_NOMEM);
@@ -37,9 +37,9 @@ struct status digest_of(const struct bytes *parts, size_t count, struct digest *
 
 struct status digester_add(struct digester *d, struct bytes part)
 {
-    if (d->sha == NULL) {
+    if (d->sha == nullptr) {
         d->sha = EVP_MD_CTX_new();
-        if (d->sha == NULL || EVP_DigestInit_ex(d->sha, sha256(), NULL) != 1) {
+        if (d->sha == nullptr || EVP_DigestInit_ex(d->sha, sha256(), nullptr) != 1) {
             digester_close(d);
             return status_of(STATUS_NOMEM);
         }
@@ -51,7 +51,7 @@ struct status digester_add(struct digester *d, struct bytes part)
 struct status digester_finish(struct digester *d, struct digest *out)
 {
     TRY(digester_add(d, bytes_of("", 0)));
-    const bool good = EVP_DigestFinal_ex(d->sha, out->v, NULL) == 1;
+    const bool good = EVP_DigestFinal_ex(d->sha, out->v, nullptr) == 1;
     digester_close(d);
     return status_of(good ? STATUS_OK : STATUS_NOMEM);
 }
@@ -59,5 +59,5 @@ struct status digester_finish(struct digester *d, struct digest *out)
 void digester_close(struct digester *d)
 {
     EVP_MD_CTX_free(d->sha);
-    d->sha = NULL;
+    d->sha = nullptr;
 }

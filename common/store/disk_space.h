@@ -6,7 +6,6 @@
 
 #include "common/status.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The part of an agent's floor that takes the place of raft.free_min. No store writes below it. */

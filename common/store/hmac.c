@@ -9,8 +9,8 @@
 struct digest hmac_of(const char *key, const char *text)
 {
     struct digest d;
-    (void)mem_must(
-        HMAC(EVP_sha256(), key, (int)strlen(key), (const uint8_t *)text, strlen(text), d.v, NULL));
+    (void)mem_must(HMAC(EVP_sha256(), key, (int)strlen(key), (const uint8_t *)text, strlen(text),
+                        d.v, nullptr));
     return d;
 }
 

@@ -63,9 +63,9 @@ struct status image_lists_check(const struct image_lists *l, struct errmsg *msg)
 
 struct status image_map_open(struct image_map *m, const struct image_lists *l)
 {
-    TRY(image_lists_check(l, NULL));
+    TRY(image_lists_check(l, nullptr));
     struct image_chunk *chunks = mem_zalloc(image_lists_chunks(l), sizeof *chunks);
-    if (chunks == NULL) {
+    if (chunks == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     *m = (struct image_map){l->bytes, l->content_chunks > 0, chunks, image_lists_chunks(l)};

@@ -18,8 +18,9 @@ static struct status text_write(const struct image_lists *l, struct buffer *text
 static struct status name_of_lists(const struct image_lists *l, struct digest *out)
 {
     struct buffer text = {};
-    const bool hashed = status_is_ok(text_write(l, &text)) &&
-                        EVP_Digest(text.data, text.size, out->v, NULL, EVP_sha512_256(), NULL) == 1;
+    const bool hashed =
+        status_is_ok(text_write(l, &text)) &&
+        EVP_Digest(text.data, text.size, out->v, nullptr, EVP_sha512_256(), nullptr) == 1;
     buffer_close(&text);
     return status_of(hashed ? STATUS_OK : STATUS_NOMEM);
 }

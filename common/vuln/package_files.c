@@ -70,12 +70,12 @@ static bool line_next(struct bytes *rest, char out[LINE_BYTES])
         return false;
     }
     const uint8_t *end = memchr(rest->data, '\n', rest->size);
-    const size_t size = end == NULL ? rest->size : (size_t)(end - rest->data);
+    const size_t size = end == nullptr ? rest->size : (size_t)(end - rest->data);
     size_t kept = size < LINE_BYTES ? size : LINE_BYTES - 1;
     memcpy(out, rest->data, kept);
     kept -= kept > 0 && out[kept - 1] == '\r';
     out[kept] = '\0';
-    *rest = bytes_of(rest->data + size + (end != NULL), rest->size - size - (end != NULL));
+    *rest = bytes_of(rest->data + size + (end != nullptr), rest->size - size - (end != nullptr));
     return true;
 }
 
@@ -93,7 +93,7 @@ static const char *word_take(const char *text, char out[PACKAGE_WORD_BYTES])
 /* NULL: the line has another key. */
 static const char *field_take(const char *line, const char *key, char out[PACKAGE_WORD_BYTES])
 {
-    return strncmp(line, key, strlen(key)) == 0 ? word_take(line + strlen(key), out) : NULL;
+    return strncmp(line, key, strlen(key)) == 0 ? word_take(line + strlen(key), out) : nullptr;
 }
 
 static void os_read(struct bytes rest, struct package_inventory *to)
@@ -126,11 +126,12 @@ static void dpkg_read(struct bytes rest, struct package_inventory *to)
         (void)field_take(line, "Package:", p.name);
         (void)field_take(line, "Version:", p.version);
         const char *after = field_take(line, "Source:", p.source);
-        if (after != NULL) {
+        if (after != nullptr) {
             (void)word_take(after, p.source_version);
         }
         if (strncmp(line, "Status:", strlen("Status:")) == 0) {
-            removed = strstr(line, "config-files") != NULL || strstr(line, "not-installed") != NULL;
+            removed =
+                strstr(line, "config-files") != nullptr || strstr(line, "not-installed") != nullptr;
         }
     }
 }
@@ -177,7 +178,7 @@ static void requirements_read(struct bytes rest, struct package_inventory *to)
     while (line_next(&rest, line)) {
         line[strcspn(line, "#;")] = '\0';
         const char *pin = strstr(line, "==");
-        if (pin != NULL && line[strspn(line, " \t")] != '-') {
+        if (pin != nullptr && line[strspn(line, " \t")] != '-') {
             (void)word_take(pin + strspn(pin, "="), p.version);
             line[strcspn(line, "[=<>!~")] = '\0';
             (void)word_take(line, p.name);
@@ -211,8 +212,8 @@ static void json_add(enum package_kind kind, const char *name, const json_t *ent
     struct package_line p = {.kind = kind};
     const char *own = json_string_value(json_object_get(entry, "name"));
     const char *version = json_string_value(json_object_get(entry, "version"));
-    (void)word_take(own != NULL ? own : name, p.name);
-    (void)word_take(version != NULL ? version : "", p.version);
+    (void)word_take(own != nullptr ? own : name, p.name);
+    (void)word_take(version != nullptr ? version : "", p.version);
     package_inventory_add(to, &p);
 }
 
@@ -220,7 +221,7 @@ static void json_add(enum package_kind kind, const char *name, const json_t *ent
 static void npm_tree_read(json_t *parent, struct package_inventory *to)
 {
     json_t *all = json_object_get(parent, "dependencies");
-    for (void *at = json_object_iter(all); at != NULL; at = json_object_iter_next(all, at)) {
+    for (void *at = json_object_iter(all); at != nullptr; at = json_object_iter_next(all, at)) {
         json_add(PACKAGE_NPM, json_object_iter_key(at), json_object_iter_value(at), to);
         npm_tree_read(json_object_iter_value(at), to);
     }
@@ -230,17 +231,17 @@ static void npm_lock_read(json_t *root, struct package_inventory *to)
 {
     static const char modules[] = "node_modules/";
     json_t *all = json_object_get(root, "packages");
-    if (all == NULL) {
+    if (all == nullptr) {
         npm_tree_read(root, to);
     }
-    for (void *at = json_object_iter(all); at != NULL; at = json_object_iter_next(all, at)) {
-        const char *name = NULL, *found = json_object_iter_key(at);
-        while ((found = strstr(found, modules)) != NULL) {
+    for (void *at = json_object_iter(all); at != nullptr; at = json_object_iter_next(all, at)) {
+        const char *name = nullptr, *found = json_object_iter_key(at);
+        while ((found = strstr(found, modules)) != nullptr) {
             found += strlen(modules);
             name = found;
         }
         const json_t *entry = json_object_iter_value(at);
-        if (name != NULL && !json_is_true(json_object_get(entry, "dev"))) {
+        if (name != nullptr && !json_is_true(json_object_get(entry, "dev"))) {
             json_add(PACKAGE_NPM, name, entry, to);
         }
     }
@@ -248,10 +249,11 @@ static void npm_lock_read(json_t *root, struct package_inventory *to)
 
 static void json_read(enum package_file kind, struct bytes content, struct package_inventory *to)
 {
-    json_t *root =
-        content.size == 0 ? NULL : json_loadb((const char *)content.data, content.size, 0, NULL);
+    json_t *root = content.size == 0
+                       ? nullptr
+                       : json_loadb((const char *)content.data, content.size, 0, nullptr);
     if (kind == PACKAGE_FILE_NPM_LOCK) {
-        to->unreadable = to->unreadable || root == NULL;
+        to->unreadable = to->unreadable || root == nullptr;
         npm_lock_read(root, to);
     } else {
         json_add(kind == PACKAGE_FILE_NPM ? PACKAGE_NPM : PACKAGE_CONDA, "", root, to);
@@ -269,7 +271,7 @@ void package_file_read(enum package_file kind, struct bytes content, struct pack
         [PACKAGE_FILE_REQUIREMENTS] = requirements_read,
         [PACKAGE_FILE_PYTHON_LOCK] = python_lock_read,
     };
-    if (readers[kind] != NULL) {
+    if (readers[kind] != nullptr) {
         readers[kind](content, to);
     } else if (kind == PACKAGE_FILE_JAVA) {
         package_inventory_add(to, &(struct package_line){.name = PACKAGE_GAP_JAVA});

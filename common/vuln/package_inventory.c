@@ -20,7 +20,7 @@ void package_name_normalize(char *name)
 {
     char *to = name;
     for (const char *from = name; *from != '\0'; from++) {
-        if (strchr("-_.", *from) == NULL) {
+        if (strchr("-_.", *from) == nullptr) {
             *to++ = (char)(*from >= 'A' && *from <= 'Z' ? *from - 'A' + 'a' : *from);
         } else if (to == name || to[-1] != '-') {
             *to++ = '-';
@@ -66,8 +66,8 @@ void package_inventory_add(struct package_inventory *p, const struct package_lin
                  written(line->version), written(line->source), written(line->source_version));
     const char *copy = arena_text(&p->arena, text, (size_t)size);
     const char **lines =
-        copy == NULL ? NULL : mem_grow(p->lines, p->count, &p->capacity, sizeof *lines);
-    if (lines == NULL) {
+        copy == nullptr ? nullptr : mem_grow(p->lines, p->count, &p->capacity, sizeof *lines);
+    if (lines == nullptr) {
         p->out_of_memory = true;
         return;
     }
@@ -128,8 +128,8 @@ struct status package_inventory_finish(struct package_inventory *p, struct buffe
 static bool word_read(struct bytes *rest, char end, char out[PACKAGE_WORD_BYTES])
 {
     const size_t most = rest->size < PACKAGE_WORD_BYTES ? rest->size : PACKAGE_WORD_BYTES;
-    const uint8_t *at = most == 0 ? NULL : memchr(rest->data, end, most);
-    if (at == NULL || at == rest->data) {
+    const uint8_t *at = most == 0 ? nullptr : memchr(rest->data, end, most);
+    if (at == nullptr || at == rest->data) {
         return false;
     }
     const size_t size = (size_t)(at - rest->data);

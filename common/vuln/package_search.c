@@ -84,7 +84,7 @@ static bool is_of_distribution(const char *path)
 
 static bool is_canceled(const struct search *s)
 {
-    return s->cancel != NULL && atomic_load(s->cancel);
+    return s->cancel != nullptr && atomic_load(s->cancel);
 }
 
 /* Searches s->path, which is a file or a directory, and leaves it unchanged. It is opened as `name`
@@ -93,12 +93,12 @@ static void tree_search(struct search *s, int parent, const char *name, unsigned
 {
     const size_t size = strlen(s->path);
     DIR *dir = folders_list(parent, name);
-    if (dir == NULL) {
+    if (dir == nullptr) {
         s->found.unreadable = s->found.unreadable || errno == EACCES || errno == EMFILE;
         installed_read(s, parent, name);
         return;
     }
-    for (const struct dirent *d; !is_canceled(s) && (d = readdir(dir)) != NULL;
+    for (const struct dirent *d; !is_canceled(s) && (d = readdir(dir)) != nullptr;
          s->path[size] = '\0') {
         const int added = snprintf(s->path + size, sizeof s->path - size, "%s%s",
                                    size == 0 ? "" : "/", d->d_name);

@@ -4,7 +4,6 @@
 #ifndef COMMON_VULN_VULN_TERMS_H
 #define COMMON_VULN_VULN_TERMS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The log and the state store these numbers. */

@@ -89,8 +89,8 @@ static char *word_skip(char *text, const char *word)
 static char *value_clean(char *text)
 {
     text = trim(text);
-    char *close = text[0] == '"' || text[0] == '\'' ? strchr(text + 1, text[0]) : NULL;
-    if (close != NULL && strchr(BLANKS ",;#", close[1]) != NULL) {
+    char *close = text[0] == '"' || text[0] == '\'' ? strchr(text + 1, text[0]) : nullptr;
+    if (close != nullptr && strchr(BLANKS ",;#", close[1]) != nullptr) {
         *close = '\0';
         return trim(text + 1);
     }
@@ -129,7 +129,7 @@ static void value_put(struct parser *p, enum field f, char *text)
     if (f == FIELDS || value[0] == '\0') {
         return;
     }
-    if (to->values[f] != NULL && strcmp(to->values[f], value) != 0 && to->conflict_line == 0) {
+    if (to->values[f] != nullptr && strcmp(to->values[f], value) != 0 && to->conflict_line == 0) {
         to->conflict_line = p->line;
     }
     to->values[f] = value;
@@ -164,12 +164,12 @@ static bool header_parse(struct parser *p, const char *line)
 
 static void row_parse(struct parser *p, char *line)
 {
-    for (size_t i = 0; i < COLUMNS_MAX && line != NULL; i++) {
+    for (size_t i = 0; i < COLUMNS_MAX && line != nullptr; i++) {
         char *end = line;
         for (bool quoted = false; *end != '\0' && (quoted || *end != p->separator[0]); end++) {
             quoted = quoted != (*end == '"');
         }
-        char *next = *end != '\0' ? end + 1 : NULL;
+        char *next = *end != '\0' ? end + 1 : nullptr;
         *end = '\0';
         value_put(p, p->columns[i], line);
         line = next;
@@ -183,7 +183,7 @@ static void line_parse(struct parser *p, char *line)
         row_parse(p, line);
     } else if (text[0] == '[') {
         section_begin(p, text + 1);
-    } else if (strchr("#;/", text[0]) == NULL && !header_parse(p, line)) {
+    } else if (strchr("#;/", text[0]) == nullptr && !header_parse(p, line)) {
         text = word_skip(word_skip(word_skip(text, "export "), "set "), "$env:");
         const size_t size = strcspn(text, "=:");
         if (text[size] != '\0') {
@@ -203,7 +203,7 @@ static struct status value_check(enum field f, const char *value, unsigned line,
                            field_names[f], strlen(value), max);
     }
     for (const char *at = value; *at != '\0'; at++) {
-        if (iscntrl((unsigned char)*at) || (f != SECRET_KEY && strchr(" \"',;", *at) != NULL)) {
+        if (iscntrl((unsigned char)*at) || (f != SECRET_KEY && strchr(" \"',;", *at) != nullptr)) {
             return status_fail(
                 msg, STATUS_INVALID,
                 "line %u: %s contains a space, a quote, a separator or a control character", line,
@@ -223,14 +223,15 @@ static struct status profile_copy(const struct profile *from, struct s3_credenti
                            "line %u gives a key a second value: keep only one set of keys",
                            from->conflict_line);
     }
-    if (from->values[ACCESS_KEY] == NULL || from->values[SECRET_KEY] == NULL) {
+    if (from->values[ACCESS_KEY] == nullptr || from->values[SECRET_KEY] == nullptr) {
         return status_fail(
             msg, STATUS_INVALID,
             "lines aws_access_key_id = ... and aws_secret_access_key = ... are needed%s%.64s",
-            from->name != NULL ? " in the profile " : "", from->name != NULL ? from->name : "");
+            from->name != nullptr ? " in the profile " : "",
+            from->name != nullptr ? from->name : "");
     }
     for (enum field f = ACCESS_KEY; f < FIELDS; f++) {
-        values[f] = from->values[f] != NULL ? from->values[f] : "";
+        values[f] = from->values[f] != nullptr ? from->values[f] : "";
         TRY(value_check(f, values[f], from->lines[f], msg));
     }
     for (enum field f = ACCESS_KEY; f < FIELDS; f++) {
@@ -243,20 +244,20 @@ static struct status text_parse(char *text, bool literal, struct s3_credentials 
                                 struct errmsg *msg)
 {
     const char *name = getenv("AWS_PROFILE");
-    const bool named = name != NULL && name[0] != '\0';
+    const bool named = name != nullptr && name[0] != '\0';
     struct parser p = {.wanted_name = named ? name : "default", .literal = literal};
     p.current = &p.unnamed;
-    for (p.line = 1; text != NULL; p.line++) {
+    for (p.line = 1; text != nullptr; p.line++) {
         line_parse(&p, strsep(&text, "\n"));
     }
-    if (p.wanted.name != NULL || p.others == 0) {
-        return profile_copy(p.wanted.name != NULL ? &p.wanted : &p.unnamed, out, msg);
+    if (p.wanted.name != nullptr || p.others == 0) {
+        return profile_copy(p.wanted.name != nullptr ? &p.wanted : &p.unnamed, out, msg);
     }
     if (named) {
         return status_fail(msg, STATUS_INVALID,
                            "the file has no profile [%.64s], which AWS_PROFILE names", name);
     }
-    if (p.others > 1 || p.unnamed.values[ACCESS_KEY] != NULL) {
+    if (p.others > 1 || p.unnamed.values[ACCESS_KEY] != nullptr) {
         return status_fail(msg, STATUS_INVALID,
                            "the file has several profiles but no [default]: choose a profile, such "
                            "as AWS_PROFILE=%.64s",
@@ -315,7 +316,7 @@ void s3_fingerprint(const char *text, char out[S3_FINGERPRINT_BYTES])
 {
     const struct bytes content = bytes_of(text, strlen(text));
     struct digest digest;
-    (void)mem_must(status_is_ok(digest_of(&content, 1, &digest)) ? out : NULL);
+    (void)mem_must(status_is_ok(digest_of(&content, 1, &digest)) ? out : nullptr);
     hex_format(bytes_of(digest.v, S3_FINGERPRINT_BYTES / 2), out);
 }
 
@@ -323,8 +324,8 @@ struct status s3_credentials_load(const char *text, struct s3_credentials *out, 
 {
     const struct bytes file = bytes_of(text, strlen(text));
     /* A request to the API may carry a user's file instead. */
-    if (strstr(text, "\naws_session_token = ") != NULL &&
-        status_is_ok(parse(file, true, out, NULL))) {
+    if (strstr(text, "\naws_session_token = ") != nullptr &&
+        status_is_ok(parse(file, true, out, nullptr))) {
         return status_ok();
     }
     return s3_credentials_parse("credentials", text, file.size, out, msg);

@@ -18,11 +18,11 @@ static char error[256]; /* empty: the library is loaded */
 static void load(void)
 {
     void *library = dlopen(CURL_SONAME, RTLD_NOW | RTLD_LOCAL);
-    const char *why = library == NULL ? dlerror() : "";
+    const char *why = library == nullptr ? dlerror() : "";
 #define X(name)                                                                                    \
-    if (library != NULL) {                                                                         \
+    if (library != nullptr) {                                                                      \
         *(void **)&curl_lib.name = dlsym(library, "curl_" #name);                                  \
-        why = curl_lib.name == NULL ? "it lacks curl_" #name : why;                                \
+        why = curl_lib.name == nullptr ? "it lacks curl_" #name : why;                             \
     }
     CURL_LIB_FUNCTIONS(X)
 #undef X

@@ -43,13 +43,13 @@ struct status instance_role_parse(struct bytes document, struct s3_credentials *
                                   uint64_t *expires_ms, struct errmsg *msg)
 {
     const char *key = "", *secret = "", *token = "", *expiration = "";
-    json_t *root = json_loadb((const char *)document.data, document.size, 0, NULL);
+    json_t *root = json_loadb((const char *)document.data, document.size, 0, nullptr);
     const bool valid =
         json_unpack(root, "{s:s,s:s,s:s,s:s}", "AccessKeyId", &key, "SecretAccessKey", &secret,
                     "Token", &token, "Expiration", &expiration) == 0 &&
         is_word(key, S3_KEY_BYTES_MAX) && is_word(secret, S3_KEY_BYTES_MAX) &&
         is_word(token, S3_SESSION_BYTES_MAX) &&
-        status_is_ok(date_parse(expiration, expires_ms, NULL));
+        status_is_ok(date_parse(expiration, expires_ms, nullptr));
     if (valid) {
         (void)snprintf(out->access_key, sizeof out->access_key, "%s", key);
         (void)snprintf(out->secret_key, sizeof out->secret_key, "%s", secret);
@@ -139,11 +139,11 @@ struct status instance_role_refresh(struct instance_role *r, uint64_t now_ms,
         return status_ok();
     }
     const char *endpoint = getenv(ENDPOINT_VARIABLE);
-    endpoint = endpoint != NULL ? endpoint : ENDPOINT_DEFAULT;
+    endpoint = endpoint != nullptr ? endpoint : ENDPOINT_DEFAULT;
     TRY(status_prefix(msg, backup_endpoint_check(endpoint, msg), ENDPOINT_VARIABLE));
     struct metadata m = {.curl = curl_lib.easy_init(), .endpoint = endpoint};
-    const struct status s = m.curl != NULL ? fetch(&m, c, &r->expires_ms, msg)
-                                           : status_fail(msg, STATUS_NOMEM, "out of memory");
+    const struct status s = m.curl != nullptr ? fetch(&m, c, &r->expires_ms, msg)
+                                              : status_fail(msg, STATUS_NOMEM, "out of memory");
     curl_lib.easy_cleanup(m.curl);
     mem_wipe(&m, sizeof m);
     const uint64_t left_ms = r->expires_ms > now_ms ? r->expires_ms - now_ms : 0;

@@ -121,7 +121,7 @@ struct status object_store_table(struct target *t, const char *name, struct back
                                  struct errmsg *msg)
 {
     struct buffer head = {};
-    struct backup_reader *r = NULL;
+    struct backup_reader *r = nullptr;
     struct status s = head_get(t, name, HEAD_BYTES, &head, msg);
     const size_t needed = backup_head_bytes(bytes_of(head.data, head.size));
     s = status_is_ok(s) && needed > head.size ? head_get(t, name, needed, &head, msg) : s;
@@ -179,7 +179,7 @@ struct status object_store_get(struct target *t, const struct backup_object *o, 
     bool suspect = false;
     const struct status s = object_read(t, o, out, &suspect, msg);
     if (suspect) {
-        (void)!status_is_ok(target_put(t, damage_path(t, o, path), bytes_of("", 0), NULL));
+        (void)!status_is_ok(target_put(t, damage_path(t, o, path), bytes_of("", 0), nullptr));
     }
     return s;
 }
@@ -211,14 +211,14 @@ static struct status marker_take(void *data, const char *name, uint64_t)
     struct markers *l = data;
     uint64_t fields[MARKER_FIELDS];
     if (strlen(name) != 2 * sizeof fields ||
-        !hex_parse(name, (uint8_t *)fields, sizeof fields, NULL)) {
+        !hex_parse(name, (uint8_t *)fields, sizeof fields, nullptr)) {
         return status_ok();
     }
     if (l->count == MARKERS_MAX) {
         return status_of(STATUS_LIMIT);
     }
     struct marker *items = mem_grow(l->items, l->count, &l->capacity, sizeof *items);
-    if (items == NULL) {
+    if (items == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     l->items = items;
@@ -317,7 +317,7 @@ static struct status contents_list(struct contents *c, struct errmsg *msg)
         }
     }
     c->named = mem_zalloc(c->objects.count + 1, sizeof *c->named);
-    return c->named == NULL ? no_memory(msg) : target_list(c->target, &c->backups, msg);
+    return c->named == nullptr ? no_memory(msg) : target_list(c->target, &c->backups, msg);
 }
 
 static void contents_close(struct contents *c)
@@ -449,7 +449,7 @@ struct status object_run_open(struct object_run **out, struct target *t, const c
         return status_fail(msg, STATUS_IO, "the system provides no random numbers");
     }
     struct object_run *r = mem_zalloc(1, sizeof *r);
-    if (r == NULL) {
+    if (r == nullptr) {
         return no_memory(msg);
     }
     r->contents.target = t;
@@ -475,11 +475,11 @@ struct status object_run_open(struct object_run **out, struct target *t, const c
 
 void object_run_close(struct object_run *r)
 {
-    if (r == NULL) {
+    if (r == nullptr) {
         return;
     }
     if (!r->resumable) {
-        (void)!status_is_ok(marker_remove(r->contents.target, &r->marker, NULL));
+        (void)!status_is_ok(marker_remove(r->contents.target, &r->marker, nullptr));
     }
     contents_close(&r->contents);
     mem_free(r->markers.items);
@@ -580,7 +580,7 @@ struct status object_run_commit(struct object_run *r, struct target_upload *file
     TRY(target_upload_commit(file, msg));
     const struct status s = marker_check(r, msg);
     if (s.code == STATUS_CONFLICT) {
-        (void)!status_is_ok(target_remove(r->contents.target, r->name, NULL));
+        (void)!status_is_ok(target_remove(r->contents.target, r->name, nullptr));
     }
     r->resumable = false;
     return s;

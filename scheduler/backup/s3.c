@@ -14,7 +14,6 @@
 #include <errno.h>
 #include <openssl/evp.h>
 #include <openssl/rand.h>
-#include <stdbool.h>
 #include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
@@ -80,7 +79,7 @@ static struct status credentials_load(struct s3 *s, const struct config_backup *
     if (s->uses_role) {
         return status_ok();
     }
-    return config->credentials_text != NULL
+    return config->credentials_text != nullptr
                ? s3_credentials_load(config->credentials_text, &s->credentials, msg)
                : s3_credentials_read(config->credentials, &s->credentials, msg);
 }
@@ -90,7 +89,7 @@ struct status s3_open(struct s3 **out, const struct config_backup *config,
 {
     TRY(curl_lib_load(msg));
     struct s3 *s = mem_zalloc(1, sizeof *s);
-    if (s == NULL) {
+    if (s == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     s->canceled = canceled;
@@ -98,11 +97,11 @@ struct status s3_open(struct s3 **out, const struct config_backup *config,
     s->ca_text = config->endpoint_ca_text;
     const char *bucket = config->to + strlen(CONFIG_BACKUP_S3);
     const char *slash = strchr(bucket, '/');
-    int bucket_size = slash == NULL ? (int)strlen(bucket) : (int)(slash - bucket);
-    const char *prefix = slash == NULL ? "" : slash + 1;
+    int bucket_size = slash == nullptr ? (int)strlen(bucket) : (int)(slash - bucket);
+    const char *prefix = slash == nullptr ? "" : slash + 1;
     bool closed = prefix[0] == '\0' || prefix[strlen(prefix) - 1] == '/';
     (void)snprintf(s->prefix, sizeof s->prefix, "%s%s", prefix, closed ? "" : "/");
-    if (config->endpoint != NULL) {
+    if (config->endpoint != nullptr) {
         size_t size = strlen(config->endpoint);
         size -= size > 0 && config->endpoint[size - 1] == '/' ? 1 : 0;
         (void)snprintf(s->base, sizeof s->base, "%.*s/%.*s", (int)size, config->endpoint,
@@ -113,8 +112,8 @@ struct status s3_open(struct s3 **out, const struct config_backup *config,
     }
     (void)snprintf(s->region, sizeof s->region, "%s", config->region);
     struct status read = credentials_load(s, config, msg);
-    s->curl = status_is_ok(read) ? curl_lib.easy_init() : NULL;
-    if (s->curl == NULL) {
+    s->curl = status_is_ok(read) ? curl_lib.easy_init() : nullptr;
+    if (s->curl == nullptr) {
         s3_close(s);
         return status_is_ok(read) ? status_fail(msg, STATUS_NOMEM, "out of memory") : read;
     }
@@ -124,7 +123,7 @@ struct status s3_open(struct s3 **out, const struct config_backup *config,
 
 void s3_close(struct s3 *s)
 {
-    if (s == NULL) {
+    if (s == nullptr) {
         return;
     }
     curl_lib.easy_cleanup(s->curl);
@@ -200,7 +199,7 @@ static void prepare(struct s3 *s, const char *url)
     (void)curl_lib.easy_setopt(c, CURLOPT_NOPROGRESS, 0L);
     (void)curl_lib.easy_setopt(c, CURLOPT_XFERINFOFUNCTION, on_progress);
     (void)curl_lib.easy_setopt(c, CURLOPT_XFERINFODATA, s);
-    if (s->ca != NULL) {
+    if (s->ca != nullptr) {
         (void)curl_lib.easy_setopt(c, CURLOPT_CAINFO, s->ca);
     }
 }
@@ -217,7 +216,7 @@ static enum status_code code_of(long http)
 static void header_add(struct curl_slist **headers, const char *line)
 {
     struct curl_slist *longer = curl_lib.slist_append(*headers, line);
-    *headers = longer == NULL ? *headers : longer;
+    *headers = longer == nullptr ? *headers : longer;
 }
 
 /* Completes the prepared request with its CA, method and signature. */
@@ -229,7 +228,7 @@ static struct status authenticate(struct s3 *s, const char *body_digest,
                                  .region = s->region,
                                  .body_digest = body_digest,
                                  .unix_ms = clock_unix_ms(clock_real())};
-    if (s->ca_text != NULL) {
+    if (s->ca_text != nullptr) {
         TRY(s->ca_path[0] == '\0' ? curl_lib_ca_file(s->ca_text, &s->ca_fd, s->ca_path, msg)
                                   : status_ok());
         (void)curl_lib.easy_setopt(s->curl, CURLOPT_CAINFO, s->ca_path);
@@ -248,14 +247,14 @@ static struct status try_once(struct s3 *s, const char *what, const char *body_d
                               const struct curl_slist *unsigned_headers, unsigned *tries_max,
                               struct errmsg *msg)
 {
-    struct curl_slist *headers = NULL;
-    for (const struct curl_slist *h = unsigned_headers; h != NULL; h = h->next) {
+    struct curl_slist *headers = nullptr;
+    for (const struct curl_slist *h = unsigned_headers; h != nullptr; h = h->next) {
         header_add(&headers, h->data);
     }
     s->answer.size = 0;
     s->answer_long = false;
     s->error[0] = '\0';
-    if (s->position != NULL) {
+    if (s->position != nullptr) {
         *s->position = 0;
     }
     const struct status ready = authenticate(s, body_digest, &headers, msg);
@@ -266,7 +265,7 @@ static struct status try_once(struct s3 *s, const char *what, const char *body_d
     (void)curl_lib.easy_setopt(s->curl, CURLOPT_HTTPHEADER, headers);
     CURLcode rc = curl_lib.easy_perform(s->curl);
     curl_lib.slist_free_all(headers);
-    (void)curl_lib.easy_setopt(s->curl, CURLOPT_HTTPHEADER, NULL);
+    (void)curl_lib.easy_setopt(s->curl, CURLOPT_HTTPHEADER, nullptr);
     if (rc == CURLE_ABORTED_BY_CALLBACK && atomic_load(s->canceled)) {
         return status_fail(msg, STATUS_CANCELED, "the scheduler is stopping");
     }
@@ -324,7 +323,7 @@ static struct status perform(struct s3 *s, const char *what, const char *body_di
         }
         st = pause_after(s, tries, msg);
     }
-    s->position = NULL;
+    s->position = nullptr;
     curl_lib.slist_free_all(headers);
     return st;
 }
@@ -362,14 +361,14 @@ static struct status page_get(struct s3 *s, const char *ours, const char *token,
     char *next = curl_lib.easy_escape(s->curl, token, 0);
     char *prefix = curl_lib.easy_escape(s->curl, ours, 0);
     struct status st = status_fail(msg, STATUS_NOMEM, "out of memory");
-    if (next != NULL && prefix != NULL) {
+    if (next != nullptr && prefix != nullptr) {
         /* In the order of their names, as they are signed. */
         (void)snprintf(url, sizeof url, "%s?%s%s%slist-type=2&prefix=%s", s->base,
                        token[0] != '\0' ? "continuation-token=" : "", next,
                        token[0] != '\0' ? "&" : "", prefix);
         prepare(s, url);
         (void)curl_lib.easy_setopt(s->curl, CURLOPT_HTTPGET, 1L);
-        st = perform(s, "list the bucket", nothing_digest, NULL, msg);
+        st = perform(s, "list the bucket", nothing_digest, nullptr, msg);
     }
     curl_lib.free(next);
     curl_lib.free(prefix);
@@ -397,7 +396,7 @@ static struct status body_digest(const struct s3 *s3, const struct body *b, cons
 {
     EVP_MD_CTX *sha = EVP_MD_CTX_new();
     uint8_t *piece = mem_alloc(HASH_BYTES);
-    bool good = sha != NULL && piece != NULL && EVP_DigestInit_ex(sha, kind, NULL) == 1;
+    bool good = sha != nullptr && piece != nullptr && EVP_DigestInit_ex(sha, kind, nullptr) == 1;
     struct status s = good ? status_ok() : status_fail(msg, STATUS_NOMEM, "out of memory");
     for (uint64_t at = 0; status_is_ok(s) && at < b->size;) {
         if (atomic_load(s3->canceled)) {
@@ -411,7 +410,7 @@ static struct status body_digest(const struct s3 *s3, const struct body *b, cons
         }
         at += got > 0 ? (uint64_t)got : 0;
     }
-    if (status_is_ok(s) && EVP_DigestFinal_ex(sha, out, NULL) != 1) {
+    if (status_is_ok(s) && EVP_DigestFinal_ex(sha, out, nullptr) != 1) {
         s = status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     EVP_MD_CTX_free(sha);
@@ -459,7 +458,7 @@ struct status s3_put(struct s3 *s, const char *name, int fd, uint64_t bytes, str
     struct checksums sums;
     TRY(checksums_compute(s, &body, &sums, msg));
     (void)snprintf(url, sizeof url, "%s/%s%s", s->base, s->prefix, name);
-    struct curl_slist *headers = NULL;
+    struct curl_slist *headers = nullptr;
     header_add(&headers, "Content-Type: application/octet-stream");
     header_add(&headers, sums.md5_header);
     prepare_put(s, url, &body);
@@ -491,7 +490,7 @@ static struct status post(struct s3 *s, const char *url, const char *what, struc
 {
     char hex[DIGEST_STRING_BYTES], error[64];
     struct digest digest;
-    struct curl_slist *headers = NULL;
+    struct curl_slist *headers = nullptr;
     TRY(digest_of(&body, 1, &digest));
     digest_format(&digest, hex);
     prepare(s, url);
@@ -517,7 +516,7 @@ static struct status part_put(struct s3 *s, struct s3_upload *u, unsigned number
     (void)snprintf(url, sizeof url, "%s/%s%s?partNumber=%u&uploadId=%s", s->base, s->prefix,
                    u->name, number, u->id);
     (void)snprintf(what, sizeof what, "PUT %s, part %u", u->name, number);
-    struct curl_slist *headers = NULL;
+    struct curl_slist *headers = nullptr;
     header_add(&headers, sums.md5_header);
     prepare_put(s, url, body);
     u->etag[0] = '\0';
@@ -537,8 +536,8 @@ static struct status upload_begin(struct s3 *s, struct s3_upload *u, struct errm
     TRY(post(s, url, "begin a multipart upload", bytes_of("", 0), msg));
     s3_element(bytes_of(s->answer.data, s->answer.size), "UploadId", id, sizeof id);
     unescape(id);
-    u->id = id[0] != '\0' ? curl_lib.easy_escape(s->curl, id, 0) : NULL;
-    if (u->id == NULL) {
+    u->id = id[0] != '\0' ? curl_lib.easy_escape(s->curl, id, 0) : nullptr;
+    if (u->id == nullptr) {
         return status_fail(msg, STATUS_CORRUPT, "the bucket gave the multipart upload no ID");
     }
     return buffer_append(&u->listing, head, sizeof head - 1);
@@ -547,7 +546,7 @@ static struct status upload_begin(struct s3 *s, struct s3_upload *u, struct errm
 struct status s3_upload_part(struct s3 *s, struct s3_upload *u, int fd, uint64_t bytes,
                              struct errmsg *msg)
 {
-    TRY(u->id == NULL ? upload_begin(s, u, msg) : status_ok());
+    TRY(u->id == nullptr ? upload_begin(s, u, msg) : status_ok());
     return part_put(s, u, ++u->count, &(struct body){.fd = fd, .size = bytes}, msg);
 }
 
@@ -560,13 +559,13 @@ struct status s3_upload_complete(struct s3 *s, struct s3_upload *u, struct errms
     TRY(post(s, url, "complete a multipart upload", bytes_of(u->listing.data, u->listing.size),
              msg));
     curl_lib.free(u->id);
-    u->id = NULL;
+    u->id = nullptr;
     return status_ok();
 }
 
 void s3_upload_close(struct s3 *s, struct s3_upload *u)
 {
-    if (u->id != NULL) {
+    if (u->id != nullptr) {
         char url[URL_BYTES];
         (void)snprintf(url, sizeof url, "%s/%s%s?uploadId=%s", s->base, s->prefix, u->name, u->id);
         prepare(s, url);
@@ -574,10 +573,11 @@ void s3_upload_close(struct s3 *s, struct s3_upload *u)
         /* Also a scheduler that stops aborts the upload, since the bucket charges for the parts. */
         (void)curl_lib.easy_setopt(s->curl, CURLOPT_NOPROGRESS, 1L);
         (void)curl_lib.easy_setopt(s->curl, CURLOPT_TIMEOUT, (long)CONNECT_S);
-        (void)!status_is_ok(perform(s, "abort a multipart upload", nothing_digest, NULL, NULL));
+        (void)!status_is_ok(
+            perform(s, "abort a multipart upload", nothing_digest, nullptr, nullptr));
     }
     curl_lib.free(u->id);
-    u->id = NULL;
+    u->id = nullptr;
     buffer_close(&u->listing);
 }
 
@@ -623,7 +623,7 @@ struct status s3_get(struct s3 *s, const char *name, size_t bytes, struct backup
         (void)snprintf(range, sizeof range, "0-%zu", bytes - 1);
         (void)curl_lib.easy_setopt(s->curl, CURLOPT_RANGE, range);
     }
-    struct status st = perform(s, what, nothing_digest, NULL, msg);
+    struct status st = perform(s, what, nothing_digest, nullptr, msg);
     long http = 0;
     (void)curl_lib.easy_getinfo(s->curl, CURLINFO_RESPONSE_CODE, &http);
     if (http == HTTP_BAD_RANGE) {
@@ -640,7 +640,7 @@ struct status s3_remove(struct s3 *s, const char *name, struct errmsg *msg)
     (void)snprintf(what, sizeof what, "DELETE %s", name);
     prepare(s, url);
     s->method = "DELETE";
-    struct status st = perform(s, what, nothing_digest, NULL, msg);
+    struct status st = perform(s, what, nothing_digest, nullptr, msg);
     return st.code == STATUS_NOT_FOUND ? status_ok() : st;
 }
 
@@ -656,8 +656,8 @@ struct status s3_probe(struct s3 *s, struct errmsg *msg)
     char url[URL_BYTES];
     (void)snprintf(url, sizeof url, "%s/%s" PROBE_NAME, s->base, s->prefix);
     prepare(s, url);
-    const struct status read = perform(s, "GET " PROBE_NAME, nothing_digest, NULL, msg);
-    (void)!status_is_ok(s3_remove(s, PROBE_NAME, NULL));
+    const struct status read = perform(s, "GET " PROBE_NAME, nothing_digest, nullptr, msg);
+    (void)!status_is_ok(s3_remove(s, PROBE_NAME, nullptr));
     return read.code == STATUS_NOT_FOUND ? status_ok() : read; /* Another probe has removed it. */
 }
 
@@ -678,7 +678,7 @@ static struct status lifecycle_get(struct s3 *s, struct errmsg *msg)
     char url[URL_BYTES];
     (void)snprintf(url, sizeof url, "%s?lifecycle=", s->base);
     prepare(s, url);
-    return perform(s, "get the lifecycle rules", nothing_digest, NULL, msg);
+    return perform(s, "get the lifecycle rules", nothing_digest, nullptr, msg);
 }
 
 struct status s3_expiry_ms(struct s3 *s, const char *start, uint64_t *ms, struct errmsg *msg)
@@ -726,7 +726,7 @@ static struct status versions_list(struct s3 *s, const char *key_prefix, struct 
         parameter_add(s, url, "version-id-marker", v->next_version);
         (void)snprintf(url + strlen(url), sizeof url - strlen(url), "versions=");
         prepare(s, url);
-        TRY(perform(s, "list the bucket's versions", nothing_digest, NULL, msg));
+        TRY(perform(s, "list the bucket's versions", nothing_digest, nullptr, msg));
         TRY(s3_versions_parse(v, bytes_of(s->answer.data, s->answer.size), s->prefix, msg));
         if (v->next_key[0] == '\0') {
             return status_ok();
@@ -757,16 +757,16 @@ static struct status versioning_detect(struct s3 *s, bool *versioned, struct err
     s->method = "DELETE";
     (void)curl_lib.easy_setopt(s->curl, CURLOPT_HEADERFUNCTION, on_delete_header);
     (void)curl_lib.easy_setopt(s->curl, CURLOPT_HEADERDATA, versioned);
-    const struct status st = perform(s, "DELETE " PROBE_NAME, nothing_digest, NULL, msg);
+    const struct status st = perform(s, "DELETE " PROBE_NAME, nothing_digest, nullptr, msg);
     return st.code == STATUS_NOT_FOUND ? status_ok() : st;
 }
 
 struct status s3_versions_find(const struct config_backup *config, const atomic_bool *canceled,
                                struct s3_versions *v, struct errmsg *msg)
 {
-    struct s3 *s = NULL;
+    struct s3 *s = nullptr;
     struct status st = s3_open(&s, config, canceled, msg);
-    if (s == NULL) {
+    if (s == nullptr) {
         return st;
     }
     char key_prefix[sizeof s->prefix + sizeof v->cluster->text + 1];

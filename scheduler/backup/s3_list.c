@@ -7,7 +7,7 @@
 
 static const char *find(struct bytes in, const char *text)
 {
-    return in.size == 0 ? NULL : memmem(in.data, in.size, text, strlen(text));
+    return in.size == 0 ? nullptr : memmem(in.data, in.size, text, strlen(text));
 }
 
 static struct bytes from(struct bytes in, const char *at)
@@ -22,12 +22,12 @@ bool s3_element_find(struct bytes in, const char *name, struct bytes *out)
     (void)snprintf(open, sizeof open, "<%s>", name);
     (void)snprintf(close, sizeof close, "</%s>", name);
     const char *begin = find(in, open);
-    if (begin == NULL) {
+    if (begin == nullptr) {
         return false;
     }
     struct bytes rest = from(in, begin + strlen(open));
     const char *end = find(rest, close);
-    if (end == NULL) {
+    if (end == nullptr) {
         return false;
     }
     *out = bytes_of(rest.data, (size_t)(end - (const char *)rest.data));
@@ -53,12 +53,12 @@ static uint64_t number(struct bytes text)
 
 static struct status object_take(struct bytes object, const char *prefix, struct target_visitor v)
 {
-    struct bytes key, size = bytes_of(NULL, 0);
+    struct bytes key, size = bytes_of(nullptr, 0);
     size_t head = strlen(prefix);
     char name[TARGET_PATH_BYTES];
     if (!s3_element_find(object, "Key", &key) || key.size < head ||
         (head > 0 && memcmp(key.data, prefix, head) != 0) || key.size - head >= sizeof name ||
-        memchr(key.data, '\0', key.size) != NULL) {
+        memchr(key.data, '\0', key.size) != nullptr) {
         return status_ok();
     }
     (void)s3_element_find(object, "Size", &size);
@@ -71,14 +71,14 @@ struct status s3_list_parse(struct bytes answer, const char *prefix, struct targ
                             char token[S3_TOKEN_BYTES_MAX], struct errmsg *msg)
 {
     token[0] = '\0';
-    if (find(answer, "<ListBucketResult") == NULL) {
+    if (find(answer, "<ListBucketResult") == nullptr) {
         return status_fail(msg, STATUS_CORRUPT, "the response is not a bucket listing");
     }
     struct bytes truncated, next;
     if (s3_element_find(answer, "IsTruncated", &truncated) && truncated.size == 4 &&
         memcmp(truncated.data, "true", 4) == 0) {
         if (!s3_element_find(answer, "NextContinuationToken", &next) || next.size == 0 ||
-            next.size >= S3_TOKEN_BYTES_MAX || memchr(next.data, '\0', next.size) != NULL) {
+            next.size >= S3_TOKEN_BYTES_MAX || memchr(next.data, '\0', next.size) != nullptr) {
             return status_fail(msg, STATUS_CORRUPT,
                                "the bucket listing is truncated but has no continuation token");
         }

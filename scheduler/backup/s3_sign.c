@@ -33,8 +33,8 @@ static struct status header_append(struct curl_slist **headers, const char *name
     (void)snprintf(line, sizeof line, "%s: %s", name, value);
     struct curl_slist *longer = curl_lib.slist_append(*headers, line);
     mem_wipe(line, sizeof line);
-    *headers = longer == NULL ? *headers : longer;
-    return status_of(longer == NULL ? STATUS_NOMEM : STATUS_OK);
+    *headers = longer == nullptr ? *headers : longer;
+    return status_of(longer == nullptr ? STATUS_NOMEM : STATUS_OK);
 }
 
 static const char *host_of(const char *url)
@@ -48,7 +48,7 @@ static struct status host_append(struct curl_slist **headers, const char *url)
     char host[CONFIG_ADDRESS_BYTES_MAX + 1];
     (void)snprintf(host, sizeof host, "%.*s", (int)strcspn(host_of(url), "/"), host_of(url));
     char *port = strrchr(host, ':');
-    if (port != NULL &&
+    if (port != nullptr &&
         strcmp(port, strncmp(url, "https", strlen("https")) == 0 ? ":443" : ":80") == 0) {
         *port = '\0';
     }
@@ -63,7 +63,7 @@ static int by_name(const void *a, const void *b)
 static size_t headers_sort(const struct curl_slist *list, struct header out[HEADERS_MAX])
 {
     size_t count = 0;
-    for (; list != NULL; list = list->next, count++) {
+    for (; list != nullptr; list = list->next, count++) {
         const size_t size = strcspn(list->data, ":");
         CHECK(count < HEADERS_MAX && size < NAME_BYTES);
         out[count] = (struct header){.value = list->data + size + strlen(": ")};
@@ -98,14 +98,14 @@ static struct status signature_compute(const struct signing *g, const char *regi
 {
     uint8_t digest[SHA256_DIGEST_LENGTH] = {};
     char key[S3_KEY_BYTES_MAX + sizeof "AWS4"], text[256];
-    bool ok = SHA256(g->canonical.data, g->canonical.size, digest) != NULL;
+    bool ok = SHA256(g->canonical.data, g->canonical.size, digest) != nullptr;
     hex_format(bytes_of(digest, sizeof digest), hex);
     (void)snprintf(text, sizeof text, ALGORITHM "\n%s\n%s\n%s", g->time, g->scope, hex);
     const char *const inputs[] = {g->day, region, "s3", "aws4_request", text};
     int key_size = snprintf(key, sizeof key, "AWS4%s", secret);
     for (size_t i = 0; ok && i < countof(inputs); i++) {
         ok = HMAC(EVP_sha256(), key, key_size, (const uint8_t *)inputs[i], strlen(inputs[i]),
-                  digest, NULL) != NULL;
+                  digest, nullptr) != nullptr;
         memcpy(key, digest, sizeof digest);
         key_size = sizeof digest;
     }

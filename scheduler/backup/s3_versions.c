@@ -11,7 +11,7 @@
 
 static bool contains(struct bytes in, const char *text)
 {
-    return in.size > 0 && memmem(in.data, in.size, text, strlen(text)) != NULL;
+    return in.size > 0 && memmem(in.data, in.size, text, strlen(text)) != nullptr;
 }
 
 static struct bytes text_of(struct bytes in, const char *element)
@@ -25,8 +25,9 @@ static uint64_t number_of(struct bytes in, const char *element)
 {
     const struct bytes text = text_of(in, element);
     uint64_t n;
-    return status_is_ok(unit_parse(UNIT_COUNT, (const char *)text.data, text.size, &n, NULL)) ? n
-                                                                                              : 0;
+    return status_is_ok(unit_parse(UNIT_COUNT, (const char *)text.data, text.size, &n, nullptr))
+               ? n
+               : 0;
 }
 
 /* Finds an element, and advances *rest past its text. */
@@ -111,7 +112,7 @@ static bool backup_parse(const struct s3_versions *v, struct bytes row, const ch
 static void markers_advance(struct s3_versions *v, struct bytes *markers, const char *prefix,
                             const char *name)
 {
-    while (name == NULL || strcmp(v->deleted, name) < 0) {
+    while (name == nullptr || strcmp(v->deleted, name) < 0) {
         struct bytes row;
         struct target_entry e;
         if (!element_next(markers, "DeleteMarker", &row)) {
@@ -122,7 +123,7 @@ static void markers_advance(struct s3_versions *v, struct bytes *markers, const 
             char date[64];
             s3_element(row, "LastModified", date, sizeof date);
             memcpy(v->deleted, e.name, sizeof v->deleted);
-            if (!status_is_ok(date_parse(date, &v->deleted_ms, NULL))) {
+            if (!status_is_ok(date_parse(date, &v->deleted_ms, nullptr))) {
                 v->deleted_ms = v->now_ms;
             }
         }
@@ -166,7 +167,7 @@ struct status s3_versions_parse(struct s3_versions *v, struct bytes page, const 
             version_count(v, row, &e);
         }
     }
-    markers_advance(v, &markers, prefix, NULL);
+    markers_advance(v, &markers, prefix, nullptr);
     return status_ok();
 }
 

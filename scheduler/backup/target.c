@@ -119,7 +119,7 @@ bool target_name_parse(const struct name *cluster, const char *name, size_t size
 {
     struct target_entry e = {.bytes = 0};
     size_t head = strlen(cluster->text);
-    if (size >= sizeof e.name || memchr(name, '\0', size) != NULL) {
+    if (size >= sizeof e.name || memchr(name, '\0', size) != nullptr) {
         return false;
     }
     memcpy(e.name, name, size);
@@ -151,9 +151,9 @@ bool target_name_parse(const struct name *cluster, const char *name, size_t size
 
 bool target_name_split(const char *name, struct name *cluster, struct target_entry *out)
 {
-    for (const char *at = strchr(name, '-'); at != NULL; at = strchr(at + 1, '-')) {
+    for (const char *at = strchr(name, '-'); at != nullptr; at = strchr(at + 1, '-')) {
         struct name head;
-        if (status_is_ok(name_parse("cluster", name, (size_t)(at - name), &head, NULL)) &&
+        if (status_is_ok(name_parse("cluster", name, (size_t)(at - name), &head, nullptr)) &&
             target_name_parse(&head, name, strlen(name), out)) {
             *cluster = head;
             return true;
@@ -170,7 +170,7 @@ struct status target_list_add(struct target_list *l, const struct target_entry *
         return status_of(STATUS_LIMIT);
     }
     struct target_entry *items = mem_grow(l->items, l->count, &l->capacity, sizeof *items);
-    if (items == NULL) {
+    if (items == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     l->items = items;
@@ -208,14 +208,14 @@ const struct target_entry *target_list_newest(const struct target_list *l, bool 
             return &l->items[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct target_entry *target_list_latest(const struct target_list *l, uint64_t now_ms)
 {
     size_t i = newest_of(l, now_ms + TARGET_CLOCKS_APART_MS);
     bool extra = i + 1 < l->count && !l->items[i].payloads && l->items[i + 1].payloads;
-    return i < l->count ? &l->items[i + extra] : NULL;
+    return i < l->count ? &l->items[i + extra] : nullptr;
 }
 
 size_t target_list_since(const struct target_list *l, uint64_t since_ms)
@@ -264,7 +264,7 @@ static void remove_stale(const struct target *t, int folder, bool inner, const c
 static const char *base_of(const char *path)
 {
     const char *slash = strrchr(path, '/');
-    return slash == NULL ? path : slash + 1;
+    return slash == nullptr ? path : slash + 1;
 }
 
 /* Opens the directory of that path. Fails as open(2) does. */
@@ -291,7 +291,7 @@ static struct status entries_visit(const struct target *t, DIR *dir, const char 
         struct stat st;
         errno = 0;
         const struct dirent *d = readdir(dir);
-        if (d == NULL) {
+        if (d == nullptr) {
             return errno == 0 ? status_ok() : folder_fail(t, "list", errno, msg);
         }
         remove_stale(t, dirfd(dir), base != start, d->d_name);
@@ -316,8 +316,8 @@ static struct status folder_visit(const struct target *t, const char *start,
                                   struct target_visitor v, struct errmsg *msg)
 {
     AUTO_CLOSE int fd = directory_open(t, start, false);
-    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
-    if (dir == NULL) {
+    DIR *dir = fd < 0 ? nullptr : fdopendir(fd);
+    if (dir == nullptr) {
         return errno == ENOENT && base_of(start) != start ? status_ok()
                                                           : folder_fail(t, "open", errno, msg);
     }
@@ -362,17 +362,17 @@ static struct status folder_use(const struct target *t, const char *own, bool *s
                                 struct errmsg *msg)
 {
     DIR *dir = opendir(t->folder);
-    if (dir == NULL) {
+    if (dir == nullptr) {
         return folder_fail(t, "open", errno, msg);
     }
     struct status s = status_ok();
     AUTO_CLOSE int file =
         openat(dirfd(dir), own, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
-    if (file < 0 || futimens(file, NULL) != 0) {
+    if (file < 0 || futimens(file, nullptr) != 0) {
         s = folder_fail(t, own, errno, msg);
     }
     *shared = false;
-    for (struct dirent *d = readdir(dir); d != NULL && !*shared; d = readdir(dir)) {
+    for (struct dirent *d = readdir(dir); d != nullptr && !*shared; d = readdir(dir)) {
         struct stat st;
         *shared = strncmp(d->d_name, user_prefix, sizeof user_prefix - 1) == 0 &&
                   strcmp(d->d_name, own) != 0 &&
@@ -423,7 +423,7 @@ struct status target_open(struct target **out, const struct config_backup *confi
                           struct errmsg *msg)
 {
     struct target *t = mem_zalloc(1, sizeof *t);
-    if (t == NULL) {
+    if (t == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     t->cluster = *cluster;
@@ -435,7 +435,7 @@ struct status target_open(struct target **out, const struct config_backup *confi
     struct status s = status_ok();
     if (config_backup_is_folder(config)) {
         t->folder = mem_strdup(config->to + strlen(CONFIG_BACKUP_FOLDER));
-        s = t->folder == NULL ? status_fail(msg, STATUS_NOMEM, "out of memory") : s;
+        s = t->folder == nullptr ? status_fail(msg, STATUS_NOMEM, "out of memory") : s;
     } else {
         s = s3_open(&t->s3, config, canceled, msg);
     }
@@ -449,7 +449,7 @@ struct status target_open(struct target **out, const struct config_backup *confi
 
 void target_close(struct target *t)
 {
-    if (t != NULL) {
+    if (t != nullptr) {
         mem_free(t->folder);
         s3_close(t->s3);
         mem_free(t);
@@ -474,7 +474,7 @@ void target_set_time(struct target *t, uint64_t now_ms)
 void target_use_floor(struct target *t, const char *data, uint64_t raft_free_min)
 {
     struct stat own, other;
-    t->has_floor = t->folder != NULL && stat(t->folder, &own) == 0 && stat(data, &other) == 0 &&
+    t->has_floor = t->folder != nullptr && stat(t->folder, &own) == 0 && stat(data, &other) == 0 &&
                    own.st_dev == other.st_dev;
     t->raft_free_min = raft_free_min;
 }
@@ -482,7 +482,7 @@ void target_use_floor(struct target *t, const char *data, uint64_t raft_free_min
 struct status target_reuse_ms(struct target *t, const char *start, uint64_t *ms, struct errmsg *msg)
 {
     uint64_t expiry_ms = UINT64_MAX;
-    TRY(t->s3 != NULL ? s3_expiry_ms(t->s3, start, &expiry_ms, msg) : status_ok());
+    TRY(t->s3 != nullptr ? s3_expiry_ms(t->s3, start, &expiry_ms, msg) : status_ok());
     const uint64_t left_ms =
         expiry_ms > t->kept_ms + t->retry_ms ? expiry_ms - t->kept_ms : t->retry_ms;
     *ms = left_ms < *ms ? left_ms : *ms;
@@ -491,13 +491,13 @@ struct status target_reuse_ms(struct target *t, const char *start, uint64_t *ms,
 
 struct status target_try(struct target *t, struct errmsg *msg)
 {
-    return t->folder != NULL ? folder_try(t, msg) : status_ok();
+    return t->folder != nullptr ? folder_try(t, msg) : status_ok();
 }
 
 struct status target_visit(struct target *t, const char *start, struct target_visitor v,
                            struct errmsg *msg)
 {
-    return t->folder != NULL ? folder_visit(t, start, v, msg) : s3_list(t->s3, start, v, msg);
+    return t->folder != nullptr ? folder_visit(t, start, v, msg) : s3_list(t->s3, start, v, msg);
 }
 
 struct listing {
@@ -540,7 +540,7 @@ struct status target_upload_open(struct target_upload **out, struct target *t, c
                                  uint64_t bytes_max, struct errmsg *msg)
 {
     struct target_upload *u = mem_zalloc(1, sizeof *u);
-    if (u == NULL) {
+    if (u == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     const uint64_t part =
@@ -550,7 +550,7 @@ struct status target_upload_open(struct target_upload **out, struct target *t, c
     u->parts.name = u->path;
     (void)snprintf(u->path, sizeof u->path, "%s", path);
     struct status s;
-    if (t->folder != NULL) {
+    if (t->folder != nullptr) {
         s = draft_open(u, msg);
     } else {
         u->fd = file_in_memory("skep-upload", bytes_of("", 0));
@@ -571,7 +571,7 @@ static struct status upload_write(void *data, struct bytes bytes, struct errmsg 
     if (atomic_load(t->canceled)) {
         return status_fail(msg, STATUS_CANCELED, "the scheduler is stopping");
     }
-    if (t->folder != NULL) {
+    if (t->folder != nullptr) {
         TRY(t->has_floor ? disk_floor_check(t->folder, t->raft_free_min, bytes.size, msg)
                          : status_ok());
         return file_write(u->draft.fd, bytes) ? status_ok() : folder_fail(t, "write", errno, msg);
@@ -600,9 +600,9 @@ struct backup_sink target_upload_sink(struct target_upload *u)
 struct status target_upload_commit(struct target_upload *u, struct errmsg *msg)
 {
     struct target *t = u->target;
-    if (t->folder != NULL) {
+    if (t->folder != nullptr) {
         return write_back(u->draft.fd) &&
-                       file_draft_commit(&u->draft, bytes_of(NULL, 0), FILE_SYNCED)
+                       file_draft_commit(&u->draft, bytes_of(nullptr, 0), FILE_SYNCED)
                    ? status_ok()
                    : folder_fail(t, u->path, errno, msg);
     }
@@ -615,10 +615,10 @@ struct status target_upload_commit(struct target_upload *u, struct errmsg *msg)
 
 void target_upload_close(struct target_upload *u)
 {
-    if (u == NULL) {
+    if (u == nullptr) {
         return;
     }
-    if (u->target->s3 != NULL) {
+    if (u->target->s3 != nullptr) {
         s3_upload_close(u->target->s3, &u->parts);
     }
     file_draft_close(&u->draft);
@@ -629,7 +629,7 @@ void target_upload_close(struct target_upload *u)
 struct status target_put(struct target *t, const char *path, struct bytes content,
                          struct errmsg *msg)
 {
-    struct target_upload *u = NULL;
+    struct target_upload *u = nullptr;
     TRY(target_upload_open(&u, t, path, content.size, msg));
     struct status s = upload_write(u, content, msg);
     s = status_is_ok(s) ? target_upload_commit(u, msg) : s;
@@ -640,8 +640,8 @@ struct status target_put(struct target *t, const char *path, struct bytes conten
 struct status target_get_start(struct target *t, const char *path, size_t bytes,
                                struct backup_sink sink, struct errmsg *msg)
 {
-    return t->folder != NULL ? folder_get(t, path, sink, msg)
-                             : s3_get(t->s3, path, bytes, sink, msg);
+    return t->folder != nullptr ? folder_get(t, path, sink, msg)
+                                : s3_get(t->s3, path, bytes, sink, msg);
 }
 
 struct status target_get(struct target *t, const char *path, struct backup_sink sink,
@@ -652,7 +652,7 @@ struct status target_get(struct target *t, const char *path, struct backup_sink 
 
 struct status target_remove(struct target *t, const char *name, struct errmsg *msg)
 {
-    return t->folder != NULL ? folder_remove(t, name, msg) : s3_remove(t->s3, name, msg);
+    return t->folder != nullptr ? folder_remove(t, name, msg) : s3_remove(t->s3, name, msg);
 }
 
 static struct status backup_remove(struct target *t, const struct target_entry *e,
@@ -666,7 +666,7 @@ static struct status backup_remove(struct target *t, const struct target_entry *
 static struct target_entry *one_too_many(const struct target *t, const struct target_list *own,
                                          bool payloads, size_t keep, const char *stored)
 {
-    struct target_entry *last = NULL, *before = NULL;
+    struct target_entry *last = nullptr, *before = nullptr;
     size_t count = 0;
     for (size_t i = 0; i < own->count; i++) {
         if (!t->kinds_apart || own->items[i].payloads == payloads) {
@@ -675,10 +675,10 @@ static struct target_entry *one_too_many(const struct target *t, const struct ta
             count++;
         }
     }
-    if (count <= keep || last == NULL) {
-        return NULL;
+    if (count <= keep || last == nullptr) {
+        return nullptr;
     }
-    bool future = before != NULL && before->time_ms > (uint64_t)time(NULL) * 1000;
+    bool future = before != nullptr && before->time_ms > (uint64_t)time(nullptr) * 1000;
     return future && strcmp(last->name, stored) == 0 ? before : last;
 }
 
@@ -688,8 +688,8 @@ struct status target_retain(struct target *t, struct target_list *l, uint64_t si
     struct target_list own = {.items = l->items, .count = target_list_since(l, since_ms)};
     for (;;) {
         struct target_entry *e = one_too_many(t, &own, true, keep, stored);
-        e = e != NULL ? e : one_too_many(t, &own, false, keep, stored);
-        if (e == NULL) {
+        e = e != nullptr ? e : one_too_many(t, &own, false, keep, stored);
+        if (e == nullptr) {
             return status_ok();
         }
         TRY(backup_remove(t, e, msg));
@@ -702,8 +702,9 @@ struct status target_retain(struct target *t, struct target_list *l, uint64_t si
 struct status target_expire(struct target *t, struct target_list *l, uint64_t since_ms,
                             uint64_t now_ms, uint64_t elsewhere_ms, struct errmsg *msg)
 {
-    const struct target_entry *whole = t->kinds_apart ? target_list_newest(l, true, now_ms) : NULL;
-    size_t kept = whole != NULL ? (size_t)(whole - l->items) : newest_of(l, now_ms);
+    const struct target_entry *whole =
+        t->kinds_apart ? target_list_newest(l, true, now_ms) : nullptr;
+    size_t kept = whole != nullptr ? (size_t)(whole - l->items) : newest_of(l, now_ms);
     kept = kept < l->count && l->items[kept].time_ms < elsewhere_ms ? l->count : kept;
     for (size_t i = target_list_since(l, since_ms); i > 0; i--) {
         struct target_entry *e = &l->items[i - 1];
@@ -725,5 +726,5 @@ struct status target_use(struct target *t, const struct name *scheduler, bool *s
     char own[sizeof user_prefix + NAME_BYTES_MAX];
     *shared = true;
     (void)snprintf(own, sizeof own, "%s%s", user_prefix, scheduler->text);
-    return t->folder != NULL ? folder_use(t, own, shared, msg) : status_ok();
+    return t->folder != nullptr ? folder_use(t, own, shared, msg) : status_ok();
 }

@@ -10,7 +10,7 @@
 /* False: the URL lacks the part, or it does not fit. */
 static bool part_copy(CURLU *url, CURLUPart part, unsigned flags, char *out, size_t out_size)
 {
-    char *text = NULL;
+    char *text = nullptr;
     const bool fits = curl_lib.url_get(url, part, &text, flags) == CURLUE_OK &&
                       (size_t)snprintf(out, out_size, "%s", text) < out_size;
     curl_lib.free(text);
@@ -26,7 +26,7 @@ static bool parts_copy(CURLU *url, struct url_parts *out)
         !part_copy(url, CURLUPART_PORT, CURLU_DEFAULT_PORT, port, sizeof port)) {
         return false;
     }
-    out->port = (uint16_t)strtoul(port, NULL, 10);
+    out->port = (uint16_t)strtoul(port, nullptr, 10);
     const bool has_port = part_copy(url, CURLUPART_PORT, 0, port, sizeof port);
     (void)snprintf(out->authority, sizeof out->authority, "%s%s%s", out->host, has_port ? ":" : "",
                    has_port ? port : "");

@@ -97,13 +97,13 @@ static void check_access(struct core *c, struct core_time now)
     const struct access *a = &c->catalog.access;
     const uint64_t now_ms = core_rights_ms(c, now);
     /* Before version 10, the binding is the only record of an emergency. */
-    for (const struct access_binding *b = a->of_cluster; b != NULL; b = b->cluster_next) {
+    for (const struct access_binding *b = a->of_cluster; b != nullptr; b = b->cluster_next) {
         if (b->until_ms > now_ms && strcmp(b->by, ACCESS_BY_EMERGENCY) == 0) {
             emergency_raise(c, now, b->user->name, b->reason);
         }
     }
     const bool recent = now_ms < a->emergency_ms + ACCESS_EMERGENCY_MS;
-    for (const struct access_user *u = a->users; u != NULL && recent; u = u->hh.next) {
+    for (const struct access_user *u = a->users; u != nullptr && recent; u = u->hh.next) {
         if (access_in_emergency(u, now_ms)) {
             emergency_raise(c, now, u->name, u->emergency_reason);
         }
@@ -124,7 +124,7 @@ void alert_check_cluster(struct core *c, struct core_time now)
     const struct alert_found held = {.kind = ALERT_WORK_HELD,
                                      .object = CLUSTER,
                                      .command = "skep setting set " HOLD_SETTING " \"\""};
-    if (hold != NULL) {
+    if (hold != nullptr) {
         alert_raise(c, now, &held, "durable work and schedules are held: %s", hold);
     }
     const struct alert_found full = {
@@ -164,7 +164,7 @@ static void check_gpus(struct core *c, struct core_time now, const struct node *
     struct alert_found unwell = {
         .kind = ALERT_GPU_UNHEALTHY, .object = n->name, .command = "skep node show", .options = ""};
     struct alert_found dirty = unwell;
-    const struct gpu_report *first_unwell = NULL, *first_dirty = NULL;
+    const struct gpu_report *first_unwell = nullptr, *first_dirty = nullptr;
     if (n->gpu.state == GPU_STATE_FAILING || n->gpu.state == GPU_STATE_SILENT) {
         unwell.count = n->gpu.gpus_count;
         alert_raise(c, now, &unwell, "the driver is %s: %s", gpu_state_name(n->gpu.state),
@@ -180,12 +180,12 @@ static void check_gpus(struct core *c, struct core_time now, const struct node *
             first_dirty = dirty.count++ == 0 ? g : first_dirty;
         }
     }
-    if (first_unwell != NULL) {
+    if (first_unwell != nullptr) {
         alert_raise(c, now, &unwell, "GPU %s is %s: %s%s%s", first_unwell->uuid,
                     gpu_health_name(first_unwell->health), first_unwell->why,
                     first_unwell->fix[0] != '\0' ? "; fix: " : "", first_unwell->fix);
     }
-    if (first_dirty != NULL) {
+    if (first_dirty != nullptr) {
         alert_raise(c, now, &dirty, "GPU %s stays dirty: %s", first_dirty->uuid,
                     first_dirty->dirty);
     }
@@ -197,11 +197,11 @@ static void check_lost(struct core *c, struct core_time now, const struct catalo
 {
     const struct alert_found lost = {.kind = ALERT_NODE_LOST,
                                      .object = known->name,
-                                     .since_us = n != NULL ? n->seen_us : 0,
+                                     .since_us = n != nullptr ? n->seen_us : 0,
                                      .command = "skep node remove",
                                      .options = ""};
     uint64_t heard_by_us = c->settle_until_us + c->config.lease_ms * UINT64_C(1000);
-    bool is_lost = n != NULL ? n->lost : now.mono_us >= heard_by_us;
+    bool is_lost = n != nullptr ? n->lost : now.mono_us >= heard_by_us;
     if (is_lost && known->mode != NODE_MODE_DRAINING) {
         alert_raise(c, now, &lost,
                     "its agent does not respond: restart it (after 44 days: skep cluster up), or "
@@ -212,24 +212,24 @@ static void check_lost(struct core *c, struct core_time now, const struct catalo
 static bool runs_egress(const struct node *n)
 {
     const struct instance *i = n->instances;
-    while (i != NULL &&
-           (i->function->current == NULL || i->function->current->spec.egress_count == 0)) {
+    while (i != nullptr &&
+           (i->function->current == nullptr || i->function->current->spec.egress_count == 0)) {
         i = i->node_next;
     }
-    return i != NULL;
+    return i != nullptr;
 }
 
 void alert_check_node(struct core *c, struct core_time now, const struct catalog_node *known)
 {
     const struct node *n = node_find(c, known->name);
     check_lost(c, now, known, n);
-    if (n == NULL) {
+    if (n == nullptr) {
         return;
     }
     encryption_alert_node(c, now, n);
     node_disks_alert(c, now, n);
     const struct gateway *g = gateway_routes_missing(c, n);
-    if (g != NULL) {
+    if (g != nullptr) {
         const struct alert_found unreachable = {.kind = ALERT_GATEWAY_UNREACHABLE,
                                                 .object = n->name,
                                                 .command = "skep node show",
@@ -264,7 +264,7 @@ void alert_check_node(struct core *c, struct core_time now, const struct catalog
     }
     /* A pool's drain waits for long invocations as a matter of course. */
     const struct catalog_machine *m = catalog_machine_find(&c->catalog, n->name);
-    const bool routine = m != NULL && m->state == MACHINE_LEAVING && !m->pool->deleting;
+    const bool routine = m != nullptr && m->state == MACHINE_LEAVING && !m->pool->deleting;
     if (n->drain.on && n->instances_count > 0 && !routine) {
         const struct alert_found waits = {.kind = ALERT_DRAIN_WAITS,
                                           .object = n->name,
@@ -297,7 +297,7 @@ static void check_starts(struct core *c, struct core_time now, const struct func
                                           .command = withheld ? w.command
                                                      : stays  ? "skep logs"
                                                               : "skep function rollback",
-                                          .options = withheld ? NULL : ""};
+                                          .options = withheld ? nullptr : ""};
         trial_verdict(c, f, text);
         alert_raise(c, now, &fails, "%s%s%s: %s", w.why, withheld ? "; " : "", text,
                     f->trial.words);
@@ -365,7 +365,7 @@ static void check_failures(struct core *c, struct core_time now, const struct fu
 void alert_check_function(struct core *c, struct core_time now, const struct function_state *f)
 {
     work_bounds_alert(c, now, f);
-    if (f->current == NULL) {
+    if (f->current == nullptr) {
         return;
     }
     check_starts(c, now, f);
@@ -373,10 +373,10 @@ void alert_check_function(struct core *c, struct core_time now, const struct fun
     check_failures(c, now, f);
     release_run_alert(c, now, f);
     minimum_alerts_raise(c, now, f);
-    while (f != NULL && !allocation_is_short(f)) {
+    while (f != nullptr && !allocation_is_short(f)) {
         f = function_holds_next(f);
     }
-    if (f != NULL) {
+    if (f != nullptr) {
         const struct alert_found pending = {.kind = f->obstacles.never ? ALERT_NEVER_FITS
                                                                        : ALERT_NO_ROOM,
                                             .object = f->name,
@@ -394,7 +394,7 @@ void alert_check_jobs(struct core *c, struct core_time now, const struct job_fun
         return;
     }
     const struct catalog_function *f = catalog_function_find(&c->catalog, jobs->name);
-    const bool deleted = f == NULL;
+    const bool deleted = f == nullptr;
     if (!deleted && f->lease.text[0] != '\0') { /* They go with the lease. */
         return;
     }

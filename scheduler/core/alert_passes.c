@@ -21,36 +21,37 @@ enum {
  * meanwhile, the stage begins again. */
 static void stage_stops(struct alerts *s, const char *next, enum alerts_stage following)
 {
-    (void)snprintf(s->next, sizeof s->next, "%s", next != NULL ? next : "");
-    s->stage = next != NULL ? s->stage : following;
+    (void)snprintf(s->next, sizeof s->next, "%s", next != nullptr ? next : "");
+    s->stage = next != nullptr ? s->stage : following;
 }
 
 static void stage_nodes(struct core *c, struct core_time now, size_t *left)
 {
     const struct catalog_node *n = catalog_node_find(&c->catalog, c->alerts.next);
-    for (n = n != NULL ? n : c->catalog.nodes; n != NULL && *left > 0; n = n->hh.next, --*left) {
+    for (n = n != nullptr ? n : c->catalog.nodes; n != nullptr && *left > 0;
+         n = n->hh.next, --*left) {
         alert_check_node(c, now, n);
     }
-    stage_stops(&c->alerts, n != NULL ? n->name : NULL, ALERTS_AT_FUNCTIONS);
+    stage_stops(&c->alerts, n != nullptr ? n->name : nullptr, ALERTS_AT_FUNCTIONS);
 }
 
 static void stage_functions(struct core *c, struct core_time now, size_t *left)
 {
     const struct function_state *f = function_state_find(c, c->alerts.next);
-    for (f = f != NULL ? f : c->functions; f != NULL && *left > 0; f = f->hh.next, --*left) {
+    for (f = f != nullptr ? f : c->functions; f != nullptr && *left > 0; f = f->hh.next, --*left) {
         alert_check_function(c, now, f);
     }
-    stage_stops(&c->alerts, f != NULL ? f->name : NULL, ALERTS_AT_JOBS);
+    stage_stops(&c->alerts, f != nullptr ? f->name : nullptr, ALERTS_AT_JOBS);
 }
 
 static void stage_jobs(struct core *c, struct core_time now, size_t *left)
 {
     const struct job_table *t = &c->catalog.jobs;
     const struct job_function *f = jobs_function_find(t, c->alerts.next);
-    for (f = f != NULL ? f : t->functions; f != NULL && *left > 0; f = f->hh.next, --*left) {
+    for (f = f != nullptr ? f : t->functions; f != nullptr && *left > 0; f = f->hh.next, --*left) {
         alert_check_jobs(c, now, f);
     }
-    stage_stops(&c->alerts, f != NULL ? f->name : NULL, ALERTS_AT_REST);
+    stage_stops(&c->alerts, f != nullptr ? f->name : nullptr, ALERTS_AT_REST);
 }
 
 static void pass_begin(struct core *c, struct core_time now)
@@ -123,7 +124,7 @@ void alerts_take(struct core *c, struct core_time now, uint64_t peer, const stru
     pass_whole(c, now);
     const struct peer *p = peer_find(c, peer);
     struct alert *a = alert_find_shown(&c->alerts, m->admin.name, now);
-    if (a == NULL || p == NULL) {
+    if (a == nullptr || p == nullptr) {
         char quoted[QUOTE_STRING_BYTES], text[REASON_BYTES_MAX];
         text_quote(m->admin.name, strlen(m->admin.name), quoted);
         (void)snprintf(text, sizeof text, "there is no alert \"%s\" now; see skep alerts", quoted);

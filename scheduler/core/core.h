@@ -336,7 +336,7 @@ uint64_t core_instance_peer(const struct core *c, struct id128 instance, const c
 /* Whether the message asks for the metrics of an instance's server, instead of a daemon's. */
 static inline bool message_is_scrape(const struct message *m)
 {
-    return m->type == MESSAGE_METRICS_QUERY && m->metrics_query.function != NULL &&
+    return m->type == MESSAGE_METRICS_QUERY && m->metrics_query.function != nullptr &&
            m->metrics_query.function[0] != '\0';
 }
 struct scrape_target {

@@ -27,7 +27,7 @@ static const struct handler_row actions[] = {ACTIONS(ROW){}};
 /* Returns the empty last row for an unknown name. */
 static const struct handler_row *row_find(const struct handler_row *row, const char *name)
 {
-    while (row->name != NULL && strcmp(row->name, name) != 0) {
+    while (row->name != nullptr && strcmp(row->name, name) != 0) {
         row++;
     }
     return row;
@@ -39,11 +39,11 @@ void handlers_run(struct core *c, struct core_time now, uint64_t peer, const str
                                                              : row_find(actions, m->admin.action);
     if (!c->leader) {
         send_not_leader(c, peer, m);
-    } else if (row->query != NULL) {
+    } else if (row->query != nullptr) {
         query_run(c, now, peer, m, row->query);
-    } else if (row->command != NULL) {
+    } else if (row->command != nullptr) {
         admin_run(c, now, peer, m, row->command);
-    } else if (row->core != NULL) {
+    } else if (row->core != nullptr) {
         row->core(c, now, peer, m);
     } else {
         gate_refuse_unknown(c, peer, m);

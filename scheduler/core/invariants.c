@@ -16,12 +16,12 @@
 static void check_slots(const struct instance *i)
 {
     uint32_t running = 0, foreign = i->background;
-    for (const struct attempt *a = i->attempts; a != NULL; a = a->next) {
+    for (const struct attempt *a = i->attempts; a != nullptr; a = a->next) {
         CHECK(a->instance == i);
         CHECK(a->state == ATTEMPT_RUNNING);
         running++;
     }
-    for (const struct foreign *n = i->foreigners; n != NULL; n = n->next) {
+    for (const struct foreign *n = i->foreigners; n != nullptr; n = n->next) {
         foreign++;
     }
     CHECK_IMPLIES(i->function->hold != HOLD_NONE, running + foreign == 0 || i->spent);
@@ -43,7 +43,7 @@ static void check_instance(const struct instance *i)
     check_slots(i);
     CHECK_IMPLIES(i->wave.cost != 0, i->state == INSTANCE_STARTING);
     uint64_t due_us = instance_watch_due_us(i);
-    CHECK_IMPLIES(due_us != UINT64_MAX, i->watch.next != NULL && i->watch.deadline_us <= due_us);
+    CHECK_IMPLIES(due_us != UINT64_MAX, i->watch.next != nullptr && i->watch.deadline_us <= due_us);
     CHECK_IMPLIES(i->shelf == SHELF_KEPT, function_surplus(i->function) == 0);
     CHECK_IMPLIES(i->gpu_health == GPU_HEALTH_FAILED, i->leaving.ordered == LEAVE_GPU_FAILED);
     CHECK_IMPLIES(i->leaving.ordered == LEAVE_GPU_FAILED, !instance_usable(i));
@@ -53,11 +53,11 @@ static void check_instance(const struct instance *i)
 static void check_revision_state(const struct function_state *f, const struct revision_state *s)
 {
     uint32_t instances = 0, starting = 0, ready = 0, slots = 0, pinned = 0, probations = 0;
-    for (const struct attempt *a = s->pinned; a != NULL; a = a->next) {
-        CHECK(a->state == ATTEMPT_QUEUED && a->pin == s && s->revision != NULL);
+    for (const struct attempt *a = s->pinned; a != nullptr; a = a->next) {
+        CHECK(a->state == ATTEMPT_QUEUED && a->pin == s && s->revision != nullptr);
         pinned++;
     }
-    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+    for (const struct instance *i = f->instances; i != nullptr; i = i->next) {
         instances += i->side == s;
         slots += i->side == s ? instance_slots_used(i) : 0;
         const bool counts = i->side == s && !i->ending && !i->node->silent;
@@ -71,26 +71,26 @@ static void check_revision_state(const struct function_state *f, const struct re
     CHECK(probations == s->restores.probations && probations + s->leaving <= ready);
     CHECK(slots == s->slots && pinned == s->pinned_count);
     CHECK(instances > 0 || s == f->side || s == f->canary || s == f->held_canary);
-    CHECK((s->revision != NULL) ==
-          (s == f->canary || s == f->held_canary || (s == f->side && f->current != NULL)));
+    CHECK((s->revision != nullptr) ==
+          (s == f->canary || s == f->held_canary || (s == f->side && f->current != nullptr)));
 }
 
 static void check_function(const struct function_state *f)
 {
     uint32_t queued = 0, slots = 0, instances = 0, draining = 0, outdated = 0;
     uint32_t connections = 0, needed = 0, named = 0;
-    for (const struct attempt *a = f->queue; a != NULL; a = a->next) {
+    for (const struct attempt *a = f->queue; a != nullptr; a = a->next) {
         CHECK(a->state == ATTEMPT_QUEUED);
-        CHECK(a->instance == NULL);
+        CHECK(a->instance == nullptr);
         queued++;
     }
-    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+    for (const struct instance *i = f->instances; i != nullptr; i = i->next) {
         CHECK(i->function == f);
         check_instance(i);
         slots += instance_slots_used(i);
         connections += i->connections;
         needed += i->needed;
-        for (const struct attempt *a = i->named; a != NULL; a = a->next) {
+        for (const struct attempt *a = i->named; a != nullptr; a = a->next) {
             CHECK(a->state == ATTEMPT_QUEUED && a->named == i);
             named++;
         }
@@ -101,7 +101,7 @@ static void check_function(const struct function_state *f)
         outdated += i->gpu_health == GPU_HEALTH_DEGRADED;
         outdated += i->leaving.replaced;
     }
-    for (const struct revision_state *s = f->sides; s != NULL; s = s->next) {
+    for (const struct revision_state *s = f->sides; s != nullptr; s = s->next) {
         check_revision_state(f, s);
     }
     CHECK(slots == f->slots && connections == f->connections);
@@ -112,9 +112,10 @@ static void check_function(const struct function_state *f)
     CHECK(outdated == f->outdated);
     CHECK(f->jobs->state == f);
     CHECK(f->next == f->side || f->next == f->canary || f->next == f->held_canary);
-    CHECK_IMPLIES(f->canary != NULL, f->release != NULL);
-    CHECK(f->pinned == f->side->pinned_count + (f->canary == NULL ? 0 : f->canary->pinned_count));
-    CHECK_IMPLIES(f->current != NULL, digest_compare(&f->current->id, &f->side->id) == 0);
+    CHECK_IMPLIES(f->canary != nullptr, f->release != nullptr);
+    CHECK(f->pinned ==
+          f->side->pinned_count + (f->canary == nullptr ? 0 : f->canary->pinned_count));
+    CHECK_IMPLIES(f->current != nullptr, digest_compare(&f->current->id, &f->side->id) == 0);
     CHECK(f->awake || rounds_may_rest(f));
 }
 
@@ -122,7 +123,7 @@ static void check_node(const struct core *c, const struct node *n)
 {
     uint64_t cpu = 0, memory = 0;
     uint32_t count = 0, stopping = 0;
-    for (const struct instance *i = n->instances; i != NULL; i = i->node_next) {
+    for (const struct instance *i = n->instances; i != nullptr; i = i->node_next) {
         CHECK(i->node == n);
         cpu += i->cpu_released ? 0 : i->cpu_millis;
         CHECK_IMPLIES(i->cpu_released, !instance_works(i));
@@ -132,20 +133,20 @@ static void check_node(const struct core *c, const struct node *n)
     }
     CHECK(cpu == fleet_node_use(n->placed).cpu_millis);
     CHECK(memory == fleet_node_use(n->placed).memory_bytes);
-    CHECK_IMPLIES(node_ready(n) && cpu > n->cpu_millis, n->look.next != NULL);
+    CHECK_IMPLIES(node_ready(n) && cpu > n->cpu_millis, n->look.next != nullptr);
     CHECK(count == n->instances_count);
     CHECK(stopping == n->stopping);
     const struct catalog_node *known = catalog_node_find(&c->catalog, n->name);
-    CHECK(n->admitted == (known != NULL));
+    CHECK(n->admitted == (known != nullptr));
     CHECK(n->mode == catalog_node_mode(&c->catalog, n->name));
-    CHECK_IMPLIES(c->leader && !n->lost, n->lease.next != NULL);
-    CHECK(n->drain.on == (n->mode == NODE_MODE_DRAINING) || n->look.next != NULL);
+    CHECK_IMPLIES(c->leader && !n->lost, n->lease.next != nullptr);
+    CHECK(n->drain.on == (n->mode == NODE_MODE_DRAINING) || n->look.next != nullptr);
 }
 
 static void check_nodes(const struct core *c)
 {
     uint32_t instances = 0, admitted = 0, reported = 0, ready = 0;
-    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+    for (const struct node *n = c->nodes; n != nullptr; n = n->hh.next) {
         check_node(c, n);
         instances += n->instances_count;
         admitted += n->admitted;
@@ -161,8 +162,8 @@ static void check_nodes(const struct core *c)
 
 static void count_calls(struct call_load *sum, const struct attempt *list)
 {
-    for (const struct attempt *a = list; a != NULL; a = a->next) {
-        sum->count += a->job == NULL;
+    for (const struct attempt *a = list; a != nullptr; a = a->next) {
+        sum->count += a->job == nullptr;
         sum->bytes += calls_bytes(a);
         sum->streams += stream_counts(&a->stream);
         CHECK(a->state == ATTEMPT_RUNNING || !stream_is_committed(&a->stream));
@@ -172,13 +173,13 @@ static void count_calls(struct call_load *sum, const struct attempt *list)
 static void check_namespace_calls(const struct namespace_state *n)
 {
     struct call_load sum = {};
-    for (const struct function_state *f = n->functions; f != NULL; f = f->space_next) {
+    for (const struct function_state *f = n->functions; f != nullptr; f = f->space_next) {
         struct call_load own = {};
         count_calls(&own, f->queue);
-        for (const struct revision_state *s = f->sides; s != NULL; s = s->next) {
+        for (const struct revision_state *s = f->sides; s != nullptr; s = s->next) {
             count_calls(&own, s->pinned);
         }
-        for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+        for (const struct instance *i = f->instances; i != nullptr; i = i->next) {
             count_calls(&own, i->attempts);
             count_calls(&own, i->named);
         }
@@ -194,12 +195,12 @@ static void check_namespace_calls(const struct namespace_state *n)
 static void check_calls(const struct core *c)
 {
     uint64_t calls = 0, bytes = 0;
-    for (const struct attempt *k = c->attempts; k != NULL; k = k->hh.next) {
-        calls += k->job == NULL;
+    for (const struct attempt *k = c->attempts; k != nullptr; k = k->hh.next) {
+        calls += k->job == nullptr;
         bytes += calls_bytes(k);
     }
     CHECK(calls == c->calls.count && bytes == c->calls.bytes);
-    for (const struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
+    for (const struct namespace_state *n = c->namespaces; n != nullptr; n = n->hh.next) {
         check_namespace_calls(n);
         calls -= n->calls.count;
         bytes -= n->calls.bytes;
@@ -215,7 +216,7 @@ static bool load_is_zero(const struct work_load *l)
 static uint32_t readings_of(const struct reading *list, const struct namespace_state *n)
 {
     uint32_t count = 0;
-    for (const struct reading *r = list; r != NULL; r = r->next) {
+    for (const struct reading *r = list; r != nullptr; r = r->next) {
         count += r->space == n;
     }
     return count;
@@ -226,9 +227,9 @@ static void check_namespaces(const struct core *c)
 {
     struct work_load rest = c->pending;
     uint64_t holders = 0, waiters = 0;
-    for (const struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
+    for (const struct namespace_state *n = c->namespaces; n != nullptr; n = n->hh.next) {
         CHECK(n->readings == readings_of(c->readings, n) + readings_of(c->readings_sent, n));
-        CHECK_IMPLIES(c->proposals == NULL, load_is_zero(&n->pending));
+        CHECK_IMPLIES(c->proposals == nullptr, load_is_zero(&n->pending));
         rest.requests -= n->pending.requests;
         rest.queuing -= n->pending.queuing;
         rest.bytes -= n->pending.bytes;
@@ -237,12 +238,12 @@ static void check_namespaces(const struct core *c)
     }
     CHECK(load_is_zero(&rest));
     CHECK(c->pending.queuing == c->tenants_queuing.count);
-    CHECK_IMPLIES(c->proposals == NULL, c->work_pending.count == 0);
-    for (const struct function_state *f = c->functions; f != NULL; f = function_state_next(f)) {
+    CHECK_IMPLIES(c->proposals == nullptr, c->work_pending.count == 0);
+    for (const struct function_state *f = c->functions; f != nullptr; f = function_state_next(f)) {
         holders--;
     }
-    CHECK_IMPLIES(c->proposals == NULL, holders == c->readings_count);
-    for (const struct job_namespace *n = c->catalog.jobs.namespaces; n != NULL; n = n->hh.next) {
+    CHECK_IMPLIES(c->proposals == nullptr, holders == c->readings_count);
+    for (const struct job_namespace *n = c->catalog.jobs.namespaces; n != nullptr; n = n->hh.next) {
         CHECK(n->waiters <= c->waiters_count);
         waiters += n->waiters;
     }
@@ -251,7 +252,7 @@ static void check_namespaces(const struct core *c)
 
 void core_check(const struct core *c)
 {
-    for (const struct function_state *f = c->functions; f != NULL; f = function_state_next(f)) {
+    for (const struct function_state *f = c->functions; f != nullptr; f = function_state_next(f)) {
         check_function(f);
     }
     check_nodes(c);
@@ -260,7 +261,7 @@ void core_check(const struct core *c)
     check_calls(c);
     check_namespaces(c);
     jobs_check(&c->catalog.jobs);
-    for (const struct attempt *w = c->attempts; w != NULL; w = w->hh.next) {
-        CHECK_IMPLIES(w->job != NULL, w->job->running == w && w->state == ATTEMPT_RUNNING);
+    for (const struct attempt *w = c->attempts; w != nullptr; w = w->hh.next) {
+        CHECK_IMPLIES(w->job != nullptr, w->job->running == w && w->state == ATTEMPT_RUNNING);
     }
 }

@@ -53,7 +53,7 @@ static size_t minimums_gather(struct blocked *b, const struct namespace_state *s
         const struct victim v = b->list.all[at];
         const struct namespace_state *own = v.instance->function->space;
         if (v.verdict.rule == KEEP_LAST_MINIMUM &&
-            (space != NULL ? own == space : own != b->list.function->space)) {
+            (space != nullptr ? own == space : own != b->list.function->space)) {
             b->list.all[at] = b->list.all[end];
             b->list.all[end++] = v;
         }
@@ -65,7 +65,7 @@ static size_t minimums_gather(struct blocked *b, const struct namespace_state *s
 static void blocked_each(const struct claimant *k, struct finding *found,
                          void (*visit)(struct finding *found, struct blocked *b))
 {
-    for (const struct node *n = k->core->nodes; n != NULL && !found->passes; n = n->hh.next) {
+    for (const struct node *n = k->core->nodes; n != nullptr && !found->passes; n = n->hh.next) {
         if (fleet_failing_empty(k->function->group, n->placed) != 0) {
             continue;
         }
@@ -76,7 +76,7 @@ static void blocked_each(const struct claimant *k, struct finding *found,
         }
         b.failing = blockers_failing(&b.list, b.from);
         found->passes = b.failing == 0;
-        if (!found->passes && blockers_failing(&b.list, minimums_gather(&b, NULL)) == 0) {
+        if (!found->passes && blockers_failing(&b.list, minimums_gather(&b, nullptr)) == 0) {
             visit(found, &b);
         }
         blockers_close(&b.list);
@@ -92,7 +92,7 @@ static double share_of(const struct namespace_state *n, enum quota_resource r)
 
 static void namespace_choose(struct finding *found, struct blocked *b)
 {
-    if (found->space == NULL) {
+    if (found->space == nullptr) {
         found->resource = (b->failing & checks[QUOTA_GPUS]) != 0 ? QUOTA_GPUS
                           : b->failing == checks[QUOTA_CPU]      ? QUOTA_CPU
                                                                  : QUOTA_MEMORY;
@@ -101,9 +101,9 @@ static void namespace_choose(struct finding *found, struct blocked *b)
     const struct namespace_state *own = b->list.function->space;
     const double own_share =
         share_of(own, r) - (double)quota_amount(found->reserved, r) / own->quota.weight;
-    for (size_t at = minimums_gather(b, NULL); at-- > b->from;) {
+    for (size_t at = minimums_gather(b, nullptr); at-- > b->from;) {
         const struct namespace_state *n = b->list.all[at].instance->function->space;
-        const double most = found->space != NULL ? share_of(found->space, r) : own_share;
+        const double most = found->space != nullptr ? share_of(found->space, r) : own_share;
         if (amount_of(&b->list.all[at], r) > 0 && share_of(n, r) > most) {
             found->space = n;
         }
@@ -182,13 +182,13 @@ static void quota_add(struct finding *found, struct blocked *b)
 static void examine(struct core *c, struct core_time now, const struct function_state *f)
 {
     const struct claimant k = claimant_of(c, now, f);
-    struct finding found = {.space = NULL};
-    const struct function_state *g = c->reservations != NULL ? f->space->functions : NULL;
-    for (; g != NULL; g = g->space_next) {
+    struct finding found = {.space = nullptr};
+    const struct function_state *g = c->reservations != nullptr ? f->space->functions : nullptr;
+    for (; g != nullptr; g = g->space_next) {
         found.reserved = resources_add(found.reserved, g->share.on_own_nodes, 1);
     }
     blocked_each(&k, &found, namespace_choose);
-    if (found.passes || found.space == NULL) {
+    if (found.passes || found.space == nullptr) {
         return;
     }
     blocked_each(&k, &found, quota_add);
@@ -221,7 +221,7 @@ static bool is_kept_out(struct core_time now, const struct function_state *f)
 {
     const int64_t held = holdings_total(f->share.held).instances;
     return allocation_is_short(f) && !f->obstacles.never && !f->obstacles.quota &&
-           f->claim.target == NULL && f->claim.granted == 0 &&
+           f->claim.target == nullptr && f->claim.granted == 0 &&
            (held == 0 || held < f->bounds.min) &&
            alert_has_lasted(ALERT_MINIMUMS_BLOCK, f->pending_us, now);
 }
@@ -229,10 +229,10 @@ static bool is_kept_out(struct core_time now, const struct function_state *f)
 void minimum_alerts_raise(struct core *c, struct core_time now, const struct function_state *f)
 {
     const uint64_t turn = c->alerts.pass + f->hh.hashv;
-    while (f != NULL && !is_kept_out(now, f)) {
+    while (f != nullptr && !is_kept_out(now, f)) {
         f = function_holds_next(f);
     }
-    if (f == NULL || HASH_COUNT(c->namespaces) < 2) {
+    if (f == nullptr || HASH_COUNT(c->namespaces) < 2) {
         return;
     }
     /* In a large cluster the waiting functions take turns, and keep their alerts in between. */
@@ -240,7 +240,7 @@ void minimum_alerts_raise(struct core *c, struct core_time now, const struct fun
     struct alert *known = alert_find(&c->alerts, ALERT_MINIMUMS_BLOCK, f->name);
     if (turn % (1 + steps * c->allocation.waiting / PASS_STEPS) == 0) {
         examine(c, now, f);
-    } else if (known != NULL) {
+    } else if (known != nullptr) {
         known->pass = c->alerts.pass;
     }
 }

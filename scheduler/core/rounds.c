@@ -38,9 +38,9 @@ enum {
 
 bool rounds_may_rest(const struct function_state *f)
 {
-    if (f->current == NULL || f->queue != NULL || f->jobs->waiting > 0 || f->pending_us != 0 ||
-        f->canary != NULL || f->pinned > 0 || f->awaited.waits > 0 || rollout_is_on(f) ||
-        claim_is_open(f) || f->records.due || scale_changes_exceed(f) ||
+    if (f->current == nullptr || f->queue != nullptr || f->jobs->waiting > 0 ||
+        f->pending_us != 0 || f->canary != nullptr || f->pinned > 0 || f->awaited.waits > 0 ||
+        rollout_is_on(f) || claim_is_open(f) || f->records.due || scale_changes_exceed(f) ||
         trial_start_is_due(&f->trial_start) || f->eviction.until_us != 0 ||
         scale_buffer_target(f) > 0 || load_target_is_active(&f->load) || !balance_is_settled(f) ||
         f->trial.failures >= TRIAL_FAILURES_MAX || gateway_routes_are_due(f)) {
@@ -68,7 +68,7 @@ static void functions_serve(struct core *c, struct core_time now)
             rollout_update(c, now, f); /* What was to be replaced has just stopped as idle. */
         }
         dispatch_in_pass(c, now, f, attempts);
-        if (f->current == NULL) {
+        if (f->current == nullptr) {
             calls_fail_queue(c, now, f, STATUS_NOT_FOUND, "the function was deleted");
         } else if (f->current->spec.concurrency == 0) {
             calls_fail_queue(c, now, f, STATUS_INVALID,
@@ -125,12 +125,12 @@ void rounds_tick(struct core *c, struct core_time now)
     nodes_round(c, now);
     snapshot_orders_tick(c, now);
     scale_changes_tick(c, now);
-    for (struct function_state *f = c->awake; f != NULL; f = f->awake_next) {
+    for (struct function_state *f = c->awake; f != nullptr; f = f->awake_next) {
         if (f->awaited.waits > 0) {
             awaited_follow(c, now, f);
         }
         rollout_update(c, now, f);
-        if (f->canary != NULL) {
+        if (f->canary != nullptr) {
             release_moves_tick(c, now, f);
         }
         restart_tick(c, now, f);
@@ -141,7 +141,7 @@ void rounds_tick(struct core *c, struct core_time now)
     instance_watch_round(c, now);
     functions_serve(c, now); /* Before scaling: work that finds a slot needs no instance. */
     allocation_round(c, now);
-    for (struct function_state *f = c->awake; f != NULL; f = f->awake_next) {
+    for (struct function_state *f = c->awake; f != nullptr; f = f->awake_next) {
         if (f->bounds.buffer > 0 || f->load.instances > 0) {
             scale_buffer_fill(c, now, f);
         }

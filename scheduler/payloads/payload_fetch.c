@@ -100,17 +100,17 @@ bool fetch_start(struct payloads *p, const struct digest *digest, bool missing)
 {
     struct payload_fetch *f;
     HASH_FIND(hh, p->fetches, digest, sizeof *digest, f);
-    if (f != NULL) {
+    if (f != nullptr) {
         p->fetches_missing -= f->missing && !missing;
         f->missing = f->missing && missing;
-        return f->data == NULL; /* Else it is in the cache, or will be in a moment. */
+        return f->data == nullptr; /* Else it is in the cache, or will be in a moment. */
     }
     if (HASH_COUNT(p->fetches) >= PAYLOAD_FETCHES_MAX ||
         (missing && p->fetches_missing >= PAYLOAD_FETCHES_MISSING_MAX)) {
         return false;
     }
     f = mem_zalloc(1, sizeof *f);
-    if (f == NULL) {
+    if (f == nullptr) {
         return false;
     }
     f->p = p;
@@ -152,7 +152,7 @@ static void on_checked(struct payload_op *op)
         LOG_ERROR("another scheduler gave bytes that are not the payload");
         f->doubt = true;
         payload_blob_unref(f->data);
-        f->data = NULL;
+        f->data = nullptr;
         fetch_next(f);
         return;
     }
@@ -170,14 +170,14 @@ void fetch_data(struct payloads *p, uint64_t peer, const struct message *m)
 {
     struct payload_fetch *f;
     HASH_FIND(hh, p->fetches, &m->payload_data.digest, sizeof m->payload_data.digest, f);
-    if (f == NULL || f->peer != peer || f->request != m->request || f->data != NULL) {
+    if (f == nullptr || f->peer != peer || f->request != m->request || f->data != nullptr) {
         return; /* Too late, or never asked for. */
     }
     struct bytes data = m->payload_data.data;
     if (m->payload_data.code == STATUS_OK && data.size > 0 && data.size <= PAYLOAD_BYTES_MAX) {
         f->data = payload_blob_copy(data);
     }
-    if (f->data == NULL) {
+    if (f->data == nullptr) {
         uint32_t code = m->payload_data.code;
         f->busy = f->busy || code == STATUS_UNAVAILABLE;
         f->doubt = f->doubt || (code != STATUS_NOT_FOUND && code != STATUS_CORRUPT);
@@ -195,7 +195,7 @@ void fetches_tick(struct payloads *p)
     struct payload_fetch *f, *next;
     HASH_ITER(hh, p->fetches, f, next) {
         bool gone = f->peer != 0 && !p->env.peer_open(p->env.data, f->peer);
-        if (f->data == NULL && (gone || now_us >= f->deadline_us)) {
+        if (f->data == nullptr && (gone || now_us >= f->deadline_us)) {
             f->doubt = f->doubt || f->peer != 0;
             fetch_next(f);
         }

@@ -28,7 +28,7 @@ struct status payload_file_keyed(const struct payload_store *s, const struct dig
                                  char out[NAME_BYTES])
 {
     uint8_t id[PAYLOAD_STORE_NAME_BYTES];
-    if (s->config.sealing.name == NULL) {
+    if (s->config.sealing.name == nullptr) {
         return status_of(STATUS_UNSUPPORTED);
     }
     TRY(s->config.sealing.name(s->config.sealing.data, digest, id));
@@ -65,12 +65,12 @@ static struct status folder_each(const struct payload_store *s, const char *name
                                  struct errmsg *msg)
 {
     DIR *dir = folders_list(s->folder, name);
-    if (dir == NULL) {
+    if (dir == nullptr) {
         return errno == ENOENT ? status_ok() : payload_fail(s, name, errno, msg);
     }
     bool more = true;
     errno = 0;
-    for (struct dirent *d = readdir(dir); d != NULL && more; d = readdir(dir)) {
+    for (struct dirent *d = readdir(dir); d != nullptr && more; d = readdir(dir)) {
         more = d->d_name[0] == '.' || fn(arg, dirfd(dir), d->d_name);
         errno = 0;
     }
@@ -107,7 +107,7 @@ static bool id_of_name(const char *fan, const char *name, size_t size, struct fi
         return false;
     }
     (void)snprintf(hex, sizeof hex, "%s%.*s", fan, (int)size, name);
-    return hex_parse(hex, out->v, out->keyed ? sizeof out->v : DIGEST_BYTES, NULL);
+    return hex_parse(hex, out->v, out->keyed ? sizeof out->v : DIGEST_BYTES, nullptr);
 }
 
 /* CORRUPT: a name that another cluster's key has made. */
@@ -118,7 +118,7 @@ static struct status digest_of_id(const struct payload_store *s, const struct fi
         memcpy(out->v, id->v, sizeof out->v);
         return status_ok();
     }
-    return s->config.sealing.named == NULL
+    return s->config.sealing.named == nullptr
                ? status_of(STATUS_UNAVAILABLE)
                : s->config.sealing.named(s->config.sealing.data, id->v, out);
 }
@@ -131,7 +131,7 @@ static bool walk_name(void *arg, int at, const char *name)
     size_t size = strlen(name);
     size_t stem = size > KEY_SUFFIX_BYTES ? size - KEY_SUFFIX_BYTES : 0;
     if (strcmp(name + stem, KEY_SUFFIX) == 0) {
-        if (w->key != NULL && id_of_name(w->fan, name, stem, &id)) {
+        if (w->key != nullptr && id_of_name(w->fan, name, stem, &id)) {
             w->key(w, at, name, stem);
         }
     } else if (id_of_name(w->fan, name, size, &id) &&
@@ -256,7 +256,7 @@ static void rename_plain(struct walk *w, const char *name, const struct file_id 
 
 void payload_store_key_names(struct payload_store *s)
 {
-    atomic_store(&s->keyed, s->config.sealing.name != NULL);
+    atomic_store(&s->keyed, s->config.sealing.name != nullptr);
 }
 
 struct status payload_store_rename(struct payload_store *s, struct errmsg *msg)
@@ -306,7 +306,7 @@ static bool remove_temporary(void *, int at, const char *name)
 
 struct status payload_files_count(struct payload_store *s, struct errmsg *msg)
 {
-    TRY(folder_each(s, ".", remove_temporary, NULL, msg));
+    TRY(folder_each(s, ".", remove_temporary, nullptr, msg));
     struct walk w = {.store = s, .file = count_file, .key = count_key, .msg = msg};
     return walk_all(&w, msg);
 }

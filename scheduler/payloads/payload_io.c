@@ -34,9 +34,9 @@ struct payload_io {
 struct payload_blob *payload_blob_copy(struct bytes from)
 {
     struct payload_blob *d = mem_zalloc(1, sizeof *d);
-    if (d == NULL || !status_is_ok(buffer_append(&d->buffer, from.data, from.size))) {
+    if (d == nullptr || !status_is_ok(buffer_append(&d->buffer, from.data, from.size))) {
         mem_free(d);
-        return NULL;
+        return nullptr;
     }
     d->refs = 1;
     return d;
@@ -51,12 +51,12 @@ struct payload_blob *payload_blob_ref(struct payload_blob *d)
 
 void payload_blob_unref(struct payload_blob *d)
 {
-    if (d == NULL) {
+    if (d == nullptr) {
         return;
     }
     CHECK(d->refs > 0);
     if (--d->refs == 0) {
-        if (d->buffer.data != NULL) {
+        if (d->buffer.data != nullptr) {
             mem_wipe(d->buffer.data, d->buffer.capacity);
         }
         buffer_close(&d->buffer);
@@ -75,7 +75,7 @@ static bool chained(const struct payload_op *op)
 struct payload_io *payload_io_new(uv_loop_t *loop, struct payload_store *store)
 {
     struct payload_io *io = mem_zalloc(1, sizeof *io);
-    if (io != NULL) {
+    if (io != nullptr) {
         io->loop = loop;
         io->store = store;
         for (size_t i = 0; i < PAYLOAD_IO_WORKERS; i++) {
@@ -90,7 +90,7 @@ struct payload_io *payload_io_new(uv_loop_t *loop, struct payload_store *store)
 static struct status get(struct payload_io *io, struct payload_op *op)
 {
     struct payload_blob *d = mem_zalloc(1, sizeof *d);
-    if (d == NULL) {
+    if (d == nullptr) {
         return status_fail(&op->message, STATUS_NOMEM, "out of memory");
     }
     d->refs = 1;
@@ -141,10 +141,10 @@ static void on_thread(uv_work_t *work)
 
 static void closed_check(struct payload_io *io)
 {
-    if (!io->closing || io->active > 0 || io->closed == NULL) {
+    if (!io->closing || io->active > 0 || io->closed == nullptr) {
         return;
     }
-    CHECK(io->chains == NULL && io->ready == NULL);
+    CHECK(io->chains == nullptr && io->ready == nullptr);
     void (*closed)(void *) = io->closed;
     void *data = io->data;
     mem_free(io);
@@ -164,9 +164,9 @@ static void chain_leave(struct payload_io *io, struct payload_op *op)
     }
     struct chain *c;
     HASH_FIND(hh, io->chains, &op->digest, sizeof op->digest, c);
-    CHECK(c != NULL && c->ops == op);
+    CHECK(c != nullptr && c->ops == op);
     DL_DELETE(c->ops, op);
-    if (c->ops != NULL) {
+    if (c->ops != nullptr) {
         ready_add(io, c->ops);
         return;
     }
@@ -179,7 +179,7 @@ static void pump(struct payload_io *io);
 /* Cancels what waits; what waits behind it on the same payload becomes ready and is next. */
 static void drain(struct payload_io *io)
 {
-    while (io->ready != NULL) {
+    while (io->ready != nullptr) {
         struct payload_op *op = io->ready;
         DL_DELETE2(io->ready, op, ready_prev, ready_next);
         chain_leave(io, op);
@@ -194,7 +194,7 @@ static void on_done(uv_work_t *work, int result)
     struct payload_io *io = w->io;
     struct payload_op *op = w->op;
     CHECK(result == 0); /* Nothing is canceled once it was given to libuv. */
-    w->op = NULL;
+    w->op = nullptr;
     io->active--;
     chain_leave(io, op);
     op->done(op);
@@ -207,9 +207,9 @@ static void on_done(uv_work_t *work, int result)
 
 static void pump(struct payload_io *io)
 {
-    for (size_t i = 0; i < PAYLOAD_IO_WORKERS && io->ready != NULL && !io->closing; i++) {
+    for (size_t i = 0; i < PAYLOAD_IO_WORKERS && io->ready != nullptr && !io->closing; i++) {
         struct worker *w = &io->workers[i];
-        if (w->op != NULL) {
+        if (w->op != nullptr) {
             continue;
         }
         w->op = io->ready;
@@ -221,20 +221,20 @@ static void pump(struct payload_io *io)
 
 void payload_io_do(struct payload_io *io, struct payload_op *op)
 {
-    CHECK(!io->closing && op->done != NULL);
+    CHECK(!io->closing && op->done != nullptr);
     op->status = status_ok();
     op->message.text[0] = '\0';
-    struct chain *c = NULL;
+    struct chain *c = nullptr;
     if (chained(op)) {
         HASH_FIND(hh, io->chains, &op->digest, sizeof op->digest, c);
-        if (c == NULL) {
+        if (c == nullptr) {
             c = mem_must(mem_zalloc(1, sizeof *c));
             c->digest = op->digest;
             HASH_ADD(hh, io->chains, digest, sizeof c->digest, c);
         }
         DL_APPEND(c->ops, op);
     }
-    if (c == NULL || c->ops == op) {
+    if (c == nullptr || c->ops == op) {
         ready_add(io, op);
     }
     pump(io);

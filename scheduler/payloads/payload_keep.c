@@ -98,7 +98,7 @@ static void pledge_free(struct payloads *p, struct payload_pledge *g)
 void keep_pledge(struct payloads *p, const struct digest *digest)
 {
     struct payload_pledge *g = pledge_find(p, digest);
-    if (g == NULL) {
+    if (g == nullptr) {
         g = mem_must(mem_zalloc(1, sizeof *g));
         g->digest = *digest;
         HASH_ADD(hh, p->pledges, digest, sizeof g->digest, g);
@@ -112,8 +112,8 @@ void keep_pledge(struct payloads *p, const struct digest *digest)
 static bool pledge_release(struct payloads *p, const struct digest *digest)
 {
     struct payload_pledge *g = pledge_find(p, digest);
-    bool stored = g != NULL && g->stored;
-    if (g != NULL && g->count-- <= 1) {
+    bool stored = g != nullptr && g->stored;
+    if (g != nullptr && g->count-- <= 1) {
         pledge_free(p, g);
     }
     return stored;
@@ -161,7 +161,7 @@ static struct payload_missing *missing_put(struct payloads *p, const struct dige
                                            uint64_t due_us)
 {
     struct payload_missing *x = missing_find(p, digest);
-    if (x == NULL) {
+    if (x == nullptr) {
         x = mem_must(mem_zalloc(1, sizeof *x));
         x->p = p;
         x->digest = *digest;
@@ -187,7 +187,7 @@ void keep_not_found(struct payloads *p, const struct digest *digest)
 /* Returns false when no further fetch can start. */
 static bool missing_ask_for(struct payloads *p, bool was_lost, uint64_t now_us)
 {
-    for (struct payload_missing *x = p->missing; x != NULL; x = x->hh.next) {
+    for (struct payload_missing *x = p->missing; x != nullptr; x = x->hh.next) {
         if (x->looking || !x->confirmed || now_us < x->due_us || x->was_lost != was_lost) {
             continue;
         }
@@ -210,7 +210,7 @@ static void missing_ask(struct payloads *p, uint64_t now_us)
 void keep_seen_elsewhere(struct payloads *p, const struct digest *digest)
 {
     struct payload_missing *x = missing_find(p, digest);
-    if (x != NULL) {
+    if (x != nullptr) {
         x->lost = x->was_lost = false;
     }
 }
@@ -218,10 +218,10 @@ void keep_seen_elsewhere(struct payloads *p, const struct digest *digest)
 void keep_fetched(struct payloads *p, const struct digest *digest, bool found, bool lost)
 {
     struct payload_missing *x = missing_find(p, digest);
-    if (x != NULL && found) {
+    if (x != nullptr && found) {
         missing_free(p, x);
         missing_ask(p, p->env.now_us(p->env.data));
-    } else if (x != NULL) {
+    } else if (x != nullptr) {
         x->retry_ms = x->retry_ms == 0 ? MISSING_RETRY_MS_MIN : 2 * x->retry_ms;
         x->retry_ms = x->retry_ms < MISSING_RETRY_MS ? x->retry_ms : MISSING_RETRY_MS;
         missing_confirm(p, x, payloads_after(p, x->retry_ms));
@@ -239,7 +239,7 @@ bool payloads_lost(struct payloads *p, const struct digest *payload)
 {
     struct payloads_other others[PAYLOADS_OTHERS_MAX];
     const struct payload_missing *x = missing_find(p, payload);
-    if ((x != NULL && x->lost) || p->env.others(p->env.data, others) == 0) {
+    if ((x != nullptr && x->lost) || p->env.others(p->env.data, others) == 0) {
         return true;
     }
     keep_lacking(p, payload);
@@ -251,7 +251,7 @@ void payloads_report(const struct payloads *p, struct member_report *r)
     r->complete_index = p->reconciled ? r->complete_index : 0;
     r->payloads_missing = 0;
     r->payloads_lost = 0;
-    for (const struct payload_missing *x = p->missing; x != NULL; x = x->hh.next) {
+    for (const struct payload_missing *x = p->missing; x != nullptr; x = x->hh.next) {
         /* A backup may ask for a payload that the state has dropped since. */
         if (!p->env.is_named(p->env.data, &x->digest)) {
             continue;
@@ -314,7 +314,7 @@ static void doomed_free(struct payloads *p, struct payload_doomed *d)
 static void doom(struct payloads *p, const struct digest *digest, bool orphan)
 {
     struct payload_doomed *d = doomed_find(p, digest);
-    if (d != NULL) {
+    if (d != nullptr) {
         return;
     }
     d = mem_must(mem_zalloc(1, sizeof *d));
@@ -353,9 +353,9 @@ static void sync_step(struct payloads *p, uint64_t now_us)
 {
     const struct digest none = {};
     struct payload_op *op = p->syncing || !p->sync_due || now_us < p->sync_us
-                                ? NULL
-                                : payload_op_new(PAYLOAD_OP_SYNC, &none, NULL, on_synced, p);
-    if (op != NULL) {
+                                ? nullptr
+                                : payload_op_new(PAYLOAD_OP_SYNC, &none, nullptr, on_synced, p);
+    if (op != nullptr) {
         p->syncing = true;
         p->sync_due = false;
         payload_io_do(p->io, op);
@@ -375,7 +375,7 @@ static void doomed_step(struct payloads *p, uint64_t now_us)
             return;
         }
         left -= d->deleting;
-        if (d->deleting || pledge_find(p, &d->digest) != NULL ||
+        if (d->deleting || pledge_find(p, &d->digest) != nullptr ||
             (d->orphan && settled_us < settle_us * ORPHAN_SETTLE_FACTOR) ||
             p->env.in_use(p->env.data, &d->digest)) {
             continue;
@@ -424,12 +424,12 @@ static void reconcile_free(struct payload_reconcile *r)
 
 static void reconcile_changed(struct payloads *p, const struct digest *digest)
 {
-    struct changed *c = NULL;
-    if (p->reconcile == NULL) {
+    struct changed *c = nullptr;
+    if (p->reconcile == nullptr) {
         return;
     }
     HASH_FIND(hh, p->reconcile->changed, digest, sizeof *digest, c);
-    if (c == NULL) {
+    if (c == nullptr) {
         c = mem_must(mem_zalloc(1, sizeof *c));
         c->digest = *digest;
         HASH_ADD(hh, p->reconcile->changed, digest, sizeof c->digest, c);
@@ -440,7 +440,7 @@ static bool look_at(void *data, const struct digest *digest, uint64_t, int64_t w
 {
     struct payload_reconcile *r = data;
     const struct digest *named = digests_find(&r->named, digest);
-    if (named != NULL) {
+    if (named != nullptr) {
         r->found[named - r->named.items] = true;
     } else if (written_s < r->old_s && !status_is_ok(digests_add(&r->orphans, digest))) {
         r->status = status_fail(&r->message, STATUS_NOMEM, "out of memory");
@@ -455,7 +455,7 @@ static void reconcile_work(void *owner)
     struct payload_reconcile *r = owner;
     digests_sort(&r->named);
     r->found = mem_zalloc(r->named.count, sizeof *r->found);
-    if (r->found == NULL) {
+    if (r->found == nullptr) {
         r->status = status_fail(&r->message, STATUS_NOMEM, "out of memory");
         return;
     }
@@ -473,7 +473,7 @@ static bool was_changed(const struct payload_reconcile *r, const struct digest *
 {
     struct changed *c;
     HASH_FIND(hh, r->changed, digest, sizeof *digest, c);
-    return c != NULL;
+    return c != nullptr;
 }
 
 static void reconcile_take(struct payloads *p, const struct payload_reconcile *r)
@@ -505,7 +505,7 @@ static void on_reconciled(struct payload_op *op)
 {
     struct payload_reconcile *r = op->owner;
     struct payloads *p = r->p;
-    p->reconcile = NULL;
+    p->reconcile = nullptr;
     if (status_is_ok(op->status) && !p->closing) {
         p->reconciled_us = p->env.now_us(p->env.data);
         if (!status_is_ok(r->renamed)) { /* They are found by both names: the comparison counts. */
@@ -538,19 +538,19 @@ static void reconcile_step(struct payloads *p, uint64_t now_us, bool settled)
 {
     const uint64_t every_ms = paced(p, p->reconciled ? p->config.reconcile_ms : SYNC_RETRY_MS);
     bool due = p->reconcile_due || now_us - p->reconciled_us >= every_ms * 1000;
-    if (!due || !settled || p->reconcile != NULL) {
+    if (!due || !settled || p->reconcile != nullptr) {
         return;
     }
     p->reconcile_due = false;
     p->reconciled_us = now_us;
     struct payload_reconcile *r = mem_zalloc(1, sizeof *r);
-    if (r == NULL) {
+    if (r == nullptr) {
         return;
     }
     r->p = p;
     r->status = status_ok();
     r->renamed = status_ok();
-    r->old_s = (int64_t)time(NULL) - (int64_t)(paced(p, p->config.orphan_ms) / 1000);
+    r->old_s = (int64_t)time(nullptr) - (int64_t)(paced(p, p->config.orphan_ms) / 1000);
     p->env.each_named(p->env.data, add_named, r);
     r->op = (struct payload_op){
         .kind = PAYLOAD_OP_CALL, .call = reconcile_work, .done = on_reconciled, .owner = r};
@@ -577,10 +577,10 @@ void keep_put_ended(struct payloads *p, const struct payload_op *put)
 {
     struct payload_pledge *g = pledge_find(p, &put->digest);
     struct payload_missing *x = missing_find(p, &put->digest);
-    if (x != NULL && status_is_ok(put->status) && doomed_find(p, &put->digest) == NULL) {
+    if (x != nullptr && status_is_ok(put->status) && doomed_find(p, &put->digest) == nullptr) {
         missing_free(p, x);
     }
-    if (g != NULL) {
+    if (g != nullptr) {
         g->writing -= g->writing > 0;
         g->stored = g->stored || status_is_ok(put->status);
         g->created = g->created || (status_is_ok(put->status) && !put->existed);
@@ -591,7 +591,7 @@ void keep_put_ended(struct payloads *p, const struct payload_op *put)
 void keep_withdrawn(struct payloads *p, const struct digest *digest)
 {
     struct payload_pledge *g = pledge_find(p, digest);
-    if (g != NULL) {
+    if (g != nullptr) {
         g->count -= g->count > 0;
         pledge_settle(p, g);
     }
@@ -604,20 +604,20 @@ void payloads_named(struct payloads *p, const struct digest *payload)
     }
     reconcile_changed(p, payload);
     struct payload_doomed *d = doomed_find(p, payload);
-    if (d != NULL && !d->deleting) {
+    if (d != nullptr && !d->deleting) {
         doomed_free(p, d);
     }
     struct payload_pledge *g = pledge_find(p, payload);
-    if (g != NULL) {
+    if (g != nullptr) {
         g->refused = false;
     }
     /* The replay of the log names every payload. The first comparison covers those, but not the
      * payloads that are named while it runs. */
-    if (pledge_release(p, payload) || (!p->reconciled && p->reconcile == NULL)) {
+    if (pledge_release(p, payload) || (!p->reconciled && p->reconcile == nullptr)) {
         return;
     }
     struct payload_missing *x = missing_find(p, payload);
-    if (x == NULL || x->was_lost) { /* The same bytes may have been stored again elsewhere. */
+    if (x == nullptr || x->was_lost) { /* The same bytes may have been stored again elsewhere. */
         x = missing_put(p, payload, payloads_after(p, p->config.check_ms));
         x->after_index = p->env.index(p->env.data) - 1;
         x->lost = x->was_lost = false;
@@ -628,11 +628,12 @@ void payloads_named(struct payloads *p, const struct digest *payload)
  * with the same payload, which is still to come. */
 void payloads_refused(struct payloads *p, const struct digest *payload)
 {
-    struct payload_pledge *g = p->closing ? NULL : pledge_find(p, payload);
-    if (g == NULL) {
+    struct payload_pledge *g = p->closing ? nullptr : pledge_find(p, payload);
+    if (g == nullptr) {
         return;
     }
-    if (!g->refused && (doomed_find(p, payload) != NULL || p->env.is_named(p->env.data, payload))) {
+    if (!g->refused &&
+        (doomed_find(p, payload) != nullptr || p->env.is_named(p->env.data, payload))) {
         (void)pledge_release(p, payload); /* An invocation decides when the file goes. */
         return;
     }
@@ -651,7 +652,7 @@ void payloads_dropped(struct payloads *p, const struct digest *payload)
     reconcile_changed(p, payload);
     cache_drop(p, payload);
     struct payload_missing *x = missing_find(p, payload);
-    if (x != NULL) {
+    if (x != nullptr) {
         missing_free(p, x);
     }
     doom(p, payload, false);
@@ -669,7 +670,7 @@ void payloads_restored(struct payloads *p)
     HASH_ITER(hh, p->missing, x, next_missing) {
         missing_free(p, x);
     }
-    if (p->reconcile != NULL) {
+    if (p->reconcile != nullptr) {
         p->reconcile->cancelled = true;
     }
     p->reconcile_due = true;
@@ -716,5 +717,5 @@ void keep_close(struct payloads *p)
     HASH_ITER(hh, p->missing, x, next_missing) {
         missing_free(p, x);
     }
-    CHECK(p->reconcile == NULL);
+    CHECK(p->reconcile == nullptr);
 }

@@ -87,8 +87,8 @@ struct payload_blob *cache_find(struct payloads *p, const struct digest *digest)
 {
     struct payload_cached *c;
     HASH_FIND(hh, p->cache, digest, sizeof *digest, c);
-    if (c == NULL) {
-        return NULL;
+    if (c == nullptr) {
+        return nullptr;
     }
     DL_DELETE(p->cache_lru, c);
     DL_APPEND(p->cache_lru, c);
@@ -99,18 +99,18 @@ void cache_drop(struct payloads *p, const struct digest *digest)
 {
     struct payload_cached *c;
     HASH_FIND(hh, p->cache, digest, sizeof *digest, c);
-    if (c != NULL) {
+    if (c != nullptr) {
         cached_free(p, c);
     }
 }
 
 void cache_put(struct payloads *p, const struct digest *digest, struct payload_blob *d)
 {
-    if (cache_find(p, digest) != NULL) {
+    if (cache_find(p, digest) != nullptr) {
         return;
     }
     struct payload_cached *c = mem_zalloc(1, sizeof *c);
-    if (c == NULL) {
+    if (c == nullptr) {
         return; /* It is read again. */
     }
     c->digest = *digest;
@@ -129,7 +129,7 @@ static void feed_put(struct payloads *p, const struct payload_load *l, enum stat
                      const char *text, bool lost)
 {
     struct payload_feed *f = mem_zalloc(1, sizeof *f);
-    if (f == NULL) {
+    if (f == nullptr) {
         LOG_ERROR("out of memory; an attempt is left to its timeout");
         return;
     }
@@ -155,8 +155,8 @@ static void feed_add(struct payloads *p, const struct payload_load *l, enum stat
 static void feeds_flush(struct payloads *p)
 {
     struct payload_feed *feeds = p->feeds;
-    p->feeds = NULL;
-    while (feeds != NULL) {
+    p->feeds = nullptr;
+    while (feeds != nullptr) {
         struct payload_feed *f = feeds;
         DL_DELETE(feeds, f);
         const struct message m = {.type = MESSAGE_RESULT,
@@ -207,7 +207,7 @@ static void load_send(struct payloads *p, struct payload_load *l, const struct p
         m.invoke.payload_ref = (struct digest){};
         p->env.send(p->env.data, l->peer, &m);
         p->env.input_sent(p->env.data, &m);
-    } else if (data != NULL) {
+    } else if (data != nullptr) {
         m.outcome.output = payload_blob_bytes(data);
         m.outcome.output_ref = (struct digest){};
         p->env.send(p->env.data, l->peer, &m);
@@ -228,7 +228,7 @@ static void load_fail(struct payloads *p, struct payload_load *l, bool lost)
     } else if (l->type == MESSAGE_INVOKE) {
         feed_add(p, l, STATUS_UNAVAILABLE, "no reachable scheduler has the input");
     } else {
-        load_send(p, l, NULL);
+        load_send(p, l, nullptr);
     }
     load_free(p, l);
 }
@@ -241,7 +241,7 @@ bool peer_room(const struct payloads *p, uint64_t peer, uint64_t bytes)
 
 static bool load_has_room(const struct payloads *p, const struct payload_load *l, uint64_t bytes)
 {
-    if (l->type != MESSAGE_OUTCOME || p->env.outcomes_queued == NULL) {
+    if (l->type != MESSAGE_OUTCOME || p->env.outcomes_queued == nullptr) {
         return peer_room(p, l->peer, bytes);
     }
     uint64_t queued = p->env.outcomes_queued(p->env.data, l->peer, l->function);
@@ -286,7 +286,7 @@ static void loads_fetch(struct payloads *p, const struct digest *digest, bool ab
 {
     bool asked = fetch_start(p, digest, false);
     uint64_t retry_us = payloads_after(p, FETCH_RETRY_MS);
-    for (struct payload_load *l = p->loads; l != NULL; l = l->next) {
+    for (struct payload_load *l = p->loads; l != nullptr; l = l->next) {
         if (l->state == LOAD_READING && digest_compare(&l->digest, digest) == 0) {
             l->state = asked ? LOAD_FETCHING : LOAD_QUEUED;
             l->absent = absent;
@@ -301,13 +301,13 @@ static void on_read(struct payload_op *op)
     struct payloads *p = r->p;
     HASH_DEL(p->reads, r);
     p->reads_count--;
-    struct payload_blob *data = status_is_ok(op->status) ? op->data : NULL;
+    struct payload_blob *data = status_is_ok(op->status) ? op->data : nullptr;
     if (p->closing) {
         payload_blob_unref(data);
         mem_free(r);
         return;
     }
-    if (data != NULL) {
+    if (data != nullptr) {
         loads_have(p, &r->digest, data);
         payload_blob_unref(data);
     } else {
@@ -328,14 +328,14 @@ static bool read_start(struct payloads *p, const struct digest *digest)
 {
     struct payload_read *r;
     HASH_FIND(hh, p->reads, digest, sizeof *digest, r);
-    if (r != NULL) {
+    if (r != nullptr) {
         return true;
     }
     if (p->reads_count >= PAYLOAD_READS_MAX) {
         return false;
     }
     r = mem_zalloc(1, sizeof *r);
-    if (r == NULL) {
+    if (r == nullptr) {
         return false;
     }
     *r = (struct payload_read){
@@ -366,7 +366,7 @@ static void load_step(struct payloads *p, struct payload_load *l, uint64_t now_u
         return;
     }
     struct payload_blob *cached = cache_find(p, &l->digest);
-    if (cached != NULL) {
+    if (cached != nullptr) {
         (void)load_try(p, l, cached);
     } else if (read_start(p, &l->digest)) {
         l->state = LOAD_READING;
@@ -393,8 +393,8 @@ static struct status load_new(struct payloads *p, uint64_t peer, const struct me
         p, m->type == MESSAGE_OUTCOME ? m->outcome.function
                                       : p->env.invocation_function(p->env.data, like->invocation));
     const struct share_use use = {share->loads + 1, p->loads_count + 1};
-    struct payload_load *l = share_fits(use, PAYLOAD_LOADS_MAX) ? mem_alloc(sizeof *l) : NULL;
-    if (l == NULL) {
+    struct payload_load *l = share_fits(use, PAYLOAD_LOADS_MAX) ? mem_alloc(sizeof *l) : nullptr;
+    if (l == nullptr) {
         share_release(p, share);
         return status_of(STATUS_LIMIT);
     }
@@ -430,7 +430,7 @@ static struct payload_load *load_find(const struct payloads *p, struct id128 inv
 static void invoke_take(struct payloads *p, uint64_t peer, const struct message *m)
 {
     struct payload_load *older = load_find(p, m->invoke.invocation);
-    if (older != NULL) {
+    if (older != nullptr) {
         load_free(p, older); /* The core has given that attempt up. */
     }
     const struct payload_load like = {.digest = m->invoke.payload_ref,
@@ -466,7 +466,7 @@ static void outcome_take(struct payloads *p, uint64_t peer, const struct message
 static bool cancel_take(struct payloads *p, uint64_t peer, const struct message *m)
 {
     struct payload_load *l = load_find(p, m->cancel.invocation);
-    if (l == NULL || l->peer != peer || l->attempt != m->cancel.attempt) {
+    if (l == nullptr || l->peer != peer || l->attempt != m->cancel.attempt) {
         return false;
     }
     feed_add(p, l, STATUS_CANCELED, "canceled before it was sent");
@@ -502,23 +502,23 @@ void payloads_cancel(struct payloads *p, uint64_t peer, uint64_t request)
     const struct load_request key = {peer, request};
     struct payload_load *l;
     HASH_FIND(hh, p->loads_by_request, &key, sizeof key, l);
-    if (l != NULL) {
+    if (l != nullptr) {
         load_free(p, l);
     }
 }
 
 void loads_close(struct payloads *p)
 {
-    while (p->loads != NULL) {
+    while (p->loads != nullptr) {
         load_free(p, p->loads);
     }
-    while (p->feeds != NULL) {
+    while (p->feeds != nullptr) {
         struct payload_feed *f = p->feeds;
         DL_DELETE(p->feeds, f);
         mem_free(f);
     }
-    while (p->cache_lru != NULL) {
+    while (p->cache_lru != nullptr) {
         cached_free(p, p->cache_lru);
     }
-    CHECK(p->reads == NULL);
+    CHECK(p->reads == nullptr);
 }

@@ -33,19 +33,19 @@ static void on_put_stored(struct payload_op *op)
 void serve_put(struct payloads *p, uint64_t peer, const struct message *m)
 {
     struct bytes data = m->payload_put.data;
-    struct payload_remote *put = NULL;
+    struct payload_remote *put = nullptr;
     if (data.size == 0 || data.size > PAYLOAD_BYTES_MAX) {
         have_send(p, peer, m->request, &m->payload_put.digest, STATUS_INVALID);
         return;
     }
     /* The leader may withdraw it before it has the answer. */
     keep_pledge(p, &m->payload_put.digest);
-    struct payload_blob *copy = NULL;
+    struct payload_blob *copy = nullptr;
     if (p->put_bytes + data.size <= PAYLOAD_PUT_BYTES_MAX) {
         copy = payload_blob_copy(data);
-        put = copy == NULL ? NULL : mem_zalloc(1, sizeof *put);
+        put = copy == nullptr ? nullptr : mem_zalloc(1, sizeof *put);
     }
-    if (put == NULL) {
+    if (put == nullptr) {
         payload_blob_unref(copy);
         keep_put_ended(p, &(struct payload_op){.digest = m->payload_put.digest,
                                                .status = status_of(STATUS_UNAVAILABLE)});
@@ -68,12 +68,12 @@ static void data_send(struct payloads *p, uint64_t peer, uint64_t request,
                       const struct digest *digest, enum status_code code,
                       const struct payload_blob *data)
 {
-    const struct message m = {
-        .type = MESSAGE_PAYLOAD_DATA,
-        .request = request,
-        .payload_data = {.code = (uint32_t)code,
-                         .digest = *digest,
-                         .data = data == NULL ? bytes_of(NULL, 0) : payload_blob_bytes(data)}};
+    const struct message m = {.type = MESSAGE_PAYLOAD_DATA,
+                              .request = request,
+                              .payload_data = {.code = (uint32_t)code,
+                                               .digest = *digest,
+                                               .data = data == nullptr ? bytes_of(nullptr, 0)
+                                                                       : payload_blob_bytes(data)}};
     p->env.send(p->env.data, peer, &m);
 }
 
@@ -82,16 +82,17 @@ static void data_answer(struct payloads *p, uint64_t peer, uint64_t request,
                         const struct digest *digest, const struct payload_blob *data)
 {
     bool room = peer_room(p, peer, data->buffer.size);
-    data_send(p, peer, request, digest, room ? STATUS_OK : STATUS_UNAVAILABLE, room ? data : NULL);
+    data_send(p, peer, request, digest, room ? STATUS_OK : STATUS_UNAVAILABLE,
+              room ? data : nullptr);
 }
 
 static void on_asked_read(struct payload_op *op)
 {
     struct payload_remote *ask = op->owner;
     struct payloads *p = ask->p;
-    struct payload_blob *data = status_is_ok(op->status) ? op->data : NULL;
+    struct payload_blob *data = status_is_ok(op->status) ? op->data : nullptr;
     p->put_bytes -= PAYLOAD_BYTES_MAX;
-    if (!p->closing && data != NULL) {
+    if (!p->closing && data != nullptr) {
         data_answer(p, ask->peer, ask->request, &op->digest, data);
     } else if (!p->closing) {
         if (op->status.code == STATUS_CORRUPT) {
@@ -99,7 +100,7 @@ static void on_asked_read(struct payload_op *op)
         } else if (op->status.code == STATUS_NOT_FOUND) {
             keep_not_found(p, &op->digest);
         }
-        data_send(p, ask->peer, ask->request, &op->digest, op->status.code, NULL);
+        data_send(p, ask->peer, ask->request, &op->digest, op->status.code, nullptr);
     }
     payload_blob_unref(data);
     mem_free(ask);
@@ -109,17 +110,17 @@ void serve_get(struct payloads *p, uint64_t peer, const struct message *m)
 {
     const struct digest *digest = &m->payload_get.digest;
     struct payload_blob *cached = cache_find(p, digest);
-    if (cached != NULL) {
+    if (cached != nullptr) {
         data_answer(p, peer, m->request, digest, cached);
         return;
     }
-    struct payload_remote *ask = NULL;
+    struct payload_remote *ask = nullptr;
     if (peer_room(p, peer, PAYLOAD_BYTES_MAX) &&
         p->put_bytes + PAYLOAD_BYTES_MAX <= PAYLOAD_PUT_BYTES_MAX) {
         ask = mem_zalloc(1, sizeof *ask);
     }
-    if (ask == NULL) {
-        data_send(p, peer, m->request, digest, STATUS_UNAVAILABLE, NULL);
+    if (ask == nullptr) {
+        data_send(p, peer, m->request, digest, STATUS_UNAVAILABLE, nullptr);
         return;
     }
     *ask = (struct payload_remote){

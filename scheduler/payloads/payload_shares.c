@@ -7,7 +7,7 @@ struct payload_share *share_hold(struct payloads *p, const char *function)
     struct payload_share *s;
     qname_namespace(function, &space);
     HASH_FIND_STR(p->shares, space.text, s);
-    if (s == NULL) {
+    if (s == nullptr) {
         s = mem_must(mem_zalloc(1, sizeof *s));
         s->space = space;
         HASH_ADD_STR(p->shares, space.text, s);

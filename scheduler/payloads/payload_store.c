@@ -24,7 +24,7 @@ struct status payload_fail(const struct payload_store *s, const char *what, int 
 
 int payload_fault(const struct payload_store *s, enum payload_step step)
 {
-    return s->config.fault == NULL ? 0 : s->config.fault(s->config.fault_data, step);
+    return s->config.fault == nullptr ? 0 : s->config.fault(s->config.fault_data, step);
 }
 
 void payload_lock(struct payload_store *s, const struct digest *digest)
@@ -44,7 +44,7 @@ struct status payload_store_open(struct payload_store **out,
 {
     struct payload_store *s = mem_zalloc(1, sizeof *s);
     char *path = mem_strdup(config->folder);
-    if (s == NULL || path == NULL) {
+    if (s == nullptr || path == nullptr) {
         mem_free(s);
         mem_free(path);
         return status_fail(msg, STATUS_NOMEM, "%s: out of memory", config->folder);
@@ -54,9 +54,9 @@ struct status payload_store_open(struct payload_store **out,
     s->path = path;
     s->folder = -1;
     for (size_t i = 0; i < STRIPES; i++) {
-        CHECK(pthread_mutex_init(&s->stripes[i], NULL) == 0);
+        CHECK(pthread_mutex_init(&s->stripes[i], nullptr) == 0);
     }
-    CHECK(pthread_mutex_init(&s->lock, NULL) == 0);
+    CHECK(pthread_mutex_init(&s->lock, nullptr) == 0);
     struct status status = status_ok();
     if (mkdir(path, 0700) != 0 && errno != EEXIST) {
         status = payload_fail(s, "", errno, msg);
@@ -74,7 +74,7 @@ struct status payload_store_open(struct payload_store **out,
 
 void payload_store_close(struct payload_store *s)
 {
-    if (s == NULL) {
+    if (s == nullptr) {
         return;
     }
     if (s->folder >= 0) {
@@ -140,7 +140,7 @@ static uint64_t size_at(const struct payload_store *s, const char *name)
 
 static struct status key_remove(const struct payload_store *s, const char *name, struct errmsg *msg)
 {
-    if (s->config.sealing.shred != NULL) {
+    if (s->config.sealing.shred != nullptr) {
         char path[4096];
         int size = snprintf(path, sizeof path, "%s/%s", s->path, name);
         if (size > 0 && (size_t)size < sizeof path) {
@@ -269,7 +269,7 @@ static struct status unseal(const struct payload_store *s, const struct digest *
                             const char *name, struct bytes key, struct buffer *data,
                             struct errmsg *msg)
 {
-    if (s->config.sealing.open == NULL) {
+    if (s->config.sealing.open == nullptr) {
         return status_fail(msg, STATUS_UNAVAILABLE,
                            "payload %s is encrypted, and this scheduler has no cluster key", name);
     }
@@ -310,7 +310,7 @@ static struct status read_or_remove(struct payload_store *s, const struct digest
 {
     struct status status = read_checked(s, digest, name, out, msg);
     if (status.code == STATUS_CORRUPT) {
-        struct status removed = payload_remove(s, name, NULL);
+        struct status removed = payload_remove(s, name, nullptr);
         CHECK(pthread_mutex_lock(&s->lock) == 0);
         s->stats.corrupt++;
         CHECK(pthread_mutex_unlock(&s->lock) == 0);
@@ -397,7 +397,7 @@ struct status payload_fan_make(struct payload_store *s, const char *name, struct
 
 static void writing_undo(const struct writing *w)
 {
-    if (!w->crashed && w->name != NULL) {
+    if (!w->crashed && w->name != nullptr) {
         (void)unlinkat(w->store->folder, w->named ? w->name : w->temporary, 0);
     }
 }
@@ -438,7 +438,7 @@ static struct status seal_and_write(struct payload_store *s, const struct digest
 {
     struct buffer file = {}, key_file = {};
     struct bytes out = data;
-    if (s->config.sealing.seal != NULL) {
+    if (s->config.sealing.seal != nullptr) {
         struct status sealed =
             s->config.sealing.seal(s->config.sealing.data, digest, data, &file, &key_file);
         if (!status_is_ok(sealed)) {
@@ -469,12 +469,12 @@ static struct status put_locked(struct payload_store *s, const struct digest *di
     if (payload_file_find(s, digest, name)) {
         struct buffer there = {};
         struct status status = read_or_remove(s, digest, name, &there, msg);
-        if (there.data != NULL) {
+        if (there.data != nullptr) {
             mem_wipe(there.data, there.capacity);
         }
         buffer_close(&there);
         if (status_is_ok(status)) {
-            (void)utimensat(s->folder, name, NULL, AT_SYMLINK_NOFOLLOW);
+            (void)utimensat(s->folder, name, nullptr, AT_SYMLINK_NOFOLLOW);
             return status;
         }
         if (status.code != STATUS_CORRUPT && status.code != STATUS_NOT_FOUND) {

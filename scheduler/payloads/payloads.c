@@ -53,7 +53,7 @@ struct payload_op *payload_op_new(enum payload_op_kind kind, const struct digest
                                   void *owner)
 {
     struct payload_op *op = mem_zalloc(1, sizeof *op);
-    if (op != NULL) {
+    if (op != nullptr) {
         op->kind = kind;
         op->digest = *digest;
         op->data = data;
@@ -106,7 +106,7 @@ static void result_postpone(struct payloads *p, uint64_t peer, const struct mess
 static void refuse_for_space(struct payloads *p, uint64_t peer, const struct message *m,
                              enum status_code code, const char *text)
 {
-    if (p->env.no_space != NULL) {
+    if (p->env.no_space != nullptr) {
         p->env.no_space(p->env.data, peer, m, text);
     }
     if (m->type != MESSAGE_RESULT) {
@@ -208,7 +208,7 @@ static struct payload_copy *copy_of(struct payload_job *job, uint64_t member)
         }
     }
     if (job->copies_count == PAYLOADS_OTHERS_MAX) {
-        return NULL; /* The members changed a lot in one job's life. */
+        return nullptr; /* The members changed a lot in one job's life. */
     }
     struct payload_copy *c = &job->copies[job->copies_count++];
     *c = (struct payload_copy){.member = member};
@@ -220,7 +220,7 @@ static void unanswered(const struct payloads *p, const struct payloads_other *ot
                        uint64_t bytes[PAYLOADS_OTHERS_MAX])
 {
     memset(bytes, 0, PAYLOADS_OTHERS_MAX * sizeof bytes[0]);
-    for (const struct payload_job *job = p->jobs; job != NULL; job = job->next) {
+    for (const struct payload_job *job = p->jobs; job != nullptr; job = job->next) {
         for (size_t i = 0; i < job->copies_count; i++) {
             for (size_t k = 0; k < count && job->copies[i].state == COPY_SENT; k++) {
                 bytes[k] += job->copies[i].peer == others[k].peer ? job->data->buffer.size : 0;
@@ -235,7 +235,7 @@ static void job_put(struct payload_job *job, const struct payloads_other *other,
 {
     struct payloads *p = job->p;
     struct payload_copy *c = copy_of(job, other->member);
-    if (c == NULL || other->peer == 0 || c->state == COPY_HELD ||
+    if (c == nullptr || other->peer == 0 || c->state == COPY_HELD ||
         (c->state == COPY_SENT && c->peer == other->peer) ||
         (c->state == COPY_REFUSED && now_us < c->retry_us)) {
         return;
@@ -261,7 +261,7 @@ static size_t job_voters(struct payload_job *job, const struct payloads_other *o
     size_t voters = 0;
     for (size_t i = 0; i < count; i++) {
         const struct payload_copy *c = copy_of(job, others[i].member);
-        voters += others[i].voter && c != NULL && c->state == state &&
+        voters += others[i].voter && c != nullptr && c->state == state &&
                   (state == COPY_HELD || c->code == STATUS_LIMIT);
     }
     return voters;
@@ -292,7 +292,7 @@ static bool job_step(struct payload_job *job, const struct payloads_other *other
     if (job->held && 1 + job_voters(job, others, count, COPY_HELD) >= majority) {
         /* Once the core has the message, the copies cannot be withdrawn. If no command followed,
          * their pledges would delay the deletion of the payload that the sender stores again. */
-        if (p->env.transferring != NULL && p->env.transferring(p->env.data)) {
+        if (p->env.transferring != nullptr && p->env.transferring(p->env.data)) {
             return false;
         }
         job_end(job, STATUS_OK, "");
@@ -375,11 +375,11 @@ static struct status job_new(struct payloads *p, uint64_t peer, const struct mes
                              struct bytes payload, struct payload_share *share)
 {
     struct payload_job *job = mem_zalloc(1, sizeof *job);
-    if (job == NULL) {
+    if (job == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     job->data = payload_blob_copy(payload);
-    if (job->data == NULL || !status_is_ok(message_encode(m, &job->message))) {
+    if (job->data == nullptr || !status_is_ok(message_encode(m, &job->message))) {
         payload_blob_unref(job->data);
         buffer_close(&job->message);
         mem_free(job);
@@ -473,7 +473,7 @@ static void spawn_receive(struct payloads *p, uint64_t peer, const struct messag
         p->env.core(p->env.data, peer, &clean);
         return;
     }
-    clean.spawn.payload = bytes_of(NULL, 0);
+    clean.spawn.payload = bytes_of(nullptr, 0);
     char text[ERRMSG_BYTES_MAX];
     if (payload.size > PAYLOAD_BYTES_MAX) {
         (void)snprintf(text, sizeof text,
@@ -494,7 +494,7 @@ static void part_receive(struct payloads *p, uint64_t peer, const struct message
 {
     struct message clean = *m;
     const struct bytes data = m->part_put.data;
-    clean.part_put.data = bytes_of(NULL, 0);
+    clean.part_put.data = bytes_of(nullptr, 0);
     clean.part_put.ref = (struct digest){};
     clean.part_put.bytes = (uint32_t)data.size;
     if (m->part_put.drop) {
@@ -511,7 +511,7 @@ static void part_receive(struct payloads *p, uint64_t peer, const struct message
 /* Is this result, sent again, on its way already? */
 static bool result_known(const struct payloads *p, uint64_t peer, const struct result *r)
 {
-    for (const struct payload_job *job = p->jobs; job != NULL; job = job->next) {
+    for (const struct payload_job *job = p->jobs; job != nullptr; job = job->next) {
         if (job->type == MESSAGE_RESULT && job->peer == peer && job->attempt == r->attempt &&
             job->attempt_term == r->attempt_term &&
             id_compare(job->invocation, r->invocation) == 0) {
@@ -555,7 +555,7 @@ static void result_receive(struct payloads *p, uint64_t peer, const struct messa
         p->env.core(p->env.data, peer, &clean);
         return;
     }
-    clean.result.output = bytes_of(NULL, 0);
+    clean.result.output = bytes_of(nullptr, 0);
     if (output.size > PAYLOAD_BYTES_MAX) {
         clean.result.code = STATUS_FAILED;
         clean.result.message = "the output is longer than 4 MiB";
@@ -577,7 +577,7 @@ static void have_receive(struct payloads *p, uint64_t peer, const struct message
     }
     struct payload_job *job;
     HASH_FIND(hh, p->jobs_by_id, &m->request, sizeof m->request, job);
-    if (job == NULL || !job->hashed ||
+    if (job == nullptr || !job->hashed ||
         digest_compare(&job->op.digest, &m->payload_have.digest) != 0) {
         return;
     }
@@ -632,7 +632,7 @@ void payloads_tick(struct payloads *p)
     if (p->closing) {
         return;
     }
-    if (p->jobs != NULL) {
+    if (p->jobs != nullptr) {
         jobs_pump(p);
     }
     loads_pump(p);
@@ -658,10 +658,10 @@ struct payloads *payloads_new(uv_loop_t *loop, struct payload_store *store,
                               const struct payloads_env *env, const struct payloads_config *config)
 {
     struct payloads *p = mem_zalloc(1, sizeof *p);
-    struct payload_io *io = p == NULL ? NULL : payload_io_new(loop, store);
-    if (io == NULL) {
+    struct payload_io *io = p == nullptr ? nullptr : payload_io_new(loop, store);
+    if (io == nullptr) {
         mem_free(p);
-        return NULL;
+        return nullptr;
     }
     p->env = *env;
     p->config = *config;
@@ -689,7 +689,7 @@ static void closed_one(struct payloads *p)
     }
     void (*cb)(void *) = p->on_closed;
     void *data = p->on_closed_data;
-    CHECK(p->jobs == NULL && p->put_bytes == 0);
+    CHECK(p->jobs == nullptr && p->put_bytes == 0);
     mem_free(p);
     cb(data);
 }
@@ -714,7 +714,7 @@ void payloads_close(struct payloads *p, void (*cb)(void *data), void *data)
     p->closing = true;
     p->on_closed = cb;
     p->on_closed_data = data;
-    while (p->jobs != NULL) {
+    while (p->jobs != nullptr) {
         job_drop(p->jobs);
     }
     uv_close((uv_handle_t *)&p->kick, on_kick_closed);

@@ -5,7 +5,6 @@
 #ifndef SCHEDULER_PLACEMENT_AUTOSCALE_H
 #define SCHEDULER_PLACEMENT_AUTOSCALE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* A function as the autoscaler sees it. */

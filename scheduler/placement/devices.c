@@ -6,12 +6,12 @@
 
 static const char *or_empty(const char *text)
 {
-    return text == NULL ? "" : text;
+    return text == nullptr ? "" : text;
 }
 
 static bool is_set(const char *text)
 {
-    return text != NULL && text[0] != '\0';
+    return text != nullptr && text[0] != '\0';
 }
 
 bool device_kind_is_model(struct device_kind *k, const struct tag *model)
@@ -27,7 +27,7 @@ bool device_kind_is_model(struct device_kind *k, const struct tag *model)
 uint64_t device_kinds_suiting(const struct device_kinds *kinds, const struct shape *s)
 {
     uint64_t bits = 0;
-    for (struct device_kind *k = kinds->all; k != NULL; k = k->next) {
+    for (struct device_kind *k = kinds->all; k != nullptr; k = k->next) {
         bits |= device_kind_suits(k, s) ? k->bit : 0;
     }
     return bits;
@@ -71,7 +71,7 @@ static bool is_device(const struct gpu_report *g)
 /* How many of the inventory's reports can be trusted. */
 static size_t reports(const struct gpu_inventory *inventory)
 {
-    if (inventory == NULL ||
+    if (inventory == nullptr ||
         (inventory->state != GPU_STATE_OK && inventory->state != GPU_STATE_SIMULATED)) {
         return 0;
     }
@@ -157,7 +157,7 @@ uint64_t devices_options(const struct devices *d, const struct fleet_group *g,
     for (uint32_t i = 0; i < d->count; i++) {
         const struct device *device = &d->all[i];
         const bool is_idle = device->use.millis == 0;
-        const bool may = is_idle ? idle < s->gpus : g == NULL || device->use.sharer == g;
+        const bool may = is_idle ? idle < s->gpus : g == nullptr || device->use.sharer == g;
         if (may && device_rest(device) >= s->gpu_millis && device_kind_suits(device->kind, s)) {
             options |= UINT64_C(1) << i;
             idle += is_idle;

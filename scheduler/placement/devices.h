@@ -89,7 +89,7 @@ bool device_kind_is_model(struct device_kind *k, const struct tag *model);
 static inline bool device_kind_suits(struct device_kind *k, const struct shape *s)
 {
     return k->report.memory_bytes >= s->gpu_memory_bytes &&
-           (s->model == NULL || device_kind_is_model(k, s->model));
+           (s->model == nullptr || device_kind_is_model(k, s->model));
 }
 
 /* The bits of the kinds that suit. */
@@ -113,7 +113,7 @@ static inline bool device_use_admits(struct device_use use, const struct fleet_g
 static inline uint32_t device_rest(const struct device *d)
 {
     const bool open =
-        d->use.millis == 0 || (d->use.sharer != NULL && d->use.millis < DEVICE_MILLIS);
+        d->use.millis == 0 || (d->use.sharer != nullptr && d->use.millis < DEVICE_MILLIS);
     return open && !d->dirty ? DEVICE_MILLIS - d->use.millis : 0;
 }
 

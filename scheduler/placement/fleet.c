@@ -8,26 +8,26 @@ struct fleet *fleet_new(void)
 
 void fleet_free(struct fleet *f)
 {
-    if (f == NULL) {
+    if (f == nullptr) {
         return;
     }
-    CHECK(f->nodes == NULL && f->groups_count == 0);
+    CHECK(f->nodes == nullptr && f->groups_count == 0);
     packer_free(f->packer);
-    CHECK(f->tags.all == NULL && f->kinds.all == NULL);
+    CHECK(f->tags.all == nullptr && f->kinds.all == nullptr);
     mem_free(f);
 }
 
 void fleet_policy_set(struct fleet *f, enum fleet_policy policy)
 {
     f->policy = policy;
-    if (f->packer != NULL) {
+    if (f->packer != nullptr) {
         packer_policy_set(f->packer, policy);
     }
 }
 
 void fleet_tick(struct fleet *f)
 {
-    if (f->packer != NULL) {
+    if (f->packer != nullptr) {
         packer_tick(f->packer);
     }
 }
@@ -65,7 +65,7 @@ static void check_node(const struct fleet_node *n)
     }
     CHECK(use.cpu_millis == n->use.cpu_millis && use.memory_bytes == n->use.memory_bytes);
     for (uint32_t i = 0; i < n->devices.count; i++) {
-        const struct device_use kept = n->devices.all[i].use, found = fleet_holds_on(n, i, NULL);
+        const struct device_use kept = n->devices.all[i].use, found = fleet_holds_on(n, i, nullptr);
         CHECK(kept.millis == found.millis && kept.sharer == found.sharer);
     }
     uint64_t marks = 0;
@@ -83,7 +83,7 @@ void fleet_check(const struct fleet *f)
     const struct fleet_node *n;
     DL_FOREACH(f->nodes, n) {
         check_node(n);
-        CHECK(n->next == NULL || n->next->gained <= n->gained);
+        CHECK(n->next == nullptr || n->next->gained <= n->gained);
         if (n->ready) {
             sum.nodes++;
             sum.cpu_millis += n->cpu_millis;

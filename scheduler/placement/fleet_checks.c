@@ -21,10 +21,10 @@ static uint32_t failing_size(const struct shape *s, const struct fleet_node *n,
 static uint32_t failing_tags(const struct ask *a, const struct fleet_node *n)
 {
     uint32_t bits =
-        bit_if(n->reserved_for != NULL && n->reserved_for != a->own, FLEET_CHECK_RESERVED);
+        bit_if(n->reserved_for != nullptr && n->reserved_for != a->own, FLEET_CHECK_RESERVED);
     for (size_t i = 0; i < a->require.count; i++) {
         const struct tag *tag = a->require.all[i];
-        bits |= tag == a->own             ? bit_if(n->reserved_for == NULL, FLEET_CHECK_CONFINED)
+        bits |= tag == a->own             ? bit_if(n->reserved_for == nullptr, FLEET_CHECK_CONFINED)
                 : tag == a->writable_root ? bit_if(!n->writable_root, FLEET_CHECK_WRITABLE_ROOT)
                                           : bit_if(!tag_set_has(&n->tags, tag), FLEET_CHECK_LABELS);
     }
@@ -50,9 +50,9 @@ static uint32_t failing_gpus(const struct fleet_group *g, const struct fleet_nod
     const struct devices *d = &n->devices;
     uint32_t clean = 0, dirty = 0;
     for (uint32_t i = 0; i < d->count && clean < s->gpus; i++) {
-        const struct device_use use = gone == NULL ? d->all[i].use : fleet_holds_on(n, i, gone);
+        const struct device_use use = gone == nullptr ? d->all[i].use : fleet_holds_on(n, i, gone);
         if (device_use_admits(use, g, s) && device_kind_suits(d->all[i].kind, s)) {
-            const bool is_dirty = d->all[i].dirty && (gone == NULL || !gone->all);
+            const bool is_dirty = d->all[i].dirty && (gone == nullptr || !gone->all);
             dirty += is_dirty;
             clean += !is_dirty;
         }
@@ -124,7 +124,7 @@ uint32_t fleet_failing(const struct fleet_group *g, const struct fleet_node *n,
         use.memory_bytes -= gone[i]->memory_bytes;
     }
     const struct gone some = {.holds = gone, .count = gone_count};
-    return failing(g, n, use, gone_count == 0 ? NULL : &some);
+    return failing(g, n, use, gone_count == 0 ? nullptr : &some);
 }
 
 uint32_t fleet_failing_empty(const struct fleet_group *g, const struct fleet_node *n)
@@ -135,6 +135,6 @@ uint32_t fleet_failing_empty(const struct fleet_group *g, const struct fleet_nod
 bool fleet_fits(const struct fleet_group *g, const struct fleet_node *n)
 {
     return failing_size(&g->ask.shape, n, n->use) == 0 && failing_facts(&g->ask, n) == 0 &&
-           failing_gpus(g, n, NULL) == 0 && failing_company(g, n, NULL) == 0 &&
-           fleet_volumes_failing(g->ask.volumes, n, NULL) == 0;
+           failing_gpus(g, n, nullptr) == 0 && failing_company(g, n, nullptr) == 0 &&
+           fleet_volumes_failing(g->ask.volumes, n, nullptr) == 0;
 }

@@ -10,7 +10,7 @@ enum { GAINED_MAX = 32 };
 
 static bool has_gained(const struct fleet_node *n, const struct fleet_group *g)
 {
-    return n != NULL && n->gained > g->floor_since;
+    return n != nullptr && n->gained > g->floor_since;
 }
 
 static bool few_have_gained(const struct fleet *f, const struct fleet_group *g)
@@ -42,15 +42,15 @@ static void contest_run(struct fleet *f, struct fleet_group *g, struct contest *
         for (struct fleet_node *n = f->nodes; has_gained(n, g); n = n->next) {
             contest_enter(c, n);
         }
-        g->floor_since = c->winner == NULL ? f->gains : g->floor_since;
+        g->floor_since = c->winner == nullptr ? f->gains : g->floor_since;
         return;
     }
     floor_lower(f, g);
     fleet_search(f, g, c);
     g->floor_since = f->gains;
-    if (c->winner == NULL) {
+    if (c->winner == nullptr) {
         g->floor = FLEET_FLOOR_FULL;
-    } else if (g->avoids == NULL) { /* An avoided node may have a lower tier than the winner. */
+    } else if (g->avoids == nullptr) { /* An avoided node may have a lower tier than the winner. */
         g->floor = c->rank.tier;
     }
 }
@@ -62,8 +62,8 @@ static bool is_arrival(const struct fleet *f, const struct fleet_group *g)
     if (f->with_gpus.count == 0 || f->is_copy || g->arrived) {
         return false;
     }
-    return !fleet_group_shares_equally(g) || g->opened == NULL || g->opened->carriers_count == 0 ||
-           !packer_prepare(f->packer);
+    return !fleet_group_shares_equally(g) || g->opened == nullptr ||
+           g->opened->carriers_count == 0 || !packer_prepare(f->packer);
 }
 
 static void choice_write(const struct contest *c, struct fleet_choice *out)
@@ -96,14 +96,14 @@ bool fleet_choose(struct fleet *f, struct fleet_group *g, uint64_t now_us, struc
     contest_run(f, g, &c);
     f->looks += c.looks;
     /* One without GPUs concerns the packer only where it comes to a node that has some. */
-    if (arrives && (demand.gpus > 0 || (c.winner != NULL && c.winner->devices.count > 0))) {
+    if (arrives && (demand.gpus > 0 || (c.winner != nullptr && c.winner->devices.count > 0))) {
         if (demand.gpus == 0) {
             packer_note_arrival(f->packer, &demand);
         }
-        packer_note_outcome(f->packer, &demand, c.winner != NULL);
+        packer_note_outcome(f->packer, &demand, c.winner != nullptr);
         g->arrived = true;
     }
-    if (c.winner == NULL) {
+    if (c.winner == nullptr) {
         return false;
     }
     choice_write(&c, out);
@@ -120,5 +120,5 @@ struct fleet_node *fleet_elsewhere(struct fleet *f, struct fleet_group *g, struc
         contest_run(f, g, &c);
         fleet_group_avoid(f, g, n, until_us);
     }
-    return c.rank.avoided_until_us == 0 ? c.winner : NULL;
+    return c.rank.avoided_until_us == 0 ? c.winner : nullptr;
 }

@@ -17,18 +17,18 @@ bool fleet_hold_has_gpu(const struct fleet_hold *h, const char *uuid)
 
 bool fleet_hold_is_gone(const struct fleet_hold *h, const struct gone *gone)
 {
-    for (size_t i = 0; gone != NULL && i < gone->count; i++) {
+    for (size_t i = 0; gone != nullptr && i < gone->count; i++) {
         if (gone->holds[i] == h) {
             return true;
         }
     }
-    return gone != NULL && gone->all;
+    return gone != nullptr && gone->all;
 }
 
 static void use_add(struct device_use *use, const struct fleet_hold *h)
 {
     const bool alone = use->millis == 0 || use->sharer == h->group;
-    use->sharer = alone && h->gpu_millis < DEVICE_MILLIS ? h->group : NULL;
+    use->sharer = alone && h->gpu_millis < DEVICE_MILLIS ? h->group : nullptr;
     use->millis += h->gpu_millis;
 }
 
@@ -71,9 +71,9 @@ static void devices_give(const struct fleet_hold *h)
         struct device_use *use = &h->node->devices.all[i].use;
         use->millis -= h->gpu_millis;
         if (use->millis == 0) {
-            use->sharer = NULL;
-        } else if (use->sharer == NULL) {
-            *use = fleet_holds_on(h->node, i, NULL);
+            use->sharer = nullptr;
+        } else if (use->sharer == nullptr) {
+            *use = fleet_holds_on(h->node, i, nullptr);
         }
     }
 }
@@ -112,7 +112,7 @@ static void opened_update(struct fleet *f, const struct fleet_hold *h)
         const struct device_use use = n->devices.all[i].use;
         room |= use.sharer == g && use.millis + h->gpu_millis <= DEVICE_MILLIS;
     }
-    if (g->opened == NULL) {
+    if (g->opened == nullptr) {
         g->opened = tags_hold_new(&f->tags, TAG_OPENED);
     }
     (void)(room ? tag_set_add(&n->tags, g->opened) : tag_set_remove(&n->tags, &f->tags, g->opened));
@@ -209,7 +209,7 @@ void fleet_give(struct fleet *f, struct fleet_hold *h)
     if (h->gpu_millis < DEVICE_MILLIS) {
         share_give(f, h);
     }
-    if (n->packed != NULL) {
+    if (n->packed != nullptr) {
         packer_note_departure(f->packer);
     }
     fleet_index_put(f, n);
@@ -234,7 +234,7 @@ size_t fleet_gpu_holders(const struct fleet_node *n, const char *uuid, void **ow
         count++;
         held += h->gpu_millis;
     }
-    if (millis != NULL) {
+    if (millis != nullptr) {
         *millis = held;
     }
     return count;

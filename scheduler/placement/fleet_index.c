@@ -94,9 +94,9 @@ static void tree_leave(struct fleet *f, struct fleet_node *n)
 void fleet_index_drop(struct fleet *f, struct fleet_node *n)
 {
     tree_leave(f, n);
-    if (n->packed != NULL) {
+    if (n->packed != nullptr) {
         packer_remove(f->packer, n->packed);
-        n->packed = NULL;
+        n->packed = nullptr;
     }
 }
 
@@ -104,10 +104,10 @@ static void pack(struct fleet *f, struct fleet_node *n)
 {
     const struct vacancy v = {(float)n->branch.own.cpu_millis, (float)n->branch.own.memory_bytes,
                               &n->devices};
-    if (f->packer == NULL) {
+    if (f->packer == nullptr) {
         f->packer = packer_new(&f->tags, f->policy);
     }
-    if (n->packed == NULL) {
+    if (n->packed == nullptr) {
         n->packed = packer_add(f->packer, n, &v);
     } else {
         packer_update(f->packer, n->packed, &v);
@@ -135,7 +135,7 @@ bool fleet_index_mark(struct fleet *f, struct tag *tag)
         return false;
     }
     if (tags_mark(&f->tags, tag, f->decisions)) {
-        for (struct fleet_node *n = f->nodes; n != NULL; n = n->next) {
+        for (struct fleet_node *n = f->nodes; n != nullptr; n = n->next) {
             n->branch.own.marks = marks_of(f, n);
         }
         for (size_t i = 0; i < FLEET_PLAIN_TREES; i++) {
@@ -149,9 +149,9 @@ bool fleet_index_mark(struct fleet *f, struct tag *tag)
 void fleet_index_check(const struct fleet *f)
 {
     size_t plain = 0, with_gpus = 0;
-    for (const struct fleet_node *n = f->nodes; n != NULL; n = n->next) {
+    for (const struct fleet_node *n = f->nodes; n != nullptr; n = n->next) {
         CHECK(takes_instances(n) == (n->branch.height > 0));
-        CHECK((n->packed != NULL) == (takes_instances(n) && n->devices.count > 0));
+        CHECK((n->packed != nullptr) == (takes_instances(n) && n->devices.count > 0));
         if (takes_instances(n)) {
             const struct node_offer offer = offer_of(f, n);
             CHECK(node_offer_equals(&offer, &n->branch.own));
@@ -165,5 +165,5 @@ void fleet_index_check(const struct fleet *f)
     }
     node_tree_check(&f->with_gpus);
     CHECK(plain == 0 && with_gpus == f->with_gpus.count);
-    CHECK(with_gpus == (f->packer == NULL ? 0 : packer_check(f->packer)));
+    CHECK(with_gpus == (f->packer == nullptr ? 0 : packer_check(f->packer)));
 }

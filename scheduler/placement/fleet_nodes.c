@@ -40,7 +40,7 @@ const struct tag *fleet_node_label(const struct fleet_node *n, const struct tag 
             return n->labels[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool labels_match(const struct fleet_node *n, const struct fleet_facts *facts)
@@ -68,7 +68,7 @@ static void holds_count(struct fleet *f, const struct fleet_node *n, bool come)
 static void labels_put(struct fleet *f, struct fleet_node *n, const struct fleet_facts *facts)
 {
     const size_t count = facts->labels_count;
-    struct tag **labels = count == 0 ? NULL : mem_must(mem_zalloc(count, sizeof *labels));
+    struct tag **labels = count == 0 ? nullptr : mem_must(mem_zalloc(count, sizeof *labels));
     for (size_t i = 0; i < count; i++) {
         labels[i] = tags_hold_label(&f->tags, facts->labels[i].key, facts->labels[i].value);
     }
@@ -88,14 +88,14 @@ static void labels_put(struct fleet *f, struct fleet_node *n, const struct fleet
 
 static const char *reservation_of(const struct fleet_node *n)
 {
-    return n->reserved_for == NULL ? "" : tag_text(n->reserved_for);
+    return n->reserved_for == nullptr ? "" : tag_text(n->reserved_for);
 }
 
 static void reservation_put(struct fleet *f, struct fleet_node *n, const char *space)
 {
-    if (n->reserved_for != NULL) {
+    if (n->reserved_for != nullptr) {
         (void)tag_set_remove(&n->tags, &f->tags, n->reserved_for);
-        n->reserved_for = NULL;
+        n->reserved_for = nullptr;
     }
     if (space[0] != '\0') {
         n->reserved_for = tags_hold_text(&f->tags, TAG_NAMESPACE, space);
@@ -131,7 +131,7 @@ static void totals_count(struct fleet_totals *t, const struct fleet_node *n, boo
 
 void fleet_node_describe(struct fleet *f, struct fleet_node *n, const struct fleet_facts *facts)
 {
-    const char *space = facts->reserved_for == NULL ? "" : facts->reserved_for;
+    const char *space = facts->reserved_for == nullptr ? "" : facts->reserved_for;
     const uint64_t able = (facts->egress ? ABLE_EGRESS : 0) | (facts->gvisor ? ABLE_GVISOR : 0) |
                           (facts->no_images ? 0 : ABLE_IMAGES) | (facts->no_phi ? 0 : ABLE_PHI) |
                           (space[0] == '\0' ? ABLE_COMMON : 0);
@@ -182,14 +182,14 @@ static void volumes_copy(struct fleet *f, struct fleet_node *n, const struct nod
     struct directory_report directories[DIRECTORIES_MAX];
     struct volume_inventory v = {.disk_bytes = from->disk_bytes, .directories = directories};
     for (size_t i = 0; i < from->count && v.directories_count < DIRECTORIES_MAX; i++) {
-        if (from->all[i].directory != NULL) {
+        if (from->all[i].directory != nullptr) {
             struct directory_report *d = &directories[v.directories_count++];
             *d = *from->all[i].directory;
             d->problem = repaired ? "" : d->problem;
         }
     }
     struct volume_inventory kept;
-    (void)mem_must(status_is_ok(volume_inventory_copy(a, &v, &kept)) ? n : NULL);
+    (void)mem_must(status_is_ok(volume_inventory_copy(a, &v, &kept)) ? n : nullptr);
     fleet_node_volumes(f, n, &kept);
 }
 
@@ -239,7 +239,7 @@ void fleet_node_open(struct fleet *f, struct fleet_node *n, bool open)
 
 void fleet_node_remove(struct fleet *f, struct fleet_node *n)
 {
-    CHECK(n->holds == NULL);
+    CHECK(n->holds == nullptr);
     fleet_node_describe(f, n, &(struct fleet_facts){});
     mem_free(n->volumes.all);
     tag_set_close(&n->tags, &f->tags);
@@ -267,7 +267,7 @@ size_t fleet_stock_nodes(const struct fleet *f, enum fleet_stock kind, const str
                          uint64_t turn, struct fleet_node **out, size_t max)
 {
     const struct tag *tag = tags_find(&f->tags, sort_of(kind), id, sizeof *id);
-    const size_t all = tag == NULL ? 0 : tag->carriers_count;
+    const size_t all = tag == nullptr ? 0 : tag->carriers_count;
     size_t count = 0;
     for (size_t i = 0; i < all && count < max; i++) {
         struct fleet_node *n = fleet_carrier(tag, (turn % all + i) % all);

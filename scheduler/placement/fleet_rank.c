@@ -28,7 +28,7 @@ static uint64_t load_on(const struct ask *a, const struct fleet_node *n)
 {
     return load_of(free_share(n->cpu_millis, n->use.cpu_millis + a->shape.cpu_millis) +
                        free_share(n->memory_bytes, n->use.memory_bytes + a->shape.memory_bytes),
-                   a->image != NULL && tag_set_has(&n->tags, a->image));
+                   a->image != nullptr && tag_set_has(&n->tags, a->image));
 }
 
 /* The idle devices of the kind; for a function that wants none, all that the node has. */
@@ -59,7 +59,7 @@ static uint64_t cost_on(const struct contest *c, const struct fleet_node *n, uin
     const struct shape *s = &g->ask.shape;
     const uint64_t options = devices_options(&n->devices, g, s);
     const uint64_t own = held_among(&n->devices, options);
-    if (c->packer == NULL) {
+    if (c->packer == nullptr) {
         const uint64_t best = own != 0 ? own : options;
         *devices = shape_shares(s) ? best & -best : options;
         return shape_shares(s) && own == 0 ? COST_OPENS_DEVICE : 0;
@@ -86,10 +86,10 @@ void contest_enter(struct contest *c, struct fleet_node *n)
                         .name = &n->name};
     uint64_t cost = n->devices.count > 0 ? COST_WITH_GPUS : 0, devices = 0;
     rank.packing = packing_of(cost, 0, true);
-    if (c->winner != NULL && !rank_beats(&rank, &c->rank)) {
+    if (c->winner != nullptr && !rank_beats(&rank, &c->rank)) {
         return;
     }
-    if (c->winner != NULL &&
+    if (c->winner != nullptr &&
         (rank.avoided_until_us != c->rank.avoided_until_us || rank.tier != c->rank.tier)) {
         c->weighed = 0;
     }
@@ -100,7 +100,7 @@ void contest_enter(struct contest *c, struct fleet_node *n)
     rank.packing = packing_of(cost, gpus_left(&g->ask.shape, &n->devices),
                               tag_set_has(&n->tags, g->ask.snapshot));
     rank.load = load_on(&g->ask, n);
-    if (c->winner == NULL || rank_beats(&rank, &c->rank)) {
+    if (c->winner == nullptr || rank_beats(&rank, &c->rank)) {
         c->winner = n;
         c->rank = rank;
         c->devices = devices;

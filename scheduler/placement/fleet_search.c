@@ -49,8 +49,8 @@ static void enter_carriers(struct search *s, const struct tag *tag)
 /* The mark of a tag that makes a node better; 0 when all its nodes have been entered instead. */
 static uint64_t mark_or_enter(struct search *s, struct tag *tag)
 {
-    if (tag == NULL || fleet_index_mark(s->fleet, tag)) {
-        return tag == NULL ? 0 : tag->mark;
+    if (tag == nullptr || fleet_index_mark(s->fleet, tag)) {
+        return tag == nullptr ? 0 : tag->mark;
     }
     enter_carriers(s, tag);
     return 0;
@@ -60,7 +60,7 @@ static void require_tag(struct search *s, struct tag *tag, const struct tag **ra
 {
     if (fleet_index_mark(s->fleet, tag)) {
         s->needed |= tag->mark;
-    } else if (*rarest == NULL || tag->carriers_count < (*rarest)->carriers_count) {
+    } else if (*rarest == nullptr || tag->carriers_count < (*rarest)->carriers_count) {
         *rarest = tag;
     }
 }
@@ -68,11 +68,11 @@ static void require_tag(struct search *s, struct tag *tag, const struct tag **ra
 /* Returns the rarest required label or directory that has no mark; NULL when all have one. */
 static const struct tag *require(struct search *s)
 {
-    const struct tag *rarest = NULL;
+    const struct tag *rarest = nullptr;
     for (size_t i = 0; i < s->ask->require.count; i++) {
         require_tag(s, s->ask->require.all[i], &rarest);
     }
-    for (size_t i = 0; s->ask->volumes != NULL && i < s->ask->volumes->count; i++) {
+    for (size_t i = 0; s->ask->volumes != nullptr && i < s->ask->volumes->count; i++) {
         if (s->ask->volumes->all[i].bytes == 0) {
             require_tag(s, s->ask->volumes->all[i].tag, &rarest);
         }
@@ -86,15 +86,16 @@ static void wishes_prepare(struct search *s)
     for (size_t i = 0; i < a->prefer.count; i++) {
         (void)mark_or_enter(s, a->prefer.all[i]);
     }
-    s->by_values = a->spread_key != NULL && a->spread_key->values_count <= SPREAD_VALUES_MAX;
-    for (struct tag *v = s->by_values ? a->spread_key->values : NULL; v != NULL; v = v->next) {
+    s->by_values = a->spread_key != nullptr && a->spread_key->values_count <= SPREAD_VALUES_MAX;
+    for (struct tag *v = s->by_values ? a->spread_key->values : nullptr; v != nullptr;
+         v = v->next) {
         s->values[s->values_count].mark = mark_or_enter(s, v);
         s->values[s->values_count++].crowd = fleet_group_crowd_of(s->contest->group, v->id);
     }
     if (a->spread_nodes && fleet_index_mark(s->fleet, s->contest->group->taken)) {
         s->untaken = s->contest->group->taken->mark;
     }
-    for (size_t i = 0; a->volumes != NULL && i < a->volumes->count; i++) {
+    for (size_t i = 0; a->volumes != nullptr && i < a->volumes->count; i++) {
         if (a->volumes->all[i].bytes > 0) {
             s->caches[s->caches_count++] = mark_or_enter(s, a->volumes->all[i].tag);
         }
@@ -169,7 +170,7 @@ static bool bound(const struct search *s, const struct node_offer *o, struct ran
 static bool may_win(const struct search *s, const struct rank *rank)
 {
     const struct contest *c = s->contest;
-    if (c->winner == NULL) {
+    if (c->winner == nullptr) {
         return true;
     }
     if (s->weighs && c->weighed >= s->weighed_max && c->rank.avoided_until_us == 0) {
@@ -204,7 +205,7 @@ static void descend(struct search *s, struct node_branch *b)
     node_branch_prefetch(b);
     s->contest->looks++;
     for (size_t i = 0; i < 3; i++) {
-        if (parts[i] == NULL || !bound(s, i == 1 ? &b->own : &parts[i]->all, &ranks[i])) {
+        if (parts[i] == nullptr || !bound(s, i == 1 ? &b->own : &parts[i]->all, &ranks[i])) {
             continue;
         }
         size_t at = count++;
@@ -228,7 +229,7 @@ static void descend(struct search *s, struct node_branch *b)
 static bool is_promising(const struct search *s, const struct node_tree *t)
 {
     struct rank rank;
-    return t->root != NULL && bound(s, &t->root->all, &rank) && may_win(s, &rank);
+    return t->root != nullptr && bound(s, &t->root->all, &rank) && may_win(s, &rank);
 }
 
 /* Searches the tree with the best bound, then the best of the others, as long as one may win. */
@@ -239,7 +240,7 @@ static void plain_search(struct search *s)
     size_t count = 0;
     for (size_t i = 0; i < FLEET_PLAIN_TREES; i++) {
         roots[count] = s->fleet->plain[i].root;
-        count += roots[count] != NULL && bound(s, &roots[count]->all, &ranks[count]);
+        count += roots[count] != nullptr && bound(s, &roots[count]->all, &ranks[count]);
     }
     while (count > 0) {
         size_t best = 0;
@@ -271,7 +272,7 @@ static void visits_begin(struct search *s)
 /* Begins at another of the tag's nodes each time. */
 static void visit_carriers(struct search *s, const struct tag *tag)
 {
-    const size_t count = tag == NULL ? 0 : tag->carriers_count;
+    const size_t count = tag == nullptr ? 0 : tag->carriers_count;
     bool more = true;
     visits_begin(s);
     for (size_t i = 0; i < count && more; i++) {
@@ -316,14 +317,14 @@ void fleet_search(struct fleet *f, struct fleet_group *g, struct contest *c)
                        .weighed_max = SIZE_MAX};
     f->decisions++;
     const struct tag *rare = require(&s);
-    if (rare != NULL) {
+    if (rare != nullptr) {
         enter_carriers(&s, rare);
         return;
     }
     wishes_prepare(&s);
     plain_search(&s);
-    s.weighs = c->packer != NULL || shape->gpus > 0;
-    if (c->packer == NULL && s.weighs) { /* The tree's order stands in for the packer's lists. */
+    s.weighs = c->packer != nullptr || shape->gpus > 0;
+    if (c->packer == nullptr && s.weighs) { /* The tree's order stands in for the packer's lists. */
         visit_carriers(&s, g->opened);
         s.weighed_max = WEIGHED_MAX;
     } else if (s.weighs && f->with_gpus.count > PACKER_UNLISTED_MAX &&

@@ -21,8 +21,8 @@ static uint64_t bounded(uint64_t bytes)
 struct volume_needs *volume_needs_new(struct tags *t, const char *function,
                                       const struct function_spec *spec)
 {
-    if (spec == NULL || !spec_has_volumes(spec)) {
-        return NULL;
+    if (spec == nullptr || !spec_has_volumes(spec)) {
+        return nullptr;
     }
     struct name space, cache;
     struct volume_needs *needs = mem_must(mem_zalloc(1, sizeof *needs));
@@ -35,7 +35,8 @@ struct volume_needs *volume_needs_new(struct tags *t, const char *function,
         if (!volume_is_cache(v)) {
             needs->all[needs->count++] = (struct volume_need){
                 .tag = tags_hold_text(t, TAG_DIRECTORY, volume_directory(v)), .write = v->write};
-        } else if (v->bytes > 0 && status_is_ok(cache_qualify(function, v->cache, &cache, NULL))) {
+        } else if (v->bytes > 0 &&
+                   status_is_ok(cache_qualify(function, v->cache, &cache, nullptr))) {
             needs->all[needs->count++] = (struct volume_need){
                 .tag = tags_hold_text(t, TAG_CACHE, cache.text), .bytes = bounded(v->bytes)};
         }
@@ -45,7 +46,7 @@ struct volume_needs *volume_needs_new(struct tags *t, const char *function,
 
 void volume_needs_free(struct tags *t, struct volume_needs *needs)
 {
-    if (needs == NULL) {
+    if (needs == nullptr) {
         return;
     }
     for (size_t i = 0; i < needs->count; i++) {
@@ -72,18 +73,18 @@ void fleet_node_volumes(struct fleet *f, struct fleet_node *n, const struct volu
     }
     mem_free(n->volumes.all);
     n->volumes = (struct node_volumes){.shared = f->disks_shared};
-    if (v != NULL) {
+    if (v != nullptr) {
         n->volumes.disk_bytes = bounded(v->disk_bytes);
         n->volumes.all = mem_must(
             mem_zalloc(v->caches_count + v->directories_count + 1, sizeof *n->volumes.all));
     }
-    for (size_t i = 0; v != NULL && i < v->directories_count; i++) {
+    for (size_t i = 0; v != nullptr && i < v->directories_count; i++) {
         const struct directory_report *d = &v->directories[i];
         volume_add(n, &f->tags,
                    (struct node_volume){.tag = tags_hold_text(&f->tags, TAG_DIRECTORY, d->name),
                                         .directory = d});
     }
-    for (size_t i = 0; v != NULL && i < v->caches_count; i++) {
+    for (size_t i = 0; v != nullptr && i < v->caches_count; i++) {
         const struct cache_report *c = &v->caches[i];
         volume_add(n, &f->tags,
                    (struct node_volume){.tag = tags_hold_text(&f->tags, TAG_CACHE, c->name),
@@ -99,7 +100,7 @@ void fleet_disks_share(struct fleet *f, bool shared)
         return;
     }
     f->disks_shared = shared;
-    for (struct fleet_node *n = f->nodes, *next; n != NULL; n = next) {
+    for (struct fleet_node *n = f->nodes, *next; n != nullptr; n = next) {
         next = n->next;
         n->volumes.shared = shared;
         if (!shared && n->volumes.disk_bytes > 0) {
@@ -115,13 +116,13 @@ static const struct node_volume *volume_find(const struct fleet_node *n, const s
             return &n->volumes.all[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 uint32_t fleet_volumes_missed(const struct volume_needs *needs, const struct fleet_node *n)
 {
     uint32_t missed = 0;
-    for (size_t i = 0; needs != NULL && i < needs->count; i++) {
+    for (size_t i = 0; needs != nullptr && i < needs->count; i++) {
         missed += needs->all[i].bytes > 0 && !tag_set_has(&n->tags, needs->all[i].tag);
     }
     return missed;
@@ -155,7 +156,7 @@ static void sum_cache(struct disk_sum *s, const struct volume_needs *of,
         const struct node_volume *there = volume_find(s->node, cache->tag);
         s->caches = mem_must(mem_grow(s->caches, s->count, &s->capacity, sizeof *s->caches));
         s->caches[s->count++] =
-            (struct volume_need){.tag = cache->tag, .bytes = there != NULL ? there->bytes : 0};
+            (struct volume_need){.tag = cache->tag, .bytes = there != nullptr ? there->bytes : 0};
         sum_add(s, of, s->caches[at].bytes);
     }
     if (cache->bytes > s->caches[at].bytes) {
@@ -178,7 +179,7 @@ static void sum_holds(struct disk_sum *s, const struct gone *gone)
 {
     const struct fleet_hold *h;
     DL_FOREACH(s->node->holds, h) {
-        if (h->volumes != NULL && !fleet_hold_is_gone(h, gone)) {
+        if (h->volumes != nullptr && !fleet_hold_is_gone(h, gone)) {
             sum_needs(s, h->volumes);
         }
     }
@@ -187,7 +188,7 @@ static void sum_holds(struct disk_sum *s, const struct gone *gone)
 uint64_t fleet_node_disk(const struct fleet_node *n)
 {
     struct disk_sum s = {.node = n};
-    sum_holds(&s, NULL);
+    sum_holds(&s, nullptr);
     mem_free(s.caches);
     return s.use.total;
 }
@@ -215,7 +216,7 @@ static uint32_t failing_disk(const struct volume_needs *needs, const struct flee
 uint32_t fleet_volumes_failing(const struct volume_needs *needs, const struct fleet_node *n,
                                const struct gone *gone)
 {
-    if (needs == NULL) {
+    if (needs == nullptr) {
         return 0;
     }
     uint32_t failing = failing_disk(needs, n, gone);
@@ -226,10 +227,10 @@ uint32_t fleet_volumes_failing(const struct volume_needs *needs, const struct fl
         }
         const struct node_volume *v = volume_find(n, need->tag);
         const bool must_encrypt = needs->phi && need->write && n->encrypted_only;
-        if (v == NULL || !directory_admits(v->directory, tag_text(needs->space), need->write) ||
+        if (v == nullptr || !directory_admits(v->directory, tag_text(needs->space), need->write) ||
             (must_encrypt && !v->directory->encrypted)) {
             failing |= 1u << FLEET_CHECK_DIRECTORY;
-        } else if (v->directory->problem[0] != '\0' && (gone == NULL || !gone->all)) {
+        } else if (v->directory->problem[0] != '\0' && (gone == nullptr || !gone->all)) {
             failing |= 1u << FLEET_CHECK_DIRECTORY_DOWN;
         }
     }

@@ -43,7 +43,7 @@ static bool words_match(const char *text, const char *wanted, bool to_end)
 static bool model_and_size_match(const struct gpu_report *g, struct gpu_name wanted)
 {
     char *size = strrchr(wanted.text, '-'), *unit;
-    if (size == NULL || size == wanted.text) {
+    if (size == nullptr || size == wanted.text) {
         return false;
     }
     *size++ = '\0';
@@ -73,7 +73,7 @@ bool gpu_is_of_kind(const struct gpu_report *g, const struct function_spec *spec
         return false;
     }
     struct gpu_name wanted;
-    bool matches = spec->gpu_model == NULL || spec->gpu_model[0] == '\0';
+    bool matches = spec->gpu_model == nullptr || spec->gpu_model[0] == '\0';
     for (const char *at = spec->gpu_model; !matches && gpu_name_next(&at, &wanted);) {
         matches = wanted.text[0] != '\0' && name_matches(g, &wanted);
     }

@@ -70,12 +70,12 @@ static void leave(struct gpu_listing *listing, size_t sample)
     struct gpu_group *group = listing->group;
     const struct link link = listing->links[sample];
     const uint8_t grade = listing->grades[sample];
-    if (link.next != NULL) {
+    if (link.next != nullptr) {
         link.next->links[sample].prev = link.prev;
     }
-    if (link.prev != NULL) {
+    if (link.prev != nullptr) {
         link.prev->links[sample].next = link.next;
-    } else if ((group->heads[sample][grade] = link.next) == NULL) {
+    } else if ((group->heads[sample][grade] = link.next) == nullptr) {
         group->filled[sample] &= ~(UINT64_C(1) << grade);
     }
 }
@@ -84,7 +84,7 @@ static void join(struct gpu_listing *listing, size_t sample, uint8_t grade)
 {
     struct gpu_listing **head = &listing->group->heads[sample][grade];
     listing->links[sample] = (struct link){.next = *head};
-    if (*head != NULL) {
+    if (*head != nullptr) {
         (*head)->links[sample].prev = listing;
     }
     *head = listing;
@@ -113,11 +113,11 @@ static bool is_wanted(const struct gpu_group *group, const struct gpu_lists_walk
 
 static bool walk_grade(const struct gpu_lists *l, const struct gpu_lists_walk *walk, int grade)
 {
-    for (const struct gpu_group *group = l->groups; group != NULL; group = group->next) {
+    for (const struct gpu_group *group = l->groups; group != nullptr; group = group->next) {
         if ((group->filled[walk->sample] >> grade & 1) == 0 || !is_wanted(group, walk)) {
             continue;
         }
-        for (const struct gpu_listing *at = group->heads[walk->sample][grade]; at != NULL;
+        for (const struct gpu_listing *at = group->heads[walk->sample][grade]; at != nullptr;
              at = at->links[walk->sample].next) {
             if (!walk->visit(walk->context, at->node)) {
                 return false;
@@ -130,7 +130,7 @@ static bool walk_grade(const struct gpu_lists *l, const struct gpu_lists_walk *w
 void gpu_lists_walk(const struct gpu_lists *l, const struct gpu_lists_walk *walk)
 {
     uint64_t grades = 0;
-    for (const struct gpu_group *group = l->groups; group != NULL; group = group->next) {
+    for (const struct gpu_group *group = l->groups; group != nullptr; group = group->next) {
         grades |= is_wanted(group, walk) ? group->filled[walk->sample] : 0;
     }
     while (grades != 0 && walk_grade(l, walk, __builtin_ctzll(grades))) {
@@ -140,9 +140,9 @@ void gpu_lists_walk(const struct gpu_lists *l, const struct gpu_lists_walk *walk
 
 static void check_list(const struct gpu_group *group, size_t sample, size_t grade)
 {
-    const struct gpu_listing *before = NULL, *at = group->heads[sample][grade];
-    CHECK((group->filled[sample] >> grade & 1) == (at != NULL));
-    for (; at != NULL; before = at, at = at->links[sample].next) {
+    const struct gpu_listing *before = nullptr, *at = group->heads[sample][grade];
+    CHECK((group->filled[sample] >> grade & 1) == (at != nullptr));
+    for (; at != nullptr; before = at, at = at->links[sample].next) {
         CHECK(at->group == group && at->grades[sample] == grade &&
               at->links[sample].prev == before);
     }
@@ -151,7 +151,7 @@ static void check_list(const struct gpu_group *group, size_t sample, size_t grad
 size_t gpu_lists_check(const struct gpu_lists *l)
 {
     size_t count = 0;
-    for (const struct gpu_group *group = l->groups; group != NULL; group = group->next) {
+    for (const struct gpu_group *group = l->groups; group != nullptr; group = group->next) {
         for (size_t i = 0; i < (size_t)SAMPLES * GPU_LISTS_GRADES; i++) {
             check_list(group, i / GPU_LISTS_GRADES, i % GPU_LISTS_GRADES);
         }

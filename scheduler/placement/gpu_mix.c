@@ -19,7 +19,7 @@ struct gpu_mix_count {
 
 static void count_drop(struct gpu_mix *m, struct tags *tags, struct gpu_mix_count *c)
 {
-    CHECK(m->counts != NULL);
+    CHECK(m->counts != nullptr);
     HASH_DELETE(hh, m->counts, c);
     tags_release(tags, c->shape.model);
     mem_free(c);
@@ -36,7 +36,7 @@ static void columns_clear(struct gpu_mix *m, struct tags *tags)
 
 void gpu_mix_close(struct gpu_mix *m, struct tags *tags)
 {
-    while (m->counts != NULL) {
+    while (m->counts != nullptr) {
         count_drop(m, tags, m->counts);
     }
     columns_clear(m, tags);
@@ -63,7 +63,7 @@ bool gpu_mix_note(struct gpu_mix *m, struct tags *tags, const struct shape *s)
 {
     struct gpu_mix_count *c;
     HASH_FIND(hh, m->counts, s, SHAPE_KEY_BYTES, c);
-    if (c == NULL) {
+    if (c == nullptr) {
         while (HASH_COUNT(m->counts) == GPU_MIX_SHAPES_MAX) {
             fade(m, tags);
         }
@@ -170,7 +170,7 @@ static size_t samples_pick(struct weighed *all, size_t count, struct shape *out)
         for (size_t i = 0; i < count && picked < GPU_MIX_SAMPLES_MAX; i++) {
             struct shape s = all[i].of->shape;
             float how_far;
-            s.model = NULL;
+            s.model = nullptr;
             s.gpu_memory_bytes = 0;
             (void)nearest(out, picked, &s, &how_far);
             if (how_far > distances[round]) {
@@ -209,7 +209,7 @@ void gpu_mix_refit(struct gpu_mix *m, struct tags *tags)
     struct weighed *all = mem_must(mem_zalloc(HASH_COUNT(m->counts), sizeof *all));
     struct shape picked[GPU_MIX_SAMPLES_MAX];
     size_t count = 0;
-    for (const struct gpu_mix_count *c = m->counts; c != NULL; c = c->hh.next) {
+    for (const struct gpu_mix_count *c = m->counts; c != nullptr; c = c->hh.next) {
         all[count++].of = c;
     }
     columns_clear(m, tags);

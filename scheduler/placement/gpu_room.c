@@ -50,8 +50,8 @@ static void node_after(struct gpu_room_node *out, const struct gpu_room *r, cons
                        const struct shape *s, uint64_t taken)
 {
     const struct devices *d = v->devices;
-    const struct device_kind *kind = NULL;
-    struct gpu_room_bank *bank = NULL;
+    const struct device_kind *kind = nullptr;
+    struct gpu_room_bank *bank = nullptr;
     out->cpu_millis = most(v->cpu_millis - (float)s->cpu_millis, 0);
     out->memory_bytes = most(v->memory_bytes - (float)s->memory_bytes, 0);
     out->worth = 0;
@@ -61,7 +61,7 @@ static void node_after(struct gpu_room_node *out, const struct gpu_room *r, cons
         if (rest == 0) {
             continue;
         }
-        if (bank == NULL || (d->all[i].kind != kind && out->banks_count < GPU_ROOM_BANKS_MAX)) {
+        if (bank == nullptr || (d->all[i].kind != kind && out->banks_count < GPU_ROOM_BANKS_MAX)) {
             kind = d->all[i].kind;
             bank = &out->banks[out->banks_count++];
             *bank = (struct gpu_room_bank){.columns = gpu_mix_columns_of(r->mix, d->all[i].kind)};

@@ -4,7 +4,7 @@ enum { BINS_AN_OCTAVE = 4 };
 
 static const uint64_t first_octave_us[BINS_AN_OCTAVE] = {100000, 118921, 141421, 168179};
 
-_Static_assert((IDLE_GAPS_MAX + 1) * IDLE_GAPS_WEIGHT <= UINT16_MAX, "the total fits");
+static_assert((IDLE_GAPS_MAX + 1) * IDLE_GAPS_WEIGHT <= UINT16_MAX, "the total fits");
 
 uint64_t idle_gaps_edge_us(uint32_t bin)
 {

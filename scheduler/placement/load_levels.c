@@ -3,8 +3,6 @@
 #include "common/mem.h"
 #include "scheduler/placement/min_max.h"
 
-#include <stdbool.h>
-
 /* A shorter absence would hold a level for less than any floor. */
 enum { ABSENCE_US_MIN = 500000 };
 
@@ -23,7 +21,7 @@ static bool level_add(struct load_levels *l)
     if (l->reached == l->capacity) {
         const uint32_t capacity = l->capacity == 0 ? 4 : 2 * l->capacity;
         struct load_level *levels = mem_realloc(l->levels, capacity * sizeof *levels);
-        if (levels == NULL) {
+        if (levels == nullptr) {
             return false;
         }
         l->levels = levels;

@@ -13,7 +13,6 @@
 #ifndef SCHEDULER_PLACEMENT_LOAD_TARGET_H
 #define SCHEDULER_PLACEMENT_LOAD_TARGET_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {

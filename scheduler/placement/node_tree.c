@@ -48,7 +48,7 @@ bool node_offer_equals(const struct node_offer *a, const struct node_offer *b)
 
 static int height(const struct node_branch *b)
 {
-    return b == NULL ? 0 : b->height;
+    return b == nullptr ? 0 : b->height;
 }
 
 static void sum_up(struct node_branch *b)
@@ -56,7 +56,7 @@ static void sum_up(struct node_branch *b)
     struct node_offer all = b->own;
     int below = 0;
     for (int side = 0; side < 2; side++) {
-        if (b->sides[side] != NULL) {
+        if (b->sides[side] != nullptr) {
             offer_join(&all, &b->sides[side]->all);
             below = MOST(below, b->sides[side]->height);
         }
@@ -104,7 +104,7 @@ static bool is_behind(const struct node_branch *a, const struct node_branch *b)
 
 static struct node_branch *with(struct node_branch *top, struct node_branch *b)
 {
-    if (top == NULL) {
+    if (top == nullptr) {
         return b;
     }
     node_branch_prefetch(top);
@@ -119,7 +119,7 @@ static struct node_branch *with(struct node_branch *top, struct node_branch *b)
 
 static struct node_branch *without_first(struct node_branch *top, struct node_branch **first)
 {
-    if (top->sides[0] == NULL) {
+    if (top->sides[0] == nullptr) {
         *first = top;
         return top->sides[1];
     }
@@ -129,14 +129,14 @@ static struct node_branch *without_first(struct node_branch *top, struct node_br
 
 static struct node_branch *without(struct node_branch *top, const struct node_branch *b)
 {
-    CHECK(top != NULL);
+    CHECK(top != nullptr);
     node_branch_prefetch(top);
     if (top != b) {
         const int side = is_behind(b, top);
         top->sides[side] = without(top->sides[side], b);
         return balance(top);
     }
-    if (b->sides[1] == NULL) {
+    if (b->sides[1] == nullptr) {
         return b->sides[0];
     }
     struct node_branch *heir;
@@ -148,7 +148,7 @@ static struct node_branch *without(struct node_branch *top, const struct node_br
 
 void node_tree_insert(struct node_tree *t, struct node_branch *b)
 {
-    b->sides[0] = b->sides[1] = NULL;
+    b->sides[0] = b->sides[1] = nullptr;
     sum_up(b);
     t->root = with(t->root, b);
     t->count++;
@@ -163,7 +163,7 @@ void node_tree_remove(struct node_tree *t, struct node_branch *b)
 
 static void refresh(struct node_branch *b)
 {
-    if (b != NULL) {
+    if (b != nullptr) {
         refresh(b->sides[0]);
         refresh(b->sides[1]);
         sum_up(b);
@@ -178,7 +178,7 @@ void node_tree_refresh(struct node_tree *t)
 /* Returns how many nodes the branch has. *last: the one before them, then the last of them. */
 static size_t check(const struct node_branch *b, const struct node_branch **last)
 {
-    if (b == NULL) {
+    if (b == nullptr) {
         return 0;
     }
     const size_t before = check(b->sides[0], last);
@@ -186,13 +186,13 @@ static size_t check(const struct node_branch *b, const struct node_branch **last
     sum_up(&again);
     CHECK(again.height == b->height && node_offer_equals(&again.all, &b->all));
     CHECK(abs(height(b->sides[0]) - height(b->sides[1])) < 2);
-    CHECK(*last == NULL || is_behind(b, *last));
+    CHECK(*last == nullptr || is_behind(b, *last));
     *last = b;
     return before + 1 + check(b->sides[1], last);
 }
 
 void node_tree_check(const struct node_tree *t)
 {
-    const struct node_branch *last = NULL;
+    const struct node_branch *last = nullptr;
     CHECK(check(t->root, &last) == t->count);
 }

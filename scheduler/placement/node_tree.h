@@ -6,7 +6,6 @@
 #ifndef SCHEDULER_PLACEMENT_NODE_TREE_H
 #define SCHEDULER_PLACEMENT_NODE_TREE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>

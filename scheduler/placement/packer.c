@@ -168,8 +168,8 @@ struct packer *packer_new(struct tags *tags, enum fleet_policy policy)
 
 void packer_free(struct packer *p)
 {
-    if (p != NULL) {
-        CHECK(p->nodes == NULL);
+    if (p != nullptr) {
+        CHECK(p->nodes == nullptr);
         gpu_mix_close(&p->mix, p->tags);
         mem_free(p);
     }
@@ -190,7 +190,7 @@ static uint8_t grade_of(const struct trial *t, const struct shape *s)
     if ((float)s->cpu_millis > v->cpu_millis || (float)s->memory_bytes > v->memory_bytes) {
         return GPU_LISTS_NO_GRADE;
     }
-    const uint64_t options = devices_options(v->devices, NULL, s);
+    const uint64_t options = devices_options(v->devices, nullptr, s);
     if (options == 0 && s->gpus > 0) {
         return GPU_LISTS_NO_GRADE;
     }
@@ -201,10 +201,10 @@ static uint8_t grade_of(const struct trial *t, const struct shape *s)
 
 static void grade(struct packer *p, struct packer_node *n)
 {
-    if ((n->listing == NULL && p->nodes_count <= PACKER_UNLISTED_MAX) || !packer_prepare(p)) {
+    if ((n->listing == nullptr && p->nodes_count <= PACKER_UNLISTED_MAX) || !packer_prepare(p)) {
         return;
     }
-    if (n->listing == NULL) {
+    if (n->listing == nullptr) {
         n->listing = gpu_lists_add(&p->lists, n->node, n->vacancy.devices);
     }
     struct trial t;
@@ -218,7 +218,7 @@ static void grade(struct packer *p, struct packer_node *n)
 
 static void grade_in_turn(struct packer *p, size_t count)
 {
-    for (size_t i = 0; i < count && p->nodes != NULL; i++) {
+    for (size_t i = 0; i < count && p->nodes != nullptr; i++) {
         struct packer_node *n = p->nodes;
         DL_DELETE(p->nodes, n);
         DL_APPEND(p->nodes, n);
@@ -273,7 +273,7 @@ void packer_remove(struct packer *p, struct packer_node *n)
 {
     gpu_room_count(&p->room, &n->room, false);
     p->weighed = false;
-    if (n->listing != NULL) {
+    if (n->listing != nullptr) {
         gpu_lists_remove(&p->lists, n->listing);
     }
     DL_DELETE(p->nodes, n);
@@ -286,7 +286,7 @@ static void refit(struct packer *p)
     const bool first = p->mix.columns_count == 0;
     gpu_mix_refit(&p->mix, p->tags);
     gpu_room_adopt(&p->room, &p->mix);
-    for (struct packer_node *n = p->nodes; n != NULL; n = n->next) {
+    for (struct packer_node *n = p->nodes; n != nullptr; n = n->next) {
         supply_add(p, n);
     }
     p->weighed = false;
@@ -344,12 +344,12 @@ size_t packer_check(const struct packer *p)
     size_t count = 0, listed = 0;
     memset(again.supply, 0, sizeof again.supply);
     again.worth = 0;
-    for (const struct packer_node *n = p->nodes; n != NULL; n = n->next) {
+    for (const struct packer_node *n = p->nodes; n != nullptr; n = n->next) {
         struct gpu_room_node room;
         gpu_room_node_init(&room, &again, &n->vacancy);
         gpu_room_count(&again, &room, true);
         count++;
-        listed += n->listing != NULL;
+        listed += n->listing != nullptr;
     }
     CHECK(is_near(p->room.worth, again.worth));
     for (size_t m = 0; m < p->mix.columns_count; m++) {

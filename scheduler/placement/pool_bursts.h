@@ -6,7 +6,6 @@
 #ifndef SCHEDULER_PLACEMENT_POOL_BURSTS_H
 #define SCHEDULER_PLACEMENT_POOL_BURSTS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum { POOL_BURSTS_SECONDS = 600 };

@@ -8,7 +8,6 @@
 #ifndef SCHEDULER_PLACEMENT_POOL_FORECAST_H
 #define SCHEDULER_PLACEMENT_POOL_FORECAST_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {

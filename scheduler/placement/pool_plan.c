@@ -43,7 +43,7 @@ static void take(struct pool_plan *p, struct plan_item *i, struct plan_node *to,
                                 .memory_bytes = weighs ? g->ask.shape.memory_bytes : 0,
                                 .gpus = uuids,
                                 .gpu_share_millis = g->ask.shape.gpu_millis,
-                                .spec = weighs ? i->need->volumes : NULL,
+                                .spec = weighs ? i->need->volumes : nullptr,
                                 .owner = i};
     for (uint32_t k = 0; weighs && k < all->count; k++) {
         if ((devices >> k & 1) != 0) {
@@ -69,7 +69,7 @@ static struct plan_node *choose(struct pool_plan *p, const struct plan_need *n, 
     const bool found = fleet_choose(p->fleet, n->group, 0, &choice);
     p->steps += 1 + (fleet_looks(p->fleet) - looks) / LOOKS_A_STEP;
     if (!found) {
-        return NULL;
+        return nullptr;
     }
     *devices = 0;
     for (uint32_t k = 0; k < choice.node->devices.count; k++) {
@@ -97,7 +97,7 @@ static bool pool_gives(struct pool_plan *p, uint32_t k, const struct plan_need *
     if (has && !(guess && pool->grows)) {
         pool->booting -= from == SOURCE_BOOTING;
         pool->coming++;
-        plan_node_offer(p, plan_node_add(p, NULL, pool->template->placed, true), k);
+        plan_node_offer(p, plan_node_add(p, nullptr, pool->template->placed, true), k);
     } else if (!guess || !(pool->grows || pool->sampled)) {
         return false;
     }
@@ -136,7 +136,7 @@ static int64_t spare_take(struct pool_plan *p, const struct plan_need *n)
 static int64_t resting_wake(struct pool_plan *p, const struct plan_need *n, int64_t count)
 {
     const uint32_t cpu_millis = n->group->ask.shape.cpu_millis;
-    for (struct plan_item *i = n->resting; i != NULL && count > 0; i = i->next_resting) {
+    for (struct plan_item *i = n->resting; i != nullptr && count > 0; i = i->next_resting) {
         const struct fleet_node *node = i->hold->node;
         if (i->home->pool != PLAN_NO_POOL &&
             node->use.cpu_millis + cpu_millis <= node->cpu_millis) {
@@ -154,23 +154,23 @@ static int64_t instance_place(struct pool_plan *p, struct plan_need *n, bool spa
 {
     uint64_t devices;
     struct plan_node *to = choose(p, n, &devices);
-    const uint32_t grown = to == NULL ? grow(p, n, SOURCE_BLOCKED) : PLAN_NO_POOL;
+    const uint32_t grown = to == nullptr ? grow(p, n, SOURCE_BLOCKED) : PLAN_NO_POOL;
     to = grown == PLAN_NO_POOL ? to : choose(p, n, &devices);
-    const uint32_t pool = to != NULL ? to->pool : grown;
-    const uint32_t count = to != NULL ? 1 : (uint32_t)p->left;
-    if (to != NULL) {
+    const uint32_t pool = to != nullptr ? to->pool : grown;
+    const uint32_t count = to != nullptr ? 1 : (uint32_t)p->left;
+    if (to != nullptr) {
         take(p, item_new(p, (struct plan_item){.need = n, .use = PLAN_FUTURE}), to, devices);
     }
-    const bool refused = to == NULL && grown == PLAN_NO_POOL;
-    if (n->quota != NULL && !refused) {
+    const bool refused = to == nullptr && grown == PLAN_NO_POOL;
+    if (n->quota != nullptr && !refused) {
         *n->quota = resources_add(*n->quota, n->size, -(int64_t)count);
     }
     for (uint32_t k = 0; k < p->pools_count; k++) {
         struct plan_pool *each = &p->pools[k];
         if (refused ? !spare && (n->pools >> k & 1) != 0 : k == pool) {
             *(refused ? &each->refused : spare ? &each->spare : &each->lacking) += count;
-            const bool waits = !spare && (to == NULL || to->name == NULL);
-            each->cause = each->cause == NULL && waits ? n->function : each->cause;
+            const bool waits = !spare && (to == nullptr || to->name == nullptr);
+            each->cause = each->cause == nullptr && waits ? n->function : each->cause;
             each->lasting = each->lasting || (waits && !n->brief);
         }
     }
@@ -183,7 +183,7 @@ static void need_step(struct pool_plan *p, bool spare)
     if (p->left < 0) {
         p->left = spare ? resting_wake(p, n, spare_take(p, n)) : n->lacking;
         p->left =
-            n->quota == NULL ? p->left : smaller(p->left, resources_times(*n->quota, n->size));
+            n->quota == nullptr ? p->left : smaller(p->left, resources_times(*n->quota, n->size));
     }
     p->left -= p->left > 0 ? instance_place(p, n, spare) : 0;
     if (p->left == 0) {
@@ -198,15 +198,15 @@ static void need_step(struct pool_plan *p, bool spare)
  * that no instance gets more of its kind beside it than it had. */
 static struct plan_item *items_lift(struct pool_plan *p, struct plan_node *from)
 {
-    struct plan_item *all = NULL;
+    struct plan_item *all = nullptr;
     fleet_node_open(p->fleet, from->placed, false);
-    while (from->placed->holds != NULL) {
+    while (from->placed->holds != nullptr) {
         struct plan_item *i = from->placed->holds->owner;
         const struct fleet_group *g = i->need->group;
         i->home = from;
         i->devices = i->hold->devices;
         fleet_give(p->fleet, i->hold);
-        i->hold = NULL;
+        i->hold = nullptr;
         i->crowd_max = i->use == PLAN_FUTURE ? UINT32_MAX : fleet_group_crowd(g, from->placed);
         LL_PREPEND(all, i);
     }
@@ -219,7 +219,7 @@ static bool item_move(struct pool_plan *p, struct plan_item *i, bool gpus_idle, 
     const struct plan_need *n = i->need;
     const struct fleet_group *g = n->group;
     const bool misplaced = gpus_idle && n->pools != 0 && (n->pools >> i->home->pool & 1) == 0;
-    const bool spreads = g->ask.spread_key != NULL ||
+    const bool spreads = g->ask.spread_key != nullptr ||
                          (g->ask.spread_nodes && HASH_COUNT(g->crowds) < n->spread_nodes);
     *why = STAY_SPREAD;
     if (spreads && n->has_surplus && n->has_others && i->crowd_max == 0) {
@@ -230,7 +230,7 @@ static bool item_move(struct pool_plan *p, struct plan_item *i, bool gpus_idle, 
     }
     uint64_t devices;
     struct plan_node *to = choose(p, n, &devices);
-    if (to == NULL) {
+    if (to == nullptr) {
         *why = i->use == PLAN_WARM ? STAY_IDLE : STAY_CAPACITY;
         return misplaced;
     }
@@ -253,22 +253,22 @@ static const struct plan_need *node_empty(struct pool_plan *p, struct plan_node 
         gpus_idle = gpus_idle && node->placed->devices.all[k].use.millis == 0;
     }
     struct plan_item *all = items_lift(p, node), *stays = all;
-    while (stays != NULL && item_move(p, stays, gpus_idle, why)) {
+    while (stays != nullptr && item_move(p, stays, gpus_idle, why)) {
         stays = stays->next;
     }
     /* Such work brings its own machines only now that the node is sure to leave. */
-    for (struct plan_item *i = all; stays == NULL && i != NULL; i = i->next) {
-        if (i->hold == NULL && i->use != PLAN_WARM && i->use != PLAN_SURPLUS &&
-            (choose(p, i->need, &i->devices) != NULL ||
+    for (struct plan_item *i = all; stays == nullptr && i != nullptr; i = i->next) {
+        if (i->hold == nullptr && i->use != PLAN_WARM && i->use != PLAN_SURPLUS &&
+            (choose(p, i->need, &i->devices) != nullptr ||
              grow(p, i->need, SOURCE_NEW) != PLAN_NO_POOL)) {
             (void)item_move(p, i, true, why);
         }
     }
-    if (stays == NULL) {
-        return NULL;
+    if (stays == nullptr) {
+        return nullptr;
     }
-    for (struct plan_item *i = all; i != NULL; i = i->next) {
-        if (i->hold != NULL) {
+    for (struct plan_item *i = all; i != nullptr; i = i->next) {
+        if (i->hold != nullptr) {
             struct plan_node *to = fleet_node_owner(i->hold->node);
             to->vacant = resources_add(to->vacant, i->need->size, i->charged);
             fleet_give(p->fleet, i->hold);
@@ -285,8 +285,8 @@ static void node_give_up(struct pool_plan *p, struct plan_node *node)
     const bool tried = pool->machines > pool->min && !pool->grows && pool->refused == 0 &&
                        pool->failures < FAILURES_MAX;
     enum plan_stay why = STAY_CAPACITY;
-    const struct plan_need *stays = tried ? node_empty(p, node, &why) : NULL;
-    if (tried && stays == NULL) {
+    const struct plan_need *stays = tried ? node_empty(p, node, &why) : nullptr;
+    if (tried && stays == nullptr) {
         pool->machines--;
         if (pool->leavers_count < PLAN_LEAVERS_MAX) {
             pool->leavers[pool->leavers_count++] = node->name;
@@ -294,9 +294,9 @@ static void node_give_up(struct pool_plan *p, struct plan_node *node)
         return;
     }
     pool->failures += tried && why == STAY_CAPACITY;
-    if (pool->emptiest == NULL) {
+    if (pool->emptiest == nullptr) {
         pool->emptiest = node->name;
-        pool->held_by = stays != NULL ? stays->function : NULL;
+        pool->held_by = stays != nullptr ? stays->function : nullptr;
         pool->held_for = why;
     }
 }
@@ -332,19 +332,19 @@ static int node_compare(const struct plan_node *a, const struct plan_node *b)
 /* False: nothing is left. */
 static bool free_step(struct pool_plan *p)
 {
-    if (p->nodes != NULL) {
+    if (p->nodes != nullptr) {
         struct fleet_node *n = p->nodes->placed;
         fleet_node_open(p->fleet, n, false);
-        for (; n->holds != NULL; p->steps++) {
+        for (; n->holds != nullptr; p->steps++) {
             fleet_give(p->fleet, n->holds);
         }
         fleet_node_remove(p->fleet, n);
         p->nodes = p->nodes->next;
-    } else if (p->needs != NULL) {
+    } else if (p->needs != nullptr) {
         fleet_group_free(p->fleet, p->needs->group);
         p->needs = p->needs->next;
     }
-    return p->nodes != NULL || p->needs != NULL;
+    return p->nodes != nullptr || p->needs != nullptr;
 }
 
 static void stage_next(struct pool_plan *p)
@@ -355,7 +355,7 @@ static void stage_next(struct pool_plan *p)
         p->node = p->nodes;
     }
     p->stage++;
-    p->need = p->stage <= STAGE_SPARE ? p->needs : NULL;
+    p->need = p->stage <= STAGE_SPARE ? p->needs : nullptr;
     p->left = -1;
     for (uint32_t k = 0; p->stage == STAGE_FREE && k < p->pools_count; k++) {
         struct plan_pool *pool = &p->pools[k];
@@ -367,12 +367,12 @@ static void stage_next(struct pool_plan *p)
 bool plan_run(struct pool_plan *p, uint64_t steps)
 {
     for (p->steps = 0; p->steps < steps; p->steps++) {
-        if (p->need != NULL) {
+        if (p->need != nullptr) {
             need_step(p, p->stage == STAGE_SPARE);
-        } else if (p->stage == STAGE_IDLE && p->idle != NULL) {
+        } else if (p->stage == STAGE_IDLE && p->idle != nullptr) {
             take(p, p->idle, p->idle->home, p->idle->devices);
             p->idle = p->idle->next;
-        } else if (p->stage == STAGE_SHRINK && p->node != NULL) {
+        } else if (p->stage == STAGE_SHRINK && p->node != nullptr) {
             if (p->node->pool != PLAN_NO_POOL) {
                 node_give_up(p, p->node);
             }
@@ -397,7 +397,7 @@ void plan_open(struct pool_plan *p, const struct fleet *real)
 
 static const char *text_keep(struct arena *a, const char *text)
 {
-    return text == NULL ? "" : mem_must(arena_text(a, text, strlen(text)));
+    return text == nullptr ? "" : mem_must(arena_text(a, text, strlen(text)));
 }
 
 static const struct function_spec *volumes_keep(struct arena *a, const struct function_spec *spec)
@@ -423,9 +423,9 @@ struct plan_need *plan_need_add(struct pool_plan *p, const struct plan_need *nee
     struct plan_need *n = mem_must(arena_alloc(&p->arena, sizeof *n));
     *n = *need;
     n->group = fleet_group_new(p->fleet, n->function);
-    n->volumes = spec_has_volumes(spec) ? volumes_keep(&p->arena, spec) : NULL;
+    n->volumes = spec_has_volumes(spec) ? volumes_keep(&p->arena, spec) : nullptr;
     fleet_group_reach(n->group, real->reach);
-    fleet_group_ask(p->fleet, n->group, spec, revision, NULL);
+    fleet_group_ask(p->fleet, n->group, spec, revision, nullptr);
     DL_APPEND(p->needs, n);
     return n;
 }
@@ -435,7 +435,7 @@ struct plan_node *plan_node_add(struct pool_plan *p, const char *name,
 {
     struct plan_node *node = mem_must(arena_alloc(&p->arena, sizeof *node));
     *node = (struct plan_node){.name = name, .pool = PLAN_NO_POOL};
-    node->placed = fleet_node_add(p->fleet, name != NULL ? name : "", node);
+    node->placed = fleet_node_add(p->fleet, name != nullptr ? name : "", node);
     fleet_node_copy(p->fleet, node->placed, real, repaired, &p->arena);
     node->vacant.cpu_millis = (int64_t)real->cpu_millis - (int64_t)real->use.cpu_millis;
     node->vacant.memory_bytes =
@@ -444,7 +444,7 @@ struct plan_node *plan_node_add(struct pool_plan *p, const char *name,
         node->vacant.gpu_millis += device_rest(&real->devices.all[k]);
     }
     for (size_t k = 0; k < real->volumes.count; k++) {
-        node->caches = node->caches || real->volumes.all[k].directory == NULL;
+        node->caches = node->caches || real->volumes.all[k].directory == nullptr;
     }
     LL_PREPEND(p->nodes, node);
     return node;

@@ -5,7 +5,6 @@
 #ifndef SCHEDULER_PLACEMENT_PREEMPTION_POLICY_H
 #define SCHEDULER_PLACEMENT_PREEMPTION_POLICY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 constexpr int64_t PREEMPTION_NEVER = INT64_MAX;

@@ -5,7 +5,6 @@
 #ifndef SCHEDULER_PLACEMENT_RUN_TIMES_H
 #define SCHEDULER_PLACEMENT_RUN_TIMES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* All zeros: nothing is known. */

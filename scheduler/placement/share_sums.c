@@ -119,12 +119,12 @@ int64_t share_levels_through(const struct share_levels *t, int64_t level)
     CHECK(level >= 0 && level <= 2 * SHARE_MAX);
     int64_t total = 0;
     const struct share_node *n = t->nodes;
-    for (int shift = SHIFT_MAX; n != NULL; shift -= DIGIT_BITS) {
+    for (int shift = SHIFT_MAX; n != nullptr; shift -= DIGIT_BITS) {
         const int64_t digit = (level >> shift) % DIGITS;
         for (int64_t k = 0; k < digit + (shift == 0); k++) {
             total += n->sums[k];
         }
-        n = shift == 0 || n->children[digit] == 0 ? NULL : &t->nodes[n->children[digit]];
+        n = shift == 0 || n->children[digit] == 0 ? nullptr : &t->nodes[n->children[digit]];
     }
     return total;
 }

@@ -19,7 +19,7 @@ struct name {
 
 static void name_write(const struct name *name, char *out)
 {
-    const uint64_t key = name->key == NULL ? 0 : name->key->id;
+    const uint64_t key = name->key == nullptr ? 0 : name->key->id;
     out[0] = (char)name->sort;
     memcpy(out + 1, &key, sizeof key);
     memcpy(out + HEAD_BYTES, name->bytes, name->size);
@@ -42,11 +42,11 @@ static struct tag *find(const struct tags *t, const struct name *name)
 static struct tag *hold(struct tags *t, const struct name *name)
 {
     struct tag *tag = find(t, name);
-    if (tag == NULL) {
+    if (tag == nullptr) {
         tag = mem_must(mem_zalloc(1, sizeof *tag + HEAD_BYTES + name->size + 1));
         tag->id = ++t->ids;
         tag->key = name->key;
-        if (tag->key != NULL) {
+        if (tag->key != nullptr) {
             tag->key->references++;
         }
         name_write(name, tag->bytes);
@@ -58,7 +58,7 @@ static struct tag *hold(struct tags *t, const struct name *name)
 
 struct tag *tags_hold(struct tags *t, enum tag_sort sort, const void *bytes, size_t size)
 {
-    return hold(t, &(struct name){sort, NULL, bytes, size});
+    return hold(t, &(struct name){sort, nullptr, bytes, size});
 }
 
 struct tag *tags_hold_text(struct tags *t, enum tag_sort sort, const char *text)
@@ -82,12 +82,12 @@ struct tag *tags_hold_new(struct tags *t, enum tag_sort sort)
 
 void tags_release(struct tags *t, struct tag *tag)
 {
-    while (tag != NULL && --tag->references == 0) {
+    while (tag != nullptr && --tag->references == 0) {
         struct tag *key = tag->key;
         if (tag->mark != 0) {
-            t->marked[__builtin_ctzll(tag->mark)] = NULL;
+            t->marked[__builtin_ctzll(tag->mark)] = nullptr;
         }
-        CHECK(t->all != NULL);
+        CHECK(t->all != nullptr);
         HASH_DELETE(hh, t->all, tag);
         mem_free(tag->carriers);
         mem_free(tag);
@@ -97,7 +97,7 @@ void tags_release(struct tags *t, struct tag *tag)
 
 struct tag *tags_find(const struct tags *t, enum tag_sort sort, const void *bytes, size_t size)
 {
-    return find(t, &(struct name){sort, NULL, bytes, size});
+    return find(t, &(struct name){sort, nullptr, bytes, size});
 }
 
 static void mark_set(struct tag *tag, uint64_t mark)
@@ -113,7 +113,7 @@ static size_t mark_spare(const struct tags *t, const struct tag *tag, uint64_t d
 {
     size_t spare = TAG_MARKS_MAX, fewest = tag->carriers_count / MARK_CARRIERS_FACTOR;
     for (size_t i = 0; i < TAG_MARKS_MAX; i++) {
-        if (t->marked[i] == NULL || decision - t->mark_used[i] >= MARK_IDLE_DECISIONS) {
+        if (t->marked[i] == nullptr || decision - t->mark_used[i] >= MARK_IDLE_DECISIONS) {
             return i;
         }
         if (t->mark_used[i] != decision && t->marked[i]->carriers_count < fewest) {
@@ -134,7 +134,7 @@ bool tags_mark(struct tags *t, struct tag *tag, uint64_t decision)
     if (i == TAG_MARKS_MAX) {
         return false;
     }
-    if (t->marked[i] != NULL) {
+    if (t->marked[i] != nullptr) {
         mark_set(t->marked[i], 0);
     }
     t->marked[i] = tag;
@@ -146,7 +146,7 @@ bool tags_mark(struct tags *t, struct tag *tag, uint64_t decision)
 
 void tag_keep(struct tag *tag)
 {
-    if (tag != NULL) {
+    if (tag != nullptr) {
         tag->references++;
     }
 }
@@ -194,7 +194,7 @@ bool tag_set_add(struct tag_set *s, struct tag *tag)
                                       sizeof *tag->carriers));
     tag->carriers[tag->carriers_count++] = s;
     tag->references++;
-    if (tag->key != NULL && tag->carriers_count == 1) {
+    if (tag->key != nullptr && tag->carriers_count == 1) {
         DL_APPEND(tag->key->values, tag);
         tag->key->values_count++;
     }
@@ -212,7 +212,7 @@ bool tag_set_remove(struct tag_set *s, struct tags *t, struct tag *tag)
     last->entries[position(last, tag)].at = gap;
     memmove(s->entries + at, s->entries + at + 1, (--s->count - at) * sizeof *s->entries);
     s->marks &= ~tag->mark;
-    if (tag->key != NULL && tag->carriers_count == 0) {
+    if (tag->key != nullptr && tag->carriers_count == 0) {
         DL_DELETE(tag->key->values, tag);
         tag->key->values_count--;
     }

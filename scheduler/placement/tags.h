@@ -7,8 +7,6 @@
 
 #include "common/hash.h"
 
-#include <stdbool.h>
-
 enum tag_sort {
     TAG_KEY,   /* of a label */
     TAG_LABEL, /* its value, below the tag of its key */

@@ -18,10 +18,10 @@ struct costs {
 
 static double waiting_cost(const char *warm)
 {
-    if (warm != NULL && strcmp(warm, "low") == 0) {
+    if (warm != nullptr && strcmp(warm, "low") == 0) {
         return 50;
     }
-    return warm != NULL && strcmp(warm, "high") == 0 ? 1000 : 200;
+    return warm != nullptr && strcmp(warm, "high") == 0 ? 1000 : 200;
 }
 
 /* A start is assumed to keep one CPU busy. A follower waits for half of the start on average. */

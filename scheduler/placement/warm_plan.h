@@ -11,8 +11,6 @@
 
 #include "scheduler/placement/idle_gaps.h"
 
-#include <stdbool.h>
-
 struct warm_tier {
     const char *warm;      /* scaling.warm; NULL or empty: normal */
     uint64_t start_us;     /* how much longer an invocation waits without the tier */

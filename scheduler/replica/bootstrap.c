@@ -53,7 +53,7 @@ struct status replica_configuration(const struct replica_member *members, size_t
 
 static int fsm_none(struct raft_fsm *, const struct raft_buffer *, void **result)
 {
-    *result = NULL;
+    *result = nullptr;
     return 0;
 }
 
@@ -105,11 +105,11 @@ static struct status move_out(const char *staging, const char *folder, int folde
                               struct errmsg *msg)
 {
     DIR *dir = opendir(staging);
-    if (dir == NULL) {
+    if (dir == nullptr) {
         return file_error(msg, "open", staging);
     }
     struct status s = status_ok();
-    for (struct dirent *e = readdir(dir); e != NULL && status_is_ok(s); e = readdir(dir)) {
+    for (struct dirent *e = readdir(dir); e != nullptr && status_is_ok(s); e = readdir(dir)) {
         if (e->d_name[0] != '.' && is_metadata(e->d_name) == metadata &&
             renameat(dirfd(dir), e->d_name, folder_fd, e->d_name) != 0) {
             s = file_error(msg, "move bootstrap files to", folder);

@@ -51,7 +51,7 @@ struct change *changes_add(struct changes *c, enum change_kind kind,
     ch->cb = cb;
     ch->data = data;
     ch->refused = c->count >= REPLICA_CHANGES_MAX;
-    if (c->last == NULL) {
+    if (c->last == nullptr) {
         c->first = ch;
     } else {
         c->last->next = ch;
@@ -67,8 +67,8 @@ static void answer(struct changes *c, struct status s, const char *why)
     struct change *ch = c->first;
     CHECK(!ch->running || ch->stepped);
     c->first = ch->next;
-    if (c->first == NULL) {
-        c->last = NULL;
+    if (c->first == nullptr) {
+        c->last = nullptr;
     }
     c->count--;
     mem_free(ch->transfer);
@@ -97,7 +97,7 @@ static const struct raft_server *find_server(const struct raft *raft, uint64_t i
             return &raft->configuration.servers[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static unsigned count_voters(const struct raft *raft)
@@ -133,7 +133,7 @@ static struct attempt begin_add(struct change *ch, struct raft *raft)
 {
     const struct raft_server *s = find_server(raft, ch->member.id);
     int wanted = role_of(ch->member.role);
-    if (s == NULL) {
+    if (s == nullptr) {
         if (raft->configuration.n >= REPLICA_MEMBERS_MAX) {
             return attempt_answer(STATUS_LIMIT, "too many members");
         }
@@ -160,14 +160,14 @@ static struct attempt begin_transfer(struct change *ch, struct raft *raft, uint6
         return attempt_answer(STATUS_OK, "");
     }
     ch->transfer = mem_zalloc(1, sizeof *ch->transfer);
-    if (ch->transfer == NULL) {
+    if (ch->transfer == nullptr) {
         return attempt_answer(STATUS_NOMEM, "out of memory");
     }
     ch->transfer->data = ch;
     struct attempt a = {.code = raft_transfer(raft, ch->transfer, id, transfer_done)};
     if (a.code != 0) {
         mem_free(ch->transfer);
-        ch->transfer = NULL;
+        ch->transfer = nullptr;
     } else {
         ch->target = ch->transfer->id;
     }
@@ -197,7 +197,7 @@ static struct attempt begin_remove(struct change *ch, struct raft *raft,
                                    const struct contacts *contacts, uint64_t now_ms)
 {
     const struct raft_server *s = find_server(raft, ch->member.id);
-    if (s == NULL) {
+    if (s == nullptr) {
         return attempt_answer(STATUS_NOT_FOUND, "no such member");
     }
     if (s->role == RAFT_VOTER && count_voters(raft) == 1) {
@@ -235,7 +235,7 @@ static void answer_transfer(struct changes *c, struct raft *raft)
 {
     struct change *ch = c->first;
     raft_id leader = 0;
-    const char *address = NULL;
+    const char *address = nullptr;
     raft_leader(raft, &leader, &address);
     if (leader != ch->target) {
         bool still = raft->state == RAFT_LEADER;
@@ -250,7 +250,7 @@ static void answer_transfer(struct changes *c, struct raft *raft)
     char why[REPLICA_ADDRESS_BYTES_MAX + 96];
     (void)snprintf(why, sizeof why,
                    "leadership was transferred to member %" PRIu64 " (%s): repeat it there",
-                   ch->target, address == NULL ? "" : address);
+                   ch->target, address == nullptr ? "" : address);
     answer(c, status_of(STATUS_NOT_LEADER), why);
 }
 
@@ -341,8 +341,8 @@ static bool step_begin(struct changes *c, struct raft *raft, struct guard *guard
 bool changes_transfer_is_next(const struct changes *c, const struct raft *raft)
 {
     const struct change *ch = c->first;
-    return ch != NULL && (ch->kind == CHANGE_TRANSFER ||
-                          (ch->kind == CHANGE_REMOVE && ch->member.id == raft->id));
+    return ch != nullptr && (ch->kind == CHANGE_TRANSFER ||
+                             (ch->kind == CHANGE_REMOVE && ch->member.id == raft->id));
 }
 
 bool changes_transfer_waits(struct changes *c, const struct raft *raft, struct guard *guard)
@@ -361,7 +361,7 @@ bool changes_transfer_waits(struct changes *c, const struct raft *raft, struct g
 bool changes_step(struct changes *c, struct raft *raft, struct guard *guard, bool ready)
 {
     struct change *ch = c->first;
-    if (ch == NULL) {
+    if (ch == nullptr) {
         return false;
     }
     if (ch->refused) {
@@ -384,7 +384,7 @@ bool changes_step(struct changes *c, struct raft *raft, struct guard *guard, boo
 
 void changes_refuse(struct changes *c, struct status s, const char *why)
 {
-    while (c->first != NULL) {
+    while (c->first != nullptr) {
         c->first->running = false;
         answer(c, s, why);
     }
@@ -392,7 +392,7 @@ void changes_refuse(struct changes *c, struct status s, const char *why)
 
 void changes_drop(struct changes *c)
 {
-    while (c->first != NULL) {
+    while (c->first != nullptr) {
         struct change *ch = c->first;
         c->first = ch->next;
         mem_free(ch->transfer);

@@ -17,7 +17,7 @@ void contacts_heard(struct contacts *c, uint64_t id, uint64_t now_ms,
 {
     struct contact *m = place_of(c, id);
     m->heard_ms = now_ms;
-    if (answered != NULL) {
+    if (answered != nullptr) {
         m->last_index = answered->last_log_index;
     }
 }
@@ -29,7 +29,7 @@ const struct contact *contacts_find(const struct contacts *c, uint64_t id)
             return &c->each[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool contacts_suffice(const struct contacts *c, const struct raft *raft, uint64_t without,
@@ -44,7 +44,7 @@ bool contacts_suffice(const struct contacts *c, const struct raft *raft, uint64_
         }
         const struct contact *m = contacts_find(c, s->id);
         *voters += 1;
-        *answering += s->id == raft->id || (m != NULL && m->heard_ms > since_ms) ? 1 : 0;
+        *answering += s->id == raft->id || (m != nullptr && m->heard_ms > since_ms) ? 1 : 0;
     }
     return *answering > *voters / 2;
 }

@@ -64,11 +64,11 @@ static bool holds_entries(const char *name)
 static bool any_entries(int dir)
 {
     DIR *d = folders_list(dir, ".");
-    if (d == NULL) {
+    if (d == nullptr) {
         return false;
     }
     bool any = false;
-    for (struct dirent *e = readdir(d); e != NULL && !any; e = readdir(d)) {
+    for (struct dirent *e = readdir(d); e != nullptr && !any; e = readdir(d)) {
         any = holds_entries(e->d_name);
     }
     (void)closedir(d);
@@ -128,11 +128,11 @@ struct status folder_lock(const char *folder, int *out, struct errmsg *msg)
 struct status folder_fill_segments(const char *folder, uint64_t segment_bytes, struct errmsg *msg)
 {
     DIR *d = opendir(folder);
-    if (d == NULL) {
+    if (d == nullptr) {
         return file_error(msg, "open", folder);
     }
     struct status s = status_ok();
-    for (struct dirent *e = readdir(d); e != NULL && status_is_ok(s); e = readdir(d)) {
+    for (struct dirent *e = readdir(d); e != nullptr && status_is_ok(s); e = readdir(d)) {
         struct stat st;
         if (!begins(e->d_name, "open-") ||
             fstatat(dirfd(d), e->d_name, &st, AT_SYMLINK_NOFOLLOW) != 0 || !S_ISREG(st.st_mode) ||
@@ -241,11 +241,11 @@ bool folder_ballast_drop(const char *folder)
 void folder_staging_remove(const char *folder)
 {
     AUTO_CLOSE int dir = folder_open(folder);
-    DIR *d = dir < 0 ? NULL : folders_list(dir, FOLDER_STAGING);
-    if (d == NULL) {
+    DIR *d = dir < 0 ? nullptr : folders_list(dir, FOLDER_STAGING);
+    if (d == nullptr) {
         return;
     }
-    for (struct dirent *e = readdir(d); e != NULL; e = readdir(d)) {
+    for (struct dirent *e = readdir(d); e != nullptr; e = readdir(d)) {
         (void)unlinkat(dirfd(d), e->d_name, 0); /* not . and .., which are folders */
     }
     (void)closedir(d);
@@ -258,7 +258,7 @@ uint64_t folder_snapshot_age_ms(const char *folder, int64_t now_s)
     DIR *d = opendir(folder);
     int64_t snapshot_s = INT64_MIN;
     int64_t segment_s = INT64_MAX;
-    for (struct dirent *e = d == NULL ? NULL : readdir(d); e != NULL; e = readdir(d)) {
+    for (struct dirent *e = d == nullptr ? nullptr : readdir(d); e != nullptr; e = readdir(d)) {
         struct stat st;
         if (fstatat(dirfd(d), e->d_name, &st, AT_SYMLINK_NOFOLLOW) != 0) {
             continue;
@@ -269,7 +269,7 @@ uint64_t folder_snapshot_age_ms(const char *folder, int64_t now_s)
             segment_s = st.st_mtim.tv_sec;
         }
     }
-    if (d != NULL) {
+    if (d != nullptr) {
         (void)closedir(d);
     }
     int64_t made_s = snapshot_s != INT64_MIN ? snapshot_s : segment_s;
@@ -283,11 +283,11 @@ void folder_newest_snapshot(const char *folder, char *out, size_t capacity)
 {
     (void)snprintf(out, capacity, "%s", folder);
     DIR *d = opendir(folder);
-    if (d == NULL) {
+    if (d == nullptr) {
         return;
     }
     struct timespec newest = {};
-    for (struct dirent *e = readdir(d); e != NULL; e = readdir(d)) {
+    for (struct dirent *e = readdir(d); e != nullptr; e = readdir(d)) {
         struct stat st;
         size_t length = strlen(e->d_name);
         bool meta = length > 5 && strcmp(e->d_name + length - 5, ".meta") == 0;

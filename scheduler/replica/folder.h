@@ -17,7 +17,6 @@
 
 #include "common/status.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define FOLDER_LOCK "lock"

@@ -27,13 +27,13 @@ static void proposed(void *data, uint64_t ticket, struct status s, uint64_t inde
 static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void **result)
 {
     struct replica *r = fsm->data;
-    *result = NULL;
+    *result = nullptr;
     if (r->guard.failed) {
         return RAFT_SHUTDOWN;
     }
     uint64_t index = raft_last_applied(&r->raft) + 1;
     const struct raft_entry *entry = log_entry(&r->raft.log, index);
-    uint64_t term = entry == NULL ? 0 : entry->term;
+    uint64_t term = entry == nullptr ? 0 : entry->term;
     struct bytes command;
     if (term == 0 || !status_is_ok(command_unwrap(bytes_of(buf->base, buf->len), &command))) {
         guard_fail(&r->guard, "apply: malformed log entry", RAFT_CORRUPT);
@@ -58,15 +58,15 @@ static void pin_failed(struct replica *r)
 static int fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigned *n_bufs)
 {
     struct replica *r = fsm->data;
-    *bufs = NULL;
+    *bufs = nullptr;
     *n_bufs = 0;
     if (r->guard.failed || r->closing || now_ms(r) < r->snapshot_retry_ms ||
         !pressure_snapshot_fits(&r->pressure)) {
         return RAFT_BUSY; /* tried again after another apply */
     }
-    CHECK(r->pin == NULL);
+    CHECK(r->pin == nullptr);
     r->pin = r->events.snapshot_pin(r->events.data);
-    if (r->pin == NULL) {
+    if (r->pin == nullptr) {
         pin_failed(r);
         return RAFT_BUSY;
     }
@@ -82,7 +82,7 @@ static int snapshot_bufs(struct parts *state, struct raft_buffer *bufs[], unsign
 {
     struct raft_buffer *all = mem_zalloc(state->count + 1, sizeof *all);
     uint8_t *head = mem_alloc(SNAPSHOT_HEAD_BYTES);
-    if (all == NULL || head == NULL) {
+    if (all == nullptr || head == nullptr) {
         mem_free(all);
         mem_free(head);
         return RAFT_NOMEM;
@@ -118,9 +118,9 @@ static int fsm_snapshot_async(struct raft_fsm *fsm, struct raft_buffer *bufs[], 
 
 static void unpin(struct replica *r)
 {
-    if (r->pin != NULL) {
+    if (r->pin != nullptr) {
         r->events.snapshot_unpin(r->events.data, r->pin);
-        r->pin = NULL;
+        r->pin = nullptr;
     }
 }
 
@@ -142,15 +142,15 @@ static int fsm_snapshot_finalize(struct raft_fsm *fsm, struct raft_buffer *bufs[
     struct replica *r = fsm->data;
     unpin(r);
     uint64_t bytes = 0;
-    for (unsigned i = 0; *bufs != NULL && i < *n_bufs; i++) {
+    for (unsigned i = 0; *bufs != nullptr && i < *n_bufs; i++) {
         bytes += (*bufs)[i].len;
     }
     if (bytes > 0) {
         r->pressure.snapshot_bytes = bytes;
         r->snapshot_took_ms = now_ms(r) - r->snapshot_begun_ms;
     }
-    tasks_free(&r->tasks, (struct tasks_garbage){*bufs, *bufs == NULL ? 0 : *n_bufs});
-    *bufs = NULL;
+    tasks_free(&r->tasks, (struct tasks_garbage){*bufs, *bufs == nullptr ? 0 : *n_bufs});
+    *bufs = nullptr;
     *n_bufs = 0;
     return 0;
 }

@@ -19,7 +19,7 @@ static const char *const cure_names[GUARD_CURES] = {
 
 const char *guard_cure_name(unsigned bit)
 {
-    return bit < GUARD_CURES ? cure_names[bit] : NULL;
+    return bit < GUARD_CURES ? cure_names[bit] : nullptr;
 }
 
 uint32_t guard_cure_find(const char *name)
@@ -70,7 +70,7 @@ uint64_t guard_term_of(const struct raft_log *log, uint64_t index)
         return log->snapshot.last_term;
     }
     const struct raft_entry *entry = log_entry(log, index);
-    return entry == NULL ? 0 : entry->term;
+    return entry == nullptr ? 0 : entry->term;
 }
 
 static struct raft_server *member_of(const struct raft *raft, raft_id id)
@@ -80,13 +80,13 @@ static struct raft_server *member_of(const struct raft *raft, raft_id id)
             return &raft->configuration.servers[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static const char *member_address(const struct raft *raft, raft_id id)
 {
     const struct raft_server *s = member_of(raft, id);
-    return s == NULL ? NULL : s->address;
+    return s == nullptr ? nullptr : s->address;
 }
 
 /* Where a message really goes; NULL: nowhere. */
@@ -99,9 +99,9 @@ static const char *destination(const struct guard *g, const struct raft_message 
     }
     if (m->type == RAFT_IO_APPEND_ENTRIES_RESULT) {
         if (answering || raft->state != RAFT_FOLLOWER) {
-            return NULL;
+            return nullptr;
         }
-        return m->server_id == 0 ? NULL : raft->follower_state.current_leader.address;
+        return m->server_id == 0 ? nullptr : raft->follower_state.current_leader.address;
     }
     return member_address(raft, m->server_id);
 }
@@ -114,7 +114,7 @@ static void clamp_result(const struct guard *g, struct raft_append_entries_resul
         return;
     }
     uint64_t checked = result->last_log_index;
-    if (g->ending != NULL && g->ending->kind == GUARD_APPEND) {
+    if (g->ending != nullptr && g->ending->kind == GUARD_APPEND) {
         checked = g->ending->last;
     } else if (g->answer.id != 0 && g->answer.is_append) {
         checked = g->answer.checked;
@@ -129,7 +129,7 @@ static void clamp_result(const struct guard *g, struct raft_append_entries_resul
  * other entries there. */
 static bool is_stale(const struct guard *g, const struct raft_message *m)
 {
-    return m->type == RAFT_IO_APPEND_ENTRIES_RESULT && g->ending != NULL &&
+    return m->type == RAFT_IO_APPEND_ENTRIES_RESULT && g->ending != nullptr &&
            g->ending->term != g->raft->current_term && guard_has(g, GUARD_STALE);
 }
 
@@ -200,7 +200,7 @@ static int guard_send(struct raft_io *io, struct raft_io_send *req,
     struct guard *g = guard_of(io);
     struct raft_message m = *message;
     m.server_address = destination(g, message);
-    if (m.server_address == NULL || g->failed || is_stale(g, &m)) {
+    if (m.server_address == nullptr || g->failed || is_stale(g, &m)) {
         m.server_id = 0;
         m.server_address = "";
     }
@@ -212,7 +212,7 @@ static int guard_send(struct raft_io *io, struct raft_io_send *req,
     if (m.type == RAFT_IO_TIMEOUT_NOW && guard_has(g, GUARD_SEND)) {
         /* SEND (cured upstream by c6cfe58): this request is part of the transfer, which may be
          * over, and its memory gone, before the message has been sent. */
-        return g->base->send(g->base, NULL, &m, NULL);
+        return g->base->send(g->base, nullptr, &m, nullptr);
     }
     return g->base->send(g->base, req, &m, cb);
 }
@@ -229,7 +229,7 @@ static void entries_drop(struct raft_append_entries *args)
         raft_free(args->entries[0].batch);
         raft_free(args->entries);
     }
-    args->entries = NULL;
+    args->entries = nullptr;
     args->n_entries = 0;
 }
 
@@ -317,10 +317,10 @@ static bool must_wait(const struct guard *g)
 
 static bool filter(struct guard *g, struct raft_message *m)
 {
-    if (g->failed || g->closing || g->recv == NULL) {
+    if (g->failed || g->closing || g->recv == nullptr) {
         return false;
     }
-    if (is_answer(m) && member_address(g->raft, m->server_id) == NULL) {
+    if (is_answer(m) && member_address(g->raft, m->server_id) == nullptr) {
         return false;
     }
     if (m->type == RAFT_IO_APPEND_ENTRIES) {
@@ -427,21 +427,21 @@ static void give_request_vote(struct guard *g, struct raft_message *m)
     struct raft *r = g->raft;
     struct raft_transfer *transfer = r->transfer;
     struct raft_server *self = member_of(r, r->id);
-    int role = self == NULL ? 0 : self->role;
+    int role = self == nullptr ? 0 : self->role;
     adopt_term(g, m);
     if (guard_has(g, GUARD_VOTE)) {
-        r->transfer = NULL;
+        r->transfer = nullptr;
     }
-    if (self != NULL && guard_has(g, GUARD_BALLOT)) {
+    if (self != nullptr && guard_has(g, GUARD_BALLOT)) {
         self->role = RAFT_VOTER;
         bool silent = g->base->time(g->base) - r->election_timer_start >= r->election_timeout;
         m->request_vote.disrupt_leader |= r->state == RAFT_FOLLOWER && silent;
     }
     tell(g, m);
-    if (self != NULL) {
+    if (self != nullptr) {
         self->role = role;
     }
-    if (r->transfer == NULL) {
+    if (r->transfer == nullptr) {
         r->transfer = transfer;
     }
 }
@@ -484,7 +484,7 @@ static void give_timeout(struct guard *g)
                              .server_address = member_address(g->raft, g->timeout_from),
                              .timeout_now = g->timeout_now};
     g->timeout_from = 0;
-    if (m.server_address != NULL) {
+    if (m.server_address != nullptr) {
         guard_receive(g, &m);
     }
 }
@@ -535,7 +535,7 @@ static int guard_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick,
     g->recv = recv;
     guard_conf_started(g);
     struct raft_server *self = member_of(g->raft, g->raft->id);
-    g->demoted = self != NULL && is_alone_in_the_past(g);
+    g->demoted = self != nullptr && is_alone_in_the_past(g);
     if (g->demoted) {
         self->role = RAFT_STANDBY; /* The only voter would lead at once. */
     }
@@ -544,8 +544,8 @@ static int guard_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick,
 
 void guard_started(struct guard *g)
 {
-    struct raft_server *self = g->demoted ? member_of(g->raft, g->raft->id) : NULL;
-    if (self != NULL) {
+    struct raft_server *self = g->demoted ? member_of(g->raft, g->raft->id) : nullptr;
+    if (self != nullptr) {
         self->role = RAFT_VOTER;
     }
     g->demoted = false;
@@ -577,7 +577,7 @@ static int guard_init_io(struct raft_io *io, raft_id id, const char *address)
 
 void guard_loaded_free(struct raft_snapshot *snapshot, struct raft_entry *entries, size_t count)
 {
-    const void *batch = NULL;
+    const void *batch = nullptr;
     for (size_t i = 0; i < count; i++) {
         if (entries[i].batch != batch) {
             batch = entries[i].batch;
@@ -585,7 +585,7 @@ void guard_loaded_free(struct raft_snapshot *snapshot, struct raft_entry *entrie
         }
     }
     raft_free(entries);
-    if (snapshot != NULL) {
+    if (snapshot != nullptr) {
         for (unsigned i = 0; i < snapshot->n_bufs; i++) {
             raft_free(snapshot->bufs[i].base);
         }
@@ -641,7 +641,7 @@ static int guard_load(struct raft_io *io, raft_term *term, raft_id *voted_for,
         return rv;
     }
     uint64_t last = *start_index + *n_entries - 1;
-    if (*snapshot != NULL && (*snapshot)->index > last) {
+    if (*snapshot != nullptr && (*snapshot)->index > last) {
         last = (*snapshot)->index;
     }
     rv = mark_fits(g, last) ? guard_conf_loaded(g, *snapshot, *start_index, *entries, *n_entries)

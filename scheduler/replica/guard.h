@@ -24,7 +24,6 @@
 #include "common/status.h"
 
 #include <raft.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The rules. Names in notes of bugs: S1 hold, S2 clamp, S3 stale, S4 tick, S5 vote,

@@ -65,7 +65,7 @@ static int confs_push(struct guard_confs *c, uint64_t index, struct raft_configu
     if (c->count == c->capacity) {
         size_t capacity = c->capacity == 0 ? 4 : c->capacity * 2;
         struct guard_conf *items = mem_realloc(c->items, capacity * sizeof *items);
-        if (items == NULL) {
+        if (items == nullptr) {
             raft_configuration_close(&conf);
             return RAFT_NOMEM;
         }
@@ -91,7 +91,7 @@ static const struct guard_conf *confs_at(const struct guard_confs *c, uint64_t i
             return &c->items[i - 1];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* No snapshot will ask for what is older than the one in force at the last snapshot. */
@@ -144,7 +144,7 @@ int guard_conf_appended(struct guard *g, uint64_t first, const struct raft_entry
 int guard_conf_loaded(struct guard *g, const struct raft_snapshot *snapshot, uint64_t first,
                       const struct raft_entry *entries, size_t count)
 {
-    if (snapshot != NULL) {
+    if (snapshot != nullptr) {
         int rv = push_copy(g, snapshot->configuration_index, &snapshot->configuration);
         if (rv != 0) {
             return rv;
@@ -207,7 +207,7 @@ static int enforce(struct raft_configuration *at, const struct guard_conf *from)
 int guard_conf_snapshot(struct guard *g, struct raft_snapshot *snapshot)
 {
     const struct guard_conf *c = confs_at(&g->confs, snapshot->index);
-    if (!guard_has(g, GUARD_CONF) || c == NULL) {
+    if (!guard_has(g, GUARD_CONF) || c == nullptr) {
         return 0;
     }
     int rv = enforce(&snapshot->configuration, c);
@@ -255,7 +255,7 @@ int guard_conf_rollback(struct guard *g, const struct raft_append_entries *args)
         return 0;
     }
     const struct guard_conf *c = confs_at(&g->confs, index - 1);
-    if (c == NULL) {
+    if (c == nullptr) {
         return 0;
     }
     int rv = enforce(&r->configuration, c);

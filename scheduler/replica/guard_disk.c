@@ -16,9 +16,9 @@
 static struct guard_request *request_new(struct guard *g, enum guard_request_kind kind)
 {
     struct guard_request *q = mem_zalloc(1, sizeof *q);
-    if (q == NULL) {
+    if (q == nullptr) {
         guard_fail(g, "replica", RAFT_NOMEM);
-        return NULL;
+        return nullptr;
     }
     q->guard = g;
     q->kind = kind;
@@ -28,8 +28,8 @@ static struct guard_request *request_new(struct guard *g, enum guard_request_kin
 
 static void push(struct guard_queue *queue, struct guard_request *q)
 {
-    q->next = NULL;
-    if (queue->first == NULL) {
+    q->next = nullptr;
+    if (queue->first == nullptr) {
         queue->first = q;
     } else {
         queue->last->next = q;
@@ -39,12 +39,12 @@ static void push(struct guard_queue *queue, struct guard_request *q)
 
 static void unlink_request(struct guard_queue *queue, struct guard_request *q)
 {
-    struct guard_request *before = NULL;
+    struct guard_request *before = nullptr;
     for (struct guard_request *at = queue->first; at != q; at = at->next) {
-        CHECK(at != NULL);
+        CHECK(at != nullptr);
         before = at;
     }
-    if (before == NULL) {
+    if (before == nullptr) {
         queue->first = q->next;
     } else {
         before->next = q->next;
@@ -85,17 +85,17 @@ static void discount(struct guard *g, const struct guard_request *q)
 
 void guard_disk_hold(struct guard *g)
 {
-    while (g->waiting.first != NULL) {
+    while (g->waiting.first != nullptr) {
         struct guard_request *q = pop(&g->waiting);
         if (q->kind == GUARD_APPEND) {
             discount(g, q);
         }
         hold(g, q, RAFT_CANCELED);
     }
-    if (g->put_next != NULL) {
+    if (g->put_next != nullptr) {
         discount(g, g->put_next);
         hold(g, g->put_next, RAFT_CANCELED);
-        g->put_next = NULL;
+        g->put_next = nullptr;
     }
 }
 
@@ -122,7 +122,7 @@ static void complete(struct guard_request *q)
         }
         g->installing = g->installing && !q->install;
     }
-    g->ending = NULL;
+    g->ending = nullptr;
     if (!g->closing) {
         guard_conf_settle(g);
     }
@@ -134,7 +134,7 @@ void guard_disk_release(struct guard *g)
 {
     CHECK(g->closing);
     guard_disk_hold(g);
-    while (g->held.first != NULL) {
+    while (g->held.first != nullptr) {
         complete(pop(&g->held));
     }
 }
@@ -175,7 +175,7 @@ static void append_done(struct raft_io_append *req, int status)
     }
     mem_free(q->merged);
     for (unsigned left = q->group; left > 0; left--) {
-        CHECK(q != NULL);
+        CHECK(q != nullptr);
         struct guard_request *next = q->next;
         unlink_request(&g->flying, q);
         if (q->is_cut) {
@@ -258,8 +258,8 @@ static bool blocked(const struct guard *g)
  * meanwhile, up to the next truncation, is the next one. */
 static bool append_waits(const struct guard *g)
 {
-    bool busy = g->flying.first != NULL || g->ending != NULL;
-    return g->waiting.first != NULL || (busy && guard_has(g, GUARD_MERGE));
+    bool busy = g->flying.first != nullptr || g->ending != nullptr;
+    return g->waiting.first != nullptr || (busy && guard_has(g, GUARD_MERGE));
 }
 
 static bool is_delayed(const struct guard *g, const struct guard_request *q)
@@ -284,7 +284,8 @@ static unsigned group_size(const struct guard *g, unsigned *entries)
     uint64_t count = 0;
     uint64_t bytes = 0;
     const struct guard_request *q = g->waiting.first;
-    for (; q != NULL && q->kind == GUARD_APPEND && (group == 0 || !is_delayed(g, q)); q = q->next) {
+    for (; q != nullptr && q->kind == GUARD_APPEND && (group == 0 || !is_delayed(g, q));
+         q = q->next) {
         count += q->count;
         bytes += bytes_of_append(q);
         if (group > 0 && (count > GUARD_MERGE_ENTRIES_MAX || bytes > GUARD_MERGE_BYTES_MAX)) {
@@ -301,9 +302,9 @@ static void begin_group(struct guard *g)
 {
     unsigned n = 0;
     unsigned group = guard_has(g, GUARD_MERGE) ? group_size(g, &n) : 1;
-    struct raft_entry *merged = group < 2 ? NULL : mem_alloc(n * sizeof *merged);
+    struct raft_entry *merged = group < 2 ? nullptr : mem_alloc(n * sizeof *merged);
     struct guard_request *first = pop(&g->waiting);
-    if (merged == NULL) {
+    if (merged == nullptr) {
         begin_alone(g, first);
         return;
     }
@@ -326,7 +327,7 @@ static bool head_begins(const struct guard *g)
     if (g->waiting.first->kind == GUARD_TRUNCATE) {
         return !blocked(g);
     }
-    return (g->flying.first == NULL || !guard_has(g, GUARD_MERGE)) &&
+    return (g->flying.first == nullptr || !guard_has(g, GUARD_MERGE)) &&
            !is_delayed(g, g->waiting.first);
 }
 
@@ -334,21 +335,21 @@ static bool head_begins(const struct guard *g)
  * that are stored, so it need not let appends by. */
 static bool put_waits(const struct guard *g, const struct guard_request *q)
 {
-    return blocked(g) || (q->install && g->waiting.first != NULL);
+    return blocked(g) || (q->install && g->waiting.first != nullptr);
 }
 
 static void pump(struct guard *g)
 {
-    while (g->waiting.first != NULL && !g->failed && head_begins(g)) {
+    while (g->waiting.first != nullptr && !g->failed && head_begins(g)) {
         if (g->waiting.first->kind == GUARD_TRUNCATE) {
             begin_truncate(g, pop(&g->waiting));
         } else {
             begin_group(g);
         }
     }
-    if (g->put_next != NULL && !g->failed && !put_waits(g, g->put_next)) {
+    if (g->put_next != nullptr && !g->failed && !put_waits(g, g->put_next)) {
         struct guard_request *q = g->put_next;
-        g->put_next = NULL;
+        g->put_next = nullptr;
         begin_put(g, q);
     }
 }
@@ -378,7 +379,7 @@ int guard_append(struct raft_io *io, struct raft_io_append *req, const struct ra
 {
     struct guard *g = guard_of(io);
     struct guard_request *q = request_new(g, GUARD_APPEND);
-    if (q == NULL) {
+    if (q == nullptr) {
         return RAFT_NOMEM;
     }
     if (guard_has(g, GUARD_ZERO)) {
@@ -417,7 +418,7 @@ int guard_append(struct raft_io *io, struct raft_io_append *req, const struct ra
 /* What of the appends on their way has been truncated does not count any more. */
 static void cut_queue(struct guard *g, struct guard_queue *queue, uint64_t index)
 {
-    for (struct guard_request *q = queue->first; q != NULL; q = q->next) {
+    for (struct guard_request *q = queue->first; q != nullptr; q = q->next) {
         if (q->kind != GUARD_APPEND || q->last < index) {
             continue;
         }
@@ -441,7 +442,7 @@ int guard_truncate(struct raft_io *io, raft_index index)
 {
     struct guard *g = guard_of(io);
     struct guard_request *q = request_new(g, GUARD_TRUNCATE);
-    if (q == NULL) {
+    if (q == nullptr) {
         return RAFT_NOMEM;
     }
     q->first = index;
@@ -450,7 +451,7 @@ int guard_truncate(struct raft_io *io, raft_index index)
         return 0;
     }
     log_ends_before(g, index);
-    if (g->waiting.first != NULL || blocked(g)) {
+    if (g->waiting.first != nullptr || blocked(g)) {
         push(&g->waiting, q);
     } else {
         begin_truncate(g, q);
@@ -475,7 +476,7 @@ int guard_snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_sna
 {
     struct guard *g = guard_of(io);
     struct guard_request *q = request_new(g, GUARD_PUT);
-    if (q == NULL) {
+    if (q == nullptr) {
         return RAFT_NOMEM;
     }
     q->user.put = req;
@@ -492,7 +493,7 @@ int guard_snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_sna
         hold(g, q, RAFT_IOERR);
         return 0;
     }
-    CHECK(g->put_next == NULL);
+    CHECK(g->put_next == nullptr);
     g->writes++;
     g->unfinished += q->install ? 1 : 0;
     if (put_waits(g, q)) {
@@ -525,7 +526,7 @@ int guard_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req,
         return RAFT_CANCELED;
     }
     struct guard_request *q = request_new(g, GUARD_GET);
-    if (q == NULL) {
+    if (q == nullptr) {
         return RAFT_NOMEM;
     }
     q->user.get = req;

@@ -45,7 +45,7 @@ static struct status finish(struct inbound *in, const struct wire_part *part,
         .conf_index = part->conf_index,
         .data = {.base = in->data, .len = (size_t)part->total},
     };
-    in->data = NULL;
+    in->data = nullptr;
     return status_ok();
 }
 
@@ -57,13 +57,13 @@ struct status inbound_put(struct inbound *in, uint64_t from, const struct wire_p
     *ack = (struct wire_part_ack){part->last_index, part->last_term, 0};
     /* The start of a snapshot that has been handed over already: its sender has not heard from
      * libraft and sends it again, so libraft must see it again. */
-    bool again = in->data == NULL && part->offset == 0;
+    bool again = in->data == nullptr && part->offset == 0;
     if (again || !same_snapshot(in, from, part)) {
         if (part->offset != 0) {
             return status_ok(); /* the answer, 0, makes the sender start again */
         }
         uint8_t *data = raft_malloc((size_t)part->total);
-        if (data == NULL) {
+        if (data == nullptr) {
             return status_of(STATUS_NOMEM);
         }
         inbound_close(in);
@@ -74,7 +74,7 @@ struct status inbound_put(struct inbound *in, uint64_t from, const struct wire_p
         in->data = data;
     }
     in->seen_ms = now_ms;
-    if (part->offset == in->received && in->data != NULL) {
+    if (part->offset == in->received && in->data != nullptr) {
         CHECK(part->data.size <= part->total - part->offset);
         memcpy(in->data + in->received, part->data.data, part->data.size);
         if (part->offset + part->data.size == part->total) {

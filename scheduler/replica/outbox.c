@@ -29,13 +29,13 @@ static void item_close(struct outbox_item *item)
 static struct outbox_item *item_push(struct outbox_list *list, bool completion_only)
 {
     if (list->count >= OUTBOX_MESSAGES_MAX && !completion_only) {
-        return NULL;
+        return nullptr;
     }
     if (list->count == list->capacity) {
         size_t capacity = list->capacity == 0 ? 64 : list->capacity * 2;
         struct outbox_item *items = mem_realloc(list->items, capacity * sizeof *items);
-        if (items == NULL) {
-            return NULL;
+        if (items == nullptr) {
+            return nullptr;
         }
         list->items = items;
         list->capacity = capacity;
@@ -50,7 +50,7 @@ static struct outbox_item *item_push(struct outbox_list *list, bool completion_o
 static void push_completion(struct outbox *o, struct raft_io_send *req, raft_io_send_cb cb,
                             int status)
 {
-    if (req == NULL || cb == NULL) {
+    if (req == nullptr || cb == nullptr) {
         return;
     }
     struct outbox_item *item = mem_must(item_push(&o->queued, true));
@@ -64,9 +64,9 @@ static void push_completion(struct outbox *o, struct raft_io_send *req, raft_io_
 static void push_bytes(struct outbox *o, uint64_t id, const char *address, bool bulk,
                        struct buffer *bytes)
 {
-    char *copy = o->muted ? NULL : mem_strdup(address);
-    struct outbox_item *item = copy == NULL ? NULL : item_push(&o->queued, false);
-    if (item == NULL) {
+    char *copy = o->muted ? nullptr : mem_strdup(address);
+    struct outbox_item *item = copy == nullptr ? nullptr : item_push(&o->queued, false);
+    if (item == nullptr) {
         mem_free(copy);
         buffer_close(bytes);
         return;
@@ -97,7 +97,7 @@ static unsigned append_run(const struct raft_append_entries *args, unsigned firs
  * member has been quiet goes to another. */
 static struct outbox_peer *peer_get(struct outbox *o, uint64_t id)
 {
-    struct outbox_peer *free_one = NULL;
+    struct outbox_peer *free_one = nullptr;
     for (size_t i = 0; i < REPLICA_MEMBERS_MAX; i++) {
         struct outbox_peer *p = &o->peers[i];
         if (p->id == id) {
@@ -107,7 +107,7 @@ static struct outbox_peer *peer_get(struct outbox *o, uint64_t id)
             free_one = p;
         }
     }
-    if (free_one != NULL) {
+    if (free_one != nullptr) {
         *free_one = (struct outbox_peer){.id = id};
     }
     return free_one;
@@ -116,8 +116,8 @@ static struct outbox_peer *peer_get(struct outbox *o, uint64_t id)
 /* Whether entries may be sent to that member now; counts them. */
 static bool may_send_entries(struct outbox *o, uint64_t id, const struct raft_append_entries *args)
 {
-    struct outbox_peer *p = args->n_entries == 0 ? NULL : peer_get(o, id);
-    if (p == NULL) {
+    struct outbox_peer *p = args->n_entries == 0 ? nullptr : peer_get(o, id);
+    if (p == nullptr) {
         return true;
     }
     if (p->unanswered >= OUTBOX_UNANSWERED_BYTES_MAX) {
@@ -153,7 +153,7 @@ static int send_append(struct outbox *o, const struct raft_message *message)
     struct raft_append_entries args = message->append_entries;
     if (!may_send_entries(o, message->server_id, &args)) {
         args.n_entries = 0;
-        args.entries = NULL;
+        args.entries = nullptr;
     }
     unsigned first = 0;
     do {
@@ -210,7 +210,7 @@ static struct outbox_bulk *bulk_find(struct outbox *o, uint64_t id)
             return &o->bulk[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Starts sending a snapshot and queues its completion call, unless that comes at the end of the
@@ -223,21 +223,21 @@ static int bulk_start(struct outbox *o, struct raft_io_send *req,
         return RAFT_TOOBIG;
     }
     struct outbox_bulk *b = bulk_find(o, message->server_id);
-    if (b != NULL && b->head.term == args->term) {
+    if (b != nullptr && b->head.term == args->term) {
         /* libraft has waited too long and sends again. The transfer under way goes on: one that
          * started anew each time would never end on a slow link. */
         push_completion(o, req, cb, 0);
         return 0;
     }
-    if (b != NULL) {
+    if (b != nullptr) {
         bulk_end(o, b, 0); /* of an older term: the receiver does not want it */
     } else {
         b = bulk_find(o, 0);
     }
     char *address = mem_strdup(message->server_address);
-    if (b == NULL || address == NULL) {
+    if (b == nullptr || address == nullptr) {
         mem_free(address);
-        return b == NULL ? RAFT_BUSY : RAFT_NOMEM;
+        return b == nullptr ? RAFT_BUSY : RAFT_NOMEM;
     }
     *b = (struct outbox_bulk){.id = message->server_id,
                               .address = address,
@@ -286,9 +286,9 @@ void outbox_ack(struct outbox *o, uint64_t to, const char *address, const struct
 
 void outbox_acked(struct outbox *o, uint64_t from, const struct wire_part_ack *ack)
 {
-    struct outbox_bulk *b = from == 0 ? NULL : bulk_find(o, from);
-    if (b == NULL || ack->last_index != b->head.last_index || ack->last_term != b->head.last_term ||
-        ack->received > b->head.total) {
+    struct outbox_bulk *b = from == 0 ? nullptr : bulk_find(o, from);
+    if (b == nullptr || ack->last_index != b->head.last_index ||
+        ack->last_term != b->head.last_term || ack->received > b->head.total) {
         return;
     }
     /* Backwards only to the start, for a receiver that has lost all: a late answer must not
@@ -336,12 +336,12 @@ void outbox_ship(struct outbox *o, const struct replica_events *events)
         item_close(item);
     }
     for (size_t i = 0; i < list.count; i++) {
-        if (list.items[i].req != NULL) {
+        if (list.items[i].req != nullptr) {
             list.items[i].cb(list.items[i].req, list.items[i].status);
         }
     }
     list.count = 0;
-    CHECK(o->spare.items == NULL);
+    CHECK(o->spare.items == nullptr);
     o->spare = list;
 }
 
@@ -361,7 +361,7 @@ void outbox_cancel(struct outbox *o)
     for (size_t i = 0; i < o->queued.count; i++) {
         struct outbox_item *item = &o->queued.items[i];
         item_close(item);
-        if (item->req != NULL) {
+        if (item->req != nullptr) {
             item->cb(item->req, RAFT_CANCELED);
         }
     }

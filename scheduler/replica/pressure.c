@@ -17,7 +17,7 @@ const struct raft_entry *log_entry(const struct raft_log *log, uint64_t index)
     size_t count =
         log->back >= log->front ? log->back - log->front : log->back + log->size - log->front;
     if (index <= log->offset || index - log->offset > count) {
-        return NULL;
+        return nullptr;
     }
     return &log->entries[(log->front + (size_t)(index - log->offset) - 1) % log->size];
 }
@@ -44,7 +44,7 @@ void pressure_follow(struct pressure *p, const struct raft *raft)
     }
     while (p->appended < last) {
         const struct raft_entry *e = log_entry(&raft->log, p->appended + 1);
-        if (e == NULL) {
+        if (e == nullptr) {
             count_anew(p, last);
             return;
         }
@@ -54,7 +54,7 @@ void pressure_follow(struct pressure *p, const struct raft *raft)
     }
     while (p->stored < stored) {
         const struct raft_entry *e = log_entry(&raft->log, p->stored + 1);
-        if (e == NULL || e->buf.len > p->unwritten_bytes) {
+        if (e == nullptr || e->buf.len > p->unwritten_bytes) {
             count_anew(p, stored);
             return;
         }
@@ -124,7 +124,7 @@ void pressure_space(struct pressure *p, uint64_t free_bytes, uint64_t total_byte
 
 const char *pressure_refuses(struct pressure *p)
 {
-    const char *folder = p->folder == NULL ? "its data directory" : p->folder;
+    const char *folder = p->folder == nullptr ? "its data directory" : p->folder;
     if (p->write_waits && p->free_bytes >= p->free_bytes_min) {
         (void)snprintf(p->why, sizeof p->why,
                        "the scheduler's disk is nearly full: a write waits for space at %.160s; "
@@ -151,7 +151,7 @@ const char *pressure_refuses(struct pressure *p)
                        p->log_bytes >> 20);
         return p->why;
     }
-    return NULL;
+    return nullptr;
 }
 
 bool pressure_drops(const struct pressure *p, bool snapshot)

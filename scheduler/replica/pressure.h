@@ -18,7 +18,6 @@
 #define SCHEDULER_REPLICA_PRESSURE_H
 
 #include <raft.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 constexpr uint64_t PRESSURE_UNWRITTEN_BYTES_MAX = UINT64_C(64) << 20;

@@ -39,7 +39,7 @@ static struct status command_wrap(struct bytes command, struct raft_buffer *out)
 {
     size_t size = stored_bytes(command.size);
     uint8_t *base = raft_malloc(size);
-    if (base == NULL) {
+    if (base == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     uint32_t length = htole32((uint32_t)command.size);
@@ -61,12 +61,12 @@ static struct status queue_reserve(struct proposals *p)
     }
     size_t capacity = p->queue_capacity == 0 ? 64 : p->queue_capacity * 2;
     uint64_t *tickets = mem_realloc(p->tickets, capacity * sizeof *tickets);
-    if (tickets == NULL) {
+    if (tickets == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     p->tickets = tickets;
     struct raft_buffer *bufs = mem_realloc(p->bufs, capacity * sizeof *bufs);
-    if (bufs == NULL) {
+    if (bufs == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     p->bufs = bufs;
@@ -82,7 +82,7 @@ static struct status ring_reserve(struct proposals *p)
     }
     size_t capacity = p->ring_capacity == 0 ? 64 : p->ring_capacity * 2;
     struct proposal *ring = mem_alloc(capacity * sizeof *ring);
-    if (ring == NULL) {
+    if (ring == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     for (size_t i = 0; i < p->in_flight; i++) {
@@ -154,7 +154,7 @@ static struct status submit_batch(struct proposals *p, struct raft *raft, struct
                                   size_t first, size_t count)
 {
     struct raft_apply *req = mem_zalloc(1, sizeof *req);
-    if (req == NULL) {
+    if (req == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     uint64_t index = raft_last_index(raft) + 1;
@@ -171,7 +171,7 @@ static struct status submit_batch(struct proposals *p, struct raft *raft, struct
                                        .index = index + i,
                                        .term = term,
                                        .bytes = (uint32_t)p->bufs[first + i].len});
-        p->bufs[first + i].base = NULL;
+        p->bufs[first + i].base = nullptr;
     }
     return status_ok();
 }

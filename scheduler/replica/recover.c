@@ -78,16 +78,16 @@ static struct status visit_last(struct visit *v, const char *folder, uint64_t *t
     raft_term current;
     raft_id vote;
     raft_index start;
-    struct raft_snapshot *snapshot = NULL;
-    struct raft_entry *entries = NULL;
+    struct raft_snapshot *snapshot = nullptr;
+    struct raft_entry *entries = nullptr;
     size_t count = 0;
     int rv = v->io.load(&v->io, &current, &vote, &snapshot, &start, &entries, &count);
     if (rv != 0) {
         return status_fail(msg, status_from_raft(rv).code, "%s: %.180s; %s", folder, v->io.errmsg,
                            FOLDER_CURE);
     }
-    *index = count > 0 ? start + count - 1 : snapshot == NULL ? 0 : snapshot->index;
-    *term = count > 0 ? entries[count - 1].term : snapshot == NULL ? 0 : snapshot->term;
+    *index = count > 0 ? start + count - 1 : snapshot == nullptr ? 0 : snapshot->index;
+    *term = count > 0 ? entries[count - 1].term : snapshot == nullptr ? 0 : snapshot->term;
     guard_loaded_free(snapshot, entries, count);
     return status_ok();
 }
@@ -153,7 +153,7 @@ bool replica_folder_waits(const char *folder)
 static struct status wipe_locked(const char *folder, struct errmsg *msg)
 {
     DIR *d = opendir(folder);
-    if (d == NULL) {
+    if (d == nullptr) {
         return status_fail(msg, status_from_errno(errno), "open %s: %s", folder, strerror(errno));
     }
     /* First, so that a crash in between leaves no folder that would be bootstrapped. */
@@ -165,7 +165,7 @@ static struct status wipe_locked(const char *folder, struct errmsg *msg)
     if (!failed) {
         folder_staging_remove(folder);
     }
-    for (struct dirent *e = readdir(d); e != NULL && !failed; e = readdir(d)) {
+    for (struct dirent *e = readdir(d); e != nullptr && !failed; e = readdir(d)) {
         bool kept = e->d_name[0] == '.' || strcmp(e->d_name, FOLDER_REJOIN) == 0 ||
                     strcmp(e->d_name, FOLDER_LOCK) == 0;
         failed = !kept && unlinkat(dirfd(d), e->d_name, 0) != 0;

@@ -29,7 +29,7 @@ struct status replica_config_check(const struct replica_config *config, struct e
     if (config->id == 0) {
         return status_fail(msg, STATUS_INVALID, "member id 0 is not allowed");
     }
-    if (config->address == NULL || config->address[0] == '\0' ||
+    if (config->address == nullptr || config->address[0] == '\0' ||
         strlen(config->address) > REPLICA_ADDRESS_BYTES_MAX) {
         return status_fail(msg, STATUS_INVALID, "address is empty or longer than %d bytes",
                            REPLICA_ADDRESS_BYTES_MAX);
@@ -98,7 +98,7 @@ static void configure(struct replica *r, const struct replica_config *config)
     p->trailing = or_default(config->snapshot_trailing, SNAPSHOT_TRAILING);
     raft_set_snapshot_threshold(raft, (unsigned)p->threshold);
     raft_set_snapshot_trailing(raft, (unsigned)p->trailing);
-    r->folder = config->folder == NULL ? NULL : mem_strdup(config->folder);
+    r->folder = config->folder == nullptr ? nullptr : mem_strdup(config->folder);
     p->folder = r->folder;
     p->free_bytes_min = config->free_bytes_min;
     p->free_bytes = UINT64_MAX;
@@ -175,7 +175,7 @@ static struct status start_failed(struct replica *r, const struct replica_config
     if (code != STATUS_CORRUPT) {
         return status_fail(msg, code, "start %s: %s", config->folder, why);
     }
-    if (r->guard.failed && config->folder != NULL) { /* the state machine refused its snapshot */
+    if (r->guard.failed && config->folder != nullptr) { /* the state machine refused its snapshot */
         folder_newest_snapshot(config->folder, file, sizeof file);
         if (r->later) {
             return status_fail(msg, STATUS_UNSUPPORTED,
@@ -192,12 +192,13 @@ struct status replica_create(struct replica **out, struct replica_host *host,
                              const struct replica_config *config,
                              const struct replica_events *events, struct errmsg *msg)
 {
-    CHECK(events->send != NULL && events->on_apply != NULL && events->on_proposed != NULL);
-    CHECK(events->on_role != NULL && events->snapshot_pin != NULL && events->restore != NULL);
-    CHECK(events->snapshot_encode != NULL && events->snapshot_unpin != NULL);
-    CHECK(events->on_fatal != NULL);
+    CHECK(events->send != nullptr && events->on_apply != nullptr && events->on_proposed != nullptr);
+    CHECK(events->on_role != nullptr && events->snapshot_pin != nullptr &&
+          events->restore != nullptr);
+    CHECK(events->snapshot_encode != nullptr && events->snapshot_unpin != nullptr);
+    CHECK(events->on_fatal != nullptr);
     struct replica *r = mem_zalloc(1, sizeof *r);
-    if (r == NULL) {
+    if (r == nullptr) {
         host->abandon(host);
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
@@ -271,7 +272,7 @@ static void ask_barrier(struct replica *r)
 {
     struct barrier *b = mem_zalloc(1, sizeof *b);
     int rv = RAFT_NOMEM;
-    if (b != NULL) {
+    if (b != nullptr) {
         b->req.data = b;
         b->replica = r;
         b->term = r->raft.current_term;
@@ -343,7 +344,7 @@ struct replica_status replica_status(const struct replica *r)
         raft_leader(raft, &id, &address); /* knows none while leadership is being transferred */
     }
     st.leader_id = id;
-    if (id != 0 && address != NULL) {
+    if (id != 0 && address != nullptr) {
         memcpy(st.leader_address, address, strnlen(address, sizeof st.leader_address - 1));
     }
     return st;
@@ -382,7 +383,7 @@ static void tell_applied(struct replica *r)
     }
     r->told_applied = index;
     r->applied_ms = r->guard.io.time(&r->guard.io);
-    if (r->events.on_applied != NULL) {
+    if (r->events.on_applied != nullptr) {
         r->events.on_applied(r->events.data, index);
     }
 }
@@ -449,7 +450,7 @@ static void follow_pressure(struct replica *r)
         const char *why = pressure_refuses(&r->pressure);
         LOG_WARN(low ? "disk has free space again" : "disk nearly full",
                  LOG_UINT("free_mib", r->pressure.free_bytes >> 20),
-                 LOG_STR("why", low || why == NULL ? "" : why));
+                 LOG_STR("why", low || why == nullptr ? "" : why));
     }
 }
 
@@ -542,7 +543,7 @@ void replica_abandon(struct replica *r)
     CHECK(!r->raft_closing);
     r->closing = true;
     r->started = false;
-    r->close_cb = NULL;
+    r->close_cb = nullptr;
     outbox_mute(&r->outbox);
     close_raft(r);
 }
@@ -558,7 +559,7 @@ void replica_released(struct replica *r)
     }
     changes_drop(&r->changes);
     free_replica(r);
-    if (cb != NULL) {
+    if (cb != nullptr) {
         cb(data);
     }
 }
@@ -568,7 +569,7 @@ struct status replica_propose(struct replica *r, uint64_t ticket, struct bytes c
     if (!is_ready(r)) {
         return status_of(STATUS_NOT_LEADER);
     }
-    if (pressure_refuses(&r->pressure) != NULL) {
+    if (pressure_refuses(&r->pressure) != nullptr) {
         disk_fault_count_full();
         return status_of(STATUS_LIMIT);
     }
@@ -593,7 +594,7 @@ struct status replica_propose_reserved(struct replica *r, uint64_t ticket, struc
 const char *replica_refusal(struct replica *r)
 {
     const char *why = pressure_refuses(&r->pressure);
-    if (why == NULL && proposals_are_many(&r->proposals)) {
+    if (why == nullptr && proposals_are_many(&r->proposals)) {
         why = "too many commands wait to be written to disk";
     }
     return why;
@@ -652,7 +653,7 @@ static struct status sender_address(const struct replica *r, uint64_t id, const 
                                     char out[REPLICA_ADDRESS_BYTES_MAX + 1])
 {
     const struct raft_configuration *conf = &r->raft.configuration;
-    const char *address = said == NULL ? "" : said;
+    const char *address = said == nullptr ? "" : said;
     for (unsigned i = 0; i < conf->n; i++) {
         address = conf->servers[i].id == id ? conf->servers[i].address : address;
     }
@@ -681,7 +682,7 @@ struct status replica_receive(struct replica *r, uint64_t from_id, const char *f
     }
     wake(r);
     contacts_heard(&r->contacts, from_id, r->guard.io.time(&r->guard.io),
-                   m.type == WIRE_APPEND_RESULT ? &m.raft.append_entries_result : NULL);
+                   m.type == WIRE_APPEND_RESULT ? &m.raft.append_entries_result : nullptr);
     if (is_too_much(r, &m) ||
         (m.type == WIRE_VOTE &&
          early_election_contest(&r->early_election, &r->guard, &m.raft.request_vote))) {
@@ -740,18 +741,18 @@ size_t replica_members(const struct replica *r, struct replica_member out[REPLIC
 uint64_t replica_members_index(const struct replica *r)
 {
     const struct guard_conf *c = guard_conf_at(&r->guard, UINT64_MAX);
-    return c == NULL ? 0 : c->index;
+    return c == nullptr ? 0 : c->index;
 }
 
 uint64_t replica_outside_index(const struct replica *r, uint64_t id)
 {
     const struct guard_conf *c = guard_conf_at(&r->guard, r->raft.commit_index);
-    for (unsigned i = 0; c != NULL && i < c->conf.n; i++) {
+    for (unsigned i = 0; c != nullptr && i < c->conf.n; i++) {
         if (c->conf.servers[i].id == id) {
             return 0;
         }
     }
-    return c == NULL ? 0 : c->index;
+    return c == nullptr ? 0 : c->index;
 }
 
 void replica_add(struct replica *r, const struct replica_member *m, replica_change_cb cb,
@@ -781,7 +782,7 @@ struct replica_contact replica_contact(const struct replica *r, uint64_t id)
 {
     const struct contact *m = contacts_find(&r->contacts, id);
     uint64_t now_ms = r->guard.io.time((struct raft_io *)&r->guard.io);
-    return m == NULL
+    return m == nullptr
                ? (struct replica_contact){.answers = false}
                : (struct replica_contact){.answers = now_ms - m->heard_ms < CONTACTS_SILENT_MS,
                                           .last_index = m->last_index};

@@ -13,7 +13,7 @@ enum {
 };
 
 static atomic_uint hosts, waiting;
-static _Thread_local bool is_loop, is_waiting;
+static thread_local bool is_loop, is_waiting;
 
 void space_waits_start(void)
 {
@@ -89,7 +89,7 @@ int space_waits_fallocate(int fd, off_t offset, off_t bytes)
 static ssize_t write_once(int fd, const uv_buf_t *bufs, unsigned count, int64_t offset)
 {
     uv_fs_t request = {.result = 0};
-    const int result = uv_fs_write(NULL, &request, fd, bufs, count, offset, NULL);
+    const int result = uv_fs_write(nullptr, &request, fd, bufs, count, offset, nullptr);
     return request.result > 0 ? request.result : result;
 }
 
@@ -115,7 +115,7 @@ int space_waits_open(const char *path, int flags, int mode, int *fd)
     uv_fs_t request;
     int result;
     do {
-        result = uv_fs_open(NULL, &request, path, flags, mode, NULL);
+        result = uv_fs_open(nullptr, &request, path, flags, mode, nullptr);
     } while (repeats(result));
     if (result < 0) {
         return result;
@@ -129,7 +129,7 @@ int space_waits_rename(const char *from, const char *to)
     uv_fs_t request;
     int result;
     do {
-        result = uv_fs_rename(NULL, &request, from, to, NULL);
+        result = uv_fs_rename(nullptr, &request, from, to, nullptr);
     } while (repeats(result));
     return result;
 }

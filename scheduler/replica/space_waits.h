@@ -9,7 +9,6 @@
 #ifndef SCHEDULER_REPLICA_SPACE_WAITS_H
 #define SCHEDULER_REPLICA_SPACE_WAITS_H
 
-#include <stdbool.h>
 #include <uv.h>
 
 /* From now on, the writes of other threads wait for space. */

@@ -31,23 +31,23 @@ static bool is_segment(int folder, const char *name)
 
 static bool is_snapshot(const char *name)
 {
-    return strstr(name, "snapshot-") != NULL && strstr(name, ".meta") == NULL;
+    return strstr(name, "snapshot-") != nullptr && strstr(name, ".meta") == nullptr;
 }
 
 void stored_ages(const char *folder, uint64_t now_ms, struct finding *log,
                  struct finding *snapshots)
 {
     DIR *dir = opendir(folder);
-    if (dir == NULL) {
+    if (dir == nullptr) {
         finding_error(log, folder, strerror(errno));
         return;
     }
-    for (const struct dirent *d = readdir(dir); d != NULL; d = readdir(dir)) {
+    for (const struct dirent *d = readdir(dir); d != nullptr; d = readdir(dir)) {
         struct finding *f = is_snapshot(d->d_name)              ? snapshots
                             : is_segment(dirfd(dir), d->d_name) ? log
-                                                                : NULL;
+                                                                : nullptr;
         struct stat st;
-        if (f != NULL && fstatat(dirfd(dir), d->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0) {
+        if (f != nullptr && fstatat(dirfd(dir), d->d_name, &st, AT_SYMLINK_NOFOLLOW) == 0) {
             char path[PATH_MAX + NAME_MAX + 2];
             (void)snprintf(path, sizeof path, "%s/%s", folder, d->d_name);
             finding_count(f, path,
@@ -63,7 +63,7 @@ void stored_ages(const char *folder, uint64_t now_ms, struct finding *log,
 void stored_commands(struct bytes piece, size_t bytes_max,
                      void (*fn)(void *data, struct bytes command), void *data)
 {
-    _Static_assert((int)COMMAND_PREFIX_BYTES == (int)WORD_BYTES, "a word stands before a command");
+    static_assert((int)COMMAND_PREFIX_BYTES == (int)WORD_BYTES, "a word stands before a command");
     for (size_t at = WORD_BYTES; at < piece.size; at += WORD_BYTES) {
         uint64_t size;
         memcpy(&size, piece.data + at - WORD_BYTES, sizeof size);

@@ -7,7 +7,7 @@ enum { FREE_HERE_BYTES_MAX = 1 << 20 };
 
 void tasks_init(struct tasks *w, struct raft_io *io, struct guard *guard)
 {
-    CHECK(io->async_work != NULL);
+    CHECK(io->async_work != nullptr);
     *w = (struct tasks){.io = io, .guard = guard, .begin = io->async_work};
 }
 
@@ -46,8 +46,8 @@ static void work_done(struct raft_io_async_work *req, int status)
 int tasks_run(struct tasks *w, struct raft_io_async_work *req, raft_io_async_work_cb cb,
               void (*done)(void *data, int status), void *data)
 {
-    struct task *k = w->ended ? NULL : mem_zalloc(1, sizeof *k);
-    if (k == NULL) {
+    struct task *k = w->ended ? nullptr : mem_zalloc(1, sizeof *k);
+    if (k == nullptr) {
         return w->ended ? RAFT_CANCELED : RAFT_NOMEM;
     }
     *k = (struct task){.tasks = w, .user = req, .cb = cb, .done = done, .data = data};
@@ -101,8 +101,8 @@ void tasks_free(struct tasks *w, struct tasks_garbage garbage)
         bytes += garbage.bufs[i].len;
     }
     bool here = w->ended || bytes <= FREE_HERE_BYTES_MAX;
-    struct freeing *f = here ? NULL : mem_zalloc(1, sizeof *f);
-    if (f != NULL) {
+    struct freeing *f = here ? nullptr : mem_zalloc(1, sizeof *f);
+    if (f != nullptr) {
         f->req.data = f;
         f->req.work = freeing_run;
         f->tasks = w;

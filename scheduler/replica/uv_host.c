@@ -281,12 +281,12 @@ static void host_gone(struct uv_host *h)
     }
     raft_uv_close(&h->base.io);
     struct replica *r = h->base.replica;
-    if (r != NULL) {
+    if (r != nullptr) {
         h->maintenance.mark = replica_mark(r);
         h->maintenance.space = true;
     }
     host_free(h);
-    if (r != NULL) {
+    if (r != nullptr) {
         replica_released(r);
     }
 }
@@ -313,7 +313,7 @@ static void host_release(struct replica_host *base)
 
 static void host_abandon(struct replica_host *base)
 {
-    base->replica = NULL; /* freed by who made it */
+    base->replica = nullptr; /* freed by who made it */
     host_leave((struct uv_host *)base);
 }
 
@@ -336,7 +336,7 @@ static void host_handles_init(struct uv_host *h, uv_loop_t *loop)
 static uint64_t seed_of(const struct replica_config *config)
 {
     uint64_t seed = config->random_seed;
-    if (seed == 0 && uv_random(NULL, NULL, &seed, sizeof seed, 0, NULL) != 0) {
+    if (seed == 0 && uv_random(nullptr, nullptr, &seed, sizeof seed, 0, nullptr) != 0) {
         seed = uv_hrtime() ^ config->id << 48;
     }
     return seed;
@@ -351,7 +351,7 @@ static void host_space(struct uv_host *h, const struct replica_config *config)
     c->ballast_bytes = config->ballast_bytes;
     c->keep_free = config->free_bytes_min + SPACE_TO_START;
     h->base.mark = folder_mark_read(config->folder);
-    h->base.snapshot_age_ms = folder_snapshot_age_ms(config->folder, time(NULL));
+    h->base.snapshot_age_ms = folder_snapshot_age_ms(config->folder, time(nullptr));
     c->mark = h->base.mark;
     c->written = h->base.mark;
     struct folder_space space;
@@ -378,7 +378,7 @@ struct status replica_open(struct replica **out, struct uv_loop_s *loop,
         return filled;
     }
     struct uv_host *h = mem_zalloc(1, sizeof *h);
-    if (h == NULL) {
+    if (h == nullptr) {
         (void)close(lock);
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }

@@ -11,8 +11,8 @@
 
 enum { ZEROS_BYTES = 256 << 10 };
 
-static _Thread_local unsigned hosts;
-static _Thread_local struct uv_workarounds noted;
+static thread_local unsigned hosts;
+static thread_local struct uv_workarounds noted;
 
 void uv_workarounds_enter(void)
 {

@@ -11,7 +11,6 @@
 #ifndef SCHEDULER_REPLICA_UV_WORKAROUNDS_H
 #define SCHEDULER_REPLICA_UV_WORKAROUNDS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 

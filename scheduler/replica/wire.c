@@ -146,7 +146,7 @@ static struct status invalid(void)
 static bool address_fits(struct bytes address)
 {
     return address.size > 0 && address.size <= REPLICA_ADDRESS_BYTES_MAX &&
-           memchr(address.data, 0, address.size) == NULL;
+           memchr(address.data, 0, address.size) == nullptr;
 }
 
 /* libraft decodes the payload of a RAFT_CHANGE entry without looking at lengths or roles; so
@@ -165,8 +165,8 @@ static bool change_payload_fits(struct bytes payload)
     for (uint64_t i = 0; i < count; i++) {
         uint64_t id = reader_u64(&r);
         const uint8_t *end =
-            r.failed || r.rest.size == 0 ? NULL : memchr(r.rest.data, 0, r.rest.size);
-        if (id == 0 || end == NULL) {
+            r.failed || r.rest.size == 0 ? nullptr : memchr(r.rest.data, 0, r.rest.size);
+        if (id == 0 || end == nullptr) {
             return false;
         }
         struct bytes address = reader_bytes(&r, (size_t)(end - r.rest.data));
@@ -212,7 +212,7 @@ static struct status fill_entries(struct reader *r, struct raft_entry *entries, 
         return invalid();
     }
     uint8_t *batch = raft_malloc(total);
-    if (batch == NULL) {
+    if (batch == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     memcpy(batch, r->rest.data, total);
@@ -253,7 +253,7 @@ static struct status decode_append(struct reader *r, struct raft_append_entries 
         return status_ok();
     }
     struct raft_entry *entries = raft_calloc(n, sizeof *entries);
-    if (entries == NULL) {
+    if (entries == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     uint64_t total = read_entry_heads(r, entries, n);
@@ -421,7 +421,7 @@ void wire_close(struct wire_message *m)
     if (m->type == WIRE_APPEND && m->raft.append_entries.n_entries > 0) {
         raft_free(m->raft.append_entries.entries[0].batch);
         raft_free(m->raft.append_entries.entries);
-        m->raft.append_entries.entries = NULL;
+        m->raft.append_entries.entries = nullptr;
         m->raft.append_entries.n_entries = 0;
     } else if (m->type == WIRE_PART) {
         raft_configuration_close(&m->part.conf);

@@ -54,9 +54,9 @@ struct router_permit_key {
     uint64_t kind; /* A page's token may make only HTTP requests. */
 };
 
-_Static_assert(sizeof(struct router_permit_key) ==
-                   sizeof(struct digest) + 2 * sizeof(struct name) + 2 * sizeof(uint64_t),
-               "a key is hashed, so it may have no padding");
+static_assert(sizeof(struct router_permit_key) ==
+                  sizeof(struct digest) + 2 * sizeof(struct name) + 2 * sizeof(uint64_t),
+              "a key is hashed, so it may have no padding");
 
 struct router_permit {
     struct router_permit_key key;

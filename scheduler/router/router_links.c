@@ -34,8 +34,8 @@ static struct router_link *boot_find(const struct router *r, uint64_t boot)
 
 struct router_link *router_link_for(const struct router *r, const struct route_instance *place)
 {
-    struct router_link *l = place->key == 0 ? NULL : boot_find(r, place->boot);
-    return l != NULL && !l->stopping && !l->silent ? l : NULL;
+    struct router_link *l = place->key == 0 ? nullptr : boot_find(r, place->boot);
+    return l != nullptr && !l->stopping && !l->silent ? l : nullptr;
 }
 
 static bool is_lost(struct router_time now, const struct router_link *l)
@@ -47,10 +47,10 @@ bool router_link_may_return(const struct router *r, struct router_time now,
                             const struct route_instance *place)
 {
     const struct router_link *open = boot_find(r, place->boot);
-    if (open != NULL) {
+    if (open != nullptr) {
         return !is_lost(now, open);
     }
-    for (const struct router_link *l = r->gone; l != NULL; l = l->next) {
+    for (const struct router_link *l = r->gone; l != nullptr; l = l->next) {
         if (l->boot == place->boot && !is_lost(now, l)) {
             return true;
         }
@@ -68,7 +68,7 @@ static bool is_same_node(const struct router_link *a, const struct router_link *
 static void calls_resume(struct router *r, struct router_time now, struct router_link *gone,
                          struct router_link *l)
 {
-    while (gone->calls != NULL) {
+    while (gone->calls != nullptr) {
         struct router_call *c = gone->calls;
         DL_DELETE(gone->calls, c);
         DL_APPEND(l->calls, c);
@@ -81,7 +81,7 @@ static void calls_resume(struct router *r, struct router_time now, struct router
 static struct router_call *first_lost(const struct router_link *l, bool all)
 {
     struct router_call *c = l->calls;
-    while (c != NULL && !all && (l->stopping || (!c->committed && c->retries == 0))) {
+    while (c != nullptr && !all && (l->stopping || (!c->committed && c->retries == 0))) {
         c = c->next;
     }
     return c;
@@ -91,7 +91,7 @@ static struct router_call *first_lost(const struct router_link *l, bool all)
 static struct router_link *successor_find(const struct router *r, const struct router_link *l)
 {
     struct router_link *k = r->heard;
-    while (k != NULL && !is_same_node(k, l)) {
+    while (k != nullptr && !is_same_node(k, l)) {
         k = k->next;
     }
     return k;
@@ -101,10 +101,10 @@ static struct router_link *successor_find(const struct router *r, const struct r
 static void calls_hand_over(struct router *r, struct router_time now, struct router_link *l,
                             struct router_link *successor, bool loses_all)
 {
-    for (struct router_call *c; (c = first_lost(l, loses_all)) != NULL;) {
+    for (struct router_call *c; (c = first_lost(l, loses_all)) != nullptr;) {
         router_call_lose(r, now, c);
     }
-    if (successor != NULL) {
+    if (successor != nullptr) {
         calls_resume(r, now, l, successor);
     }
 }
@@ -116,20 +116,20 @@ void router_link_open(struct router *r, struct router_time now, uint64_t link,
     *l = (struct router_link){.handle = link, .boot = boot, .who = *who, .heard_us = now.mono_us};
     HASH_ADD(hh, r->links, handle, sizeof l->handle, l);
     DL_APPEND(r->heard, l);
-    if (before != NULL && is_same_node(before, l)) {
+    if (before != nullptr && is_same_node(before, l)) {
         HASH_DELETE(by_boot, r->links_by_boot, before);
-        before = NULL;
+        before = nullptr;
     }
-    if (before == NULL) {
+    if (before == nullptr) {
         HASH_ADD(by_boot, r->links_by_boot, boot, sizeof l->boot, l);
     }
-    for (struct router_link *gone = r->gone; gone != NULL; gone = gone->next) {
+    for (struct router_link *gone = r->gone; gone != nullptr; gone = gone->next) {
         if (is_same_node(gone, l)) {
             calls_resume(r, now, gone, l);
         }
     }
     /* The agent has given such a link up, but its reset was lost. */
-    for (struct router_link *k = r->silent; k != NULL; k = k->next) {
+    for (struct router_link *k = r->silent; k != nullptr; k = k->next) {
         if (is_same_node(k, l)) {
             calls_hand_over(r, now, k, l, false);
         }
@@ -145,7 +145,7 @@ static void list_leave(struct router *r, struct router_link *l)
 void router_link_close(struct router *r, struct router_time now, uint64_t link, bool silent)
 {
     struct router_link *l = link_find(r, link);
-    if (l == NULL) {
+    if (l == nullptr) {
         return;
     }
     HASH_DEL(r->links, l);
@@ -157,7 +157,7 @@ void router_link_close(struct router *r, struct router_time now, uint64_t link, 
     list_leave(r, l);
     DL_APPEND(r->gone, l);
     struct router_link *successor = successor_find(r, l);
-    calls_hand_over(r, now, l, successor, silent && !l->stopping && successor == NULL);
+    calls_hand_over(r, now, l, successor, silent && !l->stopping && successor == nullptr);
 }
 
 /* ---- Silence ---- */
@@ -181,9 +181,9 @@ static void heard_note(struct router *r, struct router_time now, struct router_l
 /* A session's call would only wait for the same instance again. */
 static struct router_call *first_repeatable(struct router_time now, const struct router_link *l)
 {
-    struct router_call *c = l->stopping ? NULL : l->calls;
-    while (c != NULL && (c->committed || c->retries == 0 || c->permit->function->affinity ||
-                         router_call_is_late(now, c))) {
+    struct router_call *c = l->stopping ? nullptr : l->calls;
+    while (c != nullptr && (c->committed || c->retries == 0 || c->permit->function->affinity ||
+                            router_call_is_late(now, c))) {
         c = c->next;
     }
     return c;
@@ -195,10 +195,10 @@ static void silence_begin(struct router *r, struct router_time now, struct route
     l->silent = true;
     DL_APPEND(r->silent, l);
     struct router_link *successor = successor_find(r, l);
-    if (successor != NULL) {
+    if (successor != nullptr) {
         calls_hand_over(r, now, l, successor, false);
     }
-    for (struct router_call *c; (c = first_repeatable(now, l)) != NULL;) {
+    for (struct router_call *c; (c = first_repeatable(now, l)) != nullptr;) {
         cancel_send(r, l, c->id, c->attempt);
         router_call_lose(r, now, c);
     }
@@ -209,7 +209,7 @@ static void silences_begin(struct router *r, struct router_time now)
 {
     r->awake_us = now.mono_us - r->ticked_us > OWN_PAUSE_US ? now.mono_us : r->awake_us;
     r->ticked_us = now.mono_us;
-    while (r->heard != NULL && now.mono_us - r->awake_us >= OWN_PAUSE_US &&
+    while (r->heard != nullptr && now.mono_us - r->awake_us >= OWN_PAUSE_US &&
            now.mono_us - r->heard->heard_us >= SILENCE_SHORT_MS * MS_US) {
         silence_begin(r, now, r->heard);
     }
@@ -233,7 +233,7 @@ static void heartbeat_take(struct router *r, struct router_time now, struct rout
     const bool stays = l->stopping && !m->heartbeat.stopping;
     l->stopping = m->heartbeat.stopping;
     lease_note(r, now, l, &m->heartbeat);
-    for (struct router_call *c = stays ? l->calls : NULL; c != NULL; c = c->next) {
+    for (struct router_call *c = stays ? l->calls : nullptr; c != nullptr; c = c->next) {
         router_stream_release(r, c);
     }
     if (!l->stopping || !r->env.is_queued(r->env.data, l->handle)) {
@@ -254,20 +254,20 @@ void router_link_receive(struct router *r, struct router_time now, uint64_t link
     const struct id128 *id = m->type == MESSAGE_RESULT   ? &m->result.invocation
                              : m->type == MESSAGE_ITEMS  ? &m->items.invocation
                              : m->type == MESSAGE_CREDIT ? &m->credit.invocation
-                                                         : NULL;
-    struct router_call *c = NULL;
-    if (id != NULL) {
+                                                         : nullptr;
+    struct router_call *c = nullptr;
+    if (id != nullptr) {
         HASH_FIND(hh, r->sent, id, sizeof *id, c);
     }
-    if (l != NULL && now.mono_us - l->heard_us >= HEARD_STEP_US) {
+    if (l != nullptr && now.mono_us - l->heard_us >= HEARD_STEP_US) {
         heard_note(r, now, l);
     }
-    if (l != NULL && m->type == MESSAGE_HEARTBEAT) {
+    if (l != nullptr && m->type == MESSAGE_HEARTBEAT) {
         heartbeat_take(r, now, l, m);
-    } else if (c != NULL && c->link == l) {
+    } else if (c != nullptr && c->link == l) {
         router_call_receive(r, now, c, m);
         /* Its cancel may have overtaken it. */
-    } else if (l != NULL && id != NULL && m->type != MESSAGE_RESULT) {
+    } else if (l != nullptr && id != nullptr && m->type != MESSAGE_RESULT) {
         cancel_send(r, l, *id, m->type == MESSAGE_ITEMS ? m->items.attempt : m->credit.attempt);
     }
 }
@@ -277,10 +277,10 @@ void router_links_tick(struct router *r, struct router_time now)
     struct router_link *l, *next;
     silences_begin(r, now);
     DL_FOREACH_SAFE(r->gone, l, next) {
-        while (l->calls != NULL && now.mono_us >= l->gone_until_us) {
+        while (l->calls != nullptr && now.mono_us >= l->gone_until_us) {
             router_call_lose(r, now, l->calls);
         }
-        if (l->calls == NULL && is_lost(now, l)) { /* Until then, sessions wait for it. */
+        if (l->calls == nullptr && is_lost(now, l)) { /* Until then, sessions wait for it. */
             DL_DELETE(r->gone, l);
             mem_free(l);
         }
@@ -290,7 +290,7 @@ void router_links_tick(struct router *r, struct router_time now)
     const bool looks = r->has_broken || now.mono_us - r->looked_us >= LOOK_US;
     r->looked_us = looks ? now.mono_us : r->looked_us;
     r->has_broken = false;
-    for (struct router_call *c = looks ? r->sent : NULL; c != NULL;) {
+    for (struct router_call *c = looks ? r->sent : nullptr; c != nullptr;) {
         if (c->broken) {
             router_call_fail(r, now, c, STATUS_UNKNOWN,
                              "the connection to the function's node is congested, or input was "

@@ -31,7 +31,7 @@ static struct router_function *function_get(struct router *r, const struct name 
 {
     struct router_function *f = router_function_find(r, name->text);
     struct name space = {.text = ""};
-    if (f != NULL) {
+    if (f != nullptr) {
         return f;
     }
     f = mem_must(mem_zalloc(1, sizeof *f));
@@ -39,7 +39,7 @@ static struct router_function *function_get(struct router *r, const struct name 
     HASH_ADD_STR(r->functions, name.text, f);
     qname_namespace(name->text, &space);
     HASH_FIND_STR(r->spaces, space.text, f->space);
-    if (f->space == NULL) {
+    if (f->space == nullptr) {
         f->space = mem_must(mem_zalloc(1, sizeof *f->space));
         f->space->name = space;
         HASH_ADD_STR(r->spaces, name.text, f->space);
@@ -77,7 +77,7 @@ struct router_permit *router_permit_find(const struct router *r,
 static struct router_permit *permit_get(struct router *r, const struct router_permit_key *key)
 {
     struct router_permit *p = router_permit_find(r, key);
-    if (p == NULL) {
+    if (p == nullptr) {
         p = mem_must(mem_zalloc(1, sizeof *p));
         p->key = *key;
         p->function = function_get(r, &key->function);
@@ -95,7 +95,7 @@ static void permit_free(struct router *r, struct router_permit *p)
     struct router_function *f = p->function;
     struct router_space *space = f->space;
     for (size_t k = 0; k < r->renewing_count && p->renewing; k++) {
-        r->renewing[k] = r->renewing[k] == p ? NULL : r->renewing[k];
+        r->renewing[k] = r->renewing[k] == p ? nullptr : r->renewing[k];
     }
     DL_DELETE(r->idle, p);
     HASH_DEL(r->permits, p);
@@ -113,7 +113,7 @@ static void permit_free(struct router *r, struct router_permit *p)
 
 void router_permits_free(struct router *r)
 {
-    while (r->idle != NULL) {
+    while (r->idle != nullptr) {
         permit_free(r, r->idle);
     }
 }
@@ -121,7 +121,7 @@ void router_permits_free(struct router *r)
 void router_permit_join(struct router *r, struct router_time now, struct router_permit *p,
                         struct router_call *c)
 {
-    if (p->calls == NULL) {
+    if (p->calls == nullptr) {
         DL_DELETE(r->idle, p);
         DL_APPEND(r->active, p);
     }
@@ -134,12 +134,12 @@ void router_permit_join(struct router *r, struct router_time now, struct router_
 void router_permit_leave(struct router *r, struct router_call *c)
 {
     struct router_permit *p = c->permit;
-    if (p == NULL) {
+    if (p == nullptr) {
         return;
     }
     DL_DELETE2(p->calls, c, permit_prev, permit_next);
-    c->permit = NULL;
-    if (p->calls == NULL) {
+    c->permit = nullptr;
+    if (p->calls == nullptr) {
         DL_DELETE(r->active, p);
         DL_PREPEND(r->idle, p);
     }
@@ -198,7 +198,7 @@ bool router_permits(const struct router *r, struct router_time now, const struct
 {
     const struct router_permit_key key = http_key(token, function);
     const struct router_permit *p = router_permit_find(r, &key);
-    return p != NULL && router_permit_allows_try(r, now, p);
+    return p != nullptr && router_permit_allows_try(r, now, p);
 }
 
 /* The next renewal judges the permit, also if it was denied. */
@@ -227,13 +227,13 @@ void router_permits_expect_calls(struct router *r, struct router_time now,
                                 .boot = route->instances[i].boot};
         for (size_t k = 0; k < route->calls_count && k < CALLEES_MAX; k++) {
             struct router_permit_key key = {.kind = 0};
-            router_permit_key_fill(&key, NULL,
+            router_permit_key_fill(&key, nullptr,
                                    &(struct call){.function = route->calls[k].text,
                                                   .caller = &caller,
                                                   .caller_count = 1});
             const struct router_function *f = router_function_find(r, key.function.text);
-            if (f == NULL || f->space->permits < SPACE_PERMITS_MAX / 2 ||
-                router_permit_find(r, &key) != NULL) {
+            if (f == nullptr || f->space->permits < SPACE_PERMITS_MAX / 2 ||
+                router_permit_find(r, &key) != nullptr) {
                 permit_expect(r, &key)->used_us = now.mono_us;
             }
         }
@@ -255,7 +255,7 @@ static void renewal_add(struct router *r, struct router_time now, struct router_
 static void renewal_end(struct router *r)
 {
     for (size_t k = 0; k < r->renewing_count; k++) {
-        if (r->renewing[k] != NULL) {
+        if (r->renewing[k] != nullptr) {
             r->renewing[k]->renewing = false;
         }
     }
@@ -275,11 +275,11 @@ static void renewal_begin(struct router *r, struct router_time now)
 {
     struct permit_key keys[ROUTED_PERMITS_MAX];
     const bool asks = r->renewing_count == 0 && router_is_on(r) && router_has_leader(r, now);
-    for (struct router_permit *p = asks ? r->active : NULL; p != NULL; p = p->next) {
+    for (struct router_permit *p = asks ? r->active : nullptr; p != nullptr; p = p->next) {
         renewal_add(r, now, p);
     }
     for (size_t n = 0, count = HASH_COUNT(r->permits);
-         n < LOOKS_A_TICK && n < count && r->idle != NULL &&
+         n < LOOKS_A_TICK && n < count && r->idle != nullptr &&
          (!asks || r->renewing_count < ROUTED_PERMITS_MAX);
          n++) {
         struct router_permit *p = r->idle;
@@ -316,13 +316,13 @@ void router_permits_answer(struct router *r, struct router_time now, const struc
     bool more = is_whole && r->renewing_count == ROUTED_PERMITS_MAX;
     for (size_t k = 0; is_whole && k < r->renewing_count; k++) {
         struct router_permit *p = r->renewing[k];
-        if (p != NULL && (m->permits.permits[k].index >= p->index || p->session != r->session)) {
+        if (p != nullptr && (m->permits.permits[k].index >= p->index || p->session != r->session)) {
             said_take(p, r->renewing_us, &m->permits.permits[k]);
         }
-        if (p != NULL) {
+        if (p != nullptr) {
             p->session = r->renewing_session;
         }
-        more = more && p != NULL && p->calls != NULL;
+        more = more && p != nullptr && p->calls != nullptr;
     }
     renewal_end(r);
     if (more) {
@@ -339,11 +339,11 @@ static struct router_call *stream_to_end(struct router_time now, struct router_p
     struct router_call *c = p->calls;
     p->lapsed_us = !lapsed ? 0 : p->lapsed_us != 0 ? p->lapsed_us : now.mono_us;
     const bool ends = offline || (lapsed && now.mono_us - p->lapsed_us >= GRACE_US);
-    while (ends && c != NULL &&
-           (c->link == NULL || (c->call.stream == STREAM_OFF && !c->call.body_follows))) {
+    while (ends && c != nullptr &&
+           (c->link == nullptr || (c->call.stream == STREAM_OFF && !c->call.body_follows))) {
         c = c->permit_next;
     }
-    return ends ? c : NULL;
+    return ends ? c : nullptr;
 }
 
 /* An owner may end any call when it hears of another's end, so each end begins the search anew. */
@@ -351,9 +351,9 @@ static void streams_end(struct router *r, struct router_time now)
 {
     const uint64_t silent_us = now.mono_us - r->heard_us;
     const bool offline = silent_us >= r->offline_ms * MS_US && silent_us >= OFFLINE_US_MIN;
-    for (struct router_permit *p = r->active; p != NULL;) {
+    for (struct router_permit *p = r->active; p != nullptr;) {
         struct router_call *c = stream_to_end(now, p, offline);
-        if (c == NULL) {
+        if (c == nullptr) {
             p = p->next;
             continue;
         }
@@ -361,7 +361,7 @@ static void streams_end(struct router *r, struct router_time now)
                          offline
                              ? "the stream was ended: no leader has answered for " OFFLINE_SETTING
                              : "the stream was ended: its caller may no longer call the function");
-        p = p->calls != NULL ? p : r->active;
+        p = p->calls != nullptr ? p : r->active;
     }
 }
 
@@ -369,7 +369,7 @@ void router_permits_tick(struct router *r, struct router_time now)
 {
     streams_end(r, now);
     r->checked_index = r->rights_index;
-    for (const struct router_permit *p = r->active; p != NULL; p = p->next) {
+    for (const struct router_permit *p = r->active; p != nullptr; p = p->next) {
         r->checked_index = p->index < r->checked_index && !p->denied ? p->index : r->checked_index;
     }
     renewal_begin(r, now);

@@ -56,7 +56,7 @@ static struct share_table *shares_of(struct router *r, const struct note_key *ke
     if (!id_is_zero(key->invocation)) {
         return &r->single_notes;
     }
-    return key->bucket != 0 ? &r->summed_notes : NULL;
+    return key->bucket != 0 ? &r->summed_notes : nullptr;
 }
 
 static bool note_fits(const struct share_table *shares, const char *function)
@@ -74,14 +74,14 @@ static struct router_note *note_find(const struct router *r, const struct note_k
 static struct router_note *note_get(struct router *r, const struct note_key *key)
 {
     struct router_note *n = note_find(r, key);
-    if (n != NULL) {
+    if (n != nullptr) {
         return n;
     }
     n = mem_must(mem_zalloc(1, sizeof *n));
     memcpy(&n->key, key, sizeof *key);
     HASH_ADD(hh, r->notes, key, sizeof n->key, n);
     struct share_table *shares = shares_of(r, key);
-    if (shares != NULL) {
+    if (shares != nullptr) {
         share_table_add(shares, share_holder_of_function(key->function.text), 1);
     }
     return n;
@@ -90,7 +90,7 @@ static struct router_note *note_get(struct router *r, const struct note_key *key
 static void note_free(struct router *r, struct router_note *n)
 {
     struct share_table *shares = shares_of(r, &n->key);
-    if (shares != NULL) {
+    if (shares != nullptr) {
         share_table_remove(shares, share_holder_of_function(n->key.function.text), 1);
     }
     HASH_DEL(r->notes, n);
@@ -99,7 +99,7 @@ static void note_free(struct router *r, struct router_note *n)
 
 void router_reports_free(struct router *r)
 {
-    while (r->notes != NULL) {
+    while (r->notes != nullptr) {
         note_free(r, r->notes);
     }
 }
@@ -142,7 +142,7 @@ static bool is_unreachable(const struct router_link *l)
 /* A call may have run well until its node was last heard. */
 static void link_wait_note(struct router *r, struct router_time now, const struct router_call *c)
 {
-    if (c->link != NULL && is_unreachable(c->link) && !c->committed) {
+    if (c->link != nullptr && is_unreachable(c->link) && !c->committed) {
         const uint64_t heard_us = c->link->heard_us;
         stall_extend(r, now, c->permit->function, c->began_us > heard_us ? c->began_us : heard_us);
     }
@@ -150,8 +150,8 @@ static void link_wait_note(struct router *r, struct router_time now, const struc
 
 static void links_look(struct router *r, struct router_time now, const struct router_link *list)
 {
-    for (const struct router_link *l = list; l != NULL; l = l->next) {
-        for (const struct router_call *c = l->calls; c != NULL; c = c->next) {
+    for (const struct router_link *l = list; l != nullptr; l = l->next) {
+        for (const struct router_call *c = l->calls; c != nullptr; c = c->next) {
             link_wait_note(r, now, c);
         }
     }
@@ -175,7 +175,7 @@ void router_reports_tick(struct router *r, struct router_time now)
     if (router_has_leader(r, now)) {
         return;
     }
-    for (struct router_function *f = r->busy; f != NULL; f = f->next) {
+    for (struct router_function *f = r->busy; f != nullptr; f = f->next) {
         if (!runs_calls(f)) {
             stall_extend(r, now, f, f->waiting->began_us);
         }
@@ -197,7 +197,7 @@ static struct router_note *failure_note(struct router *r, struct router_time now
     } else {
         key.code = failure->code;
         key.bucket = duration_bucket(duration_us);
-        if (note_find(r, &key) == NULL && !note_fits(&r->summed_notes, failure->function)) {
+        if (note_find(r, &key) == nullptr && !note_fits(&r->summed_notes, failure->function)) {
             key.bucket = 0;
         }
     }
@@ -215,7 +215,7 @@ void router_note_failure(struct router *r, struct router_time now,
 {
     struct router_function *f = router_function_find(r, failure->function);
     (void)failure_note(r, now, failure);
-    if (f != NULL) {
+    if (f != nullptr) {
         stall_extend(r, now, f, now.mono_us);
     }
 }
@@ -223,7 +223,7 @@ void router_note_failure(struct router *r, struct router_time now,
 /* Strangers must not write into a function's figures. */
 static bool is_admitted(const struct router_permit *p)
 {
-    return p != NULL && p->judged_us != 0 && !p->denied;
+    return p != nullptr && p->judged_us != 0 && !p->denied;
 }
 
 void router_note_refusal(struct router *r, struct router_time now,
@@ -243,10 +243,10 @@ void router_note_refusal(struct router *r, struct router_time now,
 void router_call_note_failure(struct router *r, struct router_time now, struct router_call *c,
                               enum status_code code, const char *text)
 {
-    if (c->link == NULL && !is_admitted(c->permit)) {
+    if (c->link == nullptr && !is_admitted(c->permit)) {
         return;
     }
-    if (c->link == NULL) {
+    if (c->link == nullptr) {
         c->id = router_id_new(r, now); /* An earlier try may have been counted under its ID. */
     }
     const struct router_failure failure = {.function = c->key.function.text,
@@ -263,7 +263,7 @@ void router_call_note_failure(struct router *r, struct router_time now, struct r
     if (!c->committed) { /* Otherwise the trace context is freed. */
         trace_context_id(c->call.trace, n->trace_id);
     }
-    if (c->link != NULL) {
+    if (c->link != nullptr) {
         n->instance = c->instance;
         n->node = c->link->who.name;
         n->node_lost = is_unreachable(c->link);
@@ -305,7 +305,7 @@ static struct reported_failure failure_of(struct router_time now, const struct r
 bool router_report_begin(struct router *r, struct router_time now, struct arena *a,
                          struct web_report *out)
 {
-    if (r->notes == NULL || r->is_reporting || !router_has_leader(r, now)) {
+    if (r->notes == nullptr || r->is_reporting || !router_has_leader(r, now)) {
         return false;
     }
     const size_t all = HASH_COUNT(r->notes),
@@ -331,7 +331,7 @@ bool router_report_begin(struct router *r, struct router_time now, struct arena 
 void router_report_end(struct router *r, bool taken)
 {
     r->is_reporting = false;
-    for (struct router_note *n = r->notes, *next; n != NULL && n->reported > 0; n = next) {
+    for (struct router_note *n = r->notes, *next; n != nullptr && n->reported > 0; n = next) {
         next = n->hh.next;
         n->count -= taken ? n->reported : 0;
         n->reported = 0;

@@ -35,7 +35,7 @@ void router_offer_nested(struct router *r, bool offers)
 
 bool router_serves_offline(const struct router *r, struct router_time now)
 {
-    return router_is_on(r) && r->links != NULL && !router_has_leader(r, now) &&
+    return router_is_on(r) && r->links != nullptr && !router_has_leader(r, now) &&
            now.mono_us - r->heard_us < r->offline_ms * MS_US;
 }
 
@@ -46,21 +46,21 @@ bool router_is_healthy_offline(const struct router *r, struct router_time now)
 
 bool router_is_hurried(const struct router *r, struct router_time now)
 {
-    return r->busy != NULL && !router_has_leader(r, now);
+    return r->busy != nullptr && !router_has_leader(r, now);
 }
 
 /* A leader says better why, but each new leader counts the timeout anew. */
 static struct router_call *first_late(const struct router *r, struct router_time now)
 {
     now.mono_us -= router_has_leader(r, now) ? ROUTER_SILENT_US : 0;
-    for (const struct router_function *f = r->busy; f != NULL; f = f->next) {
-        for (struct router_call *c = f->waiting; c != NULL; c = c->next) {
+    for (const struct router_function *f = r->busy; f != nullptr; f = f->next) {
+        for (struct router_call *c = f->waiting; c != nullptr; c = c->next) {
             if (router_call_is_late(now, c)) {
                 return c;
             }
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 void router_tick(struct router *r, struct router_time now)
@@ -71,7 +71,7 @@ void router_tick(struct router *r, struct router_time now)
     }
     if (now.mono_us - r->swept_us >= ROUTER_TICK_MS * MS_US / 2) {
         r->swept_us = now.mono_us;
-        for (struct router_call *c; (c = first_late(r, now)) != NULL;) {
+        for (struct router_call *c; (c = first_late(r, now)) != nullptr;) {
             router_call_fail(r, now, c, STATUS_TIMEOUT, ROUTER_LATE_TEXT);
         }
         router_links_tick(r, now);
@@ -96,7 +96,7 @@ struct router_place *router_place_find(const struct router_function *f, struct i
             return &f->places[k];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void route_take(struct router_function *f, uint64_t term, const struct route_update *route)
@@ -106,7 +106,7 @@ static void route_take(struct router_function *f, uint64_t term, const struct ro
     struct router_place *places = mem_must(mem_zalloc(count + 1, sizeof *places));
     for (size_t k = 0; k < count; k++) {
         const struct router_place *before = router_place_find(f, route->instances[k].instance);
-        places[k] = before != NULL ? *before : places[k];
+        places[k] = before != nullptr ? *before : places[k];
         places[k].said = route->instances[k];
     }
     mem_free(f->places);
@@ -124,7 +124,7 @@ static void news_take(struct router *r, struct router_time now, const struct mes
 {
     if (m->term != r->term || m->router_news.session != r->leader_session) {
         r->session++; /* All permits are renewed, and the leader then sends their routes. */
-        for (struct router_function *f = r->functions; f != NULL; f = f->hh.next) {
+        for (struct router_function *f = r->functions; f != nullptr; f = f->hh.next) {
             f->term = 0;
         }
     }
@@ -154,7 +154,7 @@ void router_leader_receive(struct router *r, struct router_time now, const struc
         router_permits_expect_calls(r, now, &m->route_update);
     }
     struct router_function *f = router_function_find(r, m->route_update.function);
-    if (f != NULL) {
+    if (f != nullptr) {
         route_take(f, m->term, &m->route_update);
     }
 }
@@ -170,10 +170,10 @@ bool router_function_is_leaderless(const struct router *r, struct router_time no
     bool reaches = false;
     for (size_t k = 0; r->leaderless_links > 0 && k < f->places_count; k++) {
         const struct router_link *l = router_link_for(r, &f->places[k].said);
-        if (l != NULL && !l->leaderless && !f->affinity) {
+        if (l != nullptr && !l->leaderless && !f->affinity) {
             return false;
         }
-        reaches = reaches || (l != NULL && l->leaderless);
+        reaches = reaches || (l != nullptr && l->leaderless);
     }
     return reaches;
 }
@@ -183,7 +183,7 @@ static bool takes_try(const struct router *r, struct router_time now,
 {
     return p->load < f->slots && now.mono_us >= p->refused_us &&
            (now.mono_us >= p->failed_us || router_function_is_leaderless(r, now, f)) &&
-           router_link_for(r, &p->said) != NULL;
+           router_link_for(r, &p->said) != nullptr;
 }
 
 /* Only the leader knows where a session without a cookie is, and whether an unlisted instance still
@@ -203,7 +203,7 @@ static bool has_left(const struct router *r, struct router_time now, const struc
     if (router_has_leader(r, now)) {
         return false;
     }
-    if (router_link_for(r, &p->said) != NULL) {
+    if (router_link_for(r, &p->said) != nullptr) {
         return now.mono_us < p->closed_us;
     }
     return p->said.key == 0 || !router_link_may_return(r, now, &p->said);
@@ -213,13 +213,13 @@ static bool has_left(const struct router *r, struct router_time now, const struc
 static struct router_place *session_place(const struct router *r, struct router_time now,
                                           struct router_function *f, uint64_t session)
 {
-    struct router_place *best = NULL;
+    struct router_place *best = nullptr;
     for (struct router_place *p = f->places; p < f->places + f->places_count; p++) {
-        if (router_link_for(r, &p->said) == NULL || has_left(r, now, p)) {
+        if (router_link_for(r, &p->said) == nullptr || has_left(r, now, p)) {
             continue;
         }
-        if (best == NULL || session_score(session, p->said.instance) >
-                                session_score(session, best->said.instance)) {
+        if (best == nullptr || session_score(session, p->said.instance) >
+                                   session_score(session, best->said.instance)) {
             best = p;
         }
     }
@@ -232,17 +232,17 @@ static struct router_place *any_place(const struct router *r, struct router_time
                                       struct router_function *f)
 {
     const bool spreads = router_function_is_leaderless(r, now, f);
-    struct router_place *best = NULL;
-    for (size_t k = 1; k <= f->places_count && (best == NULL || best->load > 0); k++) {
+    struct router_place *best = nullptr;
+    for (size_t k = 1; k <= f->places_count && (best == nullptr || best->load > 0); k++) {
         struct router_place *p = &f->places[(f->turn + k) % f->places_count];
-        if ((p->said.needed || spreads) && (best == NULL || p->load < best->load) &&
+        if ((p->said.needed || spreads) && (best == nullptr || p->load < best->load) &&
             takes_try(r, now, f, p)) {
             best = p;
         }
     }
-    f->turn = best != NULL ? (uint32_t)(best - f->places) : f->turn;
-    for (size_t k = 0; k < f->places_count && best == NULL; k++) {
-        best = takes_try(r, now, f, &f->places[k]) ? &f->places[k] : NULL;
+    f->turn = best != nullptr ? (uint32_t)(best - f->places) : f->turn;
+    for (size_t k = 0; k < f->places_count && best == nullptr; k++) {
+        best = takes_try(r, now, f, &f->places[k]) ? &f->places[k] : nullptr;
     }
     return best;
 }
@@ -254,11 +254,11 @@ struct router_place *router_place_choose(const struct router *r, struct router_t
         return any_place(r, now, f);
     }
     struct router_place *p = router_place_find(f, call->instance);
-    if ((p == NULL || has_left(r, now, p)) && places_sessions(r, now, f)) {
+    if ((p == nullptr || has_left(r, now, p)) && places_sessions(r, now, f)) {
         if (call->session == 0) {
             return any_place(r, now, f); /* A browser opens a page, and gets a new cookie. */
         }
         p = session_place(r, now, f, call->session);
     }
-    return p != NULL && takes_try(r, now, f, p) ? p : NULL;
+    return p != nullptr && takes_try(r, now, f, p) ? p : nullptr;
 }

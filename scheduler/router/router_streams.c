@@ -85,12 +85,12 @@ void router_stream_free(struct router_call *c)
     DL_FOREACH_SAFE(c->held, held, next) {
         mem_free(held);
     }
-    c->held = NULL;
+    c->held = nullptr;
 }
 
 void router_stream_release(struct router *r, struct router_call *c)
 {
-    for (struct router_input *held = c->held; held != NULL; held = held->next) {
+    for (struct router_input *held = c->held; held != nullptr; held = held->next) {
         items_send(r, c,
                    (struct items){.offset = held->offset, .items = &held->item, .items_count = 1});
     }
@@ -105,7 +105,7 @@ void router_stream_resume(struct router *r, struct router_time now, struct route
     struct stream_handover state = {.output_offset = c->output.offset,
                                     .output_until = item_flow_until(&c->output),
                                     .input_offset =
-                                        c->held != NULL ? c->held->offset : c->input.offset,
+                                        c->held != nullptr ? c->held->offset : c->input.offset,
                                     .input_until = item_flow_until(&c->input),
                                     .body_asked = c->body_asked,
                                     .is_get = c->is_get,

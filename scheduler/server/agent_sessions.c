@@ -53,7 +53,7 @@ static void displace(struct server *s, struct session *holder, struct session *p
 static bool is_same_process(const struct session *a, const struct session *b)
 {
     const char *address = link_address(a->link), *port = strrchr(address, ':');
-    return a->agent.boot != 0 && a->agent.boot == b->agent.boot && port != NULL &&
+    return a->agent.boot != 0 && a->agent.boot == b->agent.boot && port != nullptr &&
            strncmp(address, link_address(b->link), (size_t)(port - address) + 1) == 0;
 }
 
@@ -62,7 +62,7 @@ void agent_sessions_hello(struct server *s, struct session *p, const struct hell
     uint64_t now_us = server_now(s).mono_us;
     struct session *holder = holder_of(s, p);
     p->agent = (struct session_agent){.boot = hello->boot, .term = hello->term, .since_us = now_us};
-    if (holder == NULL) {
+    if (holder == nullptr) {
         hold(s, p);
     } else if (is_same_process(holder, p)) {
         LOG_WARN("agent reconnected", LOG_STR("name", p->who.name.text),
@@ -103,10 +103,10 @@ static void report_clone(struct server *s, struct session *p, const struct sessi
 static void standby_heartbeat(struct server *s, struct session *p, uint64_t passed_us)
 {
     struct session *holder = holder_of(s, p);
-    if (holder != NULL) {
+    if (holder != nullptr) {
         holder->agent.silent_us += passed_us < BEAT_US_MAX ? passed_us : BEAT_US_MAX;
     }
-    if (holder == NULL) {
+    if (holder == nullptr) {
         hold(s, p);
     } else if (holder->agent.silent_us >= SILENCE_SHORT_MS * UINT64_C(1000)) {
         link_close(holder->link, false, "silent, and another connection has its name");
@@ -143,8 +143,8 @@ void agent_sessions_closed(struct server *s, struct session *p)
         DL_DELETE2(s->standby, p, aside_prev, aside_next);
         return;
     }
-    for (struct session *q = s->standby; q != NULL && !s->closing; q = q->aside_next) {
-        if (strcmp(q->who.name.text, p->who.name.text) == 0 && holder_of(s, q) == NULL) {
+    for (struct session *q = s->standby; q != nullptr && !s->closing; q = q->aside_next) {
+        if (strcmp(q->who.name.text, p->who.name.text) == 0 && holder_of(s, q) == nullptr) {
             hold(s, q);
             return;
         }

@@ -25,11 +25,11 @@ static struct session *session_of(struct server *s, struct session *agent, struc
     struct session *p;
     memcpy(key.v, &instance, sizeof instance);
     HASH_FIND(by_token, agent->carried, &key, sizeof key, p);
-    if (p != NULL && !is_of(s->core, p, owner)) { /* The owner has renewed the credential. */
+    if (p != nullptr && !is_of(s->core, p, owner)) { /* The owner has renewed the credential. */
         session_free(s, p);
-        p = NULL;
+        p = nullptr;
     }
-    if (p != NULL || (p = mem_zalloc(1, sizeof *p)) == NULL) {
+    if (p != nullptr || (p = mem_zalloc(1, sizeof *p)) == nullptr) {
         return p;
     }
     *p = (struct session){.handle = ++s->handle_last,
@@ -67,15 +67,15 @@ void builder_sessions_receive(struct server *s, struct session *from, const stru
         builder_owner_find(s->core, server_now(s), from->handle, instance);
     struct errmsg msg = {.text = "the leader has not heard from the client of this deploy"};
     struct message inner;
-    if (!status_is_ok(message_decode(m->builder_message.message, &s->decode, &inner, NULL))) {
+    if (!status_is_ok(message_decode(m->builder_message.message, &s->decode, &inner, nullptr))) {
         s->refused_malformed++;
         return;
     }
     struct status status =
-        owner != NULL ? certificate_check(s, owner, &msg) : status_of(STATUS_NOT_LEADER);
+        owner != nullptr ? certificate_check(s, owner, &msg) : status_of(STATUS_NOT_LEADER);
     status = status_is_ok(status) ? builder_request_check(s->core, instance, &inner, &msg) : status;
-    struct session *p = status_is_ok(status) ? session_of(s, from, instance, owner) : NULL;
-    if (p != NULL) {
+    struct session *p = status_is_ok(status) ? session_of(s, from, instance, owner) : nullptr;
+    if (p != nullptr) {
         core_peer_host(s->core, p->handle, owner->host);
         requests_receive(s, p, &inner);
         return;

@@ -16,8 +16,8 @@
 static void urls_put(const struct core *c, struct table *t, const char *gateway)
 {
     char url[sizeof "https://" + GATEWAY_ADDRESS_BYTES] = "";
-    for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
-        if (strcmp(g->name.text, gateway) == 0 && gateway_own_host(g) != NULL) {
+    for (const struct gateway *g = c->gateways; g != nullptr; g = g->next) {
+        if (strcmp(g->name.text, gateway) == 0 && gateway_own_host(g) != nullptr) {
             (void)snprintf(url, sizeof url, "https://%s:%u", gateway_own_host(g), g->said.port);
         }
     }

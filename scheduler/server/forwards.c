@@ -27,12 +27,12 @@ static struct session *carried_open(struct server *s, struct session *carrier,
     struct session *p;
     HASH_FIND(by_token, carrier->carried, hash, sizeof *hash, p);
     /* Its text may have been given to another token. */
-    if (p != NULL &&
+    if (p != nullptr &&
         (strcmp(p->who.name.text, who->name.text) != 0 || p->who.not_after_s != who->not_after_s)) {
         session_free(s, p);
-        p = NULL;
+        p = nullptr;
     }
-    if (p != NULL || (p = mem_zalloc(1, sizeof *p)) == NULL) {
+    if (p != nullptr || (p = mem_zalloc(1, sizeof *p)) == nullptr) {
         return p;
     }
     *p = (struct session){.handle = ++s->handle_last,
@@ -65,11 +65,11 @@ static void refusal_count(struct server *s, struct session *carrier, const struc
     const struct session *p;
     HASH_FIND(by_token, carrier->carried, hash, sizeof *hash, p);
     char who[sizeof "user/" + NAME_BYTES_MAX] = "unknown";
-    if (k != NULL || p != NULL) {
-        (void)snprintf(who, sizeof who, "user/%s", k != NULL ? k->user : p->who.name.text);
+    if (k != nullptr || p != nullptr) {
+        (void)snprintf(who, sizeof who, "user/%s", k != nullptr ? k->user : p->who.name.text);
     }
     s->refused_credential++;
-    audit_count(s->core, who, "api_token.use", k != NULL ? k->scope.text : "", STATUS_DENIED);
+    audit_count(s->core, who, "api_token.use", k != nullptr ? k->scope.text : "", STATUS_DENIED);
 }
 
 /* A call can still be canceled after its token has ended, and at a former leader. False: the
@@ -78,12 +78,12 @@ static bool late_cancel(struct server *s, struct session *carrier, const struct 
 {
     const struct bytes shown = bytes_of(f->credential, strlen(f->credential));
     struct digest hash;
-    struct session *p = NULL;
+    struct session *p = nullptr;
     struct message inner;
     if (status_is_ok(digest_of(&shown, 1, &hash))) {
         HASH_FIND(by_token, carrier->carried, &hash, sizeof hash, p);
     }
-    if (p == NULL || !status_is_ok(message_decode(f->message, &s->decode, &inner, NULL)) ||
+    if (p == nullptr || !status_is_ok(message_decode(f->message, &s->decode, &inner, nullptr)) ||
         inner.type != MESSAGE_CALL_CANCEL) {
         return false;
     }
@@ -134,8 +134,8 @@ void forwards_receive(struct server *s, struct session *from, const struct messa
         status = status_fail(&msg, STATUS_DENIED, "%s cannot be forwarded",
                              message_type_name(inner.type));
     }
-    struct session *p = status_is_ok(status) ? carried_open(s, from, &hash, &who) : NULL;
-    if (p == NULL) {
+    struct session *p = status_is_ok(status) ? carried_open(s, from, &hash, &who) : nullptr;
+    if (p == nullptr) {
         session_reply(s, from, m->request, status_is_ok(status) ? STATUS_NOMEM : status.code,
                       msg.text);
         return;
@@ -167,7 +167,7 @@ void forwards_check_token(struct server *s, struct session *from, const struct m
 
 void forwards_close(struct server *s, struct session *carrier)
 {
-    while (carrier->carried != NULL) {
+    while (carrier->carried != nullptr) {
         session_free(s, carrier->carried);
     }
 }
@@ -183,8 +183,8 @@ void forwards_prune(struct server *s)
     s->prune_us = now.mono_us + FORWARDS_PRUNE_MS * UINT64_C(1000);
     struct session *p, *next;
     HASH_ITER(hh, s->sessions, p, next) {
-        if (p->carrier == NULL || (id_is_zero(p->builder) ? holder_find(s, now, &p->token, &who)
-                                                          : builder_sessions_keep(s, p))) {
+        if (p->carrier == nullptr || (id_is_zero(p->builder) ? holder_find(s, now, &p->token, &who)
+                                                             : builder_sessions_keep(s, p))) {
             continue;
         }
         if (p->ended && !core_peer_waits(s->core, p->handle) && !answers_wait(p)) {

@@ -43,7 +43,7 @@ static void scheduler_add(struct gathering *g, const struct member_view *m)
                                  .has_ca_key = !m->storage.report.lacks_ca_key};
     if (!m->self) {
         const struct session *p = members_dialled(s, m->id);
-        if (p == NULL) {
+        if (p == nullptr) {
             return;
         }
         d.machine = machine_of(g, p);
@@ -71,8 +71,8 @@ static void schedulers_add(struct gathering *g)
 
 static void sessions_add(struct gathering *g, enum role role)
 {
-    for (const struct session *p = g->server->sessions; p != NULL; p = p->hh.next) {
-        if (p->hello && p->who.role == role && p->carrier == NULL && !p->agent.standby) {
+    for (const struct session *p = g->server->sessions; p != nullptr; p = p->hh.next) {
+        if (p->hello && p->who.role == role && p->carrier == nullptr && !p->agent.standby) {
             g->daemons[g->facts.daemons_count++] =
                 (struct connected_daemon){.role = role,
                                           .name = p->who.name.text,
@@ -88,7 +88,7 @@ static const char *last_backup_writer(const struct gathering *g)
     uint64_t made_ms;
     const char *writer = setting_backup_stored(
         catalog_setting_find(core_catalog(g->server->core), BACKUP_STORED_SETTING, ""), &made_ms);
-    for (size_t i = 0; writer != NULL && i < g->facts.daemons_count; i++) {
+    for (size_t i = 0; writer != nullptr && i < g->facts.daemons_count; i++) {
         if (g->daemons[i].role == ROLE_SCHEDULER && strcmp(g->daemons[i].name, writer) == 0) {
             return writer;
         }
@@ -98,17 +98,17 @@ static const char *last_backup_writer(const struct gathering *g)
 
 static void backups_locate(struct gathering *g)
 {
-    struct config_backup target = {.to = NULL};
+    struct config_backup target = {.to = nullptr};
     backup_settings_copy(g->server, &target);
-    const char *authority = target.endpoint != NULL ? strstr(target.endpoint, "://") : NULL;
-    if (target.to != NULL && strncmp(target.to, "file:", strlen("file:")) == 0) {
+    const char *authority = target.endpoint != nullptr ? strstr(target.endpoint, "://") : nullptr;
+    if (target.to != nullptr && strncmp(target.to, "file:", strlen("file:")) == 0) {
         const struct directory_source source = own_machine_source(target.to + strlen("file:"));
         if (source.is_local) {
             g->facts.backups_scheduler = last_backup_writer(g);
         } else if (source.nfs_server[0] != '\0') {
             g->facts.backups_server = text_copy(g, source.nfs_server, strlen(source.nfs_server));
         }
-    } else if (target.to != NULL && authority != NULL) {
+    } else if (target.to != nullptr && authority != nullptr) {
         authority += strlen("://");
         g->facts.backups_server = text_copy(g, authority, strcspn(authority, "/"));
     }
@@ -131,7 +131,7 @@ struct machine_facts machine_facts_gather(struct server *s, struct arena *a)
 const struct single_point *machine_facts_single_points(struct server *s, struct arena *a)
 {
     if (!core_is_leader(s->core)) {
-        return NULL;
+        return nullptr;
     }
     const struct machine_facts facts = machine_facts_gather(s, a);
     return single_points_find(s->core, &facts, a);

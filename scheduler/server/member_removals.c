@@ -35,7 +35,7 @@ static void removal_end(struct removal *r, struct status status, const char *mes
     LOG_INFO(r->kind == REMOVE_DEAD ? "removed a dead scheduler" : "removal of a scheduler",
              LOG_STR("name", r->name.text), LOG_STR("outcome", status_name(status.code)),
              LOG_STR("why", text));
-    session_reply_detail(s, r->client, r->request, status, text, 0, bytes_of(NULL, 0));
+    session_reply_detail(s, r->client, r->request, status, text, 0, bytes_of(nullptr, 0));
     DL_DELETE(s->removals, r);
     mem_free(r);
 }
@@ -94,10 +94,10 @@ static void on_removed(void *data, struct status status, const char *message)
 static bool has_calls(const struct server *s, const char *name)
 {
     const struct session *p = s->schedulers;
-    while (p != NULL && !(p->has_calls && strcmp(p->who.name.text, name) == 0)) {
+    while (p != nullptr && !(p->has_calls && strcmp(p->who.name.text, name) == 0)) {
         p = p->scheduler_next;
     }
-    return p != NULL;
+    return p != nullptr;
 }
 
 static void warning_put(struct removal *r, enum removal_verdict verdict, const char *why)
@@ -152,7 +152,7 @@ static struct status removal_check(struct removal *r, struct errmsg *msg)
     if (!core_is_leader(s->core)) {
         return status_fail(msg, STATUS_NOT_LEADER, "this scheduler is no longer the leader");
     }
-    if (m == NULL || (m->self && members_voters(s) == 1)) {
+    if (m == nullptr || (m->self && members_voters(s) == 1)) {
         return status_ok(); /* Raft has the answer. */
     }
     TRY(data_check(r, h, m, msg));
@@ -206,7 +206,7 @@ struct status member_removal_start(struct server *s, const char *name, enum remo
         return status_fail(msg, STATUS_LIMIT, "too many removals are waiting");
     }
     r = mem_zalloc(1, sizeof *r);
-    if (r == NULL) {
+    if (r == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     *r =
@@ -228,7 +228,7 @@ static uint64_t dead_after_ms(struct server *s)
 {
     const char *text = catalog_setting_find(core_catalog(s->core), "schedulers.dead_after", "0s");
     uint64_t ms = 0;
-    if (!status_is_ok(unit_parse(UNIT_DURATION, text, strlen(text), &ms, NULL)) || ms == 0) {
+    if (!status_is_ok(unit_parse(UNIT_DURATION, text, strlen(text), &ms, nullptr)) || ms == 0) {
         return 0;
     }
     return ms < MEMBERS_DEAD_AFTER_MS_MIN ? MEMBERS_DEAD_AFTER_MS_MIN : ms;
@@ -246,13 +246,13 @@ static void remove_dead(struct server *s)
         states[i].silent_ms = self ? 0 : members_silent_ms(s, members[i].id, now_us);
     }
     char why[MEMBER_TEXT_BYTES];
-    int dead = s->removals != NULL ? -1 : members_policy_dead(states, count, dead_after_ms(s));
+    int dead = s->removals != nullptr ? -1 : members_policy_dead(states, count, dead_after_ms(s));
     const char *name = dead < 0 ? "" : members_name(s, members[dead].id);
     if (name[0] != '\0' && member_health_removal(member_reports_refresh(s), members[dead].id, 0,
                                                  why) == REMOVAL_SAFE) {
         LOG_WARN("removing a scheduler that is dead", LOG_STR("name", name),
                  LOG_UINT("silent_s", states[dead].silent_ms / 1000));
-        (void)!status_is_ok(member_removal_start(s, name, REMOVE_DEAD, 0, 0, NULL));
+        (void)!status_is_ok(member_removal_start(s, name, REMOVE_DEAD, 0, 0, nullptr));
     }
 }
 
@@ -270,5 +270,5 @@ void member_removals_close(struct server *s)
     DL_FOREACH_SAFE(s->removals, r, next) {
         mem_free(r);
     }
-    s->removals = NULL;
+    s->removals = nullptr;
 }

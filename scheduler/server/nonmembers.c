@@ -37,7 +37,7 @@ static bool needs_keys(const struct server *s, const char *name)
 {
     struct catalog_setting *known;
     HASH_FIND_STR(core_catalog(s->core)->schedulers, name, known);
-    return known != NULL && !votes(s, member_id_of(name));
+    return known != nullptr && !votes(s, member_id_of(name));
 }
 
 void nonmembers_tell(struct server *s, struct session *p)
@@ -64,7 +64,7 @@ void nonmembers_tell_named(struct server *s, const char *name)
 {
     struct session *p, *next;
     HASH_ITER(hh, s->sessions, p, next) {
-        if (p->carrier == NULL && strcmp(link_peer(p->link)->name.text, name) == 0) {
+        if (p->carrier == nullptr && strcmp(link_peer(p->link)->name.text, name) == 0) {
             nonmembers_tell(s, p);
         }
     }
@@ -87,7 +87,7 @@ static void tell_news(struct server *s, struct session *p)
 
 void nonmembers_tick(struct server *s)
 {
-    for (struct session *p = s->schedulers; p != NULL; p = p->scheduler_next) {
+    for (struct session *p = s->schedulers; p != nullptr; p = p->scheduler_next) {
         tell_news(s, p);
     }
     bool outside = is_outside(s);

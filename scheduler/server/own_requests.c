@@ -28,7 +28,7 @@ static void on_done(void *data, struct status status, const char *message, uint6
 {
     struct own_job *job = data;
     session_reply_detail(job->server, job->client, job->request, status, message, index,
-                         bytes_of(NULL, 0));
+                         bytes_of(nullptr, 0));
     mem_free(job);
 }
 
@@ -48,13 +48,13 @@ static const struct catalog_token *token_unexpired(struct server *s, const char 
     const struct catalog_token *t = catalog_token_find(core_catalog(s->core), id);
     const uint64_t now_ms =
         core_wall_ms(s->core, server_now(s)) + core_catalog(s->core)->clock_ahead_ms;
-    return t != NULL && t->expires_ms >= now_ms ? t : NULL;
+    return t != nullptr && t->expires_ms >= now_ms ? t : nullptr;
 }
 
 static void token_state(struct server *s, struct session *from, const struct message *m)
 {
     const struct catalog_token *t = token_unexpired(s, from->who.serial);
-    if (t == NULL) {
+    if (t == nullptr) {
         session_records_fail(s, from, m->request, STATUS_DENIED,
                              "the join token is not known or has expired");
         return;
@@ -64,7 +64,7 @@ static void token_state(struct server *s, struct session *from, const struct mes
                             {"role", t->role, 0},
                             {"name", t->name, 0},
                             {"pool", t->pool, 0},
-                            {"encrypted", s->seals != NULL ? "true" : "false", 2}};
+                            {"encrypted", s->seals != nullptr ? "true" : "false", 2}};
     send_row(s, from, m, fields, countof(fields));
 }
 
@@ -87,7 +87,7 @@ static bool is_clone(struct server *s, const struct session *from)
 {
     char asker[LINK_HOST_BYTES], agent[LINK_HOST_BYTES];
     const struct session *holder = session_find(s, core_node_peer(s->core, from->who.name.text));
-    if (holder == NULL) {
+    if (holder == nullptr) {
         return false;
     }
     machine_of(from->link, asker);
@@ -99,9 +99,9 @@ static void node_state(struct server *s, struct session *from, const struct mess
 {
     const struct node *n = node_find(s->core, from->who.name.text);
     struct pair fields[] = {{"state", shutdown_drain_state(s->core, from->who.name.text), 0},
-                            {"encryption", n == NULL ? "" : n->encryption.method, 0},
-                            {"encryption_why", n == NULL ? "" : n->encryption.why, 0},
-                            {"plaintext", n == NULL ? "" : n->encryption.plaintext, 0},
+                            {"encryption", n == nullptr ? "" : n->encryption.method, 0},
+                            {"encryption_why", n == nullptr ? "" : n->encryption.why, 0},
+                            {"plaintext", n == nullptr ? "" : n->encryption.plaintext, 0},
                             {"clone", is_clone(s, from) ? "true" : "false", 2}};
     send_row(s, from, m, fields, countof(fields));
 }
@@ -201,7 +201,7 @@ static void member_change(struct server *s, struct session *from, const struct m
 static void member_add(struct server *s, struct session *from, const struct message *m)
 {
     const struct catalog_token *t = token_unexpired(s, arg_find(&m->admin, "token"));
-    bool invited = t != NULL && t->ended[0] == '\0' &&
+    bool invited = t != nullptr && t->ended[0] == '\0' &&
                    strcmp(t->role, role_name(ROLE_SCHEDULER)) == 0 &&
                    strcmp(t->used_by, from->who.name.text) == 0;
     if (invited || members_has(s, member_id_of(from->who.name.text))) {

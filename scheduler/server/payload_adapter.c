@@ -61,7 +61,7 @@ static size_t others(void *data, struct payloads_other out[PAYLOADS_OTHERS_MAX])
         }
         const struct session *bulk = o->sessions[1];
         struct payloads_other other = {.member = o->member_id,
-                                       .peer = bulk != NULL && bulk->hello ? bulk->handle : 0};
+                                       .peer = bulk != nullptr && bulk->hello ? bulk->handle : 0};
         for (size_t k = 0; k < count; k++) {
             other.voter =
                 other.voter || (members[k].id == o->member_id && members[k].role == REPLICA_VOTER);
@@ -73,19 +73,19 @@ static size_t others(void *data, struct payloads_other out[PAYLOADS_OTHERS_MAX])
 
 static bool peer_open(void *data, uint64_t peer)
 {
-    return session_find(data, peer) != NULL;
+    return session_find(data, peer) != nullptr;
 }
 
 static uint64_t peer_queued(void *data, uint64_t peer)
 {
     const struct session *p = session_find(data, peer);
-    return p == NULL ? 0 : answers_queued_bytes(p);
+    return p == nullptr ? 0 : answers_queued_bytes(p);
 }
 
 static void send_to(void *data, uint64_t peer, const struct message *m)
 {
     struct session *to = session_find(data, peer);
-    if (to != NULL) {
+    if (to != nullptr) {
         session_send(data, to, m);
     }
 }
@@ -93,7 +93,7 @@ static void send_to(void *data, uint64_t peer, const struct message *m)
 static void to_core(void *data, uint64_t peer, const struct message *m)
 {
     struct server *s = data;
-    if (session_find(s, peer) != NULL) {
+    if (session_find(s, peer) != nullptr) {
         core_receive(s->core, server_now(s), peer, m);
     }
 }
@@ -107,7 +107,7 @@ static void input_sent(void *data, const struct message *m)
 static void input_lost(void *data, uint64_t peer, const struct message *m)
 {
     struct server *s = data;
-    if (session_find(s, peer) != NULL) {
+    if (session_find(s, peer) != nullptr) {
         core_input_lost(s->core, server_now(s), peer, &m->result);
     }
 }
@@ -115,7 +115,7 @@ static void input_lost(void *data, uint64_t peer, const struct message *m)
 static void output_waits(void *data, uint64_t peer, const struct message *m, const char *why)
 {
     struct server *s = data;
-    if (session_find(s, peer) != NULL) {
+    if (session_find(s, peer) != nullptr) {
         core_output_waits(s->core, server_now(s), peer, &m->result, why);
     }
 }
@@ -128,7 +128,7 @@ static void no_space(void *data, uint64_t peer, const struct message *m, const c
     } else if (m->type == MESSAGE_PART_PUT) {
         core_input_refused(s->core, payloads_function(s->payloads, m));
         payload_parts_refused(s->core, server_now(s), &m->part_put, why);
-    } else if (session_find(s, peer) != NULL) {
+    } else if (session_find(s, peer) != nullptr) {
         core_output_refused(s->core, server_now(s), peer, &m->result, why);
     }
 }
@@ -142,7 +142,7 @@ static enum payloads_class function_class(void *data, const char *function)
 {
     const struct server *s = data;
     const struct catalog_function *f = catalog_function_find(core_catalog(s->core), function);
-    if (f == NULL) {
+    if (f == nullptr) {
         return PAYLOADS_UNKNOWN;
     }
     return spec_is_sensitive(&catalog_current(f)->spec) ? PAYLOADS_SENSITIVE : PAYLOADS_ORDINARY;
@@ -212,7 +212,7 @@ static struct status unseal(void *data, const struct digest *digest, struct byte
     return payload_open(seals_keyring(data), digest, file, key_file, plain);
 }
 
-_Static_assert((int)PAYLOAD_STORE_NAME_BYTES == (int)PAYLOAD_NAME_BYTES, "one name");
+static_assert((int)PAYLOAD_STORE_NAME_BYTES == (int)PAYLOAD_NAME_BYTES, "one name");
 
 static struct status name(void *data, const struct digest *digest,
                           uint8_t out[PAYLOAD_STORE_NAME_BYTES])
@@ -268,7 +268,7 @@ struct status payload_adapter_open(struct server *s, struct errmsg *msg)
     struct payload_store_config store = {.folder = folder,
                                          .bytes_max = s->config->payload_bytes_max,
                                          .free_bytes_min = s->config->free_bytes_min};
-    if (seals_keyring(s) != NULL) {
+    if (seals_keyring(s) != nullptr) {
         payload_names_init(&s->payload_names, seals_keyring(s));
         store.sealing = (struct payload_sealing){.data = s,
                                                  .seal = seal,
@@ -282,7 +282,7 @@ struct status payload_adapter_open(struct server *s, struct errmsg *msg)
     own.data = s;
     const struct payloads_config config = {.room_bytes = room_of(s->config)};
     s->payloads = payloads_new(s->loop, s->payload_store, &own, &config);
-    return s->payloads != NULL ? status_ok() : status_fail(msg, STATUS_NOMEM, "out of memory");
+    return s->payloads != nullptr ? status_ok() : status_fail(msg, STATUS_NOMEM, "out of memory");
 }
 
 /* ---- Events ---- */
@@ -307,7 +307,7 @@ void payload_adapter_receive(struct server *s, struct session *from, const struc
 void payload_adapter_dropped(void *data, const struct digest *payload)
 {
     struct server *s = data;
-    if (s->payloads != NULL) { /* The core is older, and outlives it. */
+    if (s->payloads != nullptr) { /* The core is older, and outlives it. */
         payloads_dropped(s->payloads, payload);
     }
 }

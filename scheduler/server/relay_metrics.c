@@ -36,20 +36,20 @@ static struct session *metrics_target(struct server *s, const char *name)
 {
     for (size_t i = 0; i < OUTBOUND_MAX; i++) {
         struct outbound *o = &s->outbound[i];
-        if (o->used && strcmp(o->name, name) == 0 && o->sessions[0] != NULL &&
+        if (o->used && strcmp(o->name, name) == 0 && o->sessions[0] != nullptr &&
             o->sessions[0]->hello) {
             return o->sessions[0];
         }
     }
     uint64_t peer = core_node_peer(s->core, name);
-    return peer == 0 ? NULL : session_find(s, peer);
+    return peer == 0 ? nullptr : session_find(s, peer);
 }
 
 static size_t scrapes_count(const struct server *s, const struct pending_share *space)
 {
     size_t count = 0;
-    for (const struct relay *r = s->relays; r != NULL; r = r->hh.next) {
-        if (r->share == space && r->logs == NULL) {
+    for (const struct relay *r = s->relays; r != nullptr; r = r->hh.next) {
+        if (r->share == space && r->logs == nullptr) {
             count++;
         }
     }
@@ -67,11 +67,11 @@ static struct status scrape_relay(struct server *s, struct session *from, const 
     TRY(qname_parse("function", q->function, strlen(q->function), &function, msg));
     TRY(core_scrape_target(s->core, server_now(s), q, &target, msg));
     struct session *to = session_find(s, target.peer);
-    if (to == NULL) {
+    if (to == nullptr) {
         return status_fail(msg, STATUS_UNAVAILABLE, "the instance's node is not connected");
     }
     struct relay *r = relay_new(s, from, m->request, to->handle, &function);
-    if (r == NULL) {
+    if (r == nullptr) {
         return status_fail(msg, STATUS_LIMIT, "the namespace reads too many logs and metrics");
     }
     if (scrapes_count(s, r->share) > SCRAPES_OF_NAMESPACE_MAX) {
@@ -112,8 +112,8 @@ void metrics_receive(struct server *s, struct session *from, const struct messag
         return;
     }
     struct session *to = metrics_target(s, target);
-    struct relay *r = to == NULL ? NULL : relay_new(s, from, m->request, to->handle, NULL);
-    if (r == NULL) {
+    struct relay *r = to == nullptr ? nullptr : relay_new(s, from, m->request, to->handle, nullptr);
+    if (r == nullptr) {
         char text[ERRMSG_BYTES_MAX];
         (void)snprintf(text, sizeof text, "no scheduler or connected node is named %.80s", target);
         metrics_failure(s, from, m->request, STATUS_NOT_FOUND, text);

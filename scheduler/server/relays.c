@@ -9,23 +9,23 @@ struct relay *relay_new(struct server *s, struct session *client, uint64_t reque
                         const struct name *log_of)
 {
     struct name space = {.text = ""};
-    if (log_of != NULL && log_of->text[0] != '\0') {
+    if (log_of != nullptr && log_of->text[0] != '\0') {
         qname_namespace(log_of->text, &space);
     }
     const struct share_use use = {pending_shares_count(&s->relays_by_namespace, space.text) + 1,
                                   HASH_COUNT(s->relays) + 1};
     if (!share_fits(use, RELAYS_MAX)) {
-        return NULL;
+        return nullptr;
     }
     struct relay *r = mem_zalloc(1, sizeof *r);
-    if (r == NULL) {
-        return NULL;
+    if (r == nullptr) {
+        return nullptr;
     }
     *r = (struct relay){.id = ++s->request_last,
                         .client = client->handle,
                         .request = request,
                         .target = target,
-                        .function = log_of != NULL ? *log_of : (struct name){.text = ""},
+                        .function = log_of != nullptr ? *log_of : (struct name){.text = ""},
                         .share = pending_shares_add(&s->relays_by_namespace, space.text, 0)};
     HASH_ADD(hh, s->relays, id, sizeof r->id, r);
     return r;
@@ -52,15 +52,15 @@ bool relays_answer(struct server *s, struct session *from, const struct message 
 {
     struct relay *r;
     HASH_FIND(hh, s->relays, &m->request, sizeof m->request, r);
-    if (r != NULL && r->logs != NULL) {
+    if (r != nullptr && r->logs != nullptr) {
         relay_logs_answer(s, r, from, m);
         return true;
     }
-    if (r == NULL || r->target != from->handle) {
+    if (r == nullptr || r->target != from->handle) {
         return metrics_gather_answer(s, from, m);
     }
     struct session *client = session_find(s, r->client);
-    if (client != NULL) {
+    if (client != nullptr) {
         struct message answer = *m;
         answer.request = r->request;
         session_send(s, client, &answer);
@@ -86,7 +86,7 @@ void relays_session_closed(struct server *s, uint64_t handle)
         if (r->client == handle) {
             relay_logs_stop(s, r);
             relay_free(s, r);
-        } else if (r->logs != NULL) {
+        } else if (r->logs != nullptr) {
             relay_logs_agent_lost(s, r, handle);
         } else if (r->target == handle) {
             target_lost(s, r);

@@ -36,7 +36,7 @@ static void on_register(struct server *s, struct session *from, const struct mes
 /* Without a cluster key the value would lie in the log as it is. */
 static void on_secret_put(struct server *s, struct session *from, const struct message *m)
 {
-    if (seals_keyring(s) == NULL && core_is_leader(s->core)) {
+    if (seals_keyring(s) == nullptr && core_is_leader(s->core)) {
         session_reply(s, from, m->request, STATUS_UNSUPPORTED,
                       "secrets need encryption at rest: skep key create FILE, and name that file "
                       "in seal.cluster_key of every scheduler");
@@ -49,12 +49,12 @@ static void on_secret_put(struct server *s, struct session *from, const struct m
 void timeout_query(struct server *s, struct session *from, const struct message *m)
 {
     const struct catalog_function *f = catalog_function_find(core_catalog(s->core), m->query.name);
-    if (f == NULL) {
+    if (f == nullptr) {
         session_records_fail(s, from, m->request, STATUS_NOT_FOUND, "no such function");
         return;
     }
     const struct catalog_revision *r = catalog_current(f), *canary = catalog_canary(f);
-    r = canary != NULL && canary->spec.timeout_ms > r->spec.timeout_ms ? canary : r;
+    r = canary != nullptr && canary->spec.timeout_ms > r->spec.timeout_ms ? canary : r;
     char ms[24];
     (void)snprintf(ms, sizeof ms, "%" PRIu64, r->spec.timeout_ms);
     struct pair field = {.key = "timeout_ms", .value = ms, .value_kind = 1};
@@ -77,15 +77,16 @@ struct server_row {
 #define ROW_LOCAL(fn) fn, false
 #define ROW_CHECKED(check, fn) check, false
 #define ROW(name, permission, object, audit, handler) {name, ROW_##handler},
-static const struct server_row queries[] = {QUERIES(ROW){NULL, to_core, false}};
-static const struct server_row actions[] = {ACTIONS(ROW){NULL, to_core, false}};
+static const struct server_row queries[] = {QUERIES(ROW){nullptr, to_core, false}};
+static const struct server_row actions[] = {ACTIONS(ROW){nullptr, to_core, false}};
 
 static void on_request(struct server *s, struct session *from, const struct message *m)
 {
     static const char not_leader[] = "this scheduler is not the leader";
     bool query = m->type == MESSAGE_QUERY;
     const struct server_row *row = query ? queries : actions;
-    while (row->name != NULL && strcmp(row->name, query ? m->query.what : m->admin.action) != 0) {
+    while (row->name != nullptr &&
+           strcmp(row->name, query ? m->query.what : m->admin.action) != 0) {
         row++;
     }
     if (!row->leader_only || core_is_leader(s->core)) {
@@ -161,7 +162,7 @@ static void on_stream(struct server *s, struct session *from, const struct messa
         return;
     }
     struct session *caller = session_find(s, streams_caller(s->core, m));
-    if (caller != NULL && (caller == from || caller->carrier == from)) {
+    if (caller != nullptr && (caller == from || caller->carrier == from)) {
         to_core(s, caller, m);
     }
 }
@@ -250,7 +251,7 @@ static void route(struct server *s, struct session *from, const struct message *
         [MESSAGE_AUDIT_HAVE] = audit_files_receive,
     };
     server_handler *fn = receivers[m->type];
-    if (fn == NULL) {
+    if (fn == nullptr) {
         session_reply(s, from, m->request, STATUS_UNSUPPORTED,
                       "the scheduler does not accept this message");
         return;
@@ -279,7 +280,7 @@ void requests_receive(struct server *s, struct session *from, const struct messa
 void requests_admitted(void *server, uint64_t handle, const struct message *m)
 {
     struct session *from = session_find(server, handle);
-    if (from != NULL) {
+    if (from != nullptr) {
         route(server, from, m);
     }
 }

@@ -109,14 +109,14 @@ static void calls_begin(struct server *s)
 
 static bool is_client(const struct session *p)
 {
-    return p->carrier == NULL && (p->who.role == ROLE_USER || p->who.role == ROLE_WEB);
+    return p->carrier == nullptr && (p->who.role == ROLE_USER || p->who.role == ROLE_WEB);
 }
 
 static size_t clients_count(const struct server *s, uint64_t *unsent_bytes)
 {
     size_t count = 0;
     *unsent_bytes = 0;
-    for (const struct session *p = s->sessions; p != NULL; p = p->hh.next) {
+    for (const struct session *p = s->sessions; p != nullptr; p = p->hh.next) {
         if (is_client(p)) {
             count++;
             *unsent_bytes += fair_queue_queued_bytes(&p->queue);
@@ -130,7 +130,7 @@ static void farewell_send(struct server *s)
     const bool clean = shutdown_is_clean(s->core);
     const struct message m =
         farewell_make(core_is_leader(s->core) ? "" : members_leader_address(s));
-    for (struct session *p = s->sessions; p != NULL; p = p->hh.next) {
+    for (struct session *p = s->sessions; p != nullptr; p = p->hh.next) {
         if (is_client(p)) {
             if (fair_queue_flush(&p->queue) && clean) {
                 session_send(s, p, &m);
@@ -154,7 +154,7 @@ static bool farewell_is_over(struct server *s)
 
 void stopping_begin(struct server *s)
 {
-    if (s->stop != NULL) {
+    if (s->stop != nullptr) {
         s->stop->hurry = true;
         return;
     }
@@ -201,11 +201,11 @@ bool stopping_step(struct server *s)
 
 bool stopping_refuses_clients(const struct server *s)
 {
-    return s->stop != NULL && s->stop->step == STEP_FAREWELL;
+    return s->stop != nullptr && s->stop->step == STEP_FAREWELL;
 }
 
 void stopping_close(struct server *s)
 {
     mem_free(s->stop);
-    s->stop = NULL;
+    s->stop = nullptr;
 }

@@ -4,8 +4,6 @@
 #ifndef SCHEDULER_SERVER_STOPPING_H
 #define SCHEDULER_SERVER_STOPPING_H
 
-#include <stdbool.h>
-
 struct server;
 
 /* Begins the stop. A second call ends the wait for running calls. */

@@ -28,7 +28,7 @@ bool webhook_answer_add(struct webhook_answer *a, struct bytes piece)
 const char *webhook_answer_code(const struct webhook_answer *a, const char *url)
 {
     const bool is_code = a->size <= CODE_BYTES_MAX && strspn(a->text, CODE_CHARACTERS) == a->size;
-    return is_code && strstr(url, a->text) == NULL ? a->text : "";
+    return is_code && strstr(url, a->text) == nullptr ? a->text : "";
 }
 
 static bool is_word_of(const char *url, const char *word, size_t size)
@@ -47,7 +47,7 @@ static bool is_word_of(const char *url, const char *word, size_t size)
 static bool comes_from_url(const char *word, size_t size, const char *url)
 {
     for (size_t at = 0; at + URL_PIECE_BYTES <= size; at++) {
-        if (memmem(url, strlen(url), word + at, URL_PIECE_BYTES) != NULL) {
+        if (memmem(url, strlen(url), word + at, URL_PIECE_BYTES) != nullptr) {
             return true;
         }
     }

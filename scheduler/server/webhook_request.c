@@ -24,8 +24,8 @@ static struct status escaped_put(struct buffer *to, const char *text)
                              : *text == '>'               ? "&gt;"
                              : *text == '@'               ? "@\xe2\x80\x8b"
                              : (unsigned char)*text < ' ' ? " "
-                                                          : NULL;
-        TRY(escape != NULL ? buffer_printf(to, "%s", escape) : buffer_append(to, text, 1));
+                                                          : nullptr;
+        TRY(escape != nullptr ? buffer_printf(to, "%s", escape) : buffer_append(to, text, 1));
     }
     return status_ok();
 }
@@ -108,14 +108,14 @@ static CURLcode request_perform(const struct webhook_request *r, CURL *c)
 {
     CURLM *multi = curl_lib.multi_init();
     CURLcode code = CURLE_OUT_OF_MEMORY;
-    if (multi != NULL && curl_lib.multi_add_handle(multi, c) == CURLM_OK) {
+    if (multi != nullptr && curl_lib.multi_add_handle(multi, c) == CURLM_OK) {
         int count = 1;
         while (curl_lib.multi_perform(multi, &count) == CURLM_OK && count > 0 &&
                !atomic_load(&r->canceled)) {
-            (void)curl_lib.multi_poll(multi, NULL, 0, CANCEL_CHECK_MS, NULL);
+            (void)curl_lib.multi_poll(multi, nullptr, 0, CANCEL_CHECK_MS, nullptr);
         }
         const CURLMsg *done = curl_lib.multi_info_read(multi, &count);
-        code = done != NULL ? done->data.result : CURLE_ABORTED_BY_CALLBACK;
+        code = done != nullptr ? done->data.result : CURLE_ABORTED_BY_CALLBACK;
         (void)curl_lib.multi_remove_handle(multi, c);
     }
     (void)curl_lib.multi_cleanup(multi);
@@ -152,16 +152,16 @@ struct status webhook_request_run(const struct webhook_request *r, struct webhoo
     char ca_path[CURL_LIB_CA_PATH_BYTES];
     AUTO_CLOSE int ca_fd = -1;
     TRY(r->ca[0] != '\0' ? curl_lib_ca_file(r->ca, &ca_fd, ca_path, msg) : status_ok());
-    struct curl_slist *headers = curl_lib.slist_append(NULL, "Content-Type: application/json");
-    CURL *c = headers != NULL ? curl_lib.easy_init() : NULL;
+    struct curl_slist *headers = curl_lib.slist_append(nullptr, "Content-Type: application/json");
+    CURL *c = headers != nullptr ? curl_lib.easy_init() : nullptr;
     CURLcode code = CURLE_OUT_OF_MEMORY;
     long status = 0;
-    if (c != NULL) {
+    if (c != nullptr) {
         request_configure(r, c, answer);
         (void)curl_lib.easy_setopt(c, CURLOPT_HTTPHEADER, headers);
         if (ca_fd >= 0) {
             (void)curl_lib.easy_setopt(c, CURLOPT_CAINFO, ca_path);
-            (void)curl_lib.easy_setopt(c, CURLOPT_CAPATH, NULL);
+            (void)curl_lib.easy_setopt(c, CURLOPT_CAPATH, nullptr);
         }
         code = request_perform(r, c);
         (void)curl_lib.easy_getinfo(c, CURLINFO_RESPONSE_CODE, &status);

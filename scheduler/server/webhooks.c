@@ -59,11 +59,11 @@ static void job_report(const struct webhook_job *job)
         LOG_WARN("cannot post to a webhook", LOG_STR("webhook", webhook_name(job->post.kind)),
                  LOG_STR("why", job->msg.text));
     }
-    webhook_posts_report(s->core, server_now(s), &job->post, ok ? NULL : job->msg.text);
+    webhook_posts_report(s->core, server_now(s), &job->post, ok ? nullptr : job->msg.text);
     if (job->post.test) {
         const struct errmsg outcome = test_outcome(job);
         session_reply_detail(s, job->session, job->number, job->status, outcome.text, 0,
-                             bytes_of(NULL, 0));
+                             bytes_of(nullptr, 0));
     }
 }
 
@@ -80,7 +80,7 @@ static void on_done(void *data)
     mem_free(job->request.ca);
     buffer_close(&job->request.body);
     mem_free(job);
-    if (s->webhooks.jobs == NULL && s->webhooks.stopped != NULL) {
+    if (s->webhooks.jobs == nullptr && s->webhooks.stopped != nullptr) {
         s->webhooks.stopped(s);
     }
 }
@@ -117,12 +117,12 @@ void webhooks_tick(struct server *s)
 
 void webhooks_stop(struct server *s, void (*next)(struct server *s))
 {
-    if (s->webhooks.jobs == NULL) {
+    if (s->webhooks.jobs == nullptr) {
         next(s);
         return;
     }
     s->webhooks.stopped = next;
-    for (struct webhook_job *job = s->webhooks.jobs; job != NULL; job = job->next) {
+    for (struct webhook_job *job = s->webhooks.jobs; job != nullptr; job = job->next) {
         atomic_store(&job->request.canceled, true);
     }
 }
@@ -135,7 +135,7 @@ static struct status test_make(const struct server *s, const char *name, struct 
     enum webhook_kind kind = WEBHOOK_ALERTS;
     TRY(webhook_parse(name, &kind, msg));
     size_t tests = 0;
-    for (const struct webhook_job *job = s->webhooks.jobs; job != NULL; job = job->next) {
+    for (const struct webhook_job *job = s->webhooks.jobs; job != nullptr; job = job->next) {
         tests += job->post.test;
     }
     return tests < TESTS_MAX ? webhook_posts_test(s->core, kind, out, msg)
@@ -158,7 +158,7 @@ void webhooks_test(struct server *s, struct session *from, const struct message 
 /* Without a cluster key, the log would hold the URL in plain text. */
 void webhooks_check_set(struct server *s, struct session *from, const struct message *m)
 {
-    if (seals_keyring(s) == NULL && core_is_leader(s->core)) {
+    if (seals_keyring(s) == nullptr && core_is_leader(s->core)) {
         session_reply(s, from, m->request, STATUS_UNSUPPORTED,
                       "a webhook's URL needs encryption at rest: skep key create FILE, and name "
                       "that file in seal.cluster_key of every scheduler");

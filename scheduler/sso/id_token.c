@@ -18,7 +18,7 @@ enum { RSA_BITS_MIN = 2048, KEY_PART_BYTES_MAX = 1400 /* 8192 bits in base64 */ 
 static const char *text_of(const json_t *object, const char *key)
 {
     const char *text = json_string_value(json_object_get(object, key));
-    return text == NULL ? "" : text;
+    return text == nullptr ? "" : text;
 }
 
 struct quote {
@@ -36,16 +36,16 @@ static struct quote quote_of(const char *text)
 static const char *value_at(const json_t *claim, size_t i)
 {
     if (!json_is_array(claim)) {
-        return i == 0 ? json_string_value(claim) : NULL;
+        return i == 0 ? json_string_value(claim) : nullptr;
     }
     const json_t *item = json_array_get(claim, i);
-    return item == NULL ? NULL : json_is_string(item) ? json_string_value(item) : "";
+    return item == nullptr ? nullptr : json_is_string(item) ? json_string_value(item) : "";
 }
 
 static bool has_value(const json_t *claim, const char *text, size_t size)
 {
     const char *value;
-    for (size_t i = 0; (value = value_at(claim, i)) != NULL; i++) {
+    for (size_t i = 0; (value = value_at(claim, i)) != nullptr; i++) {
         if (strlen(value) == size && memcmp(value, text, size) == 0) {
             return true;
         }
@@ -72,7 +72,7 @@ static const struct algorithm *algorithm_find(const char *name)
             return &algorithms[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool is_base64url(struct bytes text)
@@ -91,8 +91,8 @@ static bool is_base64url(struct bytes text)
 static bool parts_split(struct bytes text, struct bytes parts[3])
 {
     for (size_t i = 0; i < 2; i++) {
-        const uint8_t *dot = text.size == 0 ? NULL : memchr(text.data, '.', text.size);
-        if (dot == NULL) {
+        const uint8_t *dot = text.size == 0 ? nullptr : memchr(text.data, '.', text.size);
+        if (dot == nullptr) {
             return false;
         }
         parts[i] = bytes_of(text.data, (size_t)(dot - text.data));
@@ -105,18 +105,19 @@ static bool parts_split(struct bytes text, struct bytes parts[3])
 /* Returns NULL unless the part is a JSON object without repeated keys. */
 static json_t *part_load(struct bytes part)
 {
-    uint8_t *plain = part.size > 0 ? mem_alloc(part.size) : NULL;
+    uint8_t *plain = part.size > 0 ? mem_alloc(part.size) : nullptr;
     size_t size = 0;
-    json_auto_t *value = plain != NULL && base64_decode(part, plain, &size)
-                             ? json_loadb((const char *)plain, size, JSON_REJECT_DUPLICATES, NULL)
-                             : NULL;
+    json_auto_t *value =
+        plain != nullptr && base64_decode(part, plain, &size)
+            ? json_loadb((const char *)plain, size, JSON_REJECT_DUPLICATES, nullptr)
+            : nullptr;
     mem_free(plain);
-    return json_is_object(value) ? json_incref(value) : NULL;
+    return json_is_object(value) ? json_incref(value) : nullptr;
 }
 
 static bool is_unset_or(const json_t *key, const char *member, const char *value)
 {
-    return json_object_get(key, member) == NULL || strcmp(text_of(key, member), value) == 0;
+    return json_object_get(key, member) == nullptr || strcmp(text_of(key, member), value) == 0;
 }
 
 static bool key_fits(const json_t *key, const struct algorithm *a, const char *id)
@@ -137,22 +138,23 @@ static cjose_jwk_t *key_import(const json_t *key, const struct algorithm *a)
         const size_t size = strcspn(value, "=");
         if (size == 0 || size > KEY_PART_BYTES_MAX || !is_base64url(bytes_of(value, size)) ||
             json_object_set_new(clean, members[i], json_stringn(value, size)) != 0) {
-            return NULL;
+            return nullptr;
         }
     }
-    return cjose_jwk_import_json(clean, NULL);
+    return cjose_jwk_import_json(clean, nullptr);
 }
 
 static struct status key_verify(const json_t *key, const struct algorithm *a, struct bytes text,
                                 struct errmsg *msg)
 {
     cjose_jwk_t *jwk = key_import(key, a);
-    if (jwk == NULL) {
+    if (jwk == nullptr) {
         return REFUSE("names a key that the provider publishes in an invalid form");
     }
-    const bool weak = a->curve[0] == '\0' && cjose_jwk_get_keysize(jwk, NULL) < RSA_BITS_MIN;
-    cjose_jws_t *jws = weak ? NULL : cjose_jws_import((const char *)text.data, text.size, NULL);
-    const bool good = jws != NULL && cjose_jws_verify(jws, jwk, NULL);
+    const bool weak = a->curve[0] == '\0' && cjose_jwk_get_keysize(jwk, nullptr) < RSA_BITS_MIN;
+    cjose_jws_t *jws =
+        weak ? nullptr : cjose_jws_import((const char *)text.data, text.size, nullptr);
+    const bool good = jws != nullptr && cjose_jws_verify(jws, jwk, nullptr);
     cjose_jws_release(jws);
     (void)cjose_jwk_release(jwk);
     return good   ? status_ok()
@@ -164,11 +166,11 @@ static struct status signature_check(struct bytes text, const struct bytes parts
                                      struct bytes keys_text, struct errmsg *msg)
 {
     json_auto_t *header = part_load(parts[0]);
-    if (header == NULL || json_object_get(header, "crit") != NULL) {
+    if (header == nullptr || json_object_get(header, "crit") != nullptr) {
         return REFUSE("has a header that is malformed or lists critical extensions");
     }
     const struct algorithm *a = algorithm_find(text_of(header, "alg"));
-    if (a == NULL) {
+    if (a == nullptr) {
         return REFUSE("has alg \"%s\"; only RSA and ECDSA signatures are accepted",
                       quote_of(text_of(header, "alg")).text);
     }
@@ -176,8 +178,8 @@ static struct status signature_check(struct bytes text, const struct bytes parts
         return REFUSE("has a wrong signature");
     }
     json_auto_t *set = keys_text.size == 0 || keys_text.size > ID_TOKEN_KEYS_BYTES_MAX
-                           ? NULL
-                           : json_loadb((const char *)keys_text.data, keys_text.size, 0, NULL);
+                           ? nullptr
+                           : json_loadb((const char *)keys_text.data, keys_text.size, 0, nullptr);
     const json_t *keys = json_object_get(set, "keys");
     const char *id = text_of(header, "kid");
     struct status s =
@@ -199,8 +201,8 @@ static struct status signature_check(struct bytes text, const struct bytes parts
 static const json_t *claim_find(const json_t *claims, const char *name)
 {
     const char *dot;
-    while (claims != NULL && json_object_get(claims, name) == NULL &&
-           (dot = strchr(name, '.')) != NULL) {
+    while (claims != nullptr && json_object_get(claims, name) == nullptr &&
+           (dot = strchr(name, '.')) != nullptr) {
         claims = json_object_getn(claims, name, (size_t)(dot - name));
         name = dot + 1;
     }
@@ -218,9 +220,9 @@ static struct status parties_check(const json_t *claims, const struct sso_option
     if (!has_value(audience, client, strlen(client))) {
         const char *first = value_at(audience, 0);
         return REFUSE("has aud \"%s\", not the client %s",
-                      quote_of(first == NULL ? "" : first).text, client);
+                      quote_of(first == nullptr ? "" : first).text, client);
     }
-    if ((json_array_size(audience) > 1 || json_object_get(claims, "azp") != NULL) &&
+    if ((json_array_size(audience) > 1 || json_object_get(claims, "azp") != nullptr) &&
         strcmp(text_of(claims, "azp"), client) != 0) {
         return REFUSE("has azp \"%s\", not the client %s", quote_of(text_of(claims, "azp")).text,
                       client);
@@ -251,7 +253,7 @@ static struct status times_check(const json_t *claims, const struct id_token_rul
         return REFUSE("was issued %.10g s %s (iat); %s", age_s < 0 ? -age_s : age_s,
                       age_s < 0 ? "in the future" : "ago", clocks);
     }
-    if (json_object_get(claims, "nbf") != NULL) {
+    if (json_object_get(claims, "nbf") != nullptr) {
         TRY(age_of(claims, "nbf", r->now_s, &age_s, msg));
         TRY(age_s < -ID_TOKEN_SKEW_S ? REFUSE("is not valid yet (nbf); %s", clocks) : status_ok());
     }
@@ -277,13 +279,13 @@ static void email_take(const json_t *claims, char out[SSO_TEXT_BYTES])
 {
     const char *email = text_of(claims, "email");
     const json_t *verified = json_object_get(claims, "email_verified");
-    verified = verified != NULL ? verified : json_object_get(claims, "xms_edov");
+    verified = verified != nullptr ? verified : json_object_get(claims, "xms_edov");
     size_t size = 0;
     while (email[size] > ' ' && email[size] <= '~') {
         size++;
     }
     if ((json_is_true(verified) || is_word(verified, "true")) && email[size] == '\0' &&
-        size < SSO_TEXT_BYTES && strchr(email, '@') != NULL) {
+        size < SSO_TEXT_BYTES && strchr(email, '@') != nullptr) {
         memcpy(out, email, size + 1);
     }
 }
@@ -295,7 +297,7 @@ struct sources {
 
 static const json_t *source_of(const struct sources *s, const char *claim)
 {
-    return claim_find(s->token, claim) != NULL || claim_find(s->userinfo, claim) == NULL
+    return claim_find(s->token, claim) != nullptr || claim_find(s->userinfo, claim) == nullptr
                ? s->token
                : s->userinfo;
 }
@@ -306,12 +308,12 @@ static struct status user_take(const struct sources *s, const struct sso_options
 {
     const char *wanted = sso_option_get(o, SSO_NAME_CLAIM);
     const bool falls_back =
-        o->values[SSO_NAME_CLAIM] == NULL && claim_find(source_of(s, wanted), wanted) == NULL;
+        o->values[SSO_NAME_CLAIM] == nullptr && claim_find(source_of(s, wanted), wanted) == nullptr;
     const char *claim = falls_back ? "email" : wanted;
     const json_t *claims = source_of(s, claim);
     const char *text = json_string_value(claim_find(claims, claim));
     const json_t *verified = json_object_get(claims, "email_verified");
-    if (text == NULL || text[0] == '\0') {
+    if (text == nullptr || text[0] == '\0') {
         return REFUSE("has no claim %s to name the user; see skep sso set --name-claim", wanted);
     }
     if (strcmp(claim, "email") == 0 && (json_is_false(verified) || is_word(verified, "false"))) {
@@ -328,9 +330,10 @@ static struct status userinfo_load(const json_t *claims, const struct id_token_r
 {
     struct bytes text = {};
     const bool has_groups =
-        claim_find(claims, sso_option_get(r->options, SSO_GROUPS_CLAIM)) != NULL;
-    const bool has_name = claim_find(claims, sso_option_get(r->options, SSO_NAME_CLAIM)) != NULL;
-    if (r->userinfo == NULL || (has_name && has_groups && claim_find(claims, "email") != NULL)) {
+        claim_find(claims, sso_option_get(r->options, SSO_GROUPS_CLAIM)) != nullptr;
+    const bool has_name = claim_find(claims, sso_option_get(r->options, SSO_NAME_CLAIM)) != nullptr;
+    if (r->userinfo == nullptr ||
+        (has_name && has_groups && claim_find(claims, "email") != nullptr)) {
         return status_ok();
     }
     const struct status s = r->userinfo(r->data, &text, msg);
@@ -340,8 +343,8 @@ static struct status userinfo_load(const json_t *claims, const struct id_token_r
     }
     json_auto_t *loaded =
         text.size == 0 || text.size > ID_TOKEN_KEYS_BYTES_MAX
-            ? NULL
-            : json_loadb((const char *)text.data, text.size, JSON_REJECT_DUPLICATES, NULL);
+            ? nullptr
+            : json_loadb((const char *)text.data, text.size, JSON_REJECT_DUPLICATES, nullptr);
     if (!json_is_object(loaded)) {
         return status_ok();
     }
@@ -371,7 +374,7 @@ static void strength_append(const json_t *claims, const char *claim, char out[SS
 {
     const json_t *values = claim_find(claims, claim);
     const char *value;
-    for (size_t i = 0; (value = value_at(values, i)) != NULL; i++) {
+    for (size_t i = 0; (value = value_at(values, i)) != nullptr; i++) {
         const size_t used = strlen(out);
         (void)snprintf(out + used, SSO_STRENGTH_BYTES - used, "%s%s%s%s",
                        i > 0 || used == 0 ? "" : ";", i > 0 ? "" : claim, i > 0 ? "," : ":", value);
@@ -414,14 +417,14 @@ static struct status groups_take(const json_t *claims, const char *claim, struct
 {
     const json_t *groups = claim_find(claims, claim);
     /* Microsoft Entra ID replaces more than 200 groups by a reference. */
-    if (groups == NULL &&
-        (json_object_get(json_object_get(claims, "_claim_names"), claim) != NULL ||
+    if (groups == nullptr &&
+        (json_object_get(json_object_get(claims, "_claim_names"), claim) != nullptr ||
          json_is_true(json_object_get(claims, "hasgroups")))) {
         return REFUSE("omits the claim %s because of its size; have the provider send only the "
                       "groups that are assigned to this application",
                       claim);
     }
-    if (groups != NULL && !json_is_null(groups) && !json_is_string(groups) &&
+    if (groups != nullptr && !json_is_null(groups) && !json_is_string(groups) &&
         !json_is_array(groups)) {
         return REFUSE("has a claim %s that is neither a string nor an array", claim);
     }
@@ -429,11 +432,11 @@ static struct status groups_take(const json_t *claims, const char *claim, struct
         return REFUSE("has more than %d groups", ID_TOKEN_GROUPS_MAX);
     }
     out->groups = mem_zalloc(json_array_size(groups) + 1, sizeof out->groups[0]);
-    if (out->groups == NULL) {
+    if (out->groups == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     const char *value;
-    for (size_t i = 0; (value = value_at(groups, i)) != NULL; i++) {
+    for (size_t i = 0; (value = value_at(groups, i)) != nullptr; i++) {
         if (value[0] != '\0') {
             out->groups[out->groups_count++] = sso_group_name(value);
         }
@@ -453,13 +456,13 @@ struct status id_token_verify(struct bytes text, const struct id_token_rules *ru
         return REFUSE("is not a signed JWT of three parts; encrypted tokens are not supported");
     }
     json_auto_t *claims = part_load(parts[1]);
-    if (claims == NULL) {
+    if (claims == nullptr) {
         return REFUSE("has malformed or repeated claims");
     }
     TRY(signature_check(text, parts, rules->keys, msg));
     TRY(parties_check(claims, o, msg));
     TRY(subject_take(claims, out->subject, msg));
-    json_auto_t *userinfo = NULL;
+    json_auto_t *userinfo = nullptr;
     TRY(userinfo_load(claims, rules, &userinfo, &out->groups_unknown, msg));
     const struct sources sources = {.token = claims, .userinfo = userinfo};
     const char *groups = sso_option_get(o, SSO_GROUPS_CLAIM);

@@ -64,13 +64,13 @@ static void request_configure(const struct idp *p, struct request *r, CURL *c)
     if (sso_url_is_loopback(r->url)) {
         (void)curl_lib.easy_setopt(c, CURLOPT_PROXY, ""); /* Plain HTTP stays on this machine. */
     }
-    if (r->form != NULL) {
+    if (r->form != nullptr) {
         (void)curl_lib.easy_setopt(c, CURLOPT_POSTFIELDS, r->form);
     }
-    if (r->credentials != NULL) {
+    if (r->credentials != nullptr) {
         (void)curl_lib.easy_setopt(c, CURLOPT_USERPWD, r->credentials);
     }
-    if (r->bearer != NULL) {
+    if (r->bearer != nullptr) {
         (void)curl_lib.easy_setopt(c, CURLOPT_HTTPAUTH, CURLAUTH_BEARER);
         (void)curl_lib.easy_setopt(c, CURLOPT_XOAUTH2_BEARER, r->bearer);
     }
@@ -84,15 +84,15 @@ static struct status request_run(const struct idp *p, struct request *r, struct 
     char ca_path[CURL_LIB_CA_PATH_BYTES];
     const char *ca = p->options->values[SSO_CA];
     AUTO_CLOSE int ca_fd = -1;
-    TRY(ca != NULL ? curl_lib_ca_file(ca, &ca_fd, ca_path, msg) : status_ok());
+    TRY(ca != nullptr ? curl_lib_ca_file(ca, &ca_fd, ca_path, msg) : status_ok());
     CURL *c = curl_lib.easy_init();
-    if (c == NULL) {
+    if (c == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     request_configure(p, r, c);
-    if (ca != NULL) {
+    if (ca != nullptr) {
         (void)curl_lib.easy_setopt(c, CURLOPT_CAINFO, ca_path);
-        (void)curl_lib.easy_setopt(c, CURLOPT_CAPATH, NULL);
+        (void)curl_lib.easy_setopt(c, CURLOPT_CAPATH, nullptr);
     }
     (void)curl_lib.easy_setopt(c, CURLOPT_ERRORBUFFER, error);
     const CURLcode code = curl_lib.easy_perform(c);
@@ -113,8 +113,9 @@ static struct status request_run(const struct idp *p, struct request *r, struct 
 
 static json_t *answer_load(const struct request *r)
 {
-    return r->answer.size == 0 ? NULL
-                               : json_loadb((const char *)r->answer.data, r->answer.size, 0, NULL);
+    return r->answer.size == 0
+               ? nullptr
+               : json_loadb((const char *)r->answer.data, r->answer.size, 0, nullptr);
 }
 
 static struct status answer_fail(const struct request *r, const char *expected, struct errmsg *msg)
@@ -131,8 +132,8 @@ static struct status escaped_put(struct buffer *to, const char *prefix, const ch
         "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._~";
     TRY(buffer_printf(to, "%s", prefix));
     for (; *value != '\0'; value++) {
-        TRY(strchr(plain, *value) != NULL ? buffer_append(to, value, 1)
-                                          : buffer_printf(to, "%%%02X", (unsigned char)*value));
+        TRY(strchr(plain, *value) != nullptr ? buffer_append(to, value, 1)
+                                             : buffer_printf(to, "%%%02X", (unsigned char)*value));
     }
     return status_ok();
 }
@@ -156,7 +157,7 @@ static struct status list_put(struct buffer *to, const char *prefix, const char 
 static const char *text_of(const json_t *object, const char *key)
 {
     const char *text = json_string_value(json_object_get(object, key));
-    return text == NULL ? "" : text;
+    return text == nullptr ? "" : text;
 }
 
 static bool lists(const json_t *document, const char *key, const char *value)
@@ -164,7 +165,7 @@ static bool lists(const json_t *document, const char *key, const char *value)
     const json_t *list = json_object_get(document, key);
     for (size_t i = 0; i < json_array_size(list); i++) {
         const char *text = json_string_value(json_array_get(list, i));
-        if (text != NULL && strcmp(text, value) == 0) {
+        if (text != nullptr && strcmp(text, value) == 0) {
             return true;
         }
     }
@@ -232,7 +233,7 @@ static struct status scopes_put(const struct idp *p, const json_t *document, str
     static const char *const usual[] = {"profile", "email", "groups"};
     const char *scopes = option(p, SSO_SCOPES);
     if (scopes[0] != '\0') {
-        return list_put(to, strstr(scopes, "openid") != NULL ? "&scope=" : "&scope=openid%20",
+        return list_put(to, strstr(scopes, "openid") != nullptr ? "&scope=" : "&scope=openid%20",
                         scopes);
     }
     TRY(buffer_printf(to, "&scope=openid"));
@@ -245,8 +246,9 @@ static struct status scopes_put(const struct idp *p, const json_t *document, str
 
 static bool claim_want(json_t *wanted, const char *claim, const char *value, size_t size)
 {
-    json_t *request = value == NULL ? json_pack("{sb}", "essential", true)
-                                    : json_pack("{sbss%}", "essential", true, "value", value, size);
+    json_t *request = value == nullptr
+                          ? json_pack("{sb}", "essential", true)
+                          : json_pack("{sbss%}", "essential", true, "value", value, size);
     return json_object_set_new(wanted, claim, request) == 0;
 }
 
@@ -256,34 +258,35 @@ static struct status demands_put(const struct idp *p, struct buffer *to)
     const char *claim = option(p, SSO_STRENGTH_CLAIM), *strong = option(p, SSO_STRONG);
     const bool by_acr = strcmp(claim, "acr") == 0;
     json_auto_t *wanted = json_object();
-    bool made = wanted != NULL;
+    bool made = wanted != nullptr;
     strong += strspn(strong, ", ");
     TRY(by_acr ? list_put(to, "&acr_values=", strong) : status_ok());
     /* The value of acrs selects a policy of Microsoft Entra ID. */
     if (!by_acr && strong[0] != '\0') {
-        made = claim_want(wanted, claim, strcmp(claim, "acrs") == 0 ? strong : NULL,
+        made = claim_want(wanted, claim, strcmp(claim, "acrs") == 0 ? strong : nullptr,
                           strcspn(strong, ", "));
     }
     if (option(p, SSO_MAX_AGE)[0] != '\0') {
-        made = made && claim_want(wanted, "auth_time", NULL, 0);
+        made = made && claim_want(wanted, "auth_time", nullptr, 0);
     }
     if (made && json_object_size(wanted) == 0) {
         return status_ok();
     }
     char claims[8 * SSO_TEXT_BYTES] = "";
-    json_auto_t *all = made ? json_pack("{sO}", "id_token", wanted) : NULL;
-    const size_t size = all == NULL ? 0 : json_dumpb(all, claims, sizeof claims - 1, JSON_COMPACT);
+    json_auto_t *all = made ? json_pack("{sO}", "id_token", wanted) : nullptr;
+    const size_t size =
+        all == nullptr ? 0 : json_dumpb(all, claims, sizeof claims - 1, JSON_COMPACT);
     return size == 0 || size >= sizeof claims ? status_of(STATUS_NOMEM)
                                               : escaped_put(to, "&claims=", claims);
 }
 
 struct status idp_authorization_url(const struct idp *p, struct buffer *out, struct errmsg *msg)
 {
-    json_auto_t *document = NULL;
+    json_auto_t *document = nullptr;
     TRY(discover(p, &document, msg));
     const char *endpoint = text_of(document, "authorization_endpoint");
     TRY(buffer_printf(out, "%s%cresponse_type=code&code_challenge_method=S256", endpoint,
-                      strchr(endpoint, '?') == NULL ? '?' : '&'));
+                      strchr(endpoint, '?') == nullptr ? '?' : '&'));
     TRY(escaped_put(out, "&client_id=", option(p, SSO_CLIENT)));
     TRY(redirect_put(p, out));
     TRY(scopes_put(p, document, out));
@@ -379,8 +382,8 @@ static struct status userinfo_fetch(void *data, struct bytes *out, struct errmsg
 struct status idp_redeem(const struct idp *p, const struct idp_code *code, struct id_token *out,
                          struct errmsg *msg)
 {
-    json_auto_t *document = NULL;
-    json_auto_t *answer = NULL;
+    json_auto_t *document = nullptr;
+    json_auto_t *answer = nullptr;
     TRY(discover(p, &document, msg));
     TRY(exchange(p, document, code, &answer, msg));
     AUTO_REQUEST struct request keys = {.url = text_of(document, "jwks_uri")};
@@ -395,7 +398,7 @@ struct status idp_redeem(const struct idp *p, const struct idp_code *code, struc
     const struct id_token_rules rules = {.options = p->options,
                                          .keys = bytes_of(keys.answer.data, keys.answer.size),
                                          .nonce = code->nonce,
-                                         .now_s = (int64_t)time(NULL),
+                                         .now_s = (int64_t)time(nullptr),
                                          .userinfo = userinfo_fetch,
                                          .data = &userinfo};
     const struct status s = id_token_verify(bytes_of(token, strlen(token)), &rules, out, msg);

@@ -33,11 +33,12 @@ static struct status repeat_check(const struct catalog *c, const char *user,
                                   const struct access_gift *g, struct errmsg *msg)
 {
     const struct access_user *u = access_user_find(&c->access, user);
-    const struct access_holding *h = NULL;
-    if (u != NULL) {
+    const struct access_holding *h = nullptr;
+    if (u != nullptr) {
         HASH_FIND_STR(u->holdings, g->scope.text, h);
     }
-    for (const struct access_binding *b = h == NULL ? NULL : h->bindings; b != NULL; b = b->next) {
+    for (const struct access_binding *b = h == nullptr ? nullptr : h->bindings; b != nullptr;
+         b = b->next) {
         if (b->role == g->role && b->until_ms - 1 > g->until_ms - 1) {
             return status_fail(
                 msg, STATUS_EXISTS,
@@ -89,7 +90,7 @@ static struct status apply_binding_end(struct catalog *c, const struct command *
 {
     const uint64_t id = cmd->command_binding_end.id;
     struct access_binding *b = access_binding_find(&c->access, id);
-    if (b == NULL || access_is_hidden(c, access_actor(cmd), &b->scope)) {
+    if (b == nullptr || access_is_hidden(c, access_actor(cmd), &b->scope)) {
         return status_fail(msg, STATUS_NOT_FOUND,
                            "no binding has the id %" PRIu64 "; see skep access list", id);
     }
@@ -111,7 +112,7 @@ static struct status apply_emergency(struct catalog *c, const struct command *cm
 {
     const char *actor = access_actor(cmd), *reason = cmd->command_access_emergency.reason;
     struct access_user *u = access_user_find(&c->access, actor);
-    if (u == NULL || !u->emergency || u->suspended) {
+    if (u == nullptr || !u->emergency || u->suspended) {
         return status_fail(
             msg, STATUS_DENIED,
             "%s is not a break-glass user; a root user can change that: skep user emergency NAME",
@@ -175,7 +176,7 @@ static struct status apply_namespace_put(struct catalog *c, const struct command
 static struct status namespace_is_empty(const struct catalog *c, const struct access_scope *space,
                                         struct errmsg *msg)
 {
-    for (const struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
+    for (const struct catalog_function *f = c->functions; f != nullptr; f = f->hh.next) {
         const struct access_scope at = access_scope_of(f->name);
         if (access_scope_holds(space, &at)) {
             return status_fail(msg, STATUS_CONFLICT, "namespace %s has functions: delete %s first",
@@ -183,7 +184,7 @@ static struct status namespace_is_empty(const struct catalog *c, const struct ac
         }
     }
     const char *secret = secrets_of_namespace(&c->secrets, space->text);
-    if (secret != NULL) {
+    if (secret != nullptr) {
         return status_fail(msg, STATUS_CONFLICT, "namespace %s has secrets: delete %s first",
                            space->text, secret);
     }
@@ -194,7 +195,8 @@ static struct status namespace_is_empty(const struct catalog *c, const struct ac
 static struct status invocations_gone(const struct catalog *c, const struct access_scope *space,
                                       enum status_code code, struct errmsg *msg)
 {
-    for (const struct job_function *f = c->jobs.functions; f != NULL; f = jobs_function_next(f)) {
+    for (const struct job_function *f = c->jobs.functions; f != nullptr;
+         f = jobs_function_next(f)) {
         const struct access_scope at = access_scope_of(f->name);
         /* An entry without jobs exists only for the leader's instances: replicas differ in that. */
         if (f->jobs > 0 && access_scope_holds(space, &at)) {
@@ -225,7 +227,7 @@ static struct status apply_namespace_end(struct catalog *c, const struct command
     TRY(access_has_all(c, access_actor(cmd), MAY(ACCESS_CHANGE), &access_cluster, msg));
     struct access_namespace *n;
     HASH_FIND_STR(a->namespaces, name, n);
-    if (n == NULL) {
+    if (n == nullptr) {
         return access_has_namespace(a, name)
                    ? status_fail(msg, STATUS_INVALID, "the namespace default cannot be deleted")
                    : status_fail(msg, STATUS_NOT_FOUND,
@@ -269,7 +271,7 @@ static struct status role_own(const struct catalog *c, const char *name, struct 
                               struct errmsg *msg)
 {
     HASH_FIND_STR(c->access.roles, name, *out);
-    return *out == NULL && access_role_find(&c->access, name) != NULL
+    return *out == nullptr && access_role_find(&c->access, name) != nullptr
                ? status_fail(msg, STATUS_INVALID,
                              "role %s is built in and cannot be changed; choose another name", name)
                : status_ok();
@@ -295,15 +297,15 @@ static struct status apply_role_put(struct catalog *c, const struct command *cmd
     if (rights == 0) {
         return status_fail(msg, STATUS_INVALID, "a role needs a permission: --may function.read");
     }
-    TRY(access_may_give(c, access_actor(cmd), rights & ~(r == NULL ? 0 : r->rights),
+    TRY(access_may_give(c, access_actor(cmd), rights & ~(r == nullptr ? 0 : r->rights),
                         &access_cluster, 0, msg));
-    if (r == NULL && HASH_COUNT(c->access.roles) >= ACCESS_ROLES_MAX) {
+    if (r == nullptr && HASH_COUNT(c->access.roles) >= ACCESS_ROLES_MAX) {
         return status_fail(msg, STATUS_LIMIT, "there are %d roles, which is the limit",
                            ACCESS_ROLES_MAX);
     }
     access_joins_sweep(c);
     access_tokens_delegate(c);
-    if (r != NULL) {
+    if (r != nullptr) {
         access_private_role_widened(c, access_actor(cmd), r, rights & ~r->rights);
     }
     access_role_put(&c->access, name.text, rights);
@@ -313,14 +315,14 @@ static struct status apply_role_put(struct catalog *c, const struct command *cmd
 static struct status role_is_unused(const struct catalog *c, const struct access_role *r,
                                     struct errmsg *msg)
 {
-    for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
+    for (const struct access_binding *b = c->access.bindings; b != nullptr; b = b->hh.next) {
         if (b->role == r && access_binding_live(b, c->time_ms)) {
             return status_fail(msg, STATUS_CONFLICT,
                                "%s has role %s: first skep access revoke %" PRIu64, b->user->name,
                                r->name, b->id);
         }
     }
-    for (const struct access_token *k = c->access.tokens; k != NULL; k = k->hh.next) {
+    for (const struct access_token *k = c->access.tokens; k != nullptr; k = k->hh.next) {
         if (k->role == r) {
             return status_fail(msg, STATUS_CONFLICT,
                                "a token has role %s: first skep token revoke %s", r->name, k->name);
@@ -335,7 +337,7 @@ static struct status apply_role_end(struct catalog *c, const struct command *cmd
     struct access_role *r;
     TRY(access_has_all(c, access_actor(cmd), MAY(ACCESS_CHANGE), &access_cluster, msg));
     TRY(role_own(c, cmd->command_role_end.name, &r, msg));
-    if (r == NULL) {
+    if (r == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND, "no role is named %.80s; see skep role list",
                            cmd->command_role_end.name);
     }
@@ -362,7 +364,7 @@ static struct status user_change_check(const struct catalog *c, const struct com
         TRY(sso_unlinked_check(&c->access, name, msg));
         return access_may_give(c, actor, RIGHTS_ALL, &access_cluster, 0, msg);
     case USER_ORDINARY:
-        return u != NULL && u->emergency
+        return u != nullptr && u->emergency
                    ? access_keepers_check(c, &(struct access_loss){.emergency = u}, msg)
                    : status_fail(msg, STATUS_NOT_FOUND, "%s is not a break-glass user", name);
     case USER_SUSPEND:
@@ -370,7 +372,7 @@ static struct status user_change_check(const struct catalog *c, const struct com
                    ? access_keepers_check(c, &(struct access_loss){.user = u}, msg)
                    : status_fail(msg, STATUS_INVALID, "you cannot suspend yourself");
     case USER_RESUME:
-        return u != NULL && u->suspended
+        return u != nullptr && u->suspended
                    ? status_ok()
                    : status_fail(msg, STATUS_NOT_FOUND, "%s is not suspended", name);
     default:
@@ -386,11 +388,11 @@ static struct status apply_user_remove(struct catalog *c, const char *actor, con
     if (strcmp(actor, name) == 0) {
         return status_fail(msg, STATUS_INVALID, "you cannot remove yourself");
     }
-    for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
+    for (const struct access_binding *b = c->access.bindings; b != nullptr; b = b->hh.next) {
         TRY(b->user == u ? access_outlasts_check(c, actor, b, msg) : status_ok());
     }
     TRY(access_keepers_check(c, &(struct access_loss){.user = u}, msg));
-    TRY(u == NULL ? access_bindings_make_room(c, 0, msg) : status_ok());
+    TRY(u == nullptr ? access_bindings_make_room(c, 0, msg) : status_ok());
     TRY(catalog_user_revoke(c, name, "user removed", msg));
     access_user_remove(c, access_user_put(&c->access, name), msg);
     return status_ok();
@@ -407,7 +409,7 @@ static struct status apply_user_put(struct catalog *c, const struct command *cmd
     }
     struct access_user *u = access_user_find(&c->access, put->name);
     TRY(user_change_check(c, cmd, u, msg));
-    if (u == NULL) {
+    if (u == nullptr) {
         TRY(access_bindings_make_room(c, 0, msg));
         u = access_user_put(&c->access, put->name);
     }
@@ -430,7 +432,7 @@ static struct status apply_user_put(struct catalog *c, const struct command *cmd
 static struct status emergency_users_check(const struct catalog *c, struct errmsg *msg)
 {
     unsigned count = 0;
-    for (const struct access_user *u = c->access.users; u != NULL; u = u->hh.next) {
+    for (const struct access_user *u = c->access.users; u != nullptr; u = u->hh.next) {
         count += u->emergency && u->seen_ms != 0 && !u->suspended;
     }
     if (count >= ACCESS_KEEPERS_MIN && access_keepers(c) >= ACCESS_KEEPERS_MIN) {
@@ -445,28 +447,28 @@ static struct status emergency_users_check(const struct catalog *c, struct errms
 static struct status owners_check(const struct catalog *c, struct errmsg *msg)
 {
     struct access owned = {};
-    for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
+    for (const struct access_binding *b = c->access.bindings; b != nullptr; b = b->hh.next) {
         if (strcmp(b->role->name, "owner") == 0 && access_binding_live(b, c->time_ms) &&
-            !b->user->suspended && strchr(b->scope.text, '/') == NULL) {
+            !b->user->suspended && strchr(b->scope.text, '/') == nullptr) {
             access_user_put(&owned, b->scope.text);
         }
     }
-    const char *lacking = access_user_find(&owned, "default") == NULL ? "default" : NULL;
-    for (const struct access_namespace *n = c->access.namespaces; n != NULL && lacking == NULL;
-         n = n->hh.next) {
-        lacking = access_user_find(&owned, n->name) == NULL ? n->name : NULL;
+    const char *lacking = access_user_find(&owned, "default") == nullptr ? "default" : nullptr;
+    for (const struct access_namespace *n = c->access.namespaces;
+         n != nullptr && lacking == nullptr; n = n->hh.next) {
+        lacking = access_user_find(&owned, n->name) == nullptr ? n->name : nullptr;
     }
     access_close(&owned);
-    return lacking == NULL ? status_ok()
-                           : status_fail(msg, STATUS_CONFLICT,
-                                         "enforce needs an owner of each namespace: skep access "
-                                         "grant NAME owner --in %s",
-                                         lacking);
+    return lacking == nullptr ? status_ok()
+                              : status_fail(msg, STATUS_CONFLICT,
+                                            "enforce needs an owner of each namespace: skep access "
+                                            "grant NAME owner --in %s",
+                                            lacking);
 }
 
 static struct status uses_check(const struct catalog *c, struct errmsg *msg)
 {
-    for (const struct access_use *u = c->access.uses; u != NULL; u = u->hh.next) {
+    for (const struct access_use *u = c->access.uses; u != nullptr; u = u->hh.next) {
         if (u->time_ms + ACCESS_QUIET_MS > c->time_ms &&
             !access_use_allowed(&c->access, u, c->time_ms)) {
             return status_fail(msg, STATUS_CONFLICT,
@@ -481,8 +483,8 @@ static struct status uses_check(const struct catalog *c, struct errmsg *msg)
 
 static struct status tokens_check(const struct catalog *c, struct errmsg *msg)
 {
-    for (const struct access_token *k = c->access.tokens; k != NULL; k = k->hh.next) {
-        if (k->delegated && access_token_rights(&c->access, k, NULL, c->time_ms) != 0 &&
+    for (const struct access_token *k = c->access.tokens; k != nullptr; k = k->hh.next) {
+        if (k->delegated && access_token_rights(&c->access, k, nullptr, c->time_ms) != 0 &&
             !access_token_backed(&c->access, k)) {
             return status_fail(msg, STATUS_CONFLICT,
                                "enforce would restrict token %s, because its creator lacks its "
@@ -562,7 +564,7 @@ static bool use_is_stale(const struct catalog *c, const struct access_use_key *k
         access_scope_is_cluster(&key->scope)) {
         return false;
     }
-    return n != NULL ? time_ms < n->time_ms : !access_has_namespace(&c->access, key->scope.text);
+    return n != nullptr ? time_ms < n->time_ms : !access_has_namespace(&c->access, key->scope.text);
 }
 
 static struct status apply_used(struct catalog *c, const struct command *cmd, struct errmsg *)
@@ -572,7 +574,7 @@ static struct status apply_used(struct catalog *c, const struct command *cmd, st
         struct access_use_key key;
         if (use->binding != 0) {
             struct access_binding *b = access_binding_find(&c->access, use->binding);
-            if (b != NULL && use->time_ms > b->used_ms) {
+            if (b != nullptr && use->time_ms > b->used_ms) {
                 b->used_ms = use->time_ms;
             }
             continue;
@@ -583,7 +585,7 @@ static struct status apply_used(struct catalog *c, const struct command *cmd, st
                                                                 use->time_ms, use->until_ms});
             continue;
         }
-        if (!status_is_ok(access_use_parse(use, &key, NULL)) ||
+        if (!status_is_ok(access_use_parse(use, &key, nullptr)) ||
             ((key.permission == PERMISSION_EXERCISE_RUN ||
               key.permission == PERMISSION_FUNCTION_PUBLISH) &&
              catalog_cluster_version(c) < VERSION_10) ||
@@ -594,16 +596,16 @@ static struct status apply_used(struct catalog *c, const struct command *cmd, st
         struct access_user *u = access_user_find(&c->access, key.user);
         if (key.permission != PERMISSION_COUNT_) {
             access_use_put(&c->access, &key, use->time_ms);
-        } else if (k != NULL && use->time_ms >= k->time_ms) {
-            if (k->kind == TOKEN_LOGIN && access_user_find(&c->access, k->name) != NULL) {
+        } else if (k != nullptr && use->time_ms >= k->time_ms) {
+            if (k->kind == TOKEN_LOGIN && access_user_find(&c->access, k->name) != nullptr) {
                 access_holder_seen(c, k->name, use->time_ms);
             }
-            for (; k != NULL; k = k->older) {
+            for (; k != nullptr; k = k->older) {
                 k->used_ms = use->time_ms;
             }
         } else if (access_tracks_holders(c)) {
             access_holder_seen(c, key.user, use->time_ms);
-        } else if (u != NULL) {
+        } else if (u != nullptr) {
             u->seen_ms = use->time_ms;
         }
     }
@@ -636,7 +638,7 @@ struct status access_apply(struct catalog *c, const struct command *cmd, struct 
         [COMMAND_SSO_LOGIN] = sso_apply_login,
         [COMMAND_PERSONAL_TOKEN] = personal_tokens_apply,
     };
-    CHECK(appliers[cmd->type] != NULL);
+    CHECK(appliers[cmd->type] != nullptr);
     TRY(appliers[cmd->type](c, cmd, msg));
     access_joins_sweep(c);
     return status_ok();

@@ -16,8 +16,8 @@
 
 #define CALLER_ROLE "invoker"
 
-_Static_assert((int)ACCESS_REVISIONS_MAX >= (int)CATALOG_REVISIONS_MAX,
-               "a binding holds a whole history");
+static_assert((int)ACCESS_REVISIONS_MAX >= (int)CATALOG_REVISIONS_MAX,
+              "a binding holds a whole history");
 
 /* ---- Names ---- */
 
@@ -28,7 +28,7 @@ static bool has_prefix(const char *name)
 
 bool access_is_caller(const struct access_user *u)
 {
-    return u != NULL && has_prefix(u->name) && u->holder_ms == 0 && u->link == NULL &&
+    return u != nullptr && has_prefix(u->name) && u->holder_ms == 0 && u->link == nullptr &&
            !u->emergency;
 }
 
@@ -41,7 +41,7 @@ struct status access_caller_name_check(const struct catalog *c, const char *name
                                        struct errmsg *msg)
 {
     const struct access_user *u = access_user_find(&c->access, name);
-    return has_callers(c) && has_prefix(name) && (u == NULL || access_is_caller(u))
+    return has_callers(c) && has_prefix(name) && (u == nullptr || access_is_caller(u))
                ? status_fail(msg, STATUS_DENIED,
                              "%s: names that begin with " ACCESS_CALLER_PREFIX
                              " are reserved for functions",
@@ -52,7 +52,7 @@ struct status access_caller_name_check(const struct catalog *c, const char *name
 static struct access_user *caller_find(const struct access *a, const char *function)
 {
     struct access_user *u = access_user_find(a, access_caller_name(function).text);
-    return access_is_caller(u) ? u : NULL;
+    return access_is_caller(u) ? u : nullptr;
 }
 
 /* ---- Calls ---- */
@@ -80,14 +80,14 @@ static const struct access_binding *binding_giving(const struct access *a,
                                                    const struct nested_request *r,
                                                    const struct access_scope *callee)
 {
-    const struct access_binding *best = NULL;
-    for (const struct access_holding *h = u == NULL ? NULL : u->holdings; h != NULL;
+    const struct access_binding *best = nullptr;
+    for (const struct access_holding *h = u == nullptr ? nullptr : u->holdings; h != nullptr;
          h = h->hh.next) {
-        for (const struct access_binding *b = h->bindings; b != NULL; b = b->next) {
-            if ((b->caller[0] == '\0' || (r->from != NULL && applies_to(b, r->from))) &&
+        for (const struct access_binding *b = h->bindings; b != nullptr; b = b->next) {
+            if ((b->caller[0] == '\0' || (r->from != nullptr && applies_to(b, r->from))) &&
                 access_binding_live(b, r->at_ms) && access_scope_holds(&b->scope, callee) &&
                 (access_role_usable(a, b->role, &b->scope, callee) & r->rights) != 0 &&
-                (best == NULL || b->until_ms - 1 > best->until_ms - 1)) {
+                (best == nullptr || b->until_ms - 1 > best->until_ms - 1)) {
                 best = b;
             }
         }
@@ -100,25 +100,27 @@ const struct access_binding *access_caller_binding(const struct catalog *c,
                                                    const struct access_scope *callee,
                                                    uint64_t at_ms)
 {
-    const struct catalog_function *f = NULL;
-    for (const struct access_holding *h = u->holdings; h != NULL && f == NULL; h = h->hh.next) {
-        for (const struct access_binding *b = h->bindings; b != NULL && f == NULL; b = b->next) {
+    const struct catalog_function *f = nullptr;
+    for (const struct access_holding *h = u->holdings; h != nullptr && f == nullptr;
+         h = h->hh.next) {
+        for (const struct access_binding *b = h->bindings; b != nullptr && f == nullptr;
+             b = b->next) {
             f = catalog_function_find(c, b->caller);
         }
     }
     const struct nested_request r = {
-        .from = f == NULL ? NULL : catalog_current(f), .rights = rights, .at_ms = at_ms};
-    return u->suspended ? NULL : binding_giving(&c->access, u, &r, callee);
+        .from = f == nullptr ? nullptr : catalog_current(f), .rights = rights, .at_ms = at_ms};
+    return u->suspended ? nullptr : binding_giving(&c->access, u, &r, callee);
 }
 
 bool access_caller_binding_serves(const struct catalog *c, const struct access_binding *b)
 {
     const struct catalog_function *f = catalog_function_find(c, b->caller);
-    const struct catalog_revision *r = f == NULL ? NULL : f->revisions;
-    while (r != NULL && !(applies_to(b, r) && revision_history_may_serve(f, r))) {
+    const struct catalog_revision *r = f == nullptr ? nullptr : f->revisions;
+    while (r != nullptr && !(applies_to(b, r) && revision_history_may_serve(f, r))) {
         r = r->next;
     }
-    return f == NULL || r != NULL;
+    return f == nullptr || r != nullptr;
 }
 
 bool access_caller_is_granted(const struct access *a, const char *function,
@@ -126,7 +128,7 @@ bool access_caller_is_granted(const struct access *a, const char *function,
 {
     const struct nested_request r = {.rights = MAY(FUNCTION_CALL), .at_ms = at_ms};
     return is_foreign(function, callee) &&
-           binding_giving(a, caller_find(a, function), &r, callee) != NULL;
+           binding_giving(a, caller_find(a, function), &r, callee) != nullptr;
 }
 
 struct status access_caller_check(const struct catalog *c, const struct nested_request *r,
@@ -134,13 +136,13 @@ struct status access_caller_check(const struct catalog *c, const struct nested_r
 {
     const char *function = r->from->spec.name;
     const struct access_scope scope = access_scope_of(r->callee);
-    *used = NULL;
+    *used = nullptr;
     const struct access_user *u = caller_find(&c->access, function);
-    if (u != NULL && u->suspended) {
+    if (u != nullptr && u->suspended) {
         return access_refusal(&c->access, u->name, r->rights, &scope, r->at_ms, msg);
     }
     *used = binding_giving(&c->access, u, r, &scope);
-    return *used != NULL || (!r->enforced && !access_is_private(&c->access, &scope))
+    return *used != nullptr || (!r->enforced && !access_is_private(&c->access, &scope))
                ? status_ok()
                : status_fail(msg, STATUS_DENIED,
                              "%s has no valid binding to call %s; an owner there can run: skep "
@@ -155,10 +157,11 @@ static uint64_t right_end_ms(const struct catalog *c, const char *user,
                              const struct access_scope *scope, uint64_t at_ms)
 {
     const struct access *a = &c->access;
-    const struct access_user *u = access_user_revoked(c, user) ? NULL : access_user_find(a, user);
+    const struct access_user *u =
+        access_user_revoked(c, user) ? nullptr : access_user_find(a, user);
     const struct access_binding *b;
     while (at_ms != 0 &&
-           (b = access_binding_giving(a, u, MAY(FUNCTION_CALL), scope, at_ms)) != NULL) {
+           (b = access_binding_giving(a, u, MAY(FUNCTION_CALL), scope, at_ms)) != nullptr) {
         at_ms = b->until_ms;
     }
     return at_ms;
@@ -187,11 +190,11 @@ static struct access_binding *bindings_in(const struct access *a, const char *fu
                                           const struct access_scope *scope)
 {
     const struct access_user *u = caller_find(a, function);
-    const struct access_holding *h = NULL;
-    if (u != NULL) {
+    const struct access_holding *h = nullptr;
+    if (u != nullptr) {
         HASH_FIND_STR(u->holdings, scope->text, h);
     }
-    return h == NULL ? NULL : h->bindings;
+    return h == nullptr ? nullptr : h->bindings;
 }
 
 static struct access_binding *deployed_find(const struct access *a,
@@ -199,7 +202,7 @@ static struct access_binding *deployed_find(const struct access *a,
                                             const struct access_scope *scope)
 {
     struct access_binding *b = bindings_in(a, r->spec.name, scope);
-    while (b != NULL && (b->caller[0] == '\0' || !applies_to(b, r))) {
+    while (b != nullptr && (b->caller[0] == '\0' || !applies_to(b, r))) {
         b = b->next;
     }
     return b;
@@ -225,7 +228,7 @@ static struct access_binding *shared_find(const struct access *a, const char *fu
                                           const struct access_scope *scope, const struct terms *t)
 {
     struct access_binding *b = bindings_in(a, function, scope);
-    while (b != NULL &&
+    while (b != nullptr &&
            (b->caller[0] == '\0' || strcmp(b->by, t->by) != 0 || b->delegated != t->delegated ||
             (!t->delegated && b->until_ms != t->until_ms))) {
         b = b->next;
@@ -241,7 +244,7 @@ static bool revisions_trim(struct access_binding *b, const struct catalog_functi
     size_t kept = 0;
     for (size_t at = 0; at < b->revisions_count; at++) {
         const struct catalog_revision *r = catalog_revision_find(f, &b->revisions[at]);
-        if (r != NULL && r != leaving) {
+        if (r != nullptr && r != leaving) {
             b->revisions[kept++] = r->id;
         }
     }
@@ -265,9 +268,9 @@ static struct access_binding *deployed_add(struct catalog *c, const char *functi
 {
     const struct name name = access_caller_name(function);
     const struct access_user *u = access_user_find(&c->access, name.text);
-    if ((u != NULL && !access_is_caller(u)) ||
-        !status_is_ok(access_bindings_make_room(c, 1, NULL))) {
-        return NULL;
+    if ((u != nullptr && !access_is_caller(u)) ||
+        !status_is_ok(access_bindings_make_room(c, 1, nullptr))) {
+        return nullptr;
     }
     struct access_binding like = {.id = access_binding_id(c),
                                   .user = access_user_put(&c->access, name.text),
@@ -288,7 +291,7 @@ static bool callee_take(const struct catalog *c, const struct function_spec *spe
                         struct access_scope *out)
 {
     struct name callee;
-    if (!status_is_ok(nested_callee(spec->name, spec->calls[at].text, &callee, NULL))) {
+    if (!status_is_ok(nested_callee(spec->name, spec->calls[at].text, &callee, nullptr))) {
         return false;
     }
     *out = access_scope_of(callee.text);
@@ -314,7 +317,7 @@ static void end_tell(const struct access_binding *b, struct errmsg *msg)
 {
     char date[DATE_STRING_BYTES];
     date_format(b->until_ms, date);
-    if (b->until_ms != 0 && msg != NULL && msg->text[0] == '\0') {
+    if (b->until_ms != 0 && msg != nullptr && msg->text[0] == '\0') {
         status_ignore(status_fail(msg, STATUS_OK,
                                   "%s can call %s only until %s, when your own right ends",
                                   b->caller, b->scope.text, date));
@@ -331,18 +334,18 @@ static void callee_bind(struct catalog *c, const struct command *cmd,
     const struct access_scope own = access_scope_of(function);
     const struct terms t = terms_of(c, access_actor(cmd), scope);
     struct access_binding *had = deployed_find(&c->access, r, scope);
-    if (had != NULL && r->index != c->index && had->until_ms - 1 >= t.until_ms - 1) {
+    if (had != nullptr && r->index != c->index && had->until_ms - 1 >= t.until_ms - 1) {
         return;
     }
     struct access_binding *b = shared_find(&c->access, function, scope, &t);
-    const bool known = b != NULL && access_binding_live(b, c->time_ms);
+    const bool known = b != nullptr && access_binding_live(b, c->time_ms);
     /* The history bounds the further bindings of one callee. */
-    const bool is_further = bindings_in(&c->access, function, scope) != NULL;
-    if (b == NULL &&
+    const bool is_further = bindings_in(&c->access, function, scope) != nullptr;
+    if (b == nullptr &&
         (is_further || status_is_ok(namespace_fits(c, STORED_BINDINGS,
                                                    access_scope_namespace(&own).text, 1, msg)))) {
         b = deployed_add(c, function, scope, &t);
-        if (b == NULL) {
+        if (b == nullptr) {
             status_ignore(
                 status_fail(msg, STATUS_OK,
                             "%s got no binding to call %s: the table of bindings is full, or a "
@@ -350,11 +353,11 @@ static void callee_bind(struct catalog *c, const struct command *cmd,
                             function, scope->text));
         }
     }
-    if (b == NULL) {
+    if (b == nullptr) {
         return;
     }
     had = deployed_find(&c->access, r, scope); /* A full table has dropped expired bindings. */
-    if (had != NULL && had != b && !revisions_trim(had, catalog_function_find(c, function), r)) {
+    if (had != nullptr && had != b && !revisions_trim(had, catalog_function_find(c, function), r)) {
         access_binding_free(&c->access, had);
     }
     revision_add(c, b, r);
@@ -371,14 +374,14 @@ static void unneeded_end(struct catalog *c, const char *function)
 {
     const struct catalog_function *f = catalog_function_find(c, function);
     struct access_user *u = caller_find(&c->access, function);
-    if (u == NULL) {
+    if (u == nullptr) {
         return;
     }
     struct access_holding *h, *next_holding;
     HASH_ITER(hh, u->holdings, h, next_holding) {
-        for (struct access_binding *b = h->bindings, *next; b != NULL; b = next) {
+        for (struct access_binding *b = h->bindings, *next; b != nullptr; b = next) {
             next = b->next;
-            if (f == NULL || (b->caller[0] != '\0' && !revisions_trim(b, f, NULL))) {
+            if (f == nullptr || (b->caller[0] != '\0' && !revisions_trim(b, f, nullptr))) {
                 access_binding_free(&c->access, b);
             }
         }
@@ -392,7 +395,7 @@ static void revision_bind(struct catalog *c, const struct command *cmd, const ch
     const struct catalog_revision *r =
         catalog_revision_find(catalog_function_find(c, function), revision);
     struct access_scope scope;
-    for (size_t at = 0; r != NULL && at < r->spec.calls_count; at++) {
+    for (size_t at = 0; r != nullptr && at < r->spec.calls_count; at++) {
         if (callee_take(c, &r->spec, at, &scope) &&
             !access_caller_is_granted(&c->access, function, &scope, c->time_ms)) {
             callee_bind(c, cmd, r, &scope, msg);
@@ -419,9 +422,9 @@ static void rollback_bind(struct catalog *c, const struct command *cmd, struct e
 /* A binding that has expired stays, so that the calls resume if the deployer's right returns. */
 static void delegated_update(struct catalog *c, struct errmsg *msg)
 {
-    const struct access_binding *first = NULL;
+    const struct access_binding *first = nullptr;
     unsigned ended = 0;
-    for (struct access_binding *b = c->access.delegated; b != NULL; b = b->delegated_next) {
+    for (struct access_binding *b = c->access.delegated; b != nullptr; b = b->delegated_next) {
         const bool was_live = access_binding_live(b, c->time_ms);
         const uint64_t until_ms = right_end_ms(c, b->by, &b->scope, c->time_ms);
         b->until_ms = was_live || until_ms != c->time_ms ? until_ms : b->until_ms;
@@ -430,7 +433,7 @@ static void delegated_update(struct catalog *c, struct errmsg *msg)
             first = b;
         }
     }
-    if (first != NULL && msg != NULL) {
+    if (first != nullptr && msg != nullptr) {
         const size_t used = strlen(msg->text);
         (void)snprintf(msg->text + used, sizeof msg->text - used, "%s%s can no longer call %s%s",
                        used == 0 ? "" : "; ", first->caller, first->scope.text,
@@ -440,8 +443,8 @@ static void delegated_update(struct catalog *c, struct errmsg *msg)
 
 void access_callers_confine(struct catalog *c, const struct access_scope *space)
 {
-    c->access.delegated = NULL; /* It is built again, so that it keeps the table's order. */
-    for (struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
+    c->access.delegated = nullptr; /* It is built again, so that it keeps the table's order. */
+    for (struct access_binding *b = c->access.bindings; b != nullptr; b = b->hh.next) {
         b->delegated =
             b->delegated || (b->caller[0] != '\0' && access_scope_holds(space, &b->scope));
         if (b->delegated) {
@@ -453,8 +456,8 @@ void access_callers_confine(struct catalog *c, const struct access_scope *space)
 void access_caller_revoke(struct access *a, const struct access_binding *b)
 {
     struct access_binding *other =
-        b->caller[0] == '\0' ? NULL : bindings_in(a, b->caller, &b->scope);
-    for (struct access_binding *next; other != NULL; other = next) {
+        b->caller[0] == '\0' ? nullptr : bindings_in(a, b->caller, &b->scope);
+    for (struct access_binding *next; other != nullptr; other = next) {
         next = other->next;
         if (other != b && other->caller[0] != '\0') {
             access_binding_free(a, other);
@@ -478,11 +481,11 @@ static bool is_deployed(const struct catalog *c, const struct access_user *u, co
 {
     const struct catalog_function *f = c->functions;
     const size_t size = strnlen(space, CALLER_READABLE_BYTES);
-    while (f != NULL && (strncmp(f->name, space, size) != 0 ||
-                         strcmp(access_caller_name(f->name).text, u->name) != 0)) {
+    while (f != nullptr && (strncmp(f->name, space, size) != 0 ||
+                            strcmp(access_caller_name(f->name).text, u->name) != 0)) {
         f = f->hh.next;
     }
-    return f != NULL;
+    return f != nullptr;
 }
 
 /* A role can be granted before the function's first deploy. Another team's namespace of the same
@@ -552,7 +555,7 @@ static bool namespace_is_unchanged(const struct access *a, const struct catalog_
 {
     const struct access_namespace *n =
         access_namespace_find(a, access_scope_namespace(callee).text);
-    return n == NULL || (n->time_ms <= r->time_ms && n->private_ms <= r->time_ms);
+    return n == nullptr || (n->time_ms <= r->time_ms && n->private_ms <= r->time_ms);
 }
 
 /* The terms of a revision that was deployed before functions had bindings. A token's right may have
@@ -574,32 +577,32 @@ static void callee_adopt(struct catalog *c, const struct catalog *from, bool sam
         .from = r, .rights = MAY(FUNCTION_CALL), .at_ms = c->time_ms};
     const struct access_user *here = caller_find(&c->access, function),
                              *there = caller_find(&from->access, function);
-    if ((here != NULL && !here->suspended &&
-         binding_giving(&c->access, here, &call, scope) != NULL) ||
-        deployed_find(&c->access, r, scope) != NULL) {
+    if ((here != nullptr && !here->suspended &&
+         binding_giving(&c->access, here, &call, scope) != nullptr) ||
+        deployed_find(&c->access, r, scope) != nullptr) {
         return;
     }
-    const struct access_binding *had = there == NULL || there->suspended
-                                           ? NULL
+    const struct access_binding *had = there == nullptr || there->suspended
+                                           ? nullptr
                                            : binding_giving(&from->access, there, &call, scope);
     const bool could = has_callers(from) && from != c
-                           ? had != NULL
+                           ? had != nullptr
                            : namespace_is_unchanged(&from->access, r, scope);
     /* A restore must not open a namespace that is private only in this cluster. */
     const bool is_private = access_is_private(&c->access, scope);
     if (!could || (is_private && !access_is_private(&from->access, scope))) {
         return;
     }
-    struct terms t = had != NULL ? (struct terms){had->by, had->delegated, had->until_ms}
-                                 : earlier_terms(from, r, scope);
-    if (same_users && had == NULL) {
+    struct terms t = had != nullptr ? (struct terms){had->by, had->delegated, had->until_ms}
+                                    : earlier_terms(from, r, scope);
+    if (same_users && had == nullptr) {
         t.until_ms = 0; /* delegated_update sets the end, and reports it. */
     } else if (!same_users && !is_private) {
         t.delegated = false; /* The deployer's name may be another person's here. */
     }
     struct access_binding *b = shared_find(&c->access, function, scope, &t);
-    b = b != NULL ? b : deployed_add(c, function, scope, &t);
-    if (b != NULL) {
+    b = b != nullptr ? b : deployed_add(c, function, scope, &t);
+    if (b != nullptr) {
         revision_add(c, b, r);
     }
 }
@@ -607,7 +610,7 @@ static void callee_adopt(struct catalog *c, const struct catalog *from, bool sam
 /* Whether the leader may roll back to r by itself: it is the newest revision that has served. */
 static bool is_fallback(const struct catalog_function *f, const struct catalog_revision *r)
 {
-    const struct catalog_revision *newest = NULL;
+    const struct catalog_revision *newest = nullptr;
     for (const struct catalog_revision *each = f->revisions; each != catalog_current(f);
          each = each->next) {
         newest = !each->rolled_back && proof_may_have_served(each->proof) ? each : newest;
@@ -622,9 +625,9 @@ void access_callers_adopt(struct catalog *c, const struct catalog *from, bool sa
     if (!has_callers(c)) {
         return;
     }
-    for (const struct catalog_function *f = from->functions; f != NULL; f = f->hh.next) {
+    for (const struct catalog_function *f = from->functions; f != nullptr; f = f->hh.next) {
         const struct catalog_revision *last = revision_history_replaced(f);
-        for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
+        for (const struct catalog_revision *r = f->revisions; r != nullptr; r = r->next) {
             for (size_t at = 0; at < r->spec.calls_count; at++) {
                 if ((r == last || revision_history_may_serve(f, r) || is_fallback(f, r)) &&
                     callee_take(from, &r->spec, at, &scope)) {

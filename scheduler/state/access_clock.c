@@ -25,11 +25,11 @@ static void users_move_back(struct catalog *c)
 {
     struct access *a = &c->access;
     a->emergency_ms = 0;
-    for (struct access_user *u = a->users; u != NULL; u = u->hh.next) {
+    for (struct access_user *u = a->users; u != nullptr; u = u->hh.next) {
         move_back(c, u->emergency_ms, &u->emergency_ms);
         a->emergency_ms = u->emergency_ms > a->emergency_ms ? u->emergency_ms : a->emergency_ms;
         /* The login ends, because the dates in its certificate cannot move. */
-        if (u->link != NULL && u->link->login_ms >= c->clock_since_ms) {
+        if (u->link != nullptr && u->link->login_ms >= c->clock_since_ms) {
             u->link->family[0] = '\0';
             u->link->until_ms = 0;
         }
@@ -38,7 +38,7 @@ static void users_move_back(struct catalog *c)
 
 static void lead_forget(struct catalog *c)
 {
-    for (struct catalog_token *t = c->tokens; t != NULL; t = t->hh.next) {
+    for (struct catalog_token *t = c->tokens; t != nullptr; t = t->hh.next) {
         t->provisional = false;
     }
     c->clock_ahead_ms = c->clock_since_ms = 0;
@@ -50,18 +50,18 @@ void access_clock_withdraw(struct catalog *c)
         return;
     }
     users_move_back(c);
-    for (struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
+    for (struct access_binding *b = c->access.bindings; b != nullptr; b = b->hh.next) {
         move_back(c, b->time_ms, &b->until_ms);
     }
-    for (struct access_token *k = c->access.tokens; k != NULL; k = k->hh.next) {
-        for (struct access_token *v = k; v != NULL; v = v->older) {
+    for (struct access_token *k = c->access.tokens; k != nullptr; k = k->hh.next) {
+        for (struct access_token *v = k; v != nullptr; v = v->older) {
             move_back(c, k->time_ms, &v->until_ms); /* The last rotation set the overlap. */
         }
     }
-    for (struct personal_token *k = c->access.personal_tokens; k != NULL; k = k->hh.next) {
+    for (struct personal_token *k = c->access.personal_tokens; k != nullptr; k = k->hh.next) {
         move_back(c, k->time_ms, &k->until_ms);
     }
-    for (struct catalog_token *t = c->tokens; t != NULL; t = t->hh.next) {
+    for (struct catalog_token *t = c->tokens; t != nullptr; t = t->hh.next) {
         if (t->provisional) {
             move_back(c, c->clock_since_ms, &t->expires_ms);
         }

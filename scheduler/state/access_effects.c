@@ -31,7 +31,7 @@ static void list_add(struct name_list *l, const char *name, const char *space)
 static void list_tell(const struct name_list *l, const char *before, const char *noun,
                       const char *after, struct errmsg *msg)
 {
-    if (l->count == 0 || msg == NULL) {
+    if (l->count == 0 || msg == nullptr) {
         return;
     }
     char names[LIST_BYTES + sizeof " ( and 4294967295 more)"] = "";
@@ -55,7 +55,7 @@ void access_tell_restricted(const struct catalog *c, const char *creator,
                             const struct access_scope *scope, struct errmsg *msg)
 {
     struct name_list tokens = {.text = ""};
-    for (const struct access_token *k = c->access.tokens; k != NULL; k = k->hh.next) {
+    for (const struct access_token *k = c->access.tokens; k != nullptr; k = k->hh.next) {
         if (depends_on(k, creator) && access_scope_holds(scope, &k->scope) &&
             access_token_restricted(&c->access, k, c->time_ms)) {
             list_add(&tokens, k->name, access_scope_namespace(&k->scope).text);
@@ -66,8 +66,8 @@ void access_tell_restricted(const struct catalog *c, const char *creator,
 
 static bool has_binding_from(const struct access_user *u, const char *grantor, uint64_t at_ms)
 {
-    for (const struct access_holding *h = u->holdings; h != NULL; h = h->hh.next) {
-        for (const struct access_binding *b = h->bindings; b != NULL; b = b->next) {
+    for (const struct access_holding *h = u->holdings; h != nullptr; h = h->hh.next) {
+        for (const struct access_binding *b = h->bindings; b != nullptr; b = b->next) {
             if (strcmp(b->by, grantor) == 0 && access_binding_live(b, at_ms)) {
                 return true;
             }
@@ -79,12 +79,12 @@ static bool has_binding_from(const struct access_user *u, const char *grantor, u
 void access_tell_revoked(const struct catalog *c, const char *name, struct errmsg *msg)
 {
     struct name_list tokens = {.text = ""}, users = {.text = ""};
-    for (const struct access_token *k = c->access.tokens; k != NULL; k = k->hh.next) {
+    for (const struct access_token *k = c->access.tokens; k != nullptr; k = k->hh.next) {
         if (depends_on(k, name) && c->time_ms < k->until_ms) {
             list_add(&tokens, k->name, access_scope_namespace(&k->scope).text);
         }
     }
-    for (const struct access_user *u = c->access.users; u != NULL; u = u->hh.next) {
+    for (const struct access_user *u = c->access.users; u != nullptr; u = u->hh.next) {
         if ((strcmp(u->invited_by, name) == 0 || has_binding_from(u, name, c->time_ms)) &&
             !access_user_revoked(c, u->name)) {
             list_add(&users, u->name, "");

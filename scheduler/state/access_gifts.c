@@ -13,7 +13,7 @@
 const char *access_actor(const struct command *cmd)
 {
     static const char prefix[] = "user/";
-    return cmd->by != NULL && strncmp(cmd->by, prefix, sizeof prefix - 1) == 0
+    return cmd->by != nullptr && strncmp(cmd->by, prefix, sizeof prefix - 1) == 0
                ? cmd->by + sizeof prefix - 1
                : "";
 }
@@ -28,7 +28,7 @@ struct status access_has_all(const struct catalog *c, const char *actor, uint32_
         return status_fail(msg, STATUS_DENIED, "%s was revoked", actor);
     }
     const struct access_user *u = access_user_find(&c->access, actor);
-    bool held = c->access.mode == ACCESS_ENFORCE || (u != NULL && u->suspended);
+    bool held = c->access.mode == ACCESS_ENFORCE || (u != nullptr && u->suspended);
     uint32_t lacking =
         held ? access_rights_to_give(rights) & ~access_rights(u, scope, access_now_ms(c)) : 0;
     return lacking == 0 ? status_ok()
@@ -87,7 +87,7 @@ struct status access_gift_judge(const struct catalog *c, const char *actor, cons
 {
     TRY(access_scope_parse(scope, &g->scope, msg));
     g->role = access_role_find(&c->access, role);
-    if (g->role == NULL) {
+    if (g->role == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND, "no role is named %.80s; see skep role list",
                            role);
     }
@@ -152,7 +152,7 @@ uint64_t access_binding_id(const struct catalog *c)
     enum { STEPS = 64 };
     const uint64_t step = UINT64_C(1000000000000);
     uint64_t id = c->index;
-    for (unsigned k = 0; access_binding_find(&c->access, id) != NULL; k++) {
+    for (unsigned k = 0; access_binding_find(&c->access, id) != nullptr; k++) {
         id += k < STEPS || catalog_cluster_version(c) < VERSION_19 ? step
               : k == STEPS ? HASH_COUNT(c->access.bindings) * UINT64_C(1000003) + 1
                            : 1;
@@ -175,7 +175,8 @@ void access_binding_make(struct catalog *c, const char *user, const struct acces
     (void)snprintf(like.reason, sizeof like.reason, "%s", reason);
     struct access_holding *h;
     HASH_FIND_STR(like.user->holdings, g->scope.text, h);
-    for (struct access_binding *b = h == NULL ? NULL : h->bindings, *next; b != NULL; b = next) {
+    for (struct access_binding *b = h == nullptr ? nullptr : h->bindings, *next; b != nullptr;
+         b = next) {
         next = b->next;
         bool outlasted = b->role == g->role && b->until_ms - 1 <= g->until_ms - 1;
         if (outlasted && access_binding_live(b, c->time_ms)) {

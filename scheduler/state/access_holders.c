@@ -22,14 +22,14 @@ bool access_tracks_holders(const struct catalog *c)
 bool access_user_revoked(const struct catalog *c, const char *name)
 {
     const struct catalog_revoked *r = catalog_revoked_find(c, role_name(ROLE_USER), name);
-    return r != NULL && r->kept[0] == '\0';
+    return r != nullptr && r->kept[0] == '\0';
 }
 
 bool access_name_vacant(const struct catalog *c, const char *name, uint64_t at_ms)
 {
     const struct access_user *u = access_user_find(&c->access, name);
     return access_tracks_holders(c) && c->access.mode == ACCESS_ENFORCE &&
-           (u == NULL || (!u->emergency && !access_somewhere(u, RIGHTS_ALL, at_ms)));
+           (u == nullptr || (!u->emergency && !access_somewhere(u, RIGHTS_ALL, at_ms)));
 }
 
 /* A join revokes the certificates of a known former holder. This check is for a holder whom the
@@ -38,7 +38,7 @@ bool access_name_vacant(const struct catalog *c, const char *name, uint64_t at_m
 struct status access_certificate_check(const struct access_user *u, const struct identity *who,
                                        struct errmsg *msg)
 {
-    if (u == NULL || u->link != NULL || who->not_before_s == 0 ||
+    if (u == nullptr || u->link != nullptr || who->not_before_s == 0 ||
         who->not_before_s + ACCESS_BACKDATE_S >= (int64_t)(u->since_ms / 1000) ||
         (u->family[0] != '\0' && serial_is_of(who->serial, u->family))) {
         return status_ok();
@@ -51,7 +51,7 @@ struct status access_certificate_check(const struct access_user *u, const struct
 
 bool access_in_emergency(const struct access_user *u, uint64_t at_ms)
 {
-    return u != NULL && u->emergency_ms != 0 && at_ms < u->emergency_ms + ACCESS_EMERGENCY_MS;
+    return u != nullptr && u->emergency_ms != 0 && at_ms < u->emergency_ms + ACCESS_EMERGENCY_MS;
 }
 
 /* ---- Recording holders ---- */
@@ -63,14 +63,14 @@ static uint64_t last_known_ms(const struct access_user *u)
 
 void access_holder_evict(struct catalog *c)
 {
-    struct access_user *oldest = NULL;
-    for (struct access_user *u = c->access.users; u != NULL; u = u->hh.next) {
+    struct access_user *oldest = nullptr;
+    for (struct access_user *u = c->access.users; u != nullptr; u = u->hh.next) {
         if (!access_user_configured(u) && !access_in_emergency(u, c->time_ms) &&
-            (oldest == NULL || last_known_ms(u) < last_known_ms(oldest))) {
+            (oldest == nullptr || last_known_ms(u) < last_known_ms(oldest))) {
             oldest = u;
         }
     }
-    if (oldest != NULL) {
+    if (oldest != nullptr) {
         HASH_DEL(c->access.users, oldest);
         mem_free(oldest);
     }
@@ -79,12 +79,12 @@ void access_holder_evict(struct catalog *c)
 bool access_holder_recordable(const struct catalog *c, const char *name)
 {
     return HASH_COUNT(c->access.users) < namespaces_users_max(c) &&
-           status_is_ok(access_person_check(name, NULL));
+           status_is_ok(access_person_check(name, nullptr));
 }
 
 void access_holder_seen(struct catalog *c, const char *name, uint64_t time_ms)
 {
-    if (access_user_find(&c->access, name) == NULL && !access_holder_recordable(c, name)) {
+    if (access_user_find(&c->access, name) == nullptr && !access_holder_recordable(c, name)) {
         return;
     }
     struct access_user *u = access_user_put(&c->access, name);
@@ -103,7 +103,7 @@ static void tokens_end(struct catalog *c, const char *name, bool independent_too
 {
     struct access_token *k, *next;
     HASH_ITER(hh, c->access.tokens, k, next) {
-        for (struct access_token *v = k; v->older != NULL;) {
+        for (struct access_token *v = k; v->older != nullptr;) {
             if (ends_with(v->older, name, independent_too)) {
                 access_token_older_free(&c->access, v);
             } else {
@@ -146,7 +146,7 @@ static void name_reset(struct catalog *c, struct access_user *u)
 void access_name_hand_over(struct catalog *c, struct access_user *u,
                            const struct access_token *kept)
 {
-    CHECK(kept == NULL || strcmp(kept->by, u->name) != 0);
+    CHECK(kept == nullptr || strcmp(kept->by, u->name) != 0);
     name_reset(c, u);
     /* An independent token gains nothing from the newcomer, and a program may still need it. */
     tokens_end(c, u->name, false);
@@ -158,23 +158,24 @@ void access_name_hand_over(struct catalog *c, struct access_user *u,
 void access_holder_join(struct catalog *c, const struct catalog_token *t,
                         const struct command_token_use *use, bool newcomer)
 {
-    if (!status_is_ok(access_person_check(use->name, NULL))) {
+    if (!status_is_ok(access_person_check(use->name, nullptr))) {
         return;
     }
     struct access_user *u = access_user_put(&c->access, use->name);
     if (newcomer) {
-        access_name_hand_over(c, u, NULL);
-        (void)snprintf(u->family, sizeof u->family, "%s", use->family == NULL ? "" : use->family);
+        access_name_hand_over(c, u, nullptr);
+        (void)snprintf(u->family, sizeof u->family, "%s",
+                       use->family == nullptr ? "" : use->family);
     } else if (u->invited && strcmp(t->by, u->invited_by) != 0) {
         /* Any owner can invite a name before an administrator admits the real person. */
-        access_logins_end(c, u->name, NULL);
+        access_logins_end(c, u->name, nullptr);
     }
     u->invited = false;
     u->holder_ms = newcomer || u->holder_ms == 0 ? c->time_ms : u->holder_ms;
     if (strcmp(t->by, u->name) != 0) {
         memcpy(u->invited_by, t->by, sizeof u->invited_by);
     }
-    if (catalog_cluster_version(c) >= VERSION_19 && use->family != NULL) {
+    if (catalog_cluster_version(c) >= VERSION_19 && use->family != nullptr) {
         char serial[SERIAL_STRING_BYTES];
         (void)snprintf(serial, sizeof serial, "%.*s%0*d", SERIAL_FAMILY_DIGITS, use->family,
                        SERIAL_FAMILY_DIGITS, 0);
@@ -211,7 +212,7 @@ void access_user_remove(struct catalog *c, struct access_user *u, struct errmsg 
 static bool is_tenant_setting(const char *key, const char *prefix)
 {
     const size_t size = strlen(prefix);
-    return strncmp(key, prefix, size) == 0 && strchr(key + size, '.') == NULL;
+    return strncmp(key, prefix, size) == 0 && strchr(key + size, '.') == nullptr;
 }
 
 void access_tenant_settings_move(struct catalog *c, const char *from, const char *to)
@@ -228,9 +229,9 @@ void access_tenant_settings_move(struct catalog *c, const char *from, const char
         }
         const struct catalog_setting moved = *s;
         (void)snprintf(key, sizeof key, "tenant.%s.%s", to, moved.key + strlen(prefix));
-        CHECK(status_is_ok(catalog_setting_put(c, moved.key, "", NULL)));
-        if (catalog_setting_find(c, key, NULL) == NULL) {
-            CHECK(status_is_ok(catalog_setting_load(c, key, moved.value, NULL)));
+        CHECK(status_is_ok(catalog_setting_put(c, moved.key, "", nullptr)));
+        if (catalog_setting_find(c, key, nullptr) == nullptr) {
+            CHECK(status_is_ok(catalog_setting_load(c, key, moved.value, nullptr)));
         }
     }
 }
@@ -247,7 +248,7 @@ void access_tenant_settings_end(struct catalog *c, const char *tenant)
     HASH_ITER(hh, c->settings, s, next) {
         if (is_tenant_setting(s->key, prefix)) {
             memcpy(key, s->key, sizeof key);
-            CHECK(status_is_ok(catalog_setting_put(c, key, "", NULL)));
+            CHECK(status_is_ok(catalog_setting_put(c, key, "", nullptr)));
         }
     }
 }

@@ -22,7 +22,7 @@ const struct access_token *access_login_shown(const struct access *a, const stru
                                               uint64_t now_ms)
 {
     const struct access_token *k = access_token_shown(a, hash, now_ms);
-    return k != NULL && k->kind == TOKEN_LOGIN ? k : NULL;
+    return k != nullptr && k->kind == TOKEN_LOGIN ? k : nullptr;
 }
 
 bool access_token_has_user(const struct access_token *k)
@@ -46,19 +46,19 @@ bool access_token_may_be_person(const struct catalog *c, const struct access_tok
 
 const struct access_token *access_person_token(const struct catalog *c, const char *name)
 {
-    for (const struct access_token *k = c->access.tokens; k != NULL; k = k->hh.next) {
+    for (const struct access_token *k = c->access.tokens; k != nullptr; k = k->hh.next) {
         if (strcmp(k->name, name) == 0 && c->time_ms < k->until_ms &&
             access_token_may_be_person(c, k)) {
             return k;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const char *access_token_giver(const struct access *a, const struct access_token *k)
 {
     const struct access_user *u = access_user_find(a, k->name);
-    if (k->kind == TOKEN_LOGIN && u != NULL) {
+    if (k->kind == TOKEN_LOGIN && u != nullptr) {
         return u->invited_by;
     }
     return k->by;
@@ -68,19 +68,19 @@ const char *access_token_giver(const struct access *a, const struct access_token
 static struct access_binding *binding_of(const struct catalog *c, const struct access_user *u,
                                          const struct access_token *k)
 {
-    const struct access_holding *h = NULL;
-    if (u != NULL) {
+    const struct access_holding *h = nullptr;
+    if (u != nullptr) {
         HASH_FIND_STR(u->holdings, k->scope.text, h);
     }
-    if (h == NULL) {
-        return NULL;
+    if (h == nullptr) {
+        return nullptr;
     }
-    for (struct access_binding *b = h->bindings; b != NULL; b = b->next) {
+    for (struct access_binding *b = h->bindings; b != nullptr; b = b->next) {
         if (b->role == k->role && access_binding_live(b, access_now_ms(c))) {
             return b;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool has_roles(const struct catalog *c, const struct access_user *u)
@@ -90,14 +90,14 @@ static bool has_roles(const struct catalog *c, const struct access_user *u)
 
 static bool has_certificate(const struct access_user *u)
 {
-    return u != NULL && u->holder_ms != 0 && !u->invited;
+    return u != nullptr && u->holder_ms != 0 && !u->invited;
 }
 
 /* ---- Names ---- */
 
 static struct status suspension_check(const struct access_user *u, struct errmsg *msg)
 {
-    if (u != NULL && u->suspended) {
+    if (u != nullptr && u->suspended) {
         return status_fail(msg, STATUS_DENIED, "%s is suspended; see skep user resume", u->name);
     }
     return status_ok();
@@ -114,12 +114,12 @@ static struct status person_check(const struct catalog *c, const char *name, str
                            "%s: names that begin with " SSO_GROUP_PREFIX " are reserved for groups",
                            name);
     }
-    if (u != NULL && u->link != NULL) {
+    if (u != nullptr && u->link != nullptr) {
         return status_fail(msg, STATUS_DENIED,
                            "%s logs in by single sign-on; for another person, choose another name",
                            name);
     }
-    if (u != NULL && u->emergency) {
+    if (u != nullptr && u->emergency) {
         return status_fail(msg, STATUS_DENIED, "%s is a break-glass user; choose another name",
                            name);
     }
@@ -129,12 +129,12 @@ static struct status person_check(const struct catalog *c, const char *name, str
 /* Whether the actor may grant what the logins of earlier invitations of that name have. */
 static bool may_replace_earlier(const struct catalog *c, const char *actor, const char *name)
 {
-    for (const struct access_token *k = c->access.tokens; k != NULL; k = k->hh.next) {
+    for (const struct access_token *k = c->access.tokens; k != nullptr; k = k->hh.next) {
         if (k->kind != TOKEN_EARLIER || strcmp(k->name, name) != 0 || k->until_ms <= c->time_ms) {
             continue;
         }
         const uint32_t rights = access_role_rights(k->role, &k->scope);
-        if (!status_is_ok(access_may_give(c, actor, rights, &k->scope, k->until_ms, NULL))) {
+        if (!status_is_ok(access_may_give(c, actor, rights, &k->scope, k->until_ms, nullptr))) {
             return false;
         }
     }
@@ -146,7 +146,7 @@ struct status access_invitation_check(const struct catalog *c, const char *actor
                                       struct errmsg *msg)
 {
     TRY(person_check(c, name, msg));
-    if (!status_is_ok(access_may_be(c, actor, name, NULL)) ||
+    if (!status_is_ok(access_may_be(c, actor, name, nullptr)) ||
         !may_replace_earlier(c, actor, name)) {
         return status_fail(
             msg, STATUS_DENIED,
@@ -159,7 +159,7 @@ struct status access_invitation_check(const struct catalog *c, const char *actor
     const struct access_user *u = access_user_find(&c->access, name);
     const bool is_guarded = access_user_revoked(c, name) || has_certificate(u);
     if (is_guarded && strcmp(actor, name) != 0 &&
-        !status_is_ok(access_has_all(c, actor, MAY(ACCESS_CHANGE), &access_cluster, NULL))) {
+        !status_is_ok(access_has_all(c, actor, MAY(ACCESS_CHANGE), &access_cluster, nullptr))) {
         return status_fail(msg, STATUS_DENIED,
                            "%s has a certificate, or was removed; choose another "
                            "name, or ask a user with access.change in the cluster",
@@ -184,10 +184,10 @@ struct status access_grantee_check(const struct catalog *c, const char *actor, c
                                    struct errmsg *msg)
 {
     const struct access_user *u = access_user_find(&c->access, name);
-    if (u != NULL && u->holder_ms != 0) {
+    if (u != nullptr && u->holder_ms != 0) {
         return status_ok();
     }
-    for (const struct access_token *k = c->access.tokens; k != NULL; k = k->hh.next) {
+    for (const struct access_token *k = c->access.tokens; k != nullptr; k = k->hh.next) {
         const bool is_login = k->kind != TOKEN_INVITATION && k->review.time_ms != 0 &&
                               access_token_may_be_person(c, k);
         if (is_login && strcmp(k->name, name) == 0 && c->time_ms < k->until_ms &&
@@ -214,7 +214,7 @@ static bool has_predecessor(const struct access_token *k)
 /* login_make gives a login the since_ms of its user. */
 static bool renews_login(const struct access_token *k, const struct access_user *u)
 {
-    return u != NULL && u->invited && has_predecessor(k) && k->since_ms == u->since_ms;
+    return u != nullptr && u->invited && has_predecessor(k) && k->since_ms == u->since_ms;
 }
 
 /* Whether the invited person is not the name's last holder, and so inherits nothing. */
@@ -224,7 +224,7 @@ static bool is_newcomer(const struct catalog *c, const struct access_token *k)
     if (access_token_has_user(k) || strcmp(k->by, k->name) == 0) {
         return false;
     }
-    if (u == NULL || u->holder_ms == 0) {
+    if (u == nullptr || u->holder_ms == 0) {
         return true;
     }
     if (has_certificate(u)) {
@@ -245,7 +245,7 @@ static bool stays_token(const struct catalog *c, const struct access_token *k)
     }
     const bool is_free =
         is_newcomer(c, k) || renews_login(k, access_user_find(&c->access, k->name));
-    return !is_free || !status_is_ok(access_invitation_check(c, k->by, k->name, NULL));
+    return !is_free || !status_is_ok(access_invitation_check(c, k->by, k->name, nullptr));
 }
 
 /* A replacement does not bring back a role that was exchanged for another. */
@@ -254,10 +254,10 @@ static bool needs_binding(const struct catalog *c, const struct access_token *k,
 {
     const struct access_user *u = access_user_find(&c->access, k->name);
     const struct access_binding *b = binding_of(c, u, k);
-    if (access_token_has_user(k) && (has_certificate(u) || (b == NULL && has_roles(c, u)))) {
+    if (access_token_has_user(k) && (has_certificate(u) || (b == nullptr && has_roles(c, u)))) {
         return false;
     }
-    if (b == NULL) {
+    if (b == nullptr) {
         return true;
     }
     return b->until_ms != 0 && (g->until_ms == 0 || b->until_ms < g->until_ms);
@@ -269,7 +269,7 @@ static struct access_gift binding_terms(const struct catalog *c, const struct ac
 {
     struct access_gift g = *login;
     const uint32_t rights = access_role_rights(g.role, &g.scope);
-    if (k->lasting && status_is_ok(access_may_give(c, k->by, rights, &g.scope, 0, NULL))) {
+    if (k->lasting && status_is_ok(access_may_give(c, k->by, rights, &g.scope, 0, nullptr))) {
         g.for_ms = 0;
         g.until_ms = 0;
     }
@@ -290,14 +290,14 @@ static struct status certificates_exclude(struct catalog *c, const struct access
 /* The user takes over what the API token has saved, spawned and written, and its settings. */
 static void token_succeed(struct catalog *c, struct access_user *u, const struct access_token *k)
 {
-    for (struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
+    for (struct catalog_image *i = c->images.images; i != nullptr; i = i->hh.next) {
         if (strcmp(i->spec.saved_by, k->user) != 0 || !image_has_owner(c, i)) {
             continue;
         }
         const struct image_spec key = {
             .space = i->spec.space, .saved_by = u->name, .saved_name = i->spec.saved_name};
         struct catalog_image *replaced = images_find_saved(&c->images, &key);
-        if (replaced != NULL) { /* of a former holder of the name */
+        if (replaced != nullptr) { /* of a former holder of the name */
             replaced->spec.saved_name = "";
         }
         i->spec.saved_by = mem_must(arena_text(&i->arena, u->name, strlen(u->name)));
@@ -313,7 +313,8 @@ static void token_succeed(struct catalog *c, struct access_user *u, const struct
 static void inviter_set(struct catalog *c, struct access_user *u, const char *inviter)
 {
     struct access_user *above = access_user_find(&c->access, inviter);
-    for (unsigned n = 0; above != NULL && above->invited && n < HASH_COUNT(c->access.users); n++) {
+    for (unsigned n = 0; above != nullptr && above->invited && n < HASH_COUNT(c->access.users);
+         n++) {
         if (strcmp(above->invited_by, u->name) == 0) {
             memcpy(above->invited_by, u->invited_by, sizeof above->invited_by);
             break;
@@ -391,8 +392,9 @@ struct status access_invitation_apply_accept(struct catalog *c, const struct com
     const struct command_invitation_accept *m = &cmd->command_invitation_accept;
     const struct access_token *value =
         access_token_shown(&c->access, &m->invitation, access_now_ms(c));
-    struct access_token *k = value != NULL ? access_token_find(&c->access, value->user) : NULL;
-    if (k == NULL || k != value) {
+    struct access_token *k =
+        value != nullptr ? access_token_find(&c->access, value->user) : nullptr;
+    if (k == nullptr || k != value) {
         return status_fail(msg, STATUS_DENIED,
                            "the invitation was used, has expired or was revoked");
     }
@@ -420,7 +422,7 @@ struct status access_login_binding_end(struct catalog *c, const char *actor,
     CHECK(access_token_has_user(login));
     const struct access_user *u = access_user_find(&c->access, login->name);
     struct access_binding *b = binding_of(c, u, login);
-    if (b == NULL || has_certificate(u) || strcmp(b->reason, binding_reason) != 0) {
+    if (b == nullptr || has_certificate(u) || strcmp(b->reason, binding_reason) != 0) {
         return status_ok();
     }
     TRY(access_outlasts_check(c, actor, b, msg));
@@ -432,12 +434,12 @@ struct status access_login_binding_end(struct catalog *c, const char *actor,
 bool access_login_move(struct catalog *c, struct access_token *login)
 {
     CHECK(access_token_has_user(login));
-    for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
+    for (const struct access_binding *b = c->access.bindings; b != nullptr; b = b->hh.next) {
         if (strcmp(b->user->name, login->name) != 0 || !access_binding_live(b, c->time_ms) ||
-            access_token_in(c, login->name, &b->scope) != NULL) {
+            access_token_in(c, login->name, &b->scope) != nullptr) {
             continue;
         }
-        for (struct access_token *v = login; v != NULL; v = v->older) {
+        for (struct access_token *v = login; v != nullptr; v = v->older) {
             v->role = b->role;
             v->scope = b->scope;
         }
@@ -473,7 +475,7 @@ void access_invitations_upgrade(struct catalog *c, uint32_t earlier)
             access_token_end(c, k);
             continue;
         }
-        for (struct access_token *v = k; v != NULL; v = v->older) {
+        for (struct access_token *v = k; v != nullptr; v = v->older) {
             v->kind = TOKEN_EARLIER;
         }
     }

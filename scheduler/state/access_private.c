@@ -22,16 +22,16 @@ static struct access_namespace *namespace_of(const struct access *a,
 bool access_is_private(const struct access *a, const struct access_scope *scope)
 {
     const struct access_namespace *n = namespace_of(a, scope);
-    return n != NULL && n->is_private;
+    return n != nullptr && n->is_private;
 }
 
 bool access_any_private(const struct access *a)
 {
     const struct access_namespace *n = a->namespaces;
-    while (n != NULL && !n->is_private) {
+    while (n != nullptr && !n->is_private) {
         n = n->hh.next;
     }
-    return n != NULL;
+    return n != nullptr;
 }
 
 uint32_t access_rights_usable(const struct access *a, const struct access_user *u,
@@ -59,12 +59,12 @@ bool access_opened_recently(const struct access_namespace *n, uint64_t at_ms)
 struct status access_gvisor_check(const struct access *a, const struct function_spec *spec,
                                   struct errmsg *msg)
 {
-    if (a->namespaces == NULL || spec->name == NULL || isolation_meets_gvisor(spec)) {
+    if (a->namespaces == nullptr || spec->name == nullptr || isolation_meets_gvisor(spec)) {
         return status_ok();
     }
     const struct access_scope scope = access_scope_of(spec->name);
     const struct access_namespace *n = namespace_of(a, &scope);
-    return n == NULL || !n->gvisor
+    return n == nullptr || !n->gvisor
                ? status_ok()
                : status_fail(msg, STATUS_DENIED,
                              "namespace %s requires gVisor, and this revision of %s asks for cell; "
@@ -118,9 +118,9 @@ static struct access_namespace *opened_by(const struct catalog *c, const char *a
 {
     struct access_namespace *n = namespace_of(&c->access, scope);
     const bool live = until_ms == 0 || c->time_ms < until_ms;
-    return n != NULL && n->is_private && live && !is_insider(c, actor, rights, scope, until_ms)
+    return n != nullptr && n->is_private && live && !is_insider(c, actor, rights, scope, until_ms)
                ? n
-               : NULL;
+               : nullptr;
 }
 
 void access_private_given(struct catalog *c, const char *actor, const char *user,
@@ -128,7 +128,7 @@ void access_private_given(struct catalog *c, const char *actor, const char *user
                           uint64_t until_ms)
 {
     struct access_namespace *n = opened_by(c, actor, role->rights, scope, until_ms);
-    if (n != NULL) {
+    if (n != nullptr) {
         opening_record(c, n, actor, "gave %s the role %s", user, role->name);
     }
 }
@@ -138,13 +138,13 @@ void access_private_user_opened(struct catalog *c, const char *actor, const char
                                 const char *did)
 {
     const struct access_user *u = access_user_find(&c->access, user);
-    if (u == NULL || u->holdings == NULL || strcmp(actor, user) == 0) {
+    if (u == nullptr || u->holdings == nullptr || strcmp(actor, user) == 0) {
         return;
     }
-    for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
+    for (const struct access_binding *b = c->access.bindings; b != nullptr; b = b->hh.next) {
         struct access_namespace *n =
-            b->user == u ? opened_by(c, actor, b->role->rights, &b->scope, b->until_ms) : NULL;
-        if (n != NULL) {
+            b->user == u ? opened_by(c, actor, b->role->rights, &b->scope, b->until_ms) : nullptr;
+        if (n != nullptr) {
             opening_record(c, n, actor, "%s %s", did, user);
         }
     }
@@ -153,14 +153,14 @@ void access_private_user_opened(struct catalog *c, const char *actor, const char
 /* A login can be a linked user, a group's member, or a name that has no certificate holder. */
 void access_private_provider_changed(struct catalog *c, const char *actor)
 {
-    for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
+    for (const struct access_binding *b = c->access.bindings; b != nullptr; b = b->hh.next) {
         struct access_namespace *n =
-            b->user->link != NULL ||
+            b->user->link != nullptr ||
                     (b->user->holder_ms == 0 &&
                      (!access_is_caller(b->user) || catalog_cluster_version(c) < VERSION_19))
                 ? opened_by(c, actor, b->role->rights, &b->scope, b->until_ms)
-                : NULL;
-        if (n != NULL) {
+                : nullptr;
+        if (n != nullptr) {
             opening_record(c, n, actor, "changed the identity provider");
         }
     }
@@ -175,9 +175,9 @@ void access_private_host_changed(struct catalog *c, const char *actor, const cha
         access_rights_within(access_user_find(&c->access, actor), &scope, access_now_ms(c));
     const struct access_token *k = access_token_find(&c->access, actor);
     struct access_namespace *n = namespace_of(&c->access, &scope);
-    if (catalog_cluster_version(c) >= VERSION_19 && n != NULL && n->is_private &&
+    if (catalog_cluster_version(c) >= VERSION_19 && n != nullptr && n->is_private &&
         (own & MAY(FUNCTION_PUBLISH)) == 0 &&
-        (k == NULL || !access_scope_holds(&scope, &k->scope))) {
+        (k == nullptr || !access_scope_holds(&scope, &k->scope))) {
         opening_record(c, n, actor, "%s %.120s", did, host);
     }
 }
@@ -185,7 +185,7 @@ void access_private_host_changed(struct catalog *c, const char *actor, const cha
 static void role_widened(struct catalog *c, struct access_namespace *n, const char *actor,
                          const struct access_role *role)
 {
-    if (n != NULL) {
+    if (n != nullptr) {
         opening_record(c, n, actor, "added permissions to the role %s", role->name);
     }
 }
@@ -196,12 +196,12 @@ void access_private_role_widened(struct catalog *c, const char *actor,
     if ((added & (RIGHTS_PRIVATE | MAY(FUNCTION_READ) | MAY(ACCESS_GRANT))) == 0) {
         return;
     }
-    for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
+    for (const struct access_binding *b = c->access.bindings; b != nullptr; b = b->hh.next) {
         if (b->role == role) {
             role_widened(c, opened_by(c, actor, added, &b->scope, b->until_ms), actor, role);
         }
     }
-    for (const struct access_token *k = c->access.tokens; k != NULL; k = k->hh.next) {
+    for (const struct access_token *k = c->access.tokens; k != nullptr; k = k->hh.next) {
         if (k->role == role) {
             role_widened(c, opened_by(c, actor, added, &k->scope, k->until_ms), actor, role);
         }
@@ -212,7 +212,7 @@ struct status access_private_end_check(const struct catalog *c, const char *acto
                                        const struct access_scope *space, struct errmsg *msg)
 {
     return catalog_cluster_version(c) >= VERSION_19 ||
-                   opened_by(c, actor, RIGHTS_PRIVATE, space, 0) == NULL
+                   opened_by(c, actor, RIGHTS_PRIVATE, space, 0) == nullptr
                ? status_ok()
                : status_fail(msg, STATUS_DENIED,
                              "namespace %s is private, and only cluster version %d deletes its "
@@ -235,7 +235,7 @@ static struct status switch_parse(const char *option, const char *text, bool *va
 static struct status functions_use_gvisor(const struct catalog *c, const struct access_scope *space,
                                           struct errmsg *msg)
 {
-    for (const struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
+    for (const struct catalog_function *f = c->functions; f != nullptr; f = f->hh.next) {
         const struct access_scope at = access_scope_of(f->name);
         const struct catalog_revision *canary = catalog_canary(f);
         /* An idle installer gets no further hold, and the deploy then takes that for gVisor. */
@@ -243,7 +243,7 @@ static struct status functions_use_gvisor(const struct catalog *c, const struct 
                                      jobs_holds_queued(jobs_function_find(&c->jobs, f->name)) == 0;
         if (access_scope_holds(space, &at) && !is_idle_builder &&
             (!isolation_meets_gvisor(&catalog_current(f)->spec) ||
-             (canary != NULL && !isolation_is_gvisor(&canary->spec)))) {
+             (canary != nullptr && !isolation_is_gvisor(&canary->spec)))) {
             return status_fail(msg, STATUS_CONFLICT,
                                "%s runs in a cell; first deploy it with isolation: gvisor, or "
                                "delete it",
@@ -265,7 +265,7 @@ struct status access_namespace_apply_set(struct catalog *c, const struct command
     TRY(access_has_all(c, actor, MAY(ACCESS_GRANT), &space, msg));
     TRY(access_has_all(c, actor, RIGHTS_PRIVATE, &space, msg));
     struct access_namespace *n = namespace_of(&c->access, &space);
-    if (n == NULL) {
+    if (n == nullptr) {
         return access_has_namespace(&c->access, name.text)
                    ? status_fail(msg, STATUS_INVALID,
                                  "the namespace default has no switches; create another namespace, "
@@ -277,7 +277,7 @@ struct status access_namespace_apply_set(struct catalog *c, const struct command
     TRY(switch_parse("private", set->is_private, &is_private, msg));
     TRY(switch_parse("gvisor", set->gvisor, &gvisor, msg));
     TRY(gvisor && !n->gvisor ? functions_use_gvisor(c, &space, msg) : status_ok());
-    if (opened_by(c, actor, RIGHTS_PRIVATE, &space, 0) != NULL &&
+    if (opened_by(c, actor, RIGHTS_PRIVATE, &space, 0) != nullptr &&
         (!is_private || (n->gvisor && !gvisor))) {
         opening_record(c, n, actor, "switched %s off", is_private ? "gvisor" : "private");
     }

@@ -33,14 +33,14 @@ void access_reviews_each(const struct catalog *c, uint64_t at_ms,
 {
     const struct schedule s = {
         .begin_ms = c->access.reviews_ms, .every_ms = access_review_every_ms(c), .at_ms = at_ms};
-    for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
+    for (const struct access_binding *b = c->access.bindings; b != nullptr; b = b->hh.next) {
         if (access_binding_live(b, at_ms)) {
             struct review_item item = {.binding = b, .scope = &b->scope, .review = &b->review};
             due_set(&item, &s, b->time_ms, b->until_ms);
             visit(data, &item);
         }
     }
-    for (const struct access_token *k = c->access.tokens; k != NULL; k = k->hh.next) {
+    for (const struct access_token *k = c->access.tokens; k != nullptr; k = k->hh.next) {
         if (at_ms < k->until_ms && k->kind != TOKEN_LOGIN) { /* Its user's bindings are reviewed. */
             struct review_item item = {.token = k, .scope = &k->scope, .review = &k->review};
             due_set(&item, &s, k->time_ms, k->until_ms);
@@ -63,8 +63,8 @@ uint64_t access_reviews_overdue(const struct catalog *c, uint64_t at_ms)
 
 bool access_review_is_own(const struct access *a, const struct review_item *item, const char *user)
 {
-    return item->binding != NULL ? sso_binding_applies(access_user_find(a, user), item->binding)
-                                 : strcmp(item->token->by, user) == 0;
+    return item->binding != nullptr ? sso_binding_applies(access_user_find(a, user), item->binding)
+                                    : strcmp(item->token->by, user) == 0;
 }
 
 void access_reviews_begin(struct catalog *c)
@@ -90,13 +90,13 @@ struct access_review access_review_carried(const struct access *a, const struct 
 static const struct access_user *reviewer_find(const struct catalog *c,
                                                const struct review_item *item)
 {
-    for (const struct access_user *u = c->access.users; u != NULL; u = u->hh.next) {
+    for (const struct access_user *u = c->access.users; u != nullptr; u = u->hh.next) {
         if ((access_rights(u, item->scope, c->time_ms) & MAY(ACCESS_GRANT)) != 0 &&
             !access_review_is_own(&c->access, item, u->name) && !access_user_revoked(c, u->name)) {
             return u;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* A cluster's only administrator could otherwise never clear the alert. */
@@ -107,9 +107,9 @@ static struct status own_check(const struct catalog *c, const char *actor,
         return alone ? status_fail(msg, STATUS_INVALID, "--self is only for your own access")
                      : status_ok();
     }
-    const char *what = item->binding != NULL ? "your own binding" : "a token that you created";
+    const char *what = item->binding != nullptr ? "your own binding" : "a token that you created";
     const struct access_user *other = reviewer_find(c, item);
-    if (other != NULL) {
+    if (other != nullptr) {
         return status_fail(msg, STATUS_DENIED,
                            "you cannot confirm %s; ask another user with access.grant in %s, such "
                            "as %s",
@@ -134,18 +134,18 @@ struct status access_reviews_apply_keep(struct catalog *c, const struct command 
     }
     TRY(catalog_take_text("reason", keep->reason, reason, sizeof reason, msg));
     struct access_binding *b = access_binding_find(&c->access, keep->id);
-    struct access_token *k = keep->id != 0 ? NULL : access_token_find(&c->access, keep->token);
-    const bool live =
-        b != NULL ? access_binding_live(b, c->time_ms) : k != NULL && c->time_ms < k->until_ms;
-    if (!live || access_is_hidden(c, actor, b != NULL ? &b->scope : &k->scope)) {
+    struct access_token *k = keep->id != 0 ? nullptr : access_token_find(&c->access, keep->token);
+    const bool live = b != nullptr ? access_binding_live(b, c->time_ms)
+                                   : k != nullptr && c->time_ms < k->until_ms;
+    if (!live || access_is_hidden(c, actor, b != nullptr ? &b->scope : &k->scope)) {
         return status_fail(msg, STATUS_NOT_FOUND,
                            "no binding or token has that ID; see skep access review");
     }
     const struct review_item item = {
-        .binding = b, .token = k, .scope = b != NULL ? &b->scope : &k->scope};
+        .binding = b, .token = k, .scope = b != nullptr ? &b->scope : &k->scope};
     TRY(access_has_all(c, actor, MAY(ACCESS_GRANT), item.scope, msg));
     TRY(own_check(c, actor, &item, keep->alone, msg));
-    struct access_review *review = b != NULL ? &b->review : &k->review;
+    struct access_review *review = b != nullptr ? &b->review : &k->review;
     review->time_ms = c->time_ms;
     (void)snprintf(review->by, sizeof review->by, "%s", actor);
     return status_ok();
@@ -180,7 +180,7 @@ void access_unchecked_each(const struct access *a, uint64_t at_ms,
     }
     struct access checked = {};
     /* The table is in the order of creation, so a grantor's binding precedes what it granted. */
-    for (const struct access_binding *b = a->bindings; b != NULL; b = b->hh.next) {
+    for (const struct access_binding *b = a->bindings; b != nullptr; b = b->hh.next) {
         if (b->time_ms < a->lowered_ms || b->by[0] == '\0' ||
             could_grant(&checked, b->by, b->role, &b->scope, b->time_ms) || could_call(a, b)) {
             struct access_binding copy = *b;
@@ -190,18 +190,18 @@ void access_unchecked_each(const struct access *a, uint64_t at_ms,
             visit(data, &(struct access_unchecked){.binding = b});
         }
     }
-    for (const struct access_token *k = a->tokens; k != NULL; k = k->hh.next) {
+    for (const struct access_token *k = a->tokens; k != nullptr; k = k->hh.next) {
         const struct access_token *v = k;
-        while (v != NULL && (at_ms >= v->until_ms || v->time_ms < a->lowered_ms ||
-                             could_grant(&checked, v->by, v->role, &v->scope, v->time_ms))) {
+        while (v != nullptr && (at_ms >= v->until_ms || v->time_ms < a->lowered_ms ||
+                                could_grant(&checked, v->by, v->role, &v->scope, v->time_ms))) {
             v = v->older;
         }
-        if (v != NULL && v->kind != TOKEN_LOGIN) {
+        if (v != nullptr && v->kind != TOKEN_LOGIN) {
             visit(data, &(struct access_unchecked){.token = v});
         }
     }
     access_close(&checked);
-    for (const struct access_user *u = a->users; u != NULL; u = u->hh.next) {
+    for (const struct access_user *u = a->users; u != nullptr; u = u->hh.next) {
         if (u->emergency) {
             visit(data, &(struct access_unchecked){.emergency = u});
         }

@@ -16,7 +16,7 @@ static struct bytes revisions_of(const struct access_binding *b)
 
 #define EXPORT_BEGIN(field, table)                                                                 \
     out->field = arena_zalloc(arena, HASH_COUNT(a->table), sizeof out->field[0]);                  \
-    if (out->field == NULL) {                                                                      \
+    if (out->field == nullptr) {                                                                   \
         return status_of(STATUS_NOMEM);                                                            \
     }
 
@@ -25,24 +25,24 @@ static struct status export_role(const struct access_role *r, struct arena *aren
 {
     *out = (struct state_role){.name = r->name,
                                .may = arena_zalloc(arena, PERMISSION_COUNT_, sizeof out->may[0])};
-    for (unsigned p = 0; p < PERMISSION_COUNT_ && out->may != NULL; p++) {
+    for (unsigned p = 0; p < PERMISSION_COUNT_ && out->may != nullptr; p++) {
         if ((r->rights >> p & 1) != 0) {
             out->may[out->may_count++].text = permission_name((enum permission)p);
         }
     }
-    return status_of(out->may == NULL ? STATUS_NOMEM : STATUS_OK);
+    return status_of(out->may == nullptr ? STATUS_NOMEM : STATUS_OK);
 }
 
 static struct status export_tokens(const struct access *a, struct arena *arena, struct state *out)
 {
     out->api_tokens =
         arena_zalloc(arena, HASH_CNT(by_hash, a->tokens_by_hash), sizeof out->api_tokens[0]);
-    if (out->api_tokens == NULL) {
+    if (out->api_tokens == nullptr) {
         return status_of(STATUS_NOMEM);
     }
-    for (const struct access_token *k = a->tokens; k != NULL; k = k->hh.next) {
+    for (const struct access_token *k = a->tokens; k != nullptr; k = k->hh.next) {
         bool plain = strcmp(k->name, k->user + strlen(ACCESS_TOKEN_PREFIX)) == 0;
-        for (const struct access_token *v = k; v != NULL; v = v->older) {
+        for (const struct access_token *v = k; v != nullptr; v = v->older) {
             out->api_tokens[out->api_tokens_count++] =
                 (struct state_api_token){.name = v->user,
                                          .hash = v->hash,
@@ -71,12 +71,12 @@ static struct status export_token_users(const struct access *a, struct arena *ar
 {
     EXPORT_BEGIN(token_users, token_users)
     EXPORT_BEGIN(lost_tokens, token_users)
-    for (const struct access_token_user *r = a->token_users; r != NULL; r = r->hh.next) {
+    for (const struct access_token_user *r = a->token_users; r != nullptr; r = r->hh.next) {
         out->token_users[out->token_users_count++] =
             (struct pair){.key = r->user, .value = r->space.text};
         if (r->lost) {
             char *since = arena_alloc(arena, UNIT_STRING_BYTES);
-            if (since == NULL) {
+            if (since == nullptr) {
                 return status_of(STATUS_NOMEM);
             }
             unit_format(UNIT_COUNT, r->since_ms, since);
@@ -94,7 +94,7 @@ struct status access_export(const struct access *a, struct arena *arena, struct 
     out->access_lowered_ms = a->lowered_ms;
     out->access_reviews_ms = a->reviews_ms;
     EXPORT_BEGIN(namespaces, namespaces)
-    for (const struct access_namespace *n = a->namespaces; n != NULL; n = n->hh.next) {
+    for (const struct access_namespace *n = a->namespaces; n != nullptr; n = n->hh.next) {
         out->namespaces[out->namespaces_count++] =
             (struct state_namespace){.name = n->name,
                                      .time_ms = n->time_ms,
@@ -105,11 +105,11 @@ struct status access_export(const struct access *a, struct arena *arena, struct 
                                      .opened = n->opened};
     }
     EXPORT_BEGIN(roles, roles)
-    for (const struct access_role *r = a->roles; r != NULL; r = r->hh.next) {
+    for (const struct access_role *r = a->roles; r != nullptr; r = r->hh.next) {
         TRY(export_role(r, arena, &out->roles[out->roles_count++]));
     }
     EXPORT_BEGIN(users, users)
-    for (const struct access_user *u = a->users; u != NULL; u = u->hh.next) {
+    for (const struct access_user *u = a->users; u != nullptr; u = u->hh.next) {
         out->users[out->users_count++] =
             (struct state_user){.name = u->name,
                                 .emergency = u->emergency,
@@ -126,7 +126,7 @@ struct status access_export(const struct access *a, struct arena *arena, struct 
                                 .emergency_reason = u->emergency_reason};
     }
     EXPORT_BEGIN(bindings, bindings)
-    for (const struct access_binding *b = a->bindings; b != NULL; b = b->hh.next) {
+    for (const struct access_binding *b = a->bindings; b != nullptr; b = b->hh.next) {
         out->bindings[out->bindings_count++] =
             (struct state_binding){.id = b->id,
                                    .user = b->user->name,
@@ -146,7 +146,7 @@ struct status access_export(const struct access *a, struct arena *arena, struct 
     TRY(export_tokens(a, arena, out));
     TRY(export_token_users(a, arena, out));
     EXPORT_BEGIN(uses, uses)
-    for (const struct access_use *u = a->uses; u != NULL; u = u->hh.next) {
+    for (const struct access_use *u = a->uses; u != nullptr; u = u->hh.next) {
         out->uses[out->uses_count++] =
             (struct state_use){.user = u->key.user,
                                .scope = u->key.scope.text,
@@ -181,7 +181,7 @@ static struct status import_binding(struct access *a, const struct state_binding
                                .delegated = from->delegated};
     const struct access_binding *twin;
     HASH_FIND(hh, a->bindings, &b.id, sizeof b.id, twin);
-    if (b.user == NULL || b.role == NULL || twin != NULL) {
+    if (b.user == nullptr || b.role == nullptr || twin != nullptr) {
         return status_fail(msg, STATUS_CORRUPT,
                            "a binding of %.80s lacks its user or role, or is listed twice",
                            from->user);
@@ -191,8 +191,8 @@ static struct status import_binding(struct access *a, const struct state_binding
     TRY(catalog_take_text("binding's reason", from->reason, b.reason, sizeof b.reason, msg));
     TRY(catalog_take_text("binding's reviewer", from->reviewed_by, b.review.by, sizeof b.review.by,
                           msg));
-    TRY(catalog_take_text("binding's function", from->caller == NULL ? "" : from->caller, b.caller,
-                          sizeof b.caller, msg));
+    TRY(catalog_take_text("binding's function", from->caller == nullptr ? "" : from->caller,
+                          b.caller, sizeof b.caller, msg));
     if (from->revisions.size > sizeof b.revisions || from->revisions.size % DIGEST_BYTES != 0) {
         return status_fail(msg, STATUS_CORRUPT, "a binding of %.80s has %zu bytes of revisions",
                            from->user, from->revisions.size);
@@ -210,10 +210,10 @@ static struct status import_older_value(struct access *a, const struct access_to
 {
     struct access_token *last = access_token_find(a, like->user);
     unsigned count = 1;
-    for (; last != NULL && last->older != NULL; last = last->older) {
+    for (; last != nullptr && last->older != nullptr; last = last->older) {
         count++;
     }
-    if (last == NULL || count >= ACCESS_TOKEN_VALUES_MAX || last->role != like->role ||
+    if (last == nullptr || count >= ACCESS_TOKEN_VALUES_MAX || last->role != like->role ||
         strcmp(last->scope.text, like->scope.text) != 0) {
         return status_fail(msg, STATUS_CORRUPT, "an older value of %s fits no token", like->user);
     }
@@ -236,8 +236,8 @@ static struct status import_token(struct access *a, const struct state_api_token
                              .lasting = from->lasting,
                              .review = {.time_ms = from->reviewed_ms}};
     TRY(name_is_new("token", from->name,
-                    !from->replaced && access_token_find(a, from->name) != NULL, msg));
-    if (k.role == NULL ||
+                    !from->replaced && access_token_find(a, from->name) != nullptr, msg));
+    if (k.role == nullptr ||
         strncmp(from->name, ACCESS_TOKEN_PREFIX, strlen(ACCESS_TOKEN_PREFIX)) != 0) {
         return status_fail(msg, STATUS_CORRUPT, "%s is not a token, or lacks its role", from->name);
     }
@@ -266,8 +266,8 @@ static struct status import_token_user(struct access *a, const struct pair *from
     struct access_scope space;
     const struct access_token_user *twin;
     HASH_FIND_STR(a->token_users, from->key, twin);
-    TRY(name_is_new("token", from->key, twin != NULL || access_token_find(a, from->key) != NULL,
-                    msg));
+    TRY(name_is_new("token", from->key,
+                    twin != nullptr || access_token_find(a, from->key) != nullptr, msg));
     TRY(access_scope_parse(from->value, &space, msg));
     access_token_user_put(a, from->key, &space);
     return status_ok();
@@ -278,7 +278,7 @@ static struct status import_lost_token(struct access *a, const struct pair *from
 {
     struct access_token_user *r;
     HASH_FIND_STR(a->token_users, from->key, r);
-    if (r == NULL) {
+    if (r == nullptr) {
         return status_fail(msg, STATUS_CORRUPT, "the lost token %.80s has no reserved name",
                            from->key);
     }
@@ -289,7 +289,7 @@ static struct status import_lost_token(struct access *a, const struct pair *from
 static struct status import_user(struct access *a, const struct state_user *from,
                                  struct errmsg *msg)
 {
-    TRY(name_is_new("user", from->name, access_user_find(a, from->name) != NULL, msg));
+    TRY(name_is_new("user", from->name, access_user_find(a, from->name) != nullptr, msg));
     struct access_user *u = access_user_put(a, from->name);
     u->emergency = from->emergency;
     u->suspended = from->suspended;
@@ -303,8 +303,9 @@ static struct status import_user(struct access *a, const struct state_user *from
     TRY(catalog_take_text("user's family", from->family, u->family, sizeof u->family, msg));
     TRY(catalog_take_text("user's inviter", from->invited_by, u->invited_by, sizeof u->invited_by,
                           msg));
-    TRY(catalog_take_text("user's former token", from->token_user == NULL ? "" : from->token_user,
-                          u->token_user, sizeof u->token_user, msg));
+    TRY(catalog_take_text("user's former token",
+                          from->token_user == nullptr ? "" : from->token_user, u->token_user,
+                          sizeof u->token_user, msg));
     return catalog_take_text("emergency's reason", from->emergency_reason, u->emergency_reason,
                              sizeof u->emergency_reason, msg);
 }
@@ -335,7 +336,7 @@ struct status access_import(struct access *a, const struct state *s, struct errm
         const struct state_role *r = &s->roles[i];
         uint32_t rights = 0;
         const struct access_role *known = access_role_find(a, r->name);
-        TRY(name_is_new("role", r->name, known != NULL && !access_role_is_reader(known), msg));
+        TRY(name_is_new("role", r->name, known != nullptr && !access_role_is_reader(known), msg));
         TRY(access_rights_parse(r->may, r->may_count, &rights, msg));
         access_role_put(a, r->name, rights);
     }
@@ -394,16 +395,16 @@ uint64_t access_digest(uint64_t h, const struct access *a)
 {
     h = numbers(h, a->mode, a->inherit, HASH_COUNT(a->namespaces));
     h = numbers(h, HASH_COUNT(a->roles), HASH_COUNT(a->users), HASH_COUNT(a->bindings));
-    for (const struct access_namespace *n = a->namespaces; n != NULL; n = n->hh.next) {
+    for (const struct access_namespace *n = a->namespaces; n != nullptr; n = n->hh.next) {
         h = numbers(texts(h, n->name, "", ""), n->time_ms, n->private_ms, 0);
         if (a->reviews_ms != 0) {
             h = numbers(texts(h, n->opened, "", ""), n->is_private, n->gvisor, n->opened_ms);
         }
     }
-    for (const struct access_role *r = a->roles; r != NULL; r = r->hh.next) {
+    for (const struct access_role *r = a->roles; r != nullptr; r = r->hh.next) {
         h = numbers(texts(h, r->name, "", ""), r->rights, 0, 0);
     }
-    for (const struct access_user *u = a->users; u != NULL; u = u->hh.next) {
+    for (const struct access_user *u = a->users; u != nullptr; u = u->hh.next) {
         h = numbers(texts(h, u->name, "", ""), u->emergency, u->suspended, u->seen_ms);
         h = texts(h, u->family, u->invited_by, u->emergency_reason);
         h = numbers(h, u->holder_ms, u->since_ms, u->emergency_ms);
@@ -411,7 +412,7 @@ uint64_t access_digest(uint64_t h, const struct access *a)
             h = numbers(texts(h, u->token_user, "", ""), u->invited, u->token_since_ms, 0);
         }
     }
-    for (const struct access_binding *b = a->bindings; b != NULL; b = b->hh.next) {
+    for (const struct access_binding *b = a->bindings; b != nullptr; b = b->hh.next) {
         h = texts(texts(h, b->user->name, b->role->name, b->scope.text), b->by, b->reason,
                   b->caller);
         h = numbers(h, b->id, b->until_ms, b->time_ms);
@@ -419,8 +420,8 @@ uint64_t access_digest(uint64_t h, const struct access *a)
         h = b->revisions_count > 0 ? state_hash(h, b->revisions, revisions_of(b).size) : h;
         h = review_digest(h, a, &b->review, b->used_ms);
     }
-    for (const struct access_token *k = a->tokens; k != NULL; k = k->hh.next) {
-        for (const struct access_token *v = k; v != NULL; v = v->older) {
+    for (const struct access_token *k = a->tokens; k != nullptr; k = k->hh.next) {
+        for (const struct access_token *v = k; v != nullptr; v = v->older) {
             h = texts(texts(h, v->user, v->role->name, v->scope.text), v->by, v->name,
                       v->delegated ? "delegated" : "");
             h = numbers(state_hash(h, &v->hash, sizeof v->hash), v->until_ms, v->time_ms,
@@ -434,11 +435,11 @@ uint64_t access_digest(uint64_t h, const struct access *a)
         h = k->since_ms != 0 ? state_hash_word(h, k->since_ms) : h;
     }
     h = numbers(h, a->lowered_ms, HASH_COUNT(a->token_users), 0);
-    for (const struct access_token_user *r = a->token_users; r != NULL; r = r->hh.next) {
+    for (const struct access_token_user *r = a->token_users; r != nullptr; r = r->hh.next) {
         h = texts(h, r->user, r->space.text, "");
         h = r->lost ? state_hash_word(h, r->since_ms) : h;
     }
-    for (const struct access_use *u = a->uses; u != NULL; u = u->hh.next) {
+    for (const struct access_use *u = a->uses; u != nullptr; u = u->hh.next) {
         h = numbers(state_hash(h, &u->key, sizeof u->key), u->time_ms, 0, 0);
     }
     return user_certificates_digest(personal_tokens_digest(sso_digest(h, a), a), a);

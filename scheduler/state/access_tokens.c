@@ -38,7 +38,7 @@ struct access_token *access_token_in(const struct catalog *c, const char *name,
                                      const struct access_scope *scope)
 {
     struct access_token *k = c->access.tokens;
-    while (k != NULL &&
+    while (k != nullptr &&
            (strcmp(k->name, name) != 0 || (access_tracks_holders(c) && !is_in(k, scope)))) {
         k = k->hh.next;
     }
@@ -49,18 +49,18 @@ struct status access_token_named(const struct catalog *c, const struct command *
                                  struct access_token **out, struct errmsg *msg)
 {
     const struct command_api_token_end *end = &cmd->command_api_token_end;
-    const bool scoped = end->scope != NULL && end->scope[0] != '\0';
+    const bool scoped = end->scope != nullptr && end->scope[0] != '\0';
     struct access_scope scope = access_cluster;
     TRY(scoped ? access_scope_parse(end->scope, &scope, msg) : status_ok());
-    struct access_token *live = NULL, *expired = NULL;
-    for (struct access_token *k = c->access.tokens; k != NULL; k = k->hh.next) {
+    struct access_token *live = nullptr, *expired = nullptr;
+    for (struct access_token *k = c->access.tokens; k != nullptr; k = k->hh.next) {
         if (strcmp(k->name, end->name) != 0 || (scoped && !is_in(k, &scope)) ||
             access_is_hidden(c, access_actor(cmd), &k->scope)) {
             continue;
         }
         if (k->until_ms <= c->time_ms) {
             expired = k;
-        } else if (live == NULL) {
+        } else if (live == nullptr) {
             live = k;
         } else {
             return status_fail(msg, STATUS_INVALID,
@@ -68,12 +68,12 @@ struct status access_token_named(const struct catalog *c, const struct command *
                                live->scope.text, k->scope.text, k->name);
         }
     }
-    if (live == NULL && expired == NULL) {
+    if (live == nullptr && expired == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND,
                            "no token is named %.80s%s%s; see skep token list", end->name,
                            scoped ? " in " : "", scoped ? scope.text : "");
     }
-    *out = live != NULL ? live : expired;
+    *out = live != nullptr ? live : expired;
     return status_ok();
 }
 
@@ -115,8 +115,8 @@ static void reserve(struct catalog *c, const char *user, const struct access_sco
 static bool is_available(const struct access *a, const char *user, const struct access_scope *space)
 {
     const struct access_token_user *r = reservation_find(a, user);
-    return access_token_find(a, user) == NULL &&
-           (r == NULL || strcmp(r->space.text, space->text) == 0);
+    return access_token_find(a, user) == nullptr &&
+           (r == nullptr || strcmp(r->space.text, space->text) == 0);
 }
 
 void access_token_user_take(struct catalog *c, struct access_token *like)
@@ -132,7 +132,7 @@ void access_token_user_take(struct catalog *c, struct access_token *like)
                                  NUMBERED_NAME_BYTES, like->name, n);
     }
     struct access_token_user *r = reservation_find(a, like->user);
-    if (r != NULL) {
+    if (r != nullptr) {
         like->since_ms = r->lost ? r->since_ms : like->since_ms;
         reservation_free(a, r);
     }
@@ -148,7 +148,7 @@ void access_token_end(struct catalog *c, struct access_token *k)
 
 void access_token_settings_end(struct catalog *c, const struct access_scope *space)
 {
-    for (const struct access_token_user *r = c->access.token_users; r != NULL; r = r->hh.next) {
+    for (const struct access_token_user *r = c->access.token_users; r != nullptr; r = r->hh.next) {
         if (strcmp(r->space.text, space->text) == 0) {
             access_tenant_settings_end(c, r->user);
         }
@@ -158,9 +158,9 @@ void access_token_settings_end(struct catalog *c, const struct access_scope *spa
 void access_token_user_reserve(struct catalog *c, const char *user, const char *scope_text)
 {
     struct access_scope scope;
-    if (access_tracks_holders(c) && access_token_find(&c->access, user) == NULL &&
-        reservation_find(&c->access, user) == NULL &&
-        status_is_ok(access_scope_parse(scope_text, &scope, NULL))) {
+    if (access_tracks_holders(c) && access_token_find(&c->access, user) == nullptr &&
+        reservation_find(&c->access, user) == nullptr &&
+        status_is_ok(access_scope_parse(scope_text, &scope, nullptr))) {
         reserve(c, user, &scope);
     }
 }
@@ -171,12 +171,12 @@ void access_token_lost(struct catalog *c, const struct state_api_token *lost)
     struct access_token_user *r = reservation_find(&c->access, lost->name);
     struct access_scope scope;
     if (catalog_cluster_version(c) < VERSION_20 ||
-        !status_is_ok(access_scope_parse(lost->scope, &scope, NULL))) {
+        !status_is_ok(access_scope_parse(lost->scope, &scope, nullptr))) {
         return;
     }
-    if (k != NULL && is_in(k, &scope)) {
+    if (k != nullptr && is_in(k, &scope)) {
         k->since_ms = lost->since_ms;
-    } else if (r != NULL && strcmp(r->space.text, access_scope_namespace(&scope).text) == 0) {
+    } else if (r != nullptr && strcmp(r->space.text, access_scope_namespace(&scope).text) == 0) {
         r->lost = true;
         r->since_ms = lost->since_ms;
     }
@@ -198,21 +198,21 @@ bool access_token_backed(const struct access *a, const struct access_token *k)
 bool access_token_restricted(const struct access *a, const struct access_token *k, uint64_t at_ms)
 {
     return at_ms < k->until_ms && k->kind != TOKEN_LOGIN &&
-           (token_role_rights(k) & ~access_token_rights(a, k, NULL, at_ms)) != 0;
+           (token_role_rights(k) & ~access_token_rights(a, k, nullptr, at_ms)) != 0;
 }
 
 void access_tokens_delegate(struct catalog *c)
 {
-    for (struct access_token *k = c->access.tokens_by_hash; k != NULL && access_tracks_holders(c);
-         k = k->by_hash.next) {
+    for (struct access_token *k = c->access.tokens_by_hash;
+         k != nullptr && access_tracks_holders(c); k = k->by_hash.next) {
         k->delegated = k->delegated || access_token_backed(&c->access, k);
     }
 }
 
 void access_user_tokens_delegate(struct catalog *c, const char *name)
 {
-    for (struct access_token *k = c->access.tokens_by_hash; k != NULL && access_tracks_holders(c);
-         k = k->by_hash.next) {
+    for (struct access_token *k = c->access.tokens_by_hash;
+         k != nullptr && access_tracks_holders(c); k = k->by_hash.next) {
         k->delegated = k->delegated || strcmp(k->by, name) == 0;
     }
 }
@@ -259,7 +259,7 @@ static bool begins_delegated(const struct catalog *c, const struct access_token 
 static uint64_t lifetime_max_ms(const struct catalog *c, const char *actor)
 {
     const struct access_user *u = access_user_find(&c->access, actor);
-    return u != NULL && u->link != NULL && catalog_cluster_version(c) >= VERSION_19
+    return u != nullptr && u->link != nullptr && catalog_cluster_version(c) >= VERSION_19
                ? access_review_every_ms(c)
                : UINT64_MAX;
 }
@@ -298,7 +298,7 @@ struct status access_token_gift_judge(const struct catalog *c, const char *actor
 struct status access_token_hash_check(const struct access *a, const struct digest *hash,
                                       struct errmsg *msg)
 {
-    if (access_token_shown(a, hash, 0) != NULL || personal_token_is_stored(a, hash)) {
+    if (access_token_shown(a, hash, 0) != nullptr || personal_token_is_stored(a, hash)) {
         return status_fail(msg, STATUS_EXISTS, "another token has that hash");
     }
     return status_ok();
@@ -325,7 +325,7 @@ struct status access_token_apply_put(struct catalog *c, const struct command *cm
     }
     TRY(access_token_gift_judge(c, access_actor(cmd), put->role, put->scope, &g, msg));
     struct access_token *known = access_token_in(c, put->name, &g.scope);
-    if (known != NULL && known->until_ms > access_now_ms(c)) {
+    if (known != nullptr && known->until_ms > access_now_ms(c)) {
         return status_fail(
             msg, STATUS_EXISTS,
             "token %s already exists: choose another name, or first skep token revoke %s",
@@ -339,11 +339,11 @@ struct status access_token_apply_put(struct catalog *c, const struct command *cm
     TRY(access_token_hash_check(&c->access, &put->hash, msg));
     TRY(namespace_fits(c, STORED_API_TOKENS, access_scope_namespace(&g.scope).text, 1, msg));
     if (catalog_cluster_version(c) >= VERSION_20) {
-        const bool renews =
-            known != NULL && strcmp(access_token_giver(&c->access, known), access_actor(cmd)) == 0;
+        const bool renews = known != nullptr &&
+                            strcmp(access_token_giver(&c->access, known), access_actor(cmd)) == 0;
         like.since_ms = renews ? known->since_ms : c->time_ms;
     }
-    if (known != NULL) {
+    if (known != nullptr) {
         access_token_end(c, known);
     }
     TRY(tokens_make_room(c, msg));
@@ -356,7 +356,7 @@ struct status access_token_apply_put(struct catalog *c, const struct command *cm
     access_token_user_take(c, &like);
     access_private_given(c, like.by, like.user, like.role, &like.scope, like.until_ms);
     access_token_put(&c->access, &like);
-    if (like.kind == TOKEN_INVITATION && known == NULL) {
+    if (like.kind == TOKEN_INVITATION && known == nullptr) {
         access_invitation_tell(c, like.name, msg);
     }
     return status_ok();
@@ -365,7 +365,7 @@ struct status access_token_apply_put(struct catalog *c, const struct command *cm
 struct status access_token_apply_end(struct catalog *c, const struct command *cmd,
                                      struct errmsg *msg)
 {
-    struct access_token *k = NULL;
+    struct access_token *k = nullptr;
     TRY(token_name_check(cmd->command_api_token_end.name, msg));
     TRY(access_token_named(c, cmd, &k, msg));
     TRY(access_has_all(c, access_actor(cmd), MAY(ACCESS_GRANT), &k->scope, msg));
@@ -401,7 +401,7 @@ static struct status overlap_check(const struct catalog *c, const struct access_
                                    uint64_t overlap_ms, struct errmsg *msg)
 {
     unsigned live = 0;
-    for (const struct access_token *v = k; v != NULL; v = v->older) {
+    for (const struct access_token *v = k; v != nullptr; v = v->older) {
         live += v->until_ms > access_now_ms(c);
     }
     if (overlap_ms > ACCESS_FOR_MS_MAX) {
@@ -418,7 +418,7 @@ static struct status overlap_check(const struct catalog *c, const struct access_
 /* No older value outlasts until_ms, and those that have expired are freed. */
 static void older_values_cut(struct catalog *c, struct access_token *k, uint64_t until_ms)
 {
-    for (struct access_token *v = k; v->older != NULL;) {
+    for (struct access_token *v = k; v->older != nullptr;) {
         v->older->until_ms = v->older->until_ms < until_ms ? v->older->until_ms : until_ms;
         if (v->older->until_ms <= access_now_ms(c)) {
             access_token_older_free(&c->access, v);
@@ -447,7 +447,7 @@ struct status access_token_apply_rotate(struct catalog *c, const struct command 
     const struct command_api_token_rotate *r = &cmd->command_api_token_rotate;
     const struct command named = {.by = cmd->by,
                                   .command_api_token_end = {.name = r->name, .scope = r->scope}};
-    struct access_token *k = NULL;
+    struct access_token *k = nullptr;
     TRY(token_name_check(r->name, msg));
     if (digest_is_zero(&r->hash)) {
         return status_fail(msg, STATUS_INVALID, "a token needs a hash");

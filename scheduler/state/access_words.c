@@ -6,15 +6,15 @@
 #include <stdio.h>
 #include <string.h>
 
-_Static_assert(PERMISSION_COUNT_ < 32, "rights are 32 bits");
+static_assert(PERMISSION_COUNT_ < 32, "rights are 32 bits");
 
 static const char *const permission_names[PERMISSION_COUNT_] = {
 #define PERMISSION_NAME(upper, name) name,
     PERMISSIONS(PERMISSION_NAME)};
 
 #define PERMISSION_LISTED(upper, name) name ","
-_Static_assert(sizeof(PERMISSIONS(PERMISSION_LISTED)) <= ACCESS_RIGHTS_TEXT_BYTES,
-               "all rights fit their text");
+static_assert(sizeof(PERMISSIONS(PERMISSION_LISTED)) <= ACCESS_RIGHTS_TEXT_BYTES,
+              "all rights fit their text");
 
 const char *permission_name(enum permission p)
 {
@@ -85,7 +85,7 @@ static const struct access_role built_in[] = {
 
 const struct access_role *access_role_built_in(size_t i)
 {
-    return i < countof(built_in) ? &built_in[i] : NULL;
+    return i < countof(built_in) ? &built_in[i] : nullptr;
 }
 
 bool access_role_is_reader(const struct access_role *r)
@@ -111,12 +111,12 @@ struct status access_scope_parse(const char *text, struct access_scope *out, str
     }
     const char *slash = strchr(text, '/');
     struct name space, function;
-    TRY(name_parse("scope's namespace", text, slash == NULL ? strlen(text) : (size_t)(slash - text),
-                   &space, msg));
-    if (slash != NULL) {
+    TRY(name_parse("scope's namespace", text,
+                   slash == nullptr ? strlen(text) : (size_t)(slash - text), &space, msg));
+    if (slash != nullptr) {
         TRY(name_parse("scope's function", slash + 1, strlen(slash + 1), &function, msg));
     }
-    if (slash != NULL && strcmp(space.text, access_cluster.text) == 0) {
+    if (slash != nullptr && strcmp(space.text, access_cluster.text) == 0) {
         return status_fail(msg, STATUS_INVALID, "scope %.80s: cluster is not a namespace", text);
     }
     if (strcmp(space.text, "default") != 0 && strlen(text) > NAME_BYTES_MAX) {
@@ -136,7 +136,7 @@ struct access_scope access_scope_of(const char *name)
     if (size > NAME_BYTES_MAX) {
         return access_cluster;
     }
-    if (memchr(name, '/', size) == NULL) {
+    if (memchr(name, '/', size) == nullptr) {
         at = sizeof usual - 1;
         memcpy(s.text, usual, at);
     }

@@ -21,7 +21,7 @@ static void drop_oldest(struct audit_chain *a)
 
 void audit_chain_close(struct audit_chain *a)
 {
-    while (a->segments != NULL) {
+    while (a->segments != nullptr) {
         drop_oldest(a);
     }
     *a = (struct audit_chain){.number = 0};
@@ -52,14 +52,14 @@ void audit_chain_add(struct catalog *c, const struct audit_entry *e)
                                     .detail = e->detail,
                                     .code = status_from_wire(e->code),
                                     .count = e->count};
-    struct audit_segment *s = a->segments == NULL ? NULL : a->segments->prev;
-    if (s == NULL || s->closed) {
+    struct audit_segment *s = a->segments == nullptr ? nullptr : a->segments->prev;
+    if (s == nullptr || s->closed) {
         s = segment_append(a);
         s->span =
             (struct audit_span){.first = line.number, .first_ms = line.time_ms, .before = a->head};
     }
     size_t size = s->lines.size;
-    (void)mem_must(status_is_ok(audit_line_put(&line, &s->lines, &a->head)) ? s : NULL);
+    (void)mem_must(status_is_ok(audit_line_put(&line, &s->lines, &a->head)) ? s : nullptr);
     a->number = line.number;
     a->first = a->first == 0 ? 1 : a->first;
     a->bytes += s->lines.size - size;
@@ -79,15 +79,15 @@ static bool line_has(struct bytes line, const char *key, const char *value)
     char field[2 * AUDIT_TEXT_BYTES_MAX];
     (void)snprintf(field, sizeof field, ",\"%s\":\"%s", key, value);
     const char *at = memmem(line.data, line.size - 1, field, strlen(field));
-    return at != NULL && (at[strlen(field)] == '"' || at[strlen(field)] == ' ');
+    return at != nullptr && (at[strlen(field)] == '"' || at[strlen(field)] == ' ');
 }
 
 bool audit_chain_ends_with(const struct audit_chain *a, const struct audit_entry *e, size_t count)
 {
-    const struct buffer *lines = a->segments == NULL ? NULL : &a->segments->prev->lines;
-    for (size_t end = lines == NULL ? 0 : lines->size; count > 0 && end > 0;) {
+    const struct buffer *lines = a->segments == nullptr ? nullptr : &a->segments->prev->lines;
+    for (size_t end = lines == nullptr ? 0 : lines->size; count > 0 && end > 0;) {
         const uint8_t *newline = memrchr(lines->data, '\n', end - 1);
-        size_t start = newline == NULL ? 0 : (size_t)(newline - lines->data) + 1;
+        size_t start = newline == nullptr ? 0 : (size_t)(newline - lines->data) + 1;
         const struct bytes line = bytes_of(lines->data + start, end - start);
         end = start;
         if (line_has(line, "action", AUDIT_SANDBOX_USES) ||
@@ -126,10 +126,11 @@ struct status audit_chain_apply(struct catalog *c, const struct command *cmd, st
     if (from->first > a->first && a->number > 0) {
         trim(c, cmd->by, from->first);
     }
-    if (from->cut && a->segments != NULL) {
+    if (from->cut && a->segments != nullptr) {
         a->segments->prev->closed = true;
     }
-    while (a->segments != NULL && a->segments->closed && a->segments->span.last <= from->stored) {
+    while (a->segments != nullptr && a->segments->closed &&
+           a->segments->span.last <= from->stored) {
         drop_oldest(a);
     }
     return status_ok();
@@ -145,7 +146,7 @@ struct status audit_chain_export(const struct audit_chain *a, struct arena *aren
     DL_COUNT(a->segments, segment, count);
     struct state_audit *out = arena_zalloc(arena, 1, sizeof *out);
     struct state_audit_segment *segments = arena_zalloc(arena, count, sizeof *segments);
-    if (out == NULL || segments == NULL) {
+    if (out == nullptr || segments == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     *out = (struct state_audit){
@@ -165,7 +166,7 @@ static struct status import_segment(struct audit_chain *a, const struct state_au
     struct audit_span span;
     TRY(audit_span_read(from->lines, &span, msg));
     TRY(audit_span_add(all, &span, msg));
-    if ((a->segments != NULL && !a->segments->prev->closed) ||
+    if ((a->segments != nullptr && !a->segments->prev->closed) ||
         (!from->closed && from->lines.size >= AUDIT_SEGMENT_BYTES)) {
         return status_fail(msg, STATUS_CORRUPT, "a segment is open that cannot be");
     }
@@ -203,7 +204,7 @@ uint64_t audit_chain_digest(const struct audit_chain *a, uint64_t hash)
 {
     const uint64_t numbers[] = {a->number, a->first, a->bytes};
     hash = state_hash(state_hash(hash, numbers, sizeof numbers), &a->head, sizeof a->head);
-    for (const struct audit_segment *s = a->segments; s != NULL; s = s->next) {
+    for (const struct audit_segment *s = a->segments; s != nullptr; s = s->next) {
         const uint64_t ends[] = {s->span.last, s->closed};
         hash = state_hash(hash, ends, sizeof ends);
     }

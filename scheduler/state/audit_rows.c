@@ -31,7 +31,7 @@ static void tell(struct audit_record *t, const char *action, const char *object)
 static void with(struct audit_record *t, const char *key, const char *value)
 {
     size_t used = strlen(t->detail);
-    if (value != NULL && value[0] != '\0') {
+    if (value != nullptr && value[0] != '\0') {
         (void)snprintf(t->detail + used, sizeof t->detail - used, "%s%s=%s", used == 0 ? "" : " ",
                        key, value);
     }
@@ -151,7 +151,7 @@ static const char *pool_action(uint32_t change)
 {
     return change == POOL_PAUSE    ? "pool.pause"
            : change == POOL_RESUME ? "pool.resume"
-           : change == POOL_END    ? NULL
+           : change == POOL_END    ? nullptr
                                    : "pool.delete";
 }
 
@@ -171,13 +171,13 @@ static void with_pool(struct audit_record *t, const struct pool_spec *spec)
 
 static const char *machine_action(const struct catalog *c, const struct command_machine_move *m)
 {
-    const struct catalog_machine *known = c == NULL ? NULL : catalog_machine_find(c, m->name);
-    const bool external = known != NULL && known->external;
+    const struct catalog_machine *known = c == nullptr ? nullptr : catalog_machine_find(c, m->name);
+    const bool external = known != nullptr && known->external;
     return m->state == MACHINE_WANTED                                 ? "machine.add"
            : m->state == MACHINE_LEAVING                              ? "node.drain"
            : m->state == MACHINE_JOINED                               ? "node.uncordon"
            : m->state == (external ? MACHINE_GONE : MACHINE_REMOVING) ? "machine.remove"
-                                                                      : NULL;
+                                                                      : nullptr;
 }
 
 static const char *mode_name(uint32_t mode)
@@ -189,8 +189,8 @@ static const char *mode_name(uint32_t mode)
 
 static void with_function(struct audit_record *t, const struct catalog *c, struct id128 invocation)
 {
-    const struct job *j = c == NULL ? NULL : jobs_find(&c->jobs, invocation);
-    if (j != NULL) {
+    const struct job *j = c == nullptr ? nullptr : jobs_find(&c->jobs, invocation);
+    if (j != nullptr) {
         memcpy(t->function.text, j->function->name, sizeof t->function.text);
         with(t, "in", access_scope_of(j->function->name).text);
     }
@@ -198,8 +198,8 @@ static void with_function(struct audit_record *t, const struct catalog *c, struc
 
 static void with_revision(struct audit_record *t, const struct catalog *c, const char *function)
 {
-    const struct catalog_function *f = c == NULL ? NULL : catalog_function_find(c, function);
-    if (f != NULL && catalog_cluster_version(c) >= VERSION_20) {
+    const struct catalog_function *f = c == nullptr ? nullptr : catalog_function_find(c, function);
+    if (f != nullptr && catalog_cluster_version(c) >= VERSION_20) {
         char revision[DIGEST_STRING_BYTES];
         digest_format(&f->current, revision);
         revision[AUDIT_REVISION_DIGITS] = '\0';
@@ -215,8 +215,8 @@ static void tell_hold(struct audit_record *t, const struct catalog *c,
         (void)snprintf(t->function.text, sizeof t->function.text, "%s", m->function);
         with(t, "kind", hold_kind_name(m->hold));
         with(t, "in", access_scope_of(t->function.text).text);
-        const char *named = m->options_count > 0 ? m->options->revision : NULL;
-        if (named != NULL && named[0] != '\0') {
+        const char *named = m->options_count > 0 ? m->options->revision : nullptr;
+        if (named != nullptr && named[0] != '\0') {
             char revision[AUDIT_REVISION_DIGITS + 1];
             (void)snprintf(revision, sizeof revision, "%s", named);
             with(t, "revision", revision);
@@ -231,11 +231,11 @@ static void tell_hold(struct audit_record *t, const struct catalog *c,
 
 static void with_binding(struct audit_record *t, const struct catalog *c, uint64_t binding)
 {
-    const struct access_binding *b = NULL;
-    if (c != NULL) {
+    const struct access_binding *b = nullptr;
+    if (c != nullptr) {
         HASH_FIND(hh, c->access.bindings, &binding, sizeof binding, b);
     }
-    if (b != NULL) {
+    if (b != nullptr) {
         with(t, "user", b->user->name);
         with(t, "role", b->role->name);
         with(t, "in", b->scope.text);
@@ -248,7 +248,7 @@ static void with_api_token(struct audit_record *t, const struct catalog *c, cons
     const struct command cmd = {.by = t->who,
                                 .command_api_token_end = {.name = name, .scope = scope}};
     struct access_token *k;
-    if (c != NULL && status_is_ok(access_token_named(c, &cmd, &k, NULL))) {
+    if (c != nullptr && status_is_ok(access_token_named(c, &cmd, &k, nullptr))) {
         with(t, "role", k->role->name);
         with(t, "in", k->scope.text);
     }
@@ -256,8 +256,8 @@ static void with_api_token(struct audit_record *t, const struct catalog *c, cons
 
 static void with_token_user(struct audit_record *t, const struct catalog *c, const char *user)
 {
-    const struct access_token *k = c == NULL ? NULL : access_token_find(&c->access, user);
-    if (k != NULL) {
+    const struct access_token *k = c == nullptr ? nullptr : access_token_find(&c->access, user);
+    if (k != nullptr) {
         with(t, "role", k->role->name);
         with(t, "in", k->scope.text);
     }
@@ -267,9 +267,9 @@ static void tell_invitation(struct audit_record *t, const struct catalog *c,
                             const struct command_invitation_accept *m)
 {
     const struct access_token *k =
-        c == NULL ? NULL : access_token_shown(&c->access, &m->invitation, 0);
-    tell(t, "invitation.accept", k == NULL ? "" : k->name);
-    if (k != NULL) {
+        c == nullptr ? nullptr : access_token_shown(&c->access, &m->invitation, 0);
+    tell(t, "invitation.accept", k == nullptr ? "" : k->name);
+    if (k != nullptr) {
         with(t, "role", k->role->name);
         with(t, "in", k->scope.text);
         with(t, "inviter", k->by);
@@ -279,8 +279,8 @@ static void tell_invitation(struct audit_record *t, const struct catalog *c,
 
 static void with_join_token(struct audit_record *t, const struct catalog *c, const char *token)
 {
-    const struct catalog_token *k = c == NULL ? NULL : catalog_token_find(c, token);
-    if (k != NULL) {
+    const struct catalog_token *k = c == nullptr ? nullptr : catalog_token_find(c, token);
+    if (k != nullptr) {
         with(t, "token", k->id);
         with(t, "role", k->role);
         with(t, "grant", k->grant);
@@ -293,26 +293,28 @@ static void with_join_token(struct audit_record *t, const struct catalog *c, con
 static void with_domain(struct audit_record *t, const struct catalog *c, const char *host,
                         const char *space)
 {
-    const struct domain *d = c == NULL || space[0] != '\0' ? NULL : domains_find(c, host);
-    with(t, "namespace", d != NULL ? d->record.space : space);
+    const struct domain *d = c == nullptr || space[0] != '\0' ? nullptr : domains_find(c, host);
+    with(t, "namespace", d != nullptr ? d->record.space : space);
 }
 
 static bool is_current(const struct catalog *c, const char *function, const struct digest *revision)
 {
-    const struct catalog_function *f = c == NULL ? NULL : catalog_function_find(c, function);
-    return f != NULL && digest_compare(&f->current, revision) == 0 && catalog_canary(f) == NULL;
+    const struct catalog_function *f = c == nullptr ? nullptr : catalog_function_find(c, function);
+    return f != nullptr && digest_compare(&f->current, revision) == 0 &&
+           catalog_canary(f) == nullptr;
 }
 
 static bool keeps_lease(const struct catalog *c, const struct command_deploy *m)
 {
-    const struct catalog_function *f = c == NULL ? NULL : catalog_function_find(c, m->spec->name);
-    return f != NULL && strcmp(f->lease.text, m->lease == NULL ? "" : m->lease) == 0;
+    const struct catalog_function *f =
+        c == nullptr ? nullptr : catalog_function_find(c, m->spec->name);
+    return f != nullptr && strcmp(f->lease.text, m->lease == nullptr ? "" : m->lease) == 0;
 }
 
 static bool is_deleting(const struct catalog *c, const char *function)
 {
-    const struct catalog_function *f = c == NULL ? NULL : catalog_function_find(c, function);
-    return f != NULL && f->deleting;
+    const struct catalog_function *f = c == nullptr ? nullptr : catalog_function_find(c, function);
+    return f != nullptr && f->deleting;
 }
 
 static void with_steps(struct audit_record *t, const struct command_deploy *m)
@@ -326,14 +328,14 @@ static void with_steps(struct audit_record *t, const struct command_deploy *m)
 static void tell_release_move(struct audit_record *t, const struct catalog *c,
                               const struct command_release_move *m)
 {
-    const struct catalog_function *f = c == NULL ? NULL : catalog_function_find(c, m->name);
-    const struct catalog_revision *canary = f == NULL ? NULL : catalog_canary(f);
+    const struct catalog_function *f = c == nullptr ? nullptr : catalog_function_find(c, m->name);
+    const struct catalog_revision *canary = f == nullptr ? nullptr : catalog_canary(f);
     const bool back = m->state == RELEASE_BACK, done = m->state == RELEASE_DONE;
     const bool unusable =
-        done && canary != NULL && !status_is_ok(catalog_spec_usable(c, &canary->spec, NULL));
+        done && canary != nullptr && !status_is_ok(catalog_spec_usable(c, &canary->spec, nullptr));
     if (m->cause == RELEASE_CAUSE_USER) {
         tell(t, back ? "release.abort" : "release.promote", m->name);
-    } else if (back && canary != NULL && f->release->record.ending == RELEASE_BACK) {
+    } else if (back && canary != nullptr && f->release->record.ending == RELEASE_BACK) {
         tell(t, "release.end", m->name);
     } else {
         tell(t,
@@ -343,27 +345,28 @@ static void tell_release_move(struct audit_record *t, const struct catalog *c,
              m->name);
         with(t, "cause", release_cause_name(unusable ? RELEASE_CAUSE_CONFLICT : m->cause));
     }
-    with(t, "revision", canary == NULL ? "" : digest(t, &canary->id));
+    with(t, "revision", canary == nullptr ? "" : digest(t, &canary->id));
     with_number(t, "step", back || done ? 0 : m->step + UINT64_C(1));
     with_number(t, "other_functions", m->members_count);
 }
 
 static bool is_released(const struct catalog *c, struct id128 invocation)
 {
-    const struct job *j = c == NULL ? NULL : jobs_find(&c->jobs, invocation);
-    return j != NULL && j->release == OUTPUT_DELETED;
+    const struct job *j = c == nullptr ? nullptr : jobs_find(&c->jobs, invocation);
+    return j != nullptr && j->release == OUTPUT_DELETED;
 }
 
 /* Whether the same user has made the same permanent grant before. */
 static bool is_granted(const struct catalog *c, const char *who,
                        const struct command_binding_put *m)
 {
-    const struct access_user *u = c == NULL ? NULL : access_user_find(&c->access, m->user);
-    const struct access_holding *h = NULL;
-    if (u != NULL && m->for_ms == 0 && strchr(who, '/') != NULL) {
+    const struct access_user *u = c == nullptr ? nullptr : access_user_find(&c->access, m->user);
+    const struct access_holding *h = nullptr;
+    if (u != nullptr && m->for_ms == 0 && strchr(who, '/') != nullptr) {
         HASH_FIND_STR(u->holdings, m->scope, h);
     }
-    for (const struct access_binding *b = h == NULL ? NULL : h->bindings; b != NULL; b = b->next) {
+    for (const struct access_binding *b = h == nullptr ? nullptr : h->bindings; b != nullptr;
+         b = b->next) {
         if (b->until_ms == 0 && strcmp(b->role->name, m->role) == 0 &&
             strcmp(b->by, strchr(who, '/') + 1) == 0 && strcmp(b->reason, m->reason) == 0) {
             return true;
@@ -375,9 +378,9 @@ static bool is_granted(const struct catalog *c, const char *who,
 /* A repeated drain can have an earlier deadline, which the command does not show. */
 static bool node_is(const struct catalog *c, const struct command_node_set *m)
 {
-    const struct catalog_node *n = c == NULL ? NULL : catalog_node_find(c, m->name);
-    return n != NULL && n->mode == m->mode && m->mode != NODE_MODE_DRAINING &&
-           strcmp(n->reason, m->reason == NULL ? "" : m->reason) == 0;
+    const struct catalog_node *n = c == nullptr ? nullptr : catalog_node_find(c, m->name);
+    return n != nullptr && n->mode == m->mode && m->mode != NODE_MODE_DRAINING &&
+           strcmp(n->reason, m->reason == nullptr ? "" : m->reason) == 0;
 }
 
 /* The report's digest is what `skep audit verify` vouches for, so it comes first. */
@@ -390,26 +393,26 @@ static void tell_exercise(struct audit_record *t, const struct catalog *c,
         [EXERCISE_LAPSE] = "exercise.abandon",    [EXERCISE_FORGET] = "exercise.forget",
         [EXERCISE_RELEASE] = "exercise.release",  [EXERCISE_REFUSE] = "exercise.refuse",
         [EXERCISE_SCHEDULE] = "exercise.schedule"};
-    const struct state_exercise *e = c == NULL ? NULL : exercise_of_run(c, m->run);
-    const bool open = e != NULL && e->verdict == EXERCISE_RUNNING;
-    const uint64_t now_ms = c != NULL && c->time_ms > t->time_ms ? c->time_ms : t->time_ms;
+    const struct state_exercise *e = c == nullptr ? nullptr : exercise_of_run(c, m->run);
+    const bool open = e != nullptr && e->verdict == EXERCISE_RUNNING;
+    const uint64_t now_ms = c != nullptr && c->time_ms > t->time_ms ? c->time_ms : t->time_ms;
     if (m->change > EXERCISE_SCHEDULE ||
         (m->change == EXERCISE_LAPSE && (!open || now_ms < e->until_ms))) {
         return;
     }
     if (m->change == EXERCISE_END) {
         with(t, "sha256", digest_is_zero(&m->report) ? "" : digest(t, &m->report));
-        const uint32_t verdict = e == NULL || open ? m->verdict : e->verdict;
+        const uint32_t verdict = e == nullptr || open ? m->verdict : e->verdict;
         with(t, "verdict",
              verdict == EXERCISE_NOT_MEASURED                 ? "not_measured"
              : verdict == EXERCISE_PASSED && m->platform_only ? "passed_platform_only"
                                                               : exercise_verdict_name(verdict));
-        t->redundant = e != NULL && !open && digest_compare(&e->report, &m->report) == 0;
+        t->redundant = e != nullptr && !open && digest_compare(&e->report, &m->report) == 0;
     }
-    t->redundant = t->redundant || (m->change == EXERCISE_BEGIN && e != NULL);
+    t->redundant = t->redundant || (m->change == EXERCISE_BEGIN && e != nullptr);
     id_format(m->run, EXERCISE_RUN_PREFIX, t->id);
     with(t, "run", id_is_zero(m->run) ? "" : t->id);
-    with(t, "function", e != NULL ? e->function : m->function);
+    with(t, "function", e != nullptr ? e->function : m->function);
     with_number(t, "step", m->step);
     with(t, "fault", m->fault);
     with_number(t, "hold_ms", m->hold_ms);
@@ -419,7 +422,10 @@ static void tell_exercise(struct audit_record *t, const struct catalog *c,
     with(t, "timer", m->change != EXERCISE_SCHEDULE ? "" : m->unattended ? "on" : "off");
     with_all(t, "targets", m->targets, m->targets_count);
     with_all(t, "failed", m->failed, m->failed_count);
-    (void)snprintf(t->id, sizeof t->id, "%s", e != NULL ? e->name : m->name != NULL ? m->name : "");
+    (void)snprintf(t->id, sizeof t->id, "%s",
+                   e != nullptr         ? e->name
+                   : m->name != nullptr ? m->name
+                                        : "");
     tell(t, actions[m->change], t->id);
 }
 
@@ -469,15 +475,15 @@ ROW(command_machine_move, tell(t, machine_action(c, m), m->name), with(t, "pool"
 ROW(command_exercise, tell_exercise(t, c, m))
 ROW(command_token_create, tell(t, "token.create", m->name), with(t, "role", m->role),
     with(t, "grant", m->grant), with_number(t, "expires_ms", m->expires_ms),
-    with(t, "token", c == NULL ? "" : m->id), with(t, "pool", c == NULL ? "" : m->pool),
+    with(t, "token", c == nullptr ? "" : m->id), with(t, "pool", c == nullptr ? "" : m->pool),
     with_number(t, "uses", m->uses))
 ROW(command_token_use, tell(t, "token.use", m->name), by_joiner(t, m),
     with_join_token(t, c, m->id),
-    t->redundant = c != NULL && pool_certificate_of_join(c, m->join_key) != NULL)
+    t->redundant = c != nullptr && pool_certificate_of_join(c, m->join_key) != nullptr)
 ROW(command_revoke, tell(t, "ca.revoke", m->what))
 ROW(command_setting, tell(t, m->value[0] == '\0' ? "setting.remove" : "setting.set", m->key),
     with(t, "value", strcmp(m->key, HOLD_SETTING) == 0 ? "" : m->value),
-    t->redundant = c != NULL && strcmp(catalog_setting_find(c, m->key, ""), m->value) == 0)
+    t->redundant = c != nullptr && strcmp(catalog_setting_find(c, m->key, ""), m->value) == 0)
 ROW(command_scheduler_put, tell(t, "scheduler.put", m->name), with(t, "address", m->address))
 ROW(command_scheduler_remove, tell(t, "scheduler.remove", m->name))
 ROW(command_spawn, tell_hold(t, c, m)) /* The leader counts other spawns. */
@@ -490,21 +496,21 @@ ROW(command_hold_tags, NO_RECORD)  /* Tags may name customers, and give no acces
 ROW(command_clock, NO_RECORD)
 ROW(command_usage, NO_RECORD)
 ROW(command_invocation_cancel, /* A schedule may cancel each time that it fires. */
-    tell(t, by_user(t) ? "invocation.cancel" : NULL, id(t, m->invocation)),
+    tell(t, by_user(t) ? "invocation.cancel" : nullptr, id(t, m->invocation)),
     with_function(t, c, m->invocation))
 ROW(command_redrive, tell(t, "dead.redrive", id(t, m->invocation)),
     with_function(t, c, m->invocation))
 ROW(command_purge, tell(t, "dead.purge", id(t, m->invocation)),
     with_function(t, c, m->invocation))
 ROW(command_release, /* A map releases each large output lazily, and `remote` forgets each call. */
-    tell(t, by_user(t) && !m->lazy && !m->forget ? "invocation.release" : NULL,
+    tell(t, by_user(t) && !m->lazy && !m->forget ? "invocation.release" : nullptr,
          id(t, m->invocation)),
     with_function(t, c, m->invocation), t->redundant = is_released(c, m->invocation))
 ROW(command_key_put,
     tell(t, m->rewrap ? "key.rewrap" : m->reencrypts ? "key.reencrypt" : "key.rotate",
          number(t, m->key)))
 ROW(command_restore, /* by its last piece */
-    tell(t, m->total > 0 && m->offset + m->data.size == m->total ? "backup.restore" : NULL,
+    tell(t, m->total > 0 && m->offset + m->data.size == m->total ? "backup.restore" : nullptr,
          id(t, m->restore)),
     with_number(t, "bytes", m->total))
 ROW(command_backup_schedule,
@@ -521,7 +527,7 @@ ROW(command_image_put,
     with(t, "namespace", m->spec->space), with(t, "user", m->spec->saved_by),
     with(t, "function", m->spec->saved_from), with_number(t, "for_ms", m->spec->saved_for_ms))
 ROW(command_image_delete,
-    tell(t, m->saved_by != NULL && m->saved_by[0] != '\0' ? "saved.delete" : "image.delete",
+    tell(t, m->saved_by != nullptr && m->saved_by[0] != '\0' ? "saved.delete" : "image.delete",
          m->name),
     with(t, "user", m->saved_by), with(t, "expired", m->if_expired ? "yes" : ""))
 ROW(command_image_gc, tell(t, "image.gc", ""), with_number(t, "evict_bytes", m->evict_bytes),
@@ -545,7 +551,7 @@ ROW(command_access_keep, tell(t, "access.keep", m->id != 0 ? number(t, m->id) : 
     with(t, "self", m->alone ? "yes" : ""), with(t, "reason", m->reason))
 ROW(command_user_put, tell(t, user_action(m->change), m->name))
 ROW(command_access_mode, tell(t, "access.mode", mode_name(m->mode)),
-    with(t, "force", m->force ? "yes" : ""), t->redundant = c != NULL && c->access.mode == m->mode)
+    with(t, "force", m->force ? "yes" : ""), t->redundant = c != nullptr && c->access.mode == m->mode)
 ROW(command_access_found, tell(t, "access.found", mode_name(m->mode)),
     with_all(t, "root", m->roots, m->roots_count))
 ROW(command_access_emergency, tell(t, "access.emergency", ""), with(t, "reason", m->reason))
@@ -579,8 +585,8 @@ ROW(command_secret_delete, tell(t, "secret.delete", m->name), with(t, "lease", m
 
 void audit_record_of(const struct catalog *c, const struct command *cmd, struct audit_record *out)
 {
-    *out = (struct audit_record){.who = cmd->by == NULL ? "" : cmd->by, .time_ms = cmd->time_ms};
-    c = catalog_cluster_version(c) >= VERSION_10 ? c : NULL;
+    *out = (struct audit_record){.who = cmd->by == nullptr ? "" : cmd->by, .time_ms = cmd->time_ms};
+    c = catalog_cluster_version(c) >= VERSION_10 ? c : nullptr;
     switch (cmd->type) {
 #define ROW_CASE(type, camel, upper)                                                               \
     case upper:                                                                                    \

@@ -24,7 +24,7 @@ static const char *text_get(const struct backup_spec *k, size_t i)
 {
     const char *text;
     memcpy(&text, (const char *)k + text_offsets[i], sizeof text);
-    return text == NULL ? "" : text;
+    return text == nullptr ? "" : text;
 }
 
 /* The texts follow the struct, in one allocation. */
@@ -39,10 +39,10 @@ static size_t bytes_needed(const struct backup_spec *k)
 
 void backup_spec_close(struct catalog *c)
 {
-    if (c->backup != NULL) {
+    if (c->backup != nullptr) {
         mem_wipe(c->backup, bytes_needed(c->backup));
         mem_free(c->backup);
-        c->backup = NULL;
+        c->backup = nullptr;
     }
 }
 
@@ -88,7 +88,7 @@ struct status backup_spec_apply(struct catalog *c, const struct command *cmd, st
 {
     const struct command_backup_schedule *m = &cmd->command_backup_schedule;
     const struct backup_spec *old = c->backup;
-    if (m->spec_count == 0 && old == NULL) {
+    if (m->spec_count == 0 && old == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND, "the cluster has no backup schedule");
     }
     if (m->spec_count == 0 && old->origin != BACKUP_BY_SECTION &&
@@ -100,14 +100,15 @@ struct status backup_spec_apply(struct catalog *c, const struct command *cmd, st
         return status_ok();
     }
     TRY(specs_check(m->spec, m->spec_count, msg));
-    if (old != NULL && old->origin == BACKUP_BY_COMMAND && m->spec->origin != BACKUP_BY_COMMAND) {
+    if (old != nullptr && old->origin == BACKUP_BY_COMMAND &&
+        m->spec->origin != BACKUP_BY_COMMAND) {
         return status_fail(msg, STATUS_CONFLICT,
                            "skep backup schedule overrides the backup section");
     }
     struct backup_spec k = *m->spec;
     k.by = cmd->by;
     /* Changing a schedule that stores nothing must not hide that backups are overdue. */
-    k.since_ms = old != NULL && old->origin != BACKUP_BY_RESTORE ? old->since_ms : c->time_ms;
+    k.since_ms = old != nullptr && old->origin != BACKUP_BY_RESTORE ? old->since_ms : c->time_ms;
     TRY(specs_check(&k, 1, msg));
     spec_put(c, &k);
     return status_ok();
@@ -128,7 +129,7 @@ bool backup_spec_equal(const struct backup_spec *a, const struct backup_spec *b)
 void backup_spec_export(const struct catalog *c, struct state *out)
 {
     out->backup = c->backup;
-    out->backup_count = c->backup != NULL;
+    out->backup_count = c->backup != nullptr;
 }
 
 struct status backup_spec_import(struct catalog *c, const struct state *s, struct errmsg *msg)
@@ -143,7 +144,7 @@ struct status backup_spec_import(struct catalog *c, const struct state *s, struc
 uint64_t backup_spec_digest(const struct catalog *c, uint64_t h)
 {
     const struct backup_spec *k = c->backup;
-    if (k == NULL) {
+    if (k == nullptr) {
         return h;
     }
     for (size_t i = 0; i < TEXTS; i++) {

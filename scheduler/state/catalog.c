@@ -34,7 +34,8 @@
 
 bool catalog_is_empty(const struct catalog *c)
 {
-    return HASH_COUNT(c->functions) == 0 && jobs_count(&c->jobs) == 0 && c->secrets.secrets == NULL;
+    return HASH_COUNT(c->functions) == 0 && jobs_count(&c->jobs) == 0 &&
+           c->secrets.secrets == nullptr;
 }
 
 struct catalog_function *catalog_function_find(const struct catalog *c, const char *name)
@@ -53,13 +54,13 @@ struct catalog_revision *catalog_revision_find(const struct catalog_function *f,
             return r;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct catalog_revision *catalog_current(const struct catalog_function *f)
 {
     struct catalog_revision *r = catalog_revision_find(f, &f->current);
-    CHECK(r != NULL);
+    CHECK(r != nullptr);
     return r;
 }
 
@@ -74,7 +75,7 @@ bool catalog_has_gateway(const struct catalog *c, const char *name)
 {
     struct catalog_setting *g;
     HASH_FIND_STR(c->gateways, name, g);
-    return g != NULL;
+    return g != nullptr;
 }
 
 struct catalog_token *catalog_token_find(const struct catalog *c, const char *id)
@@ -93,7 +94,7 @@ const char *catalog_setting_find(const struct catalog *c, const char *key, const
 {
     struct catalog_setting *s;
     HASH_FIND_STR(c->settings, key, s);
-    return s == NULL ? otherwise : s->value;
+    return s == nullptr ? otherwise : s->value;
 }
 
 /* ---- Removal ---- */
@@ -110,7 +111,7 @@ const char *catalog_setting_find(const struct catalog *c, const char *key, const
 void catalog_close(struct catalog *c)
 {
     access_close(&c->access);
-    while (c->functions != NULL) {
+    while (c->functions != nullptr) {
         catalog_function_remove(c, c->functions);
     }
     pools_close(c);
@@ -120,7 +121,7 @@ void catalog_close(struct catalog *c)
     port_table_close(&c->ports);
     webhook_table_close(&c->webhooks);
     usage_ledger_free(&c->usage);
-    for (struct catalog_node *n = c->nodes; n != NULL; n = n->hh.next) {
+    for (struct catalog_node *n = c->nodes; n != nullptr; n = n->hh.next) {
         node_labels_clear(c, n);
     }
     pool_certificates_close(c);
@@ -146,7 +147,7 @@ static struct status apply_node_admit(struct catalog *c, const struct command *c
                                       struct errmsg *msg)
 {
     const char *text = cmd->command_node_admit.name;
-    if (catalog_node_find(c, text) != NULL) {
+    if (catalog_node_find(c, text) != nullptr) {
         return status_ok();
     }
     unsigned max =
@@ -170,13 +171,13 @@ static struct status apply_node_set(struct catalog *c, const struct command *cmd
 {
     const struct command_node_set *set = &cmd->command_node_set;
     struct catalog_node *n = catalog_node_find(c, set->name);
-    if (n == NULL) {
+    if (n == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND, "no node is named %.80s", set->name);
     }
     if (set->mode > NODE_MODE_DRAINING) {
         return status_fail(msg, STATUS_INVALID, "node mode %u is not known", set->mode);
     }
-    const char *reason = set->reason == NULL ? "" : set->reason;
+    const char *reason = set->reason == nullptr ? "" : set->reason;
     if (strlen(reason) >= sizeof n->reason) {
         return status_fail(msg, STATUS_LIMIT, "a reason has at most %d bytes",
                            CATALOG_TEXT_BYTES_MAX - 1);
@@ -211,7 +212,7 @@ struct status catalog_texts_put(struct catalog_setting **table, unsigned max, co
     TRY(catalog_take_text(key, value, s.value, sizeof s.value, msg));
     struct catalog_setting *known;
     HASH_FIND_STR(*table, key, known);
-    if (known != NULL) {
+    if (known != nullptr) {
         memcpy(known->value, s.value, sizeof known->value);
         return status_ok();
     }
@@ -227,7 +228,7 @@ bool catalog_texts_remove(struct catalog_setting **table, const char *key)
 {
     struct catalog_setting *s;
     HASH_FIND_STR(*table, key, s);
-    if (s == NULL) {
+    if (s == nullptr) {
         return false;
     }
     HASH_DEL(*table, s);
@@ -285,11 +286,11 @@ static bool setting_counts(const struct catalog *c, const char *key)
 static struct status setting_fits(const struct catalog *c, const char *key, struct errmsg *msg)
 {
     if (HASH_COUNT(c->settings) < CATALOG_NAMED_SETTINGS_MAX || !setting_counts(c, key) ||
-        catalog_setting_find(c, key, NULL) != NULL) {
+        catalog_setting_find(c, key, nullptr) != nullptr) {
         return status_ok();
     }
     unsigned count = 0;
-    for (const struct catalog_setting *s = c->settings; s != NULL; s = s->hh.next) {
+    for (const struct catalog_setting *s = c->settings; s != nullptr; s = s->hh.next) {
         count += setting_counts(c, s->key);
     }
     return count < CATALOG_NAMED_SETTINGS_MAX
@@ -413,7 +414,7 @@ void catalog_version_put(struct catalog *c, uint32_t version)
  * migration leaves no such time, so it must open no port and delete no result. */
 static struct status migrate(struct catalog *c, uint32_t earlier, struct errmsg *msg)
 {
-    if (catalog_setting_find(c, FUNCTIONS_PORTS_SETTING, NULL) == NULL) {
+    if (catalog_setting_find(c, FUNCTIONS_PORTS_SETTING, nullptr) == nullptr) {
         TRY(catalog_setting_load(c, FUNCTIONS_PORTS_SETTING, "none", msg));
     }
     if (earlier < VERSION_5) {
@@ -447,7 +448,7 @@ static struct status apply_cluster_version(struct catalog *c, const struct comma
 static const struct function_spec *spec_of(const struct catalog *c, const char *name)
 {
     const struct catalog_function *f = catalog_function_find(c, name);
-    return f == NULL || f->deleting ? NULL : &catalog_current(f)->spec;
+    return f == nullptr || f->deleting ? nullptr : &catalog_current(f)->spec;
 }
 
 /* An image may have been deleted since the leader resolved it. */
@@ -455,10 +456,10 @@ static bool hold_images_exist(const struct catalog *c, const char *function,
                               const struct hold_options *o)
 {
     bool exist = (o->image[0] == '\0' && o->saved[0] == '\0') ||
-                 images_find_pinned(&c->images, function, o->image) != NULL;
+                 images_find_pinned(&c->images, function, o->image) != nullptr;
     for (size_t k = 0; k < o->mounts_count && exist; k++) {
         const char *pin = o->mounts[k].image;
-        exist = pin[0] == '\0' || images_find_pinned(&c->images, function, pin) != NULL;
+        exist = pin[0] == '\0' || images_find_pinned(&c->images, function, pin) != nullptr;
     }
     return exist;
 }
@@ -478,7 +479,7 @@ static struct status apply_hold_tags(struct catalog *c, const struct command *cm
 static struct status apply_spawn(struct catalog *c, const struct command *cmd, struct errmsg *msg)
 {
     const struct command_spawn *s = &cmd->command_spawn;
-    if (s->options_count > 0 && jobs_spawned_before(&c->jobs, s) == NULL &&
+    if (s->options_count > 0 && jobs_spawned_before(&c->jobs, s) == nullptr &&
         !hold_images_exist(c, s->function, s->options)) {
         return status_fail(msg, STATUS_NOT_FOUND, "its image or saved sandbox does not exist");
     }
@@ -489,7 +490,7 @@ static struct status apply_finish(struct catalog *c, const struct command *cmd, 
 {
     const struct command_finish *f = &cmd->command_finish;
     const struct job *j = jobs_find(&c->jobs, f->invocation);
-    const struct function_spec *spec = j == NULL ? NULL : spec_of(c, j->function->name);
+    const struct function_spec *spec = j == nullptr ? nullptr : spec_of(c, j->function->name);
     return jobs_finish(&c->jobs, c->time_ms, f, spec, msg);
 }
 
@@ -508,7 +509,7 @@ static struct status apply_redrive(struct catalog *c, const struct command *cmd,
 {
     const struct command_redrive *r = &cmd->command_redrive;
     const struct job *j = jobs_find(&c->jobs, r->invocation);
-    const struct function_spec *spec = j == NULL ? NULL : spec_of(c, j->function->name);
+    const struct function_spec *spec = j == nullptr ? nullptr : spec_of(c, j->function->name);
     return jobs_redrive(&c->jobs, c->time_ms, r, spec, msg);
 }
 
@@ -714,7 +715,7 @@ struct status catalog_apply(struct catalog *c, uint64_t index, const struct comm
         c->time_ms = cmd->time_ms; /* A new leader's clock may be behind the old one's. */
     }
     usage_ledger_expire(c->usage, c->time_ms);
-    if (appliers[cmd->type] == NULL) {
+    if (appliers[cmd->type] == nullptr) {
         return status_fail(msg, STATUS_UNSUPPORTED, "no state is changed by %s",
                            command_type_name(cmd->type));
     }

@@ -46,19 +46,20 @@ bool catalog_revocation_is_automatic(const char *reason)
 const char *catalog_family_of(const struct catalog *c, const char *user)
 {
     const struct catalog_revoked *name = catalog_revoked_find(c, role_name(ROLE_USER), user);
-    for (const struct catalog_revoked *r = c->revoked; name != NULL && r != NULL; r = r->hh.next) {
+    for (const struct catalog_revoked *r = c->revoked; name != nullptr && r != nullptr;
+         r = r->hh.next) {
         if (serial_is_of(r->what, name->kept)) {
             return "";
         }
     }
-    return name == NULL ? "" : name->kept;
+    return name == nullptr ? "" : name->kept;
 }
 
 /* A serial may be a user's. */
 static uint64_t needed_until_ms(const struct catalog *c, const struct catalog_revoked *r)
 {
-    const bool of_user =
-        strchr(r->what, '/') == NULL || access_actor(&(struct command){.by = r->what})[0] != '\0';
+    const bool of_user = strchr(r->what, '/') == nullptr ||
+                         access_actor(&(struct command){.by = r->what})[0] != '\0';
     const uint32_t since = of_user ? VERSION_19 : VERSION_20;
     return r->time_ms + (catalog_cluster_version(c) >= since ? CATALOG_REVOKED_USER_MS_MIN
                                                              : CATALOG_REVOKED_MS_MIN);
@@ -72,7 +73,7 @@ static struct status revoked_make_room(struct catalog *c, struct errmsg *msg)
         return status_ok();
     }
     struct catalog_revoked *oldest = c->revoked;
-    for (struct catalog_revoked *r = c->revoked; r != NULL; r = r->hh.next) {
+    for (struct catalog_revoked *r = c->revoked; r != nullptr; r = r->hh.next) {
         oldest = needed_until_ms(c, r) < needed_until_ms(c, oldest) ? r : oldest;
     }
     if (catalog_cluster_version(c) < VERSION_5) {
@@ -103,13 +104,13 @@ static struct status revoked_put(struct catalog *c, const char *what, const char
     TRY(catalog_take_text("reason", reason, r.reason, sizeof r.reason, msg));
     TRY(catalog_take_text("family", kept, r.kept, sizeof r.kept, msg));
     HASH_FIND_STR(c->revoked, what, known);
-    TRY(known == NULL ? revoked_make_room(c, msg) : status_ok());
+    TRY(known == nullptr ? revoked_make_room(c, msg) : status_ok());
     personal_tokens_revoke(&c->access, &r);
     user_certificates_revoke(&c->access, what);
     if (kept[0] == '\0' && strncmp(what, "web/", strlen("web/")) == 0) {
         (void)catalog_texts_remove(&c->gateways, what + strlen("web/"));
     }
-    if (known == NULL) {
+    if (known == nullptr) {
         known = mem_must(mem_dup(&r, sizeof r));
         HASH_ADD_STR(c->revoked, what, known);
         revoked_list_entry_put(c, known);
@@ -177,7 +178,7 @@ struct status catalog_node_forget(struct catalog *c, const char *name, struct er
         TRY(revoked_put(c, who, "node removed", "", msg));
     }
     struct catalog_node *n = catalog_node_find(c, name);
-    if (n != NULL) {
+    if (n != nullptr) {
         node_labels_clear(c, n);
         HASH_DEL(c->nodes, n);
         mem_free(n);
@@ -189,7 +190,7 @@ struct status catalog_apply_node_remove(struct catalog *c, const struct command 
                                         struct errmsg *msg)
 {
     const char *name = cmd->command_node_remove.name;
-    if (catalog_node_find(c, name) == NULL) {
+    if (catalog_node_find(c, name) == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND, "no node is named %.80s", name);
     }
     TRY(catalog_node_forget(c, name, msg));
@@ -205,7 +206,7 @@ struct status catalog_apply_gateway(struct catalog *c, const struct command *cmd
     TRY(name_parse("gateway name", g->name, strlen(g->name), &name, msg));
     if (!g->forget) {
         const struct catalog_revoked *r = catalog_revoked_find(c, role_name(ROLE_WEB), g->name);
-        return r != NULL && r->kept[0] == '\0'
+        return r != nullptr && r->kept[0] == '\0'
                    ? status_fail(msg, STATUS_DENIED, "gateway %s is revoked", g->name)
                    : catalog_texts_put(&c->gateways, CATALOG_GATEWAYS_MAX, "gateway", g->name, "",
                                        msg);
@@ -225,14 +226,14 @@ struct status catalog_apply_gateway(struct catalog *c, const struct command *cmd
 void catalog_scheduler_left(struct catalog *c, const char *name)
 {
     /* With the token that it joined by, the scheduler could add itself again. */
-    for (struct catalog_token *t = c->tokens; t != NULL && catalog_cluster_version(c) >= VERSION_10;
-         t = t->hh.next) {
+    for (struct catalog_token *t = c->tokens;
+         t != nullptr && catalog_cluster_version(c) >= VERSION_10; t = t->hh.next) {
         if (strcmp(t->role, role_name(ROLE_SCHEDULER)) == 0 && strcmp(t->used_by, name) == 0) {
             (void)snprintf(t->ended, sizeof t->ended, "its scheduler was removed");
         }
     }
     struct catalog_revoked *r = catalog_revoked_find(c, role_name(ROLE_SCHEDULER), name);
-    if (r != NULL && r->kept[0] != '\0' && catalog_revocation_is_automatic(r->reason)) {
+    if (r != nullptr && r->kept[0] != '\0' && catalog_revocation_is_automatic(r->reason)) {
         HASH_DEL(c->revoked, r);
         mem_free(r);
         revoked_list_entry_removed(c);
@@ -260,7 +261,7 @@ static struct status token_fits(const struct catalog *c, const char *grant, stru
 {
     TRY(namespace_fits(c, STORED_JOIN_TOKENS, namespace_of_grant(grant).text, 1, msg));
     uint64_t count = 0;
-    for (const struct catalog_token *t = c->tokens; t != NULL; t = t->hh.next) {
+    for (const struct catalog_token *t = c->tokens; t != nullptr; t = t->hh.next) {
         count += !token_is_of_machine(t);
     }
     return count < namespaces_total_max(c, STORED_JOIN_TOKENS)
@@ -282,18 +283,18 @@ struct status catalog_apply_token_create(struct catalog *c, const struct command
     TRY(catalog_take_text("token name", create->name, t.name, sizeof t.name, msg));
     TRY(pool_token_describe(c, create, &t, msg));
     TRY(token_is_of_machine(&t) ? status_ok() : token_fits(c, create->grant, msg));
-    if (catalog_token_find(c, create->id) != NULL) {
+    if (catalog_token_find(c, create->id) != nullptr) {
         return status_fail(msg, STATUS_EXISTS, "token %.40s exists", create->id);
     }
     TRY(access_invite_check(c, cmd, msg));
     if (catalog_cluster_version(c) >= VERSION_5) {
         TRY(catalog_take_text("token's creator", access_actor(cmd), t.by, sizeof t.by, msg));
-        TRY(catalog_take_text("grant", create->grant == NULL ? "" : create->grant, t.grant,
+        TRY(catalog_take_text("grant", create->grant == nullptr ? "" : create->grant, t.grant,
                               sizeof t.grant, msg));
     }
     if (access_tracks_holders(c)) {
         TRY(access_has_all(c, t.by, 0, &access_cluster, msg));
-        TRY(catalog_take_text("family", create->family == NULL ? "" : create->family, t.family,
+        TRY(catalog_take_text("family", create->family == nullptr ? "" : create->family, t.family,
                               sizeof t.family, msg));
     }
     struct catalog_token *kept = mem_must(mem_dup(&t, sizeof t));
@@ -308,23 +309,24 @@ static bool takes_name(const struct catalog *c, const char *role, const char *na
 {
     struct catalog_setting *member;
     HASH_FIND_STR(c->schedulers, name, member);
-    return catalog_revoked_find(c, role, name) != NULL ||
-           (strcmp(role, role_name(ROLE_AGENT)) == 0 && catalog_node_find(c, name) != NULL) ||
-           (strcmp(role, role_name(ROLE_SCHEDULER)) == 0 && member == NULL);
+    return catalog_revoked_find(c, role, name) != nullptr ||
+           (strcmp(role, role_name(ROLE_AGENT)) == 0 && catalog_node_find(c, name) != nullptr) ||
+           (strcmp(role, role_name(ROLE_SCHEDULER)) == 0 && member == nullptr);
 }
 
 /* Refuses the certificates that the name had before. */
 static struct status name_give(struct catalog *c, const struct command_token_use *use,
                                bool newcomer, struct errmsg *msg)
 {
-    const struct access_user *former = newcomer ? access_user_find(&c->access, use->name) : NULL;
-    bool takes = takes_name(c, use->role, use->name) || (former != NULL && former->holder_ms != 0);
-    if (use->family == NULL || use->family[0] == '\0' || !takes) {
+    const struct access_user *former = newcomer ? access_user_find(&c->access, use->name) : nullptr;
+    bool takes =
+        takes_name(c, use->role, use->name) || (former != nullptr && former->holder_ms != 0);
+    if (use->family == nullptr || use->family[0] == '\0' || !takes) {
         return status_ok();
     }
     /* The leader chose the former holder's family, and the last binding ended meanwhile. */
     const struct catalog_revoked *r = catalog_revoked_find(c, use->role, use->name);
-    if (newcomer && r != NULL && strcmp(r->kept, use->family) == 0) {
+    if (newcomer && r != nullptr && strcmp(r->kept, use->family) == 0) {
         return status_fail(msg, STATUS_CONFLICT, "user %s changed during the join; try again",
                            use->name);
     }
@@ -352,11 +354,11 @@ struct status catalog_apply_token_use(struct catalog *c, const struct command *c
                                       struct errmsg *msg)
 {
     const struct command_token_use *use = &cmd->command_token_use;
-    if (pool_certificate_of_join(c, use->join_key) != NULL) {
+    if (pool_certificate_of_join(c, use->join_key) != nullptr) {
         return status_ok(); /* The joiner did not get the answer, and asks again. */
     }
     struct catalog_token *t = catalog_token_find(c, use->id);
-    if (t == NULL || t->expires_ms < access_now_ms(c)) {
+    if (t == nullptr || t->expires_ms < access_now_ms(c)) {
         return status_fail(msg, STATUS_DENIED, "join token %.40s is not known or has expired",
                            use->id);
     }
@@ -390,7 +392,7 @@ struct status catalog_apply_token_use(struct catalog *c, const struct command *c
     }
     access_welcome(c, t, use->name);
     memcpy(t->used_by, used_by, sizeof used_by);
-    if (catalog_cluster_version(c) >= VERSION_19 && !numbered && use->family != NULL) {
+    if (catalog_cluster_version(c) >= VERSION_19 && !numbered && use->family != nullptr) {
         (void)snprintf(t->used_family, sizeof t->used_family, "%s", use->family);
     }
     return status_ok();

@@ -28,7 +28,7 @@ static uint64_t hash_text(uint64_t h, const char *text)
 #define ROW_DIGEST_U32(name) h = state_hash(h, &m->name, sizeof m->name);
 #define ROW_DIGEST_U64(name) h = state_hash(h, &m->name, sizeof m->name);
 #define ROW_DIGEST_BOOL(name) h = state_hash(h, &m->name, sizeof m->name);
-#define ROW_DIGEST_STR(name) h = hash_text(h, m->name == NULL ? "" : m->name);
+#define ROW_DIGEST_STR(name) h = hash_text(h, m->name == nullptr ? "" : m->name);
 #define ROW_DIGEST_BYTES(name)                                                                     \
     h = state_hash(state_hash(h, &m->name.size, sizeof m->name.size), m->name.data, m->name.size);
 #define ROW_DIGEST_F(kind, name) ROW_DIGEST_##kind(name)
@@ -74,7 +74,7 @@ static uint64_t hash_count(uint64_t h, unsigned count)
 static uint64_t hash_settings(uint64_t h, const struct catalog_setting *table)
 {
     h = hash_count(h, HASH_COUNT(table));
-    for (const struct catalog_setting *s = table; s != NULL; s = s->hh.next) {
+    for (const struct catalog_setting *s = table; s != nullptr; s = s->hh.next) {
         h = hash_text(hash_text(h, s->key), s->value);
     }
     return h;
@@ -82,11 +82,11 @@ static uint64_t hash_settings(uint64_t h, const struct catalog_setting *table)
 
 static uint64_t hash_pools(uint64_t h, const struct catalog *c)
 {
-    for (struct catalog_pool *p = c->pools; p != NULL; p = p->hh.next) {
+    for (struct catalog_pool *p = c->pools; p != nullptr; p = p->hh.next) {
         const struct state_pool record = pool_record(p);
         h = digest_state_pool(h, &record);
     }
-    for (const struct catalog_machine *m = c->machines; m != NULL; m = m->hh.next) {
+    for (const struct catalog_machine *m = c->machines; m != nullptr; m = m->hh.next) {
         const struct state_machine record = machine_record(m);
         h = digest_state_machine(h, &record);
     }
@@ -104,7 +104,7 @@ static uint64_t hash_lease(uint64_t h, const struct catalog_function *f)
 static uint64_t hash_tokens(uint64_t h, const struct catalog *c)
 {
     h = hash_count(h, HASH_COUNT(c->tokens));
-    for (struct catalog_token *t = c->tokens; t != NULL; t = t->hh.next) {
+    for (struct catalog_token *t = c->tokens; t != nullptr; t = t->hh.next) {
         h = hash_text(hash_text(hash_text(h, t->id), t->role), t->name);
         h = hash_text(hash_text(hash_text(h, t->used_by), t->by), t->grant);
         h = hash_text(hash_text(h, t->family), t->ended);
@@ -125,7 +125,7 @@ uint64_t catalog_digest(const struct catalog *c)
     h = state_hash(h, &c->cluster_version, sizeof c->cluster_version);
     h = state_hash(h, c->jobs.secret, sizeof c->jobs.secret);
     h = hash_count(h, HASH_COUNT(c->functions));
-    for (struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
+    for (struct catalog_function *f = c->functions; f != nullptr; f = f->hh.next) {
         h = hash_text(h, f->name);
         h = state_hash(h, &f->current, sizeof f->current);
         h = state_hash(h, &f->index, sizeof f->index);
@@ -136,7 +136,7 @@ uint64_t catalog_digest(const struct catalog *c)
         h = f->restarted_ms == 0 ? h : state_hash(h, restart, sizeof restart);
         h = f->application == 0 ? h : state_hash(h, &f->application, sizeof f->application);
         h = hash_lease(h, f);
-        h = f->release == NULL ? h : digest_state_release(h, &f->release->record);
+        h = f->release == nullptr ? h : digest_state_release(h, &f->release->record);
         struct catalog_revision *r;
         DL_FOREACH(f->revisions, r) {
             h = state_hash(h, &r->id, sizeof r->id);
@@ -150,7 +150,7 @@ uint64_t catalog_digest(const struct catalog *c)
         }
     }
     h = hash_count(h, HASH_COUNT(c->nodes));
-    for (struct catalog_node *n = c->nodes; n != NULL; n = n->hh.next) {
+    for (struct catalog_node *n = c->nodes; n != nullptr; n = n->hh.next) {
         h = hash_text(h, n->name);
         h = state_hash(h, &n->mode, sizeof n->mode);
         h = state_hash(h, &n->index, sizeof n->index);
@@ -163,17 +163,17 @@ uint64_t catalog_digest(const struct catalog *c)
     h = hash_tokens(h, c);
     h = pool_certificates_digest(c, h);
     h = hash_count(h, HASH_COUNT(c->revoked));
-    for (struct catalog_revoked *r = c->revoked; r != NULL; r = r->hh.next) {
+    for (struct catalog_revoked *r = c->revoked; r != nullptr; r = r->hh.next) {
         h = hash_text(hash_text(hash_text(h, r->what), r->reason), r->kept);
         h = state_hash(h, &r->time_ms, sizeof r->time_ms);
     }
     const uint64_t jobs[] = {HASH_COUNT(c->jobs.jobs), c->jobs.sum, c->jobs.late, c->jobs.bytes};
     h = jobs_uploads_digest(&c->jobs, state_hash(h, jobs, sizeof jobs));
-    for (const struct job_schedule *s = c->jobs.schedules; s != NULL; s = s->hh.next) {
+    for (const struct job_schedule *s = c->jobs.schedules; s != nullptr; s = s->hh.next) {
         h = state_hash(hash_text(h, s->key), &s->fired_ms, sizeof s->fired_ms);
     }
     h = hash_count(h, HASH_COUNT(c->images.images));
-    for (const struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
+    for (const struct catalog_image *i = c->images.images; i != nullptr; i = i->hh.next) {
         h = digest_image_spec(h, &i->spec);
         h = i->used_ms != 0 ? state_hash_word(h, i->used_ms) : h;
         h = state_hash(state_hash(h, &i->index, sizeof i->index), &i->time_ms, sizeof i->time_ms);
@@ -193,14 +193,14 @@ uint64_t catalog_digest(const struct catalog *c)
     h = audit_chain_digest(&c->audit, h);
     h = vulns_digest(c, h);
     h = hash_pools(h, c);
-    for (const struct catalog_exercise *e = c->exercises; e != NULL; e = e->next) {
+    for (const struct catalog_exercise *e = c->exercises; e != nullptr; e = e->next) {
         h = digest_state_exercise(h, &e->record);
     }
     h = access_digest(h, &c->access);
     h = domains_digest(c, secrets_digest(&c->secrets, h));
     h = port_table_digest(&c->ports, h);
     h = webhook_table_digest(&c->webhooks, h);
-    h = c->gateways == NULL ? h : hash_settings(h, c->gateways);
+    h = c->gateways == nullptr ? h : hash_settings(h, c->gateways);
     h = usage_ledger_digest(c->usage, h);
     h = hash_count(backup_spec_digest(c, h), c->schedulers_most);
     h = state_hash(h, &c->keys.count, sizeof c->keys.count);

@@ -30,7 +30,7 @@ static void revision_free(struct catalog *c, struct catalog_function *f, struct 
 
 void catalog_function_remove(struct catalog *c, struct catalog_function *f)
 {
-    while (f->revisions != NULL) {
+    while (f->revisions != nullptr) {
         revision_free(c, f, f->revisions);
     }
     HASH_DEL(c->functions, f);
@@ -43,7 +43,7 @@ void catalog_revision_put(struct catalog *c, struct catalog_function *f, const s
                           const struct function_spec *spec, uint64_t index, uint64_t time_ms)
 {
     struct catalog_revision *r = catalog_revision_find(f, id);
-    if (r != NULL) {
+    if (r != nullptr) {
         DL_DELETE(f->revisions, r); /* Deployed again: it becomes the newest. */
         DL_APPEND(f->revisions, r);
         r->spec.idle_auto = spec->idle_auto; /* It is not part of the digest. */
@@ -54,7 +54,7 @@ void catalog_revision_put(struct catalog *c, struct catalog_function *f, const s
     r->index = index;
     r->time_ms = time_ms;
     struct status copied = function_spec_copy(&r->arena, spec, &r->spec);
-    (void)mem_must(status_is_ok(copied) ? r : NULL);
+    (void)mem_must(status_is_ok(copied) ? r : nullptr);
     const uint64_t bytes = function_spec_bytes(&r->spec);
     c->spec_bytes += bytes;
     f->spec_bytes += bytes;
@@ -71,7 +71,7 @@ void catalog_revision_deploy(struct catalog *c, struct catalog_function *f,
                              const struct command_deploy *d, bool beside)
 {
     struct catalog_revision *displaced = revision_history_displaced(c, f, d, beside);
-    if (displaced != NULL) {
+    if (displaced != nullptr) {
         image_uses_end(c, &displaced->spec);
         revision_free(c, f, displaced);
     }
@@ -84,7 +84,7 @@ void catalog_revision_use(struct catalog *c, struct catalog_function *f, struct 
 {
     bool back = r->index != c->index && digest_compare(&f->current, &r->id) != 0;
     const struct catalog_revision *before = catalog_revision_find(f, &f->current);
-    if (r->spec.web || (before == NULL ? f->index != 0 : before->spec.web)) {
+    if (r->spec.web || (before == nullptr ? f->index != 0 : before->spec.web)) {
         c->routes_index = c->index;
     }
     revision_history_use(c, f, r);
@@ -111,7 +111,7 @@ static struct status revision_fits_cluster(const struct catalog *c,
                            " MiB, at most %d are allowed; delete functions that are not needed",
                            bytes >> 20, CATALOG_SPEC_BYTES_MAX >> 20);
     }
-    if (f == NULL && HASH_COUNT(c->functions) >= CATALOG_FUNCTIONS_MAX) {
+    if (f == nullptr && HASH_COUNT(c->functions) >= CATALOG_FUNCTIONS_MAX) {
         return status_fail(msg, STATUS_LIMIT, "the cluster has %d functions, which is the limit",
                            CATALOG_FUNCTIONS_MAX);
     }
@@ -129,9 +129,9 @@ static struct status revision_fits(const struct catalog *c, const struct catalog
     }
     const uint64_t bytes = function_spec_bytes(spec);
     const struct catalog_revision *displaced =
-        f == NULL ? NULL : revision_history_displaced(c, f, d, releases_wanted(f, d));
-    const uint64_t freed = displaced == NULL ? 0 : function_spec_bytes(&displaced->spec);
-    TRY(namespace_fits(c, STORED_FUNCTIONS, space, f == NULL, msg));
+        f == nullptr ? nullptr : revision_history_displaced(c, f, d, releases_wanted(f, d));
+    const uint64_t freed = displaced == nullptr ? 0 : function_spec_bytes(&displaced->spec);
+    TRY(namespace_fits(c, STORED_FUNCTIONS, space, f == nullptr, msg));
     return namespace_fits(c, STORED_SPEC_BYTES, space, bytes > freed ? bytes - freed : 0, msg);
 }
 
@@ -149,11 +149,11 @@ static struct status lease_check(const struct catalog *c, const struct catalog_f
                                  const struct command_deploy *d, struct errmsg *msg)
 {
     const char *name = d->spec->name;
-    TRY(deploy_lease_check("function", name, f != NULL ? &f->lease : NULL, d->lease, msg));
-    if (f != NULL && f->deleting) {
+    TRY(deploy_lease_check("function", name, f != nullptr ? &f->lease : nullptr, d->lease, msg));
+    if (f != nullptr && f->deleting) {
         return status_fail(msg, STATUS_CONFLICT, "function %s is being deleted; try again", name);
     }
-    if (f == NULL && deploy_lease_of(d->lease).text[0] != '\0' &&
+    if (f == nullptr && deploy_lease_of(d->lease).text[0] != '\0' &&
         jobs_function_count(&c->jobs, name) > 0) {
         return status_fail(msg, STATUS_CONFLICT,
                            "results or dead letters of a deleted function %s are still stored, so "
@@ -167,9 +167,9 @@ struct status catalog_deploy_check(const struct catalog *c, const struct command
                                    struct errmsg *msg)
 {
     const struct catalog_function *f = catalog_function_find(c, d->spec->name);
-    uint64_t index_now = f == NULL ? 0 : f->index;
+    uint64_t index_now = f == nullptr ? 0 : f->index;
     bool new_only = d->check_index == CHECK_INDEX_NEW && catalog_cluster_version(c) >= VERSION_5;
-    if (new_only && f != NULL) {
+    if (new_only && f != nullptr) {
         return status_fail(msg, STATUS_CONFLICT, "function %s already exists, at index %" PRIu64,
                            d->spec->name, index_now);
     }
@@ -186,14 +186,14 @@ struct status catalog_deploy_check(const struct catalog *c, const struct command
             "no namespace is named %s; a root user can create it: skep namespace create %s",
             space.text, space.text);
     }
-    if (f != NULL && builder_named(f->name) != BUILDER_NONE &&
+    if (f != nullptr && builder_named(f->name) != BUILDER_NONE &&
         catalog_current(f)->spec.builder != d->spec->builder) {
         return status_fail(msg, STATUS_CONFLICT, "the name %s is taken", f->name);
     }
     TRY(lease_check(c, f, d, msg));
     TRY(catalog_spec_usable(c, d->spec, msg));
     TRY(releases_check(c, f, d, msg));
-    if (f == NULL || catalog_revision_find(f, &d->revision) == NULL) {
+    if (f == nullptr || catalog_revision_find(f, &d->revision) == nullptr) {
         TRY(revision_fits(c, f, d, space.text, msg));
     }
     return status_ok();
@@ -220,7 +220,7 @@ struct status catalog_apply_deploy(struct catalog *c, const struct command *cmd,
     TRY(catalog_deploy_check(c, d, msg));
     c->chunks_index = c->index;
     const bool is_release = releases_wanted(f, d);
-    if (f == NULL) {
+    if (f == nullptr) {
         struct name name;
         TRY(qname_parse("function name", d->spec->name, strlen(d->spec->name), &name, msg));
         f = mem_must(mem_zalloc(1, sizeof *f));
@@ -240,8 +240,8 @@ static struct status function_or_fail(const struct catalog *c, const char *name,
                                       struct catalog_function **out, struct errmsg *msg)
 {
     *out = catalog_function_find(c, name);
-    return *out != NULL ? status_ok()
-                        : status_fail(msg, STATUS_NOT_FOUND, "no function is named %.80s", name);
+    return *out != nullptr ? status_ok()
+                           : status_fail(msg, STATUS_NOT_FOUND, "no function is named %.80s", name);
 }
 
 /* check_index 0 demands nothing. */
@@ -259,7 +259,7 @@ struct status catalog_function_idle(const struct catalog *c, const struct catalo
                                     struct errmsg *msg)
 {
     const struct job_function *jobs = jobs_function_find(&c->jobs, f->name);
-    if (jobs != NULL && jobs->queued > 0) {
+    if (jobs != nullptr && jobs->queued > 0) {
         return status_fail(msg, STATUS_CONFLICT,
                            "%" PRIu64 " durable invocations of %s have not finished; wait for them "
                            "or cancel them: skep cancel --function %s",
@@ -294,8 +294,8 @@ struct status catalog_apply_function_delete(struct catalog *c, const struct comm
         return status_ok();
     }
     TRY(catalog_function_idle(c, f, msg));
-    releases_yield(c, f, cmd, NULL);
-    jobs_schedules_keep(&c->jobs, f->name, NULL);
+    releases_yield(c, f, cmd, nullptr);
+    jobs_schedules_keep(&c->jobs, f->name, nullptr);
     jobs_uploads_forget_function(&c->jobs, f->name);
     exercises_forget_function(c, f->name);
     port_table_release(&c->ports, catalog_port_user(c, f), c->time_ms);
@@ -323,12 +323,12 @@ static struct status rollback_check(const struct catalog *c, const struct rollba
     TRY(function_or_fail(c, t->name, &f, msg));
     TRY(index_check(f, check_index, msg));
     const struct catalog_revision *to = catalog_revision_find(f, &t->revision);
-    if (to == NULL) {
+    if (to == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND,
                            "function %s has no such revision; see skep function history %s",
                            f->name, f->name);
     }
-    const bool aborts = catalog_canary(f) != NULL && to == catalog_current(f);
+    const bool aborts = catalog_canary(f) != nullptr && to == catalog_current(f);
     return aborts ? status_ok() : catalog_spec_usable(c, &to->spec, msg);
 }
 

@@ -22,7 +22,7 @@
 #define EXPORT_BEGIN(field, table)                                                                 \
     out->field##_count = HASH_COUNT(c->table);                                                     \
     out->field = arena_zalloc(a, out->field##_count, sizeof out->field[0]);                        \
-    if (out->field == NULL) {                                                                      \
+    if (out->field == nullptr) {                                                                   \
         return status_of(STATUS_NOMEM);                                                            \
     }
 
@@ -42,15 +42,15 @@ static struct status export_function(struct catalog_function *f, struct arena *a
     out->deleting = f->deleting;
     out->overrides = f->overrides.items;
     out->overrides_count = f->overrides.count;
-    out->changes = f->changes == NULL ? NULL : f->changes->items;
-    out->changes_count = f->changes == NULL ? 0 : f->changes->count;
-    out->release = f->release == NULL ? NULL : &f->release->record;
-    out->release_count = f->release != NULL;
+    out->changes = f->changes == nullptr ? nullptr : f->changes->items;
+    out->changes_count = f->changes == nullptr ? 0 : f->changes->count;
+    out->release = f->release == nullptr ? nullptr : &f->release->record;
+    out->release_count = f->release != nullptr;
     struct catalog_revision *r;
     int count;
     DL_COUNT(f->revisions, r, count);
     out->revisions = arena_zalloc(a, (size_t)count, sizeof out->revisions[0]);
-    if (out->revisions == NULL) {
+    if (out->revisions == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     DL_FOREACH(f->revisions, r) {
@@ -74,10 +74,10 @@ static struct status export_texts(const struct catalog_setting *table, struct ar
 {
     *count = 0;
     *out = arena_zalloc(a, HASH_COUNT(table), sizeof **out);
-    if (*out == NULL) {
+    if (*out == nullptr) {
         return status_of(STATUS_NOMEM);
     }
-    for (const struct catalog_setting *s = table; s != NULL; s = s->hh.next) {
+    for (const struct catalog_setting *s = table; s != nullptr; s = s->hh.next) {
         (*out)[(*count)++] = (struct pair){.key = s->key, .value = s->value};
     }
     return status_ok();
@@ -92,12 +92,12 @@ struct status catalog_export(const struct catalog *c, struct arena *a, struct st
                               bytes_of(c->jobs.secret, c->jobs.has_secret ? JOB_SECRET_BYTES : 0)};
     size_t i = 0;
     EXPORT_BEGIN(functions, functions)
-    for (struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
+    for (struct catalog_function *f = c->functions; f != nullptr; f = f->hh.next) {
         TRY(export_function(f, a, &out->functions[i++]));
     }
     i = 0;
     EXPORT_BEGIN(nodes, nodes)
-    for (struct catalog_node *n = c->nodes; n != NULL; n = n->hh.next) {
+    for (struct catalog_node *n = c->nodes; n != nullptr; n = n->hh.next) {
         out->nodes[i] = (struct state_node){.name = n->name,
                                             .mode = n->mode,
                                             .index = n->index,
@@ -107,7 +107,7 @@ struct status catalog_export(const struct catalog *c, struct arena *a, struct st
     }
     i = 0;
     EXPORT_BEGIN(tokens, tokens)
-    for (struct catalog_token *t = c->tokens; t != NULL; t = t->hh.next) {
+    for (struct catalog_token *t = c->tokens; t != nullptr; t = t->hh.next) {
         out->tokens[i++] = (struct state_token){.id = t->id,
                                                 .role = t->role,
                                                 .name = t->name,
@@ -127,7 +127,7 @@ struct status catalog_export(const struct catalog *c, struct arena *a, struct st
     EXPORT_BEGIN(given, revoked)
     out->given_count = 0;
     EXPORT_BEGIN(revoked, revoked)
-    for (struct catalog_revoked *r = c->revoked; r != NULL; r = r->hh.next) {
+    for (struct catalog_revoked *r = c->revoked; r != nullptr; r = r->hh.next) {
         out->revoked[i++] =
             (struct state_revoked){.what = r->what, .reason = r->reason, .time_ms = r->time_ms};
         if (r->kept[0] != '\0') {
@@ -136,7 +136,7 @@ struct status catalog_export(const struct catalog *c, struct arena *a, struct st
     }
     i = 0;
     EXPORT_BEGIN(schedules, jobs.schedules)
-    for (struct job_schedule *s = c->jobs.schedules; s != NULL; s = s->hh.next) {
+    for (struct job_schedule *s = c->jobs.schedules; s != nullptr; s = s->hh.next) {
         const char *slash = strrchr(s->key, '/'); /* The function's name may have one. */
         out->schedules[i].function = arena_text(a, s->key, (size_t)(slash - s->key));
         out->schedules[i].name = slash + 1;
@@ -175,7 +175,7 @@ static struct status import_function(struct catalog *c, const struct state_funct
 {
     struct name name;
     TRY(qname_parse("function name", from->name, strlen(from->name), &name, msg));
-    TRY(deploy_lease_check("function", from->name, NULL, from->lease, msg));
+    TRY(deploy_lease_check("function", from->name, nullptr, from->lease, msg));
     struct catalog_function *f = mem_must(mem_zalloc(1, sizeof *f));
     memcpy(f->name, name.text, sizeof f->name);
     f->current = from->current;
@@ -190,7 +190,7 @@ static struct status import_function(struct catalog *c, const struct state_funct
     f->deleting = from->deleting;
     HASH_ADD_STR(c->functions, name, f);
     if (!status_is_ok(
-            scale_overrides_put(&f->overrides, from->overrides, from->overrides_count, NULL))) {
+            scale_overrides_put(&f->overrides, from->overrides, from->overrides_count, nullptr))) {
         return status_fail(msg, STATUS_CORRUPT, "function %s has an invalid override", f->name);
     }
     for (size_t i = 0; i < from->revisions_count; i++) {
@@ -205,10 +205,10 @@ static struct status import_function(struct catalog *c, const struct state_funct
         kept->application = r->application;
         kept->deployed_ms = r->deployed_ms;
         kept->rolled_back = r->rolled_back;
-        (void)snprintf(kept->by, sizeof kept->by, "%s", r->by == NULL ? "" : r->by);
+        (void)snprintf(kept->by, sizeof kept->by, "%s", r->by == nullptr ? "" : r->by);
     }
     TRY(function_changes_import(f, from, msg));
-    return catalog_revision_find(f, &f->current) != NULL
+    return catalog_revision_find(f, &f->current) != nullptr
                ? releases_import(f, from, msg)
                : status_fail(msg, STATUS_CORRUPT, "function %s lacks its current revision",
                              f->name);
@@ -248,7 +248,7 @@ static struct status import_token(struct catalog *c, const struct state_token *f
     TRY(catalog_take_text("token's family", from->family, t.family, sizeof t.family, msg));
     TRY(catalog_take_text("token's end", from->ended, t.ended, sizeof t.ended, msg));
     TRY(catalog_take_text("token's pool", from->pool, t.pool, sizeof t.pool, msg));
-    TRY(catalog_take_text("joiner's family", from->used_family == NULL ? "" : from->used_family,
+    TRY(catalog_take_text("joiner's family", from->used_family == nullptr ? "" : from->used_family,
                           t.used_family, sizeof t.used_family, msg));
     struct catalog_token *kept = mem_must(mem_dup(&t, sizeof t));
     HASH_ADD_STR(c->tokens, id, kept);
@@ -270,7 +270,7 @@ static struct status import_given(struct catalog *c, const struct pair *from, st
 {
     struct catalog_revoked *r;
     HASH_FIND_STR(c->revoked, from->key, r);
-    if (r == NULL) {
+    if (r == nullptr) {
         return status_fail(msg, STATUS_CORRUPT, "%.80s was reissued, but not revoked", from->key);
     }
     return catalog_take_text("family", from->value, r->kept, sizeof r->kept, msg);

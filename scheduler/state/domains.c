@@ -28,7 +28,7 @@ const struct domain *domains_covering(const struct catalog *c, const char *host)
     char wildcard[WEB_HOST_BYTES_MAX + 2];
     web_wildcard_of(host, wildcard);
     const struct domain *d = find(c, host);
-    return d != NULL ? d : find(c, wildcard);
+    return d != nullptr ? d : find(c, wildcard);
 }
 
 bool domains_grant(const struct catalog *c, const char *function, const char *host)
@@ -36,7 +36,7 @@ bool domains_grant(const struct catalog *c, const char *function, const char *ho
     struct name space;
     qname_namespace(function, &space);
     const struct domain *d = domains_covering(c, host);
-    return d != NULL && strcmp(d->record.space, space.text) == 0;
+    return d != nullptr && strcmp(d->record.space, space.text) == 0;
 }
 
 /* ---- Conflicts between functions ---- */
@@ -50,7 +50,7 @@ static const char *host_shared(const struct function_spec *a, const struct funct
             }
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static const char *path_shared(const struct function_spec *a, const struct function_spec *b)
@@ -65,7 +65,7 @@ static const char *path_shared(const struct function_spec *a, const struct funct
             }
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Functions of other namespaces do not count: at most one namespace is served on a host. */
@@ -77,27 +77,27 @@ struct status domains_check_routes(const struct catalog *c, const struct functio
     }
     for (size_t i = 0; i < spec->web_hosts_count; i++) {
         const char *host = spec->web_hosts[i].text;
-        if (domains_covering(c, host) != NULL && !domains_grant(c, spec->name, host)) {
+        if (domains_covering(c, host) != nullptr && !domains_grant(c, spec->name, host)) {
             return status_fail(msg, STATUS_CONFLICT, "web.hosts: %s belongs to another namespace",
                                host);
         }
     }
     struct name own, other;
     qname_namespace(spec->name, &own);
-    for (const struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
+    for (const struct catalog_function *f = c->functions; f != nullptr; f = f->hh.next) {
         qname_namespace(f->name, &other);
         if (strcmp(own.text, other.text) != 0 || strcmp(f->name, spec->name) == 0) {
             continue;
         }
         const struct function_spec *theirs = &catalog_current(f)->spec;
         const char *host = host_shared(spec, theirs);
-        const char *path = host != NULL ? path_shared(spec, theirs) : NULL;
-        if (path == NULL && catalog_canary(f) != NULL) {
+        const char *path = host != nullptr ? path_shared(spec, theirs) : nullptr;
+        if (path == nullptr && catalog_canary(f) != nullptr) {
             theirs = &catalog_canary(f)->spec;
             host = host_shared(spec, theirs);
-            path = host != NULL ? path_shared(spec, theirs) : NULL;
+            path = host != nullptr ? path_shared(spec, theirs) : nullptr;
         }
-        if (path != NULL) {
+        if (path != nullptr) {
             return status_fail(msg, STATUS_CONFLICT,
                                "function %s already serves %s%s; change web.hosts or web.paths",
                                f->name, host, path);
@@ -137,7 +137,7 @@ static void put(struct catalog *c, const struct state_domain *r)
     d->record.space = copy(&d->arena, r->space);
     d->record.certificate = copy(&d->arena, r->certificate);
     d->record.key = copy(&d->arena, r->key);
-    if (before != NULL) {
+    if (before != nullptr) {
         drop(c, before);
     }
     HASH_ADD_KEYPTR(hh, c->domains, d->record.host, strlen(d->record.host), d);
@@ -146,7 +146,7 @@ static void put(struct catalog *c, const struct state_domain *r)
 
 void domains_close(struct catalog *c)
 {
-    while (c->domains != NULL) {
+    while (c->domains != nullptr) {
         drop(c, c->domains);
     }
 }
@@ -172,7 +172,7 @@ static struct status place_check(const struct catalog *c, const struct state_dom
         return status_fail(msg, STATUS_NOT_FOUND,
                            "no namespace is named %.80s; see skep namespace list", r->space);
     }
-    for (const struct domain *d = c->domains; d != NULL; d = d->hh.next) {
+    for (const struct domain *d = c->domains; d != nullptr; d = d->hh.next) {
         const struct state_domain *other = &d->record;
         if (strcmp(other->space, r->space) != 0 &&
             (web_domain_covers(other->host, r->host) || web_domain_covers(r->host, other->host))) {
@@ -181,7 +181,7 @@ static struct status place_check(const struct catalog *c, const struct state_dom
                                other->host, other->space);
         }
     }
-    return find(c, r->host) != NULL || HASH_COUNT(c->domains) < DOMAINS_MAX
+    return find(c, r->host) != nullptr || HASH_COUNT(c->domains) < DOMAINS_MAX
                ? status_ok()
                : status_fail(msg, STATUS_LIMIT, "the cluster has %d domains, which is the limit",
                              DOMAINS_MAX);
@@ -197,7 +197,7 @@ struct status domains_apply_put(struct catalog *c, const struct command *cmd, st
 {
     const struct command_domain_put *m = &cmd->command_domain_put;
     const struct domain *before = find(c, m->host);
-    if (m->space[0] == '\0' && before == NULL) {
+    if (m->space[0] == '\0' && before == nullptr) {
         return unknown(m->host, msg);
     }
     const struct state_domain r = {.host = m->host,
@@ -208,11 +208,11 @@ struct status domains_apply_put(struct catalog *c, const struct command *cmd, st
                                    .time_ms = c->time_ms};
     TRY(record_check(&r, msg));
     TRY(place_check(c, &r, msg));
-    if (before != NULL && r.certificate[0] != '\0') {
+    if (before != nullptr && r.certificate[0] != '\0') {
         access_private_host_changed(c, access_actor(cmd), r.space, "replaced the certificate of",
                                     r.host);
     }
-    if (before == NULL || r.certificate[0] != '\0') {
+    if (before == nullptr || r.certificate[0] != '\0') {
         put(c, &r);
     }
     return status_ok();
@@ -221,7 +221,7 @@ struct status domains_apply_put(struct catalog *c, const struct command *cmd, st
 struct status domains_apply_delete(struct catalog *c, const struct command *cmd, struct errmsg *msg)
 {
     struct domain *d = find(c, cmd->command_domain_delete.host);
-    if (d == NULL) {
+    if (d == nullptr) {
         return unknown(cmd->command_domain_delete.host, msg);
     }
     access_private_host_changed(c, access_actor(cmd), d->record.space, "removed the domain",
@@ -234,7 +234,7 @@ void domains_follow_sandboxes(struct catalog *c, const struct command *cmd, cons
 {
     const char *now = cmd->command_setting.value;
     const bool moved = now[0] != '\0' && strcmp(before, now) != 0;
-    for (const struct access_namespace *n = c->access.namespaces; n != NULL && moved;
+    for (const struct access_namespace *n = c->access.namespaces; n != nullptr && moved;
          n = n->hh.next) {
         access_private_host_changed(c, access_actor(cmd), n->name, "moved the URLs of sandboxes to",
                                     now);
@@ -248,13 +248,13 @@ void domains_follow_setting(struct catalog *c, const struct command *cmd, const 
     if (strcmp(before, now) == 0) {
         return;
     }
-    for (const struct domain *d = c->domains; d != NULL && now[0] != '\0'; d = d->hh.next) {
+    for (const struct domain *d = c->domains; d != nullptr && now[0] != '\0'; d = d->hh.next) {
         if (web_host_is_within(d->record.host, now) && strcmp(d->record.host, now) != 0) {
             access_private_host_changed(c, access_actor(cmd), d->record.space,
                                         "set " FUNCTIONS_DOMAIN_SETTING " to", now);
         }
     }
-    for (const struct catalog_function *f = c->functions; f != NULL && before[0] != '\0';
+    for (const struct catalog_function *f = c->functions; f != nullptr && before[0] != '\0';
          f = f->hh.next) {
         struct name space;
         qname_namespace(f->name, &space);
@@ -280,10 +280,10 @@ void domains_namespace_end(struct catalog *c, const char *space)
 struct status domains_export(const struct catalog *c, struct arena *a, struct state *out)
 {
     out->domains = arena_zalloc(a, HASH_COUNT(c->domains) + 1, sizeof out->domains[0]);
-    if (out->domains == NULL) {
+    if (out->domains == nullptr) {
         return status_of(STATUS_NOMEM);
     }
-    for (const struct domain *d = c->domains; d != NULL; d = d->hh.next) {
+    for (const struct domain *d = c->domains; d != nullptr; d = d->hh.next) {
         out->domains[out->domains_count++] = d->record;
     }
     return status_ok();
@@ -302,14 +302,14 @@ struct status domains_import(struct catalog *c, const struct state *s, struct er
 
 void domains_put_if_free(struct catalog *c, const struct state_domain *r)
 {
-    if (find(c, r->host) == NULL && status_is_ok(place_check(c, r, NULL))) {
+    if (find(c, r->host) == nullptr && status_is_ok(place_check(c, r, nullptr))) {
         put(c, r);
     }
 }
 
 uint64_t domains_digest(const struct catalog *c, uint64_t h)
 {
-    for (const struct domain *d = c->domains; d != NULL; d = d->hh.next) {
+    for (const struct domain *d = c->domains; d != nullptr; d = d->hh.next) {
         const struct state_domain *r = &d->record;
         const uint64_t numbers[] = {r->expires_ms, r->time_ms, strlen(r->certificate),
                                     strlen(r->key)};

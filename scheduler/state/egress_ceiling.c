@@ -9,10 +9,10 @@
 static const char *value_find(const struct catalog *c, const char *key,
                               const struct command_setting *change)
 {
-    if (change != NULL && strcmp(change->key, key) == 0) {
-        return change->value[0] != '\0' ? change->value : NULL;
+    if (change != nullptr && strcmp(change->key, key) == 0) {
+        return change->value[0] != '\0' ? change->value : nullptr;
     }
-    return catalog_setting_find(c, key, NULL);
+    return catalog_setting_find(c, key, nullptr);
 }
 
 struct egress_ceiling egress_ceiling_of(const struct catalog *c, const char *function,
@@ -24,7 +24,7 @@ struct egress_ceiling egress_ceiling_of(const struct catalog *c, const char *fun
     (void)snprintf(ceiling.setting, sizeof ceiling.setting, NAMESPACE_SETTINGS "%s." EGRESS_WORD,
                    space.text);
     ceiling.value = value_find(c, ceiling.setting, change);
-    if (ceiling.value == NULL) {
+    if (ceiling.value == nullptr) {
         (void)snprintf(ceiling.setting, sizeof ceiling.setting, NAMESPACES_SETTINGS EGRESS_WORD);
         ceiling.value = value_find(c, ceiling.setting, change);
     }
@@ -34,7 +34,7 @@ struct egress_ceiling egress_ceiling_of(const struct catalog *c, const char *fun
 /* A value that this build cannot read allows nothing. */
 static void rules_read(const struct egress_ceiling *ceiling, struct setting_egress *out)
 {
-    if (!status_is_ok(setting_egress_parse(ceiling->value, out, NULL))) {
+    if (!status_is_ok(setting_egress_parse(ceiling->value, out, nullptr))) {
         out->count = 0;
     }
 }
@@ -42,9 +42,9 @@ static void rules_read(const struct egress_ceiling *ceiling, struct setting_egre
 static bool rules_hold(const struct setting_egress *rules, const char *text)
 {
     struct egress_rule outer, inner;
-    const bool valid = status_is_ok(egress_rule_parse(text, &inner, NULL));
+    const bool valid = status_is_ok(egress_rule_parse(text, &inner, nullptr));
     for (size_t i = 0; valid && i < rules->count; i++) {
-        if (status_is_ok(egress_rule_parse(rules->rules[i], &outer, NULL)) &&
+        if (status_is_ok(egress_rule_parse(rules->rules[i], &outer, nullptr)) &&
             egress_rule_holds(&outer, &inner)) {
             return true;
         }
@@ -55,7 +55,7 @@ static bool rules_hold(const struct setting_egress *rules, const char *text)
 struct status egress_ceiling_check(const struct egress_ceiling *ceiling,
                                    const struct function_spec *spec, struct errmsg *msg)
 {
-    if (ceiling->value == NULL ||
+    if (ceiling->value == nullptr ||
         (spec->builder != BUILDER_NONE && spec->builder != BUILDER_STEP)) {
         return status_ok();
     }
@@ -83,7 +83,7 @@ static void held_add(struct setting_egress *to, const struct setting_egress *fro
 
 void egress_ceiling_narrow(const struct egress_ceiling *ceiling, struct setting_egress *rules)
 {
-    if (ceiling->value != NULL) {
+    if (ceiling->value != nullptr) {
         struct setting_egress allowed, both = {.count = 0};
         rules_read(ceiling, &allowed);
         held_add(&both, rules, &allowed);
@@ -94,7 +94,7 @@ void egress_ceiling_narrow(const struct egress_ceiling *ceiling, struct setting_
 
 const char *egress_ceiling_default(const struct egress_ceiling *ceiling)
 {
-    return ceiling->value != NULL ? ceiling->value : EGRESS_INTERNET;
+    return ceiling->value != nullptr ? ceiling->value : EGRESS_INTERNET;
 }
 
 static bool rules_have(const struct setting_egress *rules, const char *text)
@@ -123,14 +123,14 @@ bool egress_ceiling_extend(const struct egress_ceiling *ceiling, const struct fu
 {
     const char *value = egress_ceiling_default(ceiling);
     struct setting_egress rules;
-    if (!status_is_ok(setting_egress_parse(value, &rules, NULL)) ||
+    if (!status_is_ok(setting_egress_parse(value, &rules, nullptr)) ||
         !status_is_ok(buffer_printf(out, "%s", rules.count > 0 ? value : ""))) {
         return false;
     }
-    for (size_t i = 0; ceiling->value == NULL && i < spec->egress_count; i++) {
+    for (size_t i = 0; ceiling->value == nullptr && i < spec->egress_count; i++) {
         struct egress_rule rule;
         char own[EGRESS_RULE_BYTES];
-        if (!status_is_ok(egress_rule_parse(spec->egress[i].text, &rule, NULL))) {
+        if (!status_is_ok(egress_rule_parse(spec->egress[i].text, &rule, nullptr))) {
             return false;
         }
         egress_rule_format(&rule, own);

@@ -14,7 +14,7 @@ struct catalog_exercise *exercise_record_find(const struct catalog *c, const cha
                                               const char *function)
 {
     struct catalog_exercise *e = c->exercises;
-    while (e != NULL &&
+    while (e != nullptr &&
            (strcmp(e->record.name, name) != 0 || strcmp(e->record.function, function) != 0)) {
         e = e->next;
     }
@@ -23,8 +23,8 @@ struct catalog_exercise *exercise_record_find(const struct catalog *c, const cha
 
 struct catalog_exercise *exercise_record_find_run(const struct catalog *c, struct id128 run)
 {
-    struct catalog_exercise *e = id_is_zero(run) ? NULL : c->exercises;
-    while (e != NULL && id_compare(e->record.run, run) != 0) {
+    struct catalog_exercise *e = id_is_zero(run) ? nullptr : c->exercises;
+    while (e != nullptr && id_compare(e->record.run, run) != 0) {
         e = e->next;
     }
     return e;
@@ -34,13 +34,13 @@ const struct state_exercise *exercise_named(const struct catalog *c, const char 
                                             const char *function)
 {
     const struct catalog_exercise *e = exercise_record_find(c, name, function);
-    return e == NULL ? NULL : &e->record;
+    return e == nullptr ? nullptr : &e->record;
 }
 
 const struct state_exercise *exercise_of_run(const struct catalog *c, struct id128 run)
 {
     const struct catalog_exercise *e = exercise_record_find_run(c, run);
-    return e == NULL ? NULL : &e->record;
+    return e == nullptr ? nullptr : &e->record;
 }
 
 bool exercises_allowed(const struct catalog *c)
@@ -112,19 +112,19 @@ bool fault_is_of_calls(const char *fault)
 
 static const char *after(const char *prefix, const char *text)
 {
-    return strncmp(text, prefix, strlen(prefix)) == 0 ? text + strlen(prefix) : NULL;
+    return strncmp(text, prefix, strlen(prefix)) == 0 ? text + strlen(prefix) : nullptr;
 }
 
 struct catalog_node *exercise_target_node(const struct catalog *c, const char *target)
 {
     const char *name = after(AGENT_TARGET, target);
-    return name == NULL ? NULL : catalog_node_find(c, name);
+    return name == nullptr ? nullptr : catalog_node_find(c, name);
 }
 
 static struct status target_form_check(const char *target, struct errmsg *msg)
 {
-    return after(SCHEDULER_TARGET, target) != NULL || after(AGENT_TARGET, target) != NULL ||
-                   after(TARGET_GATEWAY, target) != NULL
+    return after(SCHEDULER_TARGET, target) != nullptr || after(AGENT_TARGET, target) != nullptr ||
+                   after(TARGET_GATEWAY, target) != nullptr
                ? status_ok()
                : status_fail(msg, STATUS_INVALID,
                              "target %.80s: write scheduler/NAME, agent/NAME or gateway/NAME",
@@ -147,19 +147,19 @@ struct status exercise_target_check(const struct catalog *c, const char *target,
 {
     TRY(target_form_check(target, msg));
     const char *gateway = after(TARGET_GATEWAY, target);
-    if (gateway != NULL) {
+    if (gateway != nullptr) {
         return gateway_check(c, gateway, msg);
     }
     const char *node = after(AGENT_TARGET, target);
-    if (node != NULL) {
-        return catalog_node_find(c, node) != NULL
+    if (node != nullptr) {
+        return catalog_node_find(c, node) != nullptr
                    ? status_ok()
                    : status_fail(msg, STATUS_NOT_FOUND, "no node is named %.80s", node);
     }
     const char *scheduler = target + strlen(SCHEDULER_TARGET);
     const struct catalog_setting *known;
     HASH_FIND_STR(c->schedulers, scheduler, known);
-    return known != NULL
+    return known != nullptr
                ? status_ok()
                : status_fail(msg, STATUS_NOT_FOUND, "no scheduler is named %.80s", scheduler);
 }
@@ -257,8 +257,8 @@ static void group_add(struct group *g, struct catalog_exercise *e)
 {
     g->count++;
     if (e->record.verdict != EXERCISE_RUNNING &&
-        (g->expendable == NULL || (exercise_period_ms(&g->expendable->record) != 0 &&
-                                   exercise_period_ms(&e->record) == 0))) {
+        (g->expendable == nullptr || (exercise_period_ms(&g->expendable->record) != 0 &&
+                                      exercise_period_ms(&e->record) == 0))) {
         g->expendable = e;
     }
 }
@@ -270,7 +270,7 @@ static struct status record_displaced(const struct catalog *c, const struct stat
 {
     const bool of_cluster = exercise_is_of_cluster(fresh);
     struct group kind = {}, space = {};
-    for (struct catalog_exercise *e = c->exercises; e != NULL; e = e->next) {
+    for (struct catalog_exercise *e = c->exercises; e != nullptr; e = e->next) {
         if (e != replaced && exercise_is_of_cluster(&e->record) == of_cluster) {
             group_add(&kind, e);
             if (!of_cluster && exercise_same_namespace(e->record.function, fresh->function)) {
@@ -280,13 +280,14 @@ static struct status record_displaced(const struct catalog *c, const struct stat
     }
     const size_t max = of_cluster ? EXERCISES_OF_CLUSTER_MAX : EXERCISES_OF_FUNCTIONS_MAX;
     if (space.count < EXERCISES_OF_NAMESPACE_MAX && kind.count < max) {
-        *out = NULL;
+        *out = nullptr;
         return status_ok();
     }
-    *out = space.expendable != NULL ? space.expendable : kind.expendable;
-    return *out != NULL ? status_ok()
-                        : status_fail(msg, STATUS_LIMIT,
-                                      "%zu exercises are running, which is the limit", kind.count);
+    *out = space.expendable != nullptr ? space.expendable : kind.expendable;
+    return *out != nullptr
+               ? status_ok()
+               : status_fail(msg, STATUS_LIMIT, "%zu exercises are running, which is the limit",
+                             kind.count);
 }
 
 struct status exercise_record_replace(struct catalog *c, struct state_exercise fresh,
@@ -296,7 +297,7 @@ struct status exercise_record_replace(struct catalog *c, struct state_exercise f
     struct catalog_exercise *displaced;
     TRY(record_displaced(c, &fresh, old, &displaced, msg));
     fresh.counted_ms = c->time_ms;
-    if (old != NULL) {
+    if (old != nullptr) {
         const struct state_exercise *r = &old->record;
         const bool keeps = catalog_cluster_version(c) >= VERSION_20;
         /* An older command does not say what has failed. */
@@ -309,10 +310,10 @@ struct status exercise_record_replace(struct catalog *c, struct state_exercise f
         fresh.scheduled = r->scheduled;
     }
     (void)record_add(c, &fresh);
-    if (old != NULL) {
+    if (old != nullptr) {
         exercise_record_free(c, old);
     }
-    if (displaced != NULL) {
+    if (displaced != nullptr) {
         exercise_record_free(c, displaced);
     }
     return status_ok();
@@ -345,8 +346,8 @@ struct status exercise_record_check(const struct state_exercise *r, struct errms
 static bool subject_is_about(const char *subject, const char *function)
 {
     const char *name = strrchr(subject, ' ');
-    return name != NULL && strcmp(name + 1, function) == 0 &&
-           (after(EXERCISE_FUNCTION, subject) != NULL || strstr(subject, " of ") != NULL);
+    return name != nullptr && strcmp(name + 1, function) == 0 &&
+           (after(EXERCISE_FUNCTION, subject) != nullptr || strstr(subject, " of ") != nullptr);
 }
 
 void exercise_failing_forget(struct catalog_exercise *e, const char *function)
@@ -367,7 +368,7 @@ void exercise_failing_forget(struct catalog_exercise *e, const char *function)
 
 void exercises_close(struct catalog *c)
 {
-    while (c->exercises != NULL) {
+    while (c->exercises != nullptr) {
         exercise_record_free(c, c->exercises);
     }
 }
@@ -378,7 +379,7 @@ struct status exercises_export(const struct catalog *c, struct arena *a, struct 
     size_t count;
     DL_COUNT(c->exercises, e, count);
     out->exercises = arena_zalloc(a, count, sizeof out->exercises[0]);
-    if (out->exercises == NULL) {
+    if (out->exercises == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     DL_FOREACH(c->exercises, e) {
@@ -399,9 +400,10 @@ struct status exercises_import(struct catalog *c, const struct state *s, struct 
 void exercises_put_if_free(struct catalog *c, const struct state_exercise *r)
 {
     struct catalog_exercise *displaced;
-    if (exercise_record_find(c, r->name, r->function) == NULL &&
-        exercise_record_find_run(c, r->run) == NULL &&
-        status_is_ok(record_displaced(c, r, NULL, &displaced, NULL)) && displaced == NULL) {
+    if (exercise_record_find(c, r->name, r->function) == nullptr &&
+        exercise_record_find_run(c, r->run) == nullptr &&
+        status_is_ok(record_displaced(c, r, nullptr, &displaced, nullptr)) &&
+        displaced == nullptr) {
         (void)record_add(c, r);
     }
 }

@@ -9,7 +9,7 @@
 
 static inline const char *text_of(const char *text)
 {
-    return text == NULL ? "" : text;
+    return text == nullptr ? "" : text;
 }
 
 /* NULL: there is no such record. */

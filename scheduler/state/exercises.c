@@ -20,7 +20,7 @@ static void drains_begin(struct catalog *c, const struct state_exercise *r,
 {
     for (size_t i = 0; i < step->targets_count; i++) {
         struct catalog_node *n = exercise_target_node(c, step->targets[i].text);
-        if (n != NULL && n->mode == NODE_MODE_NORMAL) {
+        if (n != nullptr && n->mode == NODE_MODE_NORMAL) {
             n->mode = NODE_MODE_DRAINING;
             n->until_ms = c->time_ms + step_most_ms(step);
             n->index = c->index;
@@ -33,7 +33,7 @@ static void drains_end(struct catalog *c, const struct state_exercise *r, uint64
 {
     for (size_t i = 0; i < r->targets_count; i++) {
         struct catalog_node *n = exercise_target_node(c, r->targets[i].text);
-        if (n != NULL && n->until_ms != 0 && n->until_ms <= until_ms) {
+        if (n != nullptr && n->until_ms != 0 && n->until_ms <= until_ms) {
             n->mode = NODE_MODE_NORMAL;
             n->until_ms = 0;
             n->index = c->index;
@@ -69,7 +69,7 @@ static struct status allowed_check(const struct catalog *c, struct errmsg *msg)
 static struct status turn_check(const struct catalog *c, const struct state_exercise *fresh,
                                 struct errmsg *msg)
 {
-    for (const struct catalog_exercise *e = c->exercises; e != NULL; e = e->next) {
+    for (const struct catalog_exercise *e = c->exercises; e != nullptr; e = e->next) {
         const struct state_exercise *r = &e->record;
         if (r->verdict != EXERCISE_RUNNING) {
             continue;
@@ -100,7 +100,7 @@ static struct status function_check(const struct catalog *c, const char *functio
                                     struct errmsg *msg)
 {
     return function[0] == '\0' || strcmp(function, PROBE_FUNCTION) == 0 ||
-                   catalog_function_find(c, function) != NULL
+                   catalog_function_find(c, function) != nullptr
                ? status_ok()
                : status_fail(msg, STATUS_NOT_FOUND, "no function is named %s", function);
 }
@@ -120,10 +120,10 @@ static struct status apply_begin(struct catalog *c, const struct command *cmd, s
     TRY(exercise_record_check(&fresh, msg));
     struct catalog_exercise *old = exercise_record_find(c, fresh.name, fresh.function);
     const struct catalog_exercise *same = exercise_record_find_run(c, m->run);
-    if (same != NULL && same != old) {
+    if (same != nullptr && same != old) {
         return status_fail(msg, STATUS_INVALID, "another exercise has a run with this ID");
     }
-    if (same != NULL) {
+    if (same != nullptr) {
         return same->record.verdict == EXERCISE_RUNNING ? status_ok() : over(&same->record, msg);
     }
     TRY(allowed_check(c, msg));
@@ -141,27 +141,27 @@ static struct status apply_refuse(struct catalog *c, const struct command *cmd, 
     const struct command_exercise *m = &cmd->command_exercise;
     struct catalog_exercise *old = exercise_record_find(c, text_of(m->name), text_of(m->function));
     /* Without its targets, a record of the cluster would become the record of a namespace. */
-    const bool keeps_targets = old != NULL && old->record.function[0] != '\0';
+    const bool keeps_targets = old != nullptr && old->record.function[0] != '\0';
     const struct state_exercise fresh = {.name = text_of(m->name),
                                          .function = text_of(m->function),
                                          .run = m->run,
-                                         .targets = keeps_targets ? old->record.targets : NULL,
+                                         .targets = keeps_targets ? old->record.targets : nullptr,
                                          .targets_count =
                                              keeps_targets ? old->record.targets_count : 0,
                                          .by = text_of(cmd->by),
                                          .since_ms = c->time_ms,
                                          .ended_ms = c->time_ms,
-                                         .every_ms = old != NULL ? old->record.every_ms : 0,
+                                         .every_ms = old != nullptr ? old->record.every_ms : 0,
                                          .verdict = EXERCISE_REFUSED,
                                          .why = m->why,
                                          .missed = m->unattended};
     TRY(exercise_record_check(&fresh, msg));
     /* A timer whose function is gone must raise an alert too. */
     TRY(m->unattended ? status_ok() : function_check(c, fresh.function, msg));
-    if (exercise_record_find_run(c, m->run) != NULL) {
+    if (exercise_record_find_run(c, m->run) != nullptr) {
         return status_fail(msg, STATUS_EXISTS, "the cluster has a record of this run");
     }
-    return old != NULL && old->record.verdict == EXERCISE_RUNNING
+    return old != nullptr && old->record.verdict == EXERCISE_RUNNING
                ? status_fail(msg, STATUS_CONFLICT, "exercise %s is running", fresh.name)
                : exercise_record_replace(c, fresh, old, msg);
 }
@@ -176,8 +176,8 @@ static struct status apply_schedule(struct catalog *c, const struct command_exer
                                          .scheduled = true};
     TRY(exercise_record_check(&fresh, msg));
     struct catalog_exercise *e = exercise_record_find(c, fresh.name, fresh.function);
-    if (e == NULL) {
-        return m->unattended ? exercise_record_replace(c, fresh, NULL, msg) : status_ok();
+    if (e == nullptr) {
+        return m->unattended ? exercise_record_replace(c, fresh, nullptr, msg) : status_ok();
     }
     struct state_exercise *r = &e->record;
     const bool was_overdue = exercise_overdue_ms(r) != 0 && c->time_ms >= exercise_overdue_ms(r);
@@ -318,7 +318,7 @@ static struct status apply_end(struct catalog *c, struct catalog_exercise *e,
     }
     outcome_take(c, e, *m);
     r->report = m->report;
-    if (msg != NULL) {
+    if (msg != nullptr) {
         (void)snprintf(msg->text, sizeof msg->text, "%s", exercise_verdict_name(r->verdict));
     }
     return status_ok();
@@ -328,7 +328,7 @@ static struct status apply_forget(struct catalog *c, const struct command_exerci
                                   struct errmsg *msg)
 {
     struct catalog_exercise *e = exercise_record_find(c, text_of(m->name), text_of(m->function));
-    if (e == NULL) {
+    if (e == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND,
                            "no exercise is named %.80s; see skep exercise list", text_of(m->name));
     }
@@ -357,7 +357,7 @@ struct status exercises_apply(struct catalog *c, const struct command *cmd, stru
         return m->change == EXERCISE_REFUSE ? apply_refuse(c, cmd, msg) : apply_schedule(c, m, msg);
     }
     struct catalog_exercise *e = exercise_record_find_run(c, m->run);
-    if (e == NULL) {
+    if (e == nullptr) {
         return status_fail(msg, STATUS_CONFLICT, "the cluster has no record of this run");
     }
     if (m->change != EXERCISE_END && e->record.verdict != EXERCISE_RUNNING) {
@@ -391,7 +391,7 @@ struct status exercises_apply(struct catalog *c, const struct command *cmd, stru
 
 void exercises_follow_setting(struct catalog *c, const char *by)
 {
-    for (struct catalog_exercise *e = c->exercises; e != NULL; e = e->next) {
+    for (struct catalog_exercise *e = c->exercises; e != nullptr; e = e->next) {
         if (e->record.verdict == EXERCISE_RUNNING && !exercises_allowed(c)) {
             run_stop(c, e, by, "set " EXERCISES_SETTING " to no");
         }

@@ -67,9 +67,9 @@ void finding_lateness_keep(const struct catalog *c, struct state_finding *f,
 void vulns_lateness_keep(struct catalog *c)
 {
     const struct vuln_deadlines d = vuln_deadlines_of(c);
-    for (struct finding_space *s = c->vulns == NULL ? NULL : c->vulns->spaces; s != NULL;
+    for (struct finding_space *s = c->vulns == nullptr ? nullptr : c->vulns->spaces; s != nullptr;
          s = s->hh.next) {
-        for (struct catalog_finding *f = s->open; f != NULL; f = f->next) {
+        for (struct catalog_finding *f = s->open; f != nullptr; f = f->next) {
             finding_lateness_keep(c, &f->record, &d);
         }
     }
@@ -128,9 +128,9 @@ size_t finding_affected(const struct state_finding *f, const struct scan_targets
 /* Each expands the record's rows, so that no field is left out. */
 #define EACH_FIELD(action) FIELDS_state_finding(action, , )
 #define COPY(kind, name) COPY_##kind(name)
-#define COPY_STR(name) r->name = mem_must(mem_strdup(r->name == NULL ? "" : r->name));
+#define COPY_STR(name) r->name = mem_must(mem_strdup(r->name == nullptr ? "" : r->name));
 #define COPY_BYTES(name)                                                                           \
-    r->name.data = r->name.size == 0 ? NULL : mem_must(mem_dup(r->name.data, r->name.size));
+    r->name.data = r->name.size == 0 ? nullptr : mem_must(mem_dup(r->name.data, r->name.size));
 #define COPY_U32(name)
 #define COPY_U64(name)
 #define COPY_BOOL(name)
@@ -151,7 +151,7 @@ size_t finding_affected(const struct state_finding *f, const struct scan_targets
 
 void finding_text_set(const char **field, const char *text)
 {
-    const char *copy = mem_must(mem_strdup(text == NULL ? "" : text));
+    const char *copy = mem_must(mem_strdup(text == nullptr ? "" : text));
     mem_free((void *)(uintptr_t)*field);
     *field = copy;
 }
@@ -167,9 +167,9 @@ struct catalog_finding *finding_find(const struct finding_space *s, const char *
                                      const char *package)
 {
     char key[FINDING_KEY_BYTES];
-    struct catalog_finding *f = NULL;
+    struct catalog_finding *f = nullptr;
     (void)snprintf(key, sizeof key, "%s %s", id, package);
-    if (s != NULL) {
+    if (s != nullptr) {
         HASH_FIND_STR(s->index, key, f);
     }
     return f;
@@ -178,13 +178,13 @@ struct catalog_finding *finding_find(const struct finding_space *s, const char *
 struct catalog_finding *finding_add(struct vulns *v, const struct state_finding *from)
 {
     struct finding_space *s = finding_space_find(v, from->space);
-    if (s == NULL) {
+    if (s == nullptr) {
         s = mem_must(mem_zalloc(1, sizeof *s));
         (void)snprintf(s->name.text, sizeof s->name.text, "%s", from->space);
         HASH_ADD_STR(v->spaces, name.text, s);
     }
     struct catalog_finding *earlier = finding_find(s, from->id, from->package);
-    if (earlier != NULL) {
+    if (earlier != nullptr) {
         HASH_DEL(s->index, earlier);
         earlier->indexed = false;
     }
@@ -217,7 +217,7 @@ void finding_remove(struct vulns *v, struct finding_space *s, struct catalog_fin
     EACH_FIELD(FREE)
     mem_free(f->key);
     mem_free(f);
-    if (s->open == NULL && s->closed == NULL) {
+    if (s->open == nullptr && s->closed == nullptr) {
         HASH_DEL(v->spaces, s);
         mem_free(s);
     }
@@ -225,32 +225,32 @@ void finding_remove(struct vulns *v, struct finding_space *s, struct catalog_fin
 
 static void findings_clear(struct vulns *v)
 {
-    while (v->spaces != NULL) {
+    while (v->spaces != nullptr) {
         struct finding_space *s = v->spaces;
-        finding_remove(v, s, s->closed != NULL ? s->closed : s->open);
+        finding_remove(v, s, s->closed != nullptr ? s->closed : s->open);
     }
 }
 
 void vulns_close(struct catalog *c)
 {
-    if (c->vulns != NULL) {
+    if (c->vulns != nullptr) {
         findings_clear(c->vulns);
         inventories_close(&c->vulns->inventories);
         mem_free(c->vulns);
-        c->vulns = NULL;
+        c->vulns = nullptr;
     }
 }
 
 uint64_t vulns_bytes(const struct catalog *c)
 {
-    return c->vulns == NULL ? 0 : c->vulns->bytes + c->vulns->inventories.bytes;
+    return c->vulns == nullptr ? 0 : c->vulns->bytes + c->vulns->inventories.bytes;
 }
 
 /* ---- Snapshots ---- */
 
 static void list_export(const struct catalog_finding *f, struct state_vulns *out)
 {
-    for (; f != NULL; f = f->next) {
+    for (; f != nullptr; f = f->next) {
         out->findings[out->findings_count++] = f->record;
     }
 }
@@ -258,12 +258,12 @@ static void list_export(const struct catalog_finding *f, struct state_vulns *out
 struct status vulns_export(const struct catalog *c, struct arena *a, struct state *out)
 {
     const struct vulns *v = c->vulns;
-    if (v == NULL) {
+    if (v == nullptr) {
         return status_ok();
     }
     struct state_vulns *to = arena_zalloc(a, 1, sizeof *to);
     struct state_finding *findings = arena_zalloc(a, v->bytes / FINDING_BYTES, sizeof *findings);
-    if (to == NULL || findings == NULL) {
+    if (to == nullptr || findings == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     *to = (struct state_vulns){.findings = findings,
@@ -271,7 +271,7 @@ struct status vulns_export(const struct catalog *c, struct arena *a, struct stat
                                .scanner = v->scanner.text,
                                .scanned_by = v->scanned_by,
                                .forgotten = v->forgotten};
-    for (const struct finding_space *s = v->spaces; s != NULL; s = s->hh.next) {
+    for (const struct finding_space *s = v->spaces; s != nullptr; s = s->hh.next) {
         list_export(s->closed, to);
         list_export(s->open, to);
     }
@@ -311,7 +311,7 @@ struct status vulns_import(struct catalog *c, const struct state *s, struct errm
 
 static uint64_t list_digest(const struct catalog_finding *f, uint64_t h)
 {
-    for (; f != NULL; f = f->next) {
+    for (; f != nullptr; f = f->next) {
         const struct state_finding *r = &f->record;
         EACH_FIELD(MIX)
     }
@@ -321,10 +321,10 @@ static uint64_t list_digest(const struct catalog_finding *f, uint64_t h)
 uint64_t vulns_digest(const struct catalog *c, uint64_t h)
 {
     const struct vulns *v = c->vulns;
-    if (v == NULL) {
+    if (v == nullptr) {
         return h;
     }
-    for (const struct finding_space *s = v->spaces; s != NULL; s = s->hh.next) {
+    for (const struct finding_space *s = v->spaces; s != nullptr; s = s->hh.next) {
         h = list_digest(s->open, list_digest(s->closed, h));
     }
     h = state_hash_word(state_hash_word(h, v->scanned_ms), v->forgotten);

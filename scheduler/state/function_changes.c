@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { BY_BYTES = sizeof((struct catalog_revision *)NULL)->by };
+enum { BY_BYTES = sizeof((struct catalog_revision *)nullptr)->by };
 
 /* The items may borrow from the changes that they replace. */
 static void changes_put(struct catalog_function *f, const struct function_change *items,
@@ -33,7 +33,7 @@ static void changes_put(struct catalog_function *f, const struct function_change
 static void change_add(struct catalog_function *f, const struct function_change *change)
 {
     struct function_change items[FUNCTION_CHANGES_MAX];
-    const size_t before = f->changes == NULL ? 0 : f->changes->count;
+    const size_t before = f->changes == nullptr ? 0 : f->changes->count;
     size_t count = 0;
     for (size_t k = before == FUNCTION_CHANGES_MAX; k < before; k++) {
         items[count++] = f->changes->items[k];
@@ -63,7 +63,7 @@ static const char *change_of(const struct command *cmd, struct function_change *
         out->kind = CHANGE_RESTART;
         return cmd->command_function_restart.name;
     default:
-        return NULL;
+        return nullptr;
     }
 }
 
@@ -83,8 +83,8 @@ static void release_follow(const struct catalog *c, struct catalog_function *f)
 static void others_follow(struct catalog *c, const struct command *cmd,
                           struct function_change change)
 {
-    for (struct catalog_function *f = cmd->type == COMMAND_RELEASE_MOVE ? c->functions : NULL;
-         f != NULL; f = f->hh.next) {
+    for (struct catalog_function *f = cmd->type == COMMAND_RELEASE_MOVE ? c->functions : nullptr;
+         f != nullptr; f = f->hh.next) {
         if (f->moved_index == c->index) {
             release_follow(c, f);
         }
@@ -98,19 +98,20 @@ static void others_follow(struct catalog *c, const struct command *cmd,
 
 void function_changes_follow(struct catalog *c, const struct command *cmd)
 {
-    struct function_change change = {.time_ms = c->time_ms, .by = cmd->by == NULL ? "" : cmd->by};
+    struct function_change change = {.time_ms = c->time_ms,
+                                     .by = cmd->by == nullptr ? "" : cmd->by};
     const char *name = change_of(cmd, &change);
-    struct catalog_function *f = name == NULL ? NULL : catalog_function_find(c, name);
+    struct catalog_function *f = name == nullptr ? nullptr : catalog_function_find(c, name);
     if (catalog_cluster_version(c) < VERSION_10) {
         return;
     }
     others_follow(c, cmd, change);
-    if (f == NULL) {
+    if (f == nullptr) {
         return;
     }
     change.revision = digest_is_zero(&change.revision) ? f->current : change.revision;
     struct catalog_revision *r = catalog_revision_find(f, &change.revision);
-    if (r != NULL && change.kind == CHANGE_DEPLOY && r->index == c->index) {
+    if (r != nullptr && change.kind == CHANGE_DEPLOY && r->index == c->index) {
         (void)snprintf(r->by, sizeof r->by, "%s", change.by);
     }
     change_add(f, &change);
@@ -134,14 +135,14 @@ struct status function_changes_import(struct catalog_function *f, const struct s
 
 uint64_t function_changes_digest(const struct catalog_function *f, uint64_t hash)
 {
-    for (size_t k = 0; f->changes != NULL && k < f->changes->count; k++) {
+    for (size_t k = 0; f->changes != nullptr && k < f->changes->count; k++) {
         const struct function_change *item = &f->changes->items[k];
         const uint64_t numbers[] = {item->time_ms, item->kind};
         hash = state_hash(hash, numbers, sizeof numbers);
         hash = state_hash(hash, &item->revision, sizeof item->revision);
         hash = state_hash(hash, item->by, strlen(item->by) + 1);
     }
-    for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
+    for (const struct catalog_revision *r = f->revisions; r != nullptr; r = r->next) {
         hash = r->by[0] == '\0' ? hash : state_hash(hash, r->by, strlen(r->by));
     }
     return hash;

@@ -16,7 +16,7 @@
 static bool is_closed_by_default(const struct catalog *c, const char *space)
 {
     const struct access_namespace *n = access_namespace_find(&c->access, space);
-    return n != NULL && n->gvisor && catalog_cluster_version(c) >= VERSION_19;
+    return n != nullptr && n->gvisor && catalog_cluster_version(c) >= VERSION_19;
 }
 
 /* NULL: the namespace has no quota of its own. */
@@ -24,21 +24,21 @@ static const char *own_quota(const struct catalog *c, const char *space)
 {
     char key[2 * NAME_BYTES_MAX];
     (void)snprintf(key, sizeof key, NAMESPACE_SETTINGS "%s.images", space);
-    return catalog_setting_find(c, key, NULL);
+    return catalog_setting_find(c, key, nullptr);
 }
 
 bool image_quota_needs_builder(const struct catalog *c, const char *space)
 {
-    return is_closed_by_default(c, space) && own_quota(c, space) == NULL;
+    return is_closed_by_default(c, space) && own_quota(c, space) == nullptr;
 }
 
 static uint64_t quota_bytes(const struct catalog *c, const char *space, uint64_t default_bytes)
 {
     const char *own = own_quota(c, space);
     const char *value =
-        own != NULL ? own : catalog_setting_find(c, NAMESPACES_SETTINGS "images", "");
+        own != nullptr ? own : catalog_setting_find(c, NAMESPACES_SETTINGS "images", "");
     uint64_t bytes;
-    if (status_is_ok(unit_parse(UNIT_BYTES, value, strlen(value), &bytes, NULL))) {
+    if (status_is_ok(unit_parse(UNIT_BYTES, value, strlen(value), &bytes, nullptr))) {
         return bytes;
     }
     if (default_bytes != 0) {
@@ -54,7 +54,7 @@ struct stored_use image_quota_use(const struct catalog *c, const char *space,
     struct stored_use use = {.name = "image_bytes",
                              .noun = "bytes of images and layers",
                              .bound = quota_bytes(c, space, default_bytes)};
-    for (const struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
+    for (const struct catalog_image *i = c->images.images; i != nullptr; i = i->hh.next) {
         use.used += strcmp(i->spec.space, space) == 0 ? i->spec.bytes : 0;
     }
     return use;
@@ -82,7 +82,7 @@ struct put_plan {
 /* The count has a limit that namespaces share, so the others' caches must also yield. */
 static void plan_evict(struct put_plan *p, struct catalog_image **list, const char *space, bool own)
 {
-    while (*list != NULL) {
+    while (*list != nullptr) {
         struct catalog_image *i = *list;
         const bool wanted = image_is_saved(&i->spec) || !share_fits(p->count, OWNED_IMAGES_MAX) ||
                             (own && p->bytes.used > p->bytes.bound);
@@ -104,7 +104,7 @@ static struct put_plan put_plan(const struct catalog *c, const struct image_spec
     struct put_plan p = {.bytes = image_quota_use(c, spec->space, default_bytes),
                          .count = {.own = 1, .total = 1}};
     p.bytes.used += spec->bytes;
-    for (const struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
+    for (const struct catalog_image *i = c->images.images; i != nullptr; i = i->hh.next) {
         p.count.own += strcmp(i->spec.space, spec->space) == 0;
         p.count.total += i->spec.space[0] != '\0';
     }
@@ -121,8 +121,8 @@ static struct put_plan put_plan(const struct catalog *c, const struct image_spec
 void image_quota_evict(struct catalog *c, const struct image_spec *spec, uint64_t default_bytes)
 {
     struct catalog_image *i =
-        image_is_owned(spec) ? put_plan(c, spec, default_bytes).evicted : NULL;
-    for (struct catalog_image *next; i != NULL; i = next) {
+        image_is_owned(spec) ? put_plan(c, spec, default_bytes).evicted : nullptr;
+    for (struct catalog_image *next; i != nullptr; i = next) {
         next = i->evict_next;
         images_remove(c, i);
     }
@@ -136,7 +136,7 @@ struct saved_use {
 static struct saved_use saved_use_of(const struct catalog *c, const struct image_spec *spec)
 {
     struct share_use bytes = {spec->bytes, spec->bytes}, count = {1, 1};
-    for (const struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
+    for (const struct catalog_image *i = c->images.images; i != nullptr; i = i->hh.next) {
         if (image_is_saved(&i->spec) && i->needed_ms != IMAGE_NEEDED_NEVER &&
             strcmp(i->spec.space, spec->space) == 0) {
             const bool own = strcmp(i->spec.saved_by, spec->saved_by) == 0;
@@ -154,7 +154,7 @@ struct status image_quota_store_check(const struct catalog *c, const struct imag
 {
     char ref[CATALOG_IMAGE_REF_BYTES];
     image_spec_ref(spec, ref);
-    if (!image_is_saved(spec) || images_find(&c->images, ref) != NULL) {
+    if (!image_is_saved(spec) || images_find(&c->images, ref) != nullptr) {
         return status_ok();
     }
     image_uses_mark(c, spec);
@@ -224,7 +224,7 @@ struct status image_quota_check(const struct catalog *c, const struct image_spec
                            OWNED_IMAGE_TEXT_BYTES_MAX);
     }
     image_spec_ref(spec, ref);
-    if (images_find(&c->images, ref) != NULL) {
+    if (images_find(&c->images, ref) != nullptr) {
         return status_ok();
     }
     const struct put_plan plan = put_plan(c, spec, default_bytes);
@@ -278,5 +278,5 @@ const struct catalog_image *image_not_built(const struct catalog *c,
             return used[k - 1];
         }
     }
-    return NULL;
+    return nullptr;
 }

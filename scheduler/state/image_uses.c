@@ -24,7 +24,7 @@ static bool hold_visit(const struct catalog *c, const struct job *j, struct hold
     for (size_t k = 0; content.options_count > 0 && k <= o->mounts_count && !found; k++) {
         struct catalog_image *i = images_find_pinned(
             &c->images, j->function->name, k < o->mounts_count ? o->mounts[k].image : o->image);
-        found = i != NULL && search.visit(c, i, search.data);
+        found = i != nullptr && search.visit(c, i, search.data);
     }
     arena_close(&a);
     return found;
@@ -34,23 +34,24 @@ static const struct job *first_hold(const struct catalog *c, const char *functio
                                     enum hold_kind kind)
 {
     const struct job_function *f = jobs_function_find(&c->jobs, function);
-    return f == NULL || f->holds[kind] == NULL ? NULL : f->holds[kind]->lists[JOB_LIST_QUEUED];
+    return f == nullptr || f->holds[kind] == nullptr ? nullptr
+                                                     : f->holds[kind]->lists[JOB_LIST_QUEUED];
 }
 
 static const struct job *holds_visit(const struct catalog *c, struct hold_search search)
 {
-    for (const struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
+    for (const struct catalog_function *f = c->functions; f != nullptr; f = f->hh.next) {
         for (enum hold_kind kind = HOLD_NONE + 1; kind < HOLD_KINDS; kind++) {
             const struct job *j = first_hold(c, f->name, kind);
-            while (j != NULL && !(j->has_options && hold_visit(c, j, search))) {
+            while (j != nullptr && !(j->has_options && hold_visit(c, j, search))) {
                 j = j->list_next;
             }
-            if (j != NULL) {
+            if (j != nullptr) {
                 return j;
             }
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool chosen_needs(const struct catalog *c, struct catalog_image *chosen, const void *image)
@@ -67,7 +68,7 @@ const struct job *image_uses_hold(const struct catalog *c, const struct catalog_
 
 static void mark(const struct catalog *c, struct catalog_image *i, uint64_t needed_ms)
 {
-    for (; i != NULL && i->needed_ms < needed_ms; i = images_parent(&c->images, &i->spec)) {
+    for (; i != nullptr && i->needed_ms < needed_ms; i = images_parent(&c->images, &i->spec)) {
         i->needed_ms = needed_ms;
     }
 }
@@ -93,7 +94,7 @@ static void build_mark(const struct catalog *c, const struct job *step)
 {
     struct name space;
     qname_namespace(step->function->name, &space);
-    for (struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
+    for (struct catalog_image *i = c->images.images; i != nullptr; i = i->hh.next) {
         if (strcmp(i->spec.space, space.text) == 0 && !image_is_saved(&i->spec) &&
             catalog_image_used_ms(i) + LAYER_GRACE_MS >= step->created_ms) {
             mark(c, i, IMAGE_NEEDED_NOW);
@@ -107,13 +108,13 @@ static void function_mark(const struct catalog *c, const struct catalog_function
 {
     if (catalog_current(f)->spec.builder == BUILDER_STEP) {
         const struct job *oldest = first_hold(c, f->name, HOLD_EXEC);
-        if (oldest == NULL) {
+        if (oldest == nullptr) {
             return;
         }
         build_mark(c, oldest);
     }
-    for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
-        if (ignored.has != NULL && ignored.has(ignored.data, f, r)) {
+    for (const struct catalog_revision *r = f->revisions; r != nullptr; r = r->next) {
+        if (ignored.has != nullptr && ignored.has(ignored.data, f, r)) {
             continue;
         }
         struct catalog_image *used[SPEC_IMAGES_MAX];
@@ -127,17 +128,17 @@ static void all_mark(const struct catalog *c, const struct image_spec *incoming,
                      struct revision_filter ignored)
 {
     const struct catalog_image *replaced =
-        incoming == NULL ? NULL : images_find_saved(&c->images, incoming);
+        incoming == nullptr ? nullptr : images_find_saved(&c->images, incoming);
     struct catalog_image *i;
-    for (i = c->images.images; i != NULL; i = i->hh.next) {
+    for (i = c->images.images; i != nullptr; i = i->hh.next) {
         i->needed_ms = IMAGE_NEEDED_NEVER;
     }
-    mark(c, incoming == NULL ? NULL : images_parent(&c->images, incoming), IMAGE_NEEDED_NOW);
-    for (const struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
+    mark(c, incoming == nullptr ? nullptr : images_parent(&c->images, incoming), IMAGE_NEEDED_NOW);
+    for (const struct catalog_function *f = c->functions; f != nullptr; f = f->hh.next) {
         function_mark(c, f, ignored);
     }
-    (void)holds_visit(c, (struct hold_search){chosen_mark, NULL});
-    for (i = c->images.images; i != NULL; i = i->hh.next) {
+    (void)holds_visit(c, (struct hold_search){chosen_mark, nullptr});
+    for (i = c->images.images; i != nullptr; i = i->hh.next) {
         if (!image_is_saved(&i->spec)) {
             mark(c, i, catalog_image_used_ms(i));
         } else if (i->spec.saved_name[0] != '\0' && i != replaced) {
@@ -153,7 +154,7 @@ void image_uses_mark(const struct catalog *c, const struct image_spec *incoming)
 
 void image_uses_mark_without(const struct catalog *c, struct revision_filter ignored)
 {
-    all_mark(c, NULL, ignored);
+    all_mark(c, nullptr, ignored);
 }
 
 void image_uses_mark_needed(const struct catalog *c, struct catalog_image *image)
@@ -176,7 +177,7 @@ static uint64_t grace_start_ms(uint64_t now_ms)
 
 void image_uses_mark_recent_steps(const struct catalog *c)
 {
-    for (struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
+    for (struct catalog_image *i = c->images.images; i != nullptr; i = i->hh.next) {
         if (catalog_image_is_step(i) && catalog_image_used_ms(i) >= grace_start_ms(c->time_ms)) {
             mark(c, i, IMAGE_NEEDED_NOW);
         }
@@ -191,9 +192,9 @@ bool image_uses_is_evictable(const struct catalog_image *image, uint64_t now_ms)
 struct catalog_image *image_uses_evictable(const struct catalog *c,
                                            const struct image_spec *incoming, uint64_t now_ms)
 {
-    struct catalog_image *list = NULL;
+    struct catalog_image *list = nullptr;
     image_uses_mark(c, incoming);
-    for (struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
+    for (struct catalog_image *i = c->images.images; i != nullptr; i = i->hh.next) {
         if (image_uses_is_evictable(i, now_ms)) {
             LL_PREPEND2(list, i, evict_next);
         }
@@ -205,8 +206,8 @@ struct catalog_image *image_uses_evictable(const struct catalog *c,
 bool image_uses_evict(struct catalog *c, const char *space, uint64_t bytes)
 {
     uint64_t freed = 0;
-    for (struct catalog_image *i = image_uses_evictable(c, NULL, c->time_ms), *next; i != NULL;
-         i = next) {
+    for (struct catalog_image *i = image_uses_evictable(c, nullptr, c->time_ms), *next;
+         i != nullptr; i = next) {
         next = i->evict_next;
         if (image_is_saved(&i->spec) ||
             (freed < bytes && (space[0] == '\0' || strcmp(i->spec.space, space) == 0))) {
@@ -238,7 +239,7 @@ struct status image_uses_apply(struct catalog *c, const struct command *cmd, str
 {
     for (size_t k = 0; k < cmd->command_image_use.images_count; k++) {
         struct catalog_image *i = images_find(&c->images, cmd->command_image_use.images[k].text);
-        if (i != NULL && !image_is_saved(&i->spec)) {
+        if (i != nullptr && !image_is_saved(&i->spec)) {
             i->used_ms = c->time_ms;
         }
     }

@@ -31,12 +31,12 @@ static struct status check_texts(const char *field, const struct text *texts, si
 
 bool image_is_owned(const struct image_spec *spec)
 {
-    return spec->space != NULL && spec->space[0] != '\0';
+    return spec->space != nullptr && spec->space[0] != '\0';
 }
 
 bool image_is_saved(const struct image_spec *spec)
 {
-    return spec->saved_by != NULL && spec->saved_by[0] != '\0';
+    return spec->saved_by != nullptr && spec->saved_by[0] != '\0';
 }
 
 uint64_t catalog_image_expires_ms(const struct catalog_image *image)
@@ -68,8 +68,8 @@ bool image_has_owner(const struct catalog *c, const struct catalog_image *image)
 {
     const struct access_token *k = access_token_find(&c->access, image->spec.saved_by);
     const struct access_user *u = access_user_find(&c->access, image->spec.saved_by);
-    return (k == NULL || image->time_ms >= k->since_ms) &&
-           (u == NULL || catalog_image_used_ms(image) >= u->since_ms);
+    return (k == nullptr || image->time_ms >= k->since_ms) &&
+           (u == nullptr || catalog_image_used_ms(image) >= u->since_ms);
 }
 
 void image_spec_ref(const struct image_spec *spec, char out[CATALOG_IMAGE_REF_BYTES])
@@ -102,14 +102,14 @@ static struct status forms_check(const struct image_spec *s, struct errmsg *msg)
 static struct status kind_check(const struct image_spec *s, struct errmsg *msg)
 {
     struct name name;
-    const bool named = s->saved_name != NULL && s->saved_name[0] != '\0';
+    const bool named = s->saved_name != nullptr && s->saved_name[0] != '\0';
     if (s->below_count >= IMAGE_STACK_MAX) {
         return status_fail(msg, STATUS_LIMIT, "below: an image can have at most %d layers",
                            IMAGE_STACK_MAX);
     }
     if (!image_is_saved(s)) {
         const bool step = image_is_owned(s) && strcmp(s->name, LAYER_STEP_NAME) == 0;
-        const bool from = (s->saved_from != NULL && s->saved_from[0] != '\0') ||
+        const bool from = (s->saved_from != nullptr && s->saved_from[0] != '\0') ||
                           s->saved_for_ms != 0 || s->saved_layers_count > 0;
         return named || from || (!step && (s->below_count > 0 || s->with_secrets))
                    ? status_fail(msg, STATUS_INVALID,
@@ -146,7 +146,7 @@ struct status image_spec_check(const struct image_spec *s, struct errmsg *msg)
     if (s->build_keys.size % DIGEST_BYTES != 0 || s->build_keys.size > keys_max * DIGEST_BYTES) {
         return status_fail(msg, STATUS_INVALID, "build_keys: is not at most %zu digests", keys_max);
     }
-    if (s->step != NULL && strlen(s->step) > IMAGE_STEP_BYTES_MAX) {
+    if (s->step != nullptr && strlen(s->step) > IMAGE_STEP_BYTES_MAX) {
         return status_fail(msg, STATUS_INVALID, "step: has more than %d bytes",
                            IMAGE_STEP_BYTES_MAX);
     }
@@ -172,7 +172,7 @@ void images_remove(struct catalog *c, struct catalog_image *i)
 
 void images_close(struct image_table *t)
 {
-    while (t->images != NULL) {
+    while (t->images != nullptr) {
         image_remove(t, t->images);
     }
     *t = (struct image_table){};
@@ -187,7 +187,7 @@ struct catalog_image *images_find(const struct image_table *t, const char *ref)
 
 static bool is_newest(const struct catalog_image *image)
 {
-    for (const struct catalog_image *i = image->hh.next; i != NULL; i = i->hh.next) {
+    for (const struct catalog_image *i = image->hh.next; i != nullptr; i = i->hh.next) {
         if (strcmp(i->spec.name, image->spec.name) == 0 &&
             strcmp(i->spec.space, image->spec.space) == 0) {
             return false;
@@ -206,8 +206,8 @@ bool image_matches(const struct catalog_image *i, const struct image_ref *ref)
 static const struct catalog_image *newest_find(const struct image_table *t,
                                                const struct image_ref *ref)
 {
-    const struct catalog_image *found = NULL;
-    for (const struct catalog_image *i = t->images; i != NULL; i = i->hh.next) {
+    const struct catalog_image *found = nullptr;
+    for (const struct catalog_image *i = t->images; i != nullptr; i = i->hh.next) {
         found = image_matches(i, ref) ? i : found;
     }
     return found;
@@ -225,8 +225,8 @@ static bool has_key(struct bytes keys, const uint8_t *key)
 const struct catalog_image *images_find_built(const struct image_table *t, const char *name,
                                               const struct digest *key)
 {
-    const struct catalog_image *found = NULL;
-    for (const struct catalog_image *i = t->images; i != NULL; i = i->hh.next) {
+    const struct catalog_image *found = nullptr;
+    for (const struct catalog_image *i = t->images; i != nullptr; i = i->hh.next) {
         const bool named = strncmp(i->ref, name, strlen(name)) == 0 && i->ref[strlen(name)] == '@';
         found = named && has_key(i->spec.build_keys, key->v) ? i : found;
     }
@@ -248,7 +248,7 @@ struct status images_layer_check(const struct image_table *t, const struct image
     char ref[CATALOG_IMAGE_REF_BYTES];
     image_spec_ref(s, ref);
     const struct catalog_image *i = images_find(t, ref);
-    return i == NULL || !catalog_image_is_layer(i) ||
+    return i == nullptr || !catalog_image_is_layer(i) ||
                    (strcmp(i->spec.workdir, s->workdir) == 0 &&
                     (i->spec.run_count == 0 || s->run_count == 0 ||
                      image_run_equals(i->spec.run, s->run)) &&
@@ -271,7 +271,7 @@ struct status images_resolve(const struct image_table *t, const char *text,
     struct image_ref ref;
     TRY(image_ref_parse(text, &ref, msg));
     const struct catalog_image *found = newest_find(t, &ref);
-    if (found == NULL) {
+    if (found == nullptr) {
         return images_unknown(text, msg);
     }
     *out = found;
@@ -301,7 +301,7 @@ struct status images_resolve_for(const struct image_table *t, const char *functi
                            text, own.space.text);
     }
     const struct catalog_image *found = newest_find(t, &own);
-    if (found == NULL) {
+    if (found == nullptr) {
         return images_resolve(t, text, out, msg);
     }
     if (!ref.pinned && needs_digest(found)) {
@@ -317,20 +317,20 @@ static struct catalog_image *pin_find(const struct image_table *t, const char *s
                                       const char *pin)
 {
     char ref[CATALOG_IMAGE_REF_BYTES];
-    if (pin == NULL || pin[0] == '\0' || strchr(pin, '/') != NULL) {
-        return NULL;
+    if (pin == nullptr || pin[0] == '\0' || strchr(pin, '/') != nullptr) {
+        return nullptr;
     }
     (void)snprintf(ref, sizeof ref, "%s/%s", space, pin);
     struct catalog_image *own = images_find(t, ref);
-    return own != NULL ? own : images_find(t, pin);
+    return own != nullptr ? own : images_find(t, pin);
 }
 
 struct catalog_image *images_find_pinned(const struct image_table *t, const char *function,
                                          const char *pin)
 {
     struct name space;
-    if (pin == NULL || pin[0] == '\0') {
-        return NULL;
+    if (pin == nullptr || pin[0] == '\0') {
+        return nullptr;
     }
     qname_namespace(function, &space);
     return pin_find(t, space.text, pin);
@@ -339,7 +339,7 @@ struct catalog_image *images_find_pinned(const struct image_table *t, const char
 struct catalog_image *images_parent(const struct image_table *t, const struct image_spec *spec)
 {
     return spec->below_count == 0
-               ? NULL
+               ? nullptr
                : pin_find(t, spec->space, spec->below[spec->below_count - 1].text);
 }
 
@@ -349,7 +349,7 @@ size_t images_stack(const struct image_table *t, const struct catalog_image *top
     size_t count = 0;
     for (size_t k = 0; k < top->spec.below_count; k++) {
         out[count] = pin_find(t, top->spec.space, top->spec.below[k].text);
-        count += out[count] != NULL;
+        count += out[count] != nullptr;
     }
     out[count] = images_find(t, top->ref);
     return count + 1;
@@ -378,11 +378,12 @@ bool image_needs(const struct image_table *t, const struct catalog_image *top,
 
 struct catalog_image *images_find_saved(const struct image_table *t, const struct image_spec *key)
 {
-    const bool named = image_is_saved(key) && key->saved_name != NULL && key->saved_name[0] != '\0';
-    struct catalog_image *i = named ? t->images : NULL;
-    while (i != NULL && (strcmp(i->spec.saved_name, key->saved_name) != 0 ||
-                         strcmp(i->spec.saved_by, key->saved_by) != 0 ||
-                         strcmp(i->spec.space, key->space) != 0)) {
+    const bool named =
+        image_is_saved(key) && key->saved_name != nullptr && key->saved_name[0] != '\0';
+    struct catalog_image *i = named ? t->images : nullptr;
+    while (i != nullptr && (strcmp(i->spec.saved_name, key->saved_name) != 0 ||
+                            strcmp(i->spec.saved_by, key->saved_by) != 0 ||
+                            strcmp(i->spec.space, key->space) != 0)) {
         i = i->hh.next;
     }
     return i;
@@ -398,9 +399,9 @@ struct status images_unknown_saved(const struct image_spec *key, struct errmsg *
 struct status images_saved_name_parse(const char *text, struct name *space, struct name *name,
                                       struct errmsg *msg)
 {
-    const char *slash = strchr(text, '/'), *plain = slash != NULL ? slash + 1 : text;
+    const char *slash = strchr(text, '/'), *plain = slash != nullptr ? slash + 1 : text;
     *space = (struct name){.text = NAMESPACE_DEFAULT};
-    if (slash != NULL) {
+    if (slash != nullptr) {
         TRY(name_parse("the namespace", text, (size_t)(slash - text), space, msg));
     }
     return name_parse("the name of the saved sandbox", plain, strlen(plain), name, msg);
@@ -412,8 +413,9 @@ static const char *pin_at(const struct function_spec *spec, size_t at)
     if (at < spec->layers_count) {
         return spec->layers[at].value;
     }
-    return at == spec->layers_count && spec->image != NULL && spec->image[0] != '\0' ? spec->image
-                                                                                     : NULL;
+    return at == spec->layers_count && spec->image != nullptr && spec->image[0] != '\0'
+               ? spec->image
+               : nullptr;
 }
 
 size_t images_of_spec(const struct image_table *t, const struct function_spec *spec,
@@ -422,18 +424,18 @@ size_t images_of_spec(const struct image_table *t, const struct function_spec *s
     size_t count = 0;
     for (size_t at = 0; at < LAYERS_MAX && at < spec->layers_count; at++) {
         out[count] = images_find_pinned(t, spec->name, spec->layers[at].value);
-        count += out[count] != NULL;
+        count += out[count] != nullptr;
     }
     const struct catalog_image *root = images_find_pinned(t, spec->name, spec->image);
-    return root == NULL ? count : count + images_stack(t, root, out + count);
+    return root == nullptr ? count : count + images_stack(t, root, out + count);
 }
 
 struct status images_are_there(const struct image_table *t, const struct function_spec *spec,
                                struct errmsg *msg)
 {
-    for (size_t at = 0; pin_at(spec, at) != NULL; at++) {
+    for (size_t at = 0; pin_at(spec, at) != nullptr; at++) {
         const struct catalog_image *i = images_find_pinned(t, spec->name, pin_at(spec, at));
-        if (i == NULL || image_is_saved(&i->spec) ||
+        if (i == nullptr || image_is_saved(&i->spec) ||
             (at < spec->layers_count && (i->spec.below_count > 0 || i->spec.with_secrets))) {
             return status_fail(msg, STATUS_NOT_FOUND, "there is no image %.150s", pin_at(spec, at));
         }
@@ -445,11 +447,11 @@ bool image_is_in_spec(const struct image_table *t, const struct function_spec *s
                       const struct catalog_image *image)
 {
     const struct catalog_image *root =
-        layer_pin_is_step(spec->image) ? images_find_pinned(t, spec->name, spec->image) : NULL;
-    if (root != NULL && image_needs(t, root, image)) {
+        layer_pin_is_step(spec->image) ? images_find_pinned(t, spec->name, spec->image) : nullptr;
+    if (root != nullptr && image_needs(t, root, image)) {
         return true;
     }
-    for (size_t at = 0; pin_at(spec, at) != NULL; at++) {
+    for (size_t at = 0; pin_at(spec, at) != nullptr; at++) {
         if (strcmp(pin_at(spec, at), image->pin) == 0 &&
             images_find_pinned(t, spec->name, image->pin) == image) {
             return true;
@@ -460,7 +462,7 @@ bool image_is_in_spec(const struct image_table *t, const struct function_spec *s
 
 const char *images_user(const struct catalog *c, const struct catalog_image *image, bool kept)
 {
-    for (const struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
+    for (const struct catalog_function *f = c->functions; f != nullptr; f = f->hh.next) {
         const struct catalog_revision *r;
         DL_FOREACH(f->revisions, r) {
             bool counts =
@@ -471,7 +473,7 @@ const char *images_user(const struct catalog *c, const struct catalog_image *ima
             }
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Shared images and those of namespaces are counted apart, so that neither crowds out the other. */
@@ -479,8 +481,8 @@ static struct status count_check(const struct image_table *t, bool owned, struct
 {
     const unsigned max = owned ? 2 * OWNED_IMAGES_MAX : CATALOG_IMAGES_MAX;
     unsigned count = 0;
-    for (const struct catalog_image *i = HASH_COUNT(t->images) < max ? NULL : t->images; i != NULL;
-         i = i->hh.next) {
+    for (const struct catalog_image *i = HASH_COUNT(t->images) < max ? nullptr : t->images;
+         i != nullptr; i = i->hh.next) {
         count += image_is_owned(&i->spec) == owned;
     }
     return count < max ? status_ok()
@@ -509,7 +511,7 @@ static void run_adopt(struct catalog_image *i, const struct image_spec *spec)
     if (i->spec.run_count == 0 && spec->run_count > 0 &&
         (!catalog_image_is_layer(i) || spec->build_keys.size > 0)) {
         struct image_spec copy = {};
-        (void)mem_must(status_is_ok(image_spec_copy(&i->arena, spec, &copy)) ? i : NULL);
+        (void)mem_must(status_is_ok(image_spec_copy(&i->arena, spec, &copy)) ? i : nullptr);
         i->spec.run = copy.run;
         i->spec.run_count = copy.run_count;
     }
@@ -519,7 +521,7 @@ static void run_adopt(struct catalog_image *i, const struct image_spec *spec)
  * fewer rights, then cannot bring that layer back. */
 static void keys_move(struct image_table *t, struct catalog_image *to, struct bytes keys)
 {
-    for (struct catalog_image *i = t->images; i != NULL && keys.size > 0; i = i->hh.next) {
+    for (struct catalog_image *i = t->images; i != nullptr && keys.size > 0; i = i->hh.next) {
         if (i != to &&
             (strcmp(i->spec.space, to->spec.space) != 0 || i->spec.build_keys.size == 0)) {
             continue;
@@ -548,8 +550,8 @@ static struct status image_add(struct image_table *t, const struct state_image *
     image_spec_ref(spec, ref);
     struct catalog_image *i;
     HASH_FIND_STR(t->images, ref, i);
-    TRY(i == NULL ? count_check(t, image_is_owned(spec), msg) : status_ok());
-    if (i != NULL) {
+    TRY(i == nullptr ? count_check(t, image_is_owned(spec), msg) : status_ok());
+    if (i != nullptr) {
         HASH_DEL(t->images, i); /* Put again: it becomes the newest. */
         form_renew(i, spec);
         run_adopt(i, spec);
@@ -559,7 +561,7 @@ static struct status image_add(struct image_table *t, const struct state_image *
         memcpy(i->ref, ref, sizeof i->ref);
         i->pin = i->ref + (image_is_owned(spec) ? strlen(spec->space) + 1 : 0);
         struct status copied = image_spec_copy(&i->arena, spec, &i->spec);
-        (void)mem_must(status_is_ok(copied) ? i : NULL);
+        (void)mem_must(status_is_ok(copied) ? i : nullptr);
     }
     HASH_ADD_STR(t->images, ref, i);
     i->index = from->index;
@@ -572,7 +574,7 @@ static struct status parent_check(const struct image_table *t, const struct imag
                                   struct errmsg *msg)
 {
     const struct catalog_image *parent = images_parent(t, s);
-    if (parent == NULL ||
+    if (parent == nullptr ||
         (image_is_saved(&parent->spec) &&
          (!image_is_saved(s) || strcmp(s->saved_by, parent->spec.saved_by) != 0))) {
         return status_fail(msg, STATUS_NOT_FOUND, "below: there is no image %.150s",
@@ -608,7 +610,7 @@ struct status images_put_check(const struct catalog *c, const struct command_ima
     TRY(spec->below_count > 0 ? parent_check(&c->images, spec, msg) : status_ok());
     image_spec_ref(spec, ref);
     const struct catalog_image *known = images_find(&c->images, ref);
-    if (known != NULL &&
+    if (known != nullptr &&
         (strcmp(known->spec.saved_by, image_is_saved(spec) ? spec->saved_by : "") != 0 ||
          !texts_equal(known->spec.below, known->spec.below_count, spec->below,
                       spec->below_count))) {
@@ -623,7 +625,7 @@ struct status images_put(struct catalog *c, const struct command_image_put *put,
     char ref[CATALOG_IMAGE_REF_BYTES];
     TRY(images_put_check(c, put, msg));
     image_spec_ref(spec, ref);
-    if (images_find(&c->images, ref) == NULL) {
+    if (images_find(&c->images, ref) == nullptr) {
         image_quota_evict(c, spec, put->default_quota_bytes);
     } else if (image_is_saved(spec)) {
         return status_ok(); /* A repeated request must not undo a later save. */
@@ -631,11 +633,11 @@ struct status images_put(struct catalog *c, const struct command_image_put *put,
     struct catalog_image *replaced = images_find_saved(&c->images, spec);
     const struct catalog_image *parent = images_parent(&c->images, spec);
     struct image_spec stored = *spec;
-    stored.with_secrets = spec->with_secrets || (parent != NULL && parent->spec.with_secrets);
+    stored.with_secrets = spec->with_secrets || (parent != nullptr && parent->spec.with_secrets);
     const struct state_image record = {.spec = &stored, .index = c->index, .time_ms = c->time_ms};
     TRY(image_add(&c->images, &record, msg));
     keys_move(&c->images, images_find(&c->images, ref), spec->build_keys);
-    if (replaced != NULL) {
+    if (replaced != nullptr) {
         replaced->spec.saved_name = "";
     }
     return status_ok();
@@ -649,7 +651,7 @@ static struct status saved_delete(struct catalog *c, const struct command_image_
     const struct image_spec key = {
         .space = space.text, .saved_by = m->saved_by, .saved_name = name.text};
     struct catalog_image *i = images_find_saved(&c->images, &key);
-    if (i == NULL) {
+    if (i == nullptr) {
         return images_unknown_saved(&key, msg);
     }
     if (m->if_expired && !catalog_image_has_expired(i, c->time_ms)) {
@@ -664,20 +666,20 @@ static struct status unused_check(const struct catalog *c, const struct catalog_
                                   struct errmsg *msg)
 {
     const char *user = images_user(c, image, false);
-    if (user != NULL) {
+    if (user != nullptr) {
         return status_fail(msg, STATUS_CONFLICT,
                            "function %s uses image %s; first deploy the function with another "
                            "image, or delete it",
                            user, image->ref);
     }
     const struct job *hold = image_uses_hold(c, image);
-    if (hold != NULL) {
+    if (hold != nullptr) {
         return status_fail(msg, STATUS_CONFLICT,
                            "a sandbox or build step uses image %s; wait for it, or cancel it: skep "
                            "cancel --function %s",
                            image->ref, hold->function->name);
     }
-    for (const struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
+    for (const struct catalog_image *i = c->images.images; i != nullptr; i = i->hh.next) {
         if (i->spec.saved_name[0] != '\0' && image_needs(&c->images, i, image)) {
             return status_fail(
                 msg, STATUS_CONFLICT,
@@ -703,15 +705,15 @@ struct status images_delete(struct catalog *c, const struct command_image_delete
 {
     struct image_ref ref;
     const struct catalog_image *any;
-    if (m->saved_by != NULL && m->saved_by[0] != '\0') {
+    if (m->saved_by != nullptr && m->saved_by[0] != '\0') {
         return saved_delete(c, m, msg);
     }
     TRY(catalog_cluster_version(c) < VERSION_10 ? plain_name_check(m->name, msg) : status_ok());
     TRY(images_resolve(&c->images, m->name, &any, msg));
     TRY(image_ref_parse(m->name, &ref, msg));
     struct catalog_image *i, *next;
-    image_uses_mark(c, NULL);
-    for (i = c->images.images; i != NULL; i = i->hh.next) {
+    image_uses_mark(c, nullptr);
+    for (i = c->images.images; i != nullptr; i = i->hh.next) {
         if (image_matches(i, &ref) && i->needed_ms == IMAGE_NEEDED_NOW) {
             TRY(unused_check(c, i, msg));
         }
@@ -728,7 +730,7 @@ struct status images_delete(struct catalog *c, const struct command_image_delete
 static void unused_remove(struct catalog *c, const struct command_image_gc *gc)
 {
     struct catalog_image *i, *next;
-    image_uses_mark(c, NULL);
+    image_uses_mark(c, nullptr);
     if (gc->grace_ms > 0 && catalog_cluster_version(c) >= VERSION_20) {
         image_uses_mark_recent_steps(c);
     }
@@ -743,7 +745,7 @@ struct status images_collect(struct catalog *c, const struct command_image_gc *g
 {
     if (gc->chunks_only) {
         const bool caches = catalog_cluster_version(c) >= VERSION_20;
-        (void)image_uses_evict(c, gc->evict_space != NULL ? gc->evict_space : "",
+        (void)image_uses_evict(c, gc->evict_space != nullptr ? gc->evict_space : "",
                                caches ? gc->evict_bytes : UINT64_MAX);
     } else {
         unused_remove(c, gc);
@@ -768,10 +770,10 @@ struct status images_export(const struct image_table *t, struct arena *a, struct
     out->collect_index = t->collect_index;
     out->collect_before_ms = t->collect_before_ms;
     out->images = arena_zalloc(a, HASH_COUNT(t->images), sizeof out->images[0]);
-    if (out->images == NULL) {
+    if (out->images == nullptr) {
         return status_of(STATUS_NOMEM);
     }
-    for (struct catalog_image *i = t->images; i != NULL; i = i->hh.next) {
+    for (struct catalog_image *i = t->images; i != nullptr; i = i->hh.next) {
         out->images[out->images_count++] = (struct state_image){
             .spec = &i->spec, .index = i->index, .time_ms = i->time_ms, .used_ms = i->used_ms};
     }

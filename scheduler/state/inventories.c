@@ -49,7 +49,7 @@ static struct subject_key key_of(enum subject_kind kind, const char *space, cons
     struct subject_key k;
     memset(&k, 0, sizeof k);
     k.kind = kind;
-    (void)snprintf(k.space.text, sizeof k.space.text, "%s", space == NULL ? "" : space);
+    (void)snprintf(k.space.text, sizeof k.space.text, "%s", space == nullptr ? "" : space);
     (void)snprintf(k.name.text, sizeof k.name.text, "%s", name);
     return k;
 }
@@ -72,8 +72,8 @@ static struct inventory_subject *subject_find(const struct inventory_table *t,
 static struct inventory_use *use_find(const struct inventory_subject *s,
                                       const struct digest *version)
 {
-    struct inventory_use *u = s == NULL ? NULL : s->uses;
-    while (u != NULL && digest_compare(&u->version, version) != 0) {
+    struct inventory_use *u = s == nullptr ? nullptr : s->uses;
+    while (u != nullptr && digest_compare(&u->version, version) != 0) {
         u = u->next;
     }
     return u;
@@ -88,15 +88,15 @@ static struct catalog_inventory *text_find(const struct inventory_table *t, cons
 
 struct catalog_inventory *inventories_find(const struct catalog *c, const struct digest *digest)
 {
-    return c->vulns == NULL ? NULL : text_find(&c->vulns->inventories, digest);
+    return c->vulns == nullptr ? nullptr : text_find(&c->vulns->inventories, digest);
 }
 
 const struct catalog_inventory *inventories_of_node(const struct catalog *c, const char *node)
 {
     const struct subject_key key = key_of(SUBJECT_NODE, "", node);
     const struct inventory_subject *s =
-        c->vulns == NULL ? NULL : subject_find(&c->vulns->inventories, &key);
-    return s == NULL ? NULL : s->uses->inventory;
+        c->vulns == nullptr ? nullptr : subject_find(&c->vulns->inventories, &key);
+    return s == nullptr ? nullptr : s->uses->inventory;
 }
 
 /* The caller gives the inventory a use, or releases it. */
@@ -105,9 +105,9 @@ static struct status text_add(struct inventory_table *t, struct bytes text, cons
 {
     struct catalog_inventory fresh = {.uses = 0};
     TRY(package_inventory_check(text, &fresh.summary, msg));
-    (void)mem_must(status_is_ok(digest_of(&text, 1, &fresh.digest)) ? t : NULL);
+    (void)mem_must(status_is_ok(digest_of(&text, 1, &fresh.digest)) ? t : nullptr);
     *out = text_find(t, &fresh.digest);
-    if (*out == NULL) {
+    if (*out == nullptr) {
         (void)snprintf(fresh.space.text, sizeof fresh.space.text, "%s", space);
         fresh.text = bytes_of(mem_must(mem_dup(text.data, text.size)), text.size);
         struct catalog_inventory *i = mem_must(mem_dup(&fresh, sizeof fresh));
@@ -138,7 +138,7 @@ static void use_remove(struct inventory_table *t, struct inventory_subject *s,
     text_release(t, u->inventory);
     t->bytes -= INVENTORY_USE_BYTES;
     mem_free(u);
-    if (s->uses == NULL) {
+    if (s->uses == nullptr) {
         HASH_DEL(t->subjects, s);
         mem_free(s);
     }
@@ -148,7 +148,7 @@ static void use_put(struct inventory_table *t, const struct subject_key *key,
                     const struct digest *version, struct catalog_inventory *i, uint64_t time_ms)
 {
     struct inventory_subject *s = subject_find(t, key);
-    if (s == NULL) {
+    if (s == nullptr) {
         s = mem_must(mem_zalloc(1, sizeof *s));
         s->key = *key;
         HASH_ADD(hh, t->subjects, key, sizeof s->key, s);
@@ -160,17 +160,17 @@ static void use_put(struct inventory_table *t, const struct subject_key *key,
     DL_APPEND2(i->users, u, user_prev, user_next);
     i->uses++;
     t->bytes += INVENTORY_USE_BYTES;
-    if (before != NULL) {
+    if (before != nullptr) {
         use_remove(t, s, before);
     }
 }
 
 void inventories_close(struct inventory_table *t)
 {
-    while (t->subjects != NULL) {
+    while (t->subjects != nullptr) {
         use_remove(t, t->subjects, t->subjects->uses);
     }
-    while (t->inventories != NULL) {
+    while (t->inventories != nullptr) {
         text_release(t, t->inventories);
     }
 }
@@ -181,22 +181,23 @@ static bool version_exists(const struct catalog *c, const struct subject_key *k,
                            const struct digest *version)
 {
     if (k->kind == SUBJECT_NODE) {
-        return catalog_node_find(c, k->name.text) != NULL;
+        return catalog_node_find(c, k->name.text) != nullptr;
     }
     if (k->kind == SUBJECT_FUNCTION) {
         const struct catalog_function *f = catalog_function_find(c, k->name.text);
-        return f != NULL && catalog_revision_find(f, version) != NULL;
+        return f != nullptr && catalog_revision_find(f, version) != nullptr;
     }
     char ref[CATALOG_IMAGE_REF_BYTES];
     image_spec_ref(
         &(struct image_spec){.name = k->name.text, .space = k->space.text, .digest = *version},
         ref);
-    return images_find(&c->images, ref) != NULL;
+    return images_find(&c->images, ref) != nullptr;
 }
 
 static void subject_trim(struct catalog *c, struct inventory_subject *s)
 {
-    for (struct inventory_use *u = s == NULL ? NULL : s->uses, *next; u != NULL; u = next) {
+    for (struct inventory_use *u = s == nullptr ? nullptr : s->uses, *next; u != nullptr;
+         u = next) {
         next = u->next;
         if (!version_exists(c, &s->key, &u->version)) {
             use_remove(&c->vulns->inventories, s, u);
@@ -206,8 +207,9 @@ static void subject_trim(struct catalog *c, struct inventory_subject *s)
 
 void inventories_sweep(struct catalog *c)
 {
-    struct inventory_subject *s = c->vulns == NULL ? NULL : c->vulns->inventories.subjects, *next;
-    for (; s != NULL; s = next) {
+    struct inventory_subject *s = c->vulns == nullptr ? nullptr : c->vulns->inventories.subjects,
+                             *next;
+    for (; s != nullptr; s = next) {
         next = s->hh.next;
         subject_trim(c, s);
     }
@@ -219,12 +221,12 @@ static bool space_fits(const struct inventory_table *t, const char *space)
     if (use.total <= INVENTORIES_BYTES_MAX) {
         return true;
     }
-    for (const struct catalog_inventory *i = t->inventories; i != NULL; i = i->hh.next) {
+    for (const struct catalog_inventory *i = t->inventories; i != nullptr; i = i->hh.next) {
         use.own += strcmp(i->space.text, space) == 0 ? i->text.size : 0;
     }
-    for (const struct inventory_subject *s = t->subjects; s != NULL; s = s->hh.next) {
-        const struct inventory_use *u = strcmp(s->key.space.text, space) == 0 ? s->uses : NULL;
-        for (; u != NULL; u = u->next) {
+    for (const struct inventory_subject *s = t->subjects; s != nullptr; s = s->hh.next) {
+        const struct inventory_use *u = strcmp(s->key.space.text, space) == 0 ? s->uses : nullptr;
+        for (; u != nullptr; u = u->next) {
             use.own += INVENTORY_USE_BYTES;
         }
     }
@@ -239,9 +241,9 @@ static struct status subject_put(struct catalog *c, const struct subject_key *ke
     struct catalog_inventory *i;
     TRY(text_add(t, text, key->space.text, &i, msg));
     const struct inventory_subject *s = subject_find(t, key);
-    const struct inventory_use *last = s == NULL ? NULL : s->uses->prev;
+    const struct inventory_use *last = s == nullptr ? nullptr : s->uses->prev;
     const struct inventory_use *same = use_find(s, version);
-    if (same != NULL && same->inventory == i) {
+    if (same != nullptr && same->inventory == i) {
         return status_ok();
     }
     if (!space_fits(t, key->space.text)) {
@@ -249,7 +251,8 @@ static struct status subject_put(struct catalog *c, const struct subject_key *ke
         return status_fail(msg, STATUS_LIMIT, "the space for inventories is full");
     }
     /* New code with the same packages needs no new scan. */
-    use_put(t, key, version, i, last != NULL && last->inventory == i ? last->time_ms : c->time_ms);
+    use_put(t, key, version, i,
+            last != nullptr && last->inventory == i ? last->time_ms : c->time_ms);
     return status_ok();
 }
 
@@ -258,11 +261,11 @@ struct status inventories_apply_node(struct catalog *c, const struct command *cm
 {
     const struct command_node_inventory *m = &cmd->command_node_inventory;
     const struct catalog_inventory *known = inventories_find(c, &m->digest);
-    if (catalog_node_find(c, m->node) == NULL) {
+    if (catalog_node_find(c, m->node) == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND, "no node is named %.80s", m->node);
     }
     const struct subject_key key = key_of(SUBJECT_NODE, "", m->node);
-    return subject_put(c, &key, &no_version, known != NULL ? known->text : m->text, msg);
+    return subject_put(c, &key, &no_version, known != nullptr ? known->text : m->text, msg);
 }
 
 static void version_follow(struct catalog *c, struct subject_key key, const struct digest *version,
@@ -271,12 +274,12 @@ static void version_follow(struct catalog *c, struct subject_key key, const stru
     /* The inventories of unused layers must not keep out those of what runs. */
     const bool evicts = catalog_cluster_version(c) >= VERSION_20;
     for (uint64_t bytes = 1 << 20;
-         text.size > 0 && subject_put(c, &key, version, text, NULL).code == STATUS_LIMIT &&
+         text.size > 0 && subject_put(c, &key, version, text, nullptr).code == STATUS_LIMIT &&
          evicts && key.space.text[0] != '\0' && image_uses_evict(c, key.space.text, bytes);
          bytes *= 2) {
         inventories_sweep(c);
     }
-    if (c->vulns != NULL) {
+    if (c->vulns != nullptr) {
         subject_trim(c, subject_find(&c->vulns->inventories, &key));
     }
 }
@@ -295,11 +298,11 @@ void inventories_follow(struct catalog *c, const struct command *cmd)
         version_follow(c, key_of(SUBJECT_IMAGE, spec->space, spec->name), &spec->digest,
                        image_is_saved(spec) ? none : cmd->command_image_put.inventory);
     } else if (cmd->type == COMMAND_FUNCTION_DELETE) {
-        version_follow(c, key_of_function(cmd->command_function_delete.name), NULL, none);
+        version_follow(c, key_of_function(cmd->command_function_delete.name), nullptr, none);
     } else if (cmd->type == COMMAND_NODE_REMOVE) {
-        version_follow(c, key_of(SUBJECT_NODE, "", cmd->command_node_remove.name), NULL, none);
+        version_follow(c, key_of(SUBJECT_NODE, "", cmd->command_node_remove.name), nullptr, none);
     } else if (cmd->type == COMMAND_MACHINE_MOVE) {
-        version_follow(c, key_of(SUBJECT_NODE, "", cmd->command_machine_move.name), NULL, none);
+        version_follow(c, key_of(SUBJECT_NODE, "", cmd->command_machine_move.name), nullptr, none);
     } else if (cmd->type == COMMAND_IMAGE_DELETE || cmd->type == COMMAND_IMAGE_GC ||
                cmd->type == COMMAND_NAMESPACE_END) {
         inventories_sweep(c);
@@ -318,20 +321,20 @@ static void target_add(const struct catalog *c, struct scan_targets *t, struct s
                        const char *name, const struct digest *version)
 {
     const struct inventory_subject *s =
-        c->vulns == NULL ? NULL : subject_find(&c->vulns->inventories, &key);
+        c->vulns == nullptr ? nullptr : subject_find(&c->vulns->inventories, &key);
     const struct inventory_use *own = use_find(s, version);
     struct scan_target target = {.kind = key.kind,
                                  .name = name,
                                  .space = key.space,
                                  .version = *version,
-                                 .inventory = own == NULL ? NULL : own->inventory,
-                                 .since_ms = own == NULL ? 0 : own->time_ms};
+                                 .inventory = own == nullptr ? nullptr : own->inventory,
+                                 .since_ms = own == nullptr ? 0 : own->time_ms};
     target_append(t, &target);
-    if (s == NULL || (own != NULL && !own->inventory->summary.incomplete)) {
+    if (s == nullptr || (own != nullptr && !own->inventory->summary.incomplete)) {
         return;
     }
     target.earlier = true;
-    for (const struct inventory_use *u = s->uses; u != NULL; u = u->next) {
+    for (const struct inventory_use *u = s->uses; u != nullptr; u = u->next) {
         target.inventory = u->inventory;
         if (u != own) {
             target_append(t, &target);
@@ -367,9 +370,9 @@ static void images_mark_used(const struct catalog *c, struct image_mark *marks,
     for (size_t left = images_of_spec(&c->images, spec, images); left > 0; left--) {
         struct image_mark *m;
         HASH_FIND(by_image, marks, &images[left - 1], sizeof(void *), m);
-        CHECK(m != NULL);
-        m->used =
-            m->used || root == NULL || m->image == root || !image_needs(&c->images, root, m->image);
+        CHECK(m != nullptr);
+        m->used = m->used || root == nullptr || m->image == root ||
+                  !image_needs(&c->images, root, m->image);
     }
 }
 
@@ -378,15 +381,15 @@ static void images_add(const struct catalog *c, struct scan_targets *out)
 {
     const size_t count = HASH_COUNT(c->images.images);
     struct image_mark *all = mem_must(mem_zalloc(count, sizeof *all)), *m = all;
-    struct image_mark *marks = NULL, *newest = NULL, *found;
-    for (const struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next, m++) {
+    struct image_mark *marks = nullptr, *newest = nullptr, *found;
+    for (const struct catalog_image *i = c->images.images; i != nullptr; i = i->hh.next, m++) {
         m->key = key_of(SUBJECT_IMAGE, i->spec.space, i->spec.name);
         m->image = i;
         HASH_ADD(by_image, marks, image, sizeof(void *), m);
         HASH_REPLACE(by_name, newest, key, sizeof m->key, m, found);
     }
-    for (const struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
-        for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
+    for (const struct catalog_function *f = c->functions; f != nullptr; f = f->hh.next) {
+        for (const struct catalog_revision *r = f->revisions; r != nullptr; r = r->next) {
             if (is_target(c, f, r)) {
                 images_mark_used(c, marks, &r->spec);
             }
@@ -407,14 +410,14 @@ static int target_compare(const struct scan_target *t, const struct digest *inve
                           const char *space)
 {
     const int order =
-        digest_compare(t->inventory == NULL ? &no_version : &t->inventory->digest, inventory);
+        digest_compare(t->inventory == nullptr ? &no_version : &t->inventory->digest, inventory);
     return order != 0 ? order : strcmp(t->space.text, space);
 }
 
 static int by_inventory(const void *a, const void *b)
 {
     const struct scan_target *x = a, *y = b;
-    int order = target_compare(x, y->inventory == NULL ? &no_version : &y->inventory->digest,
+    int order = target_compare(x, y->inventory == nullptr ? &no_version : &y->inventory->digest,
                                y->space.text);
     order = order != 0 ? order : (int)x->kind - (int)y->kind;
     order = order != 0 ? order : strcmp(x->name, y->name);
@@ -431,7 +434,7 @@ static void targets_sort(struct scan_targets *out)
 static void function_add(const struct catalog *c, struct scan_targets *out,
                          const struct catalog_function *f)
 {
-    for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
+    for (const struct catalog_revision *r = f->revisions; r != nullptr; r = r->next) {
         if (is_target(c, f, r)) {
             target_add(c, out, key_of_function(f->name), f->name, &r->id);
         }
@@ -441,10 +444,10 @@ static void function_add(const struct catalog *c, struct scan_targets *out,
 void scan_targets_list(const struct catalog *c, struct scan_targets *out)
 {
     *out = (struct scan_targets){.count = 0};
-    for (const struct catalog_node *n = c->nodes; n != NULL; n = n->hh.next) {
+    for (const struct catalog_node *n = c->nodes; n != nullptr; n = n->hh.next) {
         target_add(c, out, key_of(SUBJECT_NODE, "", n->name), n->name, &no_version);
     }
-    for (const struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
+    for (const struct catalog_function *f = c->functions; f != nullptr; f = f->hh.next) {
         function_add(c, out, f);
     }
     images_add(c, out);
@@ -466,16 +469,16 @@ void scan_targets_list_of(const struct catalog *c, const struct catalog_inventor
 {
     bool images = false;
     *out = (struct scan_targets){.count = 0};
-    for (const struct inventory_use *u = i->users; u != NULL; u = u->user_next) {
+    for (const struct inventory_use *u = i->users; u != nullptr; u = u->user_next) {
         const struct subject_key *k = &u->subject->key;
         const struct catalog_node *n =
-            k->kind == SUBJECT_NODE ? catalog_node_find(c, k->name.text) : NULL;
+            k->kind == SUBJECT_NODE ? catalog_node_find(c, k->name.text) : nullptr;
         const struct catalog_function *f =
-            k->kind == SUBJECT_FUNCTION ? catalog_function_find(c, k->name.text) : NULL;
+            k->kind == SUBJECT_FUNCTION ? catalog_function_find(c, k->name.text) : nullptr;
         images = images || k->kind == SUBJECT_IMAGE;
-        if (n != NULL && is_first_of_subject(u)) {
+        if (n != nullptr && is_first_of_subject(u)) {
             target_add(c, out, key_of(SUBJECT_NODE, "", n->name), n->name, &no_version);
-        } else if (f != NULL && is_first_of_subject(u)) {
+        } else if (f != nullptr && is_first_of_subject(u)) {
             function_add(c, out, f);
         }
     }
@@ -511,7 +514,7 @@ size_t scan_targets_find(const struct scan_targets *t, const struct digest *inve
                          const char *space, const struct scan_target **first)
 {
     const size_t from = target_bound(t, inventory, space, 0);
-    *first = from < t->count ? &t->items[from] : NULL;
+    *first = from < t->count ? &t->items[from] : nullptr;
     return target_bound(t, inventory, space, 1) - from;
 }
 
@@ -520,9 +523,9 @@ size_t scan_targets_find(const struct scan_targets *t, const struct digest *inve
 bool scan_target_is_scanned(const struct scan_target *t)
 {
     const struct catalog_inventory *i = t->inventory;
-    return i != NULL && (i->summary.packages == 0 ||
-                         (i->scanned_ms != 0 && !i->partial &&
-                          (t->kind == SUBJECT_NODE || i->scanned_ms >= t->since_ms)));
+    return i != nullptr && (i->summary.packages == 0 ||
+                            (i->scanned_ms != 0 && !i->partial &&
+                             (t->kind == SUBJECT_NODE || i->scanned_ms >= t->since_ms)));
 }
 
 /* ---- Snapshots ---- */
@@ -531,20 +534,20 @@ struct status inventories_export(const struct inventory_table *t, struct arena *
                                  struct state_vulns *out)
 {
     size_t uses = 0;
-    for (const struct catalog_inventory *i = t->inventories; i != NULL; i = i->hh.next) {
+    for (const struct catalog_inventory *i = t->inventories; i != nullptr; i = i->hh.next) {
         uses += i->uses;
     }
     out->inventories = arena_zalloc(a, HASH_COUNT(t->inventories), sizeof out->inventories[0]);
     out->uses = arena_zalloc(a, uses, sizeof out->uses[0]);
-    if (out->inventories == NULL || out->uses == NULL) {
+    if (out->inventories == nullptr || out->uses == nullptr) {
         return status_of(STATUS_NOMEM);
     }
-    for (const struct catalog_inventory *i = t->inventories; i != NULL; i = i->hh.next) {
+    for (const struct catalog_inventory *i = t->inventories; i != nullptr; i = i->hh.next) {
         out->inventories[out->inventories_count++] = (struct state_inventory){
             i->text, i->space.text, i->scanned_ms, i->partial, i->unfixed, i->matches};
     }
-    for (const struct inventory_subject *s = t->subjects; s != NULL; s = s->hh.next) {
-        for (const struct inventory_use *u = s->uses; u != NULL; u = u->next) {
+    for (const struct inventory_subject *s = t->subjects; s != nullptr; s = s->hh.next) {
+        for (const struct inventory_use *u = s->uses; u != nullptr; u = u->next) {
             out->uses[out->uses_count++] =
                 (struct state_inventory_use){s->key.kind,       s->key.name.text,     u->version,
                                              s->key.space.text, u->inventory->digest, u->time_ms};
@@ -568,7 +571,7 @@ struct status inventories_import(struct inventory_table *t, const struct state_v
     for (size_t k = 0; k < s->uses_count; k++) {
         const struct state_inventory_use *u = &s->uses[k];
         i = text_find(t, &u->inventory);
-        if (i == NULL || u->kind >= SUBJECT_KINDS) {
+        if (i == nullptr || u->kind >= SUBJECT_KINDS) {
             return status_fail(msg, STATUS_CORRUPT, "the inventory of %.80s is missing", u->name);
         }
         const struct subject_key key = key_of(u->kind, u->space, u->name);
@@ -582,14 +585,14 @@ struct status inventories_import(struct inventory_table *t, const struct state_v
 
 uint64_t inventories_digest(const struct inventory_table *t, uint64_t h)
 {
-    for (const struct catalog_inventory *i = t->inventories; i != NULL; i = i->hh.next) {
+    for (const struct catalog_inventory *i = t->inventories; i != nullptr; i = i->hh.next) {
         const uint64_t numbers[] = {i->scanned_ms, i->partial, i->unfixed, i->matches};
         h = state_hash(state_hash(h, &i->digest, sizeof i->digest), numbers, sizeof numbers);
         h = state_hash(h, &i->space, sizeof i->space);
     }
-    for (const struct inventory_subject *s = t->subjects; s != NULL; s = s->hh.next) {
+    for (const struct inventory_subject *s = t->subjects; s != nullptr; s = s->hh.next) {
         h = state_hash(h, &s->key, sizeof s->key);
-        for (const struct inventory_use *u = s->uses; u != NULL; u = u->next) {
+        for (const struct inventory_use *u = s->uses; u != nullptr; u = u->next) {
             h = state_hash_word(state_hash(h, &u->version, sizeof u->version), u->time_ms);
             h = state_hash(h, &u->inventory->digest, DIGEST_BYTES);
         }

@@ -21,13 +21,16 @@ static struct catalog_setting *own_setting(const struct catalog *c, const char *
 static bool exports(const struct catalog *c, const char *space, const char *usual, const char *own)
 {
     const struct access_namespace *n = access_namespace_find(&c->access, space);
-    return strcmp(own[0] != '\0' ? own : n != NULL && n->is_private ? "" : usual, "journal") == 0;
+    return strcmp(own[0] != '\0'                  ? own
+                  : n != nullptr && n->is_private ? ""
+                                                  : usual,
+                  "journal") == 0;
 }
 
 static const char *own_value(const struct catalog *c, const char *space)
 {
     const struct catalog_setting *own = own_setting(c, space);
-    return own != NULL ? own->value : "";
+    return own != nullptr ? own->value : "";
 }
 
 static bool exports_now(const struct catalog *c, const char *space)
@@ -54,8 +57,8 @@ void log_export_follow_setting(struct catalog *c, const char *key, const char *b
     const bool is_own = setting_logs_subject(key, &subject);
     const char *usual = catalog_setting_find(c, LOGS_SETTING, "");
     for (struct catalog_function *f = is_own || strcmp(key, LOGS_SETTING) == 0 ? c->functions
-                                                                               : NULL;
-         f != NULL; f = f->hh.next) {
+                                                                               : nullptr;
+         f != nullptr; f = f->hh.next) {
         qname_namespace(f->name, &space);
         const bool did =
             is_own ? strcmp(space.text, subject.text) == 0 && exports(c, space.text, usual, before)
@@ -69,7 +72,7 @@ void log_export_follow_setting(struct catalog *c, const char *key, const char *b
 void log_export_forget(struct catalog *c, const char *space)
 {
     struct name own;
-    for (struct catalog_function *f = exports_now(c, space) ? c->functions : NULL; f != NULL;
+    for (struct catalog_function *f = exports_now(c, space) ? c->functions : nullptr; f != nullptr;
          f = f->hh.next) {
         qname_namespace(f->name, &own);
         if (strcmp(own.text, space) == 0) {
@@ -77,7 +80,7 @@ void log_export_forget(struct catalog *c, const char *space)
         }
     }
     struct catalog_setting *s = own_setting(c, space);
-    if (s != NULL && strcmp(s->value, "journal") == 0) {
+    if (s != nullptr && strcmp(s->value, "journal") == 0) {
         HASH_DEL(c->settings, s);
         mem_free(s);
     }

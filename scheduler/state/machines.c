@@ -45,7 +45,7 @@ struct catalog_machine *catalog_machine_find(const struct catalog *c, const char
 struct catalog_pool *catalog_pool_of(const struct catalog *c, const char *node)
 {
     const struct catalog_machine *m = catalog_machine_find(c, node);
-    return m == NULL ? NULL : m->pool;
+    return m == nullptr ? nullptr : m->pool;
 }
 
 bool machine_name_is_of(const char *name, const struct catalog_pool *p)
@@ -59,9 +59,9 @@ bool machine_name_is_of(const char *name, const struct catalog_pool *p)
 uint32_t catalog_node_mode(const struct catalog *c, const char *name)
 {
     const struct catalog_node *n = catalog_node_find(c, name);
-    return n != NULL                               ? n->mode
-           : catalog_machine_find(c, name) != NULL ? NODE_MODE_CORDONED
-                                                   : NODE_MODE_NORMAL;
+    return n != nullptr                               ? n->mode
+           : catalog_machine_find(c, name) != nullptr ? NODE_MODE_CORDONED
+                                                      : NODE_MODE_NORMAL;
 }
 
 /* ---- Machine hours ---- */
@@ -105,7 +105,7 @@ struct catalog_machine *machine_add(struct catalog *c, struct catalog_pool *p, c
     m->pool = p;
     m->generation = p->generation;
     m->external = !p->spec.managed;
-    m->state = catalog_node_find(c, name) != NULL ? MACHINE_JOINED : state;
+    m->state = catalog_node_find(c, name) != nullptr ? MACHINE_JOINED : state;
     m->moves = 1;
     m->created_ms = m->since_ms = c->time_ms;
     m->joined_ms = m->state == MACHINE_JOINED ? c->time_ms : 0;
@@ -152,16 +152,16 @@ struct status pools_external_check(const struct catalog *c, const char *pool, co
     if (p->deleting) {
         return status_fail(msg, STATUS_CONFLICT, "pool %s is being deleted", pool);
     }
-    if (name == NULL) {
+    if (name == nullptr) {
         return status_ok();
     }
     const struct catalog_pool *other = catalog_pool_of(c, name);
-    if (other == NULL && p->spec.max != 0 && p->machines_count >= p->spec.max) {
+    if (other == nullptr && p->spec.max != 0 && p->machines_count >= p->spec.max) {
         return status_fail(msg, STATUS_LIMIT,
                            "pool %s is at its max of %u: raise --max, or remove lost nodes", pool,
                            p->spec.max);
     }
-    return other == NULL ? room_check(c, p, msg)
+    return other == nullptr ? room_check(c, p, msg)
            : other == p
                ? status_ok()
                : status_fail(msg, STATUS_CONFLICT, "%s is a machine of pool %s", name, other->name);
@@ -170,7 +170,7 @@ struct status pools_external_check(const struct catalog *c, const char *pool, co
 void pools_external_join(struct catalog *c, const char *pool, const char *name)
 {
     struct catalog_machine *m = catalog_machine_find(c, name);
-    if (m == NULL) {
+    if (m == nullptr) {
         (void)machine_add(c, catalog_pool_find(c, pool), name, MACHINE_BOOTING);
     } else {
         machine_hours_add(c, m);
@@ -184,7 +184,7 @@ void pools_external_join(struct catalog *c, const char *pool, const char *name)
 struct status machines_admit_check(const struct catalog *c, const char *name, struct errmsg *msg)
 {
     const struct catalog_machine *m = catalog_machine_find(c, name);
-    return m == NULL || m->state != MACHINE_REMOVING
+    return m == nullptr || m->state != MACHINE_REMOVING
                ? status_ok()
                : status_fail(msg, STATUS_DENIED, "machine %s is being removed", name);
 }
@@ -209,14 +209,14 @@ void machines_follow_node(struct catalog *c, const char *name)
 {
     struct catalog_machine *m = catalog_machine_find(c, name);
     const struct catalog_node *n = catalog_node_find(c, name);
-    if (m == NULL || (m->state == MACHINE_JOINED && n != NULL)) {
+    if (m == nullptr || (m->state == MACHINE_JOINED && n != nullptr)) {
         return;
     }
     const bool foreign = !m->external && !machine_name_is_of(name, m->pool);
-    if (n == NULL ? m->external : foreign) {
+    if (n == nullptr ? m->external : foreign) {
         machine_hours_add(c, m);
         machine_free(c, m); /* A provider cannot claim a node by listing its name. */
-    } else if (n == NULL) {
+    } else if (n == nullptr) {
         state_set(c, m, MACHINE_REMOVING, "an operator removed its node");
     } else if (m->state != MACHINE_LEAVING || n->mode != NODE_MODE_DRAINING) {
         if (!m->external && (m->state == MACHINE_WANTED || m->state == MACHINE_BOOTING)) {
@@ -235,7 +235,8 @@ static struct status machine_create(struct catalog *c, struct catalog_pool *p,
     TRY(name_parse("machine name", move->name, strlen(move->name), &name, msg));
     TRY(room_check(c, p, msg));
     const bool wanted = move->state == MACHINE_WANTED;
-    if (catalog_node_find(c, name.text) != NULL && (wanted || !machine_name_is_of(name.text, p))) {
+    if (catalog_node_find(c, name.text) != nullptr &&
+        (wanted || !machine_name_is_of(name.text, p))) {
         return status_fail(msg, STATUS_EXISTS, "there is a node %s already", name.text);
     }
     if (wanted && (p->deleting || p->machines_count >= pool_surge_max(c, p))) {
@@ -250,14 +251,15 @@ static struct status machine_create(struct catalog *c, struct catalog_pool *p,
  * certificates of a backup's machines are not recorded. */
 static bool may_have_certificate(const struct catalog *c, const struct catalog_machine *m)
 {
-    return pool_certificate_find(c, m->name) != NULL || catalog_node_find(c, m->name) != NULL ||
-           m->external || (m->state == MACHINE_STRAY && machine_name_is_of(m->name, m->pool));
+    return pool_certificate_find(c, m->name) != nullptr ||
+           catalog_node_find(c, m->name) != nullptr || m->external ||
+           (m->state == MACHINE_STRAY && machine_name_is_of(m->name, m->pool));
 }
 
 static void node_mode_set(struct catalog *c, const char *name, uint32_t mode, const char *reason)
 {
     struct catalog_node *n = catalog_node_find(c, name);
-    if (n != NULL) {
+    if (n != nullptr) {
         n->mode = mode;
         n->until_ms = 0;
         n->index = c->index;
@@ -299,17 +301,17 @@ struct status machines_apply_move(struct catalog *c, const struct command *cmd, 
     struct catalog_pool *p;
     TRY(pool_or_fail(c, move->pool, &p, msg));
     struct catalog_machine *m = catalog_machine_find(c, move->name);
-    if (m == NULL ? move->moves != 0 : move->moves != m->moves || m->pool != p) {
+    if (m == nullptr ? move->moves != 0 : move->moves != m->moves || m->pool != p) {
         return status_fail(msg, STATUS_CONFLICT, "machine %.80s has changed meanwhile", move->name);
     }
     if (p->paused) {
         return status_fail(msg, STATUS_CONFLICT, "pool %s is paused", p->name);
     }
-    const enum machine_state from = m == NULL ? MACHINE_GONE : m->state;
+    const enum machine_state from = m == nullptr ? MACHINE_GONE : m->state;
     const uint32_t legal = p->spec.managed ? states[from].managed : states[from].external;
     if (move->state >= MACHINE_STATES || (legal & 1u << move->state) == 0) {
         return status_fail(msg, STATUS_INVALID, "machine %.80s cannot move from %s to %s",
                            move->name, states[from].name, machine_state_name(move->state));
     }
-    return m == NULL ? machine_create(c, p, move, msg) : machine_move(c, m, move, msg);
+    return m == nullptr ? machine_create(c, p, move, msg) : machine_move(c, m, move, msg);
 }

@@ -14,8 +14,8 @@ enum {
     /* Break-glass access adds bindings beyond any limit, and a snapshot must still hold them. */
     EMERGENCY_BINDINGS = 1000,
 };
-_Static_assert(2 * ACCESS_BINDINGS_MAX <= CODEC_LIST_MAX && 2 * ACCESS_USERS_MAX <= CODEC_LIST_MAX,
-               "a snapshot's lists hold all bindings and users");
+static_assert(2 * ACCESS_BINDINGS_MAX <= CODEC_LIST_MAX && 2 * ACCESS_USERS_MAX <= CODEC_LIST_MAX,
+              "a snapshot's lists hold all bindings and users");
 
 static const struct {
     const char *name, *noun, *advice;
@@ -37,9 +37,9 @@ static const struct {
 
 struct access_scope namespace_of_grant(const char *grant)
 {
-    const char *at = grant == NULL ? NULL : strchr(grant, '@');
+    const char *at = grant == nullptr ? nullptr : strchr(grant, '@');
     struct access_scope scope;
-    return at != NULL && status_is_ok(access_scope_parse(at + 1, &scope, NULL))
+    return at != nullptr && status_is_ok(access_scope_parse(at + 1, &scope, nullptr))
                ? access_scope_namespace(&scope)
                : access_cluster;
 }
@@ -63,7 +63,7 @@ static void tally_add(struct tally *t, struct access_scope scope, uint64_t amoun
     const struct access_scope space = access_scope_namespace(&scope);
     struct holder *h;
     HASH_FIND_STR(t->holders, space.text, h);
-    if (h == NULL) {
+    if (h == nullptr) {
         h = mem_must(mem_zalloc(1, sizeof *h));
         h->space = space;
         HASH_ADD_STR(t->holders, space.text, h);
@@ -93,17 +93,17 @@ static uint64_t secret_bytes(const struct secret *s)
 static void tally_access(const struct catalog *c, enum stored kind, struct tally *t)
 {
     if (kind == STORED_API_TOKENS) {
-        for (const struct access_token *k = c->access.tokens; k != NULL; k = k->hh.next) {
+        for (const struct access_token *k = c->access.tokens; k != nullptr; k = k->hh.next) {
             tally_add(t, k->scope, k->until_ms > c->time_ms);
         }
     } else if (kind == STORED_BINDINGS) {
-        for (const struct access_binding *b = c->access.bindings; b != NULL; b = b->hh.next) {
+        for (const struct access_binding *b = c->access.bindings; b != nullptr; b = b->hh.next) {
             /* What a deploy creates counts for the deployer's namespace. */
             tally_add(t, b->caller[0] != '\0' ? access_scope_of(b->caller) : b->scope,
                       access_binding_live(b, c->time_ms));
         }
     } else {
-        for (const struct catalog_token *k = c->tokens; k != NULL; k = k->hh.next) {
+        for (const struct catalog_token *k = c->tokens; k != nullptr; k = k->hh.next) {
             tally_add(t, namespace_of_grant(k->grant),
                       k->expires_ms >= c->time_ms && !token_is_of_machine(k));
         }
@@ -114,11 +114,11 @@ static struct tally tally_of(const struct catalog *c, enum stored kind)
 {
     struct tally t = {.total = 0};
     if (kind == STORED_FUNCTIONS || kind == STORED_SPEC_BYTES) {
-        for (const struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
+        for (const struct catalog_function *f = c->functions; f != nullptr; f = f->hh.next) {
             tally_add(&t, access_scope_of(f->name), kind == STORED_FUNCTIONS ? 1 : f->spec_bytes);
         }
     } else if (kind == STORED_SECRETS || kind == STORED_SECRET_BYTES) {
-        for (const struct secret *s = c->secrets.secrets; s != NULL; s = s->hh.next) {
+        for (const struct secret *s = c->secrets.secrets; s != nullptr; s = s->hh.next) {
             tally_add(&t, access_scope_of(s->name), kind == STORED_SECRETS ? 1 : secret_bytes(s));
         }
     } else {
@@ -158,7 +158,7 @@ struct stored_use namespace_use(const struct catalog *c, enum stored kind, const
     struct tally t = tally_of(c, kind);
     const struct holder *h;
     HASH_FIND_STR(t.holders, space, h);
-    const struct share_use use = {.own = h == NULL ? 0 : h->held, .total = t.total};
+    const struct share_use use = {.own = h == nullptr ? 0 : h->held, .total = t.total};
     tally_close(&t);
     return use_of(c, kind, use);
 }
@@ -202,7 +202,7 @@ void namespaces_full(const struct catalog *c, enum stored kind,
         return;
     }
     struct tally t = tally_of(c, kind);
-    for (const struct holder *h = t.holders; h != NULL; h = h->hh.next) {
+    for (const struct holder *h = t.holders; h != nullptr; h = h->hh.next) {
         const struct stored_use use = use_of(c, kind, (struct share_use){h->held, t.total});
         if (use.used + kinds[kind].step > use.bound && !access_scope_is_cluster(&h->space)) {
             fn(data, h->space.text, &use);

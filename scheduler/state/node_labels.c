@@ -33,18 +33,18 @@ static struct label_key *key_find(const struct catalog *c, const char *key)
 
 bool label_key_recorded(const struct catalog *c, const char *key)
 {
-    for (const struct catalog_pool *p = c->pools; p != NULL; p = p->hh.next) {
+    for (const struct catalog_pool *p = c->pools; p != nullptr; p = p->hh.next) {
         if (has_key(p->spec.labels, p->spec.labels_count, key)) {
             return true;
         }
     }
-    return key_find(c, key) != NULL;
+    return key_find(c, key) != nullptr;
 }
 
 static void key_hold(struct catalog *c, const char *key)
 {
     struct label_key *k = key_find(c, key);
-    if (k == NULL) {
+    if (k == nullptr) {
         k = mem_must(mem_zalloc(1, sizeof *k));
         (void)snprintf(k->key, sizeof k->key, "%s", key);
         HASH_ADD_STR(c->label_keys, key, k);
@@ -56,7 +56,7 @@ static void key_hold(struct catalog *c, const char *key)
 static void key_release(struct catalog *c, const char *key)
 {
     struct label_key *k = key_find(c, key);
-    CHECK(k != NULL);
+    CHECK(k != nullptr);
     if (--k->nodes == 0) {
         HASH_DEL(c->label_keys, k);
         mem_free(k);
@@ -68,7 +68,7 @@ static void key_release(struct catalog *c, const char *key)
 
 static bool node_has_key(const struct catalog_node *n, const char *key)
 {
-    for (size_t i = 0; n != NULL && i < n->labels_count; i++) {
+    for (size_t i = 0; n != nullptr && i < n->labels_count; i++) {
         if (strcmp(n->labels[i].key, key) == 0) {
             return true;
         }
@@ -82,8 +82,8 @@ struct node_label *node_labels_list(const struct catalog *c, const char *node,
 {
     const struct catalog_node *n = catalog_node_find(c, node);
     const struct catalog_pool *pool = catalog_pool_of(c, node);
-    const size_t own = n == NULL ? 0 : n->labels_count;
-    const size_t pooled = pool == NULL ? 0 : pool->spec.labels_count;
+    const size_t own = n == nullptr ? 0 : n->labels_count;
+    const size_t pooled = pool == nullptr ? 0 : pool->spec.labels_count;
     struct node_label *all = mem_must(arena_zalloc(a, own + pooled + claims_count, sizeof *all));
     size_t used = 0;
     for (size_t i = 0; i < own; i++) {
@@ -133,7 +133,7 @@ static struct status changes_check(const struct catalog_node *n, const struct pa
 static void label_add(struct catalog *c, struct catalog_node *n, const char *key, const char *value)
 {
     const struct status put = text_pairs_put(&n->labels, &n->labels_count, key, value);
-    (void)mem_must(status_is_ok(put) ? n : NULL);
+    (void)mem_must(status_is_ok(put) ? n : nullptr);
     key_hold(c, key);
 }
 
@@ -143,7 +143,7 @@ void node_labels_clear(struct catalog *c, struct catalog_node *n)
         key_release(c, n->labels[i].key);
     }
     text_pairs_close(n->labels, n->labels_count);
-    n->labels = NULL;
+    n->labels = nullptr;
     n->labels_count = 0;
 }
 
@@ -152,7 +152,7 @@ struct status node_labels_put(struct catalog *c, struct catalog_node *n, const s
 {
     TRY(changes_check(n, labels, count, msg));
     struct catalog_node before = {.labels = n->labels, .labels_count = n->labels_count};
-    n->labels = NULL;
+    n->labels = nullptr;
     n->labels_count = 0;
     for (size_t i = 0; i < before.labels_count; i++) {
         if (!has_key(labels, count, before.labels[i].key)) {
@@ -172,7 +172,7 @@ struct status node_labels_apply(struct catalog *c, const struct command *cmd, st
 {
     const struct command_node_label *m = &cmd->command_node_label;
     struct catalog_node *n = catalog_node_find(c, m->name);
-    if (n == NULL) {
+    if (n == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND, "no node is named %.80s; see skep node list",
                            m->name);
     }
@@ -185,7 +185,7 @@ struct status node_labels_apply(struct catalog *c, const struct command *cmd, st
     }
     TRY(node_labels_put(c, n, m->labels, m->labels_count, msg));
     n->index = c->index;
-    if (msg != NULL && keys[0] != '\0') {
+    if (msg != nullptr && keys[0] != '\0') {
         (void)snprintf(msg->text, sizeof msg->text, "from now on, no node's agent.yaml can set %s",
                        keys);
     }
@@ -196,7 +196,7 @@ struct status node_labels_export(const struct catalog_node *n, struct arena *a,
                                  struct state_node *out)
 {
     out->labels = arena_zalloc(a, n->labels_count, sizeof out->labels[0]);
-    if (out->labels == NULL) {
+    if (out->labels == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     for (out->labels_count = 0; out->labels_count < n->labels_count; out->labels_count++) {

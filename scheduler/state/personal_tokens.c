@@ -19,16 +19,17 @@ const struct personal_token *personal_token_shown(const struct access *a, const 
                                                   uint64_t now_ms)
 {
     const struct personal_token *k = find(a, hash);
-    if (k == NULL || now_ms >= k->until_ms) {
-        return NULL;
+    if (k == nullptr || now_ms >= k->until_ms) {
+        return nullptr;
     }
     const struct access_user *u = access_user_find(a, k->user);
-    return u == NULL || u->link == NULL || strcmp(u->link->family, k->family) == 0 ? k : NULL;
+    return u == nullptr || u->link == nullptr || strcmp(u->link->family, k->family) == 0 ? k
+                                                                                         : nullptr;
 }
 
 bool personal_token_is_stored(const struct access *a, const struct digest *hash)
 {
-    return find(a, hash) != NULL;
+    return find(a, hash) != nullptr;
 }
 
 /* The serial tells a user's tokens apart in the audit log. */
@@ -47,7 +48,7 @@ struct identity personal_token_identity(const struct personal_token *k)
 
 static void drop(struct access *a, struct personal_token *k)
 {
-    CHECK(a->personal_tokens != NULL);
+    CHECK(a->personal_tokens != nullptr);
     HASH_DEL(a->personal_tokens, k);
     mem_free(k);
 }
@@ -59,7 +60,7 @@ struct status personal_token_check(const struct access *a, const struct state_pe
         strlen(k->family) != SERIAL_FAMILY_DIGITS || strlen(k->host) > WEB_HOST_BYTES_MAX) {
         return status_fail(msg, STATUS_INVALID, "a field of the token is empty or too long");
     }
-    return find(a, &k->hash) == NULL && access_token_shown(a, &k->hash, 0) == NULL
+    return find(a, &k->hash) == nullptr && access_token_shown(a, &k->hash, 0) == nullptr
                ? status_ok()
                : status_fail(msg, STATUS_EXISTS, "another token has that hash");
 }
@@ -79,7 +80,7 @@ static void add(struct access *a, const struct state_personal_token *from)
 void personal_token_put(struct catalog *c, const struct state_personal_token *k)
 {
     struct access *a = &c->access;
-    struct personal_token *each, *next, *oldest = NULL;
+    struct personal_token *each, *next, *oldest = nullptr;
     unsigned own = 0;
     HASH_ITER(hh, a->personal_tokens, each, next) {
         if (each->until_ms <= c->time_ms) {
@@ -89,7 +90,7 @@ void personal_token_put(struct catalog *c, const struct state_personal_token *k)
         }
     }
     if (own >= PERSONAL_TOKENS_USER_MAX || HASH_COUNT(a->personal_tokens) >= PERSONAL_TOKENS_MAX) {
-        drop(a, oldest != NULL ? oldest : a->personal_tokens);
+        drop(a, oldest != nullptr ? oldest : a->personal_tokens);
     }
     add(a, k);
 }
@@ -118,10 +119,10 @@ static struct status holder_check(const struct catalog *c, const struct state_pe
     const struct access_user *u = access_user_find(&c->access, k->user);
     TRY(access_person_check(k->user, msg));
     TRY(access_has_all(c, k->user, 0, &access_cluster, msg));
-    if (u != NULL && u->emergency) {
+    if (u != nullptr && u->emergency) {
         return status_fail(msg, STATUS_DENIED, "a break-glass user cannot have a personal token");
     }
-    for (const struct catalog_revoked *r = c->revoked; r != NULL; r = r->hh.next) {
+    for (const struct catalog_revoked *r = c->revoked; r != nullptr; r = r->hh.next) {
         if (is_covered(r, k->user, k->family)) {
             return status_fail(msg, STATUS_DENIED, "the certificate of %s was revoked", k->user);
         }
@@ -141,7 +142,7 @@ struct status personal_tokens_apply(struct catalog *c, const struct command *cmd
                                            .until_ms = m->until_ms + c->clock_ahead_ms};
     if (m->until_ms == 0) {
         struct personal_token *own = find(&c->access, &m->hash);
-        if (own != NULL && strcmp(own->user, k.user) == 0) {
+        if (own != nullptr && strcmp(own->user, k.user) == 0) {
             drop(&c->access, own);
         }
         return status_ok();
@@ -156,7 +157,7 @@ struct status personal_tokens_apply(struct catalog *c, const struct command *cmd
 
 void personal_tokens_close(struct access *a)
 {
-    while (a->personal_tokens != NULL) {
+    while (a->personal_tokens != nullptr) {
         drop(a, a->personal_tokens);
     }
 }
@@ -165,10 +166,10 @@ struct status personal_tokens_export(const struct access *a, struct arena *arena
 {
     out->personal_tokens =
         arena_zalloc(arena, HASH_COUNT(a->personal_tokens), sizeof out->personal_tokens[0]);
-    if (out->personal_tokens == NULL) {
+    if (out->personal_tokens == nullptr) {
         return status_of(STATUS_NOMEM);
     }
-    for (const struct personal_token *k = a->personal_tokens; k != NULL; k = k->hh.next) {
+    for (const struct personal_token *k = a->personal_tokens; k != nullptr; k = k->hh.next) {
         out->personal_tokens[out->personal_tokens_count++] = (struct state_personal_token){
             k->hash, k->user, k->family, k->host, k->time_ms, k->until_ms};
     }
@@ -186,7 +187,7 @@ struct status personal_tokens_import(struct access *a, const struct state *s, st
 
 uint64_t personal_tokens_digest(uint64_t h, const struct access *a)
 {
-    for (const struct personal_token *k = a->personal_tokens; k != NULL; k = k->hh.next) {
+    for (const struct personal_token *k = a->personal_tokens; k != nullptr; k = k->hh.next) {
         h = state_hash(state_hash(h, &k->hash, sizeof k->hash), k->user, strlen(k->user) + 1);
         h = state_hash(state_hash(h, k->family, sizeof k->family), k->host, strlen(k->host) + 1);
         h = state_hash_word(state_hash_word(h, k->time_ms), k->until_ms);
@@ -199,13 +200,13 @@ bool token_holder_find(const struct access *a, const struct digest *hash, uint64
 {
     *out = (struct identity){.role = ROLE_USER};
     const struct access_token *k = access_token_shown(a, hash, at_ms);
-    if (k != NULL) {
+    if (k != nullptr) {
         memcpy(out->name.text, k->kind == TOKEN_LOGIN ? k->name : k->user, sizeof out->name.text);
         return true;
     }
     const struct personal_token *own = personal_token_shown(a, hash, at_ms);
-    if (own != NULL) {
+    if (own != nullptr) {
         *out = personal_token_identity(own);
     }
-    return own != NULL;
+    return own != nullptr;
 }

@@ -18,8 +18,9 @@ struct pool_certificate *pool_certificate_find(const struct catalog *c, const ch
 
 const struct pool_certificate *pool_certificate_of_join(const struct catalog *c, const char *key)
 {
-    const struct pool_certificate *p = key == NULL || key[0] == '\0' ? NULL : c->pool_certificates;
-    while (p != NULL && strcmp(p->join_key, key) != 0) {
+    const struct pool_certificate *p =
+        key == nullptr || key[0] == '\0' ? nullptr : c->pool_certificates;
+    while (p != nullptr && strcmp(p->join_key, key) != 0) {
         p = p->hh.next;
     }
     return p;
@@ -39,12 +40,12 @@ struct status pool_family_next(const struct catalog *c, const char *drawn, uint6
         *out = c->pool_family_next;
         return status_ok();
     }
-    if (drawn == NULL || strlen(drawn) != SERIAL_FAMILY_DIGITS || drawn[0] < '4' ||
+    if (drawn == nullptr || strlen(drawn) != SERIAL_FAMILY_DIGITS || drawn[0] < '4' ||
         drawn[0] > '7') {
         return status_fail(msg, STATUS_INVALID, "the join has no certificate family");
     }
     /* With this bit clear, counting never reaches the digit that marks a serial as having one. */
-    *out = strtoull(drawn, NULL, 16) & ~(UINT64_C(1) << 59);
+    *out = strtoull(drawn, nullptr, 16) & ~(UINT64_C(1) << 59);
     return status_ok();
 }
 
@@ -59,7 +60,7 @@ void pool_certificate_put(struct catalog *c, const char *name, uint64_t family, 
     (void)pool_certificate_end(c, name);
     struct pool_certificate p = {.family = family};
     (void)snprintf(p.name, sizeof p.name, "%s", name);
-    (void)snprintf(p.join_key, sizeof p.join_key, "%s", key == NULL ? "" : key);
+    (void)snprintf(p.join_key, sizeof p.join_key, "%s", key == nullptr ? "" : key);
     certificate_add(c, &p);
     c->pool_family_first = c->pool_family_next == 0 ? family : c->pool_family_first;
     c->pool_family_next = family + 1;
@@ -70,15 +71,15 @@ static struct family_range gap_between(const struct catalog *c,
                                        const struct pool_certificate *before,
                                        const struct pool_certificate *after)
 {
-    return (struct family_range){.first =
-                                     before == NULL ? c->pool_family_first : before->family + 1,
-                                 .last = (after == NULL ? c->pool_family_next : after->family) - 1};
+    return (struct family_range){
+        .first = before == nullptr ? c->pool_family_first : before->family + 1,
+        .last = (after == nullptr ? c->pool_family_next : after->family) - 1};
 }
 
 bool pool_certificate_end(struct catalog *c, const char *name)
 {
     struct pool_certificate *p = pool_certificate_find(c, name);
-    if (p == NULL) {
+    if (p == nullptr) {
         return false;
     }
     revoked_list_range_added(c, gap_between(c, p->hh.prev, p->hh.next));
@@ -91,12 +92,12 @@ struct family_range *pool_families_revoked(const struct catalog *c, struct arena
 {
     struct family_range *ranges =
         mem_must(arena_zalloc(a, HASH_COUNT(c->pool_certificates) + 1, sizeof *ranges));
-    const struct pool_certificate *before = NULL, *after = c->pool_certificates;
+    const struct pool_certificate *before = nullptr, *after = c->pool_certificates;
     *count = 0;
     while (c->pool_family_next != 0) {
         ranges[*count] = gap_between(c, before, after);
         *count += ranges[*count].first <= ranges[*count].last;
-        if (after == NULL) {
+        if (after == nullptr) {
             break;
         }
         before = after;
@@ -120,10 +121,10 @@ struct status pool_certificates_export(const struct catalog *c, struct arena *a,
 {
     out->pool_certificates =
         arena_zalloc(a, HASH_COUNT(c->pool_certificates), sizeof out->pool_certificates[0]);
-    if (out->pool_certificates == NULL) {
+    if (out->pool_certificates == nullptr) {
         return status_of(STATUS_NOMEM);
     }
-    for (const struct pool_certificate *p = c->pool_certificates; p != NULL; p = p->hh.next) {
+    for (const struct pool_certificate *p = c->pool_certificates; p != nullptr; p = p->hh.next) {
         out->pool_certificates[out->pool_certificates_count++] = (struct state_pool_certificate){
             .name = p->name, .family = p->family, .join_key = p->join_key};
     }
@@ -144,7 +145,7 @@ struct status pool_certificates_import(struct catalog *c, const struct state *s,
         TRY(catalog_take_text("machine", from->name, p.name, sizeof p.name, msg));
         TRY(catalog_take_text("join key", from->join_key, p.join_key, sizeof p.join_key, msg));
         if (p.family < lowest || p.family >= s->pool_family_next ||
-            pool_certificate_find(c, p.name) != NULL) {
+            pool_certificate_find(c, p.name) != nullptr) {
             return status_fail(msg, STATUS_CORRUPT, "the certificate of %s is out of order",
                                p.name);
         }
@@ -158,7 +159,7 @@ struct status pool_certificates_import(struct catalog *c, const struct state *s,
 
 uint64_t pool_certificates_digest(const struct catalog *c, uint64_t h)
 {
-    for (const struct pool_certificate *p = c->pool_certificates; p != NULL; p = p->hh.next) {
+    for (const struct pool_certificate *p = c->pool_certificates; p != nullptr; p = p->hh.next) {
         h = state_hash(state_hash_word(h, p->family), p->name, strlen(p->name) + 1);
         h = state_hash(h, p->join_key, strlen(p->join_key) + 1);
     }

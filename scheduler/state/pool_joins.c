@@ -35,17 +35,17 @@ static bool is_agent(const char *role)
 bool pool_join_is_numbered(const struct catalog *c, const char *role, const char *name)
 {
     return is_agent(role) &&
-           (catalog_machine_find(c, name) != NULL || pool_certificate_find(c, name) != NULL);
+           (catalog_machine_find(c, name) != nullptr || pool_certificate_find(c, name) != nullptr);
 }
 
 /* NULL unless the machine is expected to join, and has not yet. */
 static const struct catalog_machine *ordered_find(const struct catalog *c, const char *name)
 {
     const struct catalog_machine *m = catalog_machine_find(c, name);
-    return m != NULL && (m->state == MACHINE_WANTED || m->state == MACHINE_BOOTING) &&
-                   pool_certificate_find(c, name) == NULL
+    return m != nullptr && (m->state == MACHINE_WANTED || m->state == MACHINE_BOOTING) &&
+                   pool_certificate_find(c, name) == nullptr
                ? m
-               : NULL;
+               : nullptr;
 }
 
 /* ---- New tokens ---- */
@@ -54,7 +54,7 @@ static struct status machine_token_fits(const struct catalog *c, const char *nam
                                         struct errmsg *msg)
 {
     unsigned all = 0, own = 0;
-    for (const struct catalog_token *t = c->tokens; t != NULL; t = t->hh.next) {
+    for (const struct catalog_token *t = c->tokens; t != nullptr; t = t->hh.next) {
         all += token_is_of_machine(t);
         own += token_is_of_machine(t) && strcmp(t->name, name) == 0;
     }
@@ -71,9 +71,9 @@ static struct status machine_token_fits(const struct catalog *c, const char *nam
 struct status pool_token_describe(const struct catalog *c, const struct command_token_create *m,
                                   struct catalog_token *t, struct errmsg *msg)
 {
-    const char *pool = m->pool == NULL ? "" : m->pool;
-    const struct catalog_machine *ordered = is_agent(t->role) ? ordered_find(c, t->name) : NULL;
-    if (ordered != NULL && (pool[0] == '\0' || strcmp(pool, ordered->pool->name) == 0)) {
+    const char *pool = m->pool == nullptr ? "" : m->pool;
+    const struct catalog_machine *ordered = is_agent(t->role) ? ordered_find(c, t->name) : nullptr;
+    if (ordered != nullptr && (pool[0] == '\0' || strcmp(pool, ordered->pool->name) == 0)) {
         (void)snprintf(t->pool, sizeof t->pool, "%s", ordered->pool->name);
         return machine_token_fits(c, t->name, msg);
     }
@@ -90,7 +90,7 @@ struct status pool_token_describe(const struct catalog *c, const struct command_
     if (m->uses < 1 || m->uses > POOL_TOKEN_USES_MAX) {
         return status_fail(msg, STATUS_INVALID, "uses: not between 1 and %d", POOL_TOKEN_USES_MAX);
     }
-    TRY(pools_external_check(c, pool, NULL, msg));
+    TRY(pools_external_check(c, pool, nullptr, msg));
     t->uses_max = m->uses;
     return catalog_take_text("pool", pool, t->pool, sizeof t->pool, msg);
 }
@@ -100,7 +100,7 @@ struct status pool_token_describe(const struct catalog *c, const struct command_
 struct status pool_join_check(const struct catalog *c, const struct catalog_token *t,
                               const char *name, struct errmsg *msg)
 {
-    if (token_is_of_machine(t) && ordered_find(c, name) == NULL) {
+    if (token_is_of_machine(t) && ordered_find(c, name) == nullptr) {
         return status_fail(msg, STATUS_DENIED, "pool %s no longer expects machine %.63s to join",
                            t->pool, name);
     }
@@ -111,8 +111,8 @@ struct status pool_join_check(const struct catalog *c, const struct catalog_toke
         return status_fail(msg, STATUS_DENIED, "join token %.40s is used up: it had %u use%s",
                            t->id, t->uses_max, t->uses_max == 1 ? "" : "s");
     }
-    if (catalog_node_find(c, name) != NULL || pool_join_is_numbered(c, t->role, name) ||
-        catalog_revoked_find(c, t->role, name) != NULL) {
+    if (catalog_node_find(c, name) != nullptr || pool_join_is_numbered(c, t->role, name) ||
+        catalog_revoked_find(c, t->role, name) != nullptr) {
         return status_fail(msg, STATUS_EXISTS, "the name %.63s is taken", name);
     }
     return pools_external_check(c, t->pool, name, msg);
@@ -143,7 +143,7 @@ void machine_tokens_delete(struct catalog *c, const char *machine)
 
 void pool_tokens_end(struct catalog *c, const char *pool)
 {
-    for (struct catalog_token *t = c->tokens; t != NULL; t = t->hh.next) {
+    for (struct catalog_token *t = c->tokens; t != nullptr; t = t->hh.next) {
         if (token_is_reusable(t) && strcmp(t->pool, pool) == 0 && t->ended[0] == '\0') {
             (void)snprintf(t->ended, sizeof t->ended, "its pool was deleted");
         }

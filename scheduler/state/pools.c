@@ -24,7 +24,7 @@ struct status pool_or_fail(const struct catalog *c, const char *name, struct cat
 {
     char quoted[QUOTE_STRING_BYTES];
     *out = catalog_pool_find(c, name);
-    if (*out != NULL) {
+    if (*out != nullptr) {
         return status_ok();
     }
     text_quote(name, strlen(name), quoted);
@@ -33,7 +33,7 @@ struct status pool_or_fail(const struct catalog *c, const char *name, struct cat
 
 const struct machine_size *pool_size(const struct catalog_pool *p)
 {
-    return p->learned != NULL ? p->learned : p->spec.size;
+    return p->learned != nullptr ? p->learned : p->spec.size;
 }
 
 uint64_t pool_boot_max_ms(const struct catalog_pool *p)
@@ -55,7 +55,7 @@ uint32_t pool_surge_max(const struct catalog *c, const struct catalog_pool *p)
 
 static const char *or_empty(const char *text)
 {
-    return text == NULL ? "" : text;
+    return text == nullptr ? "" : text;
 }
 
 static struct status option_check(const char *key, const char *value, struct errmsg *msg)
@@ -167,7 +167,7 @@ struct machine_size *machine_size_copy(struct arena *a, const struct machine_siz
         to->registration.data = memcpy(mem_must(arena_alloc(a, from->registration.size)),
                                        from->registration.data, from->registration.size);
     } else {
-        to->registration.data = NULL;
+        to->registration.data = nullptr;
     }
     return to;
 }
@@ -189,7 +189,7 @@ static void spec_put(struct catalog_pool *p, const struct pool_spec *spec)
 void pool_learn(struct catalog_pool *p, const struct machine_size *size)
 {
     arena_close(&p->learned_arena);
-    p->learned = size == NULL ? NULL : machine_size_copy(&p->learned_arena, size);
+    p->learned = size == nullptr ? nullptr : machine_size_copy(&p->learned_arena, size);
 }
 
 struct catalog_pool *pool_add(struct catalog *c, const struct pool_spec *spec)
@@ -203,7 +203,7 @@ struct catalog_pool *pool_add(struct catalog *c, const struct pool_spec *spec)
 
 static void pool_free(struct catalog *c, struct catalog_pool *p)
 {
-    while (p->machines != NULL) {
+    while (p->machines != nullptr) {
         machine_free(c, p->machines);
     }
     pool_tokens_end(c, p->name);
@@ -247,7 +247,7 @@ static struct status change_check(const struct catalog_pool *p, const struct poo
     if (p->deleting) {
         return status_fail(msg, STATUS_CONFLICT, "pool %s is being deleted", p->name);
     }
-    if (spec->managed == p->spec.managed || p->machines == NULL) {
+    if (spec->managed == p->spec.managed || p->machines == nullptr) {
         return status_ok();
     }
     return status_fail(msg, STATUS_CONFLICT,
@@ -262,15 +262,15 @@ struct status pools_apply_put(struct catalog *c, const struct command *cmd, stru
     const struct pool_spec *spec = cmd->command_pool_put.spec;
     TRY(pool_spec_check(spec, msg));
     struct catalog_pool *p = catalog_pool_find(c, spec->name);
-    if (cmd->command_pool_put.check_index != (p == NULL ? 0 : p->index)) {
+    if (cmd->command_pool_put.check_index != (p == nullptr ? 0 : p->index)) {
         return status_fail(msg, STATUS_CONFLICT, "pool %s was changed meanwhile; try again",
                            spec->name);
     }
-    if (p == NULL && HASH_COUNT(c->pools) >= POOLS_MAX) {
+    if (p == nullptr && HASH_COUNT(c->pools) >= POOLS_MAX) {
         return status_fail(msg, STATUS_LIMIT, "the cluster has %d pools, which is the limit",
                            POOLS_MAX);
     }
-    if (p == NULL) {
+    if (p == nullptr) {
         pool_add(c, spec)->index = c->index;
         return status_ok();
     }
@@ -278,7 +278,7 @@ struct status pools_apply_put(struct catalog *c, const struct command *cmd, stru
     const bool same_options =
         pairs_equal(p->spec.options, p->spec.options_count, spec->options, spec->options_count);
     if (!same_options || !machine_sizes_equal(p->spec.size, spec->size)) {
-        pool_learn(p, NULL);
+        pool_learn(p, nullptr);
     }
     p->generation += !same_options;
     p->failures = 0;
@@ -310,13 +310,13 @@ struct status pools_apply_change(struct catalog *c, const struct command *cmd, s
         p->deleting = true;
         break;
     case POOL_END:
-        if (!p->deleting || p->machines != NULL) {
+        if (!p->deleting || p->machines != nullptr) {
             return status_fail(msg, STATUS_CONFLICT, "pool %s is still in use", p->name);
         }
         pool_free(c, p);
         return status_ok();
     case POOL_FORGET:
-        for (const struct catalog_machine *m = p->machines; m != NULL; m = m->next) {
+        for (const struct catalog_machine *m = p->machines; m != nullptr; m = m->next) {
             machine_hours_add(c, m);
         }
         pool_free(c, p);

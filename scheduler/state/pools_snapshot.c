@@ -9,13 +9,13 @@ struct status pools_export(const struct catalog *c, struct arena *a, struct stat
 {
     out->pools = arena_zalloc(a, HASH_COUNT(c->pools), sizeof out->pools[0]);
     out->machines = arena_zalloc(a, HASH_COUNT(c->machines), sizeof out->machines[0]);
-    if (out->pools == NULL || out->machines == NULL) {
+    if (out->pools == nullptr || out->machines == nullptr) {
         return status_of(STATUS_NOMEM);
     }
-    for (struct catalog_pool *p = c->pools; p != NULL; p = p->hh.next) {
+    for (struct catalog_pool *p = c->pools; p != nullptr; p = p->hh.next) {
         out->pools[out->pools_count++] = pool_record(p);
     }
-    for (const struct catalog_machine *m = c->machines; m != NULL; m = m->hh.next) {
+    for (const struct catalog_machine *m = c->machines; m != nullptr; m = m->hh.next) {
         out->machines[out->machines_count++] = machine_record(m);
     }
     return status_ok();
@@ -25,7 +25,7 @@ struct state_pool pool_record(struct catalog_pool *p)
 {
     return (struct state_pool){.spec = &p->spec,
                                .learned = p->learned,
-                               .learned_count = p->learned != NULL,
+                               .learned_count = p->learned != nullptr,
                                .index = p->index,
                                .generation = p->generation,
                                .paused = p->paused,
@@ -53,7 +53,7 @@ struct state_machine machine_record(const struct catalog_machine *m)
 static void pool_load(struct catalog *c, const struct state_pool *from)
 {
     struct catalog_pool *p = pool_add(c, from->spec);
-    pool_learn(p, from->learned_count > 0 ? from->learned : NULL);
+    pool_learn(p, from->learned_count > 0 ? from->learned : nullptr);
     p->index = from->index;
     p->generation = from->generation;
     p->paused = from->paused;
@@ -69,8 +69,8 @@ static struct status machine_import(struct catalog *c, const struct state_machin
     struct name name;
     TRY(name_parse("machine name", from->name, strlen(from->name), &name, msg));
     struct catalog_pool *p = catalog_pool_find(c, from->pool);
-    if (p == NULL || from->state == MACHINE_GONE || from->state >= MACHINE_STATES ||
-        from->external == p->spec.managed || catalog_machine_find(c, name.text) != NULL) {
+    if (p == nullptr || from->state == MACHINE_GONE || from->state >= MACHINE_STATES ||
+        from->external == p->spec.managed || catalog_machine_find(c, name.text) != nullptr) {
         return status_fail(msg, STATUS_CORRUPT, "machine %s has an invalid record", name.text);
     }
     struct catalog_machine *m = machine_add(c, p, name.text, from->state);
@@ -90,7 +90,7 @@ struct status pools_import(struct catalog *c, const struct state *s, struct errm
         const struct state_pool *from = &s->pools[i];
         TRY(pool_spec_check(from->spec, msg));
         TRY(from->learned_count > 0 ? machine_size_check(from->learned, msg) : status_ok());
-        if (catalog_pool_find(c, from->spec->name) != NULL) {
+        if (catalog_pool_find(c, from->spec->name) != nullptr) {
             return status_fail(msg, STATUS_CORRUPT, "pool %s is there twice", from->spec->name);
         }
         pool_load(c, from);

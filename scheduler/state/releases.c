@@ -12,9 +12,9 @@
 
 struct catalog_revision *catalog_canary(const struct catalog_function *f)
 {
-    return f->release != NULL && release_is_open(&f->release->record)
+    return f->release != nullptr && release_is_open(&f->release->record)
                ? catalog_revision_find(f, &f->release->record.revision)
-               : NULL;
+               : nullptr;
 }
 
 uint64_t release_key(const struct catalog_revision *r)
@@ -27,10 +27,10 @@ uint64_t release_key(const struct catalog_revision *r)
 static void members_add(const struct catalog *c, uint64_t application,
                         const struct catalog_function *except, struct release_members *out)
 {
-    for (struct catalog_function *g = application == 0 ? NULL : c->functions;
-         g != NULL && out->count < RELEASE_MEMBERS_MAX; g = g->hh.next) {
+    for (struct catalog_function *g = application == 0 ? nullptr : c->functions;
+         g != nullptr && out->count < RELEASE_MEMBERS_MAX; g = g->hh.next) {
         const struct catalog_revision *canary = catalog_canary(g);
-        if (g != except && canary != NULL && canary->application == application) {
+        if (g != except && canary != nullptr && canary->application == application) {
             out->items[out->count++] = g;
         }
     }
@@ -41,7 +41,7 @@ void releases_members(const struct catalog *c, const struct catalog_function *f,
 {
     const struct catalog_revision *canary = catalog_canary(f);
     out->count = 0;
-    if (canary != NULL) {
+    if (canary != nullptr) {
         out->items[out->count++] = catalog_function_find(c, f->name);
         members_add(c, canary->application, f, out);
     }
@@ -79,7 +79,7 @@ const char *release_cause_name(uint32_t cause)
 
 static void text_put(char *out, size_t size, const char *text)
 {
-    (void)snprintf(out, size, "%s", text == NULL ? "" : text);
+    (void)snprintf(out, size, "%s", text == nullptr ? "" : text);
 }
 
 /* The lists of `from` are within their limits, and may be those of the record that it replaces. The
@@ -96,7 +96,7 @@ static void record_put(struct catalog_function *f, const struct state_release *f
     text_put(made.by, sizeof made.by, from->by);
     text_put(made.ended_by, sizeof made.ended_by, from->ended_by);
     text_put(made.reason, sizeof made.reason, from->reason);
-    struct catalog_release *r = f->release != NULL ? f->release : mem_must(mem_alloc(sizeof *r));
+    struct catalog_release *r = f->release != nullptr ? f->release : mem_must(mem_alloc(sizeof *r));
     *r = made;
     r->record.steps = r->steps;
     r->record.figures = r->figures;
@@ -118,7 +118,7 @@ struct status releases_import(struct catalog_function *f, const struct state_fun
     if (from->release_count == 0) {
         return status_ok();
     }
-    const bool has_canary = catalog_revision_find(f, &r->revision) != NULL &&
+    const bool has_canary = catalog_revision_find(f, &r->revision) != nullptr &&
                             digest_compare(&r->revision, &f->current) != 0;
     const bool has_step =
         r->step < r->steps_count || (r->step == 0 && r->state != RELEASE_SHIFTING);
@@ -126,7 +126,7 @@ struct status releases_import(struct catalog_function *f, const struct state_fun
         r->ending == 0 ||
         (release_is_open(r) && (r->ending == RELEASE_DONE || r->ending == RELEASE_BACK));
     if (from->release_count > 1 || r->state < RELEASE_STARTING || r->state > RELEASE_SUPERSEDED ||
-        !status_is_ok(release_steps_check(r->steps, r->steps_count, NULL)) || !has_step ||
+        !status_is_ok(release_steps_check(r->steps, r->steps_count, nullptr)) || !has_step ||
         !may_end || !figures_are_valid(r->figures_count) || (release_is_open(r) && !has_canary)) {
         return status_fail(msg, STATUS_CORRUPT, "function %s has an invalid release", f->name);
     }
@@ -139,10 +139,10 @@ struct status releases_import(struct catalog_function *f, const struct state_fun
 static bool is_below_current(const struct catalog_function *f, const struct catalog_revision *r)
 {
     const struct catalog_revision *above = r->next, *current = catalog_current(f);
-    while (above != NULL && above != current) {
+    while (above != nullptr && above != current) {
         above = above->next;
     }
-    return above != NULL && !r->rolled_back;
+    return above != nullptr && !r->rolled_back;
 }
 
 static void moved_note(struct catalog *c, struct catalog_function *f)
@@ -221,7 +221,7 @@ static void others_end(struct catalog *c, const struct catalog_function *f,
 
 bool releases_wanted(const struct catalog_function *f, const struct command_deploy *d)
 {
-    return (d->steps_count > 0 || d->staged) && f != NULL &&
+    return (d->steps_count > 0 || d->staged) && f != nullptr &&
            digest_compare(&f->current, &d->revision) != 0;
 }
 
@@ -235,10 +235,10 @@ static bool has_steps_of(const struct state_release *r, const struct command_dep
 /* Whether the function's part of that deploy is current, or may still become so. */
 static bool takes_part(const struct catalog_function *f, uint64_t application)
 {
-    const struct state_release *r = f->release == NULL ? NULL : &f->release->record;
+    const struct state_release *r = f->release == nullptr ? nullptr : &f->release->record;
     const struct catalog_revision *tried =
-        r == NULL ? NULL : catalog_revision_find(f, &r->revision);
-    const bool given_up = tried != NULL && tried->application == application &&
+        r == nullptr ? nullptr : catalog_revision_find(f, &r->revision);
+    const bool given_up = tried != nullptr && tried->application == application &&
                           r->state > RELEASE_DONE && !r->followed;
     return f->application == application && !given_up;
 }
@@ -248,10 +248,10 @@ static struct status application_check(const struct catalog *c, const struct cat
 {
     uint32_t others = 0, members = 0;
     bool same_steps = true;
-    for (const struct catalog_function *g = c->functions; g != NULL; g = g->hh.next) {
-        const struct catalog_revision *canary = g == f ? NULL : catalog_canary(g);
+    for (const struct catalog_function *g = c->functions; g != nullptr; g = g->hh.next) {
+        const struct catalog_revision *canary = g == f ? nullptr : catalog_canary(g);
         others += g != f && takes_part(g, d->application);
-        if (canary != NULL && canary->application == d->application) {
+        if (canary != nullptr && canary->application == d->application) {
             members++;
             same_steps = same_steps && has_steps_of(&g->release->record, d);
         }
@@ -284,26 +284,26 @@ struct status releases_check(const struct catalog *c, const struct catalog_funct
     const char *key = old->web != d->spec->web                               ? "web"
                       : spec_is_public(old) != spec_is_public(d->spec)       ? "web.login"
                       : spec_is_sensitive(old) != spec_is_sensitive(d->spec) ? "data_class"
-                                                                             : NULL;
-    return key == NULL ? status_ok()
-                       : status_fail(msg, STATUS_CONFLICT,
-                                     "a canary release cannot change %s, because both revisions "
-                                     "get the same requests; deploy %s with --at-once",
-                                     key, f->name);
+                                                                             : nullptr;
+    return key == nullptr ? status_ok()
+                          : status_fail(msg, STATUS_CONFLICT,
+                                        "a canary release cannot change %s, because both revisions "
+                                        "get the same requests; deploy %s with --at-once",
+                                        key, f->name);
 }
 
 void releases_yield(struct catalog *c, struct catalog_function *f, const struct command *cmd,
                     const struct digest *revision)
 {
     const struct catalog_revision *canary = catalog_canary(f);
-    if (canary == NULL) {
-        if (f->release != NULL) {
+    if (canary == nullptr) {
+        if (f->release != nullptr) {
             f->release->record.followed = true;
         }
         return;
     }
     others_end(c, f, cmd);
-    if (revision == NULL) {
+    if (revision == nullptr) {
         return;
     }
     struct command_release_move m = {.state = RELEASE_DONE, .cause = RELEASE_CAUSE_USER};
@@ -319,7 +319,7 @@ void releases_yield(struct catalog *c, struct catalog_function *f, const struct 
 static bool continues(const struct catalog_function *f, const struct command_deploy *d)
 {
     const struct catalog_revision *canary = catalog_canary(f);
-    return canary != NULL && digest_compare(&canary->id, &d->revision) == 0 &&
+    return canary != nullptr && digest_compare(&canary->id, &d->revision) == 0 &&
            canary->application == d->application && has_steps_of(&f->release->record, d) &&
            f->release->record.ending != RELEASE_BACK;
 }
@@ -329,14 +329,14 @@ void releases_begin(struct catalog *c, struct catalog_function *f, const struct 
     const struct command_deploy *d = &cmd->command_deploy;
     struct catalog_revision *before = catalog_canary(f);
     const bool repeated = continues(f, d);
-    if (before != NULL && before->application != d->application) {
+    if (before != nullptr && before->application != d->application) {
         others_end(c, f, cmd);
     }
-    if (before != NULL) {
+    if (before != nullptr) {
         before->rolled_back = !is_below_current(f, before);
     }
     struct catalog_revision *known = catalog_revision_find(f, &d->revision);
-    if (known != NULL && is_below_current(f, known)) {
+    if (known != nullptr && is_below_current(f, known)) {
         known->spec.idle_auto = d->spec->idle_auto; /* It is not part of the digest. */
     } else {
         catalog_revision_deploy(c, f, d, true);
@@ -363,7 +363,7 @@ void releases_begin(struct catalog *c, struct catalog_function *f, const struct 
 void releases_complete(struct catalog *c, const struct command_deploy *d)
 {
     struct release_members members = {.count = 0};
-    members_add(c, d->functions == 0 ? 0 : d->application, NULL, &members);
+    members_add(c, d->functions == 0 ? 0 : d->application, nullptr, &members);
     for (size_t k = 0; k < members.count; k++) {
         members.items[k]->release->record.pending = false;
         moved_note(c, members.items[k]);
@@ -375,13 +375,14 @@ void releases_complete(struct catalog *c, const struct command_deploy *d)
 static struct status move_check(const struct catalog_function *f,
                                 const struct command_release_move *m, struct errmsg *msg)
 {
-    const struct state_release *r = catalog_canary(f) == NULL ? NULL : &f->release->record;
-    if (r != NULL && r->pending && m->state != RELEASE_BACK) {
+    const struct state_release *r = catalog_canary(f) == nullptr ? nullptr : &f->release->record;
+    if (r != nullptr && r->pending && m->state != RELEASE_BACK) {
         return status_fail(msg, STATUS_CONFLICT,
                            "the deploy of the other functions of %s has not finished; run it again",
                            f->name);
     }
-    if (r == NULL || r->id != m->id || (m->cause != RELEASE_CAUSE_USER && r->moves != m->moves) ||
+    if (r == nullptr || r->id != m->id ||
+        (m->cause != RELEASE_CAUSE_USER && r->moves != m->moves) ||
         (m->state == RELEASE_SHIFTING &&
          (r->ending != 0 || m->step != (r->state == RELEASE_STARTING ? 0 : r->step + 1)))) {
         return status_fail(msg, STATUS_CONFLICT,
@@ -402,7 +403,7 @@ static struct status promotion_check(const struct catalog *c, const struct funct
 {
     const char *slash = strchr(by, '/');
     TRY(catalog_spec_usable(c, spec, msg));
-    return isolation_allow(c, spec, slash != NULL ? slash + 1 : "", msg);
+    return isolation_allow(c, spec, slash != nullptr ? slash + 1 : "", msg);
 }
 
 /* *last is the member that was checked last. */
@@ -416,9 +417,9 @@ static struct status promotions_check(const struct catalog *c,
         const bool asked = r->ending == RELEASE_DONE && r->cause == RELEASE_CAUSE_USER;
         *last = f;
         TRY(promotion_check(c, &catalog_canary(f)->spec,
-                            user != NULL ? user
-                            : asked      ? r->ended_by
-                                         : r->by,
+                            user != nullptr ? user
+                            : asked         ? r->ended_by
+                                            : r->by,
                             msg));
     }
     return status_ok();
@@ -453,7 +454,7 @@ struct status releases_apply_move(struct catalog *c, const struct command *cmd, 
 {
     struct command_release_move m = cmd->command_release_move;
     const struct catalog_function *named = catalog_function_find(c, m.name);
-    if (named == NULL) {
+    if (named == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND, "no function is named %.80s", m.name);
     }
     TRY(move_check(named, &m, msg));
@@ -464,7 +465,7 @@ struct status releases_apply_move(struct catalog *c, const struct command *cmd, 
     const struct catalog_function *refused = named;
     const struct status usable =
         m.state == RELEASE_DONE
-            ? promotions_check(c, &members, by_user ? cmd->by : NULL, &refused, &why)
+            ? promotions_check(c, &members, by_user ? cmd->by : nullptr, &refused, &why)
             : status_ok();
     if (!status_is_ok(usable) && by_user) {
         return status_fail(msg, usable.code, "%s", why.text);

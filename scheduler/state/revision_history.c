@@ -15,22 +15,23 @@ static void become_current(const struct catalog *c, struct catalog_function *f,
                            struct catalog_revision *current)
 {
     uint64_t order = c->index;
-    for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
+    for (const struct catalog_revision *r = f->revisions; r != nullptr; r = r->next) {
         order = r->order >= order ? r->order + 1 : order;
     }
     current->order = order;
     current->rolled_back = false;
-    for (struct catalog_revision *r = current->next; r != NULL; r = r->next) {
+    for (struct catalog_revision *r = current->next; r != nullptr; r = r->next) {
         r->rolled_back = true;
     }
-    if (f->revisions->next == NULL) {
+    if (f->revisions->next == nullptr) {
         f->finished_order = order; /* There is no revision to take over from. */
     }
 }
 
 void revision_history_begin(struct catalog *c)
 {
-    for (struct catalog_function *f = c->functions; f != NULL && is_recorded(c); f = f->hh.next) {
+    for (struct catalog_function *f = c->functions; f != nullptr && is_recorded(c);
+         f = f->hh.next) {
         if (catalog_current(f)->order == 0) {
             become_current(c, f, catalog_current(f));
         }
@@ -70,12 +71,12 @@ static bool is_listed(struct bytes ids, const struct catalog_revision *r)
 /* The oldest revision that is not current, the target of a rollback, or kept; may be NULL. */
 static struct catalog_revision *oldest_unneeded(const struct catalog_function *f, struct bytes kept)
 {
-    const struct catalog_revision *needed = NULL, *current = catalog_current(f);
+    const struct catalog_revision *needed = nullptr, *current = catalog_current(f);
     struct catalog_revision *r = f->revisions;
     for (; r != current; r = r->next) {
         needed = !r->rolled_back && proof_may_have_served(r->proof) ? r : needed;
     }
-    for (r = f->revisions; r != NULL && (r == current || r == needed || is_listed(kept, r));) {
+    for (r = f->revisions; r != nullptr && (r == current || r == needed || is_listed(kept, r));) {
         r = r->next;
     }
     return r;
@@ -89,8 +90,8 @@ struct catalog_revision *revision_history_expendable_beside(const struct catalog
 struct catalog_revision *revision_history_expendable(const struct catalog *c,
                                                      const struct catalog_function *f)
 {
-    const struct catalog_revision *needed = NULL;
-    for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
+    const struct catalog_revision *needed = nullptr;
+    for (const struct catalog_revision *r = f->revisions; r != nullptr; r = r->next) {
         needed = !r->rolled_back && proof_may_have_served(r->proof) ? r : needed;
     }
     return is_recorded(c) && needed == f->revisions ? f->revisions->next : f->revisions;
@@ -103,20 +104,20 @@ struct catalog_revision *revision_history_displaced(const struct catalog *c,
     int count;
     struct catalog_revision *r;
     DL_COUNT(f->revisions, r, count);
-    if (count < CATALOG_REVISIONS_MAX || catalog_revision_find(f, &d->revision) != NULL) {
-        return NULL;
+    if (count < CATALOG_REVISIONS_MAX || catalog_revision_find(f, &d->revision) != nullptr) {
+        return nullptr;
     }
     r = beside ? revision_history_expendable_beside(f) : revision_history_expendable(c, f);
     struct catalog_revision *unused =
-        is_listed(d->in_use, r) ? oldest_unneeded(f, d->in_use) : NULL;
-    return unused != NULL ? unused : r;
+        is_listed(d->in_use, r) ? oldest_unneeded(f, d->in_use) : nullptr;
+    return unused != nullptr ? unused : r;
 }
 
 const struct catalog_revision *revision_history_replaced(const struct catalog_function *f)
 {
-    const struct catalog_revision *found = NULL, *current = catalog_current(f);
-    for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
-        if (r != current && r->order > (found == NULL ? 0 : found->order)) {
+    const struct catalog_revision *found = nullptr, *current = catalog_current(f);
+    for (const struct catalog_revision *r = f->revisions; r != nullptr; r = r->next) {
+        if (r != current && r->order > (found == nullptr ? 0 : found->order)) {
             found = r;
         }
     }
@@ -135,8 +136,8 @@ struct status revision_history_apply(struct catalog *c, const struct command *cm
 {
     const struct command_revision_record *m = &cmd->command_revision_record;
     struct catalog_function *f = catalog_function_find(c, m->name);
-    struct catalog_revision *r = f == NULL ? NULL : catalog_revision_find(f, &m->revision);
-    if (r == NULL) {
+    struct catalog_revision *r = f == nullptr ? nullptr : catalog_revision_find(f, &m->revision);
+    if (r == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND, "function %.80s has no such revision", m->name);
     }
     if (m->proof > PROOF_SERVED || m->finished_order > catalog_current(f)->order ||
@@ -164,7 +165,7 @@ struct status revision_history_restart(struct catalog *c, const struct command *
 {
     const char *name = cmd->command_function_restart.name;
     struct catalog_function *f = catalog_function_find(c, name);
-    if (f == NULL) {
+    if (f == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND, "no function is named %.80s", name);
     }
     revision_history_restart_function(c, f);

@@ -34,14 +34,14 @@ const struct scale_override *scale_overrides_find(const struct scale_overrides *
             return &o->items[k];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static uint32_t value_of(const struct scale_overrides *o, const struct function_spec *spec,
                          enum scale_bound bound)
 {
     const struct scale_override *found = scale_overrides_find(o, bound);
-    return found != NULL ? found->value : scale_bound_of_spec(spec, bound);
+    return found != nullptr ? found->value : scale_bound_of_spec(spec, bound);
 }
 
 struct scale_bounds scale_bounds_of(const struct catalog_function *f)
@@ -69,7 +69,7 @@ struct status scale_overrides_put(struct scale_overrides *o, const struct scale_
                                   size_t count, struct errmsg *msg)
 {
     struct scale_overrides next = *o;
-    for (const struct scale_override *v = items; v != NULL && v < items + count; v++) {
+    for (const struct scale_override *v = items; v != nullptr && v < items + count; v++) {
         if (v->bound >= SCALE_BOUNDS_COUNT) {
             return status_fail(msg, STATUS_INVALID, "scaling bound %" PRIu32 " is not known",
                                v->bound);
@@ -80,7 +80,7 @@ struct status scale_overrides_put(struct scale_overrides *o, const struct scale_
                 bounds[v->bound].name, v->value, bounds[v->bound].least, bounds[v->bound].most);
         }
         const struct scale_override *old = scale_overrides_find(&next, v->bound);
-        next.items[old != NULL ? (size_t)(old - next.items) : next.count++] = *v;
+        next.items[old != nullptr ? (size_t)(old - next.items) : next.count++] = *v;
     }
     *o = next;
     return status_ok();
@@ -112,7 +112,7 @@ struct status scale_overrides_apply(struct catalog *c, const struct command *cmd
 {
     const struct command_function_scale *m = &cmd->command_function_scale;
     struct catalog_function *f = catalog_function_find(c, m->name);
-    if (f == NULL) {
+    if (f == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND, "no function is named %.80s", m->name);
     }
     struct scale_overrides next =

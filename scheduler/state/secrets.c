@@ -35,7 +35,7 @@ static void qualify(const char *function, const char *name, char out[QUALIFIED_B
 {
     struct name space;
     qname_namespace(function, &space);
-    bool plain = strcmp(space.text, NAMESPACE_DEFAULT) == 0 && strchr(name, '/') == NULL;
+    bool plain = strcmp(space.text, NAMESPACE_DEFAULT) == 0 && strchr(name, '/') == nullptr;
     (void)snprintf(out, QUALIFIED_BYTES, "%s%s%s", plain ? "" : space.text, plain ? "" : "/", name);
 }
 
@@ -54,7 +54,7 @@ const struct secret_version *secret_version_find(const struct secret *s, uint32_
             return &s->versions[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool secret_is_used_by(const struct secret *s, const char *function, const struct secret_use *use)
@@ -66,27 +66,27 @@ bool secret_is_used_by(const struct secret *s, const char *function, const struc
 
 const char *secrets_of_namespace(const struct secret_table *t, const char *space)
 {
-    for (const struct secret *s = t->secrets; s != NULL; s = s->hh.next) {
+    for (const struct secret *s = t->secrets; s != nullptr; s = s->hh.next) {
         struct name its;
         qname_namespace(s->name, &its);
         if (strcmp(its.text, space) == 0) {
             return s->name;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* ---- What functions get ---- */
 
 static bool fits_variable(struct bytes value)
 {
-    return value.size <= SECRET_VARIABLE_BYTES_MAX && memchr(value.data, 0, value.size) == NULL;
+    return value.size <= SECRET_VARIABLE_BYTES_MAX && memchr(value.data, 0, value.size) == nullptr;
 }
 
 static struct status variables_check(const char *name, struct bytes value, struct errmsg *msg)
 {
     size_t size;
-    return status_prefix(msg, variable_set_parse(value, NULL, &size, msg),
+    return status_prefix(msg, variable_set_parse(value, nullptr, &size, msg),
                          "secret %s is not a .env file or a flat JSON object", name);
 }
 
@@ -97,13 +97,13 @@ static struct status resolve(const struct secret_table *t, const char *function,
     char name[QUALIFIED_BYTES];
     qualify(function, use->name, name);
     const struct secret *s = find(t, name);
-    if (s == NULL) {
+    if (s == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND,
                            "there is no secret %s; create it: skep secret set %s --file FILE", name,
                            name);
     }
     const struct secret_version *v = secret_version_find(s, use->version);
-    if (v == NULL) {
+    if (v == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND,
                            "secret %s has no version %" PRIu32 "; see skep secret list %s", name,
                            use->version, name);
@@ -153,12 +153,12 @@ static void use_note(struct uses *u, const struct secret *s, const char *functio
                      const struct secret_use *use)
 {
     const struct secret_version *v = secret_version_find(s, use->version);
-    u->function = u->function != NULL ? u->function : function;
-    if (use->version != 0 && v != NULL) {
+    u->function = u->function != nullptr ? u->function : function;
+    if (use->version != 0 && v != nullptr) {
         u->pinned[v - s->versions] = true;
-    } else if (use->version == 0 && use->env[0] != '\0' && u->variable == NULL) {
+    } else if (use->version == 0 && use->env[0] != '\0' && u->variable == nullptr) {
         u->variable = function;
-    } else if (use->version == 0 && use->variables && u->set == NULL) {
+    } else if (use->version == 0 && use->variables && u->set == nullptr) {
         u->set = function;
     }
 }
@@ -166,7 +166,7 @@ static void use_note(struct uses *u, const struct secret *s, const char *functio
 /* r may be NULL. */
 static void uses_note(struct uses *u, const struct secret *s, const struct catalog_revision *r)
 {
-    for (size_t i = 0; r != NULL && i < r->spec.secrets_count; i++) {
+    for (size_t i = 0; r != nullptr && i < r->spec.secrets_count; i++) {
         if (secret_is_used_by(s, r->spec.name, &r->spec.secrets[i])) {
             use_note(u, s, r->spec.name, &r->spec.secrets[i]);
         }
@@ -177,7 +177,7 @@ static void serving_pins_note(struct uses *u, const struct secret *s,
                               const struct catalog_function *f)
 {
     struct uses all = *u;
-    for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
+    for (const struct catalog_revision *r = f->revisions; r != nullptr; r = r->next) {
         if (r->spec.secrets_count > 0 && revision_history_may_serve(f, r)) {
             uses_note(&all, s, r);
         }
@@ -187,8 +187,8 @@ static void serving_pins_note(struct uses *u, const struct secret *s,
 
 static struct uses uses_of(const struct catalog *c, const struct secret *s)
 {
-    struct uses u = {.function = NULL};
-    for (const struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
+    struct uses u = {.function = nullptr};
+    for (const struct catalog_function *f = c->functions; f != nullptr; f = f->hh.next) {
         uses_note(&u, s, catalog_current(f));
         uses_note(&u, s, catalog_canary(f));
         if (catalog_cluster_version(c) >= VERSION_20) {
@@ -220,7 +220,7 @@ static void version_add(struct secret_table *t, struct secret *s,
                                  .size = from->value.size,
                                  .index = from->index,
                                  .time_ms = from->time_ms};
-    (void)snprintf(v->by, sizeof v->by, "%s", from->by == NULL ? "" : from->by);
+    (void)snprintf(v->by, sizeof v->by, "%s", from->by == nullptr ? "" : from->by);
     t->bytes += v->size;
 }
 
@@ -304,8 +304,8 @@ static struct status rotation_fits(const struct catalog *c, const struct secret 
 {
     struct name space;
     qname_namespace(s->name, &space);
-    if (size <= d->bytes ||
-        status_is_ok(namespace_fits(c, STORED_SECRET_BYTES, space.text, size - d->bytes, NULL))) {
+    if (size <= d->bytes || status_is_ok(namespace_fits(c, STORED_SECRET_BYTES, space.text,
+                                                        size - d->bytes, nullptr))) {
         return status_ok();
     }
     const struct stored_use use = namespace_use(c, STORED_SECRET_BYTES, space.text);
@@ -323,13 +323,13 @@ static struct status next_check(const struct catalog *c, const struct secret *s,
                                 struct drops *d, struct errmsg *msg)
 {
     const struct uses u = uses_of(c, s);
-    if (u.variable != NULL && !fits_variable(value)) {
+    if (u.variable != nullptr && !fits_variable(value)) {
         return status_fail(msg, STATUS_INVALID,
                            "function %s uses the secret as an environment variable, which holds at "
                            "most %d bytes and no NUL",
                            u.variable, SECRET_VARIABLE_BYTES_MAX);
     }
-    if (u.set != NULL) {
+    if (u.set != nullptr) {
         TRY(status_prefix(msg, variables_check(s->name, value, msg), "function %s needs variables",
                           u.set));
     }
@@ -374,24 +374,25 @@ struct status secrets_put(struct catalog *c, const struct command *cmd, struct e
     struct secret_table *t = &c->secrets;
     TRY(secret_check(put->name, put->value, msg));
     struct secret *s = find(t, put->name);
-    TRY(deploy_lease_check("secret", put->name, s != NULL ? &s->lease : NULL, put->lease, msg));
+    TRY(deploy_lease_check("secret", put->name, s != nullptr ? &s->lease : nullptr, put->lease,
+                           msg));
     struct drops drops = {.bytes = 0};
-    TRY(s == NULL ? first_check(c, put, msg) : next_check(c, s, put->value, &drops, msg));
+    TRY(s == nullptr ? first_check(c, put, msg) : next_check(c, s, put->value, &drops, msg));
     const struct state_secret_version made = {
-        .version = s == NULL ? 1 : s->versions[s->count - 1].number + 1,
+        .version = s == nullptr ? 1 : s->versions[s->count - 1].number + 1,
         .value = put->value,
         .index = c->index,
         .time_ms = c->time_ms,
         .by = cmd->by};
-    for (size_t i = s == NULL ? 0 : s->count; i-- > 0;) {
+    for (size_t i = s == nullptr ? 0 : s->count; i-- > 0;) {
         if (drops.versions[i]) {
             version_drop(t, s, i);
         }
     }
-    s = s != NULL ? s : secret_new(t, put->name);
+    s = s != nullptr ? s : secret_new(t, put->name);
     s->lease = deploy_lease_of(put->lease);
     version_add(t, s, &made);
-    if (msg != NULL) {
+    if (msg != nullptr) {
         (void)snprintf(msg->text, sizeof msg->text, "%" PRIu32, made.version);
     }
     return status_ok();
@@ -401,12 +402,12 @@ struct status secrets_delete(struct catalog *c, const struct command *cmd, struc
 {
     const char *name = cmd->command_secret_delete.name;
     struct secret *s = find(&c->secrets, name);
-    if (s == NULL) {
+    if (s == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND, "no secret is named %.80s", name);
     }
     TRY(deploy_lease_match(&s->lease, cmd->command_secret_delete.lease, msg));
     const char *function = uses_of(c, s).function;
-    if (function != NULL) {
+    if (function != nullptr) {
         return status_fail(msg, STATUS_CONFLICT,
                            "function %s uses secret %s; deploy it without the secret, or delete it",
                            function, name);
@@ -421,12 +422,12 @@ struct status secrets_export(const struct secret_table *t, struct arena *a, stru
 {
     out->secrets_count = 0;
     out->secrets = arena_zalloc(a, HASH_COUNT(t->secrets), sizeof out->secrets[0]);
-    if (out->secrets == NULL) {
+    if (out->secrets == nullptr) {
         return status_of(STATUS_NOMEM);
     }
-    for (const struct secret *s = t->secrets; s != NULL; s = s->hh.next) {
+    for (const struct secret *s = t->secrets; s != nullptr; s = s->hh.next) {
         struct state_secret_version *to = arena_zalloc(a, s->count, sizeof *to);
-        if (to == NULL) {
+        if (to == nullptr) {
             return status_of(STATUS_NOMEM);
         }
         for (size_t i = 0; i < s->count; i++) {
@@ -447,7 +448,7 @@ static struct status import_one(struct secret_table *t, const struct state_secre
                                 struct errmsg *msg)
 {
     size_t count = from->versions_count;
-    bool good = count > 0 && count <= CATALOG_SECRET_VERSIONS_MAX && find(t, from->name) == NULL;
+    bool good = count > 0 && count <= CATALOG_SECRET_VERSIONS_MAX && find(t, from->name) == nullptr;
     for (size_t i = 0; good && i < count; i++) {
         TRY(secret_check(from->name, from->versions[i].value, msg));
         good = from->versions[i].version > (i == 0 ? 0 : from->versions[i - 1].version);
@@ -456,7 +457,7 @@ static struct status import_one(struct secret_table *t, const struct state_secre
         return status_fail(msg, STATUS_CORRUPT,
                            "secret %.80s is listed twice, or has wrong versions", from->name);
     }
-    TRY(deploy_lease_check("secret", from->name, NULL, from->lease, msg));
+    TRY(deploy_lease_check("secret", from->name, nullptr, from->lease, msg));
     struct secret *s = secret_new(t, from->name);
     s->lease = deploy_lease_of(from->lease);
     for (size_t i = 0; i < count; i++) {
@@ -475,7 +476,7 @@ struct status secrets_import(struct secret_table *t, const struct state *s, stru
 
 uint64_t secrets_digest(const struct secret_table *t, uint64_t h)
 {
-    for (const struct secret *s = t->secrets; s != NULL; s = s->hh.next) {
+    for (const struct secret *s = t->secrets; s != nullptr; s = s->hh.next) {
         h = state_hash(h, s->name, strlen(s->name) + 1);
         h = s->lease.text[0] == '\0' ? h : state_hash(h, s->lease.text, strlen(s->lease.text));
         for (size_t i = 0; i < s->count; i++) {

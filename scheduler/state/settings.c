@@ -154,7 +154,7 @@ static struct status rate_parse(const char *value, uint64_t *nano, struct errmsg
     uint64_t milli;
     struct status s = unit_parse(UNIT_RATE, value, strlen(value), nano, msg);
     if (status_is_ok(s) ||
-        !status_is_ok(unit_parse(UNIT_FACTOR, value, strlen(value), &milli, NULL))) {
+        !status_is_ok(unit_parse(UNIT_FACTOR, value, strlen(value), &milli, nullptr))) {
         return s;
     }
     *nano = milli < UINT64_MAX / MANIFEST_RATE_MILLI ? milli * MANIFEST_RATE_MILLI : UINT64_MAX;
@@ -205,7 +205,7 @@ static struct status yes_or_no_check(const char *value, struct errmsg *msg)
 static struct status architecture_check(const char *value, struct errmsg *msg)
 {
     const struct architecture *found = architecture_find(value);
-    if (found == NULL || strcmp(found->name, value) != 0) {
+    if (found == nullptr || strcmp(found->name, value) != 0) {
         return status_fail(msg, STATUS_INVALID, "write x86-64 or arm64");
     }
     return status_ok();
@@ -307,7 +307,7 @@ static struct status nodes_check(const char *value, struct errmsg *msg)
 {
     const char *equals = strchr(value, '=');
     struct name part;
-    if (equals == NULL) {
+    if (equals == nullptr) {
         return status_fail(msg, STATUS_INVALID, "write a label of the nodes, as KEY=VALUE");
     }
     TRY(name_parse("the label's key", value, (size_t)(equals - value), &part, msg));
@@ -326,7 +326,7 @@ static struct status hosts_check(const char *value, struct errmsg *msg)
         char host[WEB_HOST_BYTES_MAX + 2];
         struct in6_addr address;
         (void)snprintf(host, sizeof host, "%.*s", (int)strcspn(at, ", "), at);
-        if (inet_pton(strchr(host, ':') != NULL ? AF_INET6 : AF_INET, host, &address) != 1) {
+        if (inet_pton(strchr(host, ':') != nullptr ? AF_INET6 : AF_INET, host, &address) != 1) {
             TRY(host[0] == '*' ? web_domain_check(host, msg) : web_base_check(host, msg));
         }
     }
@@ -345,7 +345,7 @@ static bool is_builder_variable(const char *key)
 
 static struct status variable_check(const char *value, struct errmsg *msg)
 {
-    return strpbrk(value, "\r\n") == NULL && utf8_is_valid(value, strlen(value))
+    return strpbrk(value, "\r\n") == nullptr && utf8_is_valid(value, strlen(value))
                ? status_ok()
                : status_fail(msg, STATUS_INVALID, "write one line of UTF-8");
 }
@@ -428,7 +428,7 @@ static bool matches(const char *row, const char *key)
     if (is_builder_variable(row)) {
         return is_builder_variable(key);
     }
-    if (any == NULL) {
+    if (any == nullptr) {
         return strcmp(row, key) == 0;
     }
     const size_t head = (size_t)(any - row) + 1;
@@ -437,7 +437,7 @@ static bool matches(const char *row, const char *key)
     return strncmp(key, row, head) == 0 && last >= key + head &&
            strcmp(last + 1, any + strlen(ANY)) == 0 &&
            status_is_ok(
-               name_parse("the name", key + head, (size_t)(last - key) - head, &name, NULL));
+               name_parse("the name", key + head, (size_t)(last - key) - head, &name, nullptr));
 }
 
 bool setting_subject(const char *key, const char *prefix, struct name *out)
@@ -445,7 +445,8 @@ bool setting_subject(const char *key, const char *prefix, struct name *out)
     const size_t head = strlen(prefix);
     const char *last = strrchr(key, '.');
     return strncmp(key, prefix, head) == 0 && last >= key + head &&
-           status_is_ok(name_parse("the name", key + head, (size_t)(last - key) - head, out, NULL));
+           status_is_ok(
+               name_parse("the name", key + head, (size_t)(last - key) - head, out, nullptr));
 }
 
 /* The length of the key through its last dot. */
@@ -515,7 +516,7 @@ struct status setting_check(const char *key, const char *value, struct errmsg *m
 
 const char *setting_key(size_t at)
 {
-    return at < SETTINGS ? settings[at].key : NULL;
+    return at < SETTINGS ? settings[at].key : nullptr;
 }
 
 struct status setting_default(const char *key, const char **out, struct errmsg *msg)
@@ -532,7 +533,7 @@ struct status setting_default(const char *key, const char **out, struct errmsg *
 bool setting_of_namespace(const char *key, const char *word, struct name *space)
 {
     const char *last = strrchr(key, '.');
-    return last != NULL && strcmp(last + 1, word) == 0 &&
+    return last != nullptr && strcmp(last + 1, word) == 0 &&
            setting_subject(key, NAMESPACE_SETTINGS, space);
 }
 
@@ -565,7 +566,7 @@ struct status setting_check_date(const char *key, const char *value, uint64_t no
     uint64_t ms;
     const bool replaces = strcmp(key, REPLACE_SETTING) == 0;
     if ((replaces || strcmp(key, BACKUP_SINCE_SETTING) == 0) &&
-        status_is_ok(date_parse(value, &ms, NULL)) && ms > now_ms + SETTING_FUTURE_MS_MAX) {
+        status_is_ok(date_parse(value, &ms, nullptr)) && ms > now_ms + SETTING_FUTURE_MS_MAX) {
         return status_fail(
             msg, STATUS_INVALID, "%s: %s is in the future, so %s until then", key, value,
             replaces ? "each new machine would be replaced again" : "no backup would be deleted");
@@ -578,10 +579,10 @@ const char *setting_backup_stored(const char *value, uint64_t *made_ms)
     char date[DATE_STRING_BYTES] = "";
     size_t size = strcspn(value, " ");
     if (size >= sizeof date || value[size] == '\0') {
-        return NULL;
+        return nullptr;
     }
     memcpy(date, value, size);
-    return status_is_ok(date_parse(date, made_ms, NULL)) ? value + size + 1 : NULL;
+    return status_is_ok(date_parse(date, made_ms, nullptr)) ? value + size + 1 : nullptr;
 }
 
 /* Digits and a unit, as every version reads them. */
@@ -599,9 +600,9 @@ static bool is_plain(enum unit unit, const char *value)
 const char *setting_written(const char *key, const char *value, char out[UNIT_STRING_BYTES])
 {
     uint64_t ms;
-    _Static_assert((int)DATE_STRING_BYTES <= (int)UNIT_STRING_BYTES,
-                   "a date fits where an amount does");
-    if (strcmp(key, BACKUP_SINCE_SETTING) == 0 && status_is_ok(date_parse(value, &ms, NULL))) {
+    static_assert((int)DATE_STRING_BYTES <= (int)UNIT_STRING_BYTES,
+                  "a date fits where an amount does");
+    if (strcmp(key, BACKUP_SINCE_SETTING) == 0 && status_is_ok(date_parse(value, &ms, nullptr))) {
         date_format(ms, out);
         return out;
     }
@@ -611,7 +612,7 @@ const char *setting_written(const char *key, const char *value, char out[UNIT_ST
             settings[i].check != web_parent_check && settings[i].check != variable_check &&
             settings[i].check != node_selectors_check && settings[i].check != hosts_check &&
             !is_plain(settings[i].unit, value) &&
-            status_is_ok(unit_parse(settings[i].unit, value, strlen(value), &amount, NULL))) {
+            status_is_ok(unit_parse(settings[i].unit, value, strlen(value), &amount, nullptr))) {
             unit_format(settings[i].unit, amount, out);
             return out;
         }
@@ -622,11 +623,11 @@ const char *setting_written(const char *key, const char *value, char out[UNIT_ST
 uint64_t setting_duration_ms(const char *value)
 {
     uint64_t ms;
-    return status_is_ok(unit_parse(UNIT_DURATION, value, strlen(value), &ms, NULL)) ? ms : 0;
+    return status_is_ok(unit_parse(UNIT_DURATION, value, strlen(value), &ms, nullptr)) ? ms : 0;
 }
 
 double setting_number(const char *value)
 {
     uint64_t nano;
-    return status_is_ok(rate_parse(value, &nano, NULL)) ? (double)nano / 1e9 : 0;
+    return status_is_ok(rate_parse(value, &nano, nullptr)) ? (double)nano / 1e9 : 0;
 }

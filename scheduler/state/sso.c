@@ -13,38 +13,39 @@ enum { GROUP_DIGEST_BYTES = 10, GROUP_READABLE_BYTES = 32 };
 
 const struct sso_options *sso_options_find(const struct access *a)
 {
-    return a->sso != NULL && a->sso->options.values[SSO_ISSUER] != NULL ? &a->sso->options : NULL;
+    return a->sso != nullptr && a->sso->options.values[SSO_ISSUER] != nullptr ? &a->sso->options
+                                                                              : nullptr;
 }
 
 struct access_user *sso_user_find(const struct access *a, const char *subject)
 {
     const struct sso_options *o = sso_options_find(a);
-    for (struct access_user *u = a->users; u != NULL && o != NULL; u = u->hh.next) {
-        if (u->link != NULL && strcmp(u->link->subject, subject) == 0 &&
+    for (struct access_user *u = a->users; u != nullptr && o != nullptr; u = u->hh.next) {
+        if (u->link != nullptr && strcmp(u->link->subject, subject) == 0 &&
             strcmp(u->link->issuer, sso_option_get(o, SSO_ISSUER)) == 0) {
             return u;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct access_user *sso_email_find(const struct access *a, const char *email)
 {
     const struct sso_options *o = sso_options_find(a);
-    for (struct access_user *u = a->users; u != NULL && o != NULL; u = u->hh.next) {
-        if (u->link != NULL && u->link->subject[0] != '\0' &&
+    for (struct access_user *u = a->users; u != nullptr && o != nullptr; u = u->hh.next) {
+        if (u->link != nullptr && u->link->subject[0] != '\0' &&
             strcasecmp(u->link->email, email) == 0 &&
             strcmp(u->link->issuer, sso_option_get(o, SSO_ISSUER)) == 0) {
             return u;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* People may choose their names at the provider, so a name alone does not tell who that is. */
 void sso_account_tell(const struct access_user *u, struct errmsg *msg)
 {
-    if (u != NULL && u->link != NULL && u->link->email[0] != '\0') {
+    if (u != nullptr && u->link != nullptr && u->link->email[0] != '\0') {
         status_ignore(
             status_fail(msg, STATUS_OK, "%s is the account of %s", u->name, u->link->email));
     }
@@ -61,7 +62,7 @@ static struct name name_with_digest(const char *prefix, const char *text)
     }
     struct digest digest;
     const struct bytes part = bytes_of(text, strlen(text));
-    (void)mem_must(status_is_ok(digest_of(&part, 1, &digest)) ? &digest : NULL);
+    (void)mem_must(status_is_ok(digest_of(&part, 1, &digest)) ? &digest : nullptr);
     hex_format(bytes_of(digest.v, GROUP_DIGEST_BYTES), hex);
     struct name name = {};
     (void)snprintf(name.text, sizeof name.text, "%.6s%s--%s", prefix, readable, hex);
@@ -74,8 +75,8 @@ struct name sso_group_name(const char *text)
     struct name name;
     char whole[2 * NAME_BYTES_MAX];
     (void)snprintf(whole, sizeof whole, SSO_GROUP_PREFIX "%s", text);
-    return strstr(text, "--") == NULL &&
-                   status_is_ok(name_parse("group", whole, strlen(whole), &name, NULL))
+    return strstr(text, "--") == nullptr &&
+                   status_is_ok(name_parse("group", whole, strlen(whole), &name, nullptr))
                ? name
                : name_with_digest(SSO_GROUP_PREFIX, text);
 }
@@ -88,7 +89,7 @@ struct name sso_user_name(const char *text)
     for (char *c = plain; *c != '\0'; c++) {
         *c = (char)(*c == '@' ? '_' : *c >= 'A' && *c <= 'Z' ? *c - 'A' + 'a' : *c);
     }
-    if (status_is_ok(name_parse("user name", plain, strlen(plain), &name, NULL))) {
+    if (status_is_ok(name_parse("user name", plain, strlen(plain), &name, nullptr))) {
         return name;
     }
     return name_with_digest(plain[0] >= 'a' && plain[0] <= 'z' ? "" : "user-", plain);
@@ -103,22 +104,22 @@ static bool has_group_prefix(const char *name)
 
 bool sso_is_group(const struct access *a, const struct access_user *u)
 {
-    return a->sso != NULL && u != NULL && has_group_prefix(u->name) && u->holder_ms == 0 &&
+    return a->sso != nullptr && u != nullptr && has_group_prefix(u->name) && u->holder_ms == 0 &&
            !u->emergency;
 }
 
 const struct access_user *sso_user_or_group(const struct access_user *u, size_t i)
 {
-    if (u == NULL || i == 0) {
+    if (u == nullptr || i == 0) {
         return u;
     }
-    return u->link != NULL && i <= u->link->groups_count ? u->link->groups[i - 1] : NULL;
+    return u->link != nullptr && i <= u->link->groups_count ? u->link->groups[i - 1] : nullptr;
 }
 
 bool sso_binding_applies(const struct access_user *u, const struct access_binding *b)
 {
     const struct access_user *part;
-    for (size_t i = 0; (part = sso_user_or_group(u, i)) != NULL; i++) {
+    for (size_t i = 0; (part = sso_user_or_group(u, i)) != nullptr; i++) {
         if (part == b->user) {
             return true;
         }
@@ -131,7 +132,7 @@ bool sso_binding_applies(const struct access_user *u, const struct access_bindin
 struct status sso_certificate_check(const struct access_user *u, const struct identity *who,
                                     uint64_t unix_ms, struct errmsg *msg)
 {
-    if (u == NULL || u->link == NULL) {
+    if (u == nullptr || u->link == nullptr) {
         return status_ok();
     }
     /* The bound also refuses a renewal by a scheduler that did not know of the link yet. */
@@ -149,13 +150,13 @@ struct status sso_certificate_check(const struct access_user *u, const struct id
 struct status sso_unlinked_check(const struct access *a, const char *name, struct errmsg *msg)
 {
     const struct access_user *u = access_user_find(a, name);
-    if (u != NULL && u->link != NULL) {
+    if (u != nullptr && u->link != nullptr) {
         return status_fail(msg, STATUS_DENIED,
                            "%s is linked to the identity provider and gets certificates only from "
                            "skep login; see skep sso unlink",
                            name);
     }
-    if (u != NULL ? sso_is_group(a, u) : a->sso != NULL && has_group_prefix(name)) {
+    if (u != nullptr ? sso_is_group(a, u) : a->sso != nullptr && has_group_prefix(name)) {
         return status_fail(msg, STATUS_DENIED,
                            "%s: names that begin with " SSO_GROUP_PREFIX
                            " are reserved for the identity provider's groups",
@@ -168,13 +169,13 @@ struct status sso_unlinked_check(const struct access *a, const char *name, struc
 
 struct sso *sso_put(struct access *a)
 {
-    a->sso = a->sso != NULL ? a->sso : mem_must(mem_zalloc(1, sizeof *a->sso));
+    a->sso = a->sso != nullptr ? a->sso : mem_must(mem_zalloc(1, sizeof *a->sso));
     return a->sso;
 }
 
 struct sso_link *sso_link_put(struct access_user *u)
 {
-    u->link = u->link != NULL ? u->link : mem_must(mem_zalloc(1, sizeof *u->link));
+    u->link = u->link != nullptr ? u->link : mem_must(mem_zalloc(1, sizeof *u->link));
     return u->link;
 }
 
@@ -201,7 +202,7 @@ void sso_link_groups_clear(struct access *a, struct sso_link *l)
 
 void sso_link_reset(struct access *a, struct access_user *u)
 {
-    if (u->link != NULL) {
+    if (u->link != nullptr) {
         sso_link_groups_clear(a, u->link);
         u->link->family[0] = '\0';
         u->link->until_ms = 0;
@@ -217,15 +218,15 @@ void sso_nonce_put(struct sso *s, const struct digest *nonce, uint64_t until_ms)
 
 void sso_close(struct access *a)
 {
-    if (a->sso == NULL) {
+    if (a->sso == nullptr) {
         return;
     }
-    for (struct access_user *u = a->users; u != NULL; u = u->hh.next) {
+    for (struct access_user *u = a->users; u != nullptr; u = u->hh.next) {
         mem_free(u->link);
     }
     struct sso_nonce *n = a->sso->nonces;
     HASH_CLEAR(hh, a->sso->nonces);
-    while (n != NULL) {
+    while (n != nullptr) {
         struct sso_nonce *next = n->hh.next;
         mem_free(n);
         n = next;

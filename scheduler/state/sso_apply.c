@@ -40,7 +40,7 @@ static struct status mapping_judge(const struct catalog *c, const char *actor, c
 {
     const char *at = strchr(m->value, '@');
     struct name role;
-    if (at == NULL) {
+    if (at == nullptr) {
         return status_fail(msg, STATUS_INVALID,
                            "write GROUP=ROLE@SCOPE, such as sre=operator@cluster");
     }
@@ -57,11 +57,11 @@ static struct status mapping_check(const struct catalog *c, const struct command
     if (m->key[0] == '\0' || strlen(m->key) >= SSO_TEXT_BYTES) {
         return status_fail(msg, STATUS_INVALID, "a group has 1 to %d bytes", SSO_TEXT_BYTES - 1);
     }
-    if (u != NULL && (u->holder_ms != 0 || u->emergency)) {
+    if (u != nullptr && (u->holder_ms != 0 || u->emergency)) {
         return status_fail(msg, STATUS_CONFLICT, "a person has the name %s", u->name);
     }
     if (m->value[0] == '\0') {
-        return u != NULL && u->holdings != NULL
+        return u != nullptr && u->holdings != nullptr
                    ? status_ok()
                    : status_fail(msg, STATUS_NOT_FOUND, "it has no binding; see skep sso groups");
     }
@@ -87,11 +87,12 @@ static void mappings_apply(struct catalog *c, const struct command *cmd)
     const struct command_sso_set *set = &cmd->command_sso_set;
     struct access_gift gifts[SSO_MAPPINGS_MAX] = {};
     for (size_t i = 0; i < set->groups_count; i++) {
-        CHECK(set->groups[i].value[0] == '\0' ||
-              status_is_ok(mapping_judge(c, access_actor(cmd), &set->groups[i], &gifts[i], NULL)));
+        CHECK(
+            set->groups[i].value[0] == '\0' ||
+            status_is_ok(mapping_judge(c, access_actor(cmd), &set->groups[i], &gifts[i], nullptr)));
     }
     for (size_t i = 0; i < set->groups_count; i++) {
-        if (gifts[i].role == NULL) {
+        if (gifts[i].role == nullptr) {
             group_unmap(c, sso_group_name(set->groups[i].key).text);
         }
     }
@@ -100,7 +101,7 @@ static void mappings_apply(struct catalog *c, const struct command *cmd)
         char quoted[QUOTE_STRING_BYTES], reason[ACCESS_REASON_BYTES];
         text_quote(text, strlen(text), quoted);
         (void)snprintf(reason, sizeof reason, "group %s", quoted);
-        if (gifts[i].role != NULL) {
+        if (gifts[i].role != nullptr) {
             access_binding_make(c, sso_group_name(text).text, &gifts[i], access_actor(cmd), reason);
         }
     }
@@ -114,9 +115,9 @@ static struct status set_check(struct catalog *c, const struct command *cmd,
         TRY(sso_options_put(options, set->options[i].key, set->options[i].value, msg));
     }
     if (set->off) {
-        TRY(sso_options_find(&c->access) == NULL ? off_fail(msg) : status_ok());
+        TRY(sso_options_find(&c->access) == nullptr ? off_fail(msg) : status_ok());
         sso_options_close(options);
-    } else if (options->values[SSO_ISSUER] == NULL || options->values[SSO_CLIENT] == NULL) {
+    } else if (options->values[SSO_ISSUER] == nullptr || options->values[SSO_CLIENT] == nullptr) {
         return status_fail(msg, STATUS_INVALID, "single sign-on needs --issuer and --client");
     }
     if (set->groups_count > SSO_MAPPINGS_MAX) {
@@ -136,8 +137,8 @@ static struct status set_check(struct catalog *c, const struct command *cmd,
 static unsigned logins_end(struct catalog *c, bool other_issuer)
 {
     unsigned count = 0;
-    for (struct access_user *u = c->access.users; u != NULL; u = u->hh.next) {
-        if (u->link == NULL) {
+    for (struct access_user *u = c->access.users; u != nullptr; u = u->hh.next) {
+        if (u->link == nullptr) {
             continue;
         }
         count += u->link->until_ms > c->time_ms;
@@ -168,7 +169,7 @@ static void set_tell(const struct catalog *c, unsigned ended, struct errmsg *msg
     if (ended > 0) {
         (void)snprintf(logins, sizeof logins, "logged out %u user%s", ended, ended == 1 ? "" : "s");
     }
-    const bool open = sso_options_find(&c->access) != NULL && c->access.mode != ACCESS_ENFORCE;
+    const bool open = sso_options_find(&c->access) != nullptr && c->access.mode != ACCESS_ENFORCE;
     status_ignore(
         status_fail(msg, STATUS_OK, "%s%s%s", logins, ended > 0 && open ? "; " : "",
                     open ? "until skep access mode enforce, any role gives full access" : ""));
@@ -177,8 +178,8 @@ static void set_tell(const struct catalog *c, unsigned ended, struct errmsg *msg
 struct status sso_apply_set(struct catalog *c, const struct command *cmd, struct errmsg *msg)
 {
     TRY(root_check(c, cmd, msg));
-    struct sso_options options = {{NULL}};
-    if (c->access.sso != NULL) {
+    struct sso_options options = {{nullptr}};
+    if (c->access.sso != nullptr) {
         options = sso_options_copy(&c->access.sso->options);
     }
     const struct status checked = set_check(c, cmd, &options, msg);
@@ -215,7 +216,7 @@ static struct status linkable_check(struct catalog *c, const char *name, struct 
         return status_fail(msg, STATUS_DENIED, "%s is the name of a group, not of a user", name);
     }
     TRY(access_caller_name_check(c, name, msg));
-    if (u != NULL && u->emergency) {
+    if (u != nullptr && u->emergency) {
         return status_fail(msg, STATUS_DENIED,
                            "%s is a break-glass user, who must not depend on the identity provider",
                            name);
@@ -236,16 +237,16 @@ static struct status link_apply(struct catalog *c, const char *actor,
                                 const struct command_sso_user *m, struct errmsg *msg)
 {
     char subject[SSO_TEXT_BYTES];
-    TRY(sso_options_find(&c->access) == NULL ? off_fail(msg) : status_ok());
+    TRY(sso_options_find(&c->access) == nullptr ? off_fail(msg) : status_ok());
     TRY(catalog_take_text("subject", m->subject, subject, sizeof subject, msg));
     TRY(linkable_check(c, m->name, msg));
     const struct access_user *other =
-        subject[0] == '\0' ? NULL : sso_user_find(&c->access, subject);
-    if (other != NULL && strcmp(other->name, m->name) != 0) {
+        subject[0] == '\0' ? nullptr : sso_user_find(&c->access, subject);
+    if (other != nullptr && strcmp(other->name, m->name) != 0) {
         return status_fail(msg, STATUS_EXISTS, "that account is linked to %s; see skep sso unlink",
                            other->name);
     }
-    if (access_user_find(&c->access, m->name) == NULL) {
+    if (access_user_find(&c->access, m->name) == nullptr) {
         TRY(access_bindings_make_room(c, 0, msg));
     }
     if (access_user_revoked(c, m->name)) {
@@ -255,7 +256,7 @@ static struct status link_apply(struct catalog *c, const char *actor,
     access_private_user_opened(c, actor, m->name, "linked an account to");
     link_make(c, m->name, subject)->email[0] = '\0';
     access_user_find(&c->access, m->name)->invited = false;
-    access_logins_end(c, m->name, NULL);
+    access_logins_end(c, m->name, nullptr);
     sso_link_reset(&c->access, access_user_find(&c->access, m->name));
     return subject[0] != '\0' ? status_ok()
                               : status_fail(msg, STATUS_OK,
@@ -276,7 +277,7 @@ struct status sso_apply_user(struct catalog *c, const struct command *cmd, struc
         return link_apply(c, access_actor(cmd), m, msg);
     }
     struct access_user *u = access_user_find(&c->access, m->name);
-    if (u == NULL || u->link == NULL) {
+    if (u == nullptr || u->link == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND,
                            "%.80s is not linked to the identity provider; see skep sso users",
                            m->name);
@@ -288,11 +289,11 @@ struct status sso_apply_user(struct catalog *c, const struct command *cmd, struc
     }
     /* Without the link, a login's certificate could be renewed forever. */
     TRY(catalog_user_revoke(c, u->name, "unlinked from the identity provider", msg));
-    access_logins_end(c, u->name, NULL); /* A restore may have brought a login back. */
+    access_logins_end(c, u->name, nullptr); /* A restore may have brought a login back. */
     access_tokens_delegate(c);
     sso_link_reset(&c->access, u);
     mem_free(u->link);
-    u->link = NULL;
+    u->link = nullptr;
     access_user_tidy(&c->access, u);
     return status_ok();
 }
@@ -304,15 +305,15 @@ static struct status nonce_check(const struct catalog *c, const struct digest *n
 {
     const struct sso_nonce *n;
     HASH_FIND(hh, c->access.sso->nonces, nonce, sizeof *nonce, n);
-    return n == NULL ? status_ok()
-                     : status_fail(msg, STATUS_DENIED,
-                                   "the ID token was replayed: its nonce was already used");
+    return n == nullptr ? status_ok()
+                        : status_fail(msg, STATUS_DENIED,
+                                      "the ID token was replayed: its nonce was already used");
 }
 
 static void nonce_spend(struct catalog *c, const struct digest *nonce)
 {
     struct sso *s = c->access.sso;
-    while (s->nonces != NULL &&
+    while (s->nonces != nullptr &&
            (s->nonces->until_ms < c->time_ms || HASH_COUNT(s->nonces) >= SSO_NONCES_MAX)) {
         struct sso_nonce *oldest = s->nonces;
         HASH_DEL(s->nonces, oldest);
@@ -326,7 +327,7 @@ static void nonce_spend(struct catalog *c, const struct digest *nonce)
 static bool takes_bindings(const struct catalog *c, const struct command_sso_login *m,
                            const struct access_user *u)
 {
-    const bool proven = m->email != NULL && m->email[0] != '\0' &&
+    const bool proven = m->email != nullptr && m->email[0] != '\0' &&
                         strcmp(sso_user_name(m->email).text, u->name) == 0;
     return catalog_cluster_version(c) >= VERSION_19 && !proven &&
            access_somewhere(u, RIGHTS_ALL, c->time_ms);
@@ -338,7 +339,7 @@ static struct status account_check(const struct catalog *c, const struct command
 {
     const struct access_user *u = access_user_find(&c->access, m->name);
     const struct access_user *linked = sso_user_find(&c->access, m->subject);
-    if (linked != NULL && linked != u) {
+    if (linked != nullptr && linked != u) {
         return status_fail(msg, STATUS_CONFLICT, "the account was just linked to %s; log in again",
                            linked->name);
     }
@@ -347,15 +348,15 @@ static struct status account_check(const struct catalog *c, const struct command
                            "user %s was revoked; a root can readmit the user: skep sso link %s",
                            m->name, m->name);
     }
-    if (u != NULL && u->suspended) {
-        return access_refusal(&c->access, u->name, RIGHTS_ALL, NULL, c->time_ms, msg);
+    if (u != nullptr && u->suspended) {
+        return access_refusal(&c->access, u->name, RIGHTS_ALL, nullptr, c->time_ms, msg);
     }
-    bool taken = catalog_revoked_find(c, role_name(ROLE_USER), m->name) != NULL;
-    if (u != NULL && u->link != NULL) {
-        taken = linked == NULL &&
+    bool taken = catalog_revoked_find(c, role_name(ROLE_USER), m->name) != nullptr;
+    if (u != nullptr && u->link != nullptr) {
+        taken = linked == nullptr &&
                 (u->link->subject[0] != '\0' ||
                  strcmp(u->link->issuer, sso_option_get(&c->access.sso->options, SSO_ISSUER)) != 0);
-    } else if (u != NULL) {
+    } else if (u != nullptr) {
         taken = taken || u->holder_ms != 0 || u->seen_ms != 0 || takes_bindings(c, m, u) ||
                 (access_rights(u, &access_cluster, c->time_ms) & MAY(ACCESS_CHANGE)) != 0;
     }
@@ -369,7 +370,7 @@ static struct status account_check(const struct catalog *c, const struct command
 static struct access_user *group_find(const struct catalog *c, const char *name)
 {
     struct access_user *g = access_user_find(&c->access, name);
-    return sso_is_group(&c->access, g) && g->holdings != NULL ? g : NULL;
+    return sso_is_group(&c->access, g) && g->holdings != nullptr ? g : nullptr;
 }
 
 /* Not every account of the provider may fill the table of users. A linked user who lost all groups
@@ -378,8 +379,8 @@ static struct status role_check(const struct catalog *c, const struct command_ss
                                 struct errmsg *msg)
 {
     const struct access_user *u = access_user_find(&c->access, m->name);
-    struct access_user own = {.holdings = u == NULL ? NULL : u->holdings};
-    bool admitted = (u != NULL && u->link != NULL && c->access.mode == ACCESS_ENFORCE) ||
+    struct access_user own = {.holdings = u == nullptr ? nullptr : u->holdings};
+    bool admitted = (u != nullptr && u->link != nullptr && c->access.mode == ACCESS_ENFORCE) ||
                     access_somewhere(&own, RIGHTS_ALL, c->time_ms);
     for (size_t i = 0; i < m->groups_count; i++) {
         admitted =
@@ -408,14 +409,14 @@ static struct state_personal_token token_of(const struct catalog *c,
 static struct status login_check(struct catalog *c, const struct command_sso_login *m,
                                  struct errmsg *msg)
 {
-    TRY(sso_options_find(&c->access) == NULL ? off_fail(msg) : status_ok());
+    TRY(sso_options_find(&c->access) == nullptr ? off_fail(msg) : status_ok());
     if (m->options_index != c->access.sso->index) {
         return status_fail(msg, STATUS_CONFLICT, "single sign-on was just changed; log in again");
     }
     if (m->subject[0] == '\0' || strlen(m->subject) >= SSO_TEXT_BYTES ||
         strlen(m->strength) >= SSO_STRENGTH_BYTES || strlen(m->family) != SERIAL_FAMILY_DIGITS ||
         m->groups_count > SSO_GROUPS_MAX ||
-        (m->email != NULL && strlen(m->email) >= SSO_TEXT_BYTES)) {
+        (m->email != nullptr && strlen(m->email) >= SSO_TEXT_BYTES)) {
         return status_fail(msg, STATUS_INVALID, "a field of the login is empty or too long");
     }
     const struct state_personal_token token = token_of(c, m, m->family);
@@ -424,18 +425,18 @@ static struct status login_check(struct catalog *c, const struct command_sso_log
     TRY(account_check(c, m, msg));
     TRY(linkable_check(c, m->name, msg));
     TRY(role_check(c, m, msg));
-    return access_user_find(&c->access, m->name) == NULL ? access_bindings_make_room(c, 0, msg)
-                                                         : status_ok();
+    return access_user_find(&c->access, m->name) == nullptr ? access_bindings_make_room(c, 0, msg)
+                                                            : status_ok();
 }
 
 /* Logins from several machines share a family, until one of its serials is revoked. */
 static const char *family_choose(const struct catalog *c, const struct command_sso_login *m)
 {
     const struct access_user *u = access_user_find(&c->access, m->name);
-    if (u == NULL || u->link == NULL || u->link->family[0] == '\0') {
+    if (u == nullptr || u->link == nullptr || u->link->family[0] == '\0') {
         return m->family;
     }
-    for (const struct catalog_revoked *r = c->revoked; r != NULL; r = r->hh.next) {
+    for (const struct catalog_revoked *r = c->revoked; r != nullptr; r = r->hh.next) {
         if (serial_is_of(r->what, u->link->family)) {
             return m->family;
         }
@@ -449,7 +450,7 @@ struct status sso_apply_login(struct catalog *c, const struct command *cmd, stru
     TRY(login_check(c, m, msg));
     char family[SERIAL_FAMILY_DIGITS + 1];
     memcpy(family, family_choose(c, m), sizeof family);
-    if (catalog_revoked_find(c, role_name(ROLE_USER), m->name) != NULL) {
+    if (catalog_revoked_find(c, role_name(ROLE_USER), m->name) != nullptr) {
         TRY(catalog_user_keep_family(c, m->name, family, msg));
     }
     access_joins_sweep(c);
@@ -459,13 +460,13 @@ struct status sso_apply_login(struct catalog *c, const struct command *cmd, stru
     sso_link_groups_clear(&c->access, l);
     for (size_t i = 0; i < m->groups_count; i++) {
         struct access_user *group = group_find(c, m->groups[i].text);
-        if (group != NULL) {
+        if (group != nullptr) {
             sso_link_group_add(l, group);
         }
     }
     memcpy(l->family, family, sizeof l->family);
     (void)snprintf(l->strength, sizeof l->strength, "%s", m->strength);
-    (void)snprintf(l->email, sizeof l->email, "%s", m->email == NULL ? "" : m->email);
+    (void)snprintf(l->email, sizeof l->email, "%s", m->email == nullptr ? "" : m->email);
     const struct state_personal_token token = token_of(c, m, family);
     l->until_ms = token.until_ms > l->until_ms ? token.until_ms : l->until_ms;
     l->login_ms = c->time_ms;

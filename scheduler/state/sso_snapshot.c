@@ -21,38 +21,38 @@ static struct status export_user(const struct access_user *u, struct arena *aren
                                 .family = l->family,
                                 .login_ms = l->login_ms,
                                 .until_ms = l->until_ms};
-    for (size_t i = 0; i < l->groups_count && out->groups != NULL; i++) {
+    for (size_t i = 0; i < l->groups_count && out->groups != nullptr; i++) {
         out->groups[i].text = l->groups[i]->name;
     }
-    return status_of(out->groups == NULL ? STATUS_NOMEM : STATUS_OK);
+    return status_of(out->groups == nullptr ? STATUS_NOMEM : STATUS_OK);
 }
 
 struct status sso_export(const struct access *a, struct arena *arena, struct state *out)
 {
-    if (a->sso == NULL) {
+    if (a->sso == nullptr) {
         return status_ok();
     }
     struct state_sso *s = arena_zalloc(arena, 1, sizeof *s);
-    if (s == NULL) {
+    if (s == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     s->index = a->sso->index;
     s->options = arena_zalloc(arena, SSO_OPTION_COUNT_, sizeof s->options[0]);
     s->users = arena_zalloc(arena, HASH_COUNT(a->users), sizeof s->users[0]);
     s->nonces = arena_zalloc(arena, HASH_COUNT(a->sso->nonces), sizeof s->nonces[0]);
-    if (s->options == NULL || s->users == NULL || s->nonces == NULL) {
+    if (s->options == nullptr || s->users == nullptr || s->nonces == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     for (enum sso_option i = 0; i < SSO_OPTION_COUNT_; i++) {
-        if (a->sso->options.values[i] != NULL) {
+        if (a->sso->options.values[i] != nullptr) {
             s->options[s->options_count++] =
                 (struct pair){.key = sso_option_key(i), .value = a->sso->options.values[i]};
         }
     }
-    for (const struct access_user *u = a->users; u != NULL; u = u->hh.next) {
-        TRY(u->link == NULL ? status_ok() : export_user(u, arena, &s->users[s->users_count++]));
+    for (const struct access_user *u = a->users; u != nullptr; u = u->hh.next) {
+        TRY(u->link == nullptr ? status_ok() : export_user(u, arena, &s->users[s->users_count++]));
     }
-    for (const struct sso_nonce *n = a->sso->nonces; n != NULL; n = n->hh.next) {
+    for (const struct sso_nonce *n = a->sso->nonces; n != nullptr; n = n->hh.next) {
         s->nonces[s->nonces_count++] = (struct state_sso_nonce){n->nonce, n->until_ms};
     }
     out->sso = s;
@@ -64,13 +64,14 @@ static struct status import_user(struct access *a, const struct state_sso_user *
                                  struct errmsg *msg)
 {
     struct access_user *u = access_user_find(a, from->name);
-    if (u == NULL || u->link != NULL || u->members != 0 || from->groups_count > SSO_GROUPS_MAX) {
+    if (u == nullptr || u->link != nullptr || u->members != 0 ||
+        from->groups_count > SSO_GROUPS_MAX) {
         return status_fail(msg, STATUS_CORRUPT, "the link of %.80s fits no user", from->name);
     }
     struct sso_link *l = sso_link_put(u);
     for (size_t i = 0; i < from->groups_count; i++) {
         struct access_user *group = access_user_find(a, from->groups[i].text);
-        if (group == NULL || group->link != NULL) {
+        if (group == nullptr || group->link != nullptr) {
             return status_fail(msg, STATUS_CORRUPT, "a group of %s is missing", u->name);
         }
         sso_link_group_add(l, group);
@@ -80,8 +81,8 @@ static struct status import_user(struct access *a, const struct state_sso_user *
     TRY(catalog_take_text("link's issuer", from->issuer, l->issuer, sizeof l->issuer, msg));
     TRY(catalog_take_text("link's subject", from->subject, l->subject, sizeof l->subject, msg));
     TRY(catalog_take_text("link's family", from->family, l->family, sizeof l->family, msg));
-    TRY(catalog_take_text("link's email address", from->email == NULL ? "" : from->email, l->email,
-                          sizeof l->email, msg));
+    TRY(catalog_take_text("link's email address", from->email == nullptr ? "" : from->email,
+                          l->email, sizeof l->email, msg));
     return catalog_take_text("link's strength", from->strength, l->strength, sizeof l->strength,
                              msg);
 }
@@ -113,19 +114,19 @@ static uint64_t text_hash(uint64_t h, const char *text)
 
 uint64_t sso_digest(uint64_t h, const struct access *a)
 {
-    if (a->sso == NULL) {
+    if (a->sso == nullptr) {
         return h;
     }
     h = state_hash(h, &a->sso->index, sizeof a->sso->index);
     for (enum sso_option i = 0; i < SSO_OPTION_COUNT_; i++) {
         /* Replicas of older builds compare their digests, and lack this option. */
-        if (i != SSO_URL || a->sso->options.values[i] != NULL) {
+        if (i != SSO_URL || a->sso->options.values[i] != nullptr) {
             h = text_hash(h, sso_option_get(&a->sso->options, i));
         }
     }
-    for (const struct access_user *u = a->users; u != NULL; u = u->hh.next) {
+    for (const struct access_user *u = a->users; u != nullptr; u = u->hh.next) {
         const struct sso_link *l = u->link;
-        if (l == NULL) {
+        if (l == nullptr) {
             continue;
         }
         const uint64_t numbers[] = {l->login_ms, l->until_ms, l->groups_count};
@@ -136,7 +137,7 @@ uint64_t sso_digest(uint64_t h, const struct access *a)
             h = text_hash(h, l->groups[i]->name);
         }
     }
-    for (const struct sso_nonce *n = a->sso->nonces; n != NULL; n = n->hh.next) {
+    for (const struct sso_nonce *n = a->sso->nonces; n != nullptr; n = n->hh.next) {
         h = state_hash(state_hash(h, &n->nonce, sizeof n->nonce), &n->until_ms, sizeof n->until_ms);
     }
     return h;

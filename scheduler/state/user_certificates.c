@@ -8,7 +8,7 @@
 
 static struct user_certificate *find(const struct access *a, const char *serial)
 {
-    struct user_certificate *k = NULL;
+    struct user_certificate *k = nullptr;
     if (serial_has_family(serial)) {
         HASH_FIND(hh, a->certificates, serial, SERIAL_FAMILY_DIGITS, k);
     }
@@ -24,7 +24,8 @@ bool user_certificate_has_ended(const struct catalog *c, const struct user_certi
 {
     const struct catalog_revoked *r = catalog_revoked_find(c, role_name(ROLE_USER), k->user);
     const struct access_user *u = access_user_find(&c->access, k->user);
-    return (r != NULL && strcmp(r->kept, k->family) != 0) || (u != NULL && u->link != NULL);
+    return (r != nullptr && strcmp(r->kept, k->family) != 0) ||
+           (u != nullptr && u->link != nullptr);
 }
 
 static bool is_revoked(const struct catalog *c, const char *serial)
@@ -32,10 +33,10 @@ static bool is_revoked(const struct catalog *c, const char *serial)
     char family[SERIAL_FAMILY_DIGITS + 1] = "";
     const struct catalog_revoked *r = c->revoked;
     memcpy(family, serial, SERIAL_FAMILY_DIGITS);
-    while (r != NULL && !serial_is_of(r->what, family)) {
+    while (r != nullptr && !serial_is_of(r->what, family)) {
         r = r->hh.next;
     }
-    return r != NULL;
+    return r != nullptr;
 }
 
 /* The revocation of a serial removes its family from the list, which saves most searches. */
@@ -44,9 +45,9 @@ bool user_certificate_is_revoked(const struct catalog *c, const struct identity 
     const struct catalog_revoked *serial,
         *name = catalog_revoked_find(c, role_name(ROLE_USER), who->name.text);
     HASH_FIND_STR(c->revoked, who->serial, serial);
-    return serial != NULL ||
-           (name != NULL && (name->kept[0] == '\0' || !serial_is_of(who->serial, name->kept))) ||
-           (serial_has_family(who->serial) && find(&c->access, who->serial) == NULL &&
+    return serial != nullptr ||
+           (name != nullptr && (name->kept[0] == '\0' || !serial_is_of(who->serial, name->kept))) ||
+           (serial_has_family(who->serial) && find(&c->access, who->serial) == nullptr &&
             is_revoked(c, who->serial));
 }
 
@@ -54,7 +55,7 @@ bool user_certificate_is_revoked(const struct catalog *c, const struct identity 
 
 static void drop(struct access *a, struct user_certificate *k)
 {
-    CHECK(a->certificates != NULL);
+    CHECK(a->certificates != nullptr);
     HASH_DEL(a->certificates, k);
     mem_free(k);
 }
@@ -76,7 +77,7 @@ static void add(struct access *a, const struct state_certificate *from)
 static void space_make(struct catalog *c, const char *user)
 {
     struct access *a = &c->access;
-    struct user_certificate *k, *next, *oldest = NULL;
+    struct user_certificate *k, *next, *oldest = nullptr;
     unsigned own = 0;
     HASH_ITER(hh, a->certificates, k, next) {
         if (k->until_ms <= c->time_ms) {
@@ -86,7 +87,7 @@ static void space_make(struct catalog *c, const char *user)
         }
     }
     if (own >= USER_CERTIFICATES_USER_MAX || HASH_COUNT(a->certificates) >= USER_CERTIFICATES_MAX) {
-        drop(a, oldest != NULL ? oldest : a->certificates);
+        drop(a, oldest != nullptr ? oldest : a->certificates);
     }
 }
 
@@ -94,11 +95,11 @@ static void space_make(struct catalog *c, const char *user)
 void user_certificate_put(struct catalog *c, const struct state_certificate *k)
 {
     struct user_certificate *before = find(&c->access, k->serial);
-    if (!serial_has_family(k->serial) || (before == NULL && is_revoked(c, k->serial))) {
+    if (!serial_has_family(k->serial) || (before == nullptr && is_revoked(c, k->serial))) {
         return;
     }
     struct state_certificate next = *k;
-    if (before == NULL) {
+    if (before == nullptr) {
         space_make(c, k->user);
     } else {
         next.time_ms = before->time_ms;
@@ -112,7 +113,7 @@ void user_certificate_put(struct catalog *c, const struct state_certificate *k)
 void user_certificates_revoke(struct access *a, const char *what)
 {
     struct user_certificate *k = find(a, what);
-    if (k != NULL) {
+    if (k != nullptr) {
         drop(a, k);
     }
 }
@@ -121,7 +122,7 @@ void user_certificates_revoke(struct access *a, const char *what)
 
 void user_certificates_close(struct access *a)
 {
-    while (a->certificates != NULL) {
+    while (a->certificates != nullptr) {
         drop(a, a->certificates);
     }
 }
@@ -130,10 +131,10 @@ struct status user_certificates_export(const struct access *a, struct arena *are
                                        struct state *out)
 {
     out->certificates = arena_zalloc(arena, HASH_COUNT(a->certificates), sizeof *out->certificates);
-    if (out->certificates == NULL) {
+    if (out->certificates == nullptr) {
         return status_of(STATUS_NOMEM);
     }
-    for (const struct user_certificate *k = a->certificates; k != NULL; k = k->hh.next) {
+    for (const struct user_certificate *k = a->certificates; k != nullptr; k = k->hh.next) {
         out->certificates[out->certificates_count++] = (struct state_certificate){
             k->user, k->serial, k->address, k->time_ms, k->seen_ms, k->until_ms};
     }
@@ -144,7 +145,7 @@ void user_certificates_import(struct access *a, const struct state *s)
 {
     for (size_t i = 0; i < s->certificates_count; i++) {
         const struct state_certificate *k = &s->certificates[i];
-        if (serial_has_family(k->serial) && find(a, k->serial) == NULL &&
+        if (serial_has_family(k->serial) && find(a, k->serial) == nullptr &&
             HASH_COUNT(a->certificates) < USER_CERTIFICATES_MAX) {
             add(a, k);
         }
@@ -153,7 +154,7 @@ void user_certificates_import(struct access *a, const struct state *s)
 
 uint64_t user_certificates_digest(uint64_t h, const struct access *a)
 {
-    for (const struct user_certificate *k = a->certificates; k != NULL; k = k->hh.next) {
+    for (const struct user_certificate *k = a->certificates; k != nullptr; k = k->hh.next) {
         const uint64_t times[] = {k->time_ms, k->seen_ms, k->until_ms};
         h = state_hash(state_hash(h, k->user, strlen(k->user) + 1), k->serial, strlen(k->serial));
         h = state_hash(state_hash(h, k->address, strlen(k->address) + 1), times, sizeof times);

@@ -12,7 +12,7 @@ enum { NEW_FINDINGS_BYTES_MAX = FINDINGS_BYTES_MAX / 8 * 7 };
 
 struct vulns *vulns_of(struct catalog *c)
 {
-    if (c->vulns == NULL) {
+    if (c->vulns == nullptr) {
         c->vulns = mem_must(mem_zalloc(1, sizeof *c->vulns));
     }
     return c->vulns;
@@ -69,8 +69,8 @@ struct status vuln_report_check(const struct vuln_report *r, struct errmsg *msg)
                             : !vuln_text_is_valid(m->fixed)                            ? "fixed"
                             : !vuln_text_is_valid(m->summary)                          ? "summary"
                             : m->severity > VULN_CRITICAL                              ? "severity"
-                                                                                       : NULL;
-        if (wrong != NULL) {
+                                                                                       : nullptr;
+        if (wrong != nullptr) {
             return status_fail(msg, STATUS_INVALID, "matches[%zu].%s is malformed", i, wrong);
         }
     }
@@ -92,9 +92,9 @@ static bool space_make(struct vulns *v, const char *space, uint64_t bytes, uint6
 {
     for (;;) {
         struct finding_space *s = finding_space_find(v, space);
-        const struct share_use use = {(s == NULL ? 0 : s->bytes) + bytes, v->bytes + bytes};
+        const struct share_use use = {(s == nullptr ? 0 : s->bytes) + bytes, v->bytes + bytes};
         const bool fits = share_fits(use, limit);
-        if (fits || s == NULL || s->closed == NULL) {
+        if (fits || s == nullptr || s->closed == nullptr) {
             return fits;
         }
         finding_remove(v, s, s->closed);
@@ -107,8 +107,8 @@ static bool may_continue(const struct catalog *c, const struct state_finding *r)
 {
     const struct access_namespace *n;
     HASH_FIND_STR(c->access.namespaces, r->space, n);
-    return r->closed_ms == 0 ||
-           (c->time_ms < r->closed_ms + VULN_REOPEN_MS && (n == NULL || n->time_ms <= r->found_ms));
+    return r->closed_ms == 0 || (c->time_ms < r->closed_ms + VULN_REOPEN_MS &&
+                                 (n == nullptr || n->time_ms <= r->found_ms));
 }
 
 /* An advisory may get its CVE number after it was first reported. */
@@ -117,10 +117,10 @@ static struct catalog_finding *match_find(const struct intake *in, const struct 
     const struct finding_space *s = finding_space_find(in->catalog->vulns, in->space);
     struct catalog_finding *f = finding_find(s, m->id, m->package);
     char alias[VULN_ID_BYTES_MAX + 1];
-    for (const char *rest = m->aliases; f == NULL && vuln_alias_next(&rest, alias);) {
-        f = strncmp(alias, "CVE-", 4) == 0 ? NULL : finding_find(s, alias, m->package);
+    for (const char *rest = m->aliases; f == nullptr && vuln_alias_next(&rest, alias);) {
+        f = strncmp(alias, "CVE-", 4) == 0 ? nullptr : finding_find(s, alias, m->package);
     }
-    return f != NULL && may_continue(in->catalog, &f->record) ? f : NULL;
+    return f != nullptr && may_continue(in->catalog, &f->record) ? f : nullptr;
 }
 
 static struct catalog_finding *match_open(struct intake *in, const struct vuln_match *m,
@@ -128,20 +128,20 @@ static struct catalog_finding *match_open(struct intake *in, const struct vuln_m
 {
     struct vulns *v = in->catalog->vulns;
     struct catalog_finding *f = match_find(in, m);
-    if (f != NULL && f->record.closed_ms != 0) {
+    if (f != nullptr && f->record.closed_ms != 0) {
         struct finding_space *s = finding_space_find(v, in->space);
         DL_DELETE(s->closed, f);
         DL_APPEND(s->open, f);
         f->record.closed_ms = 0;
         f->record.due_ms = 0;
     }
-    if (f != NULL) {
+    if (f != nullptr) {
         return f;
     }
     if (!space_make(v, in->space, FINDING_BYTES + DIGEST_BYTES, NEW_FINDINGS_BYTES_MAX)) {
         in->refused++;
         v->forgotten++;
-        return NULL;
+        return nullptr;
     }
     return finding_add(v, &(struct state_finding){.space = in->space,
                                                   .id = m->id,
@@ -167,7 +167,7 @@ static void match_take(struct intake *in, const struct vuln_match *m)
                                         : m->severity == VULN_UNRATED ? VULN_HIGH
                                                                       : m->severity;
     struct catalog_finding *f = match_open(in, m, severity);
-    if (f == NULL) {
+    if (f == nullptr) {
         return;
     }
     struct state_finding *r = &f->record;
@@ -206,7 +206,7 @@ static void report_begin(struct intake *in)
 {
     struct vulns *v = in->catalog->vulns;
     struct finding_space *s = finding_space_find(v, in->space);
-    for (struct catalog_finding *f = s == NULL ? NULL : s->open; f != NULL; f = f->next) {
+    for (struct catalog_finding *f = s == nullptr ? nullptr : s->open; f != nullptr; f = f->next) {
         const size_t at = inventory_offset(&f->record, &in->inventory->digest);
         if (at < f->record.inventories.size) {
             inventory_drop(v, s, &f->record, at);
@@ -220,7 +220,7 @@ struct status vulns_apply_report(struct catalog *c, const struct command *cmd, s
     const struct vuln_report *r = cmd->command_vuln_report.report;
     struct catalog_inventory *i = inventories_find(c, &r->inventory);
     TRY(vuln_report_check(r, msg));
-    if (i == NULL) {
+    if (i == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND, "nothing has this inventory any more");
     }
     if (r->offset != 0 && r->offset != i->matches) {
@@ -230,8 +230,8 @@ struct status vulns_apply_report(struct catalog *c, const struct command *cmd, s
     scan_targets_list_of(c, i, &targets);
     struct intake in = {.catalog = c, .inventory = i, .targets = &targets};
     for (const struct scan_target *t = targets.items;
-         t != NULL && t < targets.items + targets.count; t++) {
-        if (t->inventory != i || (in.space != NULL && strcmp(in.space, t->space.text) == 0)) {
+         t != nullptr && t < targets.items + targets.count; t++) {
+        if (t->inventory != i || (in.space != nullptr && strcmp(in.space, t->space.text) == 0)) {
             continue;
         }
         in.space = t->space.text;
@@ -300,7 +300,7 @@ static unsigned space_settle(struct catalog *c, struct finding_space *s,
     s->unscanned = false;
     const uint64_t setting = setting_duration_ms(catalog_setting_find(c, AUDIT_KEEP_SETTING, ""));
     const uint64_t keep_ms = setting > AUDIT_KEEP_MS ? setting : AUDIT_KEEP_MS;
-    for (f = s->closed; f != NULL && c->time_ms - f->record.closed_ms > keep_ms; f = next) {
+    for (f = s->closed; f != nullptr && c->time_ms - f->record.closed_ms > keep_ms; f = next) {
         next = f->next;
         finding_remove(c->vulns, s, f);
     }
@@ -311,10 +311,10 @@ static unsigned space_settle(struct catalog *c, struct finding_space *s,
 static void unused_forget(struct vulns *v, const struct scan_targets *targets)
 {
     struct catalog_inventory *i = v->inventories.inventories;
-    for (; i != NULL; i = i->hh.next) {
+    for (; i != nullptr; i = i->hh.next) {
         const struct scan_target *t;
         (void)scan_targets_find(targets, &i->digest, "", &t);
-        i->scanned_ms = t != NULL && t->inventory == i ? i->scanned_ms : 0;
+        i->scanned_ms = t != nullptr && t->inventory == i ? i->scanned_ms : 0;
     }
 }
 
@@ -332,7 +332,7 @@ struct status vulns_apply_scan(struct catalog *c, const struct command *cmd, str
     for (size_t k = 0; k < targets.count; k++) {
         const struct scan_target *t = &targets.items[k];
         s = finding_space_find(v, t->space.text);
-        if (s != NULL && !s->unscanned && t->inventory != NULL && !t->earlier &&
+        if (s != nullptr && !s->unscanned && t->inventory != nullptr && !t->earlier &&
             !scan_target_is_scanned(t)) {
             s->unscanned = true;
             waiting++;
@@ -345,7 +345,7 @@ struct status vulns_apply_scan(struct catalog *c, const struct command *cmd, str
     scan_targets_close(&targets);
     v->scanned_ms = c->time_ms;
     v->scanner = scanner;
-    (void)snprintf(v->scanned_by, sizeof v->scanned_by, "%s", cmd->by == NULL ? "" : cmd->by);
+    (void)snprintf(v->scanned_by, sizeof v->scanned_by, "%s", cmd->by == nullptr ? "" : cmd->by);
     return status_fail(msg, STATUS_OK, "%u closed%s", closed,
                        waiting == 0 ? ""
                                     : "; none was closed in a namespace with an inventory that "
@@ -355,12 +355,12 @@ struct status vulns_apply_scan(struct catalog *c, const struct command *cmd, str
 void vulns_follow(struct catalog *c, const struct command *cmd)
 {
     inventories_follow(c, cmd);
-    if (cmd->type != COMMAND_NAMESPACE_END || c->vulns == NULL) {
+    if (cmd->type != COMMAND_NAMESPACE_END || c->vulns == nullptr) {
         return;
     }
     const struct vuln_deadlines deadlines = vuln_deadlines_of(c);
     struct finding_space *s = finding_space_find(c->vulns, cmd->command_namespace_end.name);
-    while (s != NULL && s->open != NULL) {
+    while (s != nullptr && s->open != nullptr) {
         finding_close(c, s, s->open, &deadlines);
     }
 }
@@ -403,12 +403,12 @@ struct status vulns_apply_decision(struct catalog *c, const struct command *cmd,
     const struct command_vuln_decision *d = &cmd->command_vuln_decision;
     unsigned count = 0;
     TRY(decision_check(d, msg));
-    for (struct finding_space *s = c->vulns == NULL ? NULL : c->vulns->spaces; s != NULL;
+    for (struct finding_space *s = c->vulns == nullptr ? nullptr : c->vulns->spaces; s != nullptr;
          s = s->hh.next) {
         const char *scope = s->name.text[0] == '\0' ? access_cluster.text : s->name.text;
         struct catalog_finding *f =
-            d->scope[0] == '\0' || strcmp(d->scope, scope) == 0 ? s->open : NULL;
-        for (; f != NULL; f = f->next) {
+            d->scope[0] == '\0' || strcmp(d->scope, scope) == 0 ? s->open : nullptr;
+        for (; f != nullptr; f = f->next) {
             struct state_finding *r = &f->record;
             /* Ending an exception must not record one. */
             const bool idle = d->exception && d->for_ms == 0 && r->exception_until_ms <= c->time_ms;

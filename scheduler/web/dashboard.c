@@ -26,7 +26,7 @@ struct dashboard {
 static bool is_set(const char *variable)
 {
     const char *value = getenv(variable);
-    return value != NULL && value[0] != '\0';
+    return value != nullptr && value[0] != '\0';
 }
 
 /* The arguments of a process are everybody's to read, so the browser gets the name of a file that
@@ -43,13 +43,13 @@ static void browser_open(struct dashboard *d, const char *address)
     }
     (void)dprintf(fd, "<!doctype html><meta http-equiv=\"refresh\" content=\"0;url=%s\">\n",
                   address);
-    const char *const argv[] = {"xdg-open", d->door, NULL};
+    const char *const argv[] = {"xdg-open", d->door, nullptr};
     /* Ctrl-C is not meant for the browser. */
     const struct child_options options = {
         .detached = true, .keep_mask = true, .reset = CHILD_RESET_ALL};
     pid_t pid;
     (void)signal(SIGCHLD, SIG_IGN);
-    status_ignore(child_spawn(argv[0], argv, &options, &pid, NULL));
+    status_ignore(child_spawn(argv[0], argv, &options, &pid, nullptr));
 }
 
 static struct status preview_tell(const struct web_route *route, uint16_t port, struct errmsg *msg)
@@ -64,11 +64,11 @@ static struct status preview_tell(const struct web_route *route, uint16_t port, 
 static struct status on_listening(void *data, uint16_t port, uint16_t, struct errmsg *msg)
 {
     struct dashboard *d = data;
-    if (d->options->preview != NULL) {
+    if (d->options->preview != nullptr) {
         return preview_tell(d->options->preview, port, msg);
     }
     const char *link = d->options->link;
-    if (link != NULL) {
+    if (link != nullptr) {
         (void)printf("http://%.*s.localhost:%u/?" SANDBOX_LINK_NAME "=%s\n",
                      (int)sandbox_link_label_size(link), link, port, link);
         return fflush(stdout) == 0 ? status_ok()
@@ -88,7 +88,7 @@ static struct status on_listening(void *data, uint16_t port, uint16_t, struct er
 
 static struct status context_serve(struct dashboard *d, const struct context *k, struct errmsg *msg)
 {
-    char listen[sizeof "127.0.0.1:65535"], *cert = NULL;
+    char listen[sizeof "127.0.0.1:65535"], *cert = nullptr;
     struct identity own;
     TRY(pki_read(k->cert, false, &cert, msg));
     struct status s = pki_identity_of(cert, &own, msg);
@@ -119,8 +119,8 @@ struct status dashboard_run(const struct dashboard_options *o, struct errmsg *ms
         return status_fail(msg, STATUS_IO, "cannot get random bytes from the system");
     }
     hex_format(bytes_of(random, sizeof random), d.token + strlen(TOKEN_PREFIX));
-    struct context_config *contexts = NULL;
-    const struct context *k = NULL;
+    struct context_config *contexts = nullptr;
+    const struct context *k = nullptr;
     TRY(context_config_load(o->contexts, &contexts, msg));
     struct status s = context_find(contexts, o->context, &k, msg);
     s = status_is_ok(s) ? context_serve(&d, k, msg) : s;

@@ -91,10 +91,10 @@ static struct status on_listening(void *data, uint16_t port, uint16_t local_port
 
 static int main_run(const struct options *o)
 {
-    if (o->config == NULL) {
+    if (o->config == nullptr) {
         return usage("--config FILE is required");
     }
-    struct web_config *config = NULL;
+    struct web_config *config = nullptr;
     struct errmsg msg = {.text = ""};
     struct status s = web_config_load(o->config, &config, &msg);
     if (status_is_ok(s)) {
@@ -109,7 +109,7 @@ static int main_run(const struct options *o)
 
 static int main_dashboard(const struct options *o, const char *link)
 {
-    if (o->contexts == NULL || o->port < 0 || o->port > UINT16_MAX) {
+    if (o->contexts == nullptr || o->port < 0 || o->port > UINT16_MAX) {
         return usage("dashboard needs --contexts, and a port from 0 to 65535");
     }
     const struct dashboard_options options = {.contexts = o->contexts,
@@ -129,12 +129,12 @@ static int main_preview(const struct options *o)
     struct web_route route = {
         .function = o->function, .paths = paths, .idle_ms = (uint64_t)o->idle_ms};
     struct name name;
-    if (o->contexts == NULL || o->function == NULL || o->port < 0 || o->port > UINT16_MAX ||
+    if (o->contexts == nullptr || o->function == nullptr || o->port < 0 || o->port > UINT16_MAX ||
         o->idle_ms < 0 ||
-        !status_is_ok(qname_parse("function", o->function, strlen(o->function), &name, NULL))) {
+        !status_is_ok(qname_parse("function", o->function, strlen(o->function), &name, nullptr))) {
         return usage("preview needs --contexts, --function, and a port from 0 to 65535");
     }
-    for (char *rest = o->paths; rest != NULL && route.paths_count < WEB_PATHS_MAX;) {
+    for (char *rest = o->paths; rest != nullptr && route.paths_count < WEB_PATHS_MAX;) {
         paths[route.paths_count++].text = strsep(&rest, ",");
     }
     const struct dashboard_options options = {
@@ -176,11 +176,11 @@ static struct status join_with(const struct options *o, const struct pki_token *
 {
     char data[PATH_MAX];
     struct name name;
-    struct config_edit *edit = NULL;
+    struct config_edit *edit = nullptr;
     TRY(name_parse("name", o->name, strlen(o->name), &name, msg));
     TRY(folders_make(o->data, msg));
     TRY(folders_make_above(o->config_out, msg));
-    if (realpath(o->data, data) == NULL) {
+    if (realpath(o->data, data) == nullptr) {
         return status_fail(msg, status_from_errno(errno), "%s: %s", o->data, strerror(errno));
     }
     if (join_data_repeats(data, o->config_out, token, o->name)) {
@@ -194,7 +194,8 @@ static struct status join_with(const struct options *o, const struct pki_token *
 
 static int main_join(const struct options *o)
 {
-    if (o->token_file == NULL || o->name == NULL || o->data == NULL || o->config_out == NULL) {
+    if (o->token_file == nullptr || o->name == nullptr || o->data == nullptr ||
+        o->config_out == nullptr) {
         return usage("join needs --token-file, --name, --data and --config-out");
     }
     struct errmsg msg = {.text = ""};
@@ -215,27 +216,27 @@ static int dispatch(poptContext context, const struct options *o)
         return EXIT_SUCCESS;
     }
     const char *verb = poptGetArg(context);
-    if (poptPeekArg(context) != NULL) {
+    if (poptPeekArg(context) != nullptr) {
         return usage("too many arguments");
     }
     const char *link = getenv(SANDBOX_LINK_VARIABLE);
-    return verb == NULL                                   ? main_run(o)
-           : strcmp(verb, "join") == 0                    ? main_join(o)
-           : strcmp(verb, "dashboard") == 0               ? main_dashboard(o, NULL)
-           : strcmp(verb, "forward") == 0 && link != NULL ? main_dashboard(o, link)
-           : strcmp(verb, "preview") == 0                 ? main_preview(o)
-                                                          : usage("unknown command");
+    return verb == nullptr                                   ? main_run(o)
+           : strcmp(verb, "join") == 0                       ? main_join(o)
+           : strcmp(verb, "dashboard") == 0                  ? main_dashboard(o, nullptr)
+           : strcmp(verb, "forward") == 0 && link != nullptr ? main_dashboard(o, link)
+           : strcmp(verb, "preview") == 0                    ? main_preview(o)
+                                                             : usage("unknown command");
 }
 
 int main(int argc, const char **argv)
 {
     /* nng's threads may still be freeing connections when main returns: OpenSSL stays usable. */
-    (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
+    (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
     /* Tokens and payloads are in memory: no core dumps, no ptrace by others of the same user. */
     (void)prctl(PR_SET_DUMPABLE, 0);
     (void)signal(SIGPIPE, SIG_IGN);
     allocator_keep_buffers(PAYLOAD_BYTES_MAX);
-    struct options o = {.config = NULL};
+    struct options o = {.config = nullptr};
     const struct poptOption table[] = {
         {"config", 'c', POPT_ARG_STRING, &o.config, 0, "the configuration file", "FILE"},
         {"token-file", 0, POPT_ARG_STRING, &o.token_file, 0,
@@ -251,11 +252,11 @@ int main(int argc, const char **argv)
         {"port", 0, POPT_ARG_INT, &o.port, 0,
          "dashboard: the port on 127.0.0.1; default: a free port", "N"},
         {"no-browser", 0, POPT_ARG_NONE, &o.no_browser, 0, "dashboard: only print the address",
-         NULL},
+         nullptr},
         {"function", 0, POPT_ARG_STRING, &o.function, 0, "preview: the function", "NAME"},
         {"paths", 0, POPT_ARG_STRING, &o.paths, 0, "preview: its web.paths", "A,B"},
         {"idle-ms", 0, POPT_ARG_INT, &o.idle_ms, 0, "preview: its web.idle", "N"},
-        {"version", 'V', POPT_ARG_NONE, &o.version, 0, "print the version", NULL},
+        {"version", 'V', POPT_ARG_NONE, &o.version, 0, "print the version", nullptr},
         POPT_AUTOHELP POPT_TABLEEND};
     poptContext context = poptGetContext("skep-web", argc, argv, table, 0);
     int parsed = poptGetNextOpt(context);

@@ -42,7 +42,7 @@ struct web {
 
 static int64_t now_s(void)
 {
-    return (int64_t)time(NULL);
+    return (int64_t)time(nullptr);
 }
 
 /* ---- Certificates ---- */
@@ -67,13 +67,13 @@ static void expiry_warn(struct web *w)
 static struct status shown_load(struct web *w, struct errmsg *msg)
 {
     const struct web_config *c = w->plan->config;
-    if (c->http_certificate == NULL) {
+    if (c->http_certificate == nullptr) {
         return signed_certificates_have_main(&w->endpoints.signed_by_ca)
                    ? status_ok()
                    : http_server_certificate_put(w->front.http, w->certificate.cert,
                                                  w->certificate.key, msg);
     }
-    char *chain = NULL, *key = NULL;
+    char *chain = nullptr, *key = nullptr;
     w->shown_stamp = certificate_files_stamp(c->http_certificate, c->http_key);
     struct status s = pki_read(c->http_certificate, false, &chain, msg);
     s = status_is_ok(s) ? pki_read(c->http_key, true, &key, msg) : s;
@@ -102,11 +102,11 @@ static void shown_reload(struct web *w)
 static struct status renewal_take(struct web *w, const struct message *answer, struct errmsg *msg)
 {
     char *key = w->renewal_key;
-    w->renewal_key = NULL;
+    w->renewal_key = nullptr;
     TRY(certificate_answer(&w->certificate, answer, key, now_s(), msg));
     const struct tls_identity own = certificate_tls(&w->certificate);
     TRY(upstream_renew(w->front.upstream, &own, msg));
-    return w->plan->config->http_certificate == NULL ? shown_load(w, msg) : status_ok();
+    return w->plan->config->http_certificate == nullptr ? shown_load(w, msg) : status_ok();
 }
 
 /* Not every scheduler can sign: after a refusal the next is asked, each once without a pause. */
@@ -132,7 +132,7 @@ static void on_renewed(struct upstream_request *e, const struct message *answer)
 
 static void renewal_ask(struct web *w)
 {
-    char *csr = NULL;
+    char *csr = nullptr;
     struct errmsg msg = {.text = ""};
     struct status s = pki_request_create(&csr, &w->renewal_key, &msg);
     const struct message m = {.type = MESSAGE_RENEW, .renew = {.csr = csr}};
@@ -140,7 +140,7 @@ static void renewal_ask(struct web *w)
     mem_free(csr);
     if (!status_is_ok(s)) {
         pki_key_free(w->renewal_key);
-        w->renewal_key = NULL;
+        w->renewal_key = nullptr;
         w->renew_at_s = now_s() + RENEW_AGAIN_S;
         LOG_ERROR("certificate renewal cannot be asked for", LOG_STR("why", msg.text));
     }
@@ -149,7 +149,7 @@ static void renewal_ask(struct web *w)
 static void on_look(uv_timer_t *timer)
 {
     struct web *w = timer->data;
-    if (w->plan->own_token != NULL && now_s() > w->certificate.identity.not_after_s) {
+    if (w->plan->own_token != nullptr && now_s() > w->certificate.identity.not_after_s) {
         static const char why[] = "the certificate of this skep dashboard has expired: restart it "
                                   "with a valid certificate";
         LOG_WARN(why);
@@ -158,20 +158,20 @@ static void on_look(uv_timer_t *timer)
         return;
     }
     const struct web_config *c = w->plan->config;
-    if (c->http_certificate != NULL && w->front.http != NULL &&
+    if (c->http_certificate != nullptr && w->front.http != nullptr &&
         certificate_files_stamp(c->http_certificate, c->http_key) != w->shown_stamp) {
         shown_reload(w);
     }
-    if (w->front.endpoints != NULL && w->front.http != NULL) {
+    if (w->front.endpoints != nullptr && w->front.http != nullptr) {
         endpoints_look(w->front.endpoints);
     }
     expiry_warn(w);
     const char *obstacle = upstream_obstacle(w->front.upstream);
-    w->lonely_looks = obstacle == NULL ? 0 : w->lonely_looks + 1;
+    w->lonely_looks = obstacle == nullptr ? 0 : w->lonely_looks + 1;
     if (w->lonely_looks % LONELY_LOOKS == LONELY_LOOKS - 1) {
         LOG_WARN("no scheduler is connected", LOG_STR("why", obstacle));
     }
-    if (obstacle == NULL && w->plan->own_token == NULL && w->renewal_key == NULL &&
+    if (obstacle == nullptr && w->plan->own_token == nullptr && w->renewal_key == nullptr &&
         now_s() >= w->renew_at_s && certificate_due(&w->certificate, now_s())) {
         renewal_ask(w);
     }
@@ -199,10 +199,10 @@ static void faults_open(struct web *w)
 
 static void faults_close(struct web *w)
 {
-    if (w->injector != NULL) {
-        upstream_obey_drills(w->front.upstream, NULL);
+    if (w->injector != nullptr) {
+        upstream_obey_drills(w->front.upstream, nullptr);
         injector_close(w->injector);
-        w->injector = NULL;
+        w->injector = nullptr;
     }
 }
 
@@ -220,7 +220,7 @@ static void on_stopped(void *data)
 {
     enum { STOP_LOOK_MS = 50 };
     struct web *w = data;
-    w->front.http = NULL;
+    w->front.http = nullptr;
     upstream_request_cancel(&w->renewal);
     if (uv_now(w->front.loop) < w->stop_end_ms && !upstream_drain_agent_calls(w->front.upstream)) {
         CHECK(uv_timer_start(&w->look, on_stop_look, STOP_LOOK_MS, 0) == 0);
@@ -228,30 +228,30 @@ static void on_stopped(void *data)
     }
     function_proxy_close(&w->front);
     endpoints_close(&w->endpoints);
-    if (w->front.upstream != NULL) {
+    if (w->front.upstream != nullptr) {
         upstream_close(w->front.upstream);
     }
-    uv_close((uv_handle_t *)&w->look, NULL);
+    uv_close((uv_handle_t *)&w->look, nullptr);
     for (size_t i = 0; i < SIGNALS; i++) {
-        uv_close((uv_handle_t *)&w->signals[i], NULL);
+        uv_close((uv_handle_t *)&w->signals[i], nullptr);
     }
 }
 
 static void on_signal(uv_signal_t *signal, int number)
 {
     struct web *w = signal->data;
-    if (number != SIGHUP || w->plan->own_token != NULL) {
+    if (number != SIGHUP || w->plan->own_token != nullptr) {
         LOG_INFO("stopping", LOG_INT("signal", number));
         faults_close(w);
         /* A second signal ends the wait. */
         w->stop_end_ms = uv_now(w->front.loop) +
                          (w->stop_end_ms == 0 ? w->plan->config->http_shutdown_timeout_ms : 0);
-        if (w->front.http != NULL) {
+        if (w->front.http != nullptr) {
             (void)upstream_drain_agent_calls(w->front.upstream);
             http_server_stop(w->front.http, on_stopped);
             exchanges_hurry(&w->front);
         }
-    } else if (w->front.http != NULL) {
+    } else if (w->front.http != nullptr) {
         shown_reload(w);
     }
 }
@@ -274,7 +274,7 @@ static void on_addressed(void *data, const char *address)
 {
     struct web *w = data;
     w->endpoints.gateway.router = address;
-    if (w->front.http != NULL) {
+    if (w->front.http != nullptr) {
         route_follower_announce(&w->endpoints.follower);
     }
 }
@@ -282,7 +282,7 @@ static void on_addressed(void *data, const char *address)
 static struct status serving_start(struct web *w, struct errmsg *msg)
 {
     const struct web_config *c = w->plan->config;
-    bool plain = w->plan->own_token != NULL;
+    bool plain = w->plan->own_token != nullptr;
     const struct identity expect = {
         .cluster = c->cluster, .role = plain ? ROLE_USER : ROLE_WEB, .name = c->name};
     uint16_t port = 0;
@@ -295,7 +295,7 @@ static struct status serving_start(struct web *w, struct errmsg *msg)
     const struct tls_identity own = certificate_tls(&w->certificate);
     TRY(upstream_open(&w->front.upstream, w->front.loop, &own, c->schedulers, c->schedulers_count,
                       msg));
-    if (w->plan->preview == NULL) {
+    if (w->plan->preview == nullptr) {
         upstream_watch_leader(w->front.upstream);
     }
     if (!plain) {
@@ -306,7 +306,7 @@ static struct status serving_start(struct web *w, struct errmsg *msg)
                            &(struct upstream_routing){c->listen, c->advertise, on_addressed, w},
                            msg));
     }
-    if (!plain || w->plan->preview != NULL) {
+    if (!plain || w->plan->preview != nullptr) {
         w->endpoints =
             (struct endpoints){.front = &w->front, .config = c, .ca_pem = &w->certificate.ca};
         w->front.endpoints = &w->endpoints;

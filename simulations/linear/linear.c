@@ -210,7 +210,7 @@ static void search_close(struct search *x)
 static void unlink_entry(struct entry *e)
 {
     e->prev->next = e->next;
-    if (e->next != NULL) {
+    if (e->next != nullptr) {
         e->next->prev = e->prev;
     }
 }
@@ -218,7 +218,7 @@ static void unlink_entry(struct entry *e)
 static void relink_entry(struct entry *e)
 {
     e->prev->next = e;
-    if (e->next != NULL) {
+    if (e->next != nullptr) {
         e->next->prev = e;
     }
 }
@@ -252,7 +252,7 @@ static bool linearize(struct search *x, struct entry *call)
 static struct entry *back_track(struct search *x)
 {
     if (x->depth == 0) {
-        return NULL;
+        return nullptr;
     }
     struct entry *call = x->stack[--x->depth].call;
     x->state = x->stack[x->depth].before;
@@ -267,7 +267,7 @@ static enum linear_verdict search_run(struct search *x, const struct linear_limi
 {
     struct entry *e = x->head.next;
     while (x->left > 0) {
-        CHECK(e != NULL);
+        CHECK(e != nullptr);
         if (x->steps > limits->steps_max || seen_bytes(&x->seen) > limits->bytes_max) {
             return LINEAR_GAVE_UP;
         }
@@ -275,11 +275,11 @@ static enum linear_verdict search_run(struct search *x, const struct linear_limi
             e = linearize(x, e) ? x->head.next : e->next;
             continue;
         }
-        if (x->furthest == NULL || e->stamp > x->furthest->stamp) {
+        if (x->furthest == nullptr || e->stamp > x->furthest->stamp) {
             x->furthest = e;
         }
         e = back_track(x);
-        if (e == NULL) {
+        if (e == nullptr) {
             return LINEAR_VIOLATED;
         }
         e = e->next;
@@ -316,7 +316,7 @@ static void report_key(struct linear_report *r, enum linear_verdict verdict,
                         operations[0]->model->name, operations[0]->key, count,
                         verdict == LINEAR_VIOLATED ? "is not linearizable"
                                                    : "is undecided: the search gave up");
-    if (stuck != NULL && size > 0 && (size_t)size < sizeof r->text) {
+    if (stuck != nullptr && size > 0 && (size_t)size < sizeof r->text) {
         (void)snprintf(r->text + size, sizeof r->text - (size_t)size,
                        "; no place for verb %" PRIu32 " (%" PRIx64 ", %" PRIx64 ") -> (%" PRIx64
                        ", %" PRIx64 ", %" PRIx64 ") at %" PRIu64 "..%" PRIu64,
@@ -331,7 +331,7 @@ static void check_key(struct linear_report *r, const struct linear_operation *co
     r->keys++;
     r->operations += count;
     if (count > LINEAR_KEY_OPERATIONS_MAX) {
-        report_key(r, LINEAR_GAVE_UP, operations, (uint32_t)count, NULL);
+        report_key(r, LINEAR_GAVE_UP, operations, (uint32_t)count, nullptr);
         return;
     }
     struct search x;
@@ -339,7 +339,7 @@ static void check_key(struct linear_report *r, const struct linear_operation *co
     enum linear_verdict verdict = search_run(&x, limits);
     r->steps += x.steps;
     report_key(r, verdict, operations, (uint32_t)count,
-               x.furthest == NULL ? NULL : x.furthest->operation);
+               x.furthest == nullptr ? nullptr : x.furthest->operation);
     search_close(&x);
 }
 
@@ -347,7 +347,7 @@ struct linear_report linear_check(const struct linear *l, const struct linear_li
 {
     struct linear_limits used = {.steps_max = STEPS_MAX_DEFAULT, .bytes_max = BYTES_MAX_DEFAULT};
     struct linear_report r = {.verdict = LINEAR_HOLDS};
-    if (limits != NULL) {
+    if (limits != nullptr) {
         used.steps_max = limits->steps_max != 0 ? limits->steps_max : used.steps_max;
         used.bytes_max = limits->bytes_max != 0 ? limits->bytes_max : used.bytes_max;
     }

@@ -16,7 +16,6 @@
 #ifndef SIMULATIONS_LINEAR_LINEAR_H
 #define SIMULATIONS_LINEAR_LINEAR_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -73,7 +73,7 @@ static uint64_t below(struct run *r, uint64_t limit)
 
 static void trace(const struct member *m, const char *what)
 {
-    if (m->run->options.trace != NULL) {
+    if (m->run->options.trace != nullptr) {
         (void)fprintf(m->run->options.trace, "%12" PRIu64 " s%" PRIu64 " %s; ID kind %u\n",
                       sim_raft_now_us(m->run->world), m->id, what, m->stored.cluster.kind);
     }
@@ -101,7 +101,7 @@ static bool is_guarded(const struct member *m)
 static void post(struct member *from, struct member *to, struct bytes data)
 {
     struct run *r = from->run;
-    if (to == from || to->replica == NULL || from->cut || to->cut) {
+    if (to == from || to->replica == nullptr || from->cut || to->cut) {
         return;
     }
     struct packet *p = mem_must(mem_zalloc(1, sizeof *p));
@@ -136,7 +136,7 @@ static void deliver(const struct packet *p)
 static void hellos_send(struct member *m)
 {
     for (size_t i = 0; i < m->run->count; i++) {
-        post(m, &m->run->members[i], bytes_of(NULL, 0));
+        post(m, &m->run->members[i], bytes_of(nullptr, 0));
     }
 }
 
@@ -261,7 +261,7 @@ static void start(struct member *m)
                                           .snapshot_unpin = on_unpin,
                                           .restore = on_restore,
                                           .on_fatal = on_fatal};
-    if (m->replica != NULL) {
+    if (m->replica != nullptr) {
         return;
     }
     struct replica_member rows[MEMBERS_MAX];
@@ -269,7 +269,7 @@ static void start(struct member *m)
         rows[i] = member_row(&r->members[i]);
     }
     if (!m->has_disk) {
-        CHECK(status_is_ok(sim_raft_bootstrap(r->world, &config, rows, r->count, NULL)));
+        CHECK(status_is_ok(sim_raft_bootstrap(r->world, &config, rows, r->count, nullptr)));
     }
     m->has_disk = true;
     m->state = (struct machine_state){.count = 0};
@@ -295,7 +295,7 @@ static void crash(struct member *m)
     struct packet *p, *next;
     trace(m, "stops");
     sim_raft_crash(r->world, m->id);
-    m->replica = NULL;
+    m->replica = nullptr;
     for (size_t i = 0; i < r->count; i++) {
         m->heard[i] = false;
         r->members[i].heard[m->id - 1] = false;
@@ -321,7 +321,7 @@ static void disk_lose(struct member *m)
 
 static bool leads(const struct member *m)
 {
-    return m->replica != NULL && replica_status(m->replica).leader;
+    return m->replica != nullptr && replica_status(m->replica).leader;
 }
 
 /* Once the disks are lost, only a leader without the first bootstrap's state is given commands. */
@@ -347,7 +347,7 @@ static void pass(struct run *r, uint64_t ms, bool work)
             }
         }
         for (struct member *m = r->members; m < r->members + r->count; m++) {
-            if (m->replica != NULL && below(r, 50) == 0) {
+            if (m->replica != nullptr && below(r, 50) == 0) {
                 hellos_send(m); /* as after dialling again */
             }
             if (work && below(r, 10) == 0 && leads(m)) {
@@ -364,13 +364,13 @@ static struct member *leader_of(struct run *r)
             return m;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool all_agree(struct run *r)
 {
     const struct member *l = leader_of(r);
-    if (l == NULL) {
+    if (l == nullptr) {
         return false;
     }
     bool agree = true;
@@ -411,11 +411,11 @@ static void shake(struct run *r)
 {
     for (unsigned ms = 0; ms < 2000 && holds(r); ms++) {
         struct member *m = &r->members[below(r, r->count)];
-        bool early = m->replica != NULL && replica_status(m->replica).last_index > 1 &&
+        bool early = m->replica != nullptr && replica_status(m->replica).last_index > 1 &&
                      !cluster_id_has_log(&m->stored.cluster);
-        if (m->replica == NULL && below(r, 40) == 0) {
+        if (m->replica == nullptr && below(r, 40) == 0) {
             start(m);
-        } else if (m->replica != NULL && below(r, early ? 4 : 200) == 0) {
+        } else if (m->replica != nullptr && below(r, early ? 4 : 200) == 0) {
             crash(m);
         } else if (below(r, m->cut ? 30 : 200) == 0) {
             m->cut = !m->cut;
@@ -567,7 +567,7 @@ void lost_disks_run(const struct lost_disks_options *options, struct lost_disks_
     if (holds(r)) {
         lose_one(r);
     }
-    struct member *survivor = holds(r) ? lose_majority(r) : NULL;
+    struct member *survivor = holds(r) ? lose_majority(r) : nullptr;
     if (holds(r)) {
         recover(r, survivor);
     }

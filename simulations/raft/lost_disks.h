@@ -12,7 +12,6 @@
 #ifndef SIMULATIONS_RAFT_LOST_DISKS_H
 #define SIMULATIONS_RAFT_LOST_DISKS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

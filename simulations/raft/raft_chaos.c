@@ -113,8 +113,8 @@ static void packet_deliver(struct chaos *c)
 {
     struct packet p = heap_pop(c);
     struct node *to = &c->nodes[p.to];
-    bool arrives = to->replica != NULL && !to->closing && !c->cut[p.from][p.to];
-    if (arrives && p.data == NULL) {
+    bool arrives = to->replica != nullptr && !to->closing && !c->cut[p.from][p.to];
+    if (arrives && p.data == nullptr) {
         c->result.leaders_closed += replica_member_closed(to->replica, p.from);
     } else if (arrives && chaos_now_us(c) >= c->redial_us[p.from][p.to]) {
         struct status s = replica_receive(to->replica, p.from, c->nodes[p.from].address,
@@ -244,7 +244,7 @@ void chaos_node_start(struct node *n)
         TRACE(c, "server %" PRIu64 " starts", n->id);
         return;
     }
-    n->replica = NULL;
+    n->replica = nullptr;
     TRACE(c, "server %" PRIu64 " does not start: %s", n->id, msg.text);
     if (s.code == STATUS_CORRUPT) {
         n->life = LIFE_ROTTEN;
@@ -258,7 +258,7 @@ void chaos_node_start(struct node *n)
 static void node_down(struct node *n)
 {
     struct chaos *c = n->chaos;
-    n->replica = NULL;
+    n->replica = nullptr;
     n->fatal = false;
     n->closing = false;
     n->closed = false;
@@ -269,7 +269,7 @@ static void node_down(struct node *n)
     /* A machine that dies closes nothing, and a member may miss what closes. */
     bool closes = chaos_does(c, CHAOS_CLOSED) && chaos_chance(c, 75);
     for (uint64_t id = 1; closes && id < CHAOS_IDS; id++) {
-        if (c->nodes[id].replica != NULL && chaos_chance(c, 90)) {
+        if (c->nodes[id].replica != nullptr && chaos_chance(c, 90)) {
             chaos_tell_closed(c, n->id, id);
         }
     }
@@ -303,20 +303,20 @@ struct node *chaos_random_node(struct chaos *c)
     struct node *found[CHAOS_IDS];
     size_t count = 0;
     for (size_t i = 1; i < CHAOS_IDS; i++) {
-        if (c->nodes[i].replica != NULL && !c->nodes[i].closing) {
+        if (c->nodes[i].replica != nullptr && !c->nodes[i].closing) {
             found[count++] = &c->nodes[i];
         }
     }
-    return count == 0 ? NULL : found[chaos_below(c, count)];
+    return count == 0 ? nullptr : found[chaos_below(c, count)];
 }
 
 struct node *chaos_leader(struct chaos *c)
 {
-    struct node *best = NULL;
+    struct node *best = nullptr;
     uint64_t term = 0;
     for (size_t i = 1; i < CHAOS_IDS; i++) {
         struct node *n = &c->nodes[i];
-        if (n->replica == NULL || n->closing) {
+        if (n->replica == nullptr || n->closing) {
             continue;
         }
         struct replica_status st = replica_status(n->replica);
@@ -349,7 +349,7 @@ static void work(struct chaos *c)
 {
     for (size_t i = 1; i < CHAOS_IDS; i++) {
         struct node *n = &c->nodes[i];
-        if (n->replica == NULL || n->closing || !replica_status(n->replica).leader) {
+        if (n->replica == nullptr || n->closing || !replica_status(n->replica).leader) {
             continue;
         }
         for (uint64_t k = chaos_between(c, 1, 6); k > 0; k--) {
@@ -365,7 +365,7 @@ static void care(struct chaos *c)
         struct node *n = &c->nodes[i];
         if (n->closed) {
             node_down(n);
-        } else if (n->fatal && n->replica != NULL && !n->closing) {
+        } else if (n->fatal && n->replica != nullptr && !n->closing) {
             bool removed = n->start_us == UINT64_MAX;
             if (!removed && chaos_does(c, CHAOS_STOP) && chaos_chance(c, 50)) {
                 chaos_node_close(n);
@@ -462,7 +462,7 @@ static bool members_equal(const struct replica *a, const struct replica *b)
 static const char *unequal(struct chaos *c)
 {
     const struct node *l = chaos_leader(c);
-    if (l == NULL) {
+    if (l == nullptr) {
         return "no leader";
     }
     if (!c->probe_acknowledged) {
@@ -475,7 +475,7 @@ static const char *unequal(struct chaos *c)
         if (members[i].role == REPLICA_SPARE || n->life == LIFE_ROTTEN) {
             continue; /* the one gets no entries, the other does not run */
         }
-        if (n->replica == NULL) {
+        if (n->replica == nullptr) {
             return "a member that is not up";
         }
         if (n->state.index != l->state.index || n->state.chain != l->state.chain) {
@@ -485,14 +485,14 @@ static const char *unequal(struct chaos *c)
             return "configurations that differ";
         }
     }
-    return l->state.index < c->checks.acknowledged_last ? "acknowledged commands missing" : NULL;
+    return l->state.index < c->checks.acknowledged_last ? "acknowledged commands missing" : nullptr;
 }
 
 static void trace_servers(struct chaos *c)
 {
     for (size_t i = 1; i < CHAOS_IDS; i++) {
         const struct node *n = &c->nodes[i];
-        if (n->replica == NULL) {
+        if (n->replica == nullptr) {
             continue;
         }
         const struct raft *r = &n->replica->raft;
@@ -519,7 +519,7 @@ static void run_healing(struct chaos *c)
          round++) {
         care(c);
         struct node *l = chaos_leader(c);
-        if (l != NULL && (!c->probe_acknowledged || round % 20 == 0)) {
+        if (l != nullptr && (!c->probe_acknowledged || round % 20 == 0)) {
             propose(c, l);
         }
         pass(c, chaos_now_us(c) + 20 * MS);
@@ -527,7 +527,7 @@ static void run_healing(struct chaos *c)
             return;
         }
         what = unequal(c);
-        if (what == NULL) {
+        if (what == nullptr) {
             return;
         }
     }
@@ -563,7 +563,7 @@ static void begin(struct chaos *c)
     for (size_t i = 0; i < servers; i++) {
         struct node *n = &c->nodes[i + 1];
         struct replica_config config = config_of(c, n);
-        CHECK(status_is_ok(sim_raft_bootstrap(c->world, &config, members, servers, NULL)));
+        CHECK(status_is_ok(sim_raft_bootstrap(c->world, &config, members, servers, nullptr)));
         chaos_node_start(n);
         CHECK(n->life == LIFE_UP);
     }
@@ -607,7 +607,7 @@ int raft_chaos_fork(const struct raft_chaos_options *options, struct raft_chaos_
 {
     int ends[2];
     CHECK(pipe2(ends, O_CLOEXEC) == 0);
-    (void)fflush(NULL);
+    (void)fflush(nullptr);
     pid_t pid = fork();
     CHECK(pid >= 0);
     if (pid == 0) {
@@ -635,7 +635,7 @@ uint32_t raft_chaos_faults(const char *letters)
     uint32_t faults = 0;
     for (; *letters != '\0'; letters++) {
         const char *at = strchr(all, *letters);
-        if (at == NULL) {
+        if (at == nullptr) {
             return 0;
         }
         faults |= (uint32_t)1 << (at - all);

@@ -28,7 +28,7 @@ static uint64_t chained(uint64_t chain, uint64_t index, uint64_t command)
 void chaos_checks_close(struct chaos_checks *c)
 {
     mem_free(c->entries);
-    c->entries = NULL;
+    c->entries = nullptr;
 }
 
 void chaos_violated(struct chaos_checks *c, enum raft_chaos_verdict verdict, const char *format,

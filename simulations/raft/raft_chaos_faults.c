@@ -19,9 +19,9 @@ static void cut_all(struct chaos *c, uint64_t id)
 static void fault_crash(struct chaos *c)
 {
     struct node *n = chaos_chance(c, 50) ? chaos_leader(c) : chaos_random_node(c);
-    if (n != NULL && chaos_does(c, CHAOS_STOP) && chaos_chance(c, 30)) {
+    if (n != nullptr && chaos_does(c, CHAOS_STOP) && chaos_chance(c, 30)) {
         chaos_node_close(n);
-    } else if (n != NULL) {
+    } else if (n != nullptr) {
         chaos_node_crash(n);
     }
 }
@@ -30,7 +30,7 @@ static void fault_cut(struct chaos *c)
 {
     struct node *a = chaos_chance(c, 40) ? chaos_leader(c) : chaos_random_node(c);
     unsigned what = (unsigned)chaos_below(c, 4);
-    for (size_t i = 1; i < CHAOS_IDS && a != NULL; i++) {
+    for (size_t i = 1; i < CHAOS_IDS && a != nullptr; i++) {
         bool hit = what > 1 || chaos_chance(c, 40);
         if (hit && what != 2) {
             c->cut[a->id][i] = true;
@@ -39,7 +39,7 @@ static void fault_cut(struct chaos *c)
             c->cut[i][a->id] = true;
         }
     }
-    if (a != NULL) {
+    if (a != nullptr) {
         TRACE(c, "server %" PRIu64 " is cut off (%u)", a->id, what);
     }
 }
@@ -54,9 +54,9 @@ void chaos_heal_cuts(struct chaos *c)
 static void fault_reset(struct chaos *c)
 {
     const struct node *l = chaos_leader(c);
-    const struct node *only = chaos_chance(c, 60) ? chaos_random_node(c) : NULL;
-    for (uint64_t id = 1; l != NULL && id < CHAOS_IDS; id++) {
-        if (id != l->id && c->nodes[id].replica != NULL && (only == NULL || only->id == id)) {
+    const struct node *only = chaos_chance(c, 60) ? chaos_random_node(c) : nullptr;
+    for (uint64_t id = 1; l != nullptr && id < CHAOS_IDS; id++) {
+        if (id != l->id && c->nodes[id].replica != nullptr && (only == nullptr || only->id == id)) {
             TRACE(c, "connections of %" PRIu64 " and %" PRIu64 " are reset", l->id, id);
             c->redial_us[l->id][id] = chaos_now_us(c) + chaos_between(c, 1, 50) * MS;
             c->redial_us[id][l->id] = c->redial_us[l->id][id];
@@ -76,7 +76,7 @@ static void fault_delay(struct chaos *c)
 static void fault_slow(struct chaos *c)
 {
     struct node *n = chaos_random_node(c);
-    if (n != NULL) {
+    if (n != nullptr) {
         uint64_t max = chaos_between(c, 1, chaos_chance(c, 60) ? 10 : 250) * MS;
         sim_raft_disk_speed(c->world, n->id, (struct sim_disk_speed){max / 4, max});
     }
@@ -85,7 +85,7 @@ static void fault_slow(struct chaos *c)
 static void fault_error(struct chaos *c)
 {
     struct node *n = chaos_random_node(c);
-    if (n != NULL) {
+    if (n != nullptr) {
         sim_raft_disk_errors(c->world, n->id,
                              chaos_chance(c, 50) ? 0 : (uint32_t)chaos_between(c, 1, 30) * 1000);
     }
@@ -94,7 +94,7 @@ static void fault_error(struct chaos *c)
 static void fault_full(struct chaos *c)
 {
     struct node *n = chaos_chance(c, 50) ? chaos_leader(c) : chaos_random_node(c);
-    if (n != NULL) {
+    if (n != nullptr) {
         sim_raft_disk_full(c->world, n->id, true);
         TRACE(c, "server %" PRIu64 " has a full disk", n->id);
     }
@@ -114,7 +114,7 @@ static void heal_full(struct chaos *c)
 static void fault_rot(struct chaos *c)
 {
     struct node *n = chaos_random_node(c);
-    if (n == NULL) {
+    if (n == nullptr) {
         return;
     }
     if (c->behind == 0) {
@@ -190,7 +190,7 @@ static void change_remove(struct chaos *c, struct node *l)
 static void fault_members(struct chaos *c)
 {
     struct node *l = chaos_leader(c);
-    if (l == NULL || c->changer != 0) {
+    if (l == nullptr || c->changer != 0) {
         return;
     }
     if (chaos_chance(c, 40)) {
@@ -232,7 +232,7 @@ static void fault_transfer(struct chaos *c)
 {
     struct node *l = chaos_leader(c);
     struct node *to = chaos_random_node(c);
-    if (l != NULL && to != NULL) {
+    if (l != nullptr && to != nullptr) {
         replica_transfer(l->replica, chaos_chance(c, 30) ? 0 : to->id, on_transferred, c);
     }
 }
@@ -311,7 +311,7 @@ void chaos_fault_moment(struct chaos *c)
     bool installing = false;
     for (size_t i = 1; i < CHAOS_IDS; i++) {
         struct node *n = &c->nodes[i];
-        if (n->replica == NULL || n->closing) {
+        if (n->replica == nullptr || n->closing) {
             continue;
         }
         installing = installing || n->replica->guard.installing;
@@ -321,8 +321,8 @@ void chaos_fault_moment(struct chaos *c)
             moment_of_leading(c, n);
         }
     }
-    struct node *l = installing && chaos_chance(c, 3) ? chaos_leader(c) : NULL;
-    if (l != NULL) {
+    struct node *l = installing && chaos_chance(c, 3) ? chaos_leader(c) : nullptr;
+    if (l != nullptr) {
         cut_all(c, l->id);
     }
     if (chaos_chance(c, 1)) {

@@ -98,7 +98,7 @@ static inline uint64_t chaos_now_us(const struct chaos *c)
 
 #define TRACE(c, ...)                                                                              \
     do {                                                                                           \
-        if ((c)->options.trace != NULL) {                                                          \
+        if ((c)->options.trace != nullptr) {                                                       \
             (void)fprintf((c)->options.trace, "%9.3f ",                                            \
                           (double)(chaos_now_us(c) % 3600000000U) / 1e6);                          \
             (void)fprintf((c)->options.trace, __VA_ARGS__);                                        \

@@ -104,7 +104,7 @@ static void *raft_copy_of(const void *data, size_t size)
 struct raft_entry *sim_disk_load_entries(const struct sim_disk *d)
 {
     if (d->count == 0) {
-        return NULL;
+        return nullptr;
     }
     struct raft_entry *entries = mem_must(raft_calloc(d->count, sizeof *entries));
     for (size_t i = 0; i < d->count; i++) {
@@ -130,7 +130,7 @@ static struct raft_configuration conf_copy(const struct raft_configuration *from
 struct raft_snapshot *sim_snapshot_load(const struct sim_snapshot *s)
 {
     if (s->index == 0) {
-        return NULL;
+        return nullptr;
     }
     struct raft_snapshot *out = mem_must(raft_calloc(1, sizeof *out));
     struct raft_buffer *buf = mem_must(raft_calloc(1, sizeof *buf));

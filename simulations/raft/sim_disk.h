@@ -5,7 +5,6 @@
 #define SIMULATIONS_RAFT_SIM_DISK_H
 
 #include <raft.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

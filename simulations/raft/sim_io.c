@@ -125,7 +125,7 @@ static struct op *op_new(struct sim_host *h, enum op_kind kind, bool in_order, u
     op->in_order = in_order;
     op->due_us = in_order ? schedule(h, kind == OP_APPEND, takes) : h->world->now_us + takes;
     op->sequence = h->world->sequence++;
-    if (h->last == NULL) {
+    if (h->last == nullptr) {
         h->first = op;
     } else {
         h->last->next = op;
@@ -147,7 +147,7 @@ static void op_free(struct op *op)
 static void op_unlink(struct sim_host *h, struct op *op)
 {
     struct op **at = &h->first;
-    struct op *before = NULL;
+    struct op *before = nullptr;
     while (*at != op) {
         before = *at;
         at = &(*at)->next;
@@ -329,8 +329,8 @@ static void op_answer(struct member *m, struct op *op, int status)
         op->cb.put(op->req.put, status);
         break;
     case OP_GET: {
-        struct raft_snapshot *s = status == 0 ? sim_snapshot_load(&m->disk.snapshot) : NULL;
-        op->cb.get(op->req.get, s, s == NULL && status == 0 ? RAFT_NOTFOUND : status);
+        struct raft_snapshot *s = status == 0 ? sim_snapshot_load(&m->disk.snapshot) : nullptr;
+        op->cb.get(op->req.get, s, s == nullptr && status == 0 ? RAFT_NOTFOUND : status);
         break;
     }
     case OP_WORK:
@@ -345,7 +345,7 @@ static void io_close(struct raft_io *io, raft_io_close_cb cb)
     struct sim_host *h = host_of(io);
     outbox_cancel(h->base.outbox);
     h->tick_us = 0;
-    while (h->first != NULL) {
+    while (h->first != nullptr) {
         struct op *op = h->first;
         op_unlink(h, op);
         op_write(h->member, op, op->count);
@@ -378,8 +378,8 @@ static void host_release(struct replica_host *base)
 
 static void host_free(struct sim_host *h)
 {
-    CHECK(h->first == NULL);
-    h->member->host = NULL;
+    CHECK(h->first == nullptr);
+    h->member->host = nullptr;
     mem_free(h);
 }
 
@@ -449,7 +449,7 @@ static struct member *member_find(const struct sim_raft *w, uint64_t id)
             return (struct member *)&w->members[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* The member with that id, made on first mention. */
@@ -457,9 +457,9 @@ static struct member *member_get(struct sim_raft *w, uint64_t id)
 {
     CHECK(id != 0);
     struct member *m = member_find(w, id);
-    if (m == NULL) {
+    if (m == nullptr) {
         m = member_find(w, 0);
-        CHECK(m != NULL); /* SIM_REPLICAS_MAX */
+        CHECK(m != nullptr); /* SIM_REPLICAS_MAX */
         m->id = id;
         m->speed = (struct sim_disk_speed){200, 2000};
         sim_disk_init(&m->disk);
@@ -487,9 +487,9 @@ uint64_t sim_raft_now_us(const struct sim_raft *w)
 /* The next operation of a host to be done; NULL: none. */
 static struct op *next_op(const struct sim_host *h)
 {
-    struct op *next = NULL;
-    for (struct op *op = h->first; op != NULL; op = op->next) {
-        if (next == NULL || op->due_us < next->due_us ||
+    struct op *next = nullptr;
+    for (struct op *op = h->first; op != nullptr; op = op->next) {
+        if (next == nullptr || op->due_us < next->due_us ||
             (op->due_us == next->due_us && op->sequence < next->sequence)) {
             next = op;
         }
@@ -505,7 +505,7 @@ static uint64_t host_next_us(const struct sim_host *h)
     uint64_t next = h->tick_us == 0 ? NEVER : h->next_tick_us;
     next = h->alarm_us < next ? h->alarm_us : next;
     const struct op *op = next_op(h);
-    return op != NULL && op->due_us < next ? op->due_us : next;
+    return op != nullptr && op->due_us < next ? op->due_us : next;
 }
 
 uint64_t sim_raft_next_us(const struct sim_raft *w)
@@ -513,7 +513,7 @@ uint64_t sim_raft_next_us(const struct sim_raft *w)
     uint64_t next = NEVER;
     for (size_t i = 0; i < SIM_REPLICAS_MAX; i++) {
         const struct sim_host *h = w->members[i].host;
-        if (h == NULL) {
+        if (h == nullptr) {
             continue;
         }
         if (h->dirty || h->released) {
@@ -534,7 +534,7 @@ static void settle(struct sim_raft *w)
         again = false;
         for (size_t i = 0; i < SIM_REPLICAS_MAX; i++) {
             struct sim_host *h = w->members[i].host;
-            if (h == NULL) {
+            if (h == nullptr) {
                 continue;
             }
             if (h->dirty && !h->released) {
@@ -563,7 +563,7 @@ static int op_do(struct sim_host *h, struct op *op)
         if (op->kind == OP_APPEND) {
             op_write(m, op, (size_t)random_below(&h->random, (uint64_t)op->count + 1));
         }
-        for (struct op *behind = h->first; behind != NULL; behind = behind->next) {
+        for (struct op *behind = h->first; behind != nullptr; behind = behind->next) {
             behind->doomed = behind->in_order;
         }
         return m->full ? RAFT_NOSPACE : RAFT_IOERR;
@@ -581,7 +581,7 @@ static void host_step(struct sim_host *h)
         h->alarm_us = NEVER;
         return;
     }
-    if (op != NULL && (h->tick_us == 0 || op->due_us <= h->next_tick_us)) {
+    if (op != nullptr && (h->tick_us == 0 || op->due_us <= h->next_tick_us)) {
         op_unlink(h, op);
         op_answer(h->member, op, op_do(h, op));
         return;
@@ -597,17 +597,17 @@ void sim_raft_advance(struct sim_raft *w, uint64_t to_us)
     w->running = true;
     settle(w);
     for (;;) {
-        struct sim_host *next = NULL;
+        struct sim_host *next = nullptr;
         uint64_t at_us = NEVER;
         for (size_t i = 0; i < SIM_REPLICAS_MAX; i++) {
             struct sim_host *h = w->members[i].host;
-            uint64_t at = h == NULL ? NEVER : host_next_us(h);
+            uint64_t at = h == nullptr ? NEVER : host_next_us(h);
             if (at < at_us) {
                 at_us = at;
                 next = h;
             }
         }
-        if (next == NULL || at_us > to_us) {
+        if (next == nullptr || at_us > to_us) {
             break;
         }
         CHECK(at_us >= w->now_us);
@@ -642,7 +642,7 @@ struct status replica_open_sim(struct replica **out, struct sim_raft *w,
 {
     TRY(replica_config_check(config, msg));
     struct member *m = member_get(w, config->id);
-    if (m->host != NULL) {
+    if (m->host != nullptr) {
         return status_fail(msg, STATUS_EXISTS, "member %llu is running already",
                            (unsigned long long)m->id);
     }
@@ -655,11 +655,11 @@ struct status replica_open_sim(struct replica **out, struct sim_raft *w,
 static void crash_writes(struct sim_host *h)
 {
     uint64_t queued = 0;
-    for (struct op *op = h->first; op != NULL; op = op->next) {
+    for (struct op *op = h->first; op != nullptr; op = op->next) {
         queued += op->in_order ? 1 : 0;
     }
     uint64_t whole = random_below(&h->random, queued + 1);
-    for (struct op *op = h->first; op != NULL; op = op->next) {
+    for (struct op *op = h->first; op != nullptr; op = op->next) {
         if (!op->in_order) {
             if (random_below(&h->random, 2) == 0) {
                 op_write(h->member, op, 0);
@@ -683,7 +683,7 @@ static void crash_writes(struct sim_host *h)
 void sim_raft_crash(struct sim_raft *w, uint64_t id)
 {
     struct member *m = member_find(w, id);
-    if (m == NULL || m->host == NULL) {
+    if (m == nullptr || m->host == nullptr) {
         return;
     }
     struct sim_host *h = m->host;
@@ -702,7 +702,7 @@ void sim_raft_crash(struct sim_raft *w, uint64_t id)
 void sim_raft_wipe(struct sim_raft *w, uint64_t id)
 {
     struct member *m = member_get(w, id);
-    CHECK(m->host == NULL);
+    CHECK(m->host == nullptr);
     sim_disk_close(&m->disk);
     m->mark = 0;
 }
@@ -712,8 +712,8 @@ void sim_raft_recover(struct sim_raft *w, const struct replica_member *member)
     struct member *m = member_get(w, member->id);
     struct raft_configuration conf;
     struct raft_buffer encoded;
-    CHECK(m->host == NULL);
-    CHECK(status_is_ok(replica_configuration(member, 1, &conf, NULL)));
+    CHECK(m->host == nullptr);
+    CHECK(status_is_ok(replica_configuration(member, 1, &conf, nullptr)));
     CHECK(raft_configuration_encode(&conf, &encoded) == 0);
     sim_disk_recover(&m->disk);
     sim_disk_append(&m->disk, 1, RAFT_CHANGE, encoded.base, encoded.len);
@@ -724,7 +724,7 @@ void sim_raft_recover(struct sim_raft *w, const struct replica_member *member)
 uint64_t sim_raft_rot(struct sim_raft *w, uint64_t id, uint64_t entries)
 {
     struct member *m = member_get(w, id);
-    CHECK(m->host == NULL);
+    CHECK(m->host == nullptr);
     uint64_t last = sim_disk_last_index(&m->disk);
     uint64_t behind = last > m->mark ? last - m->mark : 0;
     uint64_t lost = entries + behind < m->disk.count ? entries + behind : m->disk.count;
@@ -761,14 +761,14 @@ void sim_raft_disk_space(struct sim_raft *w, uint64_t id, uint64_t free_bytes)
 void sim_raft_pause(struct sim_raft *w, uint64_t id, bool paused)
 {
     struct member *m = member_find(w, id);
-    if (m == NULL || m->host == NULL || m->host->paused == paused) {
+    if (m == nullptr || m->host == nullptr || m->host->paused == paused) {
         return;
     }
     struct sim_host *h = m->host;
     h->paused = paused;
     h->alarm_us = h->alarm_us > w->now_us ? h->alarm_us : w->now_us;
     h->next_tick_us = h->next_tick_us > w->now_us ? h->next_tick_us : w->now_us;
-    for (struct op *op = h->first; op != NULL && !paused; op = op->next) {
+    for (struct op *op = h->first; op != nullptr && !paused; op = op->next) {
         op->due_us = op->due_us > w->now_us ? op->due_us : w->now_us;
     }
 }
@@ -788,14 +788,14 @@ void sim_raft_disk_speed(struct sim_raft *w, uint64_t id, struct sim_disk_speed 
 uint64_t sim_raft_disk_last_index(const struct sim_raft *w, uint64_t id)
 {
     const struct member *m = member_find(w, id);
-    return m == NULL || id == 0 ? 0 : sim_disk_last_index(&m->disk);
+    return m == nullptr || id == 0 ? 0 : sim_disk_last_index(&m->disk);
 }
 
 void sim_raft_disk_each(const struct sim_raft *w, uint64_t id,
                         void (*fn)(void *data, struct bytes stored), void *data)
 {
     const struct member *m = member_find(w, id);
-    CHECK(m != NULL);
+    CHECK(m != nullptr);
     for (size_t i = 0; i < m->disk.count; i++) {
         fn(data, bytes_of(m->disk.entries[i].data, m->disk.entries[i].size));
     }

@@ -5,7 +5,6 @@
 #ifndef SIMULATIONS_REPLAY_AGENDA_H
 #define SIMULATIONS_REPLAY_AGENDA_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

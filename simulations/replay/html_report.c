@@ -46,7 +46,7 @@ struct stack {
 static void text_write(const char *text, FILE *out)
 {
     for (; *text != '\0'; text++) {
-        if (strchr("<>&", *text) != NULL) {
+        if (strchr("<>&", *text) != nullptr) {
             (void)fprintf(out, "&#%d;", *text);
         } else {
             (void)fputc(*text, out);

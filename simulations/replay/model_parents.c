@@ -68,10 +68,10 @@ static void call_count(const struct model_child *k, const struct call_reply *rep
 {
     struct tally *t = tally_of(k->parent, k->function);
     const int64_t end_us = now_us(k->parent);
-    t->calls.done += reply != NULL;
-    t->calls.failed += reply == NULL;
+    t->calls.done += reply != nullptr;
+    t->calls.failed += reply == nullptr;
     tally_change(t, end_us, TALLY_OPEN, -1);
-    tally_wait(t, reply != NULL && !workload_waits_until_done(k->function)
+    tally_wait(t, reply != nullptr && !workload_waits_until_done(k->function)
                       ? (int64_t)reply->queue_us
                       : end_us - k->asked_us);
 }
@@ -79,11 +79,11 @@ static void call_count(const struct model_child *k, const struct call_reply *rep
 static void child_free(struct model_parent *p, struct model_child *k)
 {
     agenda_cancel(p->all->env->agenda, &k->alarm);
-    CHECK(p->all->children != NULL);
+    CHECK(p->all->children != nullptr);
     HASH_DEL(p->all->children, k);
     DL_DELETE(p->children, k);
     if (is_call(k) && (k->state == CHILD_UNSENT || k->state == CHILD_SENT)) {
-        call_count(k, NULL);
+        call_count(k, nullptr);
     }
     if (k->state == CHILD_SENT) {
         report(p, &(struct message){.type = MESSAGE_CALL_CANCEL, .call_cancel = {k->request}});
@@ -140,7 +140,7 @@ static void child_ring(void *data)
     if (state == CHILD_FAILED) {
         p->failed = true;
         p->attempt.returns(p->attempt.data, STATUS_FAILED, 0);
-    } else if (p->children == NULL) {
+    } else if (p->children == nullptr) {
         alarm_in(p, &p->step, STEP_US);
     }
 }
@@ -150,7 +150,7 @@ static void child_ring(void *data)
 static enum child_state answer_take(struct model_child *k, const struct message *m, bool ok)
 {
     if (m->type == MESSAGE_CALL_REPLY) {
-        call_count(k, ok ? &m->call_reply : NULL);
+        call_count(k, ok ? &m->call_reply : nullptr);
         return ok ? CHILD_DONE : CHILD_FAILED;
     }
     if (m->type == MESSAGE_SPAWN_REPLY) {
@@ -170,7 +170,7 @@ void model_parents_receive(struct model_parents *all, const struct message *m)
 {
     struct model_child *k;
     HASH_FIND(hh, all->children, &m->request, sizeof m->request, k);
-    if (k == NULL) {
+    if (k == nullptr) {
         return;
     }
     const bool call = m->type == MESSAGE_CALL_REPLY, spawn = m->type == MESSAGE_SPAWN_REPLY;
@@ -234,11 +234,11 @@ static void step_ring(void *data)
 {
     struct model_parent *p = data;
     const struct workload_function *f = p->attempt.function;
-    while (p->children == NULL && p->callees_begun < f->callees_count) {
+    while (p->children == nullptr && p->callees_begun < f->callees_count) {
         children_start(p, f->callees[p->callees_begun++]);
     }
-    blocked_set(p, p->children != NULL);
-    if (p->children == NULL) {
+    blocked_set(p, p->children != nullptr);
+    if (p->children == nullptr) {
         p->attempt.returns(p->attempt.data, STATUS_OK, p->attempt.length_us / 2);
     }
 }
@@ -282,5 +282,5 @@ void model_parents_close(struct model_parents *all)
         }
         mem_free(p);
     }
-    all->parents = NULL;
+    all->parents = nullptr;
 }

@@ -105,11 +105,12 @@ static struct machine *machines_end(const struct model_pools *p)
 static struct machine *machine_find(const struct model_pools *p, const char *name)
 {
     for (struct machine *m = p->machines; m < machines_end(p); m++) {
-        if (name == NULL ? m->pool == NULL : m->pool != NULL && strcmp(m->name.text, name) == 0) {
+        if (name == nullptr ? m->pool == nullptr
+                            : m->pool != nullptr && strcmp(m->name.text, name) == 0) {
             return m;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void boot_ring(void *data)
@@ -122,9 +123,9 @@ static void boot_ring(void *data)
 
 static void machine_add(struct model_pools *p, const struct workload_pool *pool, const char *name)
 {
-    struct machine *m = machine_find(p, NULL);
+    struct machine *m = machine_find(p, nullptr);
     struct agenda *agenda = p->env.agenda;
-    CHECK(m != NULL); /* The leader keeps to max. */
+    CHECK(m != nullptr); /* The leader keeps to max. */
     *m = (struct machine){.pools = p, .pool = pool, .boot = {.ring = boot_ring, .data = m}};
     (void)snprintf(m->name.text, sizeof m->name.text, "%s", name);
     agenda_set(agenda, &m->boot, agenda->now_us + (int64_t)(pool->keys.boot * SECOND_US));
@@ -137,7 +138,7 @@ static void machine_remove(struct model_pools *p, struct machine *m)
     if (m->joined) {
         p->env.end(p->env.data, (size_t)(m - p->machines));
     }
-    m->pool = NULL;
+    m->pool = nullptr;
 }
 
 static size_t machines_list(struct model_pools *p, const struct workload_pool *pool,
@@ -165,9 +166,9 @@ static void order_run(struct model_pools *p, const struct workload_pool *pool,
     args[0] = (struct pair){.key = "order", .value = o->id};
     if (strcmp(o->verb, "list") == 0) {
         count += machines_list(p, pool, args + 1);
-    } else if (strcmp(o->verb, "add") == 0 && m == NULL) {
+    } else if (strcmp(o->verb, "add") == 0 && m == nullptr) {
         machine_add(p, pool, o->machine);
-    } else if (strcmp(o->verb, "remove") == 0 && m != NULL) {
+    } else if (strcmp(o->verb, "remove") == 0 && m != nullptr) {
         machine_remove(p, m);
     }
     CHECK(status_is_ok(admin(p, "pool.report", pool, args, count)));
@@ -228,7 +229,7 @@ static void second_count(const struct model_pools *p)
     struct machine_sums *sum = p->env.sum;
     double ready = 0, booting = 0;
     for (const struct machine *m = p->machines; m < machines_end(p); m++) {
-        if (m->pool != NULL) {
+        if (m->pool != nullptr) {
             *(m->joined ? &ready : &booting) += 1;
             sum->cpu_s += m->pool->keys.node.cpu / 1000;
             sum->gpu_s += m->pool->keys.node.gpus;

@@ -45,7 +45,7 @@ static uint64_t bytes_of_snapshot(const struct model_snapshot *s)
 
 static bool is_open(const struct model_snapshot *s)
 {
-    return s->cached.owner != NULL;
+    return s->cached.owner != nullptr;
 }
 
 static struct model_snapshot *find(const struct model_snapshots *t, const struct digest *revision)
@@ -83,7 +83,8 @@ static void cache_enter(struct model_snapshot *s)
 {
     struct snapshot_cache *cache = &s->table->cache;
     snapshot_cache_add(cache, &s->cached, s, s->function->name.text, bytes_of_snapshot(s));
-    for (struct model_snapshot *gone; (gone = snapshot_cache_evict(cache, is_busy, s)) != NULL;) {
+    for (struct model_snapshot *gone;
+         (gone = snapshot_cache_evict(cache, is_busy, s)) != nullptr;) {
         recount(gone, false);
     }
 }
@@ -128,7 +129,7 @@ struct model_start model_snapshots_start(struct model_snapshots *t, const struct
                                          const struct workload_function *f, struct tally *tally)
 {
     struct model_snapshot *s = find(t, revision);
-    if (s == NULL) {
+    if (s == nullptr) {
         s = mem_must(mem_alloc(sizeof *s));
         *s = (struct model_snapshot){.revision = *revision,
                                      .table = t,
@@ -159,13 +160,13 @@ struct model_start model_snapshots_start(struct model_snapshots *t, const struct
 /* An agent that has SNAPSHOTS_MAX snapshots forgets the longest unused to make another. */
 static void oldest_forget(struct model_snapshots *t)
 {
-    struct model_snapshot *oldest = NULL;
-    for (struct model_snapshot *s = t->snapshots; s != NULL; s = s->hh.next) {
-        if (s->exists && (oldest == NULL || s->used < oldest->used)) {
+    struct model_snapshot *oldest = nullptr;
+    for (struct model_snapshot *s = t->snapshots; s != nullptr; s = s->hh.next) {
+        if (s->exists && (oldest == nullptr || s->used < oldest->used)) {
             oldest = s;
         }
     }
-    CHECK(oldest != NULL);
+    CHECK(oldest != nullptr);
     oldest->exists = false;
     t->existing--;
     snapshot_cache_remove(&t->cache, &oldest->cached);
@@ -198,7 +199,7 @@ void model_snapshots_ended(struct model_snapshots *t, const struct digest *revis
 void model_snapshots_keep(struct model_snapshots *t, const struct snapshot_keep *m)
 {
     struct model_snapshot *s = find(t, &m->revision);
-    CHECK(s != NULL);
+    CHECK(s != nullptr);
     if (!s->exists) {
         return;
     }
@@ -211,14 +212,14 @@ void model_snapshots_keep(struct model_snapshots *t, const struct snapshot_keep 
 struct snapshot_inventory *model_snapshots_inventory(struct model_snapshots *t)
 {
     if (!t->changed) {
-        return NULL;
+        return nullptr;
     }
     struct snapshot_inventory *all = &t->inventory;
     t->changed = false;
     mem_free(all->snapshots);
     *all = (struct snapshot_inventory){
         .snapshots = mem_must(mem_zalloc(HASH_COUNT(t->snapshots), sizeof *all->snapshots))};
-    for (const struct model_snapshot *s = t->snapshots; s != NULL; s = s->hh.next) {
+    for (const struct model_snapshot *s = t->snapshots; s != nullptr; s = s->hh.next) {
         if (s->exists) {
             all->snapshots[all->snapshots_count++] =
                 (struct snapshot_report){.revision = s->revision,
@@ -243,7 +244,7 @@ struct model_snapshots *model_snapshots_new(struct agenda *agenda, const struct 
 
 void model_snapshots_clear(struct model_snapshots *t)
 {
-    for (struct model_snapshot *s = t->snapshots; s != NULL; s = s->hh.next) {
+    for (struct model_snapshot *s = t->snapshots; s != nullptr; s = s->hh.next) {
         snapshot_cache_remove(&t->cache, &s->cached);
         agenda_cancel(t->agenda, &s->alarm);
         recount(s, false);
@@ -252,12 +253,12 @@ void model_snapshots_clear(struct model_snapshots *t)
 
 void model_snapshots_free(struct model_snapshots *t)
 {
-    if (t == NULL) {
+    if (t == nullptr) {
         return;
     }
     struct model_snapshot *s = t->snapshots, *next;
     HASH_CLEAR(hh, t->snapshots);
-    for (; s != NULL; s = next) {
+    for (; s != nullptr; s = next) {
         next = s->hh.next;
         mem_free(s);
     }

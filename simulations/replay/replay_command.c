@@ -33,7 +33,8 @@ enum option {
     OPTIONS
 };
 
-#define OPTION(name, id, value, help) {name, '\0', POPT_ARG_STRING, NULL, OPTION_##id, help, value}
+#define OPTION(name, id, value, help)                                                              \
+    {name, '\0', POPT_ARG_STRING, nullptr, OPTION_##id, help, value}
 static const struct poptOption options[] = {
     OPTION("seed", SEED, "N", "the seed of arrivals and run times (1)"),
     OPTION("seeds", SEEDS, "A..B", "sum over these seeds"),
@@ -45,7 +46,7 @@ static const struct poptOption options[] = {
     OPTION("set", SET, "KEY=VALUE", "add a cluster setting"),
     OPTION("timers", TIMERS, "schedules|calls", "how to play a trace's timers (schedules)"),
     OPTION("out", OUT, "DIR", "write CSV files and report.html there"),
-    {"help", 'h', POPT_ARG_NONE, NULL, OPTION_HELP, "show this help", NULL},
+    {"help", 'h', POPT_ARG_NONE, nullptr, OPTION_HELP, "show this help", nullptr},
     POPT_TABLEEND};
 
 static const char help[] =
@@ -105,7 +106,7 @@ static struct status options_read(struct command_line *c, poptContext context, s
         char *value = poptGetOptArg(context);
         struct change *change = mem_must(arena_zalloc(&c->arena, 1, sizeof *change));
         change->option = (enum option)option;
-        change->text = c->values[option] = text_keep(c, value == NULL ? "" : value);
+        change->text = c->values[option] = text_keep(c, value == nullptr ? "" : value);
         DL_APPEND(c->changes, change);
         free(value); /* lint: allow malloc: popt allocates it */
     }
@@ -126,7 +127,7 @@ static struct status range_parse(struct command_line *c, char *text, struct errm
 {
     char *dots = strstr(text, "..");
     uint64_t last;
-    if (dots == NULL || c->values[OPTION_SEED] != NULL) {
+    if (dots == nullptr || c->values[OPTION_SEED] != nullptr) {
         return status_fail(msg, STATUS_INVALID, "write a range such as 1..10, without --seed");
     }
     *dots = '\0';
@@ -142,10 +143,10 @@ static struct status range_parse(struct command_line *c, char *text, struct errm
 static struct status seeds_parse(struct command_line *c, struct errmsg *msg)
 {
     c->first_seed = c->seeds_count = 1;
-    if (c->values[OPTION_SEEDS] != NULL) {
+    if (c->values[OPTION_SEEDS] != nullptr) {
         return blame(OPTION_SEEDS, range_parse(c, c->values[OPTION_SEEDS], msg), msg);
     }
-    return c->values[OPTION_SEED] == NULL
+    return c->values[OPTION_SEED] == nullptr
                ? status_ok()
                : blame(OPTION_SEED, count_parse(c->values[OPTION_SEED], &c->first_seed, msg), msg);
 }
@@ -179,7 +180,7 @@ static struct status content_read(FILE *in, const char *path, struct buffer *out
 static struct status file_read(struct command_line *c, const char *path, struct errmsg *msg)
 {
     FILE *in = fopen(path, "rbe");
-    if (in == NULL) {
+    if (in == nullptr) {
         return file_fail(path, msg);
     }
     struct buffer content = {};
@@ -204,13 +205,13 @@ static struct status input_read(struct command_line *c, const char *path, struct
     bool directory = stat(path, &st) == 0 && S_ISDIR(st.st_mode);
     (void)snprintf(counts, sizeof counts, "%s%s", path, directory ? "/invocations.csv" : "");
     TRY(file_read(c, counts, msg));
-    if (w->functions_count == before || w->functions[before]->minutes == NULL) {
+    if (w->functions_count == before || w->functions[before]->minutes == nullptr) {
         return status_ok();
     }
     const char *slash = strrchr(counts, '/');
     for (size_t i = 0; i < countof(companions); i++) {
-        (void)snprintf(other, sizeof other, "%.*s%s", slash == NULL ? 0 : (int)(slash + 1 - counts),
-                       counts, companions[i]);
+        (void)snprintf(other, sizeof other, "%.*s%s",
+                       slash == nullptr ? 0 : (int)(slash + 1 - counts), counts, companions[i]);
         if (access(other, F_OK) == 0) {
             TRY(file_read(c, other, msg));
         }
@@ -239,20 +240,20 @@ static struct status change_apply(struct workload *w, const struct change *chang
 static struct status workload_load(struct command_line *c, struct errmsg *msg)
 {
     struct workload *w = &c->workload;
-    if (c->files == NULL) {
+    if (c->files == nullptr) {
         return status_fail(msg, STATUS_INVALID,
                            "name a workload file or a trace; see skep-sim replay --help");
     }
-    for (const char **file = c->files; *file != NULL; file++) {
+    for (const char **file = c->files; *file != nullptr; file++) {
         TRY(input_read(c, *file, msg));
     }
     TRY(workload_complete(w, c->files[0], msg));
-    for (const struct change *change = c->changes; change != NULL; change = change->next) {
+    for (const struct change *change = c->changes; change != nullptr; change = change->next) {
         TRY(blame(change->option, change_apply(w, change, msg), msg));
     }
     size_t guessed = 0;
     for (size_t i = 0; i < w->functions_count; i++) {
-        guessed += w->functions[i]->minutes != NULL && !w->functions[i]->has_percentiles;
+        guessed += w->functions[i]->minutes != nullptr && !w->functions[i]->has_percentiles;
     }
     if (guessed > 0) {
         (void)fprintf(stderr,
@@ -269,7 +270,8 @@ static struct status workload_load(struct command_line *c, struct errmsg *msg)
 static struct status run_add(struct command_line *c, const char *idle, const char *nodes,
                              struct errmsg *msg)
 {
-    const char *timers = c->values[OPTION_TIMERS] == NULL ? "schedules" : c->values[OPTION_TIMERS];
+    const char *timers =
+        c->values[OPTION_TIMERS] == nullptr ? "schedules" : c->values[OPTION_TIMERS];
     struct replay_run run = {.nodes_count = c->workload.nodes_count,
                              .timers_as_calls = strcmp(timers, "calls") == 0};
     if (!run.timers_as_calls && strcmp(timers, "schedules") != 0) {
@@ -279,10 +281,10 @@ static struct status run_add(struct command_line *c, const char *idle, const cha
         return status_fail(msg, STATUS_LIMIT, "--idle and --nodes make more than %d runs",
                            FIGURES_RUNS_MAX);
     }
-    if (idle != NULL) {
+    if (idle != nullptr) {
         TRY(blame(OPTION_IDLE, directives_idle(idle, run.idle, msg), msg));
     }
-    if (nodes != NULL) {
+    if (nodes != nullptr) {
         uint64_t count;
         TRY(blame(OPTION_NODES, count_parse(nodes, &count, msg), msg));
         if (count == 0 || count > WORKLOAD_NODES_MAX) {
@@ -295,11 +297,11 @@ static struct status run_add(struct command_line *c, const char *idle, const cha
         run.nodes_count = count;
     }
     (void)snprintf(run.label, sizeof run.label, "nodes=%zu%s%s", run.nodes_count,
-                   idle == NULL ? "" : "/idle=", run.idle);
+                   idle == nullptr ? "" : "/idle=", run.idle);
     if (c->runs_count == 0) {
         TRY(replay_check(&c->workload, &(struct replay_run){}, msg));
     }
-    if (idle != NULL) {
+    if (idle != nullptr) {
         TRY(blame(OPTION_IDLE, replay_check(&c->workload, &run, msg), msg));
     }
     c->runs[c->runs_count++] = run;
@@ -311,11 +313,12 @@ static struct status runs_plan(struct command_line *c, struct errmsg *msg)
     char *sizes = c->values[OPTION_NODES];
     do {
         const char *nodes = strsep(&sizes, ",");
-        char *idles = c->values[OPTION_IDLE] == NULL ? NULL : text_keep(c, c->values[OPTION_IDLE]);
+        char *idles =
+            c->values[OPTION_IDLE] == nullptr ? nullptr : text_keep(c, c->values[OPTION_IDLE]);
         do {
             TRY(run_add(c, strsep(&idles, ","), nodes, msg));
-        } while (idles != NULL);
-    } while (sizes != NULL);
+        } while (idles != nullptr);
+    } while (sizes != nullptr);
     return status_ok();
 }
 
@@ -324,7 +327,7 @@ static struct status runs_play(struct command_line *c, struct errmsg *msg)
     for (size_t run = 0; run < c->runs_count; run++) {
         for (uint64_t k = 0; k < c->seeds_count; k++) {
             TRY(replay_play(&c->workload, &c->runs[run], c->first_seed + k,
-                            run == 0 && k == 0 ? stderr : NULL, msg));
+                            run == 0 && k == 0 ? stderr : nullptr, msg));
         }
     }
     return status_ok();
@@ -340,7 +343,7 @@ static const struct output {
                {"namespaces.csv", figures_namespaces, true},
                {"summary.csv", figures_summary, true},
                {"timeline.csv", figures_timeline, false},
-               {"report.html", NULL, false}};
+               {"report.html", nullptr, false}};
 
 static void note_write(const struct command_line *c, char out[NOTE_BYTES])
 {
@@ -364,10 +367,10 @@ static struct status output_save(const struct command_line *c, const struct outp
     char path[PATH_MAX];
     (void)snprintf(path, sizeof path, "%s/%s", c->values[OPTION_OUT], o->file);
     FILE *out = fopen(path, "we");
-    if (out == NULL) {
+    if (out == nullptr) {
         return file_fail(path, msg);
     }
-    if (o->fill == NULL) {
+    if (o->fill == nullptr) {
         html_report_write(&all, c->files[0], note, out);
     } else {
         struct sheet sheet = {};
@@ -393,7 +396,7 @@ static struct status outputs_write(const struct command_line *c, struct errmsg *
             sheet_write_text(&sheet, stdout);
             sheet_close(&sheet);
         }
-        if (c->values[OPTION_OUT] != NULL) {
+        if (c->values[OPTION_OUT] != nullptr) {
             TRY(output_save(c, &outputs[i], note, msg));
         }
     }
@@ -403,7 +406,7 @@ static struct status outputs_write(const struct command_line *c, struct errmsg *
 static struct status run(struct command_line *c, poptContext context, struct errmsg *msg)
 {
     TRY(options_read(c, context, msg));
-    if (c->values[OPTION_HELP] != NULL) {
+    if (c->values[OPTION_HELP] != nullptr) {
         poptPrintHelp(context, stdout, 0);
         (void)fputs(help, stdout);
         return status_ok();
@@ -412,10 +415,10 @@ static struct status run(struct command_line *c, poptContext context, struct err
     TRY(workload_load(c, msg));
     TRY(runs_plan(c, msg));
     const char *out = c->values[OPTION_OUT];
-    if (out != NULL && out[0] == '\0') {
+    if (out != nullptr && out[0] == '\0') {
         return status_fail(msg, STATUS_INVALID, "--out: name a directory");
     }
-    if (out != NULL) {
+    if (out != nullptr) {
         TRY(blame(OPTION_OUT, folders_make(out, msg), msg));
     }
     TRY(runs_play(c, msg));

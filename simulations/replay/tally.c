@@ -24,7 +24,7 @@ void tally_change(struct tally *t, int64_t now_us, enum tally_gauge gauge, int64
 
 void tally_wait(struct tally *t, int64_t wait_us)
 {
-    if (t->waits_us == NULL) {
+    if (t->waits_us == nullptr) {
         t->waits_us = mem_must(mem_zalloc(1, sizeof *t->waits_us));
     }
     histogram_record(t->waits_us, (uint64_t)wait_us);
@@ -42,14 +42,14 @@ void tally_point(struct tally *t, int64_t now_us, size_t point)
 
 void tally_seed_end(struct tally *t)
 {
-    if (t->waits_us != NULL) {
+    if (t->waits_us != nullptr) {
         uint64_t p50 = histogram_percentile(t->waits_us, 50);
         uint64_t p99 = histogram_percentile(t->waits_us, 99);
         t->wait_p50_us = p50 > t->wait_p50_us ? p50 : t->wait_p50_us;
         t->wait_p99_us = p99 > t->wait_p99_us ? p99 : t->wait_p99_us;
     }
     mem_free(t->waits_us);
-    t->waits_us = NULL;
+    t->waits_us = nullptr;
     t->changed_us = 0;
     memset(t->gauges, 0, sizeof t->gauges);
 }

@@ -53,7 +53,7 @@ static char *cell_take(struct trace *t, char **rest)
             *out++ = separator == ';' && *in == ',' ? '.' : *in;
         }
     }
-    *rest = *in == '\0' ? NULL : in + 1;
+    *rest = *in == '\0' ? nullptr : in + 1;
     while (out > cell && (out[-1] == ' ' || out[-1] == '\t')) {
         out--;
     }
@@ -64,7 +64,7 @@ static char *cell_take(struct trace *t, char **rest)
 static struct status cells_split(struct trace *t, struct errmsg *msg)
 {
     t->cells_count = 0;
-    for (char *rest = t->lines->text; rest != NULL;) {
+    for (char *rest = t->lines->text; rest != nullptr;) {
         if (t->cells_count == TRACE_COLUMNS_MAX) {
             return status_fail(msg, STATUS_LIMIT, "more than %d columns", TRACE_COLUMNS_MAX);
         }
@@ -90,8 +90,8 @@ static struct status stamp(const struct trace *t, size_t column, double *out_s, 
     char text[STAMP_BYTES];
     uint64_t ms;
     (void)snprintf(text, sizeof text, "%sZ", cell(t, column));
-    text[strcspn(text, " T")] = strpbrk(text, " T") == NULL ? '\0' : 'T';
-    if (!status_is_ok(date_parse(text, &ms, NULL))) {
+    text[strcspn(text, " T")] = strpbrk(text, " T") == nullptr ? '\0' : 'T';
+    if (!status_is_ok(date_parse(text, &ms, nullptr))) {
         struct status s = date_parse(cell(t, column), &ms, msg);
         if (!status_is_ok(s)) {
             return status_prefix(msg, s, "%s", t->format->columns[column]);
@@ -128,7 +128,7 @@ static void name_make(const char *text, char out[NAME_BYTES_MAX + 1])
     lower(out);
     const char *name = qname_strip_default(out);
     if (strlen(out) == strlen(text) &&
-        (text[0] == '\0' || status_is_ok(qname_parse("", name, strlen(name), &valid, NULL)))) {
+        (text[0] == '\0' || status_is_ok(qname_parse("", name, strlen(name), &valid, nullptr)))) {
         return;
     }
     uint32_t hash = 2166136261U;
@@ -166,7 +166,7 @@ static struct status call_add(struct trace *t, const char *name, struct traced_c
                               struct errmsg *msg)
 {
     struct workload_function *f = workload_function_find(t->workload, qname_strip_default(name));
-    if (f == NULL || f->index < t->first_function) {
+    if (f == nullptr || f->index < t->first_function) {
         TRY(function_add(t, name, &f, msg));
     }
     if (t->workload->traced_count++ == TRACE_CALLS_MAX) {
@@ -192,8 +192,8 @@ static struct status row_plain(struct trace *t, struct errmsg *msg)
         return status_fail(msg, STATUS_INVALID,
                            "delete the row of totals, or write total if that is a function");
     }
-    TRY(strchr(cell(t, 1), ':') != NULL ? stamp(t, 1, &call.at_s, msg)
-                                        : number(t, 1, TIME_S_MAX, &call.at_s, msg));
+    TRY(strchr(cell(t, 1), ':') != nullptr ? stamp(t, 1, &call.at_s, msg)
+                                           : number(t, 1, TIME_S_MAX, &call.at_s, msg));
     TRY(number(t, 2, LENGTH_S_MAX, &call.length_s, msg));
     name_make(cell(t, 0), name);
     return call_add(t, name, call, msg);
@@ -243,7 +243,7 @@ static struct status row_azure_minutes(struct trace *t, struct errmsg *msg)
     }
     name_join(cell(t, 0), cell(t, 1), name);
     struct workload_function *f = workload_function_find(t->workload, qname_strip_default(name));
-    if (f == NULL || f->index < t->first_function) {
+    if (f == nullptr || f->index < t->first_function) {
         TRY(function_add(t, name, &f, msg));
         f->timer = true;
         f->minutes_count = t->columns_count - first;
@@ -279,7 +279,7 @@ static struct status row_azure_durations(struct trace *t, struct errmsg *msg)
 {
     struct workload_function *f;
     TRY(described(t, &f, msg));
-    for (size_t i = 0; f != NULL && i < WORKLOAD_PERCENTILES; i++) {
+    for (size_t i = 0; f != nullptr && i < WORKLOAD_PERCENTILES; i++) {
         TRY(number(t, 2 + i, WORKLOAD_LENGTH_MS_MAX, &f->percentiles_ms[i], msg));
         f->has_percentiles = true;
     }
@@ -292,7 +292,7 @@ static struct status row_azure_memory(struct trace *t, struct errmsg *msg)
     struct workload_function *f;
     double mib;
     TRY(described(t, &f, msg));
-    if (f != NULL) {
+    if (f != nullptr) {
         TRY(number(t, 2, MIB_MAX, &mib, msg));
         f->keys.memory = fmax(MIB_MIN, round(mib));
     }
@@ -320,7 +320,7 @@ static const struct format formats[] = {
 
 static bool columns_find(struct trace *t, const struct format *format)
 {
-    for (size_t i = 0; format->columns[i] != NULL; i++) {
+    for (size_t i = 0; format->columns[i] != nullptr; i++) {
         size_t at = 0;
         while (at < t->cells_count && strcasecmp(t->cells[at], format->columns[i]) != 0) {
             at++;
@@ -345,7 +345,7 @@ static char separator_after_word(const char *line)
 static bool is_column(const char *text, size_t size)
 {
     for (size_t i = 0; i < countof(formats); i++) {
-        for (const char *const *column = formats[i].columns; *column != NULL; column++) {
+        for (const char *const *column = formats[i].columns; *column != nullptr; column++) {
             if (strlen(*column) == size && strncasecmp(text, *column, size) == 0) {
                 return true;
             }
@@ -374,7 +374,7 @@ static struct status header_read(struct trace *t, struct errmsg *msg)
         TRY(workload_lines_next(t->lines, msg));
     }
     const char *line = t->lines->text;
-    if (line == NULL) {
+    if (line == nullptr) {
         return status_fail(msg, STATUS_INVALID, "the trace has no header");
     }
     t->separator = separator_after_word(line);
@@ -418,10 +418,10 @@ struct status traces_read(struct workload *w, struct workload_lines *lines, stru
                       .last_s = -INFINITY};
     TRY(header_read(&t, msg));
     TRY(workload_lines_next(lines, msg));
-    if (lines->text == NULL) {
+    if (lines->text == nullptr) {
         return status_fail(msg, STATUS_INVALID, "the trace has a header and no rows");
     }
-    while (lines->text != NULL) {
+    while (lines->text != nullptr) {
         TRY(cells_split(&t, msg));
         if (t.cells_count != t.columns_count || t.quoted) {
             return status_fail(msg, STATUS_INVALID, "the row has %zu columns, and the header %zu%s",

@@ -43,7 +43,7 @@ enum wants_verdict wants_check(const struct workload_function *f, const struct r
         const bool missed = x->kind == AT_LEAST ? x->value < x->bound : x->value > x->bound;
         any_set = any_set || (x->kind == AT_LEAST ? x->bound > 0 : isfinite(x->bound));
         any_missed = any_missed || missed;
-        if (missed && report != NULL) {
+        if (missed && report != nullptr) {
             (void)fprintf(report, "skep-sim: %s:%u: %s misses %s=%.10g with %.10g (%s)\n",
                           f->place.file, f->place.line, f->name.text, x->key, x->bound, x->value,
                           run->label);

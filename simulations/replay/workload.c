@@ -38,7 +38,7 @@ struct status workload_function_add(struct workload *w, const char *name,
     name = qname_strip_default(name);
     TRY(qname_parse("function", name, strlen(name), &parsed, msg));
     const struct workload_function *before = workload_function_find(w, parsed.text);
-    if (before != NULL) {
+    if (before != nullptr) {
         return status_fail(msg, STATUS_INVALID, "function %s is already defined at %s:%u", name,
                            before->place.file, before->place.line);
     }
@@ -108,7 +108,7 @@ struct status workload_read(struct workload *w, const char *file, struct bytes c
     struct workload_lines lines;
     struct status s = workload_lines_init(&lines, file, content, msg);
     s = status_is_ok(s) ? workload_lines_next(&lines, msg) : s;
-    if (status_is_ok(s) && lines.text != NULL) {
+    if (status_is_ok(s) && lines.text != nullptr) {
         s = traces_is_header(lines.text) ? traces_read(w, &lines, msg)
                                          : directives_read(w, &lines, msg);
     }
@@ -132,7 +132,7 @@ static struct status action_check(const struct workload *w, const struct workloa
     char quoted[QUOTE_STRING_BYTES];
     text_quote(a->name, strlen(a->name), quoted);
     if ((a->verb == WORKLOAD_DEPLOY || a->verb == WORKLOAD_BREAK) &&
-        workload_function_find(w, qname_strip_default(a->name)) == NULL) {
+        workload_function_find(w, qname_strip_default(a->name)) == nullptr) {
         return status_fail(msg, STATUS_INVALID, "no fn line defines the function '%s'", quoted);
     }
     return status_ok();

@@ -13,7 +13,7 @@ static struct status callee_add(const struct workload *w, struct workload_functi
     }
     TRY(nested_callee(f->name.text, text, &name, msg));
     const struct workload_function *callee = workload_function_find(w, name.text);
-    if (callee == NULL) {
+    if (callee == nullptr) {
         return status_fail(msg, STATUS_INVALID, "no fn line defines the function '%s'", name.text);
     }
     for (size_t i = 0; i < f->callees_count; i++) {
@@ -33,7 +33,7 @@ static struct status names_resolve(const struct workload *w, struct workload_fun
 {
     char names[sizeof f->keys.callees];
     memcpy(names, f->keys.callees, sizeof names);
-    for (char *rest = names[0] == '\0' ? NULL : names; rest != NULL;) {
+    for (char *rest = names[0] == '\0' ? nullptr : names; rest != nullptr;) {
         const struct status s = callee_add(w, f, strsep(&rest, ","), msg);
         if (!status_is_ok(s)) {
             return status_prefix(msg, s, "callees");

@@ -86,12 +86,12 @@ static struct status line_read(struct workload_lines *l, struct errmsg *msg)
 
 struct status workload_lines_next(struct workload_lines *l, struct errmsg *msg)
 {
-    l->text = NULL;
-    while (l->text == NULL && peek(l) >= 0) {
+    l->text = nullptr;
+    while (l->text == nullptr && peek(l) >= 0) {
         TRY(line_read(l, msg));
         /* A spreadsheet saves an empty row as its separators. */
         char first = l->storage[strspn(l->storage, " \t,;")];
-        l->text = first == '\0' || first == '#' ? NULL : l->storage;
+        l->text = first == '\0' || first == '#' ? nullptr : l->storage;
     }
     return status_ok();
 }

@@ -53,24 +53,24 @@ static void on_tick(void *data)
 int main(int argc, char **argv)
 {
     struct errmsg msg = {.text = ""};
-    struct context_config *contexts = NULL;
-    const struct context *context = NULL;
+    struct context_config *contexts = nullptr;
+    const struct context *context = nullptr;
     if (argc != 5) {
         (void)fputs("usage: burst_calls CONTEXTS FUNCTION CALLS TIMEOUT_MS\n", stderr);
         return 2;
     }
     struct burst b = {.function = argv[2],
-                      .calls = (uint32_t)strtoul(argv[3], NULL, 10),
-                      .timeout_ms = (uint32_t)strtoul(argv[4], NULL, 10)};
+                      .calls = (uint32_t)strtoul(argv[3], nullptr, 10),
+                      .timeout_ms = (uint32_t)strtoul(argv[4], nullptr, 10)};
     struct status s = context_config_load(argv[1], &contexts, &msg);
     if (status_is_ok(s)) {
-        s = context_find(contexts, NULL, &context, &msg);
+        s = context_find(contexts, nullptr, &context, &msg);
     }
     const struct load_events events = {.data = &b, .on_end = on_end, .on_tick = on_tick};
     if (status_is_ok(s) && b.calls > 0 && b.calls <= LOAD_SLOTS_MAX) {
         s = load_link_open(&b.link, context, b.calls, &events, &msg);
     }
-    if (!status_is_ok(s) || b.link == NULL) {
+    if (!status_is_ok(s) || b.link == nullptr) {
         (void)fprintf(stderr, "burst_calls: %s\n", msg.text);
         return 1;
     }

@@ -99,15 +99,15 @@ static double cpu_ms(void)
            (double)(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) / 1e3;
 }
 
-static char *const guest_inside[] = {TEXT("/guest"), NULL};
-static char *const guest_outside[] = {TEXT(CELL_BENCH_GUEST), NULL};
+static char *const guest_inside[] = {TEXT("/guest"), nullptr};
+static char *const guest_outside[] = {TEXT(CELL_BENCH_GUEST), nullptr};
 static char *const python[] = {TEXT("/usr/bin/python3"), TEXT("-c"),
-                               TEXT("import os; os.write(3, b'x')"), NULL};
+                               TEXT("import os; os.write(3, b'x')"), nullptr};
 static char *const wrap[] = {
     TEXT("/usr/bin/bwrap"), TEXT("--unshare-all"), TEXT("--ro-bind"), TEXT(CELL_BENCH_GUEST),
     TEXT("/guest"),         TEXT("--ro-bind"),     TEXT("/usr"),      TEXT("/usr"),
     TEXT("--proc"),         TEXT("/proc"),         TEXT("--dev"),     TEXT("/dev"),
-    TEXT("--tmpfs"),        TEXT("/tmp"),          TEXT("/guest"),    NULL,
+    TEXT("--tmpfs"),        TEXT("/tmp"),          TEXT("/guest"),    nullptr,
 };
 
 static char *const wrap_python[] = {
@@ -131,7 +131,7 @@ static char *const wrap_python[] = {
     TEXT("/usr/bin/python3"),
     TEXT("-c"),
     TEXT("import os; os.write(3, b'x')"),
-    NULL,
+    nullptr,
 };
 
 /* What an agent would have done before the start. */
@@ -139,10 +139,10 @@ static void cell_prepare(struct cell_once *c, char *const args[], bool with_cgro
 {
     char group[64];
     (void)snprintf(group, sizeof group, "skep-bench-%d", (int)getpid());
-    cell_once_open(c, with_cgroup ? group : NULL, serial);
+    cell_once_open(c, with_cgroup ? group : nullptr, serial);
     cell_once_mount(c, CELL_BENCH_GUEST, "/guest");
     c->spec.args = (char **)(uintptr_t)args;
-    for (c->spec.args_count = 0; args[c->spec.args_count] != NULL; c->spec.args_count++) {
+    for (c->spec.args_count = 0; args[c->spec.args_count] != nullptr; c->spec.args_count++) {
     }
     cell_once_prepare(c);
 }
@@ -166,7 +166,7 @@ static double prewarm_time(char *const args[], bool with_cgroup, unsigned serial
     static struct cell_once c;
     cell_prepare(&c, args, with_cgroup, serial);
     cell_once_start_blank(&c, CELL_BENCH_PROGRAM);
-    (void)poll(NULL, 0, BLANK_MS);
+    (void)poll(nullptr, 0, BLANK_MS);
     double begin = cell_once_now_ms();
     cell_once_begin(&c);
     cell_once_must(cell_once_wait_ready(&c, DEADLINE_MS), "no first byte from a cell");
@@ -198,7 +198,7 @@ static double spawn_once(char *const args[], int fd)
     }
     (void)posix_spawn_file_actions_adddup2(&actions, high, fd);
     double begin = cell_once_now_ms();
-    cell_once_must(posix_spawn(&pid, args[0], &actions, NULL, args, environ) == 0, args[0]);
+    cell_once_must(posix_spawn(&pid, args[0], &actions, nullptr, args, environ) == 0, args[0]);
     (void)close(high);
     (void)close(quiet);
     char byte = 0;
@@ -206,7 +206,7 @@ static double spawn_once(char *const args[], int fd)
     bool came = poll(&ready, 1, DEADLINE_MS) == 1 && read(pair[0], &byte, 1) == 1;
     double end = cell_once_now_ms();
     (void)posix_spawn_file_actions_destroy(&actions);
-    (void)waitpid(pid, NULL, 0);
+    (void)waitpid(pid, nullptr, 0);
     (void)close(pair[0]);
     (void)close(ends[0]);
     return came ? end - begin : -1;
@@ -293,7 +293,7 @@ static void start_wrapped(char *const wrapped[], int row, struct oci_peers *peer
     }
     for (int i = 0; geteuid() == 0 && i < OCI_PEERS_COUNT_; i++) {
         char *const *args = oci_peers_args(peers, i, serial);
-        if (args[0] != NULL) {
+        if (args[0] != nullptr) {
             before = cpu_ms();
             row_add(first + i, spawn_once(args, STDOUT_FILENO), before);
         }
@@ -319,7 +319,7 @@ static void start_pythons(struct oci_peers *peers, bool with_groups, unsigned se
 static void burst_print(bool with_groups)
 {
     static struct cell_once cells[BURST_CELLS];
-    char *const args[] = {TEXT("/guest"), TEXT("stay"), NULL};
+    char *const args[] = {TEXT("/guest"), TEXT("stay"), nullptr};
     cpu_set_t all;
     cpu_set_t one;
     cell_once_must(sched_getaffinity(0, sizeof all, &all) == 0, "sched_getaffinity");
@@ -329,7 +329,7 @@ static void burst_print(bool with_groups)
     for (unsigned i = 0; i < BURST_CELLS; i++) {
         cell_prepare(&cells[i], args, with_groups, i);
         cell_once_start_blank(&cells[i], CELL_BENCH_PROGRAM);
-        (void)poll(NULL, 0, BLANK_MS);
+        (void)poll(nullptr, 0, BLANK_MS);
     }
     double begin = cell_once_now_ms();
     for (unsigned i = 0; i < BURST_CELLS; i++) {
@@ -353,12 +353,12 @@ static double file_kib(const char *path, const char *name)
     char line[256];
     double kib = 0;
     FILE *f = fopen(path, "re");
-    while (f != NULL && fgets(line, sizeof line, f) != NULL) {
+    while (f != nullptr && fgets(line, sizeof line, f) != nullptr) {
         if (strncmp(line, name, strlen(name)) == 0) {
-            kib = strtod(line + strlen(name), NULL);
+            kib = strtod(line + strlen(name), nullptr);
         }
     }
-    if (f != NULL) {
+    if (f != nullptr) {
         (void)fclose(f);
     }
     return kib;
@@ -375,7 +375,7 @@ static double kernel_kib(void)
 static void idle_print(bool with_groups)
 {
     static struct cell_once cells[IDLE_CELLS];
-    char *const args[] = {TEXT("/guest"), TEXT("stay"), NULL};
+    char *const args[] = {TEXT("/guest"), TEXT("stay"), nullptr};
     double kernel_before = kernel_kib();
     double pss = 0;
     for (unsigned i = 0; i < IDLE_CELLS; i++) {
@@ -402,7 +402,7 @@ static void group_remove(void)
     char group[64];
     struct cgroup_mounts mounts;
     (void)snprintf(group, sizeof group, "skep-bench-%d", (int)getpid());
-    if (status_is_ok(cgroup_mounts_find(&mounts, NULL))) {
+    if (status_is_ok(cgroup_mounts_find(&mounts, nullptr))) {
         cgroup_remove_empty(&mounts, group);
     }
 }
@@ -411,7 +411,7 @@ int main(int argc, char **argv)
 {
     static struct oci_peers peers;
     static struct oci_peers pythons;
-    char *end = NULL;
+    char *end = nullptr;
     bool with_groups = geteuid() == 0;
     bool with_peers = true;
     for (; argc > 1 && argv[1][0] == '-'; argc--, argv++) {
@@ -435,7 +435,7 @@ int main(int argc, char **argv)
     }
     if (geteuid() == 0 && with_peers) {
         oci_peers_open(&peers, CELL_BENCH_GUEST);
-        oci_peers_open(&pythons, NULL);
+        oci_peers_open(&pythons, nullptr);
     }
     for (size_t i = 0; i < starts; i++) {
         start_ours(with_groups, (unsigned)i);

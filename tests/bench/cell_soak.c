@@ -59,11 +59,11 @@ static size_t folder_count(const char *path)
 {
     size_t count = 0;
     DIR *dir = opendir(path);
-    const struct dirent *entry = NULL;
-    while (dir != NULL && (entry = readdir(dir)) != NULL) {
+    const struct dirent *entry = nullptr;
+    while (dir != nullptr && (entry = readdir(dir)) != nullptr) {
         count += entry->d_name[0] != '.' ? 1 : 0;
     }
-    if (dir != NULL) {
+    if (dir != nullptr) {
         (void)closedir(dir);
     }
     return count;
@@ -81,7 +81,7 @@ static long parent_of(long pid)
     (void)!read(fd, line, sizeof line - 1);
     (void)close(fd);
     const char *name_end = strrchr(line, ')'); /* "PID (NAME) STATE PARENT ..." */
-    return name_end != NULL ? strtol(name_end + strlen(") S "), NULL, 10) : 0;
+    return name_end != nullptr ? strtol(name_end + strlen(") S "), nullptr, 10) : 0;
 }
 
 static bool is_descendant(long pid)
@@ -99,10 +99,10 @@ static size_t descendants_count(void)
 {
     size_t count = 0;
     DIR *dir = opendir("/proc");
-    const struct dirent *entry = NULL;
-    cell_once_must(dir != NULL, "/proc");
-    while ((entry = readdir(dir)) != NULL) {
-        count += is_descendant(strtol(entry->d_name, NULL, 10)) ? 1 : 0;
+    const struct dirent *entry = nullptr;
+    cell_once_must(dir != nullptr, "/proc");
+    while ((entry = readdir(dir)) != nullptr) {
+        count += is_descendant(strtol(entry->d_name, nullptr, 10)) ? 1 : 0;
     }
     (void)closedir(dir);
     return count;
@@ -111,7 +111,7 @@ static size_t descendants_count(void)
 /* Call it only while no cell is open: cell_once reaps each skep-cell itself. */
 static void orphans_reap(void)
 {
-    while (waitpid(-1, NULL, WNOHANG | __WALL) > 0) {
+    while (waitpid(-1, nullptr, WNOHANG | __WALL) > 0) {
     }
 }
 
@@ -120,7 +120,7 @@ static size_t interfaces_count(void)
     size_t count = 0;
     if (geteuid() == 0) {
         struct if_nameindex *all = if_nameindex();
-        cell_once_must(all != NULL, "if_nameindex");
+        cell_once_must(all != nullptr, "if_nameindex");
         while (all[count].if_index != 0) {
             count++;
         }
@@ -150,7 +150,7 @@ static size_t rules_count(void)
     int ends[2];
     pid_t pid = -1;
     size_t lines = 0;
-    char *const args[] = {TEXT("/usr/sbin/nft"), TEXT("list"), TEXT("ruleset"), NULL};
+    char *const args[] = {TEXT("/usr/sbin/nft"), TEXT("list"), TEXT("ruleset"), nullptr};
     posix_spawn_file_actions_t actions;
     if (geteuid() != 0 || access(args[0], X_OK) != 0) {
         return 0;
@@ -158,7 +158,7 @@ static size_t rules_count(void)
     cell_once_must(pipe2(ends, O_CLOEXEC) == 0, "pipe");
     (void)posix_spawn_file_actions_init(&actions);
     (void)posix_spawn_file_actions_adddup2(&actions, ends[1], 1);
-    cell_once_must(posix_spawn(&pid, args[0], &actions, NULL, args, environ) == 0, args[0]);
+    cell_once_must(posix_spawn(&pid, args[0], &actions, nullptr, args, environ) == 0, args[0]);
     (void)posix_spawn_file_actions_destroy(&actions);
     (void)close(ends[1]);
     char block[4096];
@@ -169,7 +169,7 @@ static size_t rules_count(void)
         }
     }
     (void)close(ends[0]);
-    (void)waitpid(pid, NULL, 0);
+    (void)waitpid(pid, nullptr, 0);
     return lines;
 }
 
@@ -204,7 +204,7 @@ static bool is_clean(const struct counts *before, const struct counts *now)
 static void cell_begin(struct cell_once *c, bool stays, bool with_group, unsigned serial)
 {
     static char *args[] = {TEXT("/cell_soak_guest"), TEXT("stay")};
-    cell_once_open(c, with_group ? group : NULL, serial);
+    cell_once_open(c, with_group ? group : nullptr, serial);
     cell_once_mount(c, CELL_SOAK_GUEST, "/cell_soak_guest");
     c->spec.args = args;
     c->spec.args_count = stays ? 2 : 1;
@@ -281,7 +281,7 @@ static void cycles_run(unsigned count, unsigned together, bool with_group)
 
 static unsigned number(const char *text, unsigned max)
 {
-    char *end = NULL;
+    char *end = nullptr;
     unsigned long value = strtoul(text, &end, 10);
     if (end == text || *end != '\0' || value > max) {
         (void)fprintf(stderr, "cell_soak: %s: a number of at most %u\n", text, max);

@@ -96,7 +96,7 @@ static pid_t process_start(const char *mode, const struct tls_identity *own, uin
     char port[16];
     (void)snprintf(port, sizeof port, "%u", next_port);
     char self[] = "/proc/self/exe";
-    const char *argv[] = {self, mode, port, own->ca_pem, own->cert_pem, own->key_pem, NULL};
+    const char *argv[] = {self, mode, port, own->ca_pem, own->cert_pem, own->key_pem, nullptr};
     posix_spawn_file_actions_t actions;
     chain_must(posix_spawn_file_actions_init(&actions) == 0, "spawn");
     if (echo_fd >= 0) {
@@ -106,7 +106,8 @@ static pid_t process_start(const char *mode, const struct tls_identity *own, uin
         chain_must(posix_spawn_file_actions_adddup2(&actions, ready_fd, READY_FD) == 0, "dup");
     }
     pid_t pid = 0;
-    chain_must(posix_spawn(&pid, self, &actions, NULL, (char *const *)(void *)argv, environ) == 0,
+    chain_must(posix_spawn(&pid, self, &actions, nullptr, (char *const *)(void *)argv, environ) ==
+                   0,
                "start a process");
     (void)posix_spawn_file_actions_destroy(&actions);
     return pid;
@@ -197,7 +198,7 @@ static int run(const struct chain_roles *roles, unsigned outstanding, double sec
 
     struct chain_load load = {.outstanding = outstanding, .latencies_max = LATENCIES_MAX};
     load.latencies_ns = malloc(LATENCIES_MAX * sizeof *load.latencies_ns);
-    chain_must(load.latencies_ns != NULL, "memory");
+    chain_must(load.latencies_ns != nullptr, "memory");
     struct rusage before;
     struct rusage after;
     (void)getrusage(RUSAGE_SELF, &before);
@@ -240,16 +241,16 @@ int chain_main(int argc, char **argv, const struct chain_roles *roles)
             return 0;
         }
     }
-    static const struct option options[] = {{"outstanding", required_argument, NULL, 'o'},
-                                            {"seconds", required_argument, NULL, 's'},
-                                            {NULL, 0, NULL, 0}};
+    static const struct option options[] = {{"outstanding", required_argument, nullptr, 'o'},
+                                            {"seconds", required_argument, nullptr, 's'},
+                                            {nullptr, 0, nullptr, 0}};
     long outstanding = 1;
     double seconds = 3;
-    for (int o; (o = getopt_long(argc, argv, "o:s:", options, NULL)) != -1;) {
+    for (int o; (o = getopt_long(argc, argv, "o:s:", options, nullptr)) != -1;) {
         if (o == 'o') {
-            outstanding = strtol(optarg, NULL, 10);
+            outstanding = strtol(optarg, nullptr, 10);
         } else if (o == 's') {
-            seconds = strtod(optarg, NULL);
+            seconds = strtod(optarg, nullptr);
         } else {
             return 2;
         }

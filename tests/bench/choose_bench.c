@@ -82,7 +82,7 @@ static void machine_add(struct cluster *c, size_t number)
 
 static void function_ask(struct cluster *c, struct function *f)
 {
-    fleet_group_ask(c->fleet, f->group, &f->spec, &f->revision, NULL);
+    fleet_group_ask(c->fleet, f->group, &f->spec, &f->revision, nullptr);
 }
 
 static struct cluster *cluster_new(const struct scene *scene, size_t nodes)

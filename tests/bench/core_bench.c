@@ -200,26 +200,26 @@ static void order_take(size_t node, const struct message *m)
         *i = (struct timed_instance){
             .played = {.id = m->start.instance, .revision = m->start.revision},
             .node = node,
-            .function = strtoul(strchr(name, '/') + 2, NULL, 10)};
+            .function = strtoul(strchr(name, '/') + 2, nullptr, 10)};
         memcpy(i->played.function, name, strlen(name) + 1);
         HASH_ADD(hh, bench.full.instances, played.id, sizeof i->played.id, i);
         bench.full.held[i->function]++;
         order_add((struct timed_order){.instance = i, .type = m->type}, FULL_START_TICKS);
     } else if (m->type == MESSAGE_STOP) {
         HASH_FIND(hh, bench.full.instances, &m->stop.instance, sizeof m->stop.instance, i);
-        CHECK(i != NULL && !i->stopped);
+        CHECK(i != nullptr && !i->stopped);
         i->stopped = true;
         bench.full.held[i->function]--;
         order_add((struct timed_order){.instance = i, .type = m->type}, 2);
     } else if (m->type == MESSAGE_INVOKE) {
         HASH_FIND(hh, bench.full.instances, &m->invoke.instance, sizeof m->invoke.instance, i);
-        CHECK(i != NULL);
+        CHECK(i != nullptr);
         bench.full.queued[i->function]--;
         order_add((struct timed_order){.instance = i,
                                        .type = m->type,
                                        .invocation = m->invoke.invocation,
                                        .attempt = m->invoke.attempt},
-                  FULL_JOB_TICKS / 2 + env_random(NULL) % FULL_JOB_TICKS);
+                  FULL_JOB_TICKS / 2 + env_random(nullptr) % FULL_JOB_TICKS);
     }
 }
 
@@ -307,7 +307,7 @@ static void log_deploy(const char *name, uint32_t min, uint32_t cpu_millis, bool
                         .time_ms = bench.now.unix_ms,
                         .command_deploy.spec = &spec};
     memcpy(c.command_deploy.revision.v, &bench.logged, sizeof bench.logged);
-    CHECK(status_is_ok(env_propose(NULL, 0, &c)));
+    CHECK(status_is_ok(env_propose(nullptr, 0, &c)));
 }
 
 static void log_deploys(const char *stem, size_t count, uint32_t min, uint32_t cpu_millis)
@@ -360,7 +360,7 @@ static void node_register(size_t n)
         m.node_register.cpu_millis = FULL_NODE_INSTANCES * CPU_MILLIS;
         m.node_register.processors = FULL_NODE_INSTANCES;
     }
-    for (const struct played_instance *i = bench.nodes[n].instances; i != NULL; i = i->next) {
+    for (const struct played_instance *i = bench.nodes[n].instances; i != nullptr; i = i->next) {
         CHECK(m.node_register.instances_count < REPORTS_MAX);
         reports[m.node_register.instances_count++] = instance_ready(i);
     }
@@ -458,7 +458,7 @@ static void cluster_open_empty(size_t nodes)
     bench.now = (struct core_time){.mono_us = 1000000, .unix_ms = UINT64_C(1700000000000)};
     bench.nodes_count = nodes;
     scheduler_replace();
-    CHECK(status_is_ok(env_propose(NULL, 0, &version)));
+    CHECK(status_is_ok(env_propose(nullptr, 0, &version)));
     log_commit();
     scheduler_lead();
     for (size_t n = 0; n < nodes; n++) {
@@ -714,7 +714,7 @@ static size_t full_phase(size_t functions, const char *row)
             backlog_fill(k);
         }
         struct timed_order **due = &bench.full.orders[bench.ticks % (2 * FULL_JOB_TICKS)];
-        for (struct timed_order *o; (o = *due) != NULL; mem_free(o)) {
+        for (struct timed_order *o; (o = *due) != nullptr; mem_free(o)) {
             *due = o->next;
             order_obey(o);
         }
@@ -734,13 +734,13 @@ static size_t full_phase(size_t functions, const char *row)
 static void full_close(void)
 {
     for (size_t k = 0; k < 2 * FULL_JOB_TICKS; k++) {
-        for (struct timed_order *o; (o = bench.full.orders[k]) != NULL; mem_free(o)) {
+        for (struct timed_order *o; (o = bench.full.orders[k]) != nullptr; mem_free(o)) {
             bench.full.orders[k] = o->next;
         }
     }
     struct timed_instance *i = bench.full.instances, *next;
     HASH_CLEAR(hh, bench.full.instances);
-    for (; i != NULL; i = next) {
+    for (; i != nullptr; i = next) {
         next = i->hh.next;
         mem_free(i);
     }
@@ -759,7 +759,7 @@ static void part_full(size_t nodes)
     cluster_open_empty(nodes);
     for (size_t k = 0; k < FULL_NAMESPACES; k++) {
         (void)snprintf(name, sizeof name, "s%zu", k);
-        CHECK(status_is_ok(env_propose(NULL, 0, &put)));
+        CHECK(status_is_ok(env_propose(nullptr, 0, &put)));
     }
     for (size_t k = 0; k < nodes; k++) {
         full_name(k, name);
@@ -788,7 +788,7 @@ static bool parts_run(const char *only, size_t nodes)
 {
     bool found = false;
     for (size_t k = 0; k < countof(parts); k++) {
-        if (only == NULL ? parts[k].run != part_full : strcmp(only, parts[k].name) == 0) {
+        if (only == nullptr ? parts[k].run != part_full : strcmp(only, parts[k].name) == 0) {
             parts[k].run(nodes);
             found = true;
         }
@@ -798,12 +798,12 @@ static bool parts_run(const char *only, size_t nodes)
 
 int main(int argc, char **argv)
 {
-    const char *only = argc > 2 && strcmp(argv[1], "--only") == 0 ? argv[2] : NULL;
-    const int first = only == NULL ? 1 : 3;
+    const char *only = argc > 2 && strcmp(argv[1], "--only") == 0 ? argv[2] : nullptr;
+    const int first = only == nullptr ? 1 : 3;
     meter_init();
     bool good = first < argc || (parts_run(only, NODES_MIN) && parts_run(only, NODES_MAX));
     for (int k = first; good && k < argc; k++) {
-        char *end = NULL;
+        char *end = nullptr;
         unsigned long nodes = strtoul(argv[k], &end, 10);
         good = *end == '\0' && nodes >= NODES_MIN && nodes <= NODES_MAX && parts_run(only, nodes);
     }

@@ -14,7 +14,6 @@
 #include <inttypes.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
-#include <stdbool.h>
 #include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -241,7 +240,7 @@ static void run(int poll, uint32_t outstanding, char **ports, int ports_count)
     size_t count = (outstanding + STREAMS_MAX - 1) / STREAMS_MAX;
     for (size_t i = 0; i < count; i++) {
         struct connection *c = &connections[i];
-        open_connection(c, (uint16_t)strtoul(ports[i % (size_t)ports_count], NULL, 10));
+        open_connection(c, (uint16_t)strtoul(ports[i % (size_t)ports_count], nullptr, 10));
         struct epoll_event e = {.events = EPOLLIN, .data.ptr = c};
         (void)epoll_ctl(poll, EPOLL_CTL_ADD, c->fd, &e);
         while (c->streams_count < STREAMS_MAX && outstanding > 0) {
@@ -265,9 +264,9 @@ int main(int argc, char **argv)
         (void)fputs("usage: etcd_load OUTSTANDING SECONDS BYTES PORT...\n", stderr);
         return 2;
     }
-    uint32_t outstanding = (uint32_t)strtoul(argv[1], NULL, 10);
-    uint64_t seconds = strtoul(argv[2], NULL, 10);
-    value_bytes = (uint32_t)strtoul(argv[3], NULL, 10);
+    uint32_t outstanding = (uint32_t)strtoul(argv[1], nullptr, 10);
+    uint64_t seconds = strtoul(argv[2], nullptr, 10);
+    value_bytes = (uint32_t)strtoul(argv[3], nullptr, 10);
     if (outstanding == 0 || outstanding > STREAMS_MAX * CONNECTIONS_MAX ||
         value_bytes > BYTES_MAX) {
         (void)fprintf(stderr, "etcd_load: at most %d outstanding, %d bytes\n",

@@ -22,7 +22,7 @@ static void apply(struct core *c, struct command cmd)
 {
     cmd.by = "user/alice";
     cmd.time_ms = now.unix_ms;
-    CHECK(status_is_ok(core_apply(c, now, core_catalog(c)->index + 1, &cmd, NULL)));
+    CHECK(status_is_ok(core_apply(c, now, core_catalog(c)->index + 1, &cmd, nullptr)));
 }
 
 static void grant(struct core *c, const char *user, const char *scope)
@@ -92,7 +92,7 @@ static double admit_ns(struct core *c, uint64_t peer, unsigned long calls)
 int main(int argc, char **argv)
 {
     static const uint32_t modes[] = {ACCESS_OFF, ACCESS_ENFORCE};
-    unsigned long calls = argc > 1 ? strtoul(argv[1], NULL, 10) : 100000;
+    unsigned long calls = argc > 1 ? strtoul(argv[1], nullptr, 10) : 100000;
     if (argc > 2 || calls == 0) {
         (void)fputs("usage: gate_bench [CALLS]\n", stderr);
         return 2;

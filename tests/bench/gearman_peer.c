@@ -30,10 +30,10 @@ static gearman_return_t echo(gearman_job_st *job, void *)
 static void work(in_port_t port)
 {
     (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
-    gearman_worker_st *w = gearman_worker_create(NULL);
+    gearman_worker_st *w = gearman_worker_create(nullptr);
     gearman_function_t fn = gearman_function_create(echo);
     (void)gearman_worker_add_server(w, "127.0.0.1", port);
-    (void)gearman_worker_define_function(w, "echo", 4, fn, 0, NULL);
+    (void)gearman_worker_define_function(w, "echo", 4, fn, 0, nullptr);
     while (gearman_worker_work(w) == GEARMAN_SUCCESS) {
     }
     _exit(0);
@@ -58,9 +58,9 @@ int main(int argc, char **argv)
         (void)fputs("usage: gearman_peer PORT OUTSTANDING SECONDS\n", stderr);
         return 2;
     }
-    in_port_t port = (in_port_t)strtol(argv[1], NULL, 10);
-    int outstanding = (int)strtol(argv[2], NULL, 10);
-    uint64_t span_us = (uint64_t)strtol(argv[3], NULL, 10) * 1000000;
+    in_port_t port = (in_port_t)strtol(argv[1], nullptr, 10);
+    int outstanding = (int)strtol(argv[2], nullptr, 10);
+    uint64_t span_us = (uint64_t)strtol(argv[3], nullptr, 10) * 1000000;
     if (outstanding < 1 || outstanding > OUTSTANDING_MAX) {
         return 2;
     }
@@ -73,18 +73,18 @@ int main(int argc, char **argv)
     }
     char payload[PAYLOAD_BYTES];
     memset(payload, 'x', sizeof payload);
-    gearman_client_st *c = gearman_client_create(NULL);
+    gearman_client_st *c = gearman_client_create(nullptr);
     (void)gearman_client_add_server(c, "127.0.0.1", port);
     uint32_t *took = calloc(SAMPLES_MAX, sizeof *took);
     gearman_task_st tasks[OUTSTANDING_MAX];
     size_t count = 0;
     uint64_t start = now_us(), until = start + span_us;
-    while (now_us() < until && took != NULL && count + (size_t)outstanding < SAMPLES_MAX) {
+    while (now_us() < until && took != nullptr && count + (size_t)outstanding < SAMPLES_MAX) {
         uint64_t begun = now_us();
         gearman_return_t code;
         for (int i = 0; i < outstanding; i++) {
-            (void)gearman_client_add_task(c, &tasks[i], NULL, "echo", NULL, payload, sizeof payload,
-                                          &code);
+            (void)gearman_client_add_task(c, &tasks[i], nullptr, "echo", nullptr, payload,
+                                          sizeof payload, &code);
         }
         (void)gearman_client_run_tasks(c);
         uint32_t each = (uint32_t)(now_us() - begun);
@@ -98,7 +98,7 @@ int main(int argc, char **argv)
     }
     for (int i = 0; i < WORKERS; i++) {
         (void)kill(workers[i], SIGKILL);
-        (void)waitpid(workers[i], NULL, 0);
+        (void)waitpid(workers[i], nullptr, 0);
     }
     gearman_client_free(c);
     free(took);

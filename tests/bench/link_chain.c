@@ -21,7 +21,7 @@ struct node {
 
 static void forward(struct link *to, struct bytes payload)
 {
-    chain_must(to != NULL && status_is_ok(link_send(to, &payload, 1)), "send");
+    chain_must(to != nullptr && status_is_ok(link_send(to, &payload, 1)), "send");
 }
 
 static void client_begin(struct node *n)
@@ -41,7 +41,7 @@ static void on_open(void *data, struct link *l)
         return;
     }
     n->far = l;
-    if (n->load != NULL) {
+    if (n->load != nullptr) {
         client_begin(n);
     }
 }
@@ -61,7 +61,7 @@ static void client_message(struct node *n, struct link *l, struct bytes payload)
 static void on_message(void *data, struct link *l, struct bytes payload)
 {
     struct node *n = data;
-    if (n->load != NULL) {
+    if (n->load != nullptr) {
         client_message(n, l, payload);
     } else if (l == n->far) {
         forward(n->near, payload);
@@ -97,20 +97,21 @@ static void node_open(struct node *n, const struct tls_identity *own)
         .data = n, .on_open = on_open, .on_message = on_message, .on_close = on_close};
     struct errmsg msg = {};
     chain_must(uv_loop_init(&n->loop) == 0, "loop");
-    chain_must(status_is_ok(link_hub_open(&n->hub, &n->loop, own, NULL, &events, &msg)), msg.text);
+    chain_must(status_is_ok(link_hub_open(&n->hub, &n->loop, own, nullptr, &events, &msg)),
+               msg.text);
 }
 
 static void node_dial(struct node *n, uint16_t port)
 {
     char address[64];
     (void)snprintf(address, sizeof address, "127.0.0.1:%u", port);
-    chain_must(status_is_ok(link_hub_dial(n->hub, address, NULL, 0, NULL)), "dial");
+    chain_must(status_is_ok(link_hub_dial(n->hub, address, nullptr, 0, nullptr)), "dial");
 }
 
 static uint16_t node_listen(struct node *n)
 {
     uint16_t port = 0;
-    chain_must(status_is_ok(link_hub_listen(n->hub, "127.0.0.1:0", &port, NULL)), "listen");
+    chain_must(status_is_ok(link_hub_listen(n->hub, "127.0.0.1:0", &port, nullptr)), "listen");
     return port;
 }
 
@@ -122,9 +123,9 @@ static void node_run(struct node *n)
 {
     (void)uv_run(&n->loop, UV_RUN_DEFAULT);
     if (n->has_echo) {
-        uv_close((uv_handle_t *)&n->echo, NULL);
+        uv_close((uv_handle_t *)&n->echo, nullptr);
     }
-    link_hub_close(n->hub, on_hub_closed, NULL);
+    link_hub_close(n->hub, on_hub_closed, nullptr);
     /* on_close stops the loop: it runs again until nothing is left. */
     while (uv_run(&n->loop, UV_RUN_DEFAULT) != 0) {
     }
@@ -136,7 +137,7 @@ static void relay(const struct tls_identity *own, uint16_t next_port)
     static struct node n;
     node_open(&n, own);
     node_dial(&n, next_port);
-    while (n.far == NULL) {
+    while (n.far == nullptr) {
         (void)uv_run(&n.loop, UV_RUN_ONCE);
     }
     chain_ready(node_listen(&n));

@@ -43,15 +43,15 @@ static SSL_CTX *context_new(const struct tls_identity *own, bool server)
     BIO *ca = BIO_new_mem_buf(own->ca_pem, -1);
     BIO *certificate = BIO_new_mem_buf(own->cert_pem, -1);
     BIO *key = BIO_new_mem_buf(own->key_pem, -1);
-    X509 *anchor = PEM_read_bio_X509(ca, NULL, NULL, NULL);
-    X509 *leaf = PEM_read_bio_X509(certificate, NULL, NULL, NULL);
-    EVP_PKEY *k = PEM_read_bio_PrivateKey(key, NULL, NULL, NULL);
-    chain_must(ctx != NULL && SSL_CTX_set_min_proto_version(ctx, TLS1_3_VERSION) == 1 &&
+    X509 *anchor = PEM_read_bio_X509(ca, nullptr, nullptr, nullptr);
+    X509 *leaf = PEM_read_bio_X509(certificate, nullptr, nullptr, nullptr);
+    EVP_PKEY *k = PEM_read_bio_PrivateKey(key, nullptr, nullptr, nullptr);
+    chain_must(ctx != nullptr && SSL_CTX_set_min_proto_version(ctx, TLS1_3_VERSION) == 1 &&
                    SSL_CTX_set_ciphersuites(ctx, "TLS_AES_128_GCM_SHA256") == 1 &&
                    X509_STORE_add_cert(SSL_CTX_get_cert_store(ctx), anchor) == 1 &&
                    SSL_CTX_use_certificate(ctx, leaf) == 1 && SSL_CTX_use_PrivateKey(ctx, k) == 1,
                "TLS context");
-    SSL_CTX_set_verify(ctx, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
+    SSL_CTX_set_verify(ctx, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nullptr);
     (void)SSL_CTX_set_num_tickets(ctx, 0);
     X509_free(anchor);
     X509_free(leaf);
@@ -75,7 +75,7 @@ static void on_written(uv_write_t *request, int)
 /* Puts what OpenSSL made on the wire. */
 static void wire_flush(struct conn *c)
 {
-    char *data = NULL;
+    char *data = nullptr;
     size_t size = (size_t)BIO_get_mem_data(c->out, &data);
     if (size == 0) {
         return;
@@ -85,7 +85,7 @@ static void wire_flush(struct conn *c)
     size_t sent = n > 0 ? (size_t)n : 0;
     if (sent < size) {
         struct write *w = malloc(sizeof *w + size - sent);
-        chain_must(w != NULL, "memory");
+        chain_must(w != nullptr, "memory");
         memcpy(w->data, data + sent, size - sent);
         buf = uv_buf_init(w->data, (unsigned)(size - sent));
         chain_must(uv_write(&w->request, (uv_stream_t *)&c->tcp, &buf, 1, on_written) == 0,
@@ -96,7 +96,7 @@ static void wire_flush(struct conn *c)
 
 static void conn_flush(struct conn *c)
 {
-    if (c != NULL && c->out_count > 0) {
+    if (c != nullptr && c->out_count > 0) {
         chain_must(SSL_write(c->ssl, c->out_bytes, (int)c->out_count) == (int)c->out_count,
                    "SSL_write");
         c->out_count = 0;
@@ -117,7 +117,7 @@ static void message_take(struct conn *c, const uint8_t *data)
 {
     struct node *n = c->node;
     struct chain_message m;
-    if (n->load != NULL) {
+    if (n->load != nullptr) {
         memcpy(&m, data, sizeof m);
         if (chain_load_back(n->load, &m)) {
             conn_send(c, &m, sizeof m);
@@ -159,7 +159,7 @@ static void conn_up(struct conn *c)
 {
     struct node *n = c->node;
     c->up = true;
-    for (uint32_t i = 0; n->load != NULL && i < n->load->outstanding; i++) {
+    for (uint32_t i = 0; n->load != nullptr && i < n->load->outstanding; i++) {
         struct chain_message m;
         chain_load_start(&m, i);
         conn_send(c, &m, sizeof m);
@@ -201,7 +201,7 @@ static void on_read(uv_stream_t *stream, ssize_t size, const uv_buf_t *buf)
 static struct conn *conn_new(struct node *n)
 {
     struct conn *c = calloc(1, sizeof *c);
-    chain_must(c != NULL && uv_tcp_init(&n->loop, &c->tcp) == 0, "connection");
+    chain_must(c != nullptr && uv_tcp_init(&n->loop, &c->tcp) == 0, "connection");
     c->node = n;
     c->tcp.data = c;
     return c;
@@ -212,7 +212,7 @@ static void conn_start(struct conn *c, bool server)
     c->ssl = SSL_new(server ? c->node->server : c->node->client);
     c->in = BIO_new(BIO_s_mem());
     c->out = BIO_new(BIO_s_mem());
-    chain_must(c->ssl != NULL && c->in != NULL && c->out != NULL, "SSL");
+    chain_must(c->ssl != nullptr && c->in != nullptr && c->out != nullptr, "SSL");
     (void)BIO_set_mem_eof_return(c->in, -1);
     SSL_set_bio(c->ssl, c->in, c->out);
     if (server) {
@@ -286,13 +286,13 @@ static uint16_t node_listen(struct node *n)
 static void close_any(uv_handle_t *handle, void *)
 {
     if (!uv_is_closing(handle)) {
-        uv_close(handle, NULL);
+        uv_close(handle, nullptr);
     }
 }
 
 static void conn_free(struct conn *c)
 {
-    if (c != NULL) {
+    if (c != nullptr) {
         SSL_free(c->ssl);
         free(c);
     }
@@ -301,7 +301,7 @@ static void conn_free(struct conn *c)
 static void node_run(struct node *n)
 {
     (void)uv_run(&n->loop, UV_RUN_DEFAULT);
-    uv_walk(&n->loop, close_any, NULL);
+    uv_walk(&n->loop, close_any, nullptr);
     (void)uv_run(&n->loop, UV_RUN_DEFAULT);
     chain_must(uv_loop_close(&n->loop) == 0, "close the loop");
     conn_free(n->near);

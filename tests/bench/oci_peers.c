@@ -39,7 +39,7 @@ static void copy_guest(const char *guest, const char *path)
     int in = open(guest, O_RDONLY | O_CLOEXEC);
     int out = open(path, O_CREAT | O_WRONLY | O_CLOEXEC, 0755);
     cell_once_must(in >= 0 && out >= 0 && fstat(in, &st) == 0 &&
-                       sendfile(out, in, NULL, (size_t)st.st_size) == st.st_size,
+                       sendfile(out, in, nullptr, (size_t)st.st_size) == st.st_size,
                    path);
     (void)close(in);
     (void)close(out);
@@ -54,7 +54,7 @@ static void args_add(struct oci_peers *p, int peer, const char *program, char *c
     p->args[peer][n++] = TEXT(program);
     p->args[peer][n++] = TEXT("--root");
     p->args[peer][n++] = p->state;
-    for (; *options != NULL; options++) {
+    for (; *options != nullptr; options++) {
         p->args[peer][n++] = *options;
     }
     p->args[peer][n++] = TEXT("run");
@@ -85,13 +85,13 @@ void oci_peers_open(struct oci_peers *p, const char *guest)
     char path[OCI_TEXT_BYTES + 32];
     memset(p, 0, sizeof *p);
     (void)snprintf(p->folder, sizeof p->folder, "/tmp/skep-oci-XXXXXX");
-    cell_once_must(mkdtemp(p->folder) != NULL && chmod(p->folder, 0755) == 0, p->folder);
+    cell_once_must(mkdtemp(p->folder) != nullptr && chmod(p->folder, 0755) == 0, p->folder);
     (void)snprintf(p->state, sizeof p->state, "%.100s/state", p->folder);
     for (size_t i = 0; i < countof(folders); i++) {
         (void)snprintf(path, sizeof path, "%s/%s", p->folder, folders[i]);
         cell_once_must(mkdir(path, 0755) == 0, path);
     }
-    if (guest != NULL) {
+    if (guest != nullptr) {
         (void)snprintf(path, sizeof path, "%s/rootfs/guest", p->folder);
         copy_guest(guest, path);
     } else {
@@ -99,14 +99,14 @@ void oci_peers_open(struct oci_peers *p, const char *guest)
     }
     (void)snprintf(path, sizeof path, "%s/config.json", p->folder);
     FILE *f = fopen(path, "we");
-    int size = f == NULL       ? -1
-               : guest != NULL ? fprintf(f, config, "\"/guest\"", "")
-                               : fprintf(f, config, python_args, python_mounts);
+    int size = f == nullptr       ? -1
+               : guest != nullptr ? fprintf(f, config, "\"/guest\"", "")
+                                  : fprintf(f, config, python_args, python_mounts);
     cell_once_must(size > 0 && fclose(f) == 0, path);
-    char *const crun[] = {TEXT("--cgroup-manager=disabled"), NULL};
-    char *const runc[] = {NULL};
+    char *const crun[] = {TEXT("--cgroup-manager=disabled"), nullptr};
+    char *const runc[] = {nullptr};
     char *const runsc[] = {TEXT("--ignore-cgroups"), TEXT("--network=none"),
-                           TEXT("--platform=ptrace"), NULL};
+                           TEXT("--platform=ptrace"), nullptr};
     args_add(p, OCI_CRUN, "/usr/bin/crun", crun);
     args_add(p, OCI_RUNC, "/usr/sbin/runc", runc);
     args_add(p, OCI_RUNSC, "/usr/bin/runsc", runsc);

@@ -15,7 +15,7 @@ static FILE *file_open(const struct openb *t, const char *before, const char *na
     char path[4096];
     (void)snprintf(path, sizeof path, "%s/%s%s%s", t->folder, before, name, behind);
     FILE *f = fopen(path, "re");
-    if (f == NULL && strncmp(before, "csv/", 4) == 0) {
+    if (f == nullptr && strncmp(before, "csv/", 4) == 0) {
         (void)fprintf(stderr, "%s: %s\n", path, strerror(errno));
         exit(2);
     }
@@ -30,11 +30,11 @@ struct line {
 static bool line_read(FILE *f, struct line *l)
 {
     char *rest = fgets(l->text, sizeof l->text, f);
-    if (rest == NULL) {
+    if (rest == nullptr) {
         return false;
     }
     for (size_t i = 0; i < FIELDS_MAX; i++) {
-        l->fields[i] = rest == NULL ? "" : strsep(&rest, ",\r\n");
+        l->fields[i] = rest == nullptr ? "" : strsep(&rest, ",\r\n");
     }
     return true;
 }
@@ -78,7 +78,7 @@ static const char *name_for(struct openb *t, const char *model)
     const size_t size = sizeof t->models[0].name;
     (void)snprintf(name, size, "%.30s", model);
     for (size_t i = 0; i < t->lists_count; i++) {
-        if (strstr(t->lists[i].text, text) != NULL) {
+        if (strstr(t->lists[i].text, text) != nullptr) {
             (void)snprintf(name + strlen(name), size - strlen(name), " %s", t->lists[i].word);
         }
     }
@@ -141,7 +141,7 @@ size_t openb_arrivals(const struct openb *t, size_t run, uint32_t out[static OPE
     FILE *f = file_open(t, "arrivals/openb_pod_list_", t->name, ".txt");
     uint64_t seed = run;
     size_t count = OPENB_ARRIVALS_MAX;
-    if (f == NULL) {
+    if (f == nullptr) {
         for (size_t i = 0; i < count; i++) {
             out[i] = (uint32_t)bench_draw(&seed, t->pods_count);
         }
@@ -163,12 +163,12 @@ double openb_published_fgd(const struct openb *t)
     char workload[128];
     double found = -1;
     struct line l;
-    if (f == NULL) {
+    if (f == nullptr) {
         return found;
     }
     (void)snprintf(workload, sizeof workload, "openb_pod_list_%s", t->name);
     while (line_read(f, &l)) {
-        if (strcmp(l.fields[0], workload) == 0 && strstr(l.fields[1], "FGD") != NULL &&
+        if (strcmp(l.fields[0], workload) == 0 && strstr(l.fields[1], "FGD") != nullptr &&
             strcmp(l.fields[2], "100") == 0) {
             found = atof(l.fields[3]);
         }

@@ -10,7 +10,6 @@
 #ifndef TESTS_BENCH_OPENB_H
 #define TESTS_BENCH_OPENB_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -115,13 +115,13 @@ static void books_keep(struct cluster *c, const struct pod *p, int64_t sign)
         CHECK(p->gpus[i] < m->row->gpus && m->gpu_millis[p->gpus[i]] <= 1000);
         c->held_millis += sign * p->row->gpu_millis;
     }
-    CHECK(strstr(m->row->model, p->row->model) != NULL);
+    CHECK(strstr(m->row->model, p->row->model) != nullptr);
 }
 
 static struct fleet_group *group_asking(struct cluster *c, const struct openb_row *row)
 {
     struct fleet_group **g = &c->groups[c->by_shape ? row->shape : 0];
-    if (*g == NULL) {
+    if (*g == nullptr) {
         *g = fleet_group_new(c->fleet, "pods");
     }
     c->specs[row->shape] = (struct function_spec){.cpu_millis = row->cpu_millis,
@@ -129,7 +129,7 @@ static struct fleet_group *group_asking(struct cluster *c, const struct openb_ro
                                                   .gpu_count = row->gpus,
                                                   .gpu_share_millis = row->gpu_millis % 1000,
                                                   .gpu_model = row->model};
-    fleet_group_ask(c->fleet, *g, &c->specs[row->shape], &revision, NULL);
+    fleet_group_ask(c->fleet, *g, &c->specs[row->shape], &revision, nullptr);
     return *g;
 }
 
@@ -183,7 +183,7 @@ static void cluster_free(struct cluster *c)
         depart(c, 0);
     }
     for (size_t i = 0; i < OPENB_ROWS_MAX; i++) {
-        if (c->groups[i] != NULL) {
+        if (c->groups[i] != nullptr) {
             fleet_group_free(c->fleet, c->groups[i]);
         }
     }
@@ -364,7 +364,7 @@ static bool options_read(struct options *o, int argc, char **argv)
     int at = 2;
     for (; at < argc && argv[at][0] == '-'; at++) {
         if (strcmp(argv[at], "--runs") == 0 && at + 1 < argc) {
-            o->runs = strtoul(argv[++at], NULL, 10);
+            o->runs = strtoul(argv[++at], nullptr, 10);
         } else if (strcmp(argv[at], "--by-shape") == 0) {
             o->by_shape = true;
         } else if (strcmp(argv[at], "--check") == 0) {

@@ -62,7 +62,7 @@ static struct line_link *line_open(int to_port)
                                    .sin_port = htons((uint16_t)to_port),
                                    .sin_addr = {.s_addr = htonl(INADDR_LOOPBACK)}};
     const int on = 1;
-    if (l == NULL || (l->fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)) < 0 ||
+    if (l == nullptr || (l->fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)) < 0 ||
         connect(l->fd, (const struct sockaddr *)&to, sizeof to) != 0) {
         peer_die("connect");
     }
@@ -155,7 +155,7 @@ static void redis_bulk(struct line_link *l, char *out, size_t size)
     char line[128];
     line_get(l, line, sizeof line);
     must_start(line, "$");
-    if (strtoul(line + 1, NULL, 10) != size) {
+    if (strtoul(line + 1, nullptr, 10) != size) {
         peer_die("a value of another size");
     }
     line_data(l, out, size);
@@ -305,7 +305,7 @@ static void *client_run(void *data)
         }
         now = after;
     }
-    return NULL;
+    return nullptr;
 }
 
 static void *worker_run(void *data)
@@ -315,7 +315,7 @@ static void *worker_run(void *data)
     for (;;) { /* until the process ends */
         queue->work(link, number, job_bytes);
     }
-    return NULL;
+    return nullptr;
 }
 
 static int run(int clients_count, int workers_count, uint64_t seconds)
@@ -326,19 +326,19 @@ static int run(int clients_count, int workers_count, uint64_t seconds)
     end_us = measure_us + seconds * 1000000;
     for (int i = 0; i < workers_count; i++) {
         pthread_t thread;
-        if (pthread_create(&thread, NULL, worker_run, (void *)(intptr_t)i) != 0) {
+        if (pthread_create(&thread, nullptr, worker_run, (void *)(intptr_t)i) != 0) {
             peer_die("pthread_create");
         }
         (void)pthread_detach(thread);
     }
     for (int i = 0; i < clients_count; i++) {
         clients[i].number = i;
-        if (pthread_create(&clients[i].thread, NULL, client_run, &clients[i]) != 0) {
+        if (pthread_create(&clients[i].thread, nullptr, client_run, &clients[i]) != 0) {
             peer_die("pthread_create");
         }
     }
     for (int i = 0; i < clients_count; i++) {
-        (void)pthread_join(clients[i].thread, NULL);
+        (void)pthread_join(clients[i].thread, nullptr);
         histogram_merge(&all, &clients[i].took);
         wrong += clients[i].wrong;
     }
@@ -360,15 +360,15 @@ int main(int argc, char **argv)
     for (size_t i = 0; argc == 7 && i < countof(queues); i++) {
         queue = strcmp(queues[i].name, argv[1]) == 0 ? queues[i].queue : queue;
     }
-    int clients_count = argc == 7 ? (int)strtol(argv[3], NULL, 10) : 0;
-    job_bytes = argc == 7 ? strtoul(argv[6], NULL, 10) : 0;
-    if (queue == NULL || clients_count < 1 || clients_count > CLIENTS_MAX || job_bytes < 32 ||
+    int clients_count = argc == 7 ? (int)strtol(argv[3], nullptr, 10) : 0;
+    job_bytes = argc == 7 ? strtoul(argv[6], nullptr, 10) : 0;
+    if (queue == nullptr || clients_count < 1 || clients_count > CLIENTS_MAX || job_bytes < 32 ||
         job_bytes > JOB_BYTES_MAX) {
         (void)fputs("usage: queue_peers redis|beanstalkd|rabbitmq PORT CLIENTS WORKERS SECONDS "
                     "BYTES\n",
                     stderr);
         return 2;
     }
-    port = (int)strtol(argv[2], NULL, 10);
-    return run(clients_count, (int)strtol(argv[4], NULL, 10), strtoul(argv[5], NULL, 10));
+    port = (int)strtol(argv[2], nullptr, 10);
+    return run(clients_count, (int)strtol(argv[4], nullptr, 10), strtoul(argv[5], nullptr, 10));
 }

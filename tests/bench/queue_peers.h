@@ -3,7 +3,6 @@
 #ifndef BENCH_QUEUE_PEERS_H
 #define BENCH_QUEUE_PEERS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 enum { JOB_BYTES_MAX = 4096 };

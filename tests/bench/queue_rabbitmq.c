@@ -27,7 +27,7 @@ static amqp_connection_state_t connect_to(int port)
 {
     amqp_connection_state_t c = amqp_new_connection();
     amqp_socket_t *socket = amqp_tcp_socket_new(c);
-    if (socket == NULL || amqp_socket_open(socket, "127.0.0.1", port) != 0) {
+    if (socket == nullptr || amqp_socket_open(socket, "127.0.0.1", port) != 0) {
         peer_die("connect");
     }
     must(amqp_login(c, "/", 0, FRAME_BYTES_MAX, 0, AMQP_SASL_METHOD_PLAIN, "guest", "guest"),
@@ -45,7 +45,7 @@ static void reply_queue(int number, char out[32])
 static void *rabbit_open(int port, int number, bool worker)
 {
     struct rabbit *r = calloc(1, sizeof *r);
-    if (r == NULL) {
+    if (r == nullptr) {
         peer_die("calloc");
     }
     char name[32] = "jobs";
@@ -93,7 +93,7 @@ static uint64_t consume(struct rabbit *r, char *out, size_t size)
 {
     amqp_envelope_t envelope;
     amqp_maybe_release_buffers(r->in);
-    must(amqp_consume_message(r->in, &envelope, NULL, 0), "consume");
+    must(amqp_consume_message(r->in, &envelope, nullptr, 0), "consume");
     if (envelope.message.body.len != size) {
         peer_die("a message of another size");
     }

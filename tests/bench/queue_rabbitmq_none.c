@@ -2,5 +2,5 @@
 
 const struct queue *queue_rabbitmq(void)
 {
-    return NULL;
+    return nullptr;
 }

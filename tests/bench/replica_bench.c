@@ -78,7 +78,7 @@ static void on_send(void *data, uint64_t to, const char *, bool, struct bytes me
 {
     struct node *n = data;
     struct packet *p = mem_must(mem_alloc(sizeof *p + message.size));
-    p->next = NULL;
+    p->next = nullptr;
     p->from = n->id;
     p->to = to;
     p->size = message.size;
@@ -124,15 +124,15 @@ static struct status on_snapshot_encode(void *, const void *pin, struct parts *o
 {
     const struct bench *b = ((const struct node *)pin)->bench;
     enum { PIECE = 512 };
-    for (size_t at = 0; b->state != NULL && at < STATE_BYTES; at += PIECE) {
+    for (size_t at = 0; b->state != nullptr && at < STATE_BYTES; at += PIECE) {
         struct buffer *part = parts_next(out);
-        if (part == NULL) {
+        if (part == nullptr) {
             return status_of(STATUS_NOMEM);
         }
         TRY(buffer_put_blob(part, bytes_of(b->state + at, PIECE)));
     }
     struct buffer *part = parts_next(out);
-    return part == NULL ? status_of(STATUS_NOMEM) : buffer_put_u64(part, 1);
+    return part == nullptr ? status_of(STATUS_NOMEM) : buffer_put_u64(part, 1);
 }
 
 static void on_snapshot_unpin(void *data, void *)
@@ -156,14 +156,14 @@ static void on_fatal(void *, const char *why)
 
 static void turn(struct bench *b)
 {
-    (void)uv_run(&b->loop, b->first == NULL ? UV_RUN_ONCE : UV_RUN_NOWAIT);
+    (void)uv_run(&b->loop, b->first == nullptr ? UV_RUN_ONCE : UV_RUN_NOWAIT);
     struct packet *p = b->first;
-    b->first = NULL;
+    b->first = nullptr;
     b->tail = &b->first;
-    while (p != NULL) {
+    while (p != nullptr) {
         struct packet *next = p->next;
         struct node *to = &b->nodes[p->to - 1];
-        if (to->replica != NULL) {
+        if (to->replica != nullptr) {
             struct status s = replica_receive(to->replica, p->from, b->nodes[p->from - 1].address,
                                               bytes_of(p->data, p->size));
             (void)s; /* a closing replica refuses */
@@ -225,7 +225,7 @@ static struct node *leader_of(struct bench *b)
             return &b->nodes[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void bench_commit(struct bench *b, unsigned outstanding)
@@ -280,7 +280,7 @@ static bool all_have(const struct bench *b, uint64_t snapshots)
 static void bench_snapshots(struct bench *b, const char *name, bool large)
 {
     enum { OUTSTANDING = 64 };
-    uint8_t *state = large ? mem_must(mem_alloc(STATE_BYTES)) : NULL;
+    uint8_t *state = large ? mem_must(mem_alloc(STATE_BYTES)) : nullptr;
     for (size_t i = 0; large && i < STATE_BYTES; i++) {
         state[i] = (uint8_t)(i * 2654435761U >> 13);
     }
@@ -317,7 +317,7 @@ static void bench_snapshots(struct bench *b, const char *name, bool large)
     printf("%s_max %" PRIu32 " us\n", name, b->samples_us[b->samples - 1]);
     printf("%s_turn_max %" PRIu64 " us\n", name, b->turn_us_max);
     printf("%s_encode_max %" PRIu64 " us\n", name, b->pin_us_max);
-    b->state = NULL;
+    b->state = nullptr;
     mem_free(state);
 }
 
@@ -377,13 +377,13 @@ static void nodes_close(struct bench *b)
 {
     for (size_t i = 0; i < NODES; i++) {
         struct replica *r = b->nodes[i].replica;
-        b->nodes[i].replica = NULL;
+        b->nodes[i].replica = nullptr;
         replica_close(r, node_closed, &b->nodes[i]);
     }
     while (b->open > 0) {
         turn(b);
     }
-    while (b->first != NULL) {
+    while (b->first != nullptr) {
         struct packet *next = b->first->next;
         mem_free(b->first);
         b->first = next;
@@ -402,10 +402,10 @@ static void begin(struct bench *b, const char *folder, const char *name, uint32_
     }
     nodes_open(b, path, threshold);
     uint64_t end = uv_hrtime() + (uint64_t)SETUP_MS_MAX * 1000000;
-    while (leader_of(b) == NULL && uv_hrtime() < end) {
+    while (leader_of(b) == nullptr && uv_hrtime() < end) {
         turn(b);
     }
-    CHECK(leader_of(b) != NULL);
+    CHECK(leader_of(b) != nullptr);
 }
 
 static int remove_one(const char *path, const struct stat *, int, struct FTW *)
@@ -419,10 +419,10 @@ int main(int argc, char **argv)
     const char *tmp = getenv("TMPDIR");
     char folder[PATH_BYTES_MAX];
     (void)snprintf(folder, sizeof folder, "%.300s/skep-replica-bench-XXXXXX",
-                   argc > 1      ? argv[1]
-                   : tmp == NULL ? "/tmp"
-                                 : tmp);
-    if (mkdtemp(folder) == NULL) {
+                   argc > 1         ? argv[1]
+                   : tmp == nullptr ? "/tmp"
+                                    : tmp);
+    if (mkdtemp(folder) == nullptr) {
         perror("replica_bench: make folder");
         return 1;
     }

@@ -26,7 +26,7 @@ static double now_s(void)
 
 static void must(struct status s)
 {
-    (void)mem_must(status_is_ok(s) ? &s : NULL);
+    (void)mem_must(status_is_ok(s) ? &s : nullptr);
 }
 
 static void bench_entries(const struct seal_key *key)

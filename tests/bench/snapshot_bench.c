@@ -90,7 +90,7 @@ static void must_say(const struct program *p, const struct world *w, const char 
 static void start(struct world *w, const struct program *p, const struct world_image *image)
 {
     char answer[ANSWER_BYTES];
-    if (image != NULL) {
+    if (image != nullptr) {
         world_restore(w, image);
     } else {
         world_start(w, p->args);
@@ -106,7 +106,7 @@ static double first_answer_ms(const struct program *p, const struct world_image 
     char answer[ANSWER_BYTES];
     double before = now_ms();
     start(&w, p, image);
-    if (wanted != NULL) {
+    if (wanted != nullptr) {
         must_say(p, &w, "ping", wanted);
     } else {
         must_answer(world_ask(&w, "ping", answer, sizeof answer));
@@ -130,7 +130,7 @@ static void report_starts(const struct program *p, const struct world_image *ima
     int colds = 0;
     for (int i = 0; i < rounds; i++) {
         if (i % COLD_EVERY == 0) {
-            cold[colds++] = first_answer_ms(p, NULL, NULL);
+            cold[colds++] = first_answer_ms(p, nullptr, nullptr);
         }
         restored[i] = first_answer_ms(p, image, wanted);
     }
@@ -164,12 +164,12 @@ static double pss_mib(pid_t pid)
     double kib = 0;
     (void)snprintf(path, sizeof path, "/proc/%d/smaps_rollup", (int)pid);
     FILE *f = fopen(path, "re");
-    while (f != NULL && fgets(line, sizeof line, f) != NULL) {
+    while (f != nullptr && fgets(line, sizeof line, f) != nullptr) {
         if (strncmp(line, "Pss:", 4) == 0) {
-            kib = strtod(line + 4, NULL);
+            kib = strtod(line + 4, nullptr);
         }
     }
-    if (f != NULL) {
+    if (f != nullptr) {
         (void)fclose(f);
     }
     return kib / 1024;
@@ -199,7 +199,7 @@ static void measure(const struct program *p, int rounds, int instances)
     char answer[ANSWER_BYTES];
     struct world w;
     struct world_image image;
-    start(&w, p, NULL);
+    start(&w, p, nullptr);
     for (int i = 0; i < REHEARSALS; i++) {
         must_answer(world_ask(&w, "ping", answer, sizeof answer));
     }
@@ -215,7 +215,7 @@ static void measure(const struct program *p, int rounds, int instances)
     (void)world_stop(&w);
     report_starts(p, &image, answer, rounds);
     (void)snprintf(name, sizeof name, "%d_cold", instances);
-    report(p->name, name, instances_mib(p, NULL, instances), "MiB");
+    report(p->name, name, instances_mib(p, nullptr, instances), "MiB");
     (void)snprintf(name, sizeof name, "%d_restored", instances);
     report(p->name, name, instances_mib(p, &image, instances), "MiB");
     world_image_close(&image);
@@ -223,8 +223,8 @@ static void measure(const struct program *p, int rounds, int instances)
 
 int main(int argc, char **argv)
 {
-    long rounds = argc > 1 ? strtol(argv[1], NULL, 10) : ROUNDS_DEFAULT;
-    long instances = argc > 2 ? strtol(argv[2], NULL, 10) : INSTANCES_DEFAULT;
+    long rounds = argc > 1 ? strtol(argv[1], nullptr, 10) : ROUNDS_DEFAULT;
+    long instances = argc > 2 ? strtol(argv[2], nullptr, 10) : INSTANCES_DEFAULT;
     if (argc > 3 || rounds < 1 || rounds > ROUNDS_MAX || instances < 1 ||
         instances > INSTANCES_MAX) {
         (void)fprintf(stderr, "usage: snapshot_bench [ROUNDS [INSTANCES]]\n");

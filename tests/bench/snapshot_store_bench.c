@@ -61,8 +61,8 @@ static uint64_t maps_copy(pid_t pid, int memory)
     AUTO_FILE FILE *maps = fopen(path, "re");
     (void)snprintf(path, sizeof path, "/proc/%d/mem", pid);
     AUTO_CLOSE int from = open(path, O_RDONLY | O_CLOEXEC);
-    must(maps != NULL && from >= 0, "cannot read the memory of a child");
-    while (fgets(line, sizeof line, maps) != NULL) {
+    must(maps != nullptr && from >= 0, "cannot read the memory of a child");
+    while (fgets(line, sizeof line, maps) != nullptr) {
         uint64_t at = 0, to = 0;
         if (sscanf(line, "%" SCNx64 "-%" SCNx64 " r", &at, &to) != 2 || strstr(line, "[v")) {
             continue;
@@ -85,7 +85,7 @@ static int process_memory(uint64_t *size)
 {
     extern char **environ;
     char python[] = "python3", flag[] = "-c";
-    char *args[] = {python, flag, (char *)(uintptr_t)program, NULL};
+    char *args[] = {python, flag, (char *)(uintptr_t)program, nullptr};
     int in[2], out[2], memory = memfd_create("process", MFD_CLOEXEC);
     posix_spawn_file_actions_t actions;
     char ready = 0;
@@ -94,7 +94,7 @@ static int process_memory(uint64_t *size)
     must(posix_spawn_file_actions_init(&actions) == 0 &&
              posix_spawn_file_actions_adddup2(&actions, in[0], 0) == 0 &&
              posix_spawn_file_actions_adddup2(&actions, out[1], 1) == 0 &&
-             posix_spawnp(&pid, python, &actions, NULL, args, environ) == 0,
+             posix_spawnp(&pid, python, &actions, nullptr, args, environ) == 0,
          "python3 does not start");
     (void)posix_spawn_file_actions_destroy(&actions);
     (void)close(in[0]);
@@ -103,7 +103,7 @@ static int process_memory(uint64_t *size)
     *size = maps_copy(pid, memory);
     (void)close(in[1]);
     (void)close(out[0]);
-    (void)waitpid(pid, NULL, 0);
+    (void)waitpid(pid, nullptr, 0);
     return memory;
 }
 
@@ -126,8 +126,8 @@ static uint64_t each_file(const char *folder, uint64_t (*fn)(int fd))
 {
     uint64_t sum = 0;
     DIR *dir = opendir(folder);
-    must(dir != NULL, "no folder");
-    for (struct dirent *d = readdir(dir); d != NULL; d = readdir(dir)) {
+    must(dir != nullptr, "no folder");
+    for (struct dirent *d = readdir(dir); d != nullptr; d = readdir(dir)) {
         AUTO_CLOSE int fd = openat(dirfd(dir), d->d_name, O_RDONLY | O_CLOEXEC);
         sum += d->d_type == DT_REG && fd >= 0 ? fn(fd) : 0;
     }
@@ -156,7 +156,7 @@ static double get_once(struct snapshot_store *s, const struct digest *name)
     struct snapshot_content c = SNAPSHOT_CONTENT_NONE;
     struct errmsg msg = {""};
     double begin = now_ms();
-    must(status_is_ok(snapshot_store_get(s, name, NULL, &c, &msg)), msg.text);
+    must(status_is_ok(snapshot_store_get(s, name, nullptr, &c, &msg)), msg.text);
     double took = now_ms() - begin;
     snapshot_content_close(&c);
     return took;
@@ -205,13 +205,13 @@ int main(int argc, char **argv)
 {
     char folder[PATH_BYTES];
     struct errmsg msg = {""};
-    struct snapshot_store *s = NULL;
+    struct snapshot_store *s = nullptr;
     struct digest name;
     uint64_t size = 0;
-    long turns = argc > 2 ? strtol(argv[2], NULL, 10) : TURNS_DEFAULT;
+    long turns = argc > 2 ? strtol(argv[2], nullptr, 10) : TURNS_DEFAULT;
     must(argc > 1 && turns > 0 && turns <= TURNS_MAX, "usage: snapshot_store_bench FOLDER [TURNS]");
     (void)snprintf(folder, sizeof folder, "%s/snapshot_store_bench.XXXXXX", argv[1]);
-    must(mkdtemp(folder) != NULL, "cannot make a folder there");
+    must(mkdtemp(folder) != nullptr, "cannot make a folder there");
     int memory = process_memory(&size);
     const struct snapshot_secret secret = {.bytes = {'b'}, .id = "bench"};
     const struct snapshot_store_options options = {
@@ -221,10 +221,10 @@ int main(int argc, char **argv)
     const struct snapshot_made made = {.key = &key, .facts = &facts, .memory_fd = memory};
     must(status_is_ok(snapshot_store_open(&s, &options, &msg)), msg.text);
     double begin = now_ms();
-    must(status_is_ok(snapshot_store_put(s, &made, NULL, &name, &msg)), msg.text);
+    must(status_is_ok(snapshot_store_put(s, &made, nullptr, &name, &msg)), msg.text);
     (void)printf("memory %.1f MiB\nput %.0f ms\n", (double)size / (1 << 20), now_ms() - begin);
     begin = now_ms();
-    must(status_is_ok(snapshot_store_put(s, &made, NULL, &name, &msg)), msg.text);
+    must(status_is_ok(snapshot_store_put(s, &made, nullptr, &name, &msg)), msg.text);
     (void)printf("put_again %.0f ms\n", now_ms() - begin);
     bench_get(s, folder, &name, memory, size, (int)turns);
     must(status_is_ok(snapshot_store_delete(s, &name, &msg)), msg.text);

@@ -105,7 +105,7 @@ static void print(const struct tool *tool, const struct load_totals *t)
 
 static uint64_t number_of(const char *name, const char *text, uint64_t max)
 {
-    char *end = NULL;
+    char *end = nullptr;
     errno = 0;
     unsigned long long value = strtoull(text, &end, 10);
     if (errno != 0 || end == text || *end != '\0' || value > max) {
@@ -116,19 +116,19 @@ static uint64_t number_of(const char *name, const char *text, uint64_t max)
 }
 
 static const struct option option_rows[] = {
-    {"contexts", required_argument, NULL, 'C'},
-    {"function", required_argument, NULL, 'f'},
-    {"journal", required_argument, NULL, 'j'},
-    {"keys", required_argument, NULL, 'k'},
-    {"mode", required_argument, NULL, 'm'},
-    {"outstanding", required_argument, NULL, 'o'},
-    {"payload", required_argument, NULL, 'p'},
-    {"seconds", required_argument, NULL, 's'},
-    {"count", required_argument, NULL, 'n'},
-    {"delay-ms", required_argument, NULL, 'd'},
-    {"grace", required_argument, NULL, 'g'},
-    {"interval-ms", required_argument, NULL, 'i'},
-    {NULL, 0, NULL, 0},
+    {"contexts", required_argument, nullptr, 'C'},
+    {"function", required_argument, nullptr, 'f'},
+    {"journal", required_argument, nullptr, 'j'},
+    {"keys", required_argument, nullptr, 'k'},
+    {"mode", required_argument, nullptr, 'm'},
+    {"outstanding", required_argument, nullptr, 'o'},
+    {"payload", required_argument, nullptr, 'p'},
+    {"seconds", required_argument, nullptr, 's'},
+    {"count", required_argument, nullptr, 'n'},
+    {"delay-ms", required_argument, nullptr, 'd'},
+    {"grace", required_argument, nullptr, 'g'},
+    {"interval-ms", required_argument, nullptr, 'i'},
+    {nullptr, 0, nullptr, 0},
 };
 
 static void take_option(struct options *o, int which, const char *value)
@@ -184,12 +184,12 @@ static void parse(struct options *o, int argc, char **argv)
                                    .grace_ms = 30000,
                                    .observer = {.on_tick = goes_on}}};
     int which;
-    while ((which = getopt_long(argc, argv, "", option_rows, NULL)) != -1) {
+    while ((which = getopt_long(argc, argv, "", option_rows, nullptr)) != -1) {
         take_option(o, which, optarg);
     }
-    if (o->load.mode == LOAD_MODES || o->contexts == NULL || o->load.function == NULL ||
+    if (o->load.mode == LOAD_MODES || o->contexts == nullptr || o->load.function == nullptr ||
         o->load.outstanding == 0 || optind != argc ||
-        (o->load.mode == LOAD_CHECK && o->journal == NULL)) {
+        (o->load.mode == LOAD_CHECK && o->journal == nullptr)) {
         (void)fputs("usage: spawn_load --contexts FILE --function NAME [options]; see the head of "
                     "spawn_load.c\n",
                     stderr);
@@ -201,19 +201,19 @@ static struct status prepare(struct tool *t, struct errmsg *msg)
 {
     if (t->o.load.mode == LOAD_CHECK) {
         TRY(load_journal_read(t->o.journal, &t->promises, msg));
-    } else if (t->o.journal != NULL) {
+    } else if (t->o.journal != nullptr) {
         t->o.load.journal = fopen(t->o.journal, "ae");
-        if (t->o.load.journal == NULL) {
+        if (t->o.load.journal == nullptr) {
             return status_fail(msg, status_from_errno(errno), "%s: %s", t->o.journal,
                                strerror(errno));
         }
-        (void)setvbuf(t->o.load.journal, NULL, _IOLBF, 0);
+        (void)setvbuf(t->o.load.journal, nullptr, _IOLBF, 0);
     }
     t->o.load.promises = &t->promises;
-    struct context_config *contexts = NULL;
-    const struct context *context = NULL;
+    struct context_config *contexts = nullptr;
+    const struct context *context = nullptr;
     TRY(context_config_load(t->o.contexts, &contexts, msg));
-    struct status s = context_find(contexts, NULL, &context, msg);
+    struct status s = context_find(contexts, nullptr, &context, msg);
     if (status_is_ok(s)) {
         s = load_open(&t->load, context, &t->o.load, msg);
     }
@@ -224,10 +224,10 @@ static struct status prepare(struct tool *t, struct errmsg *msg)
 /* False: not all of it was written, so that a check of it would miss promises. */
 static bool journal_close(struct tool *t)
 {
-    bool good = t->o.load.journal == NULL || ferror(t->o.load.journal) == 0;
-    if (t->o.load.journal != NULL) {
+    bool good = t->o.load.journal == nullptr || ferror(t->o.load.journal) == 0;
+    if (t->o.load.journal != nullptr) {
         good = fclose(t->o.load.journal) == 0 && good;
-        t->o.load.journal = NULL;
+        t->o.load.journal = nullptr;
     }
     if (!good) {
         (void)fprintf(stderr, "spawn_load: %s: not all could be written\n", t->o.journal);
@@ -247,8 +247,8 @@ int main(int argc, char **argv)
     struct errmsg msg = {.text = ""};
     parse(&t.o, argc, argv);
     const struct sigaction action = {.sa_handler = on_signal};
-    (void)sigaction(SIGTERM, &action, NULL);
-    (void)sigaction(SIGINT, &action, NULL);
+    (void)sigaction(SIGTERM, &action, nullptr);
+    (void)sigaction(SIGINT, &action, nullptr);
     struct status s = prepare(&t, &msg);
     if (!status_is_ok(s)) {
         (void)fprintf(stderr, "spawn_load: %s\n", msg.text);

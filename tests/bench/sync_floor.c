@@ -8,7 +8,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -42,8 +41,8 @@ static bool loop(int fd, const char *record, size_t size, uint64_t end_us)
 
 int main(int argc, char **argv)
 {
-    size_t bytes = argc < 4 ? 0 : strtoul(argv[3], NULL, 10);
-    size_t batch = argc < 5 ? 1 : strtoul(argv[4], NULL, 10);
+    size_t bytes = argc < 4 ? 0 : strtoul(argv[3], nullptr, 10);
+    size_t batch = argc < 5 ? 1 : strtoul(argv[4], nullptr, 10);
     if (argc < 4 || argc > 5 || bytes == 0 || batch == 0 || bytes * batch > FILE_BYTES / 2) {
         (void)fputs("usage: sync_floor FOLDER SECONDS BYTES [BATCH]\n", stderr);
         return 2;
@@ -52,7 +51,7 @@ int main(int argc, char **argv)
     (void)snprintf(path, sizeof path, "%s/sync_floor", argv[1]);
     char *whole = calloc(1, FILE_BYTES);
     int fd = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (whole == NULL || fd < 0) {
+    if (whole == nullptr || fd < 0) {
         return die(path);
     }
     (void)unlink(path);
@@ -60,7 +59,7 @@ int main(int argc, char **argv)
     if (pwrite(fd, whole, FILE_BYTES, 0) != FILE_BYTES || fdatasync(fd) != 0) {
         return die("write");
     }
-    uint64_t seconds = strtoul(argv[2], NULL, 10);
+    uint64_t seconds = strtoul(argv[2], nullptr, 10);
     if (!loop(fd, whole, bytes * batch, clock_now_us(clock_real()) + seconds * 1000000)) {
         return die("fdatasync");
     }

@@ -77,13 +77,13 @@ static int ping_pong(long rounds)
     }
     print("pipe_ping_pong", begin, rounds);
     (void)close(there[1]);
-    (void)waitpid(pid, NULL, 0);
+    (void)waitpid(pid, nullptr, 0);
     return 0;
 }
 
 int main(int argc, char **argv)
 {
-    long rounds = argc > 1 ? strtol(argv[1], NULL, 10) : 0;
+    long rounds = argc > 1 ? strtol(argv[1], nullptr, 10) : 0;
     if (rounds <= 0) {
         (void)fprintf(stderr, "usage: syscall_bench_guest ROUNDS\n");
         return 2;

@@ -87,7 +87,7 @@ static struct bytes payload(uint64_t i, char text[TEXT_BYTES], struct digest *di
 static void sealing_open(struct run *r, struct sealing *s)
 {
     s->ring = keyring_new();
-    if (s->ring == NULL || !status_is_ok(keyring_put(s->ring, 1, &r->key))) {
+    if (s->ring == nullptr || !status_is_ok(keyring_put(s->ring, 1, &r->key))) {
         abort();
     }
     payload_names_init(&s->names, s->ring);
@@ -106,7 +106,7 @@ static bool fails(uint64_t i, const char *what, struct status s, const char *mes
 
 static void live(struct run *r)
 {
-    struct payload_store *store = NULL;
+    struct payload_store *store = nullptr;
     struct errmsg msg = {.text = ""};
     struct sealing own;
     sealing_open(r, &own);
@@ -165,7 +165,7 @@ static bool check_one(const struct run *r, struct payload_store *store, uint64_t
 
 static bool check(const struct run *r)
 {
-    struct payload_store *store = NULL;
+    struct payload_store *store = nullptr;
     struct errmsg msg = {.text = ""};
     struct status opened = payload_store_open(&store, &r->config, &msg);
     bool good = status_is_ok(opened) || fails(0, "store cannot be opened", opened, msg.text);
@@ -211,15 +211,15 @@ int main(int argc, char **argv)
                                            .shred = payload_key_shred,
                                            .name = name,
                                            .named = named}}};
-    long rounds = strtol(argv[2], NULL, 10);
-    r.known = mmap(NULL, PAYLOADS * sizeof *r.known, PROT_READ | PROT_WRITE,
+    long rounds = strtol(argv[2], nullptr, 10);
+    r.known = mmap(nullptr, PAYLOADS * sizeof *r.known, PROT_READ | PROT_WRITE,
                    MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (r.known == MAP_FAILED || !status_is_ok(seal_key_make(&r.key)) ||
         getrandom(&r.random, sizeof r.random, 0) != (ssize_t)sizeof r.random) {
         return EXIT_FAILURE;
     }
     const char *seed = argc > 3 ? argv[3] : getenv("SKEP_NEW_SEED");
-    r.random = seed != NULL && seed[0] != '\0' ? strtoull(seed, NULL, 10) : r.random;
+    r.random = seed != nullptr && seed[0] != '\0' ? strtoull(seed, nullptr, 10) : r.random;
     (void)printf("store_kills: seed %" PRIu64 "\n", r.random);
     (void)fflush(stdout);
     struct sealing own;

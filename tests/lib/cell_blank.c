@@ -12,7 +12,7 @@ static bool is_wanted(const char *program, const struct cell_spec *spec)
 {
     const char *text = getenv("CELL_BLANK");
     const char *name = strrchr(program, '/');
-    return text != NULL && strcmp(text, "1") == 0 && geteuid() == 0 && name != NULL &&
+    return text != nullptr && strcmp(text, "1") == 0 && geteuid() == 0 && name != nullptr &&
            strcmp(name, "/skep-cell") == 0 && spec->devices_count == 0 &&
            (spec->root[0] == '\0' || access(spec->root, F_OK) == 0);
 }
@@ -37,7 +37,7 @@ struct status cell_blank_or_start(const char *program, const struct cell_order *
         return cell_start(program, order, STDERR_FILENO, process, client, msg);
     }
     char name[] = "/none";
-    char *args[] = {name, NULL};
+    char *args[] = {name, nullptr};
     struct cell_spec blank = {.args = args,
                               .args_count = 1,
                               .memory_bytes = 32 << 20,
@@ -55,7 +55,7 @@ struct status cell_blank_or_start(const char *program, const struct cell_order *
     memcpy(blank.cgroup, spec->cgroup, sizeof blank.cgroup);
     memcpy(blank.netns, spec->netns, sizeof blank.netns);
     blank.mounts = calloc(spec->mounts_count + 1, sizeof *blank.mounts);
-    if (blank.mounts == NULL) {
+    if (blank.mounts == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     for (size_t i = 0; i < spec->mounts_count; i++) {

@@ -48,7 +48,7 @@ static void usage(void)
 
 static unsigned long number(const char *text, unsigned long max)
 {
-    char *end = NULL;
+    char *end = nullptr;
     unsigned long value = strtoul(text, &end, 10);
     if (end == text || *end != '\0' || value == 0 || value > max) {
         usage();
@@ -60,7 +60,7 @@ static void add_mount(struct cell_once *c, const char *text)
 {
     char source[CELL_STRING_BYTES_MAX];
     const char *colon = strchr(text, ':');
-    if (colon == NULL || (size_t)(colon - text) >= sizeof source) {
+    if (colon == nullptr || (size_t)(colon - text) >= sizeof source) {
         usage();
         return;
     }

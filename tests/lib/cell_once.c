@@ -51,8 +51,8 @@ void cell_once_open(struct cell_once *c, const char *group, unsigned serial)
     c->spec_fd = -1;
     const char *tmp = getenv("TMPDIR");
     (void)snprintf(c->folder, sizeof c->folder, "%s/skep-cell-once-XXXXXX",
-                   tmp != NULL && strlen(tmp) < 64 ? tmp : "/tmp");
-    cell_once_must(mkdtemp(c->folder) != NULL, c->folder);
+                   tmp != nullptr && strlen(tmp) < 64 ? tmp : "/tmp");
+    cell_once_must(mkdtemp(c->folder) != nullptr, c->folder);
     (void)snprintf(c->spec.instance, sizeof c->spec.instance, "i-once-%u", serial);
     (void)snprintf(c->spec.hostname, sizeof c->spec.hostname, "hive");
     c->spec.mounts = c->mounts;
@@ -60,7 +60,7 @@ void cell_once_open(struct cell_once *c, const char *group, unsigned serial)
     c->spec.cpu_millis = 1000;
     c->spec.pids_max = 64;
     c->spec.tmp_bytes = 16 << 20;
-    if (geteuid() == 0 && group != NULL) {
+    if (geteuid() == 0 && group != nullptr) {
         (void)snprintf(c->spec.cgroup, sizeof c->spec.cgroup, "%s/%u", group, serial);
     }
 }
@@ -249,7 +249,7 @@ void cell_once_own_mounts(void)
 size_t cell_once_count_mounts(void)
 {
     FILE *f = fopen("/proc/self/mountinfo", "re");
-    cell_once_must(f != NULL, "mountinfo");
+    cell_once_must(f != nullptr, "mountinfo");
     const size_t lines = mounts_count_in(f);
     (void)fclose(f);
     return lines;

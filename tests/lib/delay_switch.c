@@ -13,7 +13,6 @@
 
 #include <linux/virtio_net.h>
 #include <poll.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -86,11 +85,11 @@ static void packet_queue(int from, const uint8_t *data, size_t size)
         return;
     }
     struct packet *p = malloc(sizeof *p + size);
-    CHECK(p != NULL);
+    CHECK(p != nullptr);
     *p = (struct packet){.due_us = passed_us + a->delay_us + b->delay_us, .size = size};
     memcpy(p->data, data, size);
     struct path *path = &paths[from][to];
-    *(path->first != NULL ? &path->last->next : &path->first) = p;
+    *(path->first != nullptr ? &path->last->next : &path->first) = p;
     path->last = p;
 }
 
@@ -111,12 +110,12 @@ static int64_t packets_deliver(void)
     for (int from = 1; from <= hosts; from++) {
         for (int to = 1; to <= hosts; to++) {
             struct packet *p;
-            while ((p = paths[from][to].first) != NULL && p->due_us <= at_us) {
+            while ((p = paths[from][to].first) != nullptr && p->due_us <= at_us) {
                 (void)!write(fds[to].fd, p->data, p->size);
                 paths[from][to].first = p->next;
                 free(p);
             }
-            wait_us = p != NULL && p->due_us - at_us < wait_us ? p->due_us - at_us : wait_us;
+            wait_us = p != nullptr && p->due_us - at_us < wait_us ? p->due_us - at_us : wait_us;
         }
     }
     return wait_us;
@@ -126,7 +125,7 @@ static int64_t packets_deliver(void)
 static bool command_take(void)
 {
     char line[64], *at = line + 1;
-    if (fgets(line, sizeof line, stdin) == NULL) {
+    if (fgets(line, sizeof line, stdin) == nullptr) {
         return false;
     }
     const long host = strtol(at, &at, 10);
@@ -150,7 +149,7 @@ int main(int argc, char **argv)
     }
     do {
         const struct timespec wait = {.tv_nsec = packets_deliver() * 1000};
-        (void)ppoll(fds, (nfds_t)hosts + 1, &wait, NULL);
+        (void)ppoll(fds, (nfds_t)hosts + 1, &wait, nullptr);
         for (int k = 1; k <= hosts; k++) {
             if (fds[k].revents != 0) {
                 host_read(k);

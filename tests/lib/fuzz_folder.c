@@ -2,7 +2,6 @@
 
 #include "common/check.h"
 
-#include <stdbool.h>
 #include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,7 +12,7 @@ void fuzz_folder_make(char out[FUZZ_FOLDER_BYTES])
     bool made = false;
     for (size_t i = 0; i < countof(places) && !made; i++) {
         (void)snprintf(out, FUZZ_FOLDER_BYTES, "%s/skep-fuzz.XXXXXX", places[i]);
-        made = mkdtemp(out) != NULL;
+        made = mkdtemp(out) != nullptr;
     }
     CHECK(made);
 }

@@ -16,18 +16,18 @@ static unsigned inputs;
 static void run_file(const char *path)
 {
     FILE *f = fopen(path, "rb");
-    if (f == NULL) {
+    if (f == nullptr) {
         perror(path);
         exit(1);
     }
     uint8_t *data = malloc(INPUT_BYTES_MAX);
-    if (data == NULL) {
+    if (data == nullptr) {
         exit(1);
     }
     size_t size = fread(data, 1, INPUT_BYTES_MAX, f);
     (void)fclose(f);
     uint8_t *exact = malloc(size + 1);
-    if (exact == NULL) {
+    if (exact == nullptr) {
         exit(1);
     }
     memcpy(exact, data, size);
@@ -40,11 +40,11 @@ static void run_file(const char *path)
 static void run_path(const char *path)
 {
     DIR *dir = opendir(path);
-    if (dir == NULL) {
+    if (dir == nullptr) {
         run_file(path);
         return;
     }
-    for (struct dirent *e = readdir(dir); e != NULL; e = readdir(dir)) {
+    for (struct dirent *e = readdir(dir); e != nullptr; e = readdir(dir)) {
         if (e->d_name[0] == '.') {
             continue;
         }

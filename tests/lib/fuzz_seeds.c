@@ -13,7 +13,7 @@ void seed_put(const char *name, struct bytes seed)
     int size = snprintf(path, sizeof path, "%s/%s", folder, name);
     CHECK(size > 0 && (size_t)size < sizeof path);
     FILE *f = fopen(path, "wbe");
-    CHECK(f != NULL);
+    CHECK(f != nullptr);
     CHECK(fwrite(seed.data, 1, seed.size, f) == seed.size);
     CHECK(fclose(f) == 0);
 }

@@ -35,7 +35,7 @@ static inline bool step_message_read(struct reader *in, struct arena *a, struct 
     const size_t size = reader_u16(in);
     a->bytes_max = FUZZ_DECODED_BYTES_MAX;
     return status_is_ok(message_decode(
-        reader_bytes(in, size < in->rest.size ? size : in->rest.size), a, out, NULL));
+        reader_bytes(in, size < in->rest.size ? size : in->rest.size), a, out, nullptr));
 }
 
 /* Encoding reads every byte that the message borrows, so the sanitizer sees a stale pointer. */

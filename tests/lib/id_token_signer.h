@@ -11,8 +11,8 @@
 /* Appends a key set with the key's public part. */
 static inline void signer_keys(const cjose_jwk_t *key, struct buffer *out)
 {
-    char *text = cjose_jwk_to_json(key, false, NULL);
-    CHECK(text != NULL && status_is_ok(buffer_printf(out, "{\"keys\":[%s]}", text)));
+    char *text = cjose_jwk_to_json(key, false, nullptr);
+    CHECK(text != nullptr && status_is_ok(buffer_printf(out, "{\"keys\":[%s]}", text)));
     cjose_get_dealloc()(text);
 }
 
@@ -20,12 +20,12 @@ static inline void signer_keys(const cjose_jwk_t *key, struct buffer *out)
 static inline void signer_sign(const cjose_jwk_t *key, const char *alg, struct bytes claims,
                                struct buffer *out)
 {
-    cjose_header_t *header = cjose_header_new(NULL);
-    const char *id = cjose_jwk_get_kid(key, NULL), *text = NULL;
-    CHECK(cjose_header_set(header, "alg", alg, NULL));
-    CHECK(id == NULL || cjose_header_set(header, "kid", id, NULL));
-    cjose_jws_t *jws = cjose_jws_sign(key, header, claims.data, claims.size, NULL);
-    CHECK(jws != NULL && cjose_jws_export(jws, &text, NULL));
+    cjose_header_t *header = cjose_header_new(nullptr);
+    const char *id = cjose_jwk_get_kid(key, nullptr), *text = nullptr;
+    CHECK(cjose_header_set(header, "alg", alg, nullptr));
+    CHECK(id == nullptr || cjose_header_set(header, "kid", id, nullptr));
+    cjose_jws_t *jws = cjose_jws_sign(key, header, claims.data, claims.size, nullptr);
+    CHECK(jws != nullptr && cjose_jws_export(jws, &text, nullptr));
     CHECK(status_is_ok(buffer_append(out, text, strlen(text))));
     cjose_jws_release(jws);
     cjose_header_release(header);

@@ -4,7 +4,6 @@
 
 #include <mntent.h>
 #include <sched.h>
-#include <stdbool.h>
 #include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
@@ -17,19 +16,20 @@ static inline bool mounts_isolate(void)
 {
     static const char *const scratch[] = {"/skep-t.",    "/skep-e2e.",    "/skep-vault",
                                           "/skep-test.", "/skep-volume-", "/skep-agent-test-"};
-    if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0) {
+    if (unshare(CLONE_NEWNS) != 0 ||
+        mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) != 0) {
         return false;
     }
     /* A mount can hide another mount, so repeat until a pass detaches nothing. */
     for (bool detached = true; detached;) {
         FILE *table = setmntent("/proc/self/mounts", "re");
-        if (table == NULL) {
+        if (table == nullptr) {
             return false;
         }
         detached = false;
-        for (const struct mntent *m = getmntent(table); m != NULL; m = getmntent(table)) {
+        for (const struct mntent *m = getmntent(table); m != nullptr; m = getmntent(table)) {
             for (size_t i = 0; i < countof(scratch); i++) {
-                if (strstr(m->mnt_dir, scratch[i]) != NULL &&
+                if (strstr(m->mnt_dir, scratch[i]) != nullptr &&
                     umount2(m->mnt_dir, MNT_DETACH | UMOUNT_NOFOLLOW) == 0) {
                     detached = true;
                 }

@@ -11,9 +11,9 @@ static inline void network_defaults(struct config_network *n)
         .bandwidth = CONFIG_BANDWIDTH_DEFAULT,
         .connections = CONFIG_CELL_CONNECTIONS_DEFAULT,
     };
-    struct status s = network_range_parse(CONFIG_RANGE_DEFAULT, false, &n->range, NULL);
+    struct status s = network_range_parse(CONFIG_RANGE_DEFAULT, false, &n->range, nullptr);
     CHECK(status_is_ok(s));
-    s = network_range_parse(CONFIG_RANGE6_DEFAULT, true, &n->range6, NULL);
+    s = network_range_parse(CONFIG_RANGE6_DEFAULT, true, &n->range6, nullptr);
     CHECK(status_is_ok(s));
 }
 

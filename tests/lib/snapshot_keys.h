@@ -5,8 +5,6 @@
 #ifndef TESTS_LIB_SNAPSHOT_KEYS_H
 #define TESTS_LIB_SNAPSHOT_KEYS_H
 
-#include <stdbool.h>
-
 /* Diverts skep-restore's requests to the other end of the socket. Call it before the exec. */
 bool snapshot_keys_divert(int socket_fd);
 /* Answers the request of each process that has keys in this state. Returns early, with true, if

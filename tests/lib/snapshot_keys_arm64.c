@@ -71,7 +71,7 @@ static bool request_answer(int listener)
     return process_vm_readv(tid, &here, 1, &there, 1, 0) == sizeof keys &&
            ptrace(PTRACE_SEIZE, tid, 0, 0) == 0 && ptrace(PTRACE_INTERRUPT, tid, 0, 0) == 0 &&
            ioctl(listener, SECCOMP_IOCTL_NOTIF_SEND, &response) == 0 &&
-           waitpid(tid, NULL, __WALL) == tid &&
+           waitpid(tid, nullptr, __WALL) == tid &&
            ptrace(PTRACE_SETREGSET, tid, NT_ARM_PACA_KEYS, &address) == 0 &&
            ptrace(PTRACE_SETREGSET, tid, NT_ARM_PACG_KEYS, &generic) == 0 &&
            ptrace(PTRACE_DETACH, tid, 0, 0) == 0;

@@ -37,17 +37,17 @@ static void enter(int log_fd, int channel_fd, const struct world_image *image)
     int input = open("/dev/null", O_RDONLY);
     /* A restored process has it too: a test that ends early leaves nobody behind. */
     must(prctl(PR_SET_PDEATHSIG, SIGKILL) == 0, "PR_SET_PDEATHSIG");
-    must(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0, "private mounts");
-    must(mount("tmpfs", "/tmp", "tmpfs", 0, NULL) == 0, "mount /tmp");
-    must(mount("tmpfs", "/dev/shm", "tmpfs", 0, NULL) == 0, "mount /dev/shm");
-    must(mount("proc", "/proc", "proc", 0, NULL) == 0, "mount /proc");
+    must(mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) == 0, "private mounts");
+    must(mount("tmpfs", "/tmp", "tmpfs", 0, nullptr) == 0, "mount /tmp");
+    must(mount("tmpfs", "/dev/shm", "tmpfs", 0, nullptr) == 0, "mount /dev/shm");
+    must(mount("proc", "/proc", "proc", 0, nullptr) == 0, "mount /proc");
     const int from[] = {input,
                         log_fd,
                         log_fd,
                         channel_fd,
-                        image != NULL ? image->state_fd : -1,
-                        image != NULL ? image->memory_fd : -1};
-    const int count = image != NULL ? 6 : 4;
+                        image != nullptr ? image->state_fd : -1,
+                        image != nullptr ? image->memory_fd : -1};
+    const int count = image != nullptr ? 6 : 4;
     int high[6];
     for (int i = 0; i < count; i++) {
         high[i] = fcntl(from[i], F_DUPFD_CLOEXEC, 100);
@@ -70,25 +70,26 @@ static void start(struct world *w, char *const args[], const struct world_image 
     w->pid = (pid_t)syscall(SYS_clone3, &clone, sizeof clone);
     must(w->pid >= 0, "clone (this needs root)");
     if (w->pid == 0) {
-        static char *const environment[] = {"PATH=/usr/bin:/bin", "SKEP_SNAPSHOT=memory", NULL};
+        static char *const environment[] = {"PATH=/usr/bin:/bin", "SKEP_SNAPSHOT=memory", nullptr};
         enter(log[1], ends[1], image);
-        must(image == NULL || snapshot_keys_divert(SNAPSHOT_DESCRIPTOR_CHANNEL), "divert the keys");
+        must(image == nullptr || snapshot_keys_divert(SNAPSHOT_DESCRIPTOR_CHANNEL),
+             "divert the keys");
         (void)execve(args[0], args, environment);
         _exit(127);
     }
     (void)close(ends[1]);
     (void)close(log[1]);
-    must(image == NULL || snapshot_keys_serve(w->channel_fd, image->state_fd), "set the keys");
+    must(image == nullptr || snapshot_keys_serve(w->channel_fd, image->state_fd), "set the keys");
 }
 
 void world_start(struct world *w, char *const args[])
 {
-    start(w, args, NULL);
+    start(w, args, nullptr);
 }
 
 void world_restore(struct world *w, const struct world_image *image)
 {
-    static char *const args[] = {SNAPSHOT_RESTORE_PROGRAM, NULL};
+    static char *const args[] = {SNAPSHOT_RESTORE_PROGRAM, nullptr};
     start(w, args, image);
 }
 
@@ -115,7 +116,7 @@ static pid_t begin(pid_t process, const struct world_image *image, int out)
         (void)dup2(state, 10);
         (void)dup2(memory, 11);
         (void)execl(SNAPSHOT_CHECKPOINT_PROGRAM, "skep-checkpoint", number, "10", "11",
-                    (char *)NULL);
+                    (char *)nullptr);
         _exit(127);
     }
     return pid;
@@ -174,7 +175,7 @@ static size_t touched(const struct world_image *image, pid_t pid, bool learn)
     struct buffer ranges = {};
     struct buffer learnt = {};
     must(fstat(image->state_fd, &st) == 0, "state");
-    void *at = mmap(NULL, (size_t)st.st_size, PROT_READ, MAP_PRIVATE, image->state_fd, 0);
+    void *at = mmap(nullptr, (size_t)st.st_size, PROT_READ, MAP_PRIVATE, image->state_fd, 0);
     must(at != MAP_FAILED, "state");
     const struct bytes state = bytes_of(at, (size_t)st.st_size);
     size_t count =

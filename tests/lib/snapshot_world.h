@@ -7,7 +7,6 @@
 #ifndef TESTS_LIB_SNAPSHOT_WORLD_H
 #define TESTS_LIB_SNAPSHOT_WORLD_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 

@@ -21,8 +21,8 @@ long syscall(long number, ...)
     if (number == SYS_close) {
         return close((int)a[0]);
     }
-    static _Thread_local long (*next)(long number, ...);
-    if (next == NULL) {
+    static thread_local long (*next)(long number, ...);
+    if (next == nullptr) {
         *(void **)&next = dlsym(RTLD_NEXT, "syscall");
     }
     return next(number, a[0], a[1], a[2], a[3], a[4], a[5]);

@@ -104,7 +104,8 @@ static int without_userns(void)
 
 static int without_cgroups(void)
 {
-    if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0) {
+    if (unshare(CLONE_NEWNS) != 0 ||
+        mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) != 0) {
         return -1;
     }
     return umount2("/sys/fs/cgroup", MNT_DETACH);

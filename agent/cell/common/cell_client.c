@@ -82,8 +82,9 @@ static int spawn(const char *program, const char *label, int log_fd, int agent_f
     }
     if (error == 0) {
         char agent_fd_text[] = "3";
-        char *args[] = {(char *)(uintptr_t)program, agent_fd_text, (char *)(uintptr_t)label, NULL};
-        char *env[] = {NULL}; /* skep-cell needs none, and the agent's may hold secrets. */
+        char *args[] = {(char *)(uintptr_t)program, agent_fd_text, (char *)(uintptr_t)label,
+                        nullptr};
+        char *env[] = {nullptr}; /* skep-cell needs none, and the agent's may hold secrets. */
         static_assert(CHILD_AGENT_FD == 3, "agent_fd_text says so");
         error = posix_spawn(pid, program, &actions, &attributes, args, env);
     }
@@ -158,9 +159,9 @@ static struct status secrets_send(struct cell_client *client, int fd, const int 
                                   struct errmsg *msg)
 {
     const uint8_t packet = CELL_SECRETS;
-    const int fds[] = {fd, watch_fd != NULL ? *watch_fd : -1};
-    int error =
-        fd_packet_send(client->fd, bytes_of(&packet, sizeof packet), fds, watch_fd != NULL ? 2 : 1);
+    const int fds[] = {fd, watch_fd != nullptr ? *watch_fd : -1};
+    int error = fd_packet_send(client->fd, bytes_of(&packet, sizeof packet), fds,
+                               watch_fd != nullptr ? 2 : 1);
     return error == 0 ? status_ok()
                       : status_fail(msg, STATUS_UNAVAILABLE, "send secrets to skep-cell: %s",
                                     strerror(error));
@@ -180,7 +181,7 @@ struct status cell_become(struct cell_client *client, const struct cell_order *o
     memcpy(packet + 1, folder, size);
     int fds[FD_PACKET_FDS_MAX] = {folder_fd};
     size_t count = 1;
-    if (order->restore != NULL) {
+    if (order->restore != nullptr) {
         fds[count++] = order->restore->state_fd;
         fds[count++] = order->restore->memory_fd;
     }
@@ -191,7 +192,7 @@ struct status cell_become(struct cell_client *client, const struct cell_order *o
     if (error != 0) {
         return status_fail(msg, STATUS_UNAVAILABLE, "begin %s: %s", folder, strerror(error));
     }
-    return order->secrets_fd == NULL
+    return order->secrets_fd == nullptr
                ? status_ok()
                : secrets_send(client, *order->secrets_fd, order->watch_fd, msg);
 }
@@ -230,7 +231,7 @@ static struct status blank_send(struct cell_client *client, const struct cell_sp
                         packet.size);
     }
     if (status_is_ok(s)) {
-        int error = fd_packet_send(client->fd, bytes_of(packet.data, packet.size), NULL, 0);
+        int error = fd_packet_send(client->fd, bytes_of(packet.data, packet.size), nullptr, 0);
         s = error == 0 ? status_ok() : fail_errno(msg, "send to", "skep-cell", error);
     }
     buffer_close(&packet);
@@ -284,7 +285,7 @@ static bool event_is_valid(const struct cell_event *event)
 {
     return event->kind >= CELL_EVENT_STARTED && event->kind <= CELL_EVENT_SECRETS &&
            event->end < CELL_ENDS_COUNT_ &&
-           memchr(event->message, '\0', sizeof event->message) != NULL;
+           memchr(event->message, '\0', sizeof event->message) != nullptr;
 }
 
 struct status cell_client_next(struct cell_client *client, struct cell_message *out,
@@ -349,7 +350,7 @@ struct status cell_client_send(struct cell_client *client, enum cell_packet pack
 struct status cell_client_send_secrets(struct cell_client *client, int fd, struct errmsg *msg)
 {
     CHECK(client->open);
-    return secrets_send(client, fd, NULL, msg);
+    return secrets_send(client, fd, nullptr, msg);
 }
 
 void cell_client_close(struct cell_client *client)

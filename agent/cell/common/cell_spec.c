@@ -45,7 +45,7 @@ struct field {
      FIELD_TEXT,                                                                                   \
      needed,                                                                                       \
      offsetof(struct cell_spec, name),                                                             \
-     sizeof((struct cell_spec *)NULL)->name,                                                       \
+     sizeof((struct cell_spec *)nullptr)->name,                                                    \
      0,                                                                                            \
      0}
 #define NUMBER_FIELD(name, kind, needed, low, high)                                                \
@@ -169,7 +169,7 @@ void cell_spec_close(struct cell_spec *spec)
 static struct status set_text(json_t *object, const char *key, const char *text, struct errmsg *msg)
 {
     json_t *value = json_string(text);
-    if (value == NULL) {
+    if (value == nullptr) {
         return status_fail(msg, STATUS_INVALID, "%s: not UTF-8", key);
     }
     return json_object_set_new(object, key, value) == 0 ? status_ok() : status_of(STATUS_NOMEM);
@@ -179,12 +179,12 @@ static struct status set_texts(json_t *object, const char *key, char *const *tex
                                struct errmsg *msg)
 {
     json_t *list = json_array();
-    if (list == NULL || json_object_set_new(object, key, list) != 0) {
+    if (list == nullptr || json_object_set_new(object, key, list) != 0) {
         return status_of(STATUS_NOMEM);
     }
     for (size_t i = 0; i < count; i++) {
         json_t *value = json_string(texts[i]);
-        if (value == NULL) {
+        if (value == nullptr) {
             return status_fail(msg, STATUS_INVALID, "%s[%zu]: not UTF-8", key, i);
         }
         if (json_array_append_new(list, value) != 0) {
@@ -198,12 +198,12 @@ static struct status set_mounts(json_t *object, const char *key, const struct ce
                                 size_t count, struct errmsg *msg)
 {
     json_t *list = json_array();
-    if (list == NULL || json_object_set_new(object, key, list) != 0) {
+    if (list == nullptr || json_object_set_new(object, key, list) != 0) {
         return status_of(STATUS_NOMEM);
     }
     for (size_t i = 0; i < count; i++) {
         json_t *mount = json_object();
-        if (mount == NULL || json_array_append_new(list, mount) != 0) {
+        if (mount == nullptr || json_array_append_new(list, mount) != 0) {
             return status_of(STATUS_NOMEM);
         }
         TRY(set_text(mount, "source", mounts[i].source, msg));
@@ -230,7 +230,7 @@ static struct status set_mounts(json_t *object, const char *key, const struct ce
 static struct status set_groups(json_t *object, const char *key, const struct cell_spec *spec)
 {
     json_t *list = json_array();
-    bool good = list != NULL && json_object_set_new(object, key, list) == 0;
+    bool good = list != nullptr && json_object_set_new(object, key, list) == 0;
     for (size_t i = 0; good && i < spec->groups_count; i++) {
         good = json_array_append_new(list, json_integer(spec->groups[i])) == 0;
     }
@@ -240,7 +240,7 @@ static struct status set_groups(json_t *object, const char *key, const struct ce
 static struct status set_walls(json_t *object, const char *key, wall_set walls)
 {
     json_t *list = json_array();
-    if (list == NULL || json_object_set_new(object, key, list) != 0) {
+    if (list == nullptr || json_object_set_new(object, key, list) != 0) {
         return status_of(STATUS_NOMEM);
     }
     for (unsigned i = 0; i < WALLS_COUNT_; i++) {
@@ -296,7 +296,7 @@ struct status cell_spec_encode(const struct cell_spec *spec, struct buffer *json
                                struct errmsg *msg)
 {
     json_t *object = json_object();
-    if (object == NULL) {
+    if (object == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     struct status s = status_ok();
@@ -366,7 +366,7 @@ static struct status texts_decode(const struct field *f, const json_t *value, ch
     TRY(list_check(f, value, msg));
     size_t count = json_array_size(value);
     char **list = mem_zalloc(count + 1, sizeof *list);
-    if (list == NULL) {
+    if (list == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     *out = list; /* Owned by the spec from here on, and closed with it. */
@@ -381,7 +381,7 @@ static struct status texts_decode(const struct field *f, const json_t *value, ch
                                bytes_max - 1);
         }
         list[i] = mem_strdup(json_string_value(entry));
-        if (list[i] == NULL) {
+        if (list[i] == nullptr) {
             return status_of(STATUS_NOMEM);
         }
         *out_count = i + 1;
@@ -409,8 +409,8 @@ static struct status mount_decode(const char *list, const json_t *value, size_t 
     if (!json_is_object(value)) {
         return status_fail(msg, STATUS_INVALID, "%s[%zu]: an object is needed", list, index);
     }
-    const char *key = NULL;
-    json_t *entry = NULL;
+    const char *key = nullptr;
+    json_t *entry = nullptr;
     json_object_foreach((json_t *)(uintptr_t)value, key, entry) {
         struct status s;
         if (strcmp(key, "source") == 0) {
@@ -427,7 +427,7 @@ static struct status mount_decode(const char *list, const json_t *value, size_t 
             s = step_decode(entry, &out->step, msg);
         } else if (strcmp(key, "mount_id") == 0) {
             out->mount_id = (uint64_t)json_integer_value(entry);
-            s = json_integer_value(entry) > 0 && json_object_get(value, "volume") != NULL
+            s = json_integer_value(entry) > 0 && json_object_get(value, "volume") != nullptr
                     ? status_ok()
                     : status_fail(msg, STATUS_INVALID,
                                   "mount_id: needs a volume and a positive number");
@@ -447,7 +447,7 @@ static struct status mounts_decode(const struct field *f, const json_t *value,
     TRY(list_check(f, value, msg));
     size_t count = json_array_size(value);
     struct cell_mount *mounts = mem_zalloc(count, sizeof *mounts);
-    if (mounts == NULL) {
+    if (mounts == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     *out = mounts; /* Owned by the spec from here on, and closed with it. */
@@ -534,7 +534,7 @@ static struct status object_decode(json_t *object, struct cell_spec *out, struct
     size_t known = 0;
     for (size_t i = 0; i < FIELDS_COUNT; i++) {
         const json_t *value = json_object_get(object, fields[i].key);
-        if (value != NULL) {
+        if (value != nullptr) {
             known++;
             TRY(field_decode(&fields[i], value, out, msg));
         } else if (fields[i].required) {
@@ -542,8 +542,8 @@ static struct status object_decode(json_t *object, struct cell_spec *out, struct
         }
     }
     if (known != json_object_size(object)) {
-        const char *key = NULL;
-        json_t *value = NULL;
+        const char *key = nullptr;
+        json_t *value = nullptr;
         json_object_foreach(object, key, value) {
             bool found = false;
             for (size_t i = 0; i < FIELDS_COUNT && !found; i++) {
@@ -562,11 +562,11 @@ static json_t *json_read(struct bytes json, size_t max, const char *what, struct
 {
     if (json.size > max) {
         *s = status_fail(msg, STATUS_LIMIT, "%s: %zu bytes, at most %zu", what, json.size, max);
-        return NULL;
+        return nullptr;
     }
     json_error_t error;
     json_t *root = json_loadb((const char *)json.data, json.size, JSON_REJECT_DUPLICATES, &error);
-    if (root == NULL) {
+    if (root == nullptr) {
         *s = status_fail(msg, STATUS_INVALID, "%s: line %d: %s", what, error.line, error.text);
     }
     return root;
@@ -576,11 +576,11 @@ struct status cell_spec_decode(struct bytes json, struct cell_spec *out, struct 
 {
     struct status s = status_ok();
     json_t *root = json_read(json, CELL_SPEC_BYTES_MAX, "spec", &s, msg);
-    if (root == NULL) {
+    if (root == nullptr) {
         return s;
     }
     struct cell_spec *spec = mem_zalloc(1, sizeof *spec);
-    if (spec == NULL) {
+    if (spec == nullptr) {
         json_decref(root);
         return status_of(STATUS_NOMEM);
     }
@@ -675,7 +675,7 @@ struct status cell_exit_decode(struct bytes json, struct cell_event *out, struct
 {
     struct status s = status_ok();
     json_t *root = json_read(json, CELL_EXIT_BYTES_MAX, "exit report", &s, msg);
-    if (root == NULL) {
+    if (root == nullptr) {
         return s;
     }
     struct cell_event event = {};

@@ -193,13 +193,13 @@ struct status cell_spec_check(const struct cell_spec *spec, struct errmsg *msg)
         return status_fail(msg, STATUS_INVALID, "platform: not a name");
     }
     if (spec->args[0][0] != '/' &&
-        (spec->args[0][0] == '\0' || strchr(spec->args[0], '/') != NULL)) {
+        (spec->args[0][0] == '\0' || strchr(spec->args[0], '/') != nullptr)) {
         return status_fail(msg, STATUS_INVALID, "args[0]: not an absolute path: %.128s",
                            spec->args[0]);
     }
     for (size_t i = 0; i < spec->env_count; i++) {
         const char *equals = strchr(spec->env[i], '=');
-        if (equals == NULL || equals == spec->env[i]) {
+        if (equals == nullptr || equals == spec->env[i]) {
             return status_fail(msg, STATUS_INVALID, "env[%zu]: not KEY=VALUE", i);
         }
     }

@@ -16,7 +16,7 @@ bool cell_usage_find(const char *text, const char *key, uint64_t *value)
     size_t size = strlen(key);
     while (*text != '\0') {
         if (strncmp(text, key, size) == 0 && text[size] == ' ') {
-            char *end = NULL;
+            char *end = nullptr;
             errno = 0;
             unsigned long long number = strtoull(text + size + 1, &end, 10);
             if (errno != 0 || end == text + size + 1 || (*end != '\n' && *end != '\0')) {
@@ -80,7 +80,7 @@ static uint64_t throttled_read(const struct cgroup_mount *cpu, const char *path)
 {
     char text[FILE_BYTES_MAX];
     uint64_t value = 0;
-    if (cpu->path[0] != '\0' && status_is_ok(text_read(cpu, path, "cpu.stat", text, NULL))) {
+    if (cpu->path[0] != '\0' && status_is_ok(text_read(cpu, path, "cpu.stat", text, nullptr))) {
         (void)cell_usage_find(text, cpu->v2 ? "throttled_usec" : "throttled_time", &value);
     }
     return cpu->v2 ? value : value / 1000;
@@ -94,10 +94,10 @@ uint64_t cell_usage_cpu_wait_us(const struct cgroup_mounts *mounts, const char *
     char threads[FILE_BYTES_MAX];
     uint64_t sum_ns = 0;
     if (!status_is_ok(
-            text_read(pids, path, pids->v2 ? "cgroup.threads" : "tasks", threads, NULL))) {
+            text_read(pids, path, pids->v2 ? "cgroup.threads" : "tasks", threads, nullptr))) {
         return 0;
     }
-    for (const char *at = threads, *end; (end = strchr(at, '\n')) != NULL; at = end + 1) {
+    for (const char *at = threads, *end; (end = strchr(at, '\n')) != nullptr; at = end + 1) {
         char file[256], text[128];
         uint64_t ns;
         if (*reads_left == 0) {
@@ -131,7 +131,7 @@ uint64_t cell_usage_own_memory(const struct cgroup_mounts *mounts, const char *p
     }
     char text[FILE_BYTES_MAX];
     uint64_t anonymous = 0, files = 0;
-    if (status_is_ok(text_read(memory, path, "memory.stat", text, NULL))) {
+    if (status_is_ok(text_read(memory, path, "memory.stat", text, nullptr))) {
         (void)cell_usage_find(text, memory->v2 ? "anon" : "rss", &anonymous);
         (void)cell_usage_find(text, "shmem", &files);
     }

@@ -84,7 +84,7 @@ static struct status v2_room_make(const char *top, struct errmsg *msg)
             return status_ok();
         }
         char *last = strrchr(list, '\n'); /* A longer list is cut anywhere. */
-        if (last != NULL) {
+        if (last != nullptr) {
             *last = '\0';
         }
         if ((mkdirat(fd, "init", 0755) != 0 && errno != EEXIST) || !processes_move(list, procs)) {
@@ -185,7 +185,7 @@ static void parents_remove(const struct cgroup_place *p)
         return;
     }
     for (char *slash = strrchr(path, '/');
-         slash != NULL && (size_t)(slash - path) >= p->parents_made_at;
+         slash != nullptr && (size_t)(slash - path) >= p->parents_made_at;
          slash = strrchr(path, '/')) {
         *slash = '\0';
         if (rmdir(path) != 0) {
@@ -272,7 +272,7 @@ const struct cgroup_place *cgroup_place_of(const struct cgroup *g,
             return &g->places[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct status cgroup_attach(struct cgroup *g, pid_t pid, struct errmsg *msg)
@@ -293,7 +293,7 @@ struct status cgroup_watch_oom(struct cgroup *g, int *fd, short *events, struct 
     const struct cgroup_place *p = cgroup_place_of(g, CGROUP_MEMORY);
     *fd = -1;
     *events = 0;
-    if (p == NULL) {
+    if (p == nullptr) {
         return status_ok();
     }
     if (p->v2) {
@@ -322,10 +322,10 @@ void cgroup_usage_open(const struct cgroup *g, int *memory_fd, int *cpu_fd)
 {
     const struct cgroup_place *memory = cgroup_place_of(g, CGROUP_MEMORY);
     const struct cgroup_place *old = cgroup_place_of(g, CGROUP_CPUACCT);
-    const struct cgroup_place *cpu = old != NULL ? old : cgroup_place_of(g, CGROUP_CPU);
+    const struct cgroup_place *cpu = old != nullptr ? old : cgroup_place_of(g, CGROUP_CPU);
     const char *file = cpu == old ? "cpuacct.usage" : "cpu.stat";
-    *memory_fd = memory != NULL ? openat(memory->fd, "memory.stat", O_RDONLY | O_CLOEXEC) : -1;
-    *cpu_fd = cpu != NULL ? openat(cpu->fd, file, O_RDONLY | O_CLOEXEC) : -1;
+    *memory_fd = memory != nullptr ? openat(memory->fd, "memory.stat", O_RDONLY | O_CLOEXEC) : -1;
+    *cpu_fd = cpu != nullptr ? openat(cpu->fd, file, O_RDONLY | O_CLOEXEC) : -1;
 }
 
 static uint64_t number_read(const struct cgroup_place *p, const char *file)
@@ -354,12 +354,12 @@ void cgroup_count(const struct cgroup *g, struct cgroup_counters *out)
     *out = (struct cgroup_counters){};
     const struct cgroup_place *memory = cgroup_place_of(g, CGROUP_MEMORY);
     const struct cgroup_place *pids = cgroup_place_of(g, CGROUP_PIDS);
-    if (memory != NULL && memory->v2) {
+    if (memory != nullptr && memory->v2) {
         out->oom_kills = keyed_read(memory, "memory.events", "oom_kill");
         /* "max" also counts the hits that reclaiming the page cache has resolved. */
         out->memory_limit_hits = keyed_read(memory, "memory.events", "oom");
         out->memory_peak_bytes = number_read(memory, "memory.peak");
-    } else if (memory != NULL) {
+    } else if (memory != nullptr) {
         out->oom_kills = keyed_read(memory, "memory.oom_control", "oom_kill");
         out->memory_limit_hits =
             number_read(memory, "memory.failcnt") + number_read(memory, "memory.memsw.failcnt");
@@ -367,7 +367,7 @@ void cgroup_count(const struct cgroup *g, struct cgroup_counters *out)
         /* Newer kernels no longer count the hits in v1; a peak at the limit says the same. */
         out->memory_limit_hits += out->memory_peak_bytes >= g->limits.memory_bytes / 16 * 15;
     }
-    if (pids != NULL) {
+    if (pids != nullptr) {
         out->pids_limit_hits = keyed_read(pids, "pids.events", "max");
     }
 }
@@ -377,7 +377,7 @@ void cgroup_count(const struct cgroup *g, struct cgroup_counters *out)
 static void pause_ms(long ms)
 {
     struct timespec pause = {.tv_sec = 0, .tv_nsec = ms * 1000000};
-    (void)nanosleep(&pause, NULL);
+    (void)nanosleep(&pause, nullptr);
 }
 
 bool cgroup_close_needs_override(const struct cgroup *g)
@@ -421,14 +421,14 @@ bool cgroup_close(struct cgroup *g)
 bool cgroup_signal(int group_fd, int signal)
 {
     int fd = openat(group_fd, "cgroup.procs", O_RDONLY | O_CLOEXEC);
-    FILE *list = fd >= 0 ? fdopen(fd, "r") : NULL;
-    if (list == NULL) {
+    FILE *list = fd >= 0 ? fdopen(fd, "r") : nullptr;
+    if (list == nullptr) {
         cleanup_close(&fd);
         return false;
     }
     bool all = true;
-    for (char line[32]; fgets(line, sizeof line, list) != NULL;) {
-        const pid_t pid = (pid_t)strtol(line, NULL, 10);
+    for (char line[32]; fgets(line, sizeof line, list) != nullptr;) {
+        const pid_t pid = (pid_t)strtol(line, nullptr, 10);
         all = (pid <= 0 || pid == getpid() || kill(pid, signal) == 0 || errno == ESRCH) && all;
     }
     all = all && ferror(list) == 0;
@@ -470,9 +470,9 @@ void cgroup_remove_empty(const struct cgroup_mounts *mounts, const char *path)
 {
     char group[CGROUP_PATH_BYTES_MAX];
     (void)snprintf(group, sizeof group, "%s", path);
-    while (status_is_ok(cgroup_remove(mounts, group, NULL))) {
+    while (status_is_ok(cgroup_remove(mounts, group, nullptr))) {
         char *slash = strrchr(group, '/');
-        if (slash == NULL) {
+        if (slash == nullptr) {
             return;
         }
         *slash = '\0';

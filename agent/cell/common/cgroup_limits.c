@@ -35,12 +35,12 @@ static struct status disks_limit(const struct cgroup_place *p, const char *const
                                  uint64_t bps, struct errmsg *msg)
 {
     DIR *dir = opendir("/sys/block");
-    if (dir == NULL) {
+    if (dir == nullptr) {
         return status_fail(msg, STATUS_UNSUPPORTED, "/sys/block: %s", strerror(errno));
     }
     struct status s = status_ok();
     size_t disks = 0;
-    for (const struct dirent *e = readdir(dir); e != NULL && status_is_ok(s); e = readdir(dir)) {
+    for (const struct dirent *e = readdir(dir); e != nullptr && status_is_ok(s); e = readdir(dir)) {
         char path[NAME_MAX + 16];
         char number[32];
         (void)snprintf(path, sizeof path, "%s/device", e->d_name);
@@ -57,7 +57,7 @@ static struct status disks_limit(const struct cgroup_place *p, const char *const
             s = status_fail(msg, STATUS_IO, "/sys/block/%s: %s", path, strerror(errno));
         }
         number[strcspn(number, "\n")] = '\0';
-        for (size_t i = 0; files[i] != NULL && status_is_ok(s); i++) {
+        for (size_t i = 0; files[i] != nullptr && status_is_ok(s); i++) {
             char text[128];
             if (p->v2) {
                 (void)snprintf(text, sizeof text, "%s rbps=%" PRIu64 " wbps=%" PRIu64, number, bps,
@@ -78,7 +78,7 @@ static struct status disks_limit(const struct cgroup_place *p, const char *const
 static struct status io_weigh(const struct cgroup_place *p, const char *const *files,
                               struct errmsg *msg)
 {
-    for (size_t i = 0; files[i] != NULL; i++) {
+    for (size_t i = 0; files[i] != nullptr; i++) {
         if (file_exists(p, files[i])) {
             return cgroup_number_write(p, files[i], IO_WEIGHT, msg);
         }
@@ -88,17 +88,17 @@ static struct status io_weigh(const struct cgroup_place *p, const char *const *f
 
 static struct status v1_io_limit(const struct cgroup_place *p, uint64_t bps, struct errmsg *msg)
 {
-    static const char *const weights[] = {"blkio.weight", "blkio.bfq.weight", NULL};
+    static const char *const weights[] = {"blkio.weight", "blkio.bfq.weight", nullptr};
     static const char *const limits[] = {"blkio.throttle.read_bps_device",
-                                         "blkio.throttle.write_bps_device", NULL};
+                                         "blkio.throttle.write_bps_device", nullptr};
     TRY(io_weigh(p, weights, msg));
     return bps == 0 ? status_ok() : disks_limit(p, limits, bps, msg);
 }
 
 static struct status v2_io_limit(const struct cgroup_place *p, uint64_t bps, struct errmsg *msg)
 {
-    static const char *const weights[] = {"io.weight", "io.bfq.weight", NULL};
-    static const char *const limits[] = {"io.max", NULL};
+    static const char *const weights[] = {"io.weight", "io.bfq.weight", nullptr};
+    static const char *const limits[] = {"io.max", nullptr};
     TRY(io_weigh(p, weights, msg));
     return bps == 0 ? status_ok() : disks_limit(p, limits, bps, msg);
 }
@@ -223,7 +223,7 @@ static struct status place_limit(const struct cgroup_place *p, const struct cgro
 
 struct status cgroup_limit(struct cgroup *g, const struct cgroup_limits *limits, struct errmsg *msg)
 {
-    if ((limits->io_needed || limits->io_bps != 0) && cgroup_place_of(g, CGROUP_IO) == NULL) {
+    if ((limits->io_needed || limits->io_bps != 0) && cgroup_place_of(g, CGROUP_IO) == nullptr) {
         return status_fail(msg, STATUS_UNSUPPORTED,
                            "cgroup controller io (v1: blkio) is not mounted");
     }

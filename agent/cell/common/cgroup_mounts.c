@@ -61,7 +61,7 @@ static void mounts_add_line(struct cgroup_mounts *out, char *line)
 {
     /* "ID PARENT MAJOR:MINOR ROOT POINT OPTIONS [TAG...] - TYPE SOURCE SUPER_OPTIONS" */
     char *tail = strstr(line, " - ");
-    if (tail == NULL) {
+    if (tail == nullptr) {
         return;
     }
     *tail = '\0';
@@ -123,7 +123,7 @@ bool cgroup_own_parse(const char *text, const char *mount, char out[CGROUP_MOUNT
 {
     static const char init[] = "/init";
     const char *at = strncmp(text, "0::/", 4) == 0 ? text : strstr(text, "\n0::/");
-    if (at == NULL) {
+    if (at == nullptr) {
         return false;
     }
     at = strchr(at, '/');
@@ -147,7 +147,7 @@ bool cgroup_is_handed_over(const char *group, const char *text)
     /* A service manager puts the next agent into the group itself, which the kernel refuses once
      * the group hands controllers down: the manager must know of the group below. */
     const char *at = strncmp(text, "0::/", 4) == 0 ? text : strstr(text, "\n0::/");
-    size_t line = at == NULL ? 0 : strcspn(at + 1, "\n") + 1;
+    size_t line = at == nullptr ? 0 : strcspn(at + 1, "\n") + 1;
     return handed_over && line > strlen("/init") &&
            strncmp(at + line - strlen("/init"), "/init", strlen("/init")) == 0;
 }
@@ -157,7 +157,7 @@ void cgroup_follow_apart(char group[CGROUP_MOUNT_BYTES_MAX])
     char path[CGROUP_MOUNT_BYTES_MAX + 32];
     const char *last = strrchr(group, '/');
     (void)snprintf(path, sizeof path, "%s/instances-apart", group);
-    if (last == NULL || access(path, F_OK) != 0) {
+    if (last == nullptr || access(path, F_OK) != 0) {
         return;
     }
     int size =
@@ -185,7 +185,7 @@ static void own_group_take(struct cgroup_mounts *found)
 struct status cgroup_mounts_find(struct cgroup_mounts *out, struct errmsg *msg)
 {
     char *text = mem_alloc(MOUNTINFO_BYTES_MAX);
-    if (text == NULL) {
+    if (text == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     if (!file_read_text(AT_FDCWD, "/proc/self/mountinfo", 0, text, MOUNTINFO_BYTES_MAX)) {

@@ -31,7 +31,7 @@ int fd_packet_send(int socket_fd, struct bytes data, const int *fds, size_t fds_
         c->cmsg_len = CMSG_LEN(sizeof(int) * fds_count);
         memcpy(CMSG_DATA(c), fds, sizeof(int) * fds_count);
     } else {
-        header.msg_control = NULL;
+        header.msg_control = nullptr;
         header.msg_controllen = 0;
     }
     ssize_t sent = 0;
@@ -43,7 +43,7 @@ int fd_packet_send(int socket_fd, struct bytes data, const int *fds, size_t fds_
 
 static void descriptors_take(struct msghdr *header, struct fd_packet *out)
 {
-    for (struct cmsghdr *c = CMSG_FIRSTHDR(header); c != NULL; c = CMSG_NXTHDR(header, c)) {
+    for (struct cmsghdr *c = CMSG_FIRSTHDR(header); c != nullptr; c = CMSG_NXTHDR(header, c)) {
         if (c->cmsg_level != SOL_SOCKET || c->cmsg_type != SCM_RIGHTS) {
             continue;
         }

@@ -24,7 +24,7 @@ int instance_folder_descriptors(const char *agent_fd_text)
         fd = open("/dev/null", O_RDWR | O_CLOEXEC);
     } while (fd >= 0 && fd <= STDERR_FILENO);
     cleanup_close(&fd);
-    if (agent_fd_text == NULL) {
+    if (agent_fd_text == nullptr) {
         (void)close_range(SUPERVISOR_AGENT_FD, ~0U, 0);
         return -1;
     }
@@ -164,7 +164,7 @@ struct status instance_folder_log(int folder_fd, const struct cell_spec *spec, s
     uint64_t bytes = spec->log_bytes != 0 ? spec->log_bytes : CELL_LOG_BYTES_DEFAULT;
     struct status s = sealed ? logring_seal_parse(spec->log_seal, &seal) : status_ok();
     if (status_is_ok(s)) {
-        s = logring_create(log, folder_fd, "log", bytes, sealed ? &seal : NULL, msg);
+        s = logring_create(log, folder_fd, "log", bytes, sealed ? &seal : nullptr, msg);
     }
     mem_wipe(&seal, sizeof seal);
     return status_prefix(msg, s, "step log");
@@ -179,7 +179,7 @@ struct status instance_folder_signals(int *fd, struct errmsg *msg)
     (void)sigaddset(&set, SIGHUP);
     (void)signal(SIGPIPE, SIG_IGN);
     (void)signal(SIGCHLD, SIG_DFL); /* Ignored, it would take the exit code away. */
-    if (sigprocmask(SIG_BLOCK, &set, NULL) != 0) {
+    if (sigprocmask(SIG_BLOCK, &set, nullptr) != 0) {
         return status_fail(msg, STATUS_IO, "sigprocmask: %s", strerror(errno));
     }
     (void)sigdelset(&set, SIGHUP); /* Blocked and never read: a lost terminal means nothing. */

@@ -50,7 +50,7 @@ enum {
 
 int landlock_abi(void)
 {
-    long abi = syscall(SYS_landlock_create_ruleset, NULL, 0, CREATE_RULESET_VERSION);
+    long abi = syscall(SYS_landlock_create_ruleset, nullptr, 0, CREATE_RULESET_VERSION);
     return abi > 0 ? (int)abi : 0;
 }
 
@@ -96,12 +96,12 @@ static int allow_programs(int ruleset, uint64_t known)
     static const char *const without[] = {".", "..", "dev", "proc", "tmp"};
     AUTO_CLOSE int root = open("/", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int listed = root < 0 ? -1 : fcntl(root, F_DUPFD_CLOEXEC, 0);
-    DIR *dir = listed < 0 ? NULL : fdopendir(listed);
-    if (dir == NULL) {
+    DIR *dir = listed < 0 ? nullptr : fdopendir(listed);
+    if (dir == nullptr) {
         return errno;
     }
     int error = 0;
-    for (const struct dirent *e = readdir(dir); e != NULL && error == 0; e = readdir(dir)) {
+    for (const struct dirent *e = readdir(dir); e != nullptr && error == 0; e = readdir(dir)) {
         bool skipped = false;
         for (size_t i = 0; i < countof(without) && !skipped; i++) {
             skipped = strcmp(e->d_name, without[i]) == 0;

@@ -9,7 +9,6 @@
 #ifndef AGENT_CELL_COMMON_LANDLOCK_H
 #define AGENT_CELL_COMMON_LANDLOCK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The rights below a path; landlock.c has the version of the interface that brought each. */

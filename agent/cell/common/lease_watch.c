@@ -28,7 +28,7 @@ static bool group_signal(const struct cgroup *g, int signal)
 
 bool lease_watch_step(struct lease_watch *w, uint64_t now_us)
 {
-    if (w->group == NULL || now_us < w->look_us) {
+    if (w->group == nullptr || now_us < w->look_us) {
         return true;
     }
     w->look_us = now_us + LOOK_MS * UINT64_C(1000);
@@ -51,5 +51,5 @@ bool lease_watch_step(struct lease_watch *w, uint64_t now_us)
 
 int lease_watch_timeout(const struct lease_watch *w, int timeout_ms)
 {
-    return w->group != NULL && (timeout_ms < 0 || timeout_ms > LOOK_MS) ? LOOK_MS : timeout_ms;
+    return w->group != nullptr && (timeout_ms < 0 || timeout_ms > LOOK_MS) ? LOOK_MS : timeout_ms;
 }

@@ -82,7 +82,7 @@ struct line_set *line_set_new(size_t bytes)
 {
     const size_t capacity = 1 + (bytes < LINE_SET_TEXT_BYTES_MAX ? bytes : LINE_SET_TEXT_BYTES_MAX);
     struct line_set *s = mem_zalloc(1, sizeof *s + capacity * sizeof s->nodes[0]);
-    if (s != NULL) {
+    if (s != nullptr) {
         s->count = 1;
         s->capacity = capacity;
     }
@@ -93,7 +93,7 @@ void line_set_add_lines(struct line_set *s, struct bytes text)
 {
     for (size_t at = 0, size; at < text.size; at += size + 1) {
         const uint8_t *end = memchr(text.data + at, '\n', text.size - at);
-        size = end == NULL ? text.size - at : (size_t)(end - text.data) - at;
+        size = end == nullptr ? text.size - at : (size_t)(end - text.data) - at;
         const struct bytes line = line_trimmed(bytes_of(text.data + at, size));
         if (line.size >= LINE_SET_LINE_BYTES_MIN) {
             line_set_add(s, line);
@@ -104,7 +104,7 @@ void line_set_add_lines(struct line_set *s, struct bytes text)
 bool line_set_finish(struct line_set *s)
 {
     uint16_t *queue = mem_zalloc(s->count, sizeof *queue);
-    if (queue == NULL) {
+    if (queue == nullptr) {
         return false;
     }
     fallbacks_set(s, queue);
@@ -114,7 +114,7 @@ bool line_set_finish(struct line_set *s)
 
 void line_set_free(struct line_set *s)
 {
-    if (s != NULL) {
+    if (s != nullptr) {
         mem_wipe(s, sizeof *s + s->count * sizeof s->nodes[0]);
     }
     mem_free(s);

@@ -29,7 +29,7 @@ void log_journal_open(struct log_journal *j, const struct cell_spec *spec,
     const int fd = spec->journal_function[0] == '\0'
                        ? -1
                        : socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    *j = (struct log_journal){.spec = fd >= 0 ? spec : NULL, .log = log, .fd = fd};
+    *j = (struct log_journal){.spec = fd >= 0 ? spec : nullptr, .log = log, .fd = fd};
 }
 
 /* A standby gets its ID after it has started, when its directory is renamed. */
@@ -38,13 +38,13 @@ static void fields_format(const struct log_journal *j, char out[FIELDS_BYTES])
     char directory[PATH_MAX];
     struct name space;
     const char *slash =
-        getcwd(directory, sizeof directory) == NULL ? NULL : strrchr(directory, '/');
+        getcwd(directory, sizeof directory) == nullptr ? nullptr : strrchr(directory, '/');
     qname_namespace(j->spec->journal_function, &space);
     (void)snprintf(out, FIELDS_BYTES,
                    "PRIORITY=6\nSYSLOG_IDENTIFIER=skep\nSKEP_NAMESPACE=%s\nSKEP_FUNCTION=%s\n"
                    "SKEP_REVISION=%s\nSKEP_INSTANCE=%.64s\nMESSAGE\n",
                    space.text, j->spec->journal_function, j->spec->journal_revision,
-                   slash != NULL ? slash + 1 : j->spec->instance);
+                   slash != nullptr ? slash + 1 : j->spec->instance);
 }
 
 /* The message has its length before it, so no text can forge a field. The socket is not connected,
@@ -104,18 +104,18 @@ static bool chunk_send(struct log_journal *j, uint64_t now_us, bool last)
     while (j->offset < end && (last || j->paid_us < now_us + BURST_US)) {
         const uint8_t *at = j->text.data + (j->offset - start);
         const uint8_t *newline = memchr(at, '\n', end - j->offset);
-        const bool is_long = newline == NULL && end - j->offset > LOG_JOURNAL_LINE_BYTES_MAX;
-        const size_t size = is_long           ? LOG_JOURNAL_LINE_BYTES_MAX
-                            : newline != NULL ? (size_t)(newline - at)
-                                              : end - j->offset;
-        if (newline == NULL && !is_long && !at_hole && (!last || end < j->log->end)) {
+        const bool is_long = newline == nullptr && end - j->offset > LOG_JOURNAL_LINE_BYTES_MAX;
+        const size_t size = is_long              ? LOG_JOURNAL_LINE_BYTES_MAX
+                            : newline != nullptr ? (size_t)(newline - at)
+                                                 : end - j->offset;
+        if (newline == nullptr && !is_long && !at_hole && (!last || end < j->log->end)) {
             j->seen = end;
             return true;
         }
         if (size > 0 && !line_send(j, fields, bytes_of(at, size), now_us)) {
             return false;
         }
-        j->offset += size + (newline != NULL);
+        j->offset += size + (newline != nullptr);
     }
     j->seen = j->text.size == 0 ? j->log->end : j->offset;
     return true;
@@ -123,7 +123,7 @@ static bool chunk_send(struct log_journal *j, uint64_t now_us, bool last)
 
 int log_journal_step(struct log_journal *j, uint64_t now_us, int timeout_ms)
 {
-    if (j->spec == NULL) {
+    if (j->spec == nullptr) {
         return timeout_ms;
     }
     while (j->seen < j->log->end && j->paid_us < now_us + BURST_US &&
@@ -139,16 +139,16 @@ int log_journal_step(struct log_journal *j, uint64_t now_us, int timeout_ms)
 
 void log_journal_close(struct log_journal *j)
 {
-    if (j->spec == NULL) {
+    if (j->spec == nullptr) {
         return;
     }
     const uint64_t until_ms = clock_now_ms(clock_real()) + CLOSE_MS_MAX;
     while (j->offset < j->log->end && clock_now_ms(clock_real()) < until_ms) {
-        if (!chunk_send(j, 0, true) && (errno != EAGAIN || poll(NULL, 0, 1) < 0)) {
+        if (!chunk_send(j, 0, true) && (errno != EAGAIN || poll(nullptr, 0, 1) < 0)) {
             break;
         }
     }
     (void)close(j->fd);
     buffer_close(&j->text);
-    j->spec = NULL;
+    j->spec = nullptr;
 }

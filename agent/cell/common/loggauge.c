@@ -19,14 +19,14 @@ static uint64_t waiting_bytes(int pipe_fd)
 
 static bool word_map(struct loggauge *g, int fd, int protection)
 {
-    void *at = mmap(NULL, sizeof *g->word, protection, MAP_SHARED, fd, 0);
-    g->word = at == MAP_FAILED ? NULL : at;
-    return g->word != NULL;
+    void *at = mmap(nullptr, sizeof *g->word, protection, MAP_SHARED, fd, 0);
+    g->word = at == MAP_FAILED ? nullptr : at;
+    return g->word != nullptr;
 }
 
 int loggauge_share(struct loggauge *g)
 {
-    if (g->word == NULL) {
+    if (g->word == nullptr) {
         AUTO_CLOSE int fd = memfd_create("loggauge", MFD_CLOEXEC | MFD_ALLOW_SEALING);
         if (fd < 0 || ftruncate(fd, sizeof *g->word) != 0 ||
             fcntl(fd, F_ADD_SEALS, F_SEAL_SHRINK) != 0 ||
@@ -42,14 +42,14 @@ int loggauge_share(struct loggauge *g)
 void loggauge_set(struct loggauge *g, uint64_t offset)
 {
     g->offset = offset;
-    if (g->word != NULL) {
+    if (g->word != nullptr) {
         atomic_store(g->word, offset << SIZE_BITS);
     }
 }
 
 ssize_t loggauge_read(struct loggauge *g, int pipe_fd, void *to, size_t size)
 {
-    if (g->word != NULL) {
+    if (g->word != nullptr) {
         uint64_t waiting = waiting_bytes(pipe_fd);
         size = size < LOGGAUGE_READ_BYTES_MAX ? size : LOGGAUGE_READ_BYTES_MAX;
         size = waiting == 0 ? 1 : waiting < size ? (size_t)waiting : size; /* 1 finds the end. */
@@ -99,7 +99,7 @@ struct loggauge_reading loggauge_look(struct loggauge *g, loggauge_measure measu
 
 void loggauge_close(struct loggauge *g)
 {
-    if (g->word != NULL) {
+    if (g->word != nullptr) {
         (void)munmap((void *)g->word, sizeof *g->word);
         (void)close(g->fd);
     }

@@ -20,11 +20,11 @@ enum {
     MARKS_PER_STEP = 64,
     DROPPED_LEAD = 0xC2, /* begins U+0080 to U+00BF in UTF-8, and is not in the normal form */
 };
-_Static_assert((int)LOGMASK_OVERWRITE_BYTES_MAX <= (int)ROOM_BYTES, "such a text waits whole");
-_Static_assert(TEXT_BYTES_MAX <= UINT16_MAX, "a place in a text has 16 bits");
-_Static_assert((int)LOGMASK_VALUE_BYTES_MAX <= (int)LINE_SET_TEXT_BYTES_MAX, "any lines fit");
-_Static_assert((LOGMASK_VALUE_BYTES_MAX & (LOGMASK_VALUE_BYTES_MAX - 1)) == 0,
-               "the ring of starts goes on where its count wraps around");
+static_assert((int)LOGMASK_OVERWRITE_BYTES_MAX <= (int)ROOM_BYTES, "such a text waits whole");
+static_assert(TEXT_BYTES_MAX <= UINT16_MAX, "a place in a text has 16 bits");
+static_assert((int)LOGMASK_VALUE_BYTES_MAX <= (int)LINE_SET_TEXT_BYTES_MAX, "any lines fit");
+static_assert((LOGMASK_VALUE_BYTES_MAX & (LOGMASK_VALUE_BYTES_MAX - 1)) == 0,
+              "the ring of starts goes on where its count wraps around");
 
 /* One way to write a value. */
 struct sought {
@@ -69,7 +69,7 @@ static struct status sought_fill(struct sought *s, struct bytes text, bool base6
                          .size = text.size,
                          .since = text.size,
                          .base64 = base64};
-    if (s->text == NULL || s->border == NULL) {
+    if (s->text == nullptr || s->border == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     for (size_t i = 1; i < s->size; i++) {
@@ -135,11 +135,11 @@ static struct status normal_fill(struct logmask_value *v, struct bytes value, ui
         return status_ok();
     }
     TRY(sought_fill(&v->normal, normal, false));
-    if (memchr(normal.data, '\n', normal.size) == NULL) {
+    if (memchr(normal.data, '\n', normal.size) == nullptr) {
         return status_ok();
     }
     struct line_set *lines = v->sets[SET_LINES] = line_set_new(normal.size);
-    if (lines == NULL) {
+    if (lines == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     line_set_add_lines(lines, normal);
@@ -177,7 +177,7 @@ static struct status variables_add(struct logmask_value *v, struct bytes variabl
 {
     enum { BYTES_PER_BYTE = 10 }; /* of all forms together */
     struct line_set *s = v->sets[SET_VARIABLES] = line_set_new(BYTES_PER_BYTE * variables.size);
-    if (s == NULL) {
+    if (s == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     const char *const first = (const char *)variables.data;
@@ -195,7 +195,7 @@ static struct status variables_add(struct logmask_value *v, struct bytes variabl
 
 static void wipe_free(void *p, size_t size)
 {
-    if (p != NULL) {
+    if (p != nullptr) {
         mem_wipe(p, size);
     }
     mem_free(p);
@@ -206,10 +206,10 @@ static struct status variables_fill(struct logmask_value *v, struct bytes value,
 {
     size_t size = 0;
     uint8_t *variables = mem_alloc(value.size + 1);
-    if (variables == NULL) {
+    if (variables == nullptr) {
         return status_of(STATUS_NOMEM);
     }
-    (void)!status_is_ok(variable_set_parse(value, variables, &size, NULL));
+    (void)!status_is_ok(variable_set_parse(value, variables, &size, nullptr));
     const struct status s =
         size > 0 ? variables_add(v, bytes_of(variables, size), room) : status_ok();
     wipe_free(variables, value.size + 1);
@@ -239,7 +239,7 @@ static void sought_close(struct sought *s)
 
 static void value_free(struct logmask_value *v)
 {
-    if (v == NULL) {
+    if (v == nullptr) {
         return;
     }
     for (size_t i = 0; i < v->count; i++) {
@@ -263,9 +263,9 @@ static struct logmask_value *value_new(struct bytes value)
     size_t room_size = value.size / 2 * 3 + 2;
     struct logmask_value *v = mem_zalloc(1, sizeof *v);
     uint8_t *room = mem_alloc(room_size);
-    if (v == NULL || room == NULL || !status_is_ok(value_fill(v, value, room))) {
+    if (v == nullptr || room == nullptr || !status_is_ok(value_fill(v, value, room))) {
         value_free(v);
-        v = NULL;
+        v = nullptr;
     }
     wipe_free(room, room_size);
     return v;
@@ -283,7 +283,7 @@ static struct logmask_value *value_take(struct logmask *m, size_t at)
 static struct bytes trimmed(struct bytes value)
 {
     while (value.size > LOGMASK_VALUE_BYTES_MIN &&
-           memchr(" \t\r\n", value.data[value.size - 1], 4) != NULL) {
+           memchr(" \t\r\n", value.data[value.size - 1], 4) != nullptr) {
         value.size--;
     }
     return value;
@@ -300,7 +300,7 @@ static void begins_add(struct logmask *m, const struct logmask_value *v)
         m->normal.begins[v->normal.text[0]] = true;
     }
     for (size_t k = 0; k < SETS; k++) {
-        for (size_t byte = 0; v->sets[k] != NULL && byte <= UINT8_MAX; byte++) {
+        for (size_t byte = 0; v->sets[k] != nullptr && byte <= UINT8_MAX; byte++) {
             m->normal.begins[byte] |= v->sets[k]->first[byte] != 0;
         }
     }
@@ -309,14 +309,14 @@ static void begins_add(struct logmask *m, const struct logmask_value *v)
 /* False when out of memory. Only the pages that a stream uses are touched. */
 static bool buffers_make(struct logmask *m)
 {
-    if (m->waiting == NULL) {
+    if (m->waiting == nullptr) {
         m->waiting = mem_alloc(2 * ROOM_BYTES);
     }
-    if (m->normal.starts == NULL) {
+    if (m->normal.starts == nullptr) {
         m->normal.starts = mem_alloc(LOGMASK_VALUE_BYTES_MAX * sizeof m->normal.starts[0]);
     }
-    m->hidden = m->waiting == NULL ? NULL : m->waiting + ROOM_BYTES;
-    return m->waiting != NULL && m->normal.starts != NULL;
+    m->hidden = m->waiting == nullptr ? nullptr : m->waiting + ROOM_BYTES;
+    return m->waiting != nullptr && m->normal.starts != nullptr;
 }
 
 struct status logmask_add(struct logmask *m, struct bytes value)
@@ -334,8 +334,8 @@ struct status logmask_add(struct logmask *m, struct bytes value)
     }
     struct logmask_value *v = at < m->count     ? value_take(m, at)
                               : buffers_make(m) ? value_new(value)
-                                                : NULL;
-    if (v == NULL) {
+                                                : nullptr;
+    if (v == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     if (m->count == LOGMASK_VALUES_MAX) {
@@ -494,7 +494,7 @@ static size_t value_step(struct logmask_normal *n, struct logmask_value *v, uint
     struct sought *s = &v->normal;
     size_t found = 0;
     for (size_t k = 0; k < SETS; k++) {
-        if (v->sets[k] != NULL) {
+        if (v->sets[k] != nullptr) {
             const struct line_node *node = line_set_take(v->sets[k], byte, steps);
             found = node->found > found ? node->found : found;
             n->open = node->size > n->open ? node->size : n->open;
@@ -544,7 +544,7 @@ static void normal_reset(struct logmask *m)
     for (size_t i = 0; i < m->count; i++) {
         m->values[i]->normal.matched = 0;
         for (size_t k = 0; k < SETS; k++) {
-            if (m->values[i]->sets[k] != NULL) {
+            if (m->values[i]->sets[k] != nullptr) {
                 m->values[i]->sets[k]->at = 0;
             }
         }
@@ -587,7 +587,7 @@ static void release(struct logmask *m, size_t held, logmask_sink sink, void *dat
     for (size_t at = 0, until = 0; at < end; at = until) {
         bool hidden = m->hidden[at] != 0;
         const uint8_t *other = memchr(m->hidden + at, !hidden, end - at);
-        until = other == NULL ? end : (size_t)(other - m->hidden);
+        until = other == nullptr ? end : (size_t)(other - m->hidden);
         if (!hidden) {
             sink(data, bytes_of(m->waiting + at, until - at));
         } else if (!m->in_mask) {

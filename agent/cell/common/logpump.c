@@ -46,7 +46,7 @@ static void log_put(void *log, struct bytes data)
 bool logpump_move(struct logpump *p)
 {
     static uint8_t chunk[CHUNK_BYTES];
-    struct loggauge none = {}, *gauge = p->gauge != NULL ? p->gauge : &none;
+    struct loggauge none = {}, *gauge = p->gauge != nullptr ? p->gauge : &none;
     ssize_t size = loggauge_read(gauge, p->fd, chunk, sizeof chunk);
     if (size < 0) {
         return errno == EINTR;

@@ -110,7 +110,7 @@ struct status logring_seal_parse(const char *text, struct logring_seal *out)
 {
     struct logring_seal seal;
     if (strnlen(text, LOGRING_SEAL_TEXT_BYTES) != LOGRING_SEAL_TEXT_BYTES - 1 ||
-        !hex_parse(text, (uint8_t *)&seal, sizeof seal, NULL)) {
+        !hex_parse(text, (uint8_t *)&seal, sizeof seal, nullptr)) {
         return status_of(STATUS_INVALID);
     }
     *out = seal;
@@ -338,7 +338,7 @@ struct status logring_create(struct logring *r, int folder_fd, const char *file,
     }
     struct logring made = {.fd = fd, .ring_bytes = bytes, .times_fd = -1};
     struct lock lock = {.check = {}};
-    if (seal != NULL) {
+    if (seal != nullptr) {
         made.state = LOGRING_UNLOCKED;
         memcpy(made.key, seal->key, sizeof made.key);
         memcpy(made.note, seal->note, sizeof made.note);
@@ -529,7 +529,7 @@ struct status logring_read(const struct logring *r, uint64_t *offset, size_t max
     uint64_t start = start_find(r, &h, from, &count);
     size_t size = max < count ? max : (size_t)count;
     TRY(buffer_reserve(out, size));
-    uint8_t *to = size > 0 ? out->data + out->size : NULL;
+    uint8_t *to = size > 0 ? out->data + out->size : nullptr;
     if (size > 0 && !pieces_read(r, start, to, size)) {
         return status_of(STATUS_IO);
     }

@@ -23,8 +23,9 @@ static bool is_in(const char *folders, const char *name, char out[PATH_MAX])
 bool program_search(const char *name, char *const *env, char out[PATH_MAX])
 {
     static const char key[] = "PATH=";
-    while (*env != NULL && strncmp(*env, key, strlen(key)) != 0) {
+    while (*env != nullptr && strncmp(*env, key, strlen(key)) != 0) {
         env++;
     }
-    return (*env != NULL && is_in(*env + strlen(key), name, out)) || is_in("/usr/bin", name, out);
+    return (*env != nullptr && is_in(*env + strlen(key), name, out)) ||
+           is_in("/usr/bin", name, out);
 }

@@ -6,7 +6,6 @@
 #define AGENT_CELL_COMMON_PROGRAM_SEARCH_H
 
 #include <limits.h>
-#include <stdbool.h>
 
 /* Follows the program's name in the error. */
 #define PROGRAM_NOT_FOUND_TEXT                                                                     \

@@ -17,7 +17,7 @@ enum {
 
 static bool holds(struct bytes b, uint8_t byte)
 {
-    return b.size > 0 && memchr(b.data, byte, b.size) != NULL;
+    return b.size > 0 && memchr(b.data, byte, b.size) != nullptr;
 }
 
 struct status secret_set_add(struct secret_set *s, struct bytes name, struct bytes variable,
@@ -171,7 +171,7 @@ struct status secret_mask_read(int fd, struct logmask *m, struct errmsg *msg)
 
 void secret_set_wipe(struct buffer *text)
 {
-    if (text->data != NULL) {
+    if (text->data != nullptr) {
         mem_wipe(text->data, text->size);
     }
     buffer_close(text);

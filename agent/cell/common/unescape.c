@@ -67,7 +67,7 @@ static void escaped_take(struct unescape *u, uint8_t byte, struct unescaped *out
     const char *letter = memchr(letters, byte, sizeof letters - 1);
     u->pending = byte == '\\' || byte == 'x' || byte == 'u' || byte == 'U' ? byte : 0;
     if (u->pending == 0) {
-        put(out, letter != NULL ? (uint8_t)controls[letter - letters] : byte, u->from, u->next);
+        put(out, letter != nullptr ? (uint8_t)controls[letter - letters] : byte, u->from, u->next);
     }
 }
 

@@ -13,7 +13,6 @@
 #ifndef AGENT_CELL_COMMON_UNESCAPE_H
 #define AGENT_CELL_COMMON_UNESCAPE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

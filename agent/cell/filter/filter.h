@@ -6,7 +6,6 @@
 #define AGENT_CELL_FILTER_FILTER_H
 
 #include <linux/filter.h>
-#include <stdbool.h>
 
 struct filter {
     const struct sock_filter *code;

@@ -68,7 +68,7 @@ static void names_print(FILE *out)
     (void)fprintf(out, "\nstatic const char names[%d][32] = {\n", CALLS_MAX);
     for (int number = 0; number < CALLS_MAX; number++) {
         char *name = seccomp_syscall_resolve_num_arch(SCMP_ARCH_NATIVE, number);
-        (void)fprintf(out, "    \"%.31s\",\n", name != NULL ? name : "");
+        (void)fprintf(out, "    \"%.31s\",\n", name != nullptr ? name : "");
         free(name);
     }
     (void)fprintf(out,
@@ -98,7 +98,7 @@ int main(int argc, char **argv)
         return 2;
     }
     AUTO_FILE FILE *out = fopen(argv[1], "we");
-    if (out == NULL) {
+    if (out == nullptr) {
         (void)fprintf(stderr, "cell_filter_gen: cannot write %s\n", argv[1]);
         return 1;
     }

@@ -54,12 +54,12 @@ static struct status set_id_rules(struct filter_rules *r)
     TRY(bit_rules(r, S_ISUID));
     TRY(bit_rules(r, S_ISGID));
     for (size_t i = 0; i < countof(attributes); i++) {
-        TRY(filter_rule(r, SCMP_ACT_NOTIFY, attributes[i], 0, NULL));
+        TRY(filter_rule(r, SCMP_ACT_NOTIFY, attributes[i], 0, nullptr));
     }
     /* Programs fall back to the calls above. The mode of openat2 is behind a pointer. */
-    TRY(filter_rule(r, SCMP_ACT_ERRNO(ENOSYS), "fchmodat2", 0, NULL));
-    TRY(filter_rule(r, SCMP_ACT_ERRNO(ENOSYS), "setxattrat", 0, NULL));
-    return filter_rule(r, SCMP_ACT_ERRNO(ENOSYS), "openat2", 0, NULL);
+    TRY(filter_rule(r, SCMP_ACT_ERRNO(ENOSYS), "fchmodat2", 0, nullptr));
+    TRY(filter_rule(r, SCMP_ACT_ERRNO(ENOSYS), "setxattrat", 0, nullptr));
+    return filter_rule(r, SCMP_ACT_ERRNO(ENOSYS), "openat2", 0, nullptr);
 }
 
 struct status filter_export_set_id(int fd, struct errmsg *msg)

@@ -9,8 +9,6 @@
 
 #include "common/status.h"
 
-#include <stdbool.h>
-
 /* The features of a cell that change its filter. */
 struct filter_kind {
     bool gpu;

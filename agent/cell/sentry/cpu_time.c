@@ -90,7 +90,7 @@ static bool clock_read(const struct guest *g, pid_t process, bool thread, uint64
     if (fd >= 0) {
         (void)close(fd);
     }
-    *ns = strtoull(text, NULL, 10);
+    *ns = strtoull(text, nullptr, 10);
     return got > 0 && *ns != 0;
 }
 

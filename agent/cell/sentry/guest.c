@@ -44,7 +44,7 @@ int guest_read_text(const struct guest *g, uint64_t address, char *out, size_t s
         if (guest_read(g, address + done, out + done, piece) != 0) {
             return -EFAULT;
         }
-        if (memchr(out + done, '\0', piece) != NULL) {
+        if (memchr(out + done, '\0', piece) != nullptr) {
             return 0;
         }
         done += piece;
@@ -96,7 +96,7 @@ int guest_take_fd(const struct guest *g, int fd)
 static bool last_number(const char *text, const char *key, long *out)
 {
     const char *line = strstr(text, key);
-    if (line == NULL) {
+    if (line == nullptr) {
         return false;
     }
     const char *end = line + 1 + strcspn(line + 1, "\n");
@@ -126,7 +126,7 @@ int guest_facts_parse(const char *text, struct guest_facts *out)
     long inner_thread = 0;
     /* The name, in the first line, is the process's to choose: looked for behind it. */
     const char *rest = strchr(text, '\n');
-    if (rest == NULL || !last_number(rest, "\nTgid:", &process) ||
+    if (rest == nullptr || !last_number(rest, "\nTgid:", &process) ||
         !last_number(rest, "\nNStgid:", &inner_process) ||
         !last_number(rest, "\nNSpid:", &inner_thread)) {
         return -EINVAL;
@@ -167,7 +167,7 @@ bool guest_has_capability(const struct guest *g, int capability)
         return false;
     }
     const char *line = strstr(text, key);
-    return line != NULL && (strtoull(line + strlen(key), NULL, 16) >> capability & 1) != 0;
+    return line != nullptr && (strtoull(line + strlen(key), nullptr, 16) >> capability & 1) != 0;
 }
 
 /* ---- The stack ---- */
@@ -190,7 +190,7 @@ int guest_stack_read(const struct guest *g, uint64_t *out)
     char text[CALL_TEXT_BYTES];
     int error = -EAGAIN;
     for (int i = 0; i < CALL_LOOKS_MAX && error == -EAGAIN; i++) {
-        (void)poll(NULL, 0, i < CALL_LOOKS_AT_ONCE ? 0 : 1);
+        (void)poll(nullptr, 0, i < CALL_LOOKS_AT_ONCE ? 0 : 1);
         int size = text_read(g, "syscall", text, sizeof text);
         error = size < 0 ? size : guest_stack_parse(text, out);
     }

@@ -8,7 +8,6 @@
 #ifndef AGENT_CELL_SENTRY_GUEST_H
 #define AGENT_CELL_SENTRY_GUEST_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

@@ -37,7 +37,7 @@ bool live_files_open(struct live_files *l)
     sigset_t signals;
     (void)sigemptyset(&signals);
     (void)sigaddset(&signals, SIGIO);
-    (void)sigprocmask(SIG_BLOCK, &signals, NULL);
+    (void)sigprocmask(SIG_BLOCK, &signals, nullptr);
     for (size_t i = 0; i < MADE_FILES; i++) {
         struct live_file *f = &l->files[i];
         char path[32];

@@ -148,7 +148,7 @@ static struct timespec uptime_of(const struct made *cell)
         file_read(fd, text, sizeof text);
         (void)close(fd);
         const char *line = strstr(text, "boottime");
-        if (line != NULL && sscanf(line, "boottime %ld", &ahead_s) == 1) {
+        if (line != nullptr && sscanf(line, "boottime %ld", &ahead_s) == 1) {
             now.tv_sec += ahead_s;
         }
     }
@@ -213,7 +213,7 @@ static const char *processor_of(struct made *cell)
             (void)close(fd);
         }
         char *end = strstr(text, "\n\n");
-        if (end != NULL) {
+        if (end != nullptr) {
             end[1] = '\0';
         }
     }

@@ -7,7 +7,6 @@
 #ifndef AGENT_CELL_SENTRY_MADE_H
 #define AGENT_CELL_SENTRY_MADE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

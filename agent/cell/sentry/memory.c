@@ -73,7 +73,7 @@ static void search_line(struct search *s, const char *line)
     /* Most lines are below the range: their second number suffices. */
     const char *dash = strchr(line, '-');
     struct memory_map m;
-    if (dash != NULL && strtoull(dash + 1, NULL, 16) > s->range.start &&
+    if (dash != nullptr && strtoull(dash + 1, nullptr, 16) > s->range.start &&
         memory_map_parse(line, &m)) {
         search_take(s, &m);
     }

@@ -6,7 +6,6 @@
 
 #include "agent/cell/sentry/guest.h"
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 enum { MEMORY_MAPS_MAX = 128, MEMORY_LINE_BYTES = 96 };

@@ -8,8 +8,6 @@
 
 #include "agent/cell/sentry/memory.h"
 
-#include <stdbool.h>
-
 /* Takes out of these maps of memory files what was a file's: how many are left, in order. -ENOENT:
  * the process has started another program, and nothing of it is the snapshot's. */
 int origin_leave_files(const struct guest *g, struct memory_map maps[MEMORY_MAPS_MAX], int count);

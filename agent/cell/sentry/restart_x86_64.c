@@ -135,7 +135,7 @@ static bool comes_here(long number)
         return false;
     }
     const struct syscall_row *row = syscall_find((int)number);
-    return call_handler((int)number) != NULL || row == NULL || row->class == SYSCALL_REFUSED;
+    return call_handler((int)number) != nullptr || row == nullptr || row->class == SYSCALL_REFUSED;
 }
 
 static bool names_live_file(const struct call *c, greg_t address)

@@ -26,8 +26,6 @@
 #include "agent/cell/sentry/set_id.h"
 #include "common/buffer.h"
 
-#include <stdbool.h>
-
 /* What comes with the listener: the kind of filter, and what the cell is to know of itself. */
 enum { SENTRY_PLAIN = 'P', SENTRY_RESTORED = 'R' };
 struct sentry_cell {

@@ -5,5 +5,5 @@
 
 handler *call_arch_handler(int number)
 {
-    return number == SYS_prctl ? call_prctl : NULL;
+    return number == SYS_prctl ? call_prctl : nullptr;
 }

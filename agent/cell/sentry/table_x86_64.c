@@ -14,6 +14,6 @@ handler *call_arch_handler(int number)
     case SYS_rt_sigreturn:
         return call_rt_sigreturn;
     default:
-        return NULL;
+        return nullptr;
     }
 }

@@ -41,7 +41,7 @@ static void serve(const struct child *c, struct steps *s, int fd)
         size = recv(fd, &question, sizeof question, 0);
     } while (size < 0 && errno == EINTR);
     if (size > 0) {
-        answer_send(fd, c->after != NULL ? c->after(s, &msg) : status_ok(), &msg);
+        answer_send(fd, c->after != nullptr ? c->after(s, &msg) : status_ok(), &msg);
     }
 }
 

@@ -47,11 +47,11 @@ static const char *fix_of(int code)
 
 struct status driver_load(struct driver *d, const char *path, struct errmsg *msg)
 {
-    if (d->library != NULL) {
+    if (d->library != nullptr) {
         return status_ok();
     }
     d->library = dlopen(path, RTLD_NOW);
-    if (d->library == NULL) {
+    if (d->library == nullptr) {
         return status_fail(msg, STATUS_FAILED, "%.200s" CHECK_FIX FIX_INSTALL, dlerror());
     }
     void *found;
@@ -72,7 +72,7 @@ void driver_announce(const char *function)
 struct status driver_result(const struct driver *d, const char *function, int code,
                             struct errmsg *msg)
 {
-    const char *name = NULL;
+    const char *name = nullptr;
     if (code == CUDA_SUCCESS) {
         return status_ok();
     }
@@ -80,8 +80,8 @@ struct status driver_result(const struct driver *d, const char *function, int co
         return status_fail(msg, STATUS_FAILED,
                            "libcuda has no %s" CHECK_FIX "upgrade the NVIDIA driver", function);
     }
-    if (d->error_name.call == NULL || d->error_name.call(code, &name) != CUDA_SUCCESS ||
-        name == NULL) {
+    if (d->error_name.call == nullptr || d->error_name.call(code, &name) != CUDA_SUCCESS ||
+        name == nullptr) {
         name = "error";
     }
     return status_fail(msg, STATUS_FAILED, "%s: %.80s (%d)%s", function, name, code, fix_of(code));

@@ -60,9 +60,10 @@ struct status driver_load(struct driver *d, const char *path, struct errmsg *msg
 /* DRIVER(d, msg, init, 0) announces and makes a call. FAILED, with the cause and any known fix. */
 #define DRIVER(d, msg, member, ...)                                                                \
     (driver_announce((d)->member.name),                                                            \
-     driver_result(                                                                                \
-         d, (d)->member.name,                                                                      \
-         (d)->member.call == NULL ? DRIVER_LACKS_FUNCTION : (d)->member.call(__VA_ARGS__), msg))
+     driver_result(d, (d)->member.name,                                                            \
+                   (d)->member.call == nullptr ? DRIVER_LACKS_FUNCTION                             \
+                                               : (d)->member.call(__VA_ARGS__),                    \
+                   msg))
 
 enum { DRIVER_LACKS_FUNCTION = -1 };
 void driver_announce(const char *function);

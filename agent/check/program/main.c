@@ -44,7 +44,7 @@ static struct status user_become(const char *text, struct errmsg *msg)
         return status_fail(msg, STATUS_INVALID, "%.40s is not an unprivileged user ID", text);
     }
     if (geteuid() == 0 &&
-        (setgroups(0, NULL) != 0 || setgid((gid_t)id) != 0 || setuid((uid_t)id) != 0)) {
+        (setgroups(0, nullptr) != 0 || setgid((gid_t)id) != 0 || setuid((uid_t)id) != 0)) {
         return status_fail(msg, STATUS_FAILED, "become user %lu: %s", id, strerror(errno));
     }
     /* The change of user resets both. The driver needs access to its own files in /proc. */

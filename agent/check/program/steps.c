@@ -59,7 +59,7 @@ static struct status words_compare(const uint32_t *words, enum content content, 
 
 static struct status device_use(struct steps *s, int ordinal, struct errmsg *msg)
 {
-    if (s->contexts[ordinal] == NULL) {
+    if (s->contexts[ordinal] == nullptr) {
         CALL(context, &s->contexts[ordinal], s->devices[ordinal]);
     }
     CALL(use, s->contexts[ordinal]);
@@ -112,7 +112,7 @@ static struct status step_init(struct steps *s, struct errmsg *msg)
 static struct status step_uuid(struct steps *s, struct errmsg *msg)
 {
     const char *assigned = getenv("SKEP_GPUS");
-    if (assigned == NULL) {
+    if (assigned == nullptr) {
         return status_fail(msg, STATUS_INVALID, "SKEP_GPUS is not set");
     }
     int count = 1;
@@ -132,7 +132,7 @@ static struct status step_uuid(struct steps *s, struct errmsg *msg)
             used += (size_t)snprintf(text + used, sizeof text - used, "%s%02x", dash ? "-" : "",
                                      uuid.bytes[k]);
         }
-        if (strcasestr(assigned, text) == NULL) {
+        if (strcasestr(assigned, text) == nullptr) {
             return status_fail(msg, STATUS_FAILED,
                                "CUDA sees the device %s, which was not assigned" FIX_CDI, text);
         }
@@ -142,13 +142,13 @@ static struct status step_uuid(struct steps *s, struct errmsg *msg)
 
 static struct status kernel_run(struct steps *s, uint64_t memory, struct errmsg *msg)
 {
-    void *module = NULL, *arguments[] = {&memory};
-    if (s->kernel == NULL) {
+    void *module = nullptr, *arguments[] = {&memory};
+    if (s->kernel == nullptr) {
         CALL(module, &module, kernel_ptx);
         CALL(kernel, &s->kernel, module, KERNEL_NAME);
     }
-    CALL(launch, s->kernel, STEPS_WORDS / BLOCK_THREADS, 1, 1, BLOCK_THREADS, 1, 1, 0, NULL,
-         arguments, NULL);
+    CALL(launch, s->kernel, STEPS_WORDS / BLOCK_THREADS, 1, 1, BLOCK_THREADS, 1, 1, 0, nullptr,
+         arguments, nullptr);
     CALL(synchronize, );
     return status_ok();
 }
@@ -277,7 +277,7 @@ static struct status step_ipc(struct steps *s, struct errmsg *msg)
         recv(s->second_fd, &answer, sizeof answer, 0) != (ssize_t)sizeof answer) {
         return status_fail(msg, STATUS_FAILED, "the process that opens a memory handle crashed");
     }
-    (void)wait(NULL);
+    (void)wait(nullptr);
     return answer.text[0] == '\0'
                ? pass(s, "memory shared between processes")
                : status_fail(msg, STATUS_FAILED, "in a second process: %.400s", answer.text);
@@ -303,8 +303,8 @@ static struct status device_verify(struct steps *s, struct errmsg *msg)
 static struct status nvml_begin(struct steps *, struct errmsg *msg)
 {
     void *library = dlopen("libnvidia-ml.so.1", RTLD_NOW);
-    void *found = library != NULL ? dlsym(library, "nvmlInit_v2") : NULL;
-    if (found == NULL) {
+    void *found = library != nullptr ? dlsym(library, "nvmlInit_v2") : nullptr;
+    if (found == nullptr) {
         return status_fail(msg, STATUS_FAILED, "%.200s" FIX_CDI, dlerror());
     }
     int (*init)(void);
@@ -320,10 +320,10 @@ static struct status nvml_begin(struct steps *, struct errmsg *msg)
 struct status steps_before_snapshot(struct steps *s, struct errmsg *msg)
 {
     words_fill(s->words);
-    if (getenv("SKEP_GPUS") == NULL) {
+    if (getenv("SKEP_GPUS") == nullptr) {
         return status_ok();
     }
-    s->has_children = getenv(CHECK_CHILDREN_VARIABLE) != NULL;
+    s->has_children = getenv(CHECK_CHILDREN_VARIABLE) != nullptr;
     if (!s->has_children) {
         return device_save(s, msg);
     }
@@ -375,7 +375,7 @@ static struct status step_run(struct steps *s, const char *name, size_t size, st
 struct status steps_run(struct steps *s, const char *list, struct errmsg *msg)
 {
     s->passed[0] = '\0';
-    if (strstr(list, "ipc") != NULL) {
+    if (strstr(list, "ipc") != nullptr) {
         TRY(second_start(s, msg));
     }
     for (const char *at = list; *at != '\0'; at += *at == ',' ? 1 : 0) {

@@ -24,13 +24,14 @@ static const struct symbol symbols[] = {
 struct status cuda_open(struct cuda *c, const char *path, struct errmsg *msg)
 {
     *c = (struct cuda){.library = dlopen(path, RTLD_NOW)};
-    if (c->library == NULL) {
+    if (c->library == nullptr) {
         const char *why = dlerror();
-        return status_fail(msg, STATUS_UNSUPPORTED, "%s", why != NULL ? why : "cannot be loaded");
+        return status_fail(msg, STATUS_UNSUPPORTED, "%s",
+                           why != nullptr ? why : "cannot be loaded");
     }
     for (size_t i = 0; i < countof(symbols); i++) {
         void *found = dlsym(c->library, symbols[i].name);
-        if (found == NULL) {
+        if (found == nullptr) {
             cuda_close(c);
             return status_fail(msg, STATUS_UNSUPPORTED, "%.200s has no %s", path, symbols[i].name);
         }
@@ -42,20 +43,20 @@ struct status cuda_open(struct cuda *c, const char *path, struct errmsg *msg)
 
 void cuda_close(struct cuda *c)
 {
-    if (c->library != NULL) {
+    if (c->library != nullptr) {
         (void)dlclose(c->library);
     }
-    *c = (struct cuda){.library = NULL};
+    *c = (struct cuda){.library = nullptr};
 }
 
 /* What the driver answered to a call, as a status. */
 static struct status answer(const struct cuda *c, int code, const char *call, struct errmsg *msg)
 {
-    const char *name = NULL;
+    const char *name = nullptr;
     if (code == CUDA_SUCCESS) {
         return status_ok();
     }
-    if (c->error_name(code, &name) != CUDA_SUCCESS || name == NULL) {
+    if (c->error_name(code, &name) != CUDA_SUCCESS || name == nullptr) {
         name = "error";
     }
     return status_fail(msg, code == CUDA_NOT_SUPPORTED ? STATUS_UNSUPPORTED : STATUS_FAILED,
@@ -179,11 +180,11 @@ static void *call_run(void *data)
     struct call *call = data;
     if (!process_descends_from(call->pid, call->job->first_pid)) {
         call->result = status_fail(&call->msg, STATUS_FAILED, "a process with CUDA has exited");
-        return NULL;
+        return nullptr;
     }
     const struct status s = call->stage(call->job, call->pid, &call->msg);
     call->result = blame(call->job, call->pid, s, &call->msg);
-    return NULL;
+    return nullptr;
 }
 
 /* Runs a stage for all processes at once, and returns the first failure. The calls may
@@ -198,13 +199,13 @@ static struct status stage_run(const struct job *j,
     for (; started < j->users.count; started++) {
         struct call *call = &calls[started];
         *call = (struct call){.stage = stage, .job = j, .pid = j->users.pids[started]};
-        error = pthread_create(&call->thread, NULL, call_run, call);
+        error = pthread_create(&call->thread, nullptr, call_run, call);
         if (error != 0) {
             break;
         }
     }
     for (size_t i = 0; i < started; i++) {
-        CHECK(pthread_join(calls[i].thread, NULL) == 0);
+        CHECK(pthread_join(calls[i].thread, nullptr) == 0);
     }
     if (error != 0) {
         return status_fail(msg, status_from_errno(error), "start a thread: %s", strerror(error));
@@ -246,8 +247,8 @@ struct status cuda_resume(const struct cuda *c, int pid, struct cuda_pair *pairs
 static int digit_of(char c)
 {
     static const char digits[] = "0123456789abcdef";
-    const char *at = c != '\0' ? strchr(digits, c | 0x20) : NULL;
-    return at != NULL ? (int)(at - digits) : -1;
+    const char *at = c != '\0' ? strchr(digits, c | 0x20) : nullptr;
+    return at != nullptr ? (int)(at - digits) : -1;
 }
 
 struct status cuda_uuid_parse(const char *text, struct cuda_uuid *out, struct errmsg *msg)
@@ -255,7 +256,7 @@ struct status cuda_uuid_parse(const char *text, struct cuda_uuid *out, struct er
     struct cuda_uuid uuid = {};
     size_t digits = 0;
     const char *at = strchr(text, '-'); /* Behind the kind: GPU or MIG. */
-    for (; at != NULL && *at != '\0'; at++) {
+    for (; at != nullptr && *at != '\0'; at++) {
         int digit = digit_of(*at);
         if (*at == '-') {
             continue;

@@ -17,7 +17,6 @@
 
 #include "common/status.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -58,10 +57,10 @@ struct cuda_restore_args {
 struct cuda_unlock_args {
     uint64_t reserved[8];
 };
-_Static_assert(sizeof(struct cuda_lock_args) == 64, "as the driver has it");
-_Static_assert(sizeof(struct cuda_checkpoint_args) == 64, "as the driver has it");
-_Static_assert(sizeof(struct cuda_restore_args) == 64, "as the driver has it");
-_Static_assert(sizeof(struct cuda_unlock_args) == 64, "as the driver has it");
+static_assert(sizeof(struct cuda_lock_args) == 64, "as the driver has it");
+static_assert(sizeof(struct cuda_checkpoint_args) == 64, "as the driver has it");
+static_assert(sizeof(struct cuda_restore_args) == 64, "as the driver has it");
+static_assert(sizeof(struct cuda_unlock_args) == 64, "as the driver has it");
 
 /* F(member, symbol, arguments): all functions that are called. */
 #define CUDA_FUNCTIONS(F)                                                                          \

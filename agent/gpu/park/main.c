@@ -36,7 +36,7 @@ static struct status pair_parse(const char *text, struct cuda_pair *out, struct 
 {
     char from[UUID_TEXT_BYTES];
     const char *equals = strchr(text, '=');
-    if (equals == NULL || (size_t)(equals - text) >= sizeof from) {
+    if (equals == nullptr || (size_t)(equals - text) >= sizeof from) {
         return status_fail(msg, STATUS_INVALID, "%.95s: not OLD=NEW", text);
     }
     (void)snprintf(from, sizeof from, "%.*s", (int)(equals - text), text);
@@ -77,7 +77,7 @@ static int usage(void)
 
 static bool pid_parse(const char *text, int *pid)
 {
-    char *end = NULL;
+    char *end = nullptr;
     errno = 0;
     long value = strtol(text, &end, 10);
     *pid = (int)value;

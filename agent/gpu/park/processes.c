@@ -24,7 +24,7 @@ static void thread_files_find(int pid, const char *name, glob_t *out)
     char pattern[PATH_BYTES];
     (void)snprintf(pattern, sizeof pattern, "/proc/%d/task/*/%s", pid, name);
     *out = (glob_t){};
-    (void)glob(pattern, GLOB_NOSORT, NULL, out);
+    (void)glob(pattern, GLOB_NOSORT, nullptr, out);
 }
 
 static struct status add(struct processes *all, int pid, struct errmsg *msg)
@@ -48,7 +48,7 @@ static struct status add_listed(struct processes *all, const char *path, struct 
         return status_ok(); /* The thread has no children, or has exited. */
     }
     const char *at = text;
-    char *end = NULL;
+    char *end = nullptr;
     for (long pid = strtol(at, &end, 10); end != at; pid = strtol(at, &end, 10)) {
         TRY(add(all, (int)pid, msg));
         at = end;
@@ -101,7 +101,7 @@ static int parent_of(int pid)
         return 0;
     }
     const char *line = strstr(text, key);
-    return line != NULL ? (int)strtol(line + strlen(key), NULL, 10) : 0;
+    return line != nullptr ? (int)strtol(line + strlen(key), nullptr, 10) : 0;
 }
 
 bool process_descends_from(int pid, int first_pid)
@@ -142,8 +142,8 @@ bool process_has_cuda_thread(int pid)
 static bool libcuda_version_read(const char *line, char out[static LIBCUDA_VERSION_BYTES])
 {
     const char *name = strrchr(line, '/');
-    return name != NULL && sscanf(name, "/libcuda.so.%23[0-9.]", out) == 1 &&
-           strchr(out, '.') != NULL;
+    return name != nullptr && sscanf(name, "/libcuda.so.%23[0-9.]", out) == 1 &&
+           strchr(out, '.') != nullptr;
 }
 
 bool process_libcuda_find(int pid, const char *other_than, char out[static LIBCUDA_VERSION_BYTES])
@@ -151,11 +151,11 @@ bool process_libcuda_find(int pid, const char *other_than, char out[static LIBCU
     char path[PATH_BYTES], line[MAPPING_BYTES];
     (void)snprintf(path, sizeof path, "/proc/%d/maps", pid);
     FILE *maps = fopen(path, "re");
-    if (maps == NULL) {
+    if (maps == nullptr) {
         return false;
     }
     bool found = false;
-    while (!found && fgets(line, sizeof line, maps) != NULL) {
+    while (!found && fgets(line, sizeof line, maps) != nullptr) {
         found = libcuda_version_read(line, out) && strcmp(out, other_than) != 0;
     }
     (void)fclose(maps);
@@ -170,7 +170,7 @@ struct status process_blame(int pid, struct status s, struct errmsg *msg)
         return status_prefix(msg, s, "a process that has exited");
     }
     char *pids = strstr(text, "\nNSpid:\t");
-    if (pids == NULL || strncmp(text, name_key, strlen(name_key)) != 0) {
+    if (pids == nullptr || strncmp(text, name_key, strlen(name_key)) != 0) {
         return s;
     }
     pids++;

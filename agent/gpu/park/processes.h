@@ -7,7 +7,6 @@
 
 #include "common/status.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 
 enum { PROCESSES_MAX = 256 }; /* as many as a snapshot holds */

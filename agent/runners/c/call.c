@@ -15,7 +15,7 @@ static_assert((int)SKEP_OUTPUT_BYTES_MAX == (int)RUNNER_FRAME_BYTES_MAX, "one li
 bool call_state_open(struct skep_call_state *s, struct channel *channel, pthread_mutex_t *send_lock)
 {
     char *error = mem_alloc(SKEP_ERROR_BYTES_MAX);
-    if (error == NULL) {
+    if (error == nullptr) {
         return false;
     }
     *s = (struct skep_call_state){
@@ -25,7 +25,7 @@ bool call_state_open(struct skep_call_state *s, struct channel *channel, pthread
     (void)pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
     (void)pthread_cond_init(&s->news, &monotonic);
     (void)pthread_condattr_destroy(&monotonic);
-    (void)pthread_mutex_init(&s->lock, NULL);
+    (void)pthread_mutex_init(&s->lock, nullptr);
     return true;
 }
 
@@ -37,7 +37,7 @@ void call_state_close(struct skep_call_state *s)
     buffer_close(&s->part);
     part_transfer_close(&s->parts);
     mem_free(s->error);
-    s->error = NULL;
+    s->error = nullptr;
 }
 
 uint64_t clock_ms(void)
@@ -77,7 +77,7 @@ void call_begin(struct skep_call *call, const struct runner_frame *invoke, const
     call->id = invoke->id;
     call->invocation = s->invocation;
     part_transfer_begin(&s->parts, invoke);
-    call->input = s->parts.input_bytes > 0 ? NULL : input;
+    call->input = s->parts.input_bytes > 0 ? nullptr : input;
     call->input_size = s->parts.input_bytes > 0 ? s->parts.input_bytes : invoke->data.size;
     s->input_read = s->part_read = 0;
     call->attempt = invoke->status;
@@ -119,7 +119,7 @@ static int handler_call(struct skep_call *call, skep_handler *handler)
         return handler(call);
     }
     uint8_t *whole = mem_alloc(call->input_size);
-    const int failed = whole == NULL ? skep_fail(call, "out of memory for the input")
+    const int failed = whole == nullptr ? skep_fail(call, "out of memory for the input")
                        : call_input_load(call, whole) ? handler(call)
                                                       : -1;
     mem_free(whole);
@@ -211,7 +211,7 @@ int skep_printf(struct skep_call *call, const char *format, ...)
         result = skep_write(call, text, (size_t)size);
     } else {
         char *longer = mem_alloc((size_t)size + 1);
-        if (longer == NULL) {
+        if (longer == nullptr) {
             result = call_output_failed(call->state, STATUS_NOMEM);
         } else {
             (void)vsnprintf(longer, (size_t)size + 1, format, again);

@@ -21,7 +21,7 @@ bool skep_canceled(const struct skep_call *call)
 {
     struct skep_call_state *s = call->state;
     /* The thread that holds the lock is checking already. */
-    if (!atomic_load(&s->canceled) && s->send_lock == NULL &&
+    if (!atomic_load(&s->canceled) && s->send_lock == nullptr &&
         pthread_mutex_trylock(&s->lock) == 0) {
         news_take(s, channel_look(s->channel, call->id, 0));
         (void)pthread_mutex_unlock(&s->lock);
@@ -35,7 +35,7 @@ void call_wait(struct skep_call *call, uint64_t ms_max)
     const uint64_t left_ms = skep_left_ms(call);
     ms_max = ms_max < WAIT_MS_MAX ? ms_max : WAIT_MS_MAX;
     const uint64_t ms = left_ms < ms_max ? left_ms : ms_max;
-    if (s->send_lock == NULL) {
+    if (s->send_lock == nullptr) {
         news_take(s, channel_look(s->channel, call->id, (int)ms));
         return;
     }
@@ -71,11 +71,11 @@ static enum status_code item_begin(struct skep_call *call, size_t size, uint64_t
 
 bool call_send(struct skep_call_state *s, const struct runner_frame *frame)
 {
-    if (s->send_lock != NULL) {
+    if (s->send_lock != nullptr) {
         (void)pthread_mutex_lock(s->send_lock);
     }
     const struct status sent = channel_send(s->channel, frame);
-    if (s->send_lock != NULL) {
+    if (s->send_lock != nullptr) {
         (void)pthread_mutex_unlock(s->send_lock);
     }
     return status_is_ok(sent);

@@ -31,8 +31,8 @@ static size_t children(const struct orphans *o, bool ended_only, pid_t pids[ORPH
 {
     DIR *all = opendir("/proc");
     size_t count = 0;
-    for (const struct dirent *e = NULL; all != NULL && (e = readdir(all)) != NULL;) {
-        pid_t pid = (pid_t)strtol(e->d_name, NULL, 10);
+    for (const struct dirent *e = nullptr; all != nullptr && (e = readdir(all)) != nullptr;) {
+        pid_t pid = (pid_t)strtol(e->d_name, nullptr, 10);
         bool ended;
         if (pid <= 1 || !look(o, P_PID, pid, &ended) || (ended_only && !ended)) {
             continue;
@@ -43,7 +43,7 @@ static size_t children(const struct orphans *o, bool ended_only, pid_t pids[ORPH
         }
         pids[count++] = pid;
     }
-    if (all != NULL) {
+    if (all != nullptr) {
         (void)closedir(all);
     }
     return count;
@@ -79,7 +79,7 @@ void orphans_reap(struct orphans *o)
             continue;
         }
         if (o->threads || has(o->seen, o->seen_count, pids[i])) {
-            (void)waitpid(pids[i], NULL, WNOHANG);
+            (void)waitpid(pids[i], nullptr, WNOHANG);
         } else {
             pids[left++] = pids[i];
         }

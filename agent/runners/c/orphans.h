@@ -10,7 +10,6 @@
 #ifndef AGENT_RUNNERS_C_ORPHANS_H
 #define AGENT_RUNNERS_C_ORPHANS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 

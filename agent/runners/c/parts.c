@@ -27,7 +27,7 @@ static bool transfer_wait(struct skep_call *call)
     }
     struct runner_frame answer;
     bool answered = false;
-    while (s->send_lock == NULL && channel_early_answer(s->channel, &answer)) {
+    while (s->send_lock == nullptr && channel_early_answer(s->channel, &answer)) {
         answered = part_transfer_answer(&s->parts, &answer, clock_ms()) || answered;
     }
     const uint64_t now_ms = clock_ms(), due_ms = part_transfer_due_ms(&s->parts);
@@ -72,7 +72,7 @@ ptrdiff_t skep_read(struct skep_call *call, void *buffer, size_t size)
     if (size == 0) {
         return 0;
     }
-    if (call->input != NULL) {
+    if (call->input != nullptr) {
         memcpy(buffer, (const uint8_t *)call->input + s->input_read, size);
     } else if (s->part_read < s->part.size || part_next(call)) {
         size = size < s->part.size - s->part_read ? size : s->part.size - s->part_read;

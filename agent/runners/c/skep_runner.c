@@ -86,7 +86,7 @@ static void on_restored(struct loop *l, const struct runner_frame *frame)
         if (!status_is_ok(variables_load(&msg))) {
             channel_log("skep-runner: %s", msg.text);
             answer.status = STATUS_FAILED;
-        } else if (r->restored != NULL &&
+        } else if (r->restored != nullptr &&
                    r->restored(frame->data.data, frame->arg, r->context) != 0) {
             answer.status = STATUS_FAILED;
         }
@@ -164,20 +164,20 @@ static void on_sigpipe(int)
 static void signals_open(void)
 {
     struct sigaction old;
-    if (sigaction(SIGPIPE, NULL, &old) == 0 && old.sa_handler == SIG_DFL) {
+    if (sigaction(SIGPIPE, nullptr, &old) == 0 && old.sa_handler == SIG_DFL) {
         const struct sigaction act = {.sa_handler = on_sigpipe, .sa_flags = SA_RESTART};
-        (void)sigaction(SIGPIPE, &act, NULL);
+        (void)sigaction(SIGPIPE, &act, nullptr);
     }
-    if (sigaction(SIGTERM, NULL, &old) == 0 && old.sa_handler == SIG_DFL) {
+    if (sigaction(SIGTERM, nullptr, &old) == 0 && old.sa_handler == SIG_DFL) {
         struct sigaction act = {.sa_handler = on_sigterm, .sa_flags = SIGTERM_FLAGS};
-        (void)sigaction(SIGTERM, &act, NULL);
+        (void)sigaction(SIGTERM, &act, nullptr);
     }
 }
 
 static unsigned concurrency_of(const struct skep_runner *r)
 {
     const char *text = getenv("SKEP_CONCURRENCY");
-    unsigned long wanted = text == NULL ? 1 : strtoul(text, NULL, 10);
+    unsigned long wanted = text == nullptr ? 1 : strtoul(text, nullptr, 10);
     if (wanted < 1) {
         wanted = 1;
     }
@@ -200,7 +200,7 @@ static bool loop_open(struct loop *l)
         return status_is_ok(s);
     }
     l->call = (struct skep_call){.context = l->runner->context, .state = &l->state};
-    const bool opened = call_state_open(&l->state, &l->channel, NULL);
+    const bool opened = call_state_open(&l->state, &l->channel, nullptr);
     l->state.reads = reads;
     return opened;
 }
@@ -225,11 +225,11 @@ static void loop_ready(struct loop *l)
                                  .arg = l->concurrency};
     loop_send(l, &ready);
     const char *snapshot = getenv("SKEP_SNAPSHOT");
-    if (snapshot != NULL && strcmp(snapshot, "memory") == 0) {
+    if (snapshot != nullptr && strcmp(snapshot, "memory") == 0) {
         static const char refused[] = "before_snapshot failed";
         const struct skep_runner *r = l->runner;
         struct runner_frame park = {.type = RUNNER_PARK};
-        if (r->before_snapshot != NULL && r->before_snapshot(r->context) != 0) {
+        if (r->before_snapshot != nullptr && r->before_snapshot(r->context) != 0) {
             park.status = STATUS_FAILED;
             park.data = bytes_of(refused, sizeof refused - 1);
         }
@@ -239,7 +239,7 @@ static void loop_ready(struct loop *l)
 
 int skep_run(const struct skep_runner *runner)
 {
-    if (runner == NULL || runner->handler == NULL) {
+    if (runner == nullptr || runner->handler == nullptr) {
         channel_log("skep-runner: no handler");
         return EXIT_USAGE;
     }
@@ -253,7 +253,7 @@ int skep_run(const struct skep_runner *runner)
         return EXIT_USAGE;
     }
     (void)fflush(stdout);
-    (void)setvbuf(stdout, NULL, _IOLBF, BUFSIZ);
+    (void)setvbuf(stdout, nullptr, _IOLBF, BUFSIZ);
     signals_open();
     orphans_open(&l.orphans, l.threads);
     if (!loop_open(&l)) {

@@ -22,18 +22,18 @@ void workers_send(struct workers *p, const struct runner_frame *frame)
 /* Under the lock: the next job of the queue, NULL when the workers stop. */
 static struct job *queue_take(struct workers *p)
 {
-    while (p->head == NULL && !p->stopping) {
+    while (p->head == nullptr && !p->stopping) {
         p->idle_count++;
         (void)pthread_cond_wait(&p->queued, &p->lock);
         p->idle_count--;
     }
     struct job *j = p->head;
-    if (j == NULL) {
-        return NULL;
+    if (j == nullptr) {
+        return nullptr;
     }
     CHECK(j->now == JOB_QUEUED);
     p->head = j->next;
-    if (p->head == NULL) {
+    if (p->head == nullptr) {
         p->tail = &p->head;
     }
     p->queued_count--;
@@ -59,7 +59,7 @@ static void *worker_main(void *arg)
     (void)pthread_mutex_lock(&p->lock);
     for (;;) {
         struct job *j = queue_take(p);
-        if (j == NULL) {
+        if (j == nullptr) {
             break;
         }
         (void)pthread_mutex_unlock(&p->lock);
@@ -72,7 +72,7 @@ static void *worker_main(void *arg)
         job_release(p, j);
     }
     (void)pthread_mutex_unlock(&p->lock);
-    return NULL;
+    return nullptr;
 }
 
 struct status workers_open(struct workers *p, struct channel *channel, skep_handler *handler,
@@ -85,11 +85,11 @@ struct status workers_open(struct workers *p, struct channel *channel, skep_hand
     p->tail = &p->head;
     p->jobs = mem_zalloc(jobs_count, sizeof *p->jobs);
     p->threads = mem_zalloc(threads_max, sizeof *p->threads);
-    (void)pthread_mutex_init(&p->send_lock, NULL);
-    (void)pthread_mutex_init(&p->lock, NULL);
-    (void)pthread_cond_init(&p->queued, NULL);
-    (void)pthread_cond_init(&p->done, NULL);
-    bool enough = p->jobs != NULL && p->threads != NULL;
+    (void)pthread_mutex_init(&p->send_lock, nullptr);
+    (void)pthread_mutex_init(&p->lock, nullptr);
+    (void)pthread_cond_init(&p->queued, nullptr);
+    (void)pthread_cond_init(&p->done, nullptr);
+    bool enough = p->jobs != nullptr && p->threads != nullptr;
     while (enough && p->jobs_count < jobs_count) {
         struct job *j = &p->jobs[p->jobs_count];
         enough = call_state_open(&j->state, channel, &p->send_lock);
@@ -120,7 +120,7 @@ void workers_close(struct workers *p)
     (void)pthread_cond_broadcast(&p->queued);
     (void)pthread_mutex_unlock(&p->lock);
     for (unsigned i = 0; i < p->threads_count; i++) {
-        (void)pthread_join(p->threads[i], NULL);
+        (void)pthread_join(p->threads[i], nullptr);
     }
     for (unsigned i = 0; i < p->jobs_count; i++) {
         call_state_close(&p->jobs[i].state);
@@ -132,8 +132,8 @@ void workers_close(struct workers *p)
     (void)pthread_cond_destroy(&p->queued);
     (void)pthread_mutex_destroy(&p->lock);
     (void)pthread_mutex_destroy(&p->send_lock);
-    p->jobs = NULL;
-    p->threads = NULL;
+    p->jobs = nullptr;
+    p->threads = nullptr;
 }
 
 /* Under the lock: the job that has not answered yet. */
@@ -145,7 +145,7 @@ static struct job *job_find(struct workers *p, uint64_t id)
             return j;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Under the lock: makes sure that a thread will take one more job. False when no thread exists and
@@ -155,7 +155,7 @@ static bool thread_ensure(struct workers *p)
     if (p->queued_count < p->idle_count || p->threads_count == p->threads_max) {
         return true;
     }
-    if (pthread_create(&p->threads[p->threads_count], NULL, worker_main, p) == 0) {
+    if (pthread_create(&p->threads[p->threads_count], nullptr, worker_main, p) == 0) {
         p->threads_count++;
     }
     return p->threads_count > 0;
@@ -165,7 +165,7 @@ static bool thread_ensure(struct workers *p)
 static const char *invoke_locked(struct workers *p, const struct runner_frame *frame)
 {
     struct job *j = p->free;
-    if (j == NULL) {
+    if (j == nullptr) {
         return "more concurrent invocations than the runner offered";
     }
     j->input.size = 0;
@@ -176,7 +176,7 @@ static const char *invoke_locked(struct workers *p, const struct runner_frame *f
         return "no thread can be created";
     }
     p->free = j->next;
-    j->next = NULL;
+    j->next = nullptr;
     call_begin(&j->call, frame, j->input.data);
     j->now = JOB_QUEUED;
     p->busy_count++;
@@ -184,19 +184,19 @@ static const char *invoke_locked(struct workers *p, const struct runner_frame *f
     *p->tail = j;
     p->tail = &j->next;
     (void)pthread_cond_signal(&p->queued);
-    return NULL;
+    return nullptr;
 }
 
 void workers_invoke(struct workers *p, const struct runner_frame *frame)
 {
     (void)pthread_mutex_lock(&p->lock);
-    bool known = job_find(p, frame->id) != NULL;
-    const char *refused = known ? NULL : invoke_locked(p, frame);
+    bool known = job_find(p, frame->id) != nullptr;
+    const char *refused = known ? nullptr : invoke_locked(p, frame);
     (void)pthread_mutex_unlock(&p->lock);
     if (known) {
         channel_log("skep-runner: invocation %" PRIu64 " is already running", frame->id);
     }
-    if (refused != NULL) {
+    if (refused != nullptr) {
         struct runner_frame result = call_refuse(frame->id, STATUS_LIMIT, refused);
         workers_send(p, &result);
     }
@@ -206,7 +206,7 @@ void workers_notify(struct workers *p, uint64_t id, struct channel_news news)
 {
     (void)pthread_mutex_lock(&p->lock);
     struct job *j = job_find(p, id);
-    if (j != NULL) {
+    if (j != nullptr) {
         call_notify(&j->state, news);
     }
     (void)pthread_mutex_unlock(&p->lock);

@@ -46,9 +46,9 @@ static bool line_first(struct lines *l, struct bytes *line)
 {
     while (l->size > 0) {
         const uint8_t *end = memchr(l->data, '\n', l->size);
-        size_t size = end == NULL ? l->size : (size_t)(end - l->data);
+        size_t size = end == nullptr ? l->size : (size_t)(end - l->data);
         *line = bytes_of(l->data, size);
-        size_t skip = end == NULL ? size : size + 1;
+        size_t skip = end == nullptr ? size : size + 1;
         l->data += skip;
         l->size -= skip;
         while (line->size > 0 && line->data[line->size - 1] <= ' ') {
@@ -70,7 +70,7 @@ static struct lines rest_of(const struct ends *e, struct lines head, uint8_t joi
     if (*cut) {
         /* The first line of the tail has lost its beginning, unless it is the only one. */
         const uint8_t *begin = memchr(e->tail, '\n', ENDS_BYTES - 1);
-        size_t skip = begin == NULL ? 0 : (size_t)(begin - e->tail) + 1;
+        size_t skip = begin == nullptr ? 0 : (size_t)(begin - e->tail) + 1;
         return (struct lines){e->tail + skip, ENDS_BYTES - skip};
     }
     size_t more = e->size > ENDS_BYTES ? (size_t)e->size - ENDS_BYTES : 0;

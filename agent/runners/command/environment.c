@@ -23,7 +23,7 @@ static void inherit(struct environment *e, char *variable)
 void environment_init(struct environment *e, char **inherited)
 {
     size_t count = 0;
-    while (inherited[count] != NULL) {
+    while (inherited[count] != nullptr) {
         count++;
     }
     *e = (struct environment){};
@@ -37,7 +37,7 @@ void environment_init(struct environment *e, char **inherited)
 void environment_close(struct environment *e)
 {
     mem_free(e->all);
-    e->all = NULL;
+    e->all = nullptr;
 }
 
 char **environment_get(struct environment *e, const struct runner_frame *invoke)
@@ -67,10 +67,10 @@ char **environment_get(struct environment *e, const struct runner_frame *invoke)
             (void)snprintf(e->trace[i], sizeof e->trace[i], "%s%.*s", trace_names[i],
                            (int)values[i].size, (const char *)values[i].data);
             *next++ = e->trace[i];
-        } else if (context.size == 0 && e->inherited_trace[i] != NULL) {
+        } else if (context.size == 0 && e->inherited_trace[i] != nullptr) {
             *next++ = e->inherited_trace[i];
         }
     }
-    *next = NULL;
+    *next = nullptr;
     return e->all;
 }

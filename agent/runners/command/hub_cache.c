@@ -57,17 +57,17 @@ static bool is_left_out(const FTSENT *entry)
 /* Returns false after a failure, which it has logged. */
 static bool cache_fill(const char *cache, char *source)
 {
-    char *const roots[] = {source, NULL};
-    FTS *tree = fts_open(roots, FTS_PHYSICAL | FTS_NOCHDIR, NULL);
-    int error = tree == NULL ? errno : 0;
-    for (FTSENT *entry; error == 0 && (entry = fts_read(tree)) != NULL;) {
+    char *const roots[] = {source, nullptr};
+    FTS *tree = fts_open(roots, FTS_PHYSICAL | FTS_NOCHDIR, nullptr);
+    int error = tree == nullptr ? errno : 0;
+    for (FTSENT *entry; error == 0 && (entry = fts_read(tree)) != nullptr;) {
         if (is_left_out(entry)) {
             (void)fts_set(tree, entry, FTS_SKIP);
         } else if (entry->fts_info != FTS_DP && !entry_add(cache, source, entry)) {
             error = errno;
         }
     }
-    if (tree != NULL) {
+    if (tree != nullptr) {
         (void)fts_close(tree);
     }
     if (error != 0) {
@@ -81,12 +81,12 @@ static bool cache_fill(const char *cache, char *source)
 static bool has_repository(const char *cache)
 {
     DIR *directory = opendir(cache);
-    if (directory == NULL) {
+    if (directory == nullptr) {
         return false;
     }
     bool found = false;
-    for (const struct dirent *entry; !found && (entry = readdir(directory)) != NULL;) {
-        found = strstr(entry->d_name, "s--") != NULL;
+    for (const struct dirent *entry; !found && (entry = readdir(directory)) != nullptr;) {
+        found = strstr(entry->d_name, "s--") != nullptr;
     }
     (void)closedir(directory);
     return found;
@@ -107,11 +107,11 @@ static bool image_cache_find(char out[PATH_MAX])
     char path[PATH_MAX] = "";
     for (size_t i = 0; i < countof(places) && path[0] == '\0'; i++) {
         const char *value = getenv(places[i].variable);
-        if (value != NULL && value[0] != '\0') {
+        if (value != nullptr && value[0] != '\0') {
             (void)snprintf(path, sizeof path, "%s%s", value, places[i].below);
         }
     }
-    if (realpath(path, out) == NULL || strcmp(out, LAYER_MODELS_FOLDER) == 0) {
+    if (realpath(path, out) == nullptr || strcmp(out, LAYER_MODELS_FOLDER) == 0) {
         return false;
     }
     return has_repository(out);
@@ -123,7 +123,7 @@ void hub_cache_exec(const char *cache, char *const *runner)
     char of_image[PATH_MAX];
     const bool image_has_models = image_cache_find(of_image);
     const char *named = getenv("HF_HUB_CACHE");
-    const bool is_named = named != NULL && strcmp(named, cache) == 0;
+    const bool is_named = named != nullptr && strcmp(named, cache) == 0;
     if (is_named && !cache_fill(cache, packaged)) {
         return;
     }

@@ -339,7 +339,7 @@ static void log_output(const struct job *j)
 {
     size_t size = j->output.size;
     size_t from = size > OUTPUT_LOGGED_BYTES_MAX ? size - OUTPUT_LOGGED_BYTES_MAX : 0;
-    if (size == 0 || memchr(j->output.data + from, '\0', size - from) != NULL) {
+    if (size == 0 || memchr(j->output.data + from, '\0', size - from) != nullptr) {
         return;
     }
     channel_log("skep-runner: the command failed; %s of its stdout:", from > 0 ? "the end" : "all");

@@ -129,7 +129,7 @@ static struct job *job_find(struct runner *r, uint64_t id)
             return &r->jobs[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct job *job_free(struct runner *r)
@@ -138,17 +138,17 @@ static struct job *job_free(struct runner *r)
     while (i < r->jobs_max && r->jobs[i].pid != 0) {
         i++;
     }
-    return i < r->jobs_max ? &r->jobs[i] : NULL;
+    return i < r->jobs_max ? &r->jobs[i] : nullptr;
 }
 
 static void on_invoke(struct runner *r, const struct runner_frame *frame)
 {
-    if (job_find(r, frame->id) != NULL) {
+    if (job_find(r, frame->id) != nullptr) {
         channel_log("skep-runner: invocation %" PRIu64 " is already running", frame->id);
         return;
     }
     struct job *j = job_free(r);
-    if (j == NULL) {
+    if (j == nullptr) {
         answer(r, frame->id, STATUS_LIMIT, "more concurrent invocations than the runner offered");
         return;
     }
@@ -186,7 +186,7 @@ static void output_send(struct runner *r, struct job *j)
 static void on_credit(struct runner *r, const struct runner_frame *frame)
 {
     struct job *j = job_find(r, frame->id);
-    if (j != NULL) {
+    if (j != nullptr) {
         (void)item_flow_allow(&j->flow, frame->arg);
     }
 }
@@ -213,7 +213,7 @@ static void on_restored(struct runner *r, const struct runner_frame *frame)
 static void on_cancel(struct runner *r, uint64_t id)
 {
     struct job *j = job_find(r, id);
-    if (j != NULL) {
+    if (j != nullptr) {
         job_stop(j, STATUS_CANCELED, now_ms() + r->grace_ms);
     } else if (runner_frames_drop(&r->channel.frames, RUNNER_INVOKE, id)) {
         answer(r, id, STATUS_CANCELED, "canceled before it began");
@@ -277,7 +277,7 @@ static struct job *job_led_by(struct runner *r, pid_t pid)
             return &r->jobs[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Reaps all that has ended: the processes of jobs, and orphans that have become ours. A job's group
@@ -290,12 +290,12 @@ static void reap(struct runner *r)
             return;
         }
         struct job *j = job_led_by(r, info.si_pid);
-        if (j != NULL && j->kill_ms != UINT64_MAX) {
+        if (j != nullptr && j->kill_ms != UINT64_MAX) {
             job_linger(j, wait_status_of(&info));
-        } else if (j != NULL) {
+        } else if (j != nullptr) {
             job_exited(j, wait_status_of(&info));
         }
-        (void)waitpid(info.si_pid, NULL, 0);
+        (void)waitpid(info.si_pid, nullptr, 0);
     }
 }
 
@@ -316,7 +316,7 @@ static void answer_jobs(struct runner *r)
 
 static bool owns_cell(void)
 {
-    return getpid() == 1 || (getppid() == 1 && getenv(RUNNER_PROXIED_VARIABLE) != NULL);
+    return getpid() == 1 || (getppid() == 1 && getenv(RUNNER_PROXIED_VARIABLE) != nullptr);
 }
 
 /* As process 1 or its child, with no job left: ends all other processes of the cell and waits until
@@ -326,7 +326,7 @@ static void sweep(void)
     (void)kill(-1, SIGKILL);
     pid_t gone = 0;
     do {
-        gone = waitpid(-1, NULL, 0);
+        gone = waitpid(-1, nullptr, 0);
     } while (gone > 0 || (gone < 0 && errno == EINTR));
 }
 
@@ -395,7 +395,7 @@ static void serve(struct runner *r)
         int64_t left = check_deadlines(r);
         struct timespec t = {left / 1000, (left % 1000) * 1000000};
         nfds_t count = fill_fds(r);
-        int ready = ppoll(r->fds, count, left < 0 ? NULL : &t, &r->waiting);
+        int ready = ppoll(r->fds, count, left < 0 ? nullptr : &t, &r->waiting);
         if (ready > 0) {
             serve_jobs(r);
         }
@@ -425,10 +425,10 @@ static void signals_open(struct runner *r)
     (void)sigdelset(&r->waiting, SIGCHLD);
     (void)sigdelset(&r->waiting, SIGTERM);
     struct sigaction act = {.sa_handler = on_signal};
-    (void)sigaction(SIGCHLD, &act, NULL);
-    (void)sigaction(SIGTERM, &act, NULL);
+    (void)sigaction(SIGCHLD, &act, nullptr);
+    (void)sigaction(SIGTERM, &act, nullptr);
     struct sigaction ignore = {.sa_handler = SIG_IGN};
-    (void)sigaction(SIGPIPE, &ignore, NULL);
+    (void)sigaction(SIGPIPE, &ignore, nullptr);
 }
 
 /* Standard descriptors that are closed would be taken by pipes. */
@@ -444,7 +444,7 @@ static void descriptors_open(void)
 static unsigned concurrency(void)
 {
     const char *text = getenv("SKEP_CONCURRENCY");
-    unsigned long wanted = text == NULL ? 1 : strtoul(text, NULL, 10);
+    unsigned long wanted = text == nullptr ? 1 : strtoul(text, nullptr, 10);
     if (wanted < 1) {
         return 1;
     }
@@ -454,7 +454,7 @@ static unsigned concurrency(void)
 static uint64_t grace_ms(void)
 {
     const char *text = getenv("SKEP_STOP_GRACE_MS");
-    unsigned long ms = text == NULL ? STOP_GRACE_MS_DEFAULT : strtoul(text, NULL, 10);
+    unsigned long ms = text == nullptr ? STOP_GRACE_MS_DEFAULT : strtoul(text, nullptr, 10);
     return ms < STOP_GRACE_MS_MAX ? ms : STOP_GRACE_MS_MAX;
 }
 

@@ -19,7 +19,7 @@ static bool is_blank(uint8_t c)
 static bool script_interpreter(struct bytes head, struct bytes *out)
 {
     const uint8_t *end = memchr(head.data, '\n', head.size);
-    size_t size = end == NULL ? head.size : (size_t)(end - head.data);
+    size_t size = end == nullptr ? head.size : (size_t)(end - head.data);
     size_t from = 2;
     while (from < size && is_blank(head.data[from])) {
         from++;
@@ -69,11 +69,11 @@ bool program_interpreter(struct bytes head, struct bytes *out)
 /* Opens the file that would be executed; -1: there is none. */
 static int program_open(const char *name)
 {
-    if (strchr(name, '/') != NULL) {
+    if (strchr(name, '/') != nullptr) {
         return open(name, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     }
     const char *path = getenv("PATH");
-    while (path != NULL && *path != '\0') {
+    while (path != nullptr && *path != '\0') {
         size_t size = strcspn(path, ":");
         char full[PATH_MAX];
         int n = snprintf(full, sizeof full, "%.*s/%s", (int)size, path, name);

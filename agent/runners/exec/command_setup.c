@@ -21,26 +21,26 @@ static const struct list {
     const char *name, *fallback;
 } lists[] = {
     {"PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"},
-    {"PYTHONPATH", NULL},
-    {"LD_LIBRARY_PATH", NULL},
+    {"PYTHONPATH", nullptr},
+    {"LD_LIBRARY_PATH", nullptr},
 };
 enum { LISTS = countof(lists) };
 
 /* Puts the command's value into the runner's list. */
 static void list_merge(const struct list *l, const char *runners)
 {
-    const char *mark = runners != NULL ? strstr(runners, STEP_OWN_LIST) : NULL;
-    if (mark == NULL) {
+    const char *mark = runners != nullptr ? strstr(runners, STEP_OWN_LIST) : nullptr;
+    if (mark == nullptr) {
         return;
     }
     const char *given = getenv(l->name), *after = mark + strlen(STEP_OWN_LIST);
     const char *own = given != runners ? given : l->fallback;
     int before = (int)(mark - runners);
-    if (own == NULL && before == 0 && after[0] == '\0') {
+    if (own == nullptr && before == 0 && after[0] == '\0') {
         (void)unsetenv(l->name);
         return;
     }
-    if (own == NULL || own[0] == '\0') { /* An empty entry would mean the working directory. */
+    if (own == nullptr || own[0] == '\0') { /* An empty entry would mean the working directory. */
         own = "";
         after += before == 0 && after[0] == ':';
         before -= before > 0;
@@ -102,8 +102,8 @@ static struct status account_prepare(const struct exec_message *m, bool is_step,
 
 struct status command_setup(const struct exec_message *m, struct errmsg *msg)
 {
-    const bool is_step = getenv(STEP_VARIABLE) != NULL;
-    const bool has_user = is_step || (m->user != NULL && m->user[0] != '\0');
+    const bool is_step = getenv(STEP_VARIABLE) != nullptr;
+    const bool has_user = is_step || (m->user != nullptr && m->user[0] != '\0');
     struct account account = {};
     TRY(has_user ? account_prepare(m, is_step, &account, msg) : status_ok());
     environment_set(m);

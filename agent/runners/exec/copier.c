@@ -117,8 +117,8 @@ static const char *name_next(DIR *directory)
     do {
         errno = 0;
         e = readdir(directory);
-    } while (e != NULL && (strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0));
-    return e != NULL ? e->d_name : NULL;
+    } while (e != nullptr && (strcmp(e->d_name, ".") == 0 || strcmp(e->d_name, "..") == 0));
+    return e != nullptr ? e->d_name : nullptr;
 }
 
 static int by_identity(const void *a, const void *b)
@@ -129,18 +129,18 @@ static int by_identity(const void *a, const void *b)
 static struct status first_name_find(struct copier *c, const char *path, struct copy_file *f)
 {
     struct linked *own = mem_alloc(sizeof *own + strlen(path) + 1);
-    if (own == NULL) {
+    if (own == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     own->identity[0] = f->st.st_dev;
     own->identity[1] = f->st.st_ino;
     memcpy(own->first, path, strlen(path) + 1);
     struct linked **found = tsearch(own, &c->linked, by_identity);
-    if (found == NULL || *found != own) {
-        f->link = found != NULL ? (*found)->first : "";
+    if (found == nullptr || *found != own) {
+        f->link = found != nullptr ? (*found)->first : "";
         mem_free(own);
     }
-    return status_of(found != NULL ? STATUS_OK : STATUS_NOMEM);
+    return status_of(found != nullptr ? STATUS_OK : STATUS_NOMEM);
 }
 
 static int by_text(const void *a, const void *b)
@@ -151,11 +151,11 @@ static int by_text(const void *a, const void *b)
 static struct status name_add(struct names *to, struct arena *arena, const char *name)
 {
     const char *copy = arena_text(arena, name, strlen(name));
-    if (copy == NULL) {
+    if (copy == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     const char **grown = mem_grow(to->items, to->count, &to->capacity, sizeof *grown);
-    if (grown == NULL) {
+    if (grown == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     to->items = grown;
@@ -168,11 +168,11 @@ static struct status names_read(const struct copier *c, const char *source, stru
                                 struct names *out)
 {
     DIR *directory = folders_list(c->from, source[0] != '\0' ? source : ".");
-    if (directory == NULL) {
+    if (directory == nullptr) {
         return done(c, false, "read", source);
     }
     struct status s = status_ok();
-    for (const char *name; status_is_ok(s) && (name = name_next(directory)) != NULL;) {
+    for (const char *name; status_is_ok(s) && (name = name_next(directory)) != nullptr;) {
         s = name_add(out, arena, name);
     }
     if (status_is_ok(s)) {
@@ -187,7 +187,7 @@ static struct status names_read(const struct copier *c, const char *source, stru
 
 static struct status file_put(struct copier *c, const char *path, const struct copy_file *f)
 {
-    if (c->hash != NULL) {
+    if (c->hash != nullptr) {
         return done(c, copy_digest_add(c->hash, path, f), "read", path);
     }
     return done(c, copy_target_put(&c->target, path, f), "write", path);
@@ -255,14 +255,14 @@ static struct status match_copy(struct copier *c, const char *match)
         return done(c, false, "copy", match);
     }
     tdestroy(c->linked, mem_free); /* This source may replace the first names. */
-    c->linked = NULL;
+    c->linked = nullptr;
     if (S_ISDIR(st.st_mode)) {
         /* A bind mount also shows the directory's own mode and owner. */
-        TRY(c->hash != NULL ? file_put(c, match, &(struct copy_file){.st = st, .link = ""})
-                            : destination_make(c));
+        TRY(c->hash != nullptr ? file_put(c, match, &(struct copy_file){.st = st, .link = ""})
+                               : destination_make(c));
         return contents_copy(c, real, "");
     }
-    const bool renames = c->hash == NULL && c->matches.count == 1 && destination_is_name(c);
+    const bool renames = c->hash == nullptr && c->matches.count == 1 && destination_is_name(c);
     return ignore_has(&c->excludes, basename(match), true)
                ? status_ok()
                : entry_copy(c, real, renames ? "" : basename(match));
@@ -293,16 +293,16 @@ static struct status pattern_expand(struct copier *c, const char *path, const ch
     }
     (void)snprintf(part, sizeof part, "%.*s", (int)strcspn(rest, "/"), rest);
     rest += strcspn(rest, "/");
-    if (strpbrk(part, "*?[\\") == NULL) {
+    if (strpbrk(part, "*?[\\") == nullptr) {
         TRY(join(c, path, part, next));
         return pattern_expand(c, next, rest, depth + 1);
     }
     DIR *directory = folders_list(c->from, real[0] != '\0' ? real : ".");
-    if (directory == NULL) {
+    if (directory == nullptr) {
         return done(c, false, "read", path);
     }
     struct status s = status_ok();
-    for (const char *name; status_is_ok(s) && (name = name_next(directory)) != NULL;) {
+    for (const char *name; status_is_ok(s) && (name = name_next(directory)) != nullptr;) {
         if (fnmatch(part, name, 0) == 0 && status_is_ok(s = join(c, path, name, next))) {
             s = pattern_expand(c, next, rest, depth + 1);
         }
@@ -334,14 +334,14 @@ static struct status sources_copy(struct copier *c)
     for (size_t i = 0; i < c->m->arg.count; i++) {
         const char *pattern = c->m->arg.items[i];
         const size_t first = c->matches.count;
-        TRY(strpbrk(pattern, "*?[") != NULL ? pattern_expand(c, "/", pattern, 0)
-                                            : match_add(c, pattern));
+        TRY(strpbrk(pattern, "*?[") != nullptr ? pattern_expand(c, "/", pattern, 0)
+                                               : match_add(c, pattern));
         if (c->matches.count > first) {
             qsort(c->matches.items + first, c->matches.count - first, sizeof *c->matches.items,
                   by_text);
         }
     }
-    if (c->hash != NULL) {
+    if (c->hash != nullptr) {
         /* A second match makes the destination a directory, even if that match is excluded. */
         const uint8_t is_single = c->matches.count == 1;
         sha256_update(c->hash, sizeof is_single, &is_single);
@@ -367,8 +367,8 @@ static struct status owner_find(struct copy_target *t, const char *user, struct 
 
 bool copier_serves(const struct exec_message *m)
 {
-    return m->op != NULL && (strcmp(m->op, "copy") == 0 || strcmp(m->op, "mkdir") == 0 ||
-                             strcmp(m->op, "digest") == 0);
+    return m->op != nullptr && (strcmp(m->op, "copy") == 0 || strcmp(m->op, "mkdir") == 0 ||
+                                strcmp(m->op, "digest") == 0);
 }
 
 static struct status copier_end(struct copier *c, struct status s)

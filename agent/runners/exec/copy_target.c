@@ -25,7 +25,7 @@ static bool directory_make(const struct copy_target *t, char *real);
 static bool parent_make(const struct copy_target *t, char *real)
 {
     char *slash = strrchr(real, '/');
-    if (slash == NULL) {
+    if (slash == nullptr) {
         return true;
     }
     *slash = '\0';

@@ -39,7 +39,7 @@ static bool command_make(const struct exec_words *given, struct arena *a, struct
     static const char option[] = "--build-env=";
     const char **words = arena_zalloc(a, given->count + 2, sizeof *words);
     const char **variables = arena_zalloc(a, given->count + 1, sizeof *variables);
-    if (words == NULL || variables == NULL) {
+    if (words == nullptr || variables == nullptr) {
         return false;
     }
     words[0] = BUILDER_PROGRAM;
@@ -52,7 +52,7 @@ static bool command_make(const struct exec_words *given, struct arena *a, struct
         }
         const size_t size = sizeof BUILDER_OPTION_VARIABLE + strlen(word);
         char *variable = arena_alloc(a, size);
-        if (variable == NULL) {
+        if (variable == nullptr) {
             return false;
         }
         (void)snprintf(variable, size, BUILDER_OPTION_VARIABLE "%zu=%s", out->env.count,
@@ -75,12 +75,12 @@ bool deployer_start(struct deployer *d, const struct exec_message *m, struct lau
     struct arena a = {};
     struct exec_message forced;
     if (!command_make(&m->arg, &a, &forced) ||
-        !status_is_ok(channel_open(&d->channel, own, NULL))) {
+        !status_is_ok(channel_open(&d->channel, own, nullptr))) {
         arena_close(&a);
         return refuse(out, ENOMEM, "the builder is out of memory");
     }
     (void)fd_steal(&own);
-    d->started = launch_start(&forced, theirs, NULL, out);
+    d->started = launch_start(&forced, theirs, nullptr, out);
     arena_close(&a);
     if (!d->started) {
         deployer_close(d);

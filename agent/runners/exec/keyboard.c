@@ -85,5 +85,5 @@ void keyboard_start(int input, int master, int slave)
     if (parent == 0) {
         _exit(0);
     }
-    (void)waitpid(parent, NULL, 0);
+    (void)waitpid(parent, nullptr, 0);
 }

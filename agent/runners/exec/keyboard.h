@@ -6,8 +6,6 @@
 #ifndef AGENT_RUNNERS_EXEC_KEYBOARD_H
 #define AGENT_RUNNERS_EXEC_KEYBOARD_H
 
-#include <stdbool.h>
-
 /* Tries a new terminal, and leaves it as it was. */
 bool keyboard_is_needed(int master, int slave);
 /* Called by the leader of the terminal's session. The helper is not its child, and ends with

@@ -119,7 +119,7 @@ static void child_exec(const struct exec_message *m, const int fds[LAUNCH_FDS], 
     (void)sigemptyset(&none);
     (void)signal(SIGPIPE, SIG_DFL);
     (void)signal(SIGTERM, SIG_DFL);
-    (void)sigprocmask(SIG_SETMASK, &none, NULL);
+    (void)sigprocmask(SIG_SETMASK, &none, nullptr);
     (void)setsid();
     if (m->tty != 0 && ioctl(fds[0], TIOCSCTTY, 0) != 0) {
         (void)fail(l, "cannot control", "the terminal");
@@ -172,7 +172,7 @@ static bool child_start(const struct exec_message *m, const int child[LAUNCH_FDS
     if (!forked || file_read(report, &failure, sizeof failure) != (ssize_t)sizeof failure) {
         return forked;
     }
-    (void)waitpid(l->pid, NULL, 0);
+    (void)waitpid(l->pid, nullptr, 0);
     l->error = failure.error;
     memcpy(l->why, failure.why, sizeof l->why - 1);
     return false;

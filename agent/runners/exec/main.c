@@ -111,7 +111,7 @@ static void call_finish(struct runner *r, struct call *k)
 {
     struct buffer response = {};
     respond(r, k->id, process_respond(k->process, &k->request, &response), &response);
-    k->process = NULL;
+    k->process = nullptr;
 }
 
 /* ---- Processes ---- */
@@ -119,7 +119,7 @@ static void call_finish(struct runner *r, struct call *k)
 static struct process *process_find(const struct runner *r, const char *key)
 {
     struct process *p = r->processes;
-    while (p != NULL && strcmp(p->key, key) != 0) {
+    while (p != nullptr && strcmp(p->key, key) != 0) {
         p = p->next;
     }
     return p;
@@ -134,29 +134,30 @@ static bool output_may_go(const struct process *p)
 static const char *records_trim(struct runner *r)
 {
     size_t count = 0, open = 0, bytes = 0, unread = 0;
-    struct process *p, *oldest = NULL;
+    struct process *p, *oldest = nullptr;
     DL_FOREACH(r->processes, p) {
         count++;
         open += process_is_open(p);
         *(output_may_go(p) ? &bytes : &unread) += p->exited ? process_memory_bytes(p) : 0;
-        if (!process_is_open(p) && (oldest == NULL || (p->delivered && !oldest->delivered))) {
+        if (!process_is_open(p) && (oldest == nullptr || (p->delivered && !oldest->delivered))) {
             oldest = p;
         }
     }
-    for (p = r->processes; p != NULL && bytes > DELIVERED_BYTES_MAX; p = p->next) {
+    for (p = r->processes; p != nullptr && bytes > DELIVERED_BYTES_MAX; p = p->next) {
         if (output_may_go(p)) {
             bytes -= process_memory_bytes(p);
             process_drop_output(p);
         }
     }
-    if (count >= RECORDS_MAX && oldest != NULL) { /* No call waits for a process that has exited. */
+    /* No call waits for a process that has exited. */
+    if (count >= RECORDS_MAX && oldest != nullptr) {
         DL_DELETE(r->processes, oldest);
         process_free(oldest);
     }
     if (unread > UNREAD_BYTES_MAX) {
         return "the unread output of commands that have ended takes 64 MiB; read it first";
     }
-    return open < OPEN_MAX ? NULL : "64 commands are running in the sandbox already";
+    return open < OPEN_MAX ? nullptr : "64 commands are running in the sandbox already";
 }
 
 /* Killing commands frees none of their output, so a workstation keeps only so much of it. Returns
@@ -165,10 +166,10 @@ static bool output_trim(struct runner *r)
 {
     const uint64_t most = workstation_output_bytes(r->kills.memory.limit_bytes);
     uint64_t bytes = 0;
-    for (const struct process *p = r->processes; p != NULL && most != 0; p = p->next) {
+    for (const struct process *p = r->processes; p != nullptr && most != 0; p = p->next) {
         bytes += process_memory_bytes(p);
     }
-    for (struct process *p = r->processes; bytes > most && p != NULL && p->next != NULL;
+    for (struct process *p = r->processes; bytes > most && p != nullptr && p->next != nullptr;
          p = p->next) {
         if (p->delivered) {
             bytes -= process_memory_bytes(p);
@@ -185,19 +186,19 @@ static struct process *process_start(struct runner *r, uint64_t id, const struct
     if ((m->arg.count == 0 && !copier_serves(m)) || m->key[0] == '\0' ||
         strlen(m->key) > EXEC_KEY_BYTES_MAX) {
         refuse(r, id, STATUS_INVALID, "a start needs a command, and a key of 1 to 64 bytes");
-        return NULL;
+        return nullptr;
     }
     const char *full = records_trim(r);
-    if (full != NULL) {
+    if (full != nullptr) {
         respond_error(r, id, EAGAIN, full);
-        return NULL;
+        return nullptr;
     }
     memory_kills_set_alone(&r->kills, false);
     const uint64_t kills = memory_kills_count(&r->kills);
     if (!(r->deployer.active ? deployer_start(&r->deployer, m, &launch)
                              : launch_start(m, -1, &r->kills, &launch))) {
         respond_error(r, id, launch.error, launch.why);
-        return NULL;
+        return nullptr;
     }
     struct process *p = mem_must(process_new(m, &launch, now_ms()));
     p->kills_before = kills;
@@ -208,11 +209,11 @@ static struct process *process_start(struct runner *r, uint64_t id, const struct
 static void process_request(struct runner *r, uint64_t id, const struct exec_message *m)
 {
     struct process *p = process_find(r, m->key);
-    if (p == NULL && strcmp(m->op, "io") == 0) {
+    if (p == nullptr && strcmp(m->op, "io") == 0) {
         respond_error(r, id, ESRCH, "the sandbox does not know that process any more");
         return;
     }
-    if (p == NULL && (p = process_start(r, id, m)) == NULL) {
+    if (p == nullptr && (p = process_start(r, id, m)) == nullptr) {
         return;
     }
     if (!process_apply(p, m)) {
@@ -222,7 +223,7 @@ static void process_request(struct runner *r, uint64_t id, const struct exec_mes
     const uint64_t wait_ms = m->wait_ms < EXEC_WAIT_MS_MAX ? m->wait_ms : EXEC_WAIT_MS_MAX;
     struct call call = {.id = id, .process = p, .request = *m, .until_ms = now_ms() + wait_ms};
     struct call *place = r->calls;
-    while (place < r->calls + CALLS_MAX && place->process != NULL) {
+    while (place < r->calls + CALLS_MAX && place->process != nullptr) {
         place++;
     }
     if (wait_ms == 0 || process_has_news(p, m) || place == r->calls + CALLS_MAX) {
@@ -238,10 +239,10 @@ static void reap(struct runner *r)
     pid_t pid;
     while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
         struct process *p = r->processes;
-        while (p != NULL && (p->exited || p->pid != pid)) {
+        while (p != nullptr && (p->exited || p->pid != pid)) {
             p = p->next;
         }
-        if (p == NULL) {
+        if (p == nullptr) {
             continue;
         }
         process_exited(p, status);
@@ -279,7 +280,7 @@ static void on_invoke(struct runner *r, const struct runner_frame *frame)
     if (!status_is_ok(s)) {
         refuse(r, frame->id, s.code, msg.text);
     } else if (strcmp(m.op, "start") == 0 || strcmp(m.op, "io") == 0 ||
-               (copier_serves(&m) && getenv(STEP_VARIABLE) != NULL)) {
+               (copier_serves(&m) && getenv(STEP_VARIABLE) != nullptr)) {
         process_request(r, frame->id, &m);
     } else if (r->deployer.active && !deployer_transfers(&m)) {
         respond_error(r, frame->id, EPERM, DEPLOYER_REFUSAL);
@@ -295,8 +296,8 @@ static void on_cancel(struct runner *r, uint64_t id)
 {
     bool known = runner_frames_drop(&r->channel.frames, RUNNER_INVOKE, id);
     for (struct call *k = r->calls; k < r->calls + CALLS_MAX; k++) {
-        if (k->process != NULL && k->id == id) {
-            k->process = NULL;
+        if (k->process != nullptr && k->id == id) {
+            k->process = nullptr;
             known = true;
         }
     }
@@ -355,17 +356,17 @@ static uint64_t look(struct runner *r, uint64_t at_ms)
     uint64_t next_ms = visits_tick(&r->visits, at_ms);
     bool busy = false;
     const size_t output_max = output_trim(r) ? PROCESS_OUTPUT_BYTES_MAX : PROCESS_OUTPUT_BYTES_MIN;
-    for (struct process *p = r->processes; p != NULL; p = p->next) {
+    for (struct process *p = r->processes; p != nullptr; p = p->next) {
         p->output_bytes_max = output_max;
     }
     for (struct call *k = r->calls; k < r->calls + CALLS_MAX; k++) {
-        if (k->process != NULL &&
+        if (k->process != nullptr &&
             (at_ms >= k->until_ms || process_has_news(k->process, &k->request))) {
             call_finish(r, k);
         }
-        next_ms = k->process != NULL ? earlier(next_ms, k->until_ms) : next_ms;
+        next_ms = k->process != nullptr ? earlier(next_ms, k->until_ms) : next_ms;
     }
-    for (struct process *p = r->processes; p != NULL; p = p->next) {
+    for (struct process *p = r->processes; p != nullptr; p = p->next) {
         next_ms = earlier(next_ms, process_tick(p, at_ms));
         busy = busy || (!p->exited && !p->attached);
         if (p->exited && p->is_entry) {
@@ -391,7 +392,7 @@ static void serve(struct runner *r, const sigset_t *waiting)
         fds[1] = (struct pollfd){.fd = r->deployer.channel.fd, .events = POLLIN};
         fds[2] = (struct pollfd){.fd = r->guard_fd, .events = POLLIN};
         fds[3] = (struct pollfd){.fd = r->visits.relays.epoll_fd, .events = POLLIN};
-        for (struct process *p = r->processes; p != NULL; p = p->next) {
+        for (struct process *p = r->processes; p != nullptr; p = p->next) {
             if (process_is_open(p)) {
                 process_poll(p, &fds[CHANNELS + count * LAUNCH_FDS]);
                 polled[count++] = p;
@@ -423,11 +424,11 @@ static void signals_open(sigset_t *waiting)
     (void)sigemptyset(&blocked);
     (void)sigaddset(&blocked, SIGCHLD);
     (void)sigaddset(&blocked, SIGTERM);
-    (void)sigprocmask(SIG_BLOCK, &blocked, NULL);
+    (void)sigprocmask(SIG_BLOCK, &blocked, nullptr);
     (void)sigemptyset(waiting);
     const struct sigaction act = {.sa_handler = on_signal};
-    (void)sigaction(SIGCHLD, &act, NULL);
-    (void)sigaction(SIGTERM, &act, NULL);
+    (void)sigaction(SIGCHLD, &act, nullptr);
+    (void)sigaction(SIGTERM, &act, nullptr);
     (void)signal(SIGPIPE, SIG_IGN);
 }
 
@@ -442,7 +443,7 @@ int main(int argc, char **argv)
         return EXIT_USAGE;
     }
     /* A step's command sets the variables itself, after those of its image. */
-    if ((getenv(STEP_VARIABLE) == NULL && !status_is_ok(variables_load(&msg))) ||
+    if ((getenv(STEP_VARIABLE) == nullptr && !status_is_ok(variables_load(&msg))) ||
         !status_is_ok(channel_open(&r.channel, RUNNER_FD, &msg))) {
         channel_log("skep-runner: %s", msg.text);
         return EXIT_USAGE;
@@ -460,7 +461,7 @@ int main(int argc, char **argv)
                                           .id = RUNNER_VERSION,
                                           .arg = CALLS_MAX});
     serve(&r, &waiting);
-    while (r.processes != NULL) {
+    while (r.processes != nullptr) {
         struct process *p = r.processes;
         DL_DELETE(r.processes, p);
         if (!p->exited) {

@@ -21,8 +21,8 @@ int memory_guard_open(struct memory_kills *kills)
     const bool given = getpid() == 1 && fstat(MEMORY_SOCKET_FD, &st) == 0 && S_ISSOCK(st.st_mode) &&
                        fcntl(MEMORY_SOCKET_FD, F_SETFD, FD_CLOEXEC) == 0;
     const char *limit = getenv("SKEP_MEMORY");
-    if (given && limit != NULL) {
-        kills->memory.limit_bytes = strtoull(limit, NULL, 10);
+    if (given && limit != nullptr) {
+        kills->memory.limit_bytes = strtoull(limit, nullptr, 10);
     }
     return given ? MEMORY_SOCKET_FD : -1;
 }
@@ -32,7 +32,7 @@ static unsigned long resident_pages(long pid)
     char path[48], text[128];
     (void)snprintf(path, sizeof path, "/proc/%ld/statm", pid);
     return file_read_text(AT_FDCWD, path, 0, text, sizeof text)
-               ? strtoul(text + strcspn(text, " "), NULL, 10)
+               ? strtoul(text + strcspn(text, " "), nullptr, 10)
                : 0;
 }
 
@@ -42,11 +42,11 @@ static pid_t largest_find(void)
     DIR *all = opendir("/proc");
     pid_t largest = 0;
     unsigned long most = 0;
-    if (all == NULL) {
+    if (all == nullptr) {
         return 0;
     }
-    for (const struct dirent *e = readdir(all); e != NULL; e = readdir(all)) {
-        const long pid = strtol(e->d_name, NULL, 10);
+    for (const struct dirent *e = readdir(all); e != nullptr; e = readdir(all)) {
+        const long pid = strtol(e->d_name, nullptr, 10);
         const unsigned long pages = pid > 1 ? resident_pages(pid) : 0;
         if (pages > most) {
             most = pages;

@@ -103,7 +103,7 @@ static bool score_set(const struct memory_kills *k, pid_t pid, int child)
 pid_t memory_kills_fork(const struct memory_kills *k)
 {
     int ends[2];
-    if (k == NULL || !k->supervised) {
+    if (k == nullptr || !k->supervised) {
         return fork();
     }
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) {

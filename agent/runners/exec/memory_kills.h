@@ -7,7 +7,6 @@
 
 #include "common/runner/workstation.h"
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 /* All zeros: the runner has no supervisor to ask. */

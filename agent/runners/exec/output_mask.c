@@ -26,7 +26,7 @@ static struct status file_add(struct logmask *m, const char *path)
 static struct status variable_add(struct logmask *m, const char *name)
 {
     const char *value = getenv(name);
-    return value != NULL ? value_add(m, bytes_of(value, strlen(value))) : status_ok();
+    return value != nullptr ? value_add(m, bytes_of(value, strlen(value))) : status_ok();
 }
 
 struct status output_mask_fill(struct logmask *m, struct exec_words places)

@@ -22,8 +22,8 @@ enum {
 struct process *process_new(const struct exec_message *m, const struct launch *l, uint64_t now_ms)
 {
     struct process *p = mem_zalloc(1, sizeof *p);
-    if (p == NULL) {
-        return NULL;
+    if (p == nullptr) {
+        return nullptr;
     }
     *p = (struct process){.pid = l->pid,
                           .terminal = l->terminal,
@@ -39,7 +39,7 @@ struct process *process_new(const struct exec_message *m, const struct launch *l
     if (!status_is_ok(output_mask_fill(&p->out.mask, m->secret)) ||
         !status_is_ok(output_mask_fill(&p->err.mask, m->secret))) {
         process_free(p);
-        return NULL;
+        return nullptr;
     }
     return p;
 }
@@ -249,7 +249,7 @@ struct status process_respond(struct process *p, const struct exec_message *m, s
 
 static struct bytes stream_tail(const struct process_stream *s, size_t size)
 {
-    return bytes_of(size == 0 ? NULL : s->bytes.data + (s->bytes.size - size), size);
+    return bytes_of(size == 0 ? nullptr : s->bytes.data + (s->bytes.size - size), size);
 }
 
 struct status process_respond_last(const struct process *p, size_t bytes_max, struct buffer *out)

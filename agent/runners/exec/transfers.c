@@ -50,7 +50,7 @@ static int parents_make(const char *path)
     if (snprintf(parent, sizeof parent, "%s", path) >= (int)sizeof parent) {
         return ENAMETOOLONG;
     }
-    for (char *slash = strchr(parent + 1, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
+    for (char *slash = strchr(parent + 1, '/'); slash != nullptr; slash = strchr(slash + 1, '/')) {
         *slash = '\0';
         if (access(parent, F_OK) != 0 && mkdir(parent, 0777) != 0) {
             return errno;

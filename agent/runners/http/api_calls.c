@@ -68,7 +68,7 @@ static void step_move(struct api_step *s, enum step_state state, uint64_t after_
 {
     struct api_calls *all = s->exchange->all;
     if (s->state == STEP_SENT) {
-        all->sent[s->ask->id % API_SENT_MAX] = NULL;
+        all->sent[s->ask->id % API_SENT_MAX] = nullptr;
         all->sent_count--;
         due_note(all, all->is_crowded ? all->now_ms : UINT64_MAX);
     }
@@ -90,7 +90,7 @@ static void step_send(struct api_step *s)
     struct runner_frame frame;
     do {
         s->ask->id = ++all->id_last;
-    } while (all->sent[s->ask->id % API_SENT_MAX] != NULL);
+    } while (all->sent[s->ask->id % API_SENT_MAX] != nullptr);
     if (s->ask->kind == RUNNER_ASK_CALL || s->ask->kind == RUNNER_ASK_RESULT) {
         s->ask->priority = RUNNER_ASK_TAKES_FAILURE_OUTPUT;
     }
@@ -124,7 +124,7 @@ static bool step_repeat(struct api_step *s, const struct runner_answer *a)
     const uint64_t now_ms = s->exchange->all->now_ms;
     const bool reads = s->ask->kind == RUNNER_ASK_RESULT || s->ask->kind == RUNNER_ASK_PART_GET;
     const struct api_stream *stream = s->exchange->stream;
-    if ((a->flags & RUNNER_ANSWER_RAN) != 0 || (stream != NULL && stream->is_committed) ||
+    if ((a->flags & RUNNER_ANSWER_RAN) != 0 || (stream != nullptr && stream->is_committed) ||
         !(a->code == STATUS_UNAVAILABLE || a->code == STATUS_NOT_LEADER ||
           (a->code == STATUS_UNKNOWN && reads))) {
         return false;
@@ -154,7 +154,7 @@ static void exchange_free(struct api_exchange *x)
         }
         json_decref(x->items[i]);
     }
-    if (x->stream != NULL) {
+    if (x->stream != nullptr) {
         api_stream_close(x->stream);
     }
     x->all->asks_count -= x->request.count;
@@ -167,7 +167,7 @@ static void exchange_free(struct api_exchange *x)
 static void fetch_next(struct api_exchange *x)
 {
     for (size_t i = 0;
-         i < x->request.count && x->fetching == NULL && x->output_bytes < RUNNER_FRAME_BYTES_MAX;
+         i < x->request.count && x->fetching == nullptr && x->output_bytes < RUNNER_FRAME_BYTES_MAX;
          i++) {
         if (x->steps[i].state == STEP_LARGE) {
             x->fetching = &x->steps[i];
@@ -182,7 +182,7 @@ static void fetch_next(struct api_exchange *x)
 static bool batch_settle(struct api_exchange *x)
 {
     const bool is_gathered = x->respond_ms != 0 && x->respond_ms <= x->all->now_ms;
-    if (x->fetching != NULL) {
+    if (x->fetching != nullptr) {
         return false;
     }
     if (x->done_count < x->request.count && !is_gathered &&
@@ -217,7 +217,7 @@ static void batch_take(struct api_step *s, const struct runner_answer *a)
         x->respond_ms == 0) {
         x->respond_ms = x->all->now_ms + GATHER_MS;
     }
-    x->fetching = s == x->fetching ? NULL : x->fetching;
+    x->fetching = s == x->fetching ? nullptr : x->fetching;
     step_move(s, is_large ? STEP_LARGE : STEP_DONE, 0);
     if (!is_pending && !is_large) {
         x->output_bytes += is_outcome ? a->data.size : 0;
@@ -231,11 +231,11 @@ void api_calls_answer(struct api_calls *all, const struct runner_frame *frame)
 {
     const struct runner_answer a = runner_answer_decode(frame);
     struct api_step *s = all->sent[a.id % API_SENT_MAX];
-    if (s == NULL || s->ask->id != a.id || step_repeat(s, &a)) {
+    if (s == nullptr || s->ask->id != a.id || step_repeat(s, &a)) {
         return;
     }
     struct api_exchange *x = s->exchange;
-    if (x->stream != NULL) {
+    if (x->stream != nullptr) {
         if (!api_answer_goes_on(&a)) {
             step_move(s, STEP_DONE, 0);
         }
@@ -298,7 +298,7 @@ static void on_stream_tell(void *data, struct runner_ask *ask)
 static struct status stream_open(struct api_exchange *x, struct errmsg *msg)
 {
     x->stream = arena_alloc(&x->arena, sizeof *x->stream);
-    if (x->stream == NULL) {
+    if (x->stream == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     *x->stream = (struct api_stream){.data = x, .tell = on_stream_tell};
@@ -323,13 +323,13 @@ static struct status exchange_open(struct api_exchange *x, struct errmsg *msg)
     }
     x->steps = arena_alloc(&x->arena, (count + 1) * sizeof *x->steps);
     x->items = arena_alloc(&x->arena, (count + 1) * sizeof(json_t *));
-    if (x->steps == NULL || x->items == NULL) {
+    if (x->steps == nullptr || x->items == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     for (size_t i = 0; i < count; i++) {
         x->steps[i] =
             (struct api_step){.exchange = x, .ask = &x->request.asks[i], .state = STEP_DUE};
-        x->items[i] = NULL;
+        x->items[i] = nullptr;
     }
     return count == 1 && (x->request.asks->flags & RUNNER_ASK_STREAM) != 0 ? stream_open(x, msg)
                                                                            : status_ok();
@@ -342,7 +342,7 @@ static void on_gone_early(struct http_request *)
 static void on_gone(struct http_request *r)
 {
     struct api_exchange *x = r->data;
-    if (x->stream != NULL && api_stream_on_gone(x->stream)) {
+    if (x->stream != nullptr && api_stream_on_gone(x->stream)) {
         x->drop_ms = x->all->now_ms + CLOSING_MS;
     } else {
         exchange_free(x);
@@ -369,11 +369,11 @@ static void on_upload(struct http_request *r)
 
 static void on_request(struct http_request *r)
 {
-    static const struct http_handler handler = {NULL, on_gone, on_drained, on_input, on_upload};
+    static const struct http_handler handler = {nullptr, on_gone, on_drained, on_input, on_upload};
     struct api_calls *all = r->data;
     struct api_exchange *x = mem_alloc(sizeof *x);
     struct errmsg msg = {.text = ""};
-    if (x == NULL) {
+    if (x == nullptr) {
         api_response_refuse(r, STATUS_NOMEM, "out of memory");
         return;
     }

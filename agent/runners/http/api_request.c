@@ -88,11 +88,12 @@ static struct status option_find(unsigned allowed, const char *name, enum option
 static struct status option_put(struct options *all, enum option o, const char *text,
                                 uint64_t number, struct errmsg *msg)
 {
-    const uint64_t value = text != NULL ? strlen(text) : number;
+    const uint64_t value = text != nullptr ? strlen(text) : number;
     if ((all->given & BIT(o)) != 0) {
         return status_fail(msg, STATUS_INVALID, "%s is given twice", option_rows[o].name);
     }
-    if ((text != NULL) != (o >= KEY) || value < option_rows[o].min || value > option_rows[o].max) {
+    if ((text != nullptr) != (o >= KEY) || value < option_rows[o].min ||
+        value > option_rows[o].max) {
         return status_fail(msg, STATUS_INVALID, "%s: %s %" PRIu64 " to %" PRIu64 "%s is expected",
                            option_rows[o].name, o >= KEY ? "a string of" : "a whole number from",
                            option_rows[o].min, option_rows[o].max, o >= KEY ? " bytes" : "");
@@ -109,9 +110,9 @@ static struct status option_put(struct options *all, enum option o, const char *
 static struct status query_read(char *query, unsigned allowed, struct options *out,
                                 struct errmsg *msg)
 {
-    char *rest = NULL;
-    for (char *name = strtok_r(query, "&", &rest); name != NULL;
-         name = strtok_r(NULL, "&", &rest)) {
+    char *rest = nullptr;
+    for (char *name = strtok_r(query, "&", &rest); name != nullptr;
+         name = strtok_r(nullptr, "&", &rest)) {
         char *value = name + strcspn(name, "=");
         if (*value == '=') {
             *value++ = '\0';
@@ -124,8 +125,8 @@ static struct status query_read(char *query, unsigned allowed, struct options *o
         }
         const bool is_number =
             o < KEY && value[0] != '\0' && value[strspn(value, "0123456789")] == '\0';
-        TRY(option_put(out, o, is_number ? NULL : value, is_number ? strtoull(value, NULL, 10) : 0,
-                       msg));
+        TRY(option_put(out, o, is_number ? nullptr : value,
+                       is_number ? strtoull(value, nullptr, 10) : 0, msg));
     }
     return status_ok();
 }
@@ -139,16 +140,17 @@ static struct status member_read(const char *name, const json_t *value, unsigned
     }
     TRY(option_find(allowed, name, &o, msg));
     const char *text = json_string_value(value);
-    const bool is_text = text != NULL && strlen(text) == json_string_length(value);
+    const bool is_text = text != nullptr && strlen(text) == json_string_length(value);
     const double number = json_is_number(value) ? json_number_value(value) : -1;
     const bool is_whole =
         number >= 0 && number <= (double)EXACT_MAX && number <= (double)(uint64_t)number;
-    return option_put(out, o, is_text ? text : NULL, is_whole ? (uint64_t)number : UINT64_MAX, msg);
+    return option_put(out, o, is_text ? text : nullptr, is_whole ? (uint64_t)number : UINT64_MAX,
+                      msg);
 }
 
 static void text_fill(char out[RUNNER_ASK_TEXT_BYTES], const char *text)
 {
-    if (text != NULL) {
+    if (text != nullptr) {
         (void)snprintf(out, RUNNER_ASK_TEXT_BYTES, "%s", text);
     }
 }
@@ -157,7 +159,7 @@ static struct status flag_fill(const struct options *all, enum option o, uint8_t
                                struct runner_ask *ask, struct errmsg *msg)
 {
     const char *text = all->texts[o];
-    if (text == NULL || strcmp(text, "false") == 0) {
+    if (text == nullptr || strcmp(text, "false") == 0) {
         return status_ok();
     }
     if (strcmp(text, "true") != 0) {
@@ -177,7 +179,7 @@ static struct status ask_fill(const struct options *o, struct runner_ask *ask, s
         TRY(status_prefix(msg, date_check_unit(o->numbers[AT_MS], msg), "at_ms"));
     }
     if (ask->kind == RUNNER_ASK_SPAWN &&
-        (o->texts[UPLOAD] != NULL) != (o->numbers[UPLOAD_BYTES] != 0)) {
+        (o->texts[UPLOAD] != nullptr) != (o->numbers[UPLOAD_BYTES] != 0)) {
         return status_fail(msg, STATUS_INVALID, "give both upload and upload_bytes");
     }
     if (ask->payload.size > RUNNER_FRAME_BYTES_MAX) {
@@ -219,11 +221,11 @@ static struct status payload_read(const json_t *string, bool is_base64, struct a
                                   struct bytes *out, struct errmsg *msg)
 {
     const struct bytes text = bytes_of(json_string_value(string), json_string_length(string));
-    if (text.data == NULL || out->data != NULL) {
+    if (text.data == nullptr || out->data != nullptr) {
         return status_fail(msg, STATUS_INVALID, "give one string as payload or payload_base64");
     }
     uint8_t *data = arena_alloc(arena, text.size + 1);
-    if (data == NULL) {
+    if (data == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     size_t size = text.size;
@@ -257,7 +259,7 @@ static struct status item_read(json_t *item, struct arena *arena, struct runner_
 static struct status id_read(const json_t *string, struct runner_ask *ask, struct errmsg *msg)
 {
     const char *text = json_string_value(string);
-    return text != NULL && strlen(text) == json_string_length(string)
+    return text != nullptr && strlen(text) == json_string_length(string)
                ? id_parse(text, INVOCATION_PREFIX, &ask->invocation, msg)
                : status_fail(msg, STATUS_INVALID, "an invocation's id is expected");
 }
@@ -284,7 +286,7 @@ static struct status batch_read(json_t *body, struct arena *arena, struct api_re
     TRY(ask_fill(&options, pattern, msg));
     q->count = json_array_size(list);
     q->asks = arena_alloc(arena, (q->count + 1) * sizeof *q->asks);
-    if (q->asks == NULL) {
+    if (q->asks == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     for (size_t i = 0; i < q->count; i++) {
@@ -309,7 +311,7 @@ static struct status batch_decode(struct bytes text, struct arena *arena, struct
     json_error_t error;
     json_t *body = json_loadb((const char *)text.data, text.size,
                               JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, &error);
-    if (body == NULL) {
+    if (body == nullptr) {
         return status_fail(msg, STATUS_INVALID, "JSON: %s", error.text);
     }
     const struct status s = batch_read(body, arena, q, msg);
@@ -336,8 +338,8 @@ static const struct route_row {
     [API_RELEASE] = {"DELETE", "invocations", "result", RUNNER_ASK_RELEASE, BIT(LAZY) | BIT(FORGET),
                      0},
     [API_SPAWNS] = {"POST", "functions", "spawns", RUNNER_ASK_SPAWN, 0, 0},
-    [API_OUTCOMES] = {"POST", "outcomes", NULL, RUNNER_ASK_RESULT, 0, 0},
-    [API_RELEASES] = {"POST", "releases", NULL, RUNNER_ASK_RELEASE, BIT(LAZY) | BIT(FORGET), 0},
+    [API_OUTCOMES] = {"POST", "outcomes", nullptr, RUNNER_ASK_RESULT, 0, 0},
+    [API_RELEASES] = {"POST", "releases", nullptr, RUNNER_ASK_RELEASE, BIT(LAZY) | BIT(FORGET), 0},
 };
 
 struct path {
@@ -348,12 +350,12 @@ struct path {
 /* Cuts the text in place. False: no route has such a path. */
 static bool path_split(char *text, struct path *out)
 {
-    const char *segments[SEGMENTS_MAX] = {NULL};
+    const char *segments[SEGMENTS_MAX] = {nullptr};
     size_t count = 0;
     if (strncmp(text, API_ROOT, strlen(API_ROOT)) != 0) {
         return false;
     }
-    for (char *rest = text + strlen(API_ROOT); rest != NULL; count++) {
+    for (char *rest = text + strlen(API_ROOT); rest != nullptr; count++) {
         if (count == SEGMENTS_MAX || *rest == '/' || *rest == '\0') {
             return false;
         }
@@ -371,8 +373,8 @@ static bool route_find(const char *method, const struct path *p, enum api_route 
     for (enum api_route route = 0; route < countof(route_rows); route++) {
         const struct route_row *row = &route_rows[route];
         if (strcmp(row->method, method) == 0 && strcmp(row->collection, p->collection) == 0 &&
-            (row->leaf == NULL || p->leaf == NULL ? row->leaf == p->leaf
-                                                  : strcmp(row->leaf, p->leaf) == 0)) {
+            (row->leaf == nullptr || p->leaf == nullptr ? row->leaf == p->leaf
+                                                        : strcmp(row->leaf, p->leaf) == 0)) {
             *out = route;
             return true;
         }
@@ -385,7 +387,7 @@ static struct status subject_read(const struct path *p, struct runner_ask *ask, 
     if (strcmp(p->collection, "invocations") == 0) {
         return id_parse(p->name, INVOCATION_PREFIX, &ask->invocation, msg);
     }
-    if (p->name != NULL &&
+    if (p->name != nullptr &&
         (size_t)snprintf(ask->function, sizeof ask->function, "%s%s%s", p->space,
                          p->space[0] != '\0' ? "/" : "", p->name) >= sizeof ask->function) {
         return status_fail(msg, STATUS_INVALID, "the function's name is too long");
@@ -396,7 +398,7 @@ static struct status subject_read(const struct path *p, struct runner_ask *ask, 
 static struct bytes header_bytes(const struct http_request *r, const char *name)
 {
     const char *value = http_header_find(r, name);
-    return value != NULL ? bytes_of(value, strlen(value)) : bytes_of("", 0);
+    return value != nullptr ? bytes_of(value, strlen(value)) : bytes_of("", 0);
 }
 
 static struct status options_read(const struct http_request *r, char *query, enum api_route route,
@@ -405,7 +407,7 @@ static struct status options_read(const struct http_request *r, char *query, enu
     struct options options = {};
     const char *key = http_header_find(r, "idempotency-key");
     TRY(query_read(query, route_rows[route].allowed, &options, msg));
-    if (key != NULL) {
+    if (key != nullptr) {
         TRY(route == API_SPAWN
                 ? option_put(&options, KEY, key, 0, msg)
                 : status_fail(msg, STATUS_INVALID, "only a spawn takes Idempotency-Key"));
@@ -429,7 +431,7 @@ static struct bytes trace_read(const struct http_request *r, struct trace_contex
 bool api_request_upgrades(const struct http_request *r)
 {
     const char *upgrade = http_header_find(r, "upgrade");
-    return upgrade != NULL && http_list_has(upgrade, "websocket") && !r->old && !r->upload &&
+    return upgrade != nullptr && http_list_has(upgrade, "websocket") && !r->old && !r->upload &&
            strcmp(r->method, "GET") == 0;
 }
 
@@ -463,8 +465,8 @@ static struct status url_decode(const struct http_request *r, struct arena *aren
     struct runner_ask *ask = arena_alloc(arena, sizeof *ask);
     struct trace_context *trace = arena_alloc(arena, sizeof *trace);
     uint8_t *request =
-        status_is_ok(head_write(r, &head)) ? arena_alloc(arena, head.size + r->body.size) : NULL;
-    const bool is_made = ask != NULL && trace != NULL && request != NULL;
+        status_is_ok(head_write(r, &head)) ? arena_alloc(arena, head.size + r->body.size) : nullptr;
+    const bool is_made = ask != nullptr && trace != nullptr && request != nullptr;
     if (is_made) {
         memcpy(request, head.data, head.size);
         if (r->body.size > 0) {
@@ -492,12 +494,12 @@ struct status api_request_decode(const struct http_request *r, struct arena *are
     char *query = arena_text(arena, r->query, strlen(r->query));
     struct runner_ask *ask = arena_alloc(arena, sizeof *ask);
     struct trace_context *trace = arena_alloc(arena, sizeof *trace);
-    if (text == NULL || query == NULL || ask == NULL || trace == NULL) {
+    if (text == nullptr || query == nullptr || ask == nullptr || trace == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     struct path path;
     struct api_request q = {
-        .asks = ask, .count = 1, .takes_parts = http_header_find(r, "skep-parts") != NULL};
+        .asks = ask, .count = 1, .takes_parts = http_header_find(r, "skep-parts") != nullptr};
     if (!path_split(text, &path) || !route_find(r->method, &path, &q.route)) {
         return status_fail(
             msg, STATUS_NOT_FOUND,

@@ -25,7 +25,7 @@ static json_t *with(json_t *object, const char *key, json_t *value)
 {
     if (json_object_set_new(object, key, value) != 0) {
         json_decref(object);
-        return NULL;
+        return nullptr;
     }
     return object;
 }
@@ -51,7 +51,7 @@ static json_t *base64_json(struct bytes data)
     struct buffer encoded = {};
     json_t *text = status_is_ok(base64_encode(data, &encoded))
                        ? json_stringn_nocheck((const char *)encoded.data, encoded.size)
-                       : NULL;
+                       : nullptr;
     buffer_close(&encoded);
     return text;
 }
@@ -83,7 +83,7 @@ static json_t *with_output(json_t *outcome, const struct runner_answer *a)
     }
     outcome = with(outcome, "output_bytes", json_integer((json_int_t)a->data.size));
     json_t *text = json_stringn(a->data.size > 0 ? (const char *)a->data.data : "", a->data.size);
-    if (text != NULL) {
+    if (text != nullptr) {
         return with(outcome, "output", text);
     }
     return with(with(outcome, "output", json_null()), "output_base64", base64_json(a->data));
@@ -192,13 +192,13 @@ void api_response_send(struct http_request *r, const struct api_request *q,
 /* The list of the response that has the item; NULL: none. */
 static const char *list_of(enum api_route route, const json_t *item)
 {
-    if (item == NULL) {
+    if (item == nullptr) {
         return "pending";
     }
-    if (route == API_SPAWNS || json_object_get(item, "state") != NULL) {
+    if (route == API_SPAWNS || json_object_get(item, "state") != nullptr) {
         return "items";
     }
-    return json_object_get(item, "message") != NULL ? "errors" : NULL;
+    return json_object_get(item, "message") != nullptr ? "errors" : nullptr;
 }
 
 void api_response_batch(struct http_request *r, const struct api_request *q, json_t *const *items)
@@ -206,14 +206,14 @@ void api_response_batch(struct http_request *r, const struct api_request *q, jso
     json_t *body = q->route == API_OUTCOMES
                        ? json_pack("{s[]s[]s[]}", "items", "errors", "pending")
                        : json_pack("{s[]}", q->route == API_SPAWNS ? "items" : "errors");
-    for (size_t i = 0; i < q->count && body != NULL; i++) {
+    for (size_t i = 0; i < q->count && body != nullptr; i++) {
         const char *list = list_of(q->route, items[i]);
-        if (list != NULL &&
+        if (list != nullptr &&
             json_array_append_new(json_object_get(body, list),
-                                  items[i] != NULL ? json_incref(items[i])
-                                                   : id_json(q->asks[i].invocation)) != 0) {
+                                  items[i] != nullptr ? json_incref(items[i])
+                                                      : id_json(q->asks[i].invocation)) != 0) {
             json_decref(body);
-            body = NULL;
+            body = nullptr;
         }
     }
     json_respond(r, 200, body);
@@ -228,5 +228,5 @@ const char *api_response_refusal_format(void *, const struct http_refusal *refus
     json_t *problem = problem_json(refusal->status, &a);
     const struct status s = buffer_append_json(body, problem, JSON_COMPACT);
     json_decref(problem);
-    return status_is_ok(s) ? PROBLEM_TYPE : NULL;
+    return status_is_ok(s) ? PROBLEM_TYPE : nullptr;
 }

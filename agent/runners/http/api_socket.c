@@ -74,7 +74,7 @@ static void connection_free(struct api_socket *s, struct api_connection *c)
     http_session_close(&c->session);
     wake_clear(s, c);
     (void)close(c->fd);
-    s->connections[c->number] = NULL;
+    s->connections[c->number] = nullptr;
     s->count--;
     mem_free(c);
     listener_pause(s, false);
@@ -84,18 +84,18 @@ static void connection_free(struct api_socket *s, struct api_connection *c)
 static void connection_accept(struct api_socket *s, const struct api_listener *l)
 {
     AUTO_CLOSE int fd = s->count < API_CONNECTIONS_MAX
-                            ? accept4(l->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC)
+                            ? accept4(l->fd, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC)
                             : -1;
     if (fd < 0) {
         listener_pause(s, s->count == API_CONNECTIONS_MAX || errno != EAGAIN);
         return;
     }
     unsigned number = 0;
-    while (s->connections[number] != NULL) {
+    while (s->connections[number] != nullptr) {
         number++;
     }
     struct api_connection *c = mem_zalloc(1, sizeof *c);
-    if (c == NULL || !watch(s, EPOLL_CTL_ADD, fd, API_EVENT_FIRST + number, EPOLLIN) ||
+    if (c == nullptr || !watch(s, EPOLL_CTL_ADD, fd, API_EVENT_FIRST + number, EPOLLIN) ||
         !status_is_ok(http_session_open(&c->session, &s->shared, &http_h1, l->function, false))) {
         mem_free(c);
         return;
@@ -170,7 +170,7 @@ void api_socket_on_event(struct api_socket *s, uint32_t number, uint32_t events)
         return;
     }
     struct api_connection *c = s->connections[number - API_EVENT_FIRST];
-    if (c != NULL) {
+    if (c != nullptr) {
         c->session.broken |= (events & (EPOLLHUP | EPOLLERR)) != 0 ||
                              ((events & EPOLLIN) != 0 && !connection_read(c));
         on_wake(&c->session);
@@ -194,7 +194,7 @@ static void tick(struct api_socket *s)
     s->tick_ms = s->calls.now_ms + TICK_MS;
     listener_pause(s, false);
     for (unsigned i = 0; i < API_CONNECTIONS_MAX; i++) {
-        if (s->connections[i] != NULL) {
+        if (s->connections[i] != nullptr) {
             http_session_tick(&s->connections[i]->session);
         }
     }
@@ -203,21 +203,21 @@ static void tick(struct api_socket *s)
 int api_socket_advance(struct api_socket *s)
 {
     struct api_calls *calls = &s->calls;
-    if (s->count == 0 && !s->is_paused && calls->open == NULL) {
+    if (s->count == 0 && !s->is_paused && calls->open == nullptr) {
         return -1;
     }
     if (s->tick_ms <= calls->now_ms) {
         tick(s);
     }
-    while (s->woken != NULL || (calls->open != NULL && calls->due_ms <= calls->now_ms)) {
-        if (s->woken != NULL) {
+    while (s->woken != nullptr || (calls->open != nullptr && calls->due_ms <= calls->now_ms)) {
+        if (s->woken != nullptr) {
             connection_pump(s, s->woken);
         } else {
             api_calls_advance(calls);
         }
     }
     const uint64_t due_ms =
-        calls->open != NULL && calls->due_ms < s->tick_ms ? calls->due_ms : s->tick_ms;
+        calls->open != nullptr && calls->due_ms < s->tick_ms ? calls->due_ms : s->tick_ms;
     return (int)(due_ms - calls->now_ms);
 }
 
@@ -296,7 +296,7 @@ void api_socket_raise_files_limit(void)
 void api_socket_close(struct api_socket *s)
 {
     for (unsigned i = 0; i < API_CONNECTIONS_MAX && s->count > 0; i++) {
-        if (s->connections[i] != NULL) {
+        if (s->connections[i] != nullptr) {
             connection_free(s, s->connections[i]);
         }
     }

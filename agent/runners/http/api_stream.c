@@ -21,7 +21,7 @@ void api_stream_close(struct api_stream *s)
 static struct http_request *request_take(struct api_stream *s)
 {
     struct http_request *r = s->http;
-    s->http = NULL;
+    s->http = nullptr;
     return r;
 }
 
@@ -52,18 +52,18 @@ static void input_send(struct api_stream *s)
 {
     if (s->is_tunnel) {
         buffer_consume(&s->unsent, items_tell(s, bytes_of(s->unsent.data, s->unsent.size)));
-        s->input_is_whole = s->http == NULL && s->unsent.size == 0;
-        if (s->http != NULL) {
+        s->input_is_whole = s->http == nullptr && s->unsent.size == 0;
+        if (s->http != nullptr) {
             http_tunnel_pause(s->http, s->unsent.size > 0);
         }
-    } else if (s->is_upload && s->http != NULL && !s->input_is_whole) {
+    } else if (s->is_upload && s->http != nullptr && !s->input_is_whole) {
         http_upload_proceed(s->http);
         http_upload_consume(s->http, items_tell(s, http_upload_peek(s->http)));
         s->input_is_whole = http_upload_is_done(s->http);
     }
     if (s->input_is_whole && !s->input_has_ended && item_flow_is_open(&s->input)) {
         s->input_has_ended = true;
-        item_tell(s, ITEM_KIND_END, bytes_of(NULL, 0));
+        item_tell(s, ITEM_KIND_END, bytes_of(nullptr, 0));
     }
 }
 
@@ -95,7 +95,7 @@ bool api_stream_on_input(struct api_stream *s, struct bytes piece)
 
 bool api_stream_on_gone(struct api_stream *s)
 {
-    s->http = NULL;
+    s->http = nullptr;
     if (s->is_tunnel) {
         input_send(s);
     }
@@ -227,7 +227,7 @@ static bool output_relay(struct api_stream *s, const struct runner_answer *a)
         fail(s, &(struct runner_answer){.code = STATUS_FAILED,
                                         .invocation = a->invocation,
                                         .data = bytes_of(msg.text, strlen(msg.text))});
-    } else if (s->http != NULL && !s->is_undrained) {
+    } else if (s->http != nullptr && !s->is_undrained) {
         api_stream_on_drained(s);
     }
     return status_is_ok(status);
@@ -247,12 +247,13 @@ bool api_stream_take(struct api_stream *s, const struct runner_answer *a)
         return true;
     }
     s->output.offset += goes_on ? item_cost(a->data.size) : 0;
-    if (s->http == NULL) {
+    if (s->http == nullptr) {
         return goes_on && item_flow_is_open(&s->output);
     }
     if (a->code != STATUS_OK) {
         fail(s, a);
         return false;
     }
-    return output_relay(s, a) && goes_on && (s->http != NULL || !s->is_upload || s->input_is_whole);
+    return output_relay(s, a) && goes_on &&
+           (s->http != nullptr || !s->is_upload || s->input_is_whole);
 }

@@ -45,13 +45,13 @@ static const char *reference_find(const char *text, size_t *length)
 {
     const size_t brace = text[0] == '$' && text[1] == '{';
     if (text[0] != '$' || strncmp(text + 1 + brace, PREFIX, strlen(PREFIX)) != 0) {
-        return NULL;
+        return nullptr;
     }
     char name[VARIABLE_BYTES];
     const char *start = text + 1 + brace;
     const size_t size = strspn(start, "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_");
     if (size >= sizeof name || (brace != 0 && start[size] != '}')) {
-        return NULL;
+        return nullptr;
     }
     (void)snprintf(name, sizeof name, "%.*s", (int)size, start);
     *length = 1 + size + 2 * brace;
@@ -63,14 +63,14 @@ static void text_expand(char **text)
 {
     struct buffer out = {};
     struct status s = status_ok();
-    if (strchr(*text, '$') == NULL || strstr(*text, PREFIX) == NULL) {
+    if (strchr(*text, '$') == nullptr || strstr(*text, PREFIX) == nullptr) {
         return;
     }
     for (const char *at = *text; *at != '\0' && status_is_ok(s);) {
         size_t length = 1;
         const char *url = reference_find(at, &length);
-        s = url != NULL ? buffer_append(&out, url, strlen(url)) : buffer_append(&out, at, 1);
-        at += url != NULL ? length : 1;
+        s = url != nullptr ? buffer_append(&out, url, strlen(url)) : buffer_append(&out, at, 1);
+        at += url != nullptr ? length : 1;
     }
     if (status_is_ok(s) && status_is_ok(buffer_put_u8(&out, 0))) {
         *text = (char *)out.data;
@@ -83,10 +83,10 @@ void api_urls_open(struct api_socket *s, char **argv)
 {
     const char *path = getenv(RUNNER_API_VARIABLE), *list = getenv(RUNNER_CALLS_VARIABLE);
     struct errmsg msg = {.text = ""};
-    if (path != NULL && path[0] != '\0' && !status_is_ok(api_socket_listen(s, path, &msg))) {
+    if (path != nullptr && path[0] != '\0' && !status_is_ok(api_socket_listen(s, path, &msg))) {
         channel_log("skep-runner: $" RUNNER_API_VARIABLE " does not work: %s", msg.text);
     }
-    if (list == NULL) {
+    if (list == nullptr) {
         return;
     }
     while (*(list += strspn(list, ",")) != '\0') {
@@ -96,10 +96,10 @@ void api_urls_open(struct api_socket *s, char **argv)
         url_open(s, function);
         list += size;
     }
-    for (char **entry = environ; *entry != NULL; entry++) {
+    for (char **entry = environ; *entry != nullptr; entry++) {
         text_expand(entry);
     }
-    for (char **word = argv; *word != NULL; word++) {
+    for (char **word = argv; *word != nullptr; word++) {
         text_expand(word);
     }
 }

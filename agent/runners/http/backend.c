@@ -46,9 +46,10 @@ static struct status word_expand(const char *word, struct buffer *out)
 {
     while (*word != '\0') {
         const size_t port = variable_at(word, "PORT"), path = variable_at(word, "SKEP_SOCKET");
-        const char *value = port + path == 0 ? NULL : getenv(port > 0 ? "PORT" : "SKEP_SOCKET");
-        TRY(buffer_append(out, value != NULL ? value : word, value != NULL ? strlen(value) : 1));
-        word += value != NULL ? port + path : 1;
+        const char *value = port + path == 0 ? nullptr : getenv(port > 0 ? "PORT" : "SKEP_SOCKET");
+        TRY(buffer_append(out, value != nullptr ? value : word,
+                          value != nullptr ? strlen(value) : 1));
+        word += value != nullptr ? port + path : 1;
     }
     return buffer_put_u8(out, 0);
 }
@@ -75,15 +76,16 @@ static struct status spawn_expanded(pid_t *pid, char **argv,
 {
     struct buffer text = {};
     size_t count = 0;
-    while (argv[count] != NULL && status_is_ok(word_expand(argv[count], &text))) {
+    while (argv[count] != nullptr && status_is_ok(word_expand(argv[count], &text))) {
         count++;
     }
-    char **words = argv[count] == NULL && count > 0 ? mem_zalloc(count + 1, sizeof *words) : NULL;
-    for (size_t i = 0, at = 0; words != NULL && i < count; i++) {
+    char **words =
+        argv[count] == nullptr && count > 0 ? mem_zalloc(count + 1, sizeof *words) : nullptr;
+    for (size_t i = 0, at = 0; words != nullptr && i < count; i++) {
         words[i] = (char *)text.data + at;
         at += strlen(words[i]) + 1;
     }
-    const int failed = words != NULL ? spawn(pid, words, actions) : ENOMEM;
+    const int failed = words != nullptr ? spawn(pid, words, actions) : ENOMEM;
     mem_free(words);
     buffer_close(&text);
     if (failed != 0) {
@@ -97,7 +99,7 @@ static struct status spawn_expanded(pid_t *pid, char **argv,
 static const char *variable_default(const char *name, const char *value)
 {
     const char *set = getenv(name);
-    if (set != NULL && set[0] != '\0') {
+    if (set != nullptr && set[0] != '\0') {
         return set;
     }
     (void)setenv(name, value, 1);
@@ -108,16 +110,16 @@ static const char *variable_default(const char *name, const char *value)
 static int variable_take(const char *name, int max, int otherwise)
 {
     const char *text = getenv(name);
-    const long value = text != NULL ? strtol(text, NULL, 10) : 0;
+    const long value = text != nullptr ? strtol(text, nullptr, 10) : 0;
     (void)unsetenv(name);
     return value > 0 && value <= max ? (int)value : otherwise;
 }
 
 static bool is_application(char **argv)
 {
-    for (; *argv != NULL; argv++) {
+    for (; *argv != nullptr; argv++) {
         const char *name = strrchr(*argv, '/');
-        if (name != NULL && strcmp(name, APPLICATION_PROGRAM) == 0) {
+        if (name != nullptr && strcmp(name, APPLICATION_PROGRAM) == 0) {
             return true;
         }
     }
@@ -157,7 +159,7 @@ struct status backend_start(struct backend *b, const char *directory, char **arg
         return status_fail(msg, STATUS_FAILED, "working directory %.256s: %s", directory,
                            strerror(errno));
     }
-    return spawn_expanded(&b->pid, argv, NULL, msg);
+    return spawn_expanded(&b->pid, argv, nullptr, msg);
 }
 
 struct status backend_command_start(struct backend *b, char **argv, int output_fd,

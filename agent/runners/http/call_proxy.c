@@ -75,13 +75,13 @@ static bool runner_send(const struct call_proxy *p, struct bytes packet)
 
 static void waiting_send(struct call_proxy *p)
 {
-    while (p->waiting != NULL && runner_send(p, bytes_of(p->waiting->data, p->waiting->size))) {
+    while (p->waiting != nullptr && runner_send(p, bytes_of(p->waiting->data, p->waiting->size))) {
         struct waiting_packet *sent = p->waiting;
         p->waiting_bytes -= sent->size;
         DL_DELETE(p->waiting, sent);
         mem_free(sent);
     }
-    if (p->waiting == NULL && p->agent_has_closed) {
+    if (p->waiting == nullptr && p->agent_has_closed) {
         (void)shutdown(p->runner_fd, SHUT_WR);
     }
 }
@@ -91,11 +91,11 @@ static void packet_take(struct call_proxy *p, struct bytes packet)
     struct runner_header h;
     struct bytes data;
     if (packet.data[0] == RUNNER_ANSWER &&
-        status_is_ok(runner_packet_decode(packet, &h, &data, NULL)) &&
+        status_is_ok(runner_packet_decode(packet, &h, &data, nullptr)) &&
         h.id >> 48 == OWN_IDS >> 48) {
         struct runner_frame frame;
         bool complete = false;
-        if (status_is_ok(runner_frames_take(&p->answers, packet, &frame, &complete, NULL)) &&
+        if (status_is_ok(runner_frames_take(&p->answers, packet, &frame, &complete, nullptr)) &&
             complete) {
             api_calls_answer(&p->api.calls, &frame);
             runner_frames_rest(&p->answers);
@@ -104,7 +104,7 @@ static void packet_take(struct call_proxy *p, struct bytes packet)
     }
     api_socket_park(&p->api, false);
     p->api.calls.for_snapshot = p->api.calls.for_snapshot && packet.data[0] != RUNNER_RESTORED;
-    if (p->waiting != NULL || !runner_send(p, packet)) {
+    if (p->waiting != nullptr || !runner_send(p, packet)) {
         struct waiting_packet *w = mem_must(mem_alloc(sizeof *w + packet.size));
         w->size = packet.size;
         memcpy(w->data, packet.data, packet.size);
@@ -202,10 +202,10 @@ static void serve(struct call_proxy *p, const sigset_t *unblocked)
         const bool reads = !p->agent_has_closed && p->waiting_bytes < WAITING_BYTES_MAX;
         struct pollfd fds[] = {{.fd = reads ? RUNNER_FD : -1, .events = POLLIN},
                                {.fd = p->runner_has_closed ? -1 : p->runner_fd,
-                                .events = p->waiting != NULL ? POLLIN | POLLOUT : POLLIN},
+                                .events = p->waiting != nullptr ? POLLIN | POLLOUT : POLLIN},
                                {.fd = p->api.epoll_fd, .events = POLLIN}};
         const struct timespec wait = {wait_ms / 1000, (long)(wait_ms % 1000) * 1000000};
-        (void)ppoll(fds, countof(fds), wait_ms < 0 ? NULL : &wait, unblocked);
+        (void)ppoll(fds, countof(fds), wait_ms < 0 ? nullptr : &wait, unblocked);
         api_socket_time(&p->api, clock_now_ms(clock_real()));
         if ((fds[1].revents & ~POLLOUT) != 0) {
             (void)runner_read(p);
@@ -227,7 +227,7 @@ static void serve(struct call_proxy *p, const sigset_t *unblocked)
 static void runner_become(int fd, char **argv, const sigset_t *unblocked)
 {
     static char found[PATH_MAX];
-    (void)sigprocmask(SIG_SETMASK, unblocked, NULL);
+    (void)sigprocmask(SIG_SETMASK, unblocked, nullptr);
     if (argv[0][0] != '/') { /* Python finds its library by the full path. */
         if (!program_search(argv[0], environ, found)) {
             channel_log("skep-runner: %.100s " PROGRAM_NOT_FOUND_TEXT, argv[0]);
@@ -264,8 +264,8 @@ static struct status runner_start(struct call_proxy *p, char **argv, sigset_t *u
     (void)close(pair[1]);
     p->runner_fd = pair[0];
     const struct sigaction act = {.sa_handler = on_signal};
-    (void)sigaction(SIGCHLD, &act, NULL);
-    (void)sigaction(SIGTERM, &act, NULL);
+    (void)sigaction(SIGCHLD, &act, nullptr);
+    (void)sigaction(SIGTERM, &act, nullptr);
     return status_ok();
 }
 
@@ -278,7 +278,7 @@ int call_proxy_run(char **argv)
     api_socket_init(&p.api, epoll_create1(EPOLL_CLOEXEC));
     p.api.calls.data = &p;
     p.api.calls.send = on_ask;
-    p.api.calls.for_snapshot = snapshot != NULL && strcmp(snapshot, "memory") == 0;
+    p.api.calls.for_snapshot = snapshot != nullptr && strcmp(snapshot, "memory") == 0;
     p.api.calls.id_last = OWN_IDS;
     api_urls_open(&p.api, argv);
     if (!status_is_ok(runner_start(&p, argv, &unblocked, &msg))) {

@@ -21,7 +21,7 @@ void hook_take(struct hook *h, const char *name, const char *prefix)
         (void)snprintf(variable, sizeof variable, "%s%u", prefix, i);
         /* The text is in the environment that the kernel has passed, so it outlasts unsetenv. */
         h->words[i] = getenv(variable);
-        if (h->words[i] == NULL) {
+        if (h->words[i] == nullptr) {
             return;
         }
         (void)unsetenv(variable);
@@ -30,7 +30,7 @@ void hook_take(struct hook *h, const char *name, const char *prefix)
 
 bool hook_exists(const struct hook *h)
 {
-    return h->words[0] != NULL;
+    return h->words[0] != nullptr;
 }
 
 struct status hook_start(struct hook *h, struct backend *b, struct errmsg *msg)

@@ -120,7 +120,7 @@ static void frame_send(struct runner *r, const struct runner_frame *frame)
 static bool wants_snapshot(void)
 {
     const char *text = getenv("SKEP_SNAPSHOT");
-    return text != NULL && strcmp(text, "memory") == 0;
+    return text != nullptr && strcmp(text, "memory") == 0;
 }
 
 /* ---- Waiting ---- */
@@ -137,7 +137,7 @@ static int sooner(int a_ms, int b_ms)
 static void hook_output_take(struct runner *r, struct hook *h)
 {
     if (!hook_read(h)) {
-        (void)epoll_ctl(r->relays.epoll_fd, EPOLL_CTL_DEL, h->output_fd, NULL);
+        (void)epoll_ctl(r->relays.epoll_fd, EPOLL_CTL_DEL, h->output_fd, nullptr);
         hook_close(h);
     }
 }
@@ -176,7 +176,7 @@ static bool events_take(struct runner *r, int wait_ms)
  * the sake of answers. Returns whether fd is readable. */
 static bool aside_wait(struct runner *r, int fd, int wait_ms)
 {
-    const bool awaits_answers = r->api.calls.open != NULL && !r->relays.channel_lost;
+    const bool awaits_answers = r->api.calls.open != nullptr && !r->relays.channel_lost;
     struct pollfd fds[] = {{.fd = fd, .events = POLLIN},
                            {.fd = awaits_answers ? RUNNER_FD : -1, .events = POLLIN},
                            {.fd = r->relays.epoll_fd, .events = POLLIN}};
@@ -208,10 +208,10 @@ static void api_open(struct runner *r, char **argv)
     r->api.calls.for_snapshot = wants_snapshot();
     r->api_wait_ms = -1;
     api_urls_open(&r->api, argv);
-    if (path == NULL || path[0] == '\0') {
+    if (path == nullptr || path[0] == '\0') {
         return;
     }
-    const bool extends = before != NULL && before[0] != '\0';
+    const bool extends = before != nullptr && before[0] != '\0';
     if (status_is_ok(buffer_printf(&python, "%s%s%s/clients%c", extends ? before : "",
                                    extends ? ":" : "", RUNNER_FILES_FOLDER, '\0'))) {
         (void)setenv("PYTHONPATH", (const char *)python.data, 1);
@@ -225,7 +225,7 @@ static void node_options_extend(void)
     const char *before = getenv("NODE_OPTIONS");
     char options[2 * RUNNER_ARG_BYTES_MAX];
     (void)snprintf(options, sizeof options, "--require %s/skep_node_random.cjs %s",
-                   RUNNER_FILES_FOLDER, before != NULL ? before : "");
+                   RUNNER_FILES_FOLDER, before != nullptr ? before : "");
     (void)setenv("NODE_OPTIONS", options, 1);
 }
 
@@ -392,7 +392,7 @@ static void on_frame(struct runner *r, const struct runner_frame *frame)
     case RUNNER_RESTORED:
         variables_rename(frame->data);
         r->restored = *frame;
-        r->restored.data = bytes_of(NULL, 0);
+        r->restored.data = bytes_of(nullptr, 0);
         break;
     case RUNNER_WARM:
         frame_send(r, &(struct runner_frame){.type = RUNNER_WARM, .id = frame->id});
@@ -489,8 +489,8 @@ static void on_probe_wait(void *data, int fd, int ms)
 static void probes_begin(struct runner *r)
 {
     const char *text = getenv("SKEP_PROBE_MS");
-    readiness_watch(&r->readiness, text == NULL ? 0 : strtoul(text, NULL, 10),
-                    (struct readiness_events){r, NULL, probes_are_over, on_probe_wait});
+    readiness_watch(&r->readiness, text == nullptr ? 0 : strtoul(text, nullptr, 10),
+                    (struct readiness_events){r, nullptr, probes_are_over, on_probe_wait});
 }
 
 /* Returns whether the restored server passes web.ready in time. */
@@ -595,7 +595,7 @@ static void serve(struct runner *r)
             frame_send(r, &(struct runner_frame){.type = RUNNER_NOT_READY, .arg = result});
         }
     }
-    (void)epoll_ctl(relays->epoll_fd, EPOLL_CTL_DEL, RUNNER_FD, NULL);
+    (void)epoll_ctl(relays->epoll_fd, EPOLL_CTL_DEL, RUNNER_FD, nullptr);
 }
 
 /* ---- The end ---- */
@@ -635,8 +635,8 @@ static unsigned concurrency(void)
 {
     const char *text = getenv("SKEP_CONCURRENCY");
     const char *connections = getenv("SKEP_CONNECTIONS");
-    const unsigned long wanted = (text == NULL ? 1 : strtoul(text, NULL, 10)) +
-                                 (connections == NULL ? 0 : strtoul(connections, NULL, 10));
+    const unsigned long wanted = (text == nullptr ? 1 : strtoul(text, nullptr, 10)) +
+                                 (connections == nullptr ? 0 : strtoul(connections, nullptr, 10));
     if (wanted < 1) {
         return 1;
     }
@@ -646,7 +646,7 @@ static unsigned concurrency(void)
 static void hooks_take(struct runner *r)
 {
     const char *startup = getenv(HOOK_STARTUP_VARIABLE);
-    r->startup_ms = startup == NULL ? 0 : strtoull(startup, NULL, 10);
+    r->startup_ms = startup == nullptr ? 0 : strtoull(startup, nullptr, 10);
     (void)unsetenv(HOOK_STARTUP_VARIABLE);
     hook_take(&r->before_snapshot, "before_snapshot", HOOK_BEFORE_SNAPSHOT_PREFIX);
     hook_take(&r->after_restore, "after_restore", HOOK_AFTER_RESTORE_PREFIX);
@@ -661,9 +661,9 @@ static struct status events_open(int epoll_fd, struct errmsg *msg)
     }
     const struct sigaction act = {.sa_handler = on_signal, .sa_flags = SA_RESTART};
     const struct sigaction ignore = {.sa_handler = SIG_IGN};
-    (void)sigaction(SIGCHLD, &act, NULL);
-    (void)sigaction(SIGTERM, &act, NULL);
-    (void)sigaction(SIGPIPE, &ignore, NULL);
+    (void)sigaction(SIGCHLD, &act, nullptr);
+    (void)sigaction(SIGTERM, &act, nullptr);
+    (void)sigaction(SIGPIPE, &ignore, nullptr);
     (void)prctl(PR_SET_CHILD_SUBREAPER, 1); /* As process 1 it is that anyway. */
     return status_ok();
 }

@@ -58,7 +58,7 @@ static bool is_json(const struct http_response *response)
         const struct http_header *h = &response->headers[i];
         if (strcasecmp(h->name, "content-type") == 0) {
             return strncasecmp(h->value, type, sizeof type - 1) == 0 &&
-                   strchr("; ", h->value[sizeof type - 1]) != NULL;
+                   strchr("; ", h->value[sizeof type - 1]) != nullptr;
         }
     }
     return false;

@@ -27,19 +27,19 @@ struct survey {
 /* Reads a listening socket from a line such as "0: 0100007F:1F90 00000000:0000 0A". */
 static bool row_parse(char *line, struct socket_row *out)
 {
-    char *rest = NULL;
+    char *rest = nullptr;
     (void)strtok_r(line, " ", &rest);
-    const char *address = strtok_r(NULL, ":", &rest);
-    const char *port = strtok_r(NULL, " ", &rest);
-    (void)strtok_r(NULL, " ", &rest);
-    const char *state = strtok_r(NULL, " ", &rest);
-    if (state == NULL || strtoul(state, NULL, 16) != TCP_LISTEN) {
+    const char *address = strtok_r(nullptr, ":", &rest);
+    const char *port = strtok_r(nullptr, " ", &rest);
+    (void)strtok_r(nullptr, " ", &rest);
+    const char *state = strtok_r(nullptr, " ", &rest);
+    if (state == nullptr || strtoul(state, nullptr, 16) != TCP_LISTEN) {
         return false;
     }
     address += strspn(address, " ");
     const char *digits = address + strspn(address, "0");
     *out = (struct socket_row){
-        .port = (uint16_t)strtoul(port, NULL, 16),
+        .port = (uint16_t)strtoul(port, nullptr, 16),
         .is_wildcard = strcmp(digits, "") == 0 || strcmp(digits, "FFFF000000000000") == 0,
         /* 127.0.0.1, ::1 and ::ffff:127.0.0.1, in words of the machine's byte order */
         .is_loopback = strcmp(address, "0100007F") == 0 ||
@@ -103,11 +103,11 @@ static void port_keep(struct survey *s, uint16_t port, enum rank rank)
 static void table_read(struct survey *s, const char *path)
 {
     FILE *table = fopen(path, "re");
-    if (table == NULL) {
+    if (table == nullptr) {
         return;
     }
     char line[LINE_BYTES];
-    while (fgets(line, sizeof line, table) != NULL) {
+    while (fgets(line, sizeof line, table) != nullptr) {
         struct socket_row row;
         if (!row_parse(line, &row) || row.port == 0 || is_own(s->api, row.port)) {
             continue;

@@ -42,13 +42,13 @@ static uint64_t now_ms(void)
 void readiness_init(struct readiness *r, struct backend *b, const char *test, bool for_snapshot,
                     struct readiness_events events)
 {
-    const bool is_path = test != NULL && test[0] == '/';
-    const bool is_http = test != NULL && strcmp(test, "http") == 0;
+    const bool is_path = test != nullptr && test[0] == '/';
+    const bool is_http = test != nullptr && strcmp(test, "http") == 0;
     *r = (struct readiness){.backend = b,
                             .events = events,
                             .path = is_http   ? "/"
                                     : is_path ? test
-                                              : NULL,
+                                              : nullptr,
                             .needs_success = is_path,
                             .for_snapshot = for_snapshot,
                             .begun_ms = now_ms(),
@@ -84,7 +84,7 @@ void readiness_pause(const struct readiness *r)
 
 void readiness_note(struct readiness *r, const char *why)
 {
-    if (r->events.not_ready != NULL && strcmp(why, r->why) != 0) {
+    if (r->events.not_ready != nullptr && strcmp(why, r->why) != 0) {
         (void)snprintf(r->why, sizeof r->why, "%s", why);
         r->events.not_ready(r->events.data, r->why);
     }
@@ -144,7 +144,7 @@ static struct status response_step(const struct readiness *r, struct http_respon
     const ssize_t size = receive(r, fd, data);
     if (size > 0) {
         return http_response_feed(p, bytes_of(data, (size_t)size),
-                                  body->size < READINESS_TEXT_BYTES_MAX ? body : NULL, msg);
+                                  body->size < READINESS_TEXT_BYTES_MAX ? body : nullptr, msg);
     }
     if (size < 0 && (errno == EAGAIN || errno == EINTR)) {
         return status_ok();
@@ -195,7 +195,7 @@ static void body_read(const struct readiness *r, struct http_response *p, int fd
 static void status_report(struct readiness *r, const struct http_response *p,
                           const struct buffer *body)
 {
-    const bool quotes = body->size > 0 && memchr(body->data, '\0', body->size) == NULL &&
+    const bool quotes = body->size > 0 && memchr(body->data, '\0', body->size) == nullptr &&
                         (p->state == HTTP_RESPONSE_DONE || body->size >= READINESS_TEXT_BYTES_MAX);
     not_ready(r, "GET %s got status %u%s%.*s", r->path, p->status, quotes ? ": " : "",
               quotes ? (int)body->size : 0, quotes ? (const char *)body->data : "");
@@ -231,7 +231,7 @@ static bool responds(struct readiness *r, int fd)
  * connection, which shows that a server that listens before it loads has loaded. */
 static void close_wait(const struct readiness *r, int fd)
 {
-    const uint64_t until_ms = now_ms() + (r->path == NULL ? ACCEPT_MS_MAX : CLOSE_MS_MAX);
+    const uint64_t until_ms = now_ms() + (r->path == nullptr ? ACCEPT_MS_MAX : CLOSE_MS_MAX);
     uint8_t rest[READ_BYTES];
     (void)shutdown(fd, SHUT_WR);
     while (goes_on(r, until_ms)) {
@@ -267,7 +267,7 @@ static bool connection_test(struct readiness *r)
     }
     r->listened = true;
     const uint64_t begun_ms = now_ms();
-    const bool ready = r->path == NULL || responds(r, fd);
+    const bool ready = r->path == nullptr || responds(r, fd);
     if (ready) {
         r->passed_ms = now_ms() - begun_ms;
     }

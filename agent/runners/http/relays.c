@@ -133,7 +133,7 @@ static void idle_end_note(struct relays *all, const struct relay *r)
 /* Sets the connection aside, where no request takes it. */
 static void trial_begin(struct relays *all, struct relay *r)
 {
-    if (epoll_ctl(all->epoll_fd, EPOLL_CTL_DEL, r->fd, NULL) == 0) {
+    if (epoll_ctl(all->epoll_fd, EPOLL_CTL_DEL, r->fd, nullptr) == 0) {
         all->keep_alive = KEEP_ALIVE_ON_TRIAL;
         all->trial_fd = fd_steal(&r->fd);
         all->trial_ms = all->now_ms;
@@ -491,7 +491,7 @@ static void on_end(struct relays *all, struct relay *r, int error)
     }
     r->hung_up = true;
     /* A response without a length ends with its connection, which a crash also closes. */
-    if (error == 0 && status_is_ok(http_response_finish(&r->response, NULL)) &&
+    if (error == 0 && status_is_ok(http_response_finish(&r->response, nullptr)) &&
         (all->by_port || !backend_is_exiting(all->backend))) {
         finish(all, r);
     } else {
@@ -507,7 +507,8 @@ static void on_data(struct relays *all, struct relay *r, struct bytes data)
     const bool first = !r->answered, in_head = r->response.state == HTTP_RESPONSE_HEAD;
     r->answered = true;
     msg.text[0] = '\0';
-    struct status s = http_response_feed(&r->response, data, r->is_http ? NULL : &r->output, &msg);
+    struct status s =
+        http_response_feed(&r->response, data, r->is_http ? nullptr : &r->output, &msg);
     if (status_is_ok(s) && r->is_http) {
         s = buffer_append(&r->output, data.data, data.size);
     }
@@ -584,14 +585,14 @@ static void output_read(struct relays *all, struct relay *r)
 
 static void waiting_connect(struct relays *all, uint16_t port)
 {
-    struct relay *first = NULL;
+    struct relay *first = nullptr;
     for (struct relay *r = all->all; r < all->all + all->count; r++) {
         if (r->running && r->fd < 0 && r->port == port &&
-            (first == NULL || r->number < first->number)) {
+            (first == nullptr || r->number < first->number)) {
             first = r;
         }
     }
-    if (first != NULL) {
+    if (first != nullptr) {
         connect_anew(all, first);
     }
 }
@@ -627,13 +628,13 @@ static struct relay *find(const struct relays *all, uint64_t id)
         }
         left -= all->all[i].running;
     }
-    return NULL;
+    return nullptr;
 }
 
 void relays_take(struct relays *all, const struct runner_frame *frame)
 {
     struct relay *r = find(all, frame->id);
-    if (r == NULL) {
+    if (r == nullptr) {
         if (frame->type == RUNNER_INVOKE) {
             begin(all, frame);
         } else if (frame->type == RUNNER_CANCEL &&

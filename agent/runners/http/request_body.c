@@ -11,8 +11,8 @@ void request_body_init(struct request_body *b, const struct runner_frame *invoke
     static const char header[] = "\r\n" UPLOAD_CHUNKED_HEADER;
     const struct bytes head = invoke->data;
     *b = (struct request_body){.follows = runner_flags_are_upload(invoke->flags)};
-    b->chunked =
-        b->follows && head.size > 0 && memmem(head.data, head.size, header, strlen(header)) != NULL;
+    b->chunked = b->follows && head.size > 0 &&
+                 memmem(head.data, head.size, header, strlen(header)) != nullptr;
 }
 
 void request_body_close(struct request_body *b)

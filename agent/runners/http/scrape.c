@@ -11,7 +11,7 @@ enum { READ_BYTES = 16 << 10 };
 void scrape_close(struct scrape *s)
 {
     if (s->is_open) {
-        (void)epoll_ctl(s->epoll_fd, EPOLL_CTL_DEL, s->fd, NULL);
+        (void)epoll_ctl(s->epoll_fd, EPOLL_CTL_DEL, s->fd, nullptr);
         (void)close(s->fd);
         s->is_open = false;
     }

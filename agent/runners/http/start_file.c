@@ -19,7 +19,7 @@ void start_file_offer(void)
 static const char *path_get(void)
 {
     const char *path = getenv(VARIABLE);
-    return path != NULL ? path : PATH_DEFAULT;
+    return path != nullptr ? path : PATH_DEFAULT;
 }
 
 enum start_file_state start_file_state(void)
@@ -36,12 +36,12 @@ static bool variables_write(const char *path)
     static const char *const names[] = {"SKEP_INSTANCE", "SKEP_NODE", "SKEP_GPUS",
                                         "NVIDIA_VISIBLE_DEVICES"};
     FILE *file = fopen(path, "we");
-    if (file == NULL) {
+    if (file == nullptr) {
         return false;
     }
     for (size_t i = 0; i < countof(names); i++) {
         const char *value = getenv(names[i]);
-        if (value != NULL) {
+        if (value != nullptr) {
             (void)fprintf(file, "%s=%s%c", names[i], value, '\0');
         }
     }

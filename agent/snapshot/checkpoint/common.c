@@ -23,7 +23,7 @@
 static uint64_t number_of(const char *text, const char *key, int base)
 {
     const char *at = proc_find(text, key);
-    return at != NULL ? strtoull(at, NULL, base) : 0;
+    return at != nullptr ? strtoull(at, nullptr, base) : 0;
 }
 
 /* A database is empty until its first write. Then its name gives it away, or the way in which
@@ -32,7 +32,8 @@ static bool is_new_database(const struct descriptor *d, const struct stat *file)
 {
     const char *suffix = strrchr(d->link, '.');
     return ((d->flags & O_NOFOLLOW) != 0 && (file->st_mode & 0777) == 0644) ||
-           (suffix != NULL && (strcmp(suffix, ".db") == 0 || strncmp(suffix, ".sqlite", 7) == 0));
+           (suffix != nullptr &&
+            (strcmp(suffix, ".db") == 0 || strncmp(suffix, ".sqlite", 7) == 0));
 }
 
 /* SQLite does not write to a database whose inode number has changed, as it does in a restore. */
@@ -86,7 +87,7 @@ static struct status read_one(const struct tree_process *holder, uint32_t fd, st
                             "before_snapshot and open it in after_restore, or open it with mode=ro",
                             d->link),
                 msg);
-        } else if (proc_find(info, "lock") != NULL) {
+        } else if (proc_find(info, "lock") != nullptr) {
             s = descriptor_refuse(d, "a locked file", msg);
         } else if ((flags & O_ASYNC) != 0) {
             s = descriptor_refuse(d, "a descriptor that sends signals", msg);
@@ -109,12 +110,12 @@ static struct descriptor *grow(struct descriptors *all, struct status *s, struct
     if (all->count == SNAPSHOT_DESCRIPTORS_MAX) {
         *s = status_fail(msg, STATUS_UNSUPPORTED, "more than %d descriptors",
                          SNAPSHOT_DESCRIPTORS_MAX);
-        return NULL;
+        return nullptr;
     }
     struct descriptor *grown = mem_grow(all->items, all->count, &all->capacity, sizeof *all->items);
-    if (grown == NULL) {
+    if (grown == nullptr) {
         *s = status_fail(msg, STATUS_NOMEM, "descriptors");
-        return NULL;
+        return nullptr;
     }
     all->items = grown;
     return &grown[all->count++];
@@ -126,17 +127,17 @@ static struct status read_list(struct descriptors *all, const struct tree_proces
     char path[64];
     (void)snprintf(path, sizeof path, "/proc/%d/fd", (int)holder->pid);
     DIR *folder = opendir(path);
-    if (folder == NULL) {
+    if (folder == nullptr) {
         return status_fail(msg, status_from_errno(errno), "%s: %s", path, strerror(errno));
     }
     struct status s = status_ok();
-    for (struct dirent *e = readdir(folder); e != NULL && status_is_ok(s); e = readdir(folder)) {
+    for (struct dirent *e = readdir(folder); e != nullptr && status_is_ok(s); e = readdir(folder)) {
         if (e->d_name[0] < '0' || e->d_name[0] > '9') {
             continue;
         }
         struct descriptor *d = grow(all, &s, msg);
-        if (d != NULL) {
-            s = read_one(holder, (uint32_t)strtoul(e->d_name, NULL, 10), d, msg);
+        if (d != nullptr) {
+            s = read_one(holder, (uint32_t)strtoul(e->d_name, nullptr, 10), d, msg);
         }
     }
     (void)closedir(folder);
@@ -168,7 +169,7 @@ struct status descriptor_add_common(struct descriptors *all, const struct descri
 {
     struct status s = status_ok();
     struct descriptor *item = grow(all, &s, msg);
-    if (item == NULL) {
+    if (item == nullptr) {
         return s;
     }
     if (all->common_next > SNAPSHOT_DESCRIPTOR_MAX) {
@@ -192,7 +193,7 @@ struct status descriptor_lend(struct descriptors *all, size_t index, uint32_t *c
     if (all->items[index].common_fd == 0) {
         const struct descriptor *own = &all->items[index];
         struct descriptor copy = {.holder = own->holder, .there = own->there, .done = true};
-        struct descriptor *added = NULL;
+        struct descriptor *added = nullptr;
         copy.row.kind = SNAPSHOT_FD_COPY;
         copy.row.other = own->fd;
         TRY(descriptor_add_common(all, &copy, &added, msg));
@@ -211,7 +212,7 @@ static struct status find_common(struct descriptors *all, const struct descripto
             return descriptor_lend(all, i, common_fd, msg);
         }
     }
-    struct descriptor *added = NULL;
+    struct descriptor *added = nullptr;
     TRY(descriptor_add_common(all, d, &added, msg));
     *common_fd = added->fd;
     return status_ok();
@@ -264,7 +265,7 @@ struct status descriptors_open(struct descriptors *all, struct tree *t, struct m
                                 .memory = to,
                                 .diag_fd = -1};
     struct descriptors *lists = mem_zalloc(t->count, sizeof *lists);
-    if (lists == NULL) {
+    if (lists == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "descriptors");
     }
     struct status s = read_all(all, lists, msg);

@@ -10,11 +10,11 @@
 /* Reads the next number of a line. */
 static bool number_next(const char **at, uint64_t *value)
 {
-    const char *start = *at != NULL ? *at + strspn(*at, " \t") : "";
+    const char *start = *at != nullptr ? *at + strspn(*at, " \t") : "";
     if (!isdigit((unsigned char)*start)) {
         return false;
     }
-    *value = strtoull(start, NULL, 10);
+    *value = strtoull(start, nullptr, 10);
     *at = start + strspn(start, "0123456789");
     return true;
 }
@@ -49,7 +49,7 @@ static bool is_subset(const char *part, struct host_ids part_ids, const char *wh
 static uint64_t set_of(const char *status, const char *key)
 {
     const char *at = proc_find(status, key);
-    return at != NULL ? strtoull(at, NULL, 16) : UINT64_MAX;
+    return at != nullptr ? strtoull(at, nullptr, 16) : UINT64_MAX;
 }
 
 const char *credentials_changed(const char *status, const char *identity, struct host_ids ids)
@@ -70,7 +70,7 @@ const char *credentials_changed(const char *status, const char *identity, struct
     const uint64_t held = user == 0 ? set_of(status, "CapBnd") : 0;
     const bool same = set_of(status, "CapPrm") == held && set_of(status, "CapEff") == held &&
                       set_of(status, "CapInh") == 0;
-    return same ? NULL : "capabilities";
+    return same ? nullptr : "capabilities";
 }
 
 static struct status threads_check(const struct tree_process *p, const char *identity,
@@ -81,7 +81,7 @@ static struct status threads_check(const struct tree_process *p, const char *ide
         (void)snprintf(name, sizeof name, "task/%d/status", (int)p->frozen.threads[i].tid);
         TRY(proc_read(p->pid, name, text, msg));
         const char *what = credentials_changed((const char *)text->data, identity, ids);
-        if (what != NULL) {
+        if (what != nullptr) {
             return status_fail(msg, STATUS_UNSUPPORTED,
                                "a thread that has changed its %s; set USER in the image, or make "
                                "the change in after_restore",

@@ -34,7 +34,7 @@ int descriptor_borrow(const struct descriptor *d)
 static uint64_t number_of(const char *text, const char *key, int base)
 {
     const char *at = proc_find(text, key);
-    return at != NULL ? strtoull(at, NULL, base) : 0;
+    return at != nullptr ? strtoull(at, nullptr, base) : 0;
 }
 
 /* ---- Files ---- */
@@ -260,8 +260,8 @@ static struct status epoll_write(struct descriptors *all, struct descriptor *d, 
     struct buffer text = {};
     (void)snprintf(name, sizeof name, "fdinfo/%u", d->there);
     struct status s = proc_read(d->holder->pid, name, &text, msg);
-    const char *line = status_is_ok(s) ? strstr((const char *)text.data, "tfd:") : NULL;
-    for (; line != NULL && status_is_ok(s); line = strstr(line + 1, "tfd:")) {
+    const char *line = status_is_ok(s) ? strstr((const char *)text.data, "tfd:") : nullptr;
+    for (; line != nullptr && status_is_ok(s); line = strstr(line + 1, "tfd:")) {
         struct snapshot_watch w = {};
         unsigned long long data = 0;
         if (sscanf(line, "tfd: %u events: %x data: %llx", &w.fd, &w.events, &data) != 3) {
@@ -354,7 +354,7 @@ static struct status folder_write(struct tree_process *p, struct errmsg *msg)
 {
     char path[SNAPSHOT_PATH_BYTES_MAX];
     TRY(proc_link(p->pid, "cwd", path, sizeof path, msg));
-    if (path[0] != '/' || strstr(path, " (deleted)") != NULL) {
+    if (path[0] != '/' || strstr(path, " (deleted)") != nullptr) {
         return status_fail(msg, STATUS_UNSUPPORTED, "a deleted working directory");
     }
     return snapshot_draft_text(&p->draft, path, &p->draft.header.cwd);

@@ -30,8 +30,8 @@ enum { MESSAGES_MAX = 4096 };
 static void join(struct descriptor *d, struct descriptor *second, uint16_t kind)
 {
     d->row.kind = kind;
-    d->row.other = second != NULL ? second->fd : SNAPSHOT_FD_NONE;
-    if (second != NULL) {
+    d->row.other = second != nullptr ? second->fd : SNAPSHOT_FD_NONE;
+    if (second != nullptr) {
         second->row.kind = SNAPSHOT_FD_SECOND;
         second->row.other = d->fd;
         second->done = true;
@@ -85,14 +85,14 @@ static struct descriptor *other_end(const struct descriptors *all, const struct 
             return o;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool pipe_leads_outside(const struct descriptors *all, const struct descriptor *d)
 {
     AUTO_CLOSE int fd = descriptor_borrow(d);
     struct pollfd end = {.fd = fd}; /* That the other end is closed is told unasked (poll(2)). */
-    return other_end(all, d) == NULL && fd >= 0 && poll(&end, 1, 0) == 0;
+    return other_end(all, d) == nullptr && fd >= 0 && poll(&end, 1, 0) == 0;
 }
 
 struct status pipe_write(struct descriptors *all, struct descriptor *d, struct errmsg *msg)
@@ -118,7 +118,7 @@ struct status pipe_write(struct descriptors *all, struct descriptor *d, struct e
     if ((d->flags & O_ACCMODE) == O_RDONLY) {
         return pipe_content(all, fd, &d->row, msg);
     }
-    if (second == NULL) {
+    if (second == nullptr) {
         return status_ok();
     }
     AUTO_CLOSE int reading = descriptor_borrow(second);
@@ -223,7 +223,7 @@ static struct status copy_messages(int fd, int type, const struct descriptor *d,
         if (got < 0 || (got == 0 && (type == SOCK_STREAM || m.msg_controllen == 0))) {
             return status_ok();
         }
-        for (struct cmsghdr *c = CMSG_FIRSTHDR(&m); c != NULL; c = CMSG_NXTHDR(&m, c)) {
+        for (struct cmsghdr *c = CMSG_FIRSTHDR(&m); c != nullptr; c = CMSG_NXTHDR(&m, c)) {
             if (c->cmsg_level == SOL_SOCKET && c->cmsg_type == SCM_RIGHTS) {
                 return descriptor_refuse(d, "a socket with descriptors in flight", msg);
             }
@@ -385,7 +385,7 @@ struct status socket_write(struct descriptors *all, struct descriptor *d, struct
         return descriptor_refuse(d, "a Unix socket without a connection", msg);
     }
     TRY(look_up(all, d->inode, &facts, msg));
-    struct descriptor *second = NULL;
+    struct descriptor *second = nullptr;
     for (size_t i = 0; i < all->count && facts.peer != 0; i++) {
         if (strncmp(all->items[i].link, "socket:", 7) == 0 && all->items[i].inode == facts.peer &&
             !all->items[i].given) {
@@ -393,10 +393,10 @@ struct status socket_write(struct descriptors *all, struct descriptor *d, struct
             break;
         }
     }
-    if (facts.peer != 0 && second == NULL) {
+    if (facts.peer != 0 && second == nullptr) {
         return descriptor_refuse(d, "a Unix socket that leads outside the cell", msg);
     }
-    if (second != NULL) {
+    if (second != nullptr) {
         struct unix_facts back;
         TRY(look_up(all, second->inode, &back, msg));
         if (back.peer != d->inode) {
@@ -409,7 +409,7 @@ struct status socket_write(struct descriptors *all, struct descriptor *d, struct
     join(d, second, SNAPSHOT_FD_SOCKET);
     d->row.type = (uint32_t)type;
     TRY(socket_content(all, d, type, msg));
-    if (second == NULL) {
+    if (second == nullptr) {
         return status_ok();
     }
     AUTO_CLOSE int second_fd = descriptor_borrow(second);

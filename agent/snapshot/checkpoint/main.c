@@ -60,7 +60,7 @@ static struct status write_all(struct tree *t, struct descriptors *d, struct mem
 {
     const size_t prefix = strlen(SNAPSHOT_WRITABLE_PREFIX);
     const bool writable =
-        volumes != NULL && strncmp(*volumes, SNAPSHOT_WRITABLE_PREFIX, prefix) == 0;
+        volumes != nullptr && strncmp(*volumes, SNAPSHOT_WRITABLE_PREFIX, prefix) == 0;
     struct host_ids ids = {};
     TRY(writable ? root_files_ids(t->items[0].pid, &ids, msg) : status_ok());
     TRY(writable ? credentials_check(t, *volumes + prefix, ids, msg) : status_ok());
@@ -115,7 +115,7 @@ static struct status checkpoint(pid_t pid, int state_fd, int memory_fd, uint64_t
 
 static bool number(const char *text, long *value)
 {
-    char *end = NULL;
+    char *end = nullptr;
     errno = 0;
     *value = strtol(text, &end, 10);
     return errno == 0 && end != text && *end == '\0' && *value >= 0 && *value <= INT32_MAX;
@@ -135,7 +135,7 @@ int main(int argc, char **argv)
     }
     struct errmsg msg = {""};
     struct status s = checkpoint((pid_t)pid, (int)state_fd, (int)memory_fd, (uint64_t)mib << 20,
-                                 argc > 5 ? argv + 5 : NULL, &msg);
+                                 argc > 5 ? argv + 5 : nullptr, &msg);
     if (status_is_ok(s)) {
         return EXIT_WRITTEN;
     }

@@ -8,8 +8,6 @@
 #include "agent/snapshot/checkpoint/memory.h"
 #include "agent/snapshot/format/state.h"
 
-#include <stdbool.h>
-
 /* One map, as /proc/PID/smaps describes it. */
 struct map {
     uint64_t start;

@@ -58,22 +58,22 @@ struct status proc_read(pid_t pid, const char *name, struct buffer *text, struct
 const char *proc_find(const char *text, const char *key)
 {
     size_t size = strlen(key);
-    for (const char *line = text; line != NULL; line = strchr(line, '\n')) {
+    for (const char *line = text; line != nullptr; line = strchr(line, '\n')) {
         line += *line == '\n' ? 1 : 0;
         if (strncmp(line, key, size) == 0 && line[size] == ':') {
             return line + size + 1 + strspn(line + size + 1, " \t");
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const char *proc_stat_field(const char *text, int number)
 {
     /* The name in brackets may hold anything; field 3 follows it. */
     const char *at = strrchr(text, ')');
-    for (int i = 2; at != NULL && i < number; i++) {
+    for (int i = 2; at != nullptr && i < number; i++) {
         at = strchr(at, ' ');
-        at += at != NULL ? 1 : 0;
+        at += at != nullptr ? 1 : 0;
     }
     return at;
 }
@@ -82,11 +82,11 @@ uint32_t proc_inner(const char *status, const char *key)
 {
     const char *at = proc_find(status, key);
     /* One number a namespace, the innermost last. */
-    const char *end = at != NULL ? at + strcspn(at, "\n") : NULL;
-    while (end != NULL && end > at && end[-1] >= '0' && end[-1] <= '9') {
+    const char *end = at != nullptr ? at + strcspn(at, "\n") : nullptr;
+    while (end != nullptr && end > at && end[-1] >= '0' && end[-1] <= '9') {
         end--;
     }
-    return end != NULL ? (uint32_t)strtoul(end, NULL, 10) : 0;
+    return end != nullptr ? (uint32_t)strtoul(end, nullptr, 10) : 0;
 }
 
 struct status proc_inner_tid(pid_t pid, pid_t tid, uint32_t *inner, struct errmsg *msg)

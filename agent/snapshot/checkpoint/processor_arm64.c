@@ -75,7 +75,7 @@ static bool is_zero(const uint8_t *bytes, size_t size)
 static bool uses_sve(pid_t tid)
 {
     enum { QUADWORDS_MAX = 16 }; /* of a vector, by the architecture */
-    static _Alignas(16) uint8_t set[SVE_PT_SIZE(QUADWORDS_MAX, SVE_PT_REGS_SVE)];
+    static alignas(16) uint8_t set[SVE_PT_SIZE(QUADWORDS_MAX, SVE_PT_REGS_SVE)];
     struct user_sve_header header;
     if (!set_read(tid, NT_ARM_SVE, set, sizeof set)) {
         return false;
@@ -125,7 +125,7 @@ struct status processor_thread_write(const struct frozen_thread *t, struct snaps
                                      struct snapshot_draft *d, struct errmsg *msg)
 {
     struct user_fpsimd_struct neon;
-    _Static_assert(sizeof t->registers == sizeof row->registers, "the same registers");
+    static_assert(sizeof t->registers == sizeof row->registers, "the same registers");
     memcpy(row->registers, &t->registers, sizeof row->registers);
     if (!set_read(t->tid, NT_ARM_TLS, &row->thread_pointer, sizeof row->thread_pointer) ||
         !set_read(t->tid, NT_PRFPREG, &neon, sizeof neon)) {

@@ -94,7 +94,7 @@ static void registers_write(const struct user_regs_struct *from, uint64_t to[SNA
 static struct status xsave_write(const struct frozen_thread *t, struct snapshot_draft *d,
                                  struct errmsg *msg)
 {
-    static _Alignas(8) uint8_t area[SNAPSHOT_XSAVE_BYTES_MAX];
+    static alignas(8) uint8_t area[SNAPSHOT_XSAVE_BYTES_MAX];
     struct iovec range = {.iov_base = area, .iov_len = sizeof area};
     if (ptrace(PTRACE_GETREGSET, t->tid, (void *)(uintptr_t)NT_X86_XSTATE, &range) != 0) {
         return status_fail(msg, STATUS_IO, "floating-point registers: %s",

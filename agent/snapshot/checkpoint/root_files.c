@@ -47,10 +47,10 @@ static struct status upper_open(pid_t pid, int *fd, struct errmsg *msg)
     struct buffer text = {};
     char entry[DESCRIPTOR_ENTRY_BYTES];
     struct status s = proc_read(pid, "status", &text, msg);
-    const char *parent = status_is_ok(s) ? proc_find((const char *)text.data, "PPid") : NULL;
-    if (parent != NULL) {
+    const char *parent = status_is_ok(s) ? proc_find((const char *)text.data, "PPid") : nullptr;
+    if (parent != nullptr) {
         (void)snprintf(entry, sizeof entry, "fd/%d", CELL_UPPER_FD);
-        *fd = proc_open((pid_t)strtol(parent, NULL, 10), entry, O_RDONLY | O_DIRECTORY);
+        *fd = proc_open((pid_t)strtol(parent, nullptr, 10), entry, O_RDONLY | O_DIRECTORY);
         s = *fd >= 0 ? s : file_error(msg, "open", "the root's upper directory");
     }
     buffer_close(&text);

@@ -17,7 +17,7 @@ static bool is_memory(const struct descriptors *all, const struct map *m)
 {
     static const char *const places[] = {"/dev/zero (deleted)", "/memfd:", "/dev/shm/", "/tmp/"};
     bool is = m->in_writable_root ||
-              (volumes_have_scratch(all, m->path) && strstr(m->path, " (deleted)") == NULL);
+              (volumes_have_scratch(all, m->path) && strstr(m->path, " (deleted)") == nullptr);
     for (size_t i = 0; i < countof(places); i++) {
         is |= strncmp(m->path, places[i], strlen(places[i])) == 0;
     }
@@ -85,7 +85,7 @@ static bool has_name(const struct tree_process *p, const struct map *m)
 static struct status add(struct descriptors *all, const struct tree_process *p, const struct map *m,
                          bool named, struct errmsg *msg)
 {
-    struct descriptor *added = NULL;
+    struct descriptor *added = nullptr;
     struct descriptor d = {
         .holder = p, .flags = m->may_write ? O_RDWR : O_RDONLY, .inode = m->inode};
     d.row.flags = d.flags;

@@ -37,8 +37,8 @@ static const struct {
 };
 
 enum { OPTIONS_COUNT = countof(options) };
-_Static_assert((int)OPTIONS_COUNT <= (int)SNAPSHOT_TCP_OPTIONS_MAX, "all options fit");
-_Static_assert(sizeof(struct sockaddr_in6) == SNAPSHOT_TCP_ADDRESS_BYTES, "both addresses fit");
+static_assert((int)OPTIONS_COUNT <= (int)SNAPSHOT_TCP_OPTIONS_MAX, "all options fit");
+static_assert(sizeof(struct sockaddr_in6) == SNAPSHOT_TCP_ADDRESS_BYTES, "both addresses fit");
 
 static bool is_local_v4(uint32_t address)
 {
@@ -190,7 +190,7 @@ static const char *objection(int fd, const struct tcp_info *info, const union tc
             return "holds a session";
         }
     }
-    return has_received(fd) ? NULL : "has had no response yet";
+    return has_received(fd) ? nullptr : "has had no response yet";
 }
 
 static void peer_note(struct descriptors *all, const char *peer)
@@ -255,7 +255,7 @@ static struct status idle_write(struct descriptors *all, struct descriptor *d, i
         return inner_write(all, d, fd, info, &peer, msg);
     }
     const char *why = objection(fd, info, &peer);
-    if (why != NULL) {
+    if (why != nullptr) {
         return tree_blame(d->holder,
                           status_fail(msg, STATUS_UNSUPPORTED,
                                       "a TCP connection (descriptor %u) to %s that %s; close it in "

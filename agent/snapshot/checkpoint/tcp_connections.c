@@ -102,7 +102,7 @@ static const struct end *other_end_find(const struct ends *ends, const struct en
             return o;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* ---- Writing an end ---- */
@@ -117,7 +117,7 @@ static struct status delivery_await(const struct end *e, struct errmsg *msg)
         if (ioctl(fd, SIOCOUTQ, &undelivered) == 0 && undelivered == 0) {
             return status_ok();
         }
-        (void)poll(NULL, 0, DELIVERY_PAUSE_MS);
+        (void)poll(nullptr, 0, DELIVERY_PAUSE_MS);
     }
     return descriptor_refuse(e->descriptor,
                              "a TCP connection with more unread data than its receiver holds", msg);
@@ -202,7 +202,7 @@ static struct status connection_write(struct descriptors *all, const struct ends
         return status_ok();
     }
     const struct end *other = other_end_find(ends, e);
-    if (other != NULL) {
+    if (other != nullptr) {
         TRY(delivery_await(e, msg));
         TRY(delivery_await(other, msg));
         TRY(end_write(all, e, other->descriptor->fd, msg));
@@ -217,7 +217,7 @@ static struct status connection_write(struct descriptors *all, const struct ends
 struct status tcp_connections_write(struct descriptors *all, struct errmsg *msg)
 {
     struct ends ends = {.items = mem_zalloc(all->count + 1, sizeof *ends.items)};
-    if (ends.items == NULL) {
+    if (ends.items == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "TCP connections");
     }
     for (struct descriptor *d = all->items; d < all->items + all->count; d++) {

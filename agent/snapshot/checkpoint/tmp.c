@@ -83,19 +83,19 @@ static FTS *folder_open(const struct descriptors *all, const char *folder, int *
     char path[64];
     *root_size = snprintf(path, sizeof path, "/proc/%d/root", (int)all->pid);
     (void)snprintf(path + *root_size, sizeof path - (size_t)*root_size, "%s", folder);
-    char *const paths[] = {path, NULL};
-    return fts_open(paths, FTS_PHYSICAL | FTS_NOCHDIR, NULL);
+    char *const paths[] = {path, nullptr};
+    return fts_open(paths, FTS_PHYSICAL | FTS_NOCHDIR, nullptr);
 }
 
 static struct status folder_write(struct descriptors *all, const char *folder, struct errmsg *msg)
 {
     int root_size = 0;
     FTS *tree = folder_open(all, folder, &root_size);
-    if (tree == NULL) {
+    if (tree == nullptr) {
         return status_fail(msg, status_from_errno(errno), "%s: %s", folder, strerror(errno));
     }
     struct status s = status_ok();
-    for (FTSENT *e = fts_read(tree); e != NULL && status_is_ok(s); e = fts_read(tree)) {
+    for (FTSENT *e = fts_read(tree); e != nullptr && status_is_ok(s); e = fts_read(tree)) {
         if (e->fts_level > 0 && e->fts_info != FTS_DP) {
             s = entry_write(all, e, e->fts_path + root_size, msg);
         }
@@ -107,12 +107,12 @@ static struct status folder_write(struct descriptors *all, const char *folder, s
 bool tmp_find(const struct descriptors *all, dev_t device, uint64_t inode, char *path, size_t size)
 {
     static const char *const folders[] = {"/dev/shm", "/tmp", SNAPSHOT_SCRATCH};
-    const size_t count = all->root_is_writable ? 1 : volumes_have_scratch(all, NULL) ? 3 : 2;
+    const size_t count = all->root_is_writable ? 1 : volumes_have_scratch(all, nullptr) ? 3 : 2;
     bool found = false;
     for (size_t i = 0; i < count && !found; i++) {
         int root_size = 0;
         FTS *tree = folder_open(all, folders[i], &root_size);
-        for (FTSENT *e = tree != NULL ? fts_read(tree) : NULL; e != NULL && !found;
+        for (FTSENT *e = tree != nullptr ? fts_read(tree) : nullptr; e != nullptr && !found;
              e = fts_read(tree)) {
             found = e->fts_info == FTS_F && e->fts_statp->st_ino == inode &&
                     e->fts_statp->st_dev == device;
@@ -120,7 +120,7 @@ bool tmp_find(const struct descriptors *all, dev_t device, uint64_t inode, char 
                 (void)snprintf(path, size, "%s", e->fts_path + root_size);
             }
         }
-        if (tree != NULL) {
+        if (tree != nullptr) {
             (void)fts_close(tree);
         }
     }
@@ -134,5 +134,6 @@ struct status tmp_write(struct descriptors *all, struct errmsg *msg)
     }
     TRY(folder_write(all, "/tmp", msg));
     TRY(folder_write(all, "/dev/shm", msg));
-    return volumes_have_scratch(all, NULL) ? folder_write(all, SNAPSHOT_SCRATCH, msg) : status_ok();
+    return volumes_have_scratch(all, nullptr) ? folder_write(all, SNAPSHOT_SCRATCH, msg)
+                                              : status_ok();
 }

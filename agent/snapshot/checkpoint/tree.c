@@ -36,7 +36,7 @@ static struct tree_process *find(const struct tree *t, pid_t pid)
             return &t->items[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* 'Z' has ended, '\0': there is none any more. */
@@ -47,9 +47,9 @@ static char state_of(pid_t pid, uint64_t *threads)
     char state = '\0';
     if (status_is_ok(proc_read(pid, "stat", &text, &ignored))) {
         const char *at = proc_stat_field((const char *)text.data, STAT_STATE);
-        state = at != NULL ? *at : '\0';
+        state = at != nullptr ? *at : '\0';
         at = proc_stat_field((const char *)text.data, STAT_THREADS);
-        *threads = at != NULL ? strtoull(at, NULL, 10) : 0;
+        *threads = at != nullptr ? strtoull(at, nullptr, 10) : 0;
     }
     buffer_close(&text);
     return state;
@@ -84,7 +84,7 @@ static struct status add(struct tree *t, pid_t pid, struct errmsg *msg)
                            SNAPSHOT_PROCESSES_MAX);
     }
     struct tree_process *grown = mem_grow(t->items, t->count, &t->capacity, sizeof *grown);
-    if (grown == NULL) {
+    if (grown == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "processes");
     }
     t->items = grown;
@@ -107,12 +107,12 @@ static struct status add_children(struct tree *t, size_t parent, bool *more, str
         char name[64];
         (void)snprintf(name, sizeof name, "task/%d/children", (int)f->threads[i].tid);
         s = proc_read(f->pid, name, &text, msg);
-        char *at = status_is_ok(s) ? (char *)text.data : NULL;
-        while (at != NULL && status_is_ok(s)) {
-            char *end = NULL;
+        char *at = status_is_ok(s) ? (char *)text.data : nullptr;
+        while (at != nullptr && status_is_ok(s)) {
+            char *end = nullptr;
             pid_t child = (pid_t)strtol(at, &end, 10);
-            at = end != at ? end : NULL;
-            if (at != NULL && find(t, child) == NULL) {
+            at = end != at ? end : nullptr;
+            if (at != nullptr && find(t, child) == nullptr) {
                 *more = true;
                 s = add(t, child, msg);
             }
@@ -154,23 +154,24 @@ static struct status read_family(struct tree *t, struct tree_process *p, struct 
         const char *status = (const char *)text.data;
         const char *name = proc_find(status, "Name");
         const char *parent = proc_find(status, "PPid");
-        (void)snprintf(p->name, sizeof p->name, "%.*s", name != NULL ? (int)strcspn(name, "\n") : 0,
-                       name != NULL ? name : "");
+        (void)snprintf(p->name, sizeof p->name, "%.*s",
+                       name != nullptr ? (int)strcspn(name, "\n") : 0, name != nullptr ? name : "");
         h->pid = proc_inner(status, "NSpid");
         h->group = proc_inner(status, "NSpgid");
         h->session = proc_inner(status, "NSsid");
         const struct tree_process *above =
-            parent != NULL ? find(t, (pid_t)strtol(parent, NULL, 10)) : NULL;
-        h->parent = above != NULL ? above->draft.header.pid : 0;
+            parent != nullptr ? find(t, (pid_t)strtol(parent, nullptr, 10)) : nullptr;
+        h->parent = above != nullptr ? above->draft.header.pid : 0;
         s = proc_read(p->pid, "stat", &text, msg);
     }
     if (status_is_ok(s)) {
         const char *signal = proc_stat_field((const char *)text.data, STAT_EXIT_SIGNAL);
         const char *code = proc_stat_field((const char *)text.data, STAT_EXIT_CODE);
-        h->exit_signal = signal != NULL ? (uint32_t)strtoul(signal, NULL, 10) : 0;
+        h->exit_signal = signal != nullptr ? (uint32_t)strtoul(signal, nullptr, 10) : 0;
         h->flags = tree_has_ended(p) ? SNAPSHOT_ENDED : 0;
-        h->exit_status =
-            tree_has_ended(p) && code != NULL ? (uint32_t)strtoul(code, NULL, 10) & UINT16_MAX : 0;
+        h->exit_status = tree_has_ended(p) && code != nullptr
+                             ? (uint32_t)strtoul(code, nullptr, 10) & UINT16_MAX
+                             : 0;
     }
     buffer_close(&text);
     return s;
@@ -190,7 +191,7 @@ static const struct tree_process *find_number(const struct tree *t, uint32_t num
             return &t->items[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct status refuse_family(const struct tree *t, const struct tree_process *p,
@@ -199,9 +200,9 @@ static struct status refuse_family(const struct tree *t, const struct tree_proce
     const struct snapshot_header *h = &p->draft.header;
     const struct tree_process *parent = find_number(t, h->parent);
     const struct tree_process *leader = find_number(t, h->group);
-    uint32_t around = parent != NULL ? parent->draft.header.session : 0;
+    uint32_t around = parent != nullptr ? parent->draft.header.session : 0;
     uint32_t highest = tree_has_ended(p) ? h->pid : p->frozen.threads[p->frozen.count - 1].inner;
-    const char *what = NULL;
+    const char *what = nullptr;
     if (highest > SNAPSHOT_TID_MAX) {
         return status_fail(msg, STATUS_UNSUPPORTED, "a thread with ID %u, above %d", highest,
                            SNAPSHOT_TID_MAX);
@@ -212,10 +213,10 @@ static struct status refuse_family(const struct tree *t, const struct tree_proce
         what = "a process in a session that its parent is not in";
     } else if (tree_has_ended(p) && h->exit_signal != SIGCHLD) {
         what = "a process whose exit signal is not SIGCHLD";
-    } else if (h->group != 0 && (leader == NULL || leader->draft.header.group != h->group)) {
+    } else if (h->group != 0 && (leader == nullptr || leader->draft.header.group != h->group)) {
         what = "a process in a group whose leader is gone";
     }
-    return what == NULL ? status_ok() : status_fail(msg, STATUS_UNSUPPORTED, "%s", what);
+    return what == nullptr ? status_ok() : status_fail(msg, STATUS_UNSUPPORTED, "%s", what);
 }
 
 /* clone(2) can make processes that are as close as threads. */

@@ -29,7 +29,7 @@ static const char *const node_folders[] = {"/opt/skep", "/run", "/etc"};
 static const char *immutable_folder(const char *argument)
 {
     const size_t size = strlen(SNAPSHOT_IMMUTABLE_PREFIX);
-    return strncmp(argument, SNAPSHOT_IMMUTABLE_PREFIX, size) == 0 ? argument + size : NULL;
+    return strncmp(argument, SNAPSHOT_IMMUTABLE_PREFIX, size) == 0 ? argument + size : nullptr;
 }
 
 static bool in_immutable_folder(const struct descriptors *all, const char *path)
@@ -39,9 +39,9 @@ static bool in_immutable_folder(const struct descriptors *all, const char *path)
             return false;
         }
     }
-    for (char *const *v = all->volumes; v != NULL && *v != NULL; v++) {
+    for (char *const *v = all->volumes; v != nullptr && *v != nullptr; v++) {
         const char *folder = immutable_folder(*v);
-        if (folder != NULL && path_is_below(path, strcmp(folder, "/") == 0 ? "" : folder)) {
+        if (folder != nullptr && path_is_below(path, strcmp(folder, "/") == 0 ? "" : folder)) {
             return true;
         }
     }
@@ -50,24 +50,24 @@ static bool in_immutable_folder(const struct descriptors *all, const char *path)
 
 static const char *volume_of(const struct descriptors *all, const char *path)
 {
-    for (char *const *v = all->volumes; v != NULL && *v != NULL; v++) {
+    for (char *const *v = all->volumes; v != nullptr && *v != nullptr; v++) {
         const char *mount = *v + strcspn(*v, "/");
-        if (immutable_folder(*v) == NULL && path_is_within(path, mount)) {
+        if (immutable_folder(*v) == nullptr && path_is_within(path, mount)) {
             return mount;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool volumes_have_scratch(const struct descriptors *all, const char *path)
 {
-    const char *volume = volume_of(all, path != NULL ? path : SNAPSHOT_SCRATCH);
-    return volume != NULL && strcmp(volume, SNAPSHOT_SCRATCH) == 0;
+    const char *volume = volume_of(all, path != nullptr ? path : SNAPSHOT_SCRATCH);
+    return volume != nullptr && strcmp(volume, SNAPSHOT_SCRATCH) == 0;
 }
 
 static bool stays(const struct descriptors *all, const char *path)
 {
-    return volume_of(all, path) != NULL && !volumes_have_scratch(all, path);
+    return volume_of(all, path) != nullptr && !volumes_have_scratch(all, path);
 }
 
 static const char *text_at(const struct descriptors *all, uint32_t offset)
@@ -117,7 +117,7 @@ static struct status file_lend(struct descriptors *all, const char *path, uint32
         *fd = 0;
         return status_ok();
     }
-    struct descriptor *added = NULL;
+    struct descriptor *added = nullptr;
     struct descriptor d = {.holder = all->tree->items, .done = true};
     d.row = (struct snapshot_descriptor){.kind = SNAPSHOT_FD_FILE, .flags = O_RDONLY};
     (void)snprintf(d.link, sizeof d.link, "%s", path);
@@ -236,7 +236,7 @@ static struct status cache_expect(struct descriptors *all, const char *path, str
 
 struct status volumes_map(struct descriptors *all, struct errmsg *msg)
 {
-    for (char *const *v = all->volumes; v != NULL && *v != NULL; v++) {
+    for (char *const *v = all->volumes; v != nullptr && *v != nullptr; v++) {
         if (strncmp(*v, SNAPSHOT_CACHE_PREFIX, strlen(SNAPSHOT_CACHE_PREFIX)) == 0) {
             TRY(cache_expect(all, *v + strlen(SNAPSHOT_CACHE_PREFIX), msg));
         }

@@ -5,7 +5,6 @@
 #ifndef AGENT_SNAPSHOT_CHECKPOINT_XSAVE_H
 #define AGENT_SNAPSHOT_CHECKPOINT_XSAVE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

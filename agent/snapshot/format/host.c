@@ -23,11 +23,11 @@ static struct status vdso_text(char *text, size_t size, struct errmsg *msg)
     uint8_t digest[EVP_MAX_MD_SIZE];
     unsigned used = 0;
     const Elf64_Ehdr *vdso = (const void *)(uintptr_t)getauxval(AT_SYSINFO_EHDR);
-    if (vdso == NULL || memcmp(vdso->e_ident, ELFMAG, SELFMAG) != 0 ||
+    if (vdso == nullptr || memcmp(vdso->e_ident, ELFMAG, SELFMAG) != 0 ||
         vdso_bytes(vdso) > VDSO_BYTES_MAX) {
         return status_fail(msg, STATUS_UNSUPPORTED, "the kernel gives processes no vdso");
     }
-    if (EVP_Digest(vdso, vdso_bytes(vdso), digest, &used, EVP_sha256(), NULL) != 1 ||
+    if (EVP_Digest(vdso, vdso_bytes(vdso), digest, &used, EVP_sha256(), nullptr) != 1 ||
         used < VDSO_DIGEST_BYTES) {
         return status_fail(msg, STATUS_IO, "SHA-256 of the vdso");
     }

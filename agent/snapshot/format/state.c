@@ -268,30 +268,30 @@ static const struct snapshot_descriptor *find(const struct view *v, uint32_t fd)
             high = middle;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* What process 1 makes for all; NULL: nothing under this number. */
 static const struct snapshot_descriptor *find_common(const struct view *v, uint32_t fd)
 {
     uint32_t from = v->header->common_fd;
-    return from != 0 && fd >= from ? find(v->first, fd) : NULL;
+    return from != 0 && fd >= from ? find(v->first, fd) : nullptr;
 }
 
 /* What a descriptor is a copy of in the end; NULL: something without a row. */
 static const struct snapshot_descriptor *original(const struct view *v,
                                                   const struct snapshot_descriptor *d)
 {
-    while (d != NULL && d->kind == SNAPSHOT_FD_COPY) {
-        d = d->other < d->fd ? find(v->first, d->other) : NULL;
+    while (d != nullptr && d->kind == SNAPSHOT_FD_COPY) {
+        d = d->other < d->fd ? find(v->first, d->other) : nullptr;
     }
     return d;
 }
 
 static bool is_file(const struct snapshot_descriptor *d)
 {
-    return d != NULL && (d->kind == SNAPSHOT_FD_FILE || d->kind == SNAPSHOT_FD_TMPFILE ||
-                         d->kind == SNAPSHOT_FD_MEMFD);
+    return d != nullptr && (d->kind == SNAPSHOT_FD_FILE || d->kind == SNAPSHOT_FD_TMPFILE ||
+                            d->kind == SNAPSHOT_FD_MEMFD);
 }
 
 /* They lie between the maps. */
@@ -384,7 +384,7 @@ static struct status check_threads(const struct view *v)
     for (uint32_t i = 0; i < threads; i++) {
         if ((i > 0 && t[i].tid <= t[i - 1].tid) || t[i].tid > SNAPSHOT_TID_MAX ||
             t[i].thread_pointer >= SNAPSHOT_USER_END || t[i].gs_base >= SNAPSHOT_USER_END ||
-            memchr(t[i].name, '\0', sizeof t[i].name) == NULL || !is_scheduled(&t[i])) {
+            memchr(t[i].name, '\0', sizeof t[i].name) == nullptr || !is_scheduled(&t[i])) {
             return bad(v, "an invalid thread", i);
         }
     }
@@ -394,17 +394,17 @@ static struct status check_threads(const struct view *v)
 static const char *text_at(const struct view *v, uint32_t offset)
 {
     const char *text = rows(v, SNAPSHOT_TEXT);
-    return offset < count(v, SNAPSHOT_TEXT) ? text + offset : NULL;
+    return offset < count(v, SNAPSHOT_TEXT) ? text + offset : nullptr;
 }
 
 static bool is_path(const char *path)
 {
-    return path != NULL && path[0] == '/' && strlen(path) < SNAPSHOT_PATH_BYTES_MAX;
+    return path != nullptr && path[0] == '/' && strlen(path) < SNAPSHOT_PATH_BYTES_MAX;
 }
 
 static bool is_open(const struct view *v, uint32_t fd)
 {
-    return (is_first(v) && fd < SNAPSHOT_DESCRIPTOR_FIRST) || find(v, fd) != NULL;
+    return (is_first(v) && fd < SNAPSHOT_DESCRIPTOR_FIRST) || find(v, fd) != nullptr;
 }
 
 /* Process 1 makes them, all others inherit. */
@@ -425,15 +425,15 @@ static bool other_fits(const struct view *v, const struct snapshot_descriptor *d
     case SNAPSHOT_FD_PIPE:
     case SNAPSHOT_FD_SOCKET:
         return d->other == SNAPSHOT_FD_NONE ||
-               (other != NULL && other->kind == SNAPSHOT_FD_SECOND && other->other == d->fd);
+               (other != nullptr && other->kind == SNAPSHOT_FD_SECOND && other->other == d->fd);
     case SNAPSHOT_FD_SECOND:
-        return other != NULL && other->other == d->fd &&
+        return other != nullptr && other->other == d->fd &&
                (other->kind == SNAPSHOT_FD_PIPE || other->kind == SNAPSHOT_FD_SOCKET);
     case SNAPSHOT_FD_TCP_CONNECTION:
         return d->other == SNAPSHOT_FD_NONE ||
-               (other != NULL && other != d && other->kind == d->kind && other->other == d->fd);
+               (other != nullptr && other != d && other->kind == d->kind && other->other == d->fd);
     case SNAPSHOT_FD_COMMON:
-        return find_common(v, d->other) != NULL;
+        return find_common(v, d->other) != nullptr;
     default:
         return true;
     }
@@ -469,11 +469,11 @@ static bool is_abstract_listener(const struct snapshot_descriptor *d)
 static bool is_epoll(const struct view *v, uint32_t fd)
 {
     const struct snapshot_descriptor *d = find(v, fd);
-    if (d != NULL && d->kind == SNAPSHOT_FD_COMMON) {
+    if (d != nullptr && d->kind == SNAPSHOT_FD_COMMON) {
         d = find_common(v, d->other);
     }
     d = original(v, d);
-    return d != NULL && d->kind == SNAPSHOT_FD_EPOLL;
+    return d != nullptr && d->kind == SNAPSHOT_FD_EPOLL;
 }
 
 static struct status check_descriptors(const struct view *v)
@@ -489,7 +489,7 @@ static struct status check_descriptors(const struct view *v)
             (d[i].kind == SNAPSHOT_FD_TCP_LISTENER && !is_tcp_listener(&d[i])) ||
             (d[i].kind == SNAPSHOT_FD_TCP_CONNECTION && !is_tcp_connection(&d[i])) ||
             (d[i].kind == SNAPSHOT_FD_ABSTRACT_LISTENER && !is_abstract_listener(&d[i])) ||
-            (d[i].kind == SNAPSHOT_FD_MEMFD && text_at(v, d[i].text) == NULL)) {
+            (d[i].kind == SNAPSHOT_FD_MEMFD && text_at(v, d[i].text) == nullptr)) {
             return bad(v, "an invalid descriptor", d[i].fd);
         }
     }
@@ -514,13 +514,13 @@ static struct status check_files(const struct view *v)
         bool ours = is_path(path) &&
                     (strncmp(path, "/tmp/", 5) == 0 || strncmp(path, "/dev/shm/", 9) == 0 ||
                      strncmp(path, SNAPSHOT_SCRATCH "/", sizeof SNAPSHOT_SCRATCH) == 0) &&
-                    strstr(path, "/../") == NULL;
+                    strstr(path, "/../") == nullptr;
         bool known =
             S_ISREG(f[i].mode) || S_ISDIR(f[i].mode) || S_ISLNK(f[i].mode) || S_ISFIFO(f[i].mode);
         bool fits = f[i].expected != SNAPSHOT_EXPECTED_NO
                         ? f[i].expected <= SNAPSHOT_EXPECTED_CACHE && is_path(path)
                         : ours && is_content(v, f[i].offset, f[i].bytes);
-        if (!fits || !known || text_at(v, f[i].target) == NULL) {
+        if (!fits || !known || text_at(v, f[i].target) == nullptr) {
             return bad(v, "an invalid file", i);
         }
     }
@@ -548,8 +548,8 @@ static struct status check_fields(const struct view *v)
     }
     if ((h->flags & ~SNAPSHOT_EAGER) != 0 || h->memory_bytes % snapshot_page_bytes() != 0 ||
         h->memory_bytes > INT64_MAX || count(v, SNAPSHOT_ACTIONS) != SNAPSHOT_SIGNALS ||
-        !is_path(text_at(v, h->cwd)) || text_at(v, h->program) == NULL || h->umask > 0777 ||
-        h->dumpable > 1 || h->no_huge_pages > 1 || text_at(v, h->closed_peers) == NULL) {
+        !is_path(text_at(v, h->cwd)) || text_at(v, h->program) == nullptr || h->umask > 0777 ||
+        h->dumpable > 1 || h->no_huge_pages > 1 || text_at(v, h->closed_peers) == nullptr) {
         return bad(v, "its header is invalid", h->flags);
     }
     return status_ok();
@@ -592,19 +592,19 @@ static const struct snapshot_header *find_process(const struct tree *t, uint32_t
             return t->parts[i].header;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* A child is made by its parent, in the parent's session, and may begin one of its own. */
 static struct status check_family(const struct tree *t, const struct view *v)
 {
     const struct snapshot_header *h = v->header;
-    const struct snapshot_header *before = is_first(v) ? NULL : v[-1].header;
+    const struct snapshot_header *before = is_first(v) ? nullptr : v[-1].header;
     const struct snapshot_header *parent = find_process(t, h->parent);
     bool fits = is_first(v) ? h->pid == 1 && h->parent == 0 && (h->flags & SNAPSHOT_ENDED) == 0
-                            : h->pid > before->pid && parent != NULL && h->parent < h->pid &&
+                            : h->pid > before->pid && parent != nullptr && h->parent < h->pid &&
                                   (parent->flags & SNAPSHOT_ENDED) == 0;
-    uint32_t around = parent != NULL ? parent->session : 0;
+    uint32_t around = parent != nullptr ? parent->session : 0;
     if (!fits || h->pid > SNAPSHOT_TID_MAX || (h->session != h->pid && h->session != around) ||
         h->exit_signal > SNAPSHOT_SIGNALS || h->death_signal > SNAPSHOT_SIGNALS ||
         h->exit_status > UINT16_MAX) {
@@ -624,9 +624,9 @@ static struct status check_group(const struct tree *t, const struct view *v)
 {
     const struct snapshot_header *h = v->header;
     const struct snapshot_header *leader = find_process(t, h->group);
-    bool fits = h->group == 0
-                    ? h->session == 0
-                    : leader != NULL && leader->group == h->group && leader->session == h->session;
+    bool fits = h->group == 0 ? h->session == 0
+                              : leader != nullptr && leader->group == h->group &&
+                                    leader->session == h->session;
     return fits && (h->session != h->pid || h->group == h->pid)
                ? status_ok()
                : bad(v, "a process in an invalid group", h->pid);

@@ -127,7 +127,7 @@ const void *processor_build_frame(const struct restore *r, uint32_t thread, uint
     struct ucontext *frame = (void *)(uintptr_t)((fpu - sizeof *frame) & ~UINT64_C(63));
     build_fpu(r, thread, (char *)(uintptr_t)fpu);
     frame->uc_flags = UC_FP_XSTATE | UC_SIGCONTEXT_SS | UC_STRICT_RESTORE_SS;
-    frame->uc_link = NULL;
+    frame->uc_link = nullptr;
     frame->uc_stack.ss_sp = (void *)(uintptr_t)t->altstack_start;
     frame->uc_stack.ss_size = t->altstack_bytes;
     frame->uc_stack.ss_flags = (int)t->altstack_flags;

@@ -22,8 +22,6 @@
 
 #include "agent/snapshot/format/layout.h"
 
-#include <stdbool.h>
-
 enum restore_exit {
     RESTORE_EXIT_STALE = SNAPSHOT_EXIT_STALE,
     RESTORE_EXIT_STATE = 120, /* the state cannot be used */

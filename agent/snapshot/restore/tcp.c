@@ -84,7 +84,7 @@ static void end_read(const struct restore *r, const struct snapshot_descriptor *
 /* Only the address of a closed end is known, from the end that is still open. */
 static void closed_end_describe(const struct end *open, struct end *out)
 {
-    out->row = NULL;
+    out->row = nullptr;
     out->family = open->family;
     out->saved.own.address_bytes = open->saved.own.address_bytes;
     for (size_t i = 0; i < sizeof open->saved.peer; i++) {
@@ -113,7 +113,7 @@ static void ends_connect(const struct end ends[2], int32_t fds[2])
 static void unread_send(const struct restore *r, const struct end *receiver, uint64_t sender_fd)
 {
     static uint8_t unread[SNAPSHOT_TCP_UNREAD_BYTES_MAX];
-    if (receiver->row == NULL) {
+    if (receiver->row == nullptr) {
         return;
     }
     const uint64_t bytes = receiver->row->bytes - sizeof receiver->saved;
@@ -129,7 +129,7 @@ static void unread_send(const struct restore *r, const struct end *receiver, uin
 
 static void end_finish(const struct end *e, uint64_t fd)
 {
-    if (e->row == NULL) {
+    if (e->row == nullptr) {
         (void)sys1(__NR_close, fd);
         return;
     }
@@ -149,7 +149,7 @@ static void connection_make(const struct restore *r, const struct snapshot_descr
     int32_t fds[2];
     end_read(r, d, &ends[0]);
     const struct snapshot_descriptor *other = fd_find(r, d->other);
-    if (other != NULL) {
+    if (other != nullptr) {
         end_read(r, other, &ends[1]);
     } else {
         closed_end_describe(&ends[0], &ends[1]);

@@ -236,7 +236,7 @@ void restore_tree(struct restore *r)
 {
     const struct snapshot_header *h = r->header;
     uint32_t before = r->first->pid;
-    if (r->tree == NULL) {
+    if (r->tree == nullptr) {
         open_tree(r);
     } else {
         set_ties(h);

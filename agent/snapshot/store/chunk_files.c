@@ -42,12 +42,12 @@ static void buckets_grow(struct chunk_files *f)
 {
     size_t wanted = f->buckets_count == 0 ? BUCKETS_FIRST : f->buckets_count * 2;
     struct chunk **buckets = mem_zalloc(wanted, sizeof(struct chunk *));
-    if (buckets == NULL) {
+    if (buckets == nullptr) {
         return;
     }
     struct chunk_files grown = {.buckets = buckets, .buckets_count = wanted};
     for (size_t i = 0; i < f->buckets_count; i++) {
-        for (struct chunk *c = f->buckets[i], *next = NULL; c != NULL; c = next) {
+        for (struct chunk *c = f->buckets[i], *next = nullptr; c != nullptr; c = next) {
             next = c->next;
             struct chunk **to = bucket_of(&grown, &c->id);
             c->next = *to;
@@ -61,8 +61,8 @@ static void buckets_grow(struct chunk_files *f)
 
 static struct chunk *chunk_find(const struct chunk_files *f, const struct digest *id)
 {
-    struct chunk *c = f->buckets_count > 0 ? *bucket_of(f, id) : NULL;
-    while (c != NULL && (c->damaged || digest_compare(&c->id, id) != 0)) {
+    struct chunk *c = f->buckets_count > 0 ? *bucket_of(f, id) : nullptr;
+    while (c != nullptr && (c->damaged || digest_compare(&c->id, id) != 0)) {
         c = c->next;
     }
     return c;
@@ -72,8 +72,8 @@ static struct chunk *chunk_find(const struct chunk_files *f, const struct digest
 static struct chunk *chunk_find_at(const struct chunk_files *f, const struct file_id *pack,
                                    const struct stored_chunk *at)
 {
-    struct chunk *c = f->buckets_count > 0 ? *bucket_of(f, &at->name.id) : NULL;
-    while (c != NULL &&
+    struct chunk *c = f->buckets_count > 0 ? *bucket_of(f, &at->name.id) : nullptr;
+    while (c != nullptr &&
            (c->offset != at->offset || c->size != at->size ||
             digest_compare(&c->id, &at->name.id) != 0 || !file_id_equal(&c->pack->id, pack))) {
         c = c->next;
@@ -88,9 +88,9 @@ static struct chunk *chunk_add(struct chunk_files *f, struct pack *p, const stru
     if (f->count >= f->buckets_count) {
         buckets_grow(f);
     }
-    struct chunk *c = f->buckets_count > 0 ? mem_alloc(sizeof *c) : NULL;
-    if (c == NULL) {
-        return NULL;
+    struct chunk *c = f->buckets_count > 0 ? mem_alloc(sizeof *c) : nullptr;
+    if (c == nullptr) {
+        return nullptr;
     }
     struct chunk **to = bucket_of(f, id);
     *c = (struct chunk){
@@ -105,7 +105,7 @@ static struct chunk *chunk_add(struct chunk_files *f, struct pack *p, const stru
 struct chunk *chunk_files_need(struct chunk_files *f, const struct digest *id)
 {
     struct chunk *c = chunk_find(f, id);
-    if (c != NULL) {
+    if (c != nullptr) {
         CHECK(c->refs > 0 && c->refs < UINT32_MAX);
         c->refs++;
     }
@@ -115,12 +115,12 @@ struct chunk *chunk_files_need(struct chunk_files *f, const struct digest *id)
 void chunk_files_close(struct chunk_files *f)
 {
     for (size_t i = 0; i < f->buckets_count; i++) {
-        for (struct chunk *c = f->buckets[i], *next = NULL; c != NULL; c = next) {
+        for (struct chunk *c = f->buckets[i], *next = nullptr; c != nullptr; c = next) {
             next = c->next;
             mem_free(c);
         }
     }
-    for (struct pack *p = f->packs, *next = NULL; p != NULL; p = next) {
+    for (struct pack *p = f->packs, *next = nullptr; p != nullptr; p = next) {
         next = p->next;
         if (p->fd >= 0) {
             (void)close(p->fd);
@@ -148,13 +148,13 @@ static void pack_measure(struct chunk_files *f, struct pack *p)
 
 struct pack *chunk_files_pack(struct chunk_files *f, const struct file_id *id)
 {
-    for (struct pack *p = f->packs; p != NULL; p = p->next) {
+    for (struct pack *p = f->packs; p != nullptr; p = p->next) {
         if (file_id_equal(&p->id, id)) {
             return p;
         }
     }
     struct pack *p = mem_alloc(sizeof *p);
-    if (p != NULL) {
+    if (p != nullptr) {
         *p = (struct pack){.next = f->packs, .id = *id, .fd = -1, .synced = true};
         f->packs = p;
         pack_measure(f, p);
@@ -166,14 +166,14 @@ struct status chunk_files_know(struct chunk_files *f, struct pack *p, const stru
                                struct chunk **out)
 {
     struct chunk *found = chunk_find_at(f, &p->id, c);
-    if (found != NULL) {
+    if (found != nullptr) {
         CHECK(found->refs > 0 && found->refs < UINT32_MAX);
         found->refs++;
         *out = found;
         return status_ok();
     }
     found = chunk_add(f, p, &c->name.id, c->offset, c->size);
-    if (found == NULL) {
+    if (found == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     uint64_t bytes = disk_bytes(c->size);
@@ -188,7 +188,7 @@ void chunk_files_spoil(struct chunk_files *f, const struct file_id *pack,
                        const struct stored_chunk *c)
 {
     struct chunk *found = chunk_find_at(f, pack, c);
-    if (found != NULL) {
+    if (found != nullptr) {
         found->damaged = true;
     }
 }
@@ -239,7 +239,7 @@ void chunk_files_drop(struct chunk_files *f, struct chunk *c)
 
 void chunk_files_settle(struct chunk_files *f)
 {
-    for (struct pack **at = &f->packs; *at != NULL;) {
+    for (struct pack **at = &f->packs; *at != nullptr;) {
         struct pack *p = *at;
         if (p->live > 0 || p->fd >= 0) {
             hole_punch(f, p);
@@ -262,7 +262,7 @@ struct status pack_begin(struct chunk_files *f, const struct file_id *id, struct
 {
     char name[STORE_NAME_BYTES];
     struct pack *p = mem_alloc(sizeof *p);
-    if (p == NULL) {
+    if (p == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     store_file_name(id, CHUNKS_SUFFIX, name);
@@ -306,11 +306,11 @@ struct status pack_take(struct chunk_files *f, struct pack *p, const struct dige
 {
     CHECK(p->fd >= 0);
     struct chunk *c = chunk_files_need(f, id);
-    if (c == NULL) {
+    if (c == nullptr) {
         c = chunk_add(f, p, id, p->end, (uint32_t)size);
-        p->end += c != NULL ? disk_bytes(size) : 0;
+        p->end += c != nullptr ? disk_bytes(size) : 0;
     }
-    if (c == NULL) {
+    if (c == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     *out = c;

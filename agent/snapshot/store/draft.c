@@ -21,37 +21,37 @@ struct status draft_row(struct draft *d, uint32_t place, const struct chunk_name
     struct snapshot_manifest *m = &d->manifest;
     struct stored_chunk *rows =
         mem_grow(m->chunks, m->chunks_count, &m->chunks_capacity, sizeof *rows);
-    if (rows == NULL) {
+    if (rows == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     m->chunks = rows;
     struct chunk **chunks =
         mem_grow(d->chunks, m->chunks_count, &d->chunks_capacity, sizeof(struct chunk *));
-    if (chunks == NULL) {
+    if (chunks == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     d->chunks = chunks;
     rows[m->chunks_count] = (struct stored_chunk){.name = *name, .place = place};
-    chunks[m->chunks_count++] = NULL;
+    chunks[m->chunks_count++] = nullptr;
     return status_ok();
 }
 
 bool draft_has(struct draft *d, size_t row)
 {
     CHECK(row < d->manifest.chunks_count);
-    if (d->chunks[row] == NULL) {
+    if (d->chunks[row] == nullptr) {
         pthread_mutex_lock(&d->store->lock);
         d->chunks[row] = chunk_files_need(&d->store->files, &d->manifest.chunks[row].name.id);
         pthread_mutex_unlock(&d->store->lock);
-        d->bytes += d->chunks[row] != NULL ? disk_bytes(d->chunks[row]->size) : 0;
+        d->bytes += d->chunks[row] != nullptr ? disk_bytes(d->chunks[row]->size) : 0;
     }
-    return d->chunks[row] != NULL;
+    return d->chunks[row] != nullptr;
 }
 
 struct status draft_write(struct draft *d, size_t row, struct bytes sealed, struct errmsg *msg)
 {
     struct snapshot_store *s = d->store;
-    CHECK(d->chunks[row] == NULL);
+    CHECK(d->chunks[row] == nullptr);
     /* One that is too large may not drive out all others before it fails. */
     if (d->bytes + disk_bytes(sealed.size) > s->bytes_max / 2) {
         return status_fail(
@@ -60,7 +60,7 @@ struct status draft_write(struct draft *d, size_t row, struct bytes sealed, stru
             (unsigned long long)(s->bytes_max >> 20), s->path);
     }
     TRY(store_make_room(s, disk_bytes(sealed.size), msg));
-    if (d->pack == NULL) {
+    if (d->pack == nullptr) {
         pthread_mutex_lock(&s->lock);
         struct status begun = pack_begin(&s->files, &d->id, &d->pack, msg);
         pthread_mutex_unlock(&s->lock);
@@ -84,18 +84,18 @@ struct status draft_write(struct draft *d, size_t row, struct bytes sealed, stru
 static struct status places_fill(struct draft *d, struct errmsg *msg)
 {
     struct snapshot_manifest *m = &d->manifest;
-    for (struct pack *p = d->store->files.packs; p != NULL; p = p->next) {
+    for (struct pack *p = d->store->files.packs; p != nullptr; p = p->next) {
         p->number = UINT32_MAX;
     }
     m->packs_count = 0;
     m->info.stored_bytes = 0;
     for (size_t i = 0; i < m->chunks_count; i++) {
         const struct chunk *c = d->chunks[i];
-        CHECK(c != NULL);
+        CHECK(c != nullptr);
         if (c->pack->number == UINT32_MAX) {
             struct file_id *packs =
                 mem_grow(m->packs, m->packs_count, &m->packs_capacity, sizeof *packs);
-            if (packs == NULL) {
+            if (packs == nullptr) {
                 return status_fail(msg, STATUS_NOMEM, "out of memory");
             }
             m->packs = packs;
@@ -133,7 +133,7 @@ static struct status packs_sync(struct draft *d, struct errmsg *msg)
         }
     }
     pthread_mutex_lock(&s->lock);
-    if (d->pack != NULL) {
+    if (d->pack != nullptr) {
         d->pack->synced = true; /* Nothing is appended any more. */
     }
     pthread_mutex_unlock(&s->lock);
@@ -166,7 +166,7 @@ struct status draft_commit(struct draft *d, struct errmsg *msg)
 {
     struct snapshot_store *s = d->store;
     struct snapshot *taken = mem_zalloc(1, sizeof *taken);
-    if (taken == NULL) {
+    if (taken == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     struct snapshot_info *info = &d->manifest.info;
@@ -185,11 +185,11 @@ struct status draft_commit(struct draft *d, struct errmsg *msg)
         st = store_publish(s, taken, msg);
     }
     if (!status_is_ok(st)) {
-        taken->chunks = NULL; /* They stay the draft's. */
+        taken->chunks = nullptr; /* They stay the draft's. */
         snapshot_free(taken);
         return st;
     }
-    d->chunks = NULL;
+    d->chunks = nullptr;
     d->committed = true;
     return st;
 }
@@ -197,7 +197,7 @@ struct status draft_commit(struct draft *d, struct errmsg *msg)
 void draft_close(struct draft *d)
 {
     struct snapshot_store *s = d->store;
-    if (s == NULL) {
+    if (s == nullptr) {
         return;
     }
     pthread_mutex_lock(&s->lock);
@@ -206,12 +206,12 @@ void draft_close(struct draft *d)
         store_file_name(&d->id, MANIFEST_SUFFIX, name);
         (void)unlinkat(s->folder, name, 0);
         for (size_t i = 0; i < d->manifest.chunks_count; i++) {
-            if (d->chunks[i] != NULL) {
+            if (d->chunks[i] != nullptr) {
                 chunk_files_drop(&s->files, d->chunks[i]);
             }
         }
     }
-    if (d->pack != NULL) {
+    if (d->pack != nullptr) {
         pack_end(d->pack);
     }
     chunk_files_settle(&s->files);
@@ -239,7 +239,7 @@ struct putting {
 static struct status chunk_put(struct putting *p, uint32_t place, struct bytes content,
                                struct errmsg *msg)
 {
-    if (p->cancel != NULL && atomic_load(p->cancel)) {
+    if (p->cancel != nullptr && atomic_load(p->cancel)) {
         return status_fail(msg, STATUS_CANCELED, "canceled");
     }
     if (is_zero(content.data, content.size)) {
@@ -289,7 +289,7 @@ static struct status memory_put(struct putting *p, int fd, struct errmsg *msg)
     uint32_t first = snapshot_state_places(info);
     uint32_t end = snapshot_places(info);
     uint8_t *content = mem_alloc(SNAPSHOT_CHUNK_BYTES);
-    if (content == NULL) {
+    if (content == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     struct status st = status_ok();
@@ -341,12 +341,12 @@ struct status snapshot_store_put(struct snapshot_store *s, const struct snapshot
     st = status_is_ok(st) ? info_fill(made, s->clock, &p.draft.manifest.info, msg) : st;
     if (status_is_ok(st)) {
         p.sealer = chunk_sealer_new();
-        st = p.sealer != NULL ? status_ok() : status_fail(msg, STATUS_NOMEM, "out of memory");
+        st = p.sealer != nullptr ? status_ok() : status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     st = status_is_ok(st) ? state_put(&p, made->state, msg) : st;
     st = status_is_ok(st) ? memory_put(&p, made->memory_fd, msg) : st;
     st = status_is_ok(st) ? draft_commit(&p.draft, msg) : st;
-    if (status_is_ok(st) && name != NULL) {
+    if (status_is_ok(st) && name != nullptr) {
         *name = p.draft.manifest.info.name;
     }
     draft_close(&p.draft);

@@ -67,12 +67,12 @@ struct status snapshot_store_chunk(struct snapshot_store *s, const struct digest
     struct reading r;
     TRY(reading_hold(s, name, &r, msg));
     const struct snapshot *p = r.snapshot;
-    if (p->chunks == NULL) { /* Its manifest is damaged, and reading it says how. */
+    if (p->chunks == nullptr) { /* Its manifest is damaged, and reading it says how. */
         reading_end(&r, false);
         TRY(reading_begin(s, name, &r, msg));
         p = r.snapshot;
     }
-    if (p->chunks == NULL || number >= p->chunks_count) {
+    if (p->chunks == nullptr || number >= p->chunks_count) {
         reading_end(&r, false);
         return status_fail(msg, STATUS_NOT_FOUND, "the snapshot has no chunk %llu",
                            (unsigned long long)number);
@@ -112,7 +112,7 @@ struct status snapshot_fetch_open(struct snapshot_fetch **out, struct snapshot_s
 {
     struct snapshot_manifest m = {};
     struct snapshot_info here;
-    struct status st = snapshot_manifest_open(store_secret(s), NULL, manifest, &m, msg);
+    struct status st = snapshot_manifest_open(store_secret(s), nullptr, manifest, &m, msg);
     if (!status_is_ok(st)) {
         return status_prefix(msg, st, "the manifest");
     }
@@ -122,7 +122,7 @@ struct status snapshot_fetch_open(struct snapshot_fetch **out, struct snapshot_s
         return status_fail(msg, STATUS_EXISTS, "the snapshot is already on this node");
     }
     struct snapshot_fetch *f = mem_zalloc(1, sizeof *f);
-    st = f != NULL ? draft_open(&f->draft, s, msg) : status_of(STATUS_NOMEM);
+    st = f != nullptr ? draft_open(&f->draft, s, msg) : status_of(STATUS_NOMEM);
     if (status_is_ok(st)) {
         st = rows_take(&f->draft, &m);
     }
@@ -137,7 +137,7 @@ struct status snapshot_fetch_open(struct snapshot_fetch **out, struct snapshot_s
 
 void snapshot_fetch_close(struct snapshot_fetch *f)
 {
-    if (f != NULL) {
+    if (f != nullptr) {
         draft_close(&f->draft);
         mem_free(f);
     }
@@ -164,20 +164,20 @@ uint32_t snapshot_fetch_missing(struct snapshot_fetch *f, uint32_t max, uint32_t
 struct chunk_checker *chunk_checker_new(void)
 {
     struct chunk_checker *c = mem_alloc(sizeof *c);
-    if (c == NULL) {
-        return NULL;
+    if (c == nullptr) {
+        return nullptr;
     }
     c->sealer = chunk_sealer_new();
-    if (c->sealer == NULL) {
+    if (c->sealer == nullptr) {
         mem_free(c);
-        return NULL;
+        return nullptr;
     }
     return c;
 }
 
 void chunk_checker_free(struct chunk_checker *c)
 {
-    if (c != NULL) {
+    if (c != nullptr) {
         chunk_sealer_free(c->sealer);
         mem_wipe(c->content, sizeof c->content);
         mem_free(c);

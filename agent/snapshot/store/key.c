@@ -24,9 +24,9 @@ static const struct part parts[] = {
 enum { PARTS_COUNT = countof(parts) };
 
 /* A text as JSON takes six bytes for one at most ("\u0001"), and its name. */
-_Static_assert((int)PARTS_COUNT * (6 * (int)SNAPSHOT_KEY_PART_BYTES + 32) <
-                   (int)SNAPSHOT_KEY_JSON_BYTES_MAX,
-               "every key can be written");
+static_assert((int)PARTS_COUNT * (6 * (int)SNAPSHOT_KEY_PART_BYTES + 32) <
+                  (int)SNAPSHOT_KEY_JSON_BYTES_MAX,
+              "every key can be written");
 
 static const char *text_of(const struct snapshot_key *key, const struct part *p)
 {
@@ -42,7 +42,7 @@ static struct status object_make(const struct snapshot_key *key, json_t *object,
         size_t size = strnlen(text, SNAPSHOT_KEY_PART_BYTES);
         CHECK(size < SNAPSHOT_KEY_PART_BYTES);
         json_t *value = json_stringn(text, size);
-        if (value == NULL) {
+        if (value == nullptr) {
             return status_fail(msg, STATUS_INVALID, "snapshot key: %s: not UTF-8", parts[i].name);
         }
         if (json_object_set_new(object, parts[i].name, value) != 0) {
@@ -56,7 +56,7 @@ struct status snapshot_key_encode(const struct snapshot_key *key, struct buffer 
                                   struct errmsg *msg)
 {
     json_t *object = json_object();
-    struct status s = object != NULL
+    struct status s = object != nullptr
                           ? object_make(key, object, msg)
                           : status_fail(msg, STATUS_NOMEM, "snapshot key: out of memory");
     /* jansson keeps the order in which parts were set. */
@@ -73,7 +73,7 @@ static struct status object_read(json_t *object, struct snapshot_key *key, struc
         const json_t *value = json_object_get(object, parts[i].name);
         if (!json_is_string(value)) {
             return status_fail(msg, STATUS_INVALID, "snapshot key: %s: %s", parts[i].name,
-                               value == NULL ? "missing" : "not a string");
+                               value == nullptr ? "missing" : "not a string");
         }
         size_t size = json_string_length(value);
         if (size >= SNAPSHOT_KEY_PART_BYTES) {
@@ -99,7 +99,7 @@ struct status snapshot_key_decode(struct bytes json, struct snapshot_key *out, s
     if (!json_is_object(object)) {
         json_decref(object);
         return status_fail(msg, STATUS_INVALID, "snapshot key: not a JSON object%s%s",
-                           object == NULL ? ": " : "", object == NULL ? error.text : "");
+                           object == nullptr ? ": " : "", object == nullptr ? error.text : "");
     }
     struct snapshot_key key = {};
     struct status s = object_read(object, &key, msg);
@@ -117,7 +117,7 @@ struct status snapshot_key_digest(const struct snapshot_key *key, struct digest 
     struct status s = snapshot_key_encode(key, &json, msg);
     if (status_is_ok(s)) {
         struct digest d;
-        if (EVP_Digest(json.data, json.size, d.v, NULL, EVP_sha256(), NULL) == 1) {
+        if (EVP_Digest(json.data, json.size, d.v, nullptr, EVP_sha256(), nullptr) == 1) {
             *out = d;
         } else {
             s = status_fail(msg, STATUS_NOMEM, "snapshot key: out of memory");

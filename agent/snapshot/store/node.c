@@ -45,7 +45,7 @@ static struct status files_sum(const char *folder, const char *const *names,
 {
     struct buffer all = {};
     struct status s = status_ok();
-    for (; *names != NULL && status_is_ok(s); names++) {
+    for (; *names != nullptr && status_is_ok(s); names++) {
         s = file_append(folder, *names, &all, msg);
     }
     struct digest digest;
@@ -61,7 +61,7 @@ static struct status files_sum(const char *folder, const char *const *names,
 static int is_module(const struct dirent *entry)
 {
     const char *end = strrchr(entry->d_name, '.');
-    return end != NULL && strcmp(end, ".py") == 0;
+    return end != nullptr && strcmp(end, ".py") == 0;
 }
 
 /* Paths below the runners' directory. */
@@ -112,7 +112,7 @@ struct status snapshot_node_look(const char *runners, const char *root, struct s
                                  struct errmsg *msg)
 {
     static const char *const restorer_files[] = {"skep-restore", "skep-server-runner",
-                                                 "skep_node_random.cjs", NULL};
+                                                 "skep_node_random.cjs", nullptr};
     char python[SHORT_HEX + 1];
     char restorer[SHORT_HEX + 1];
     char programs[SHORT_HEX + 1];
@@ -179,7 +179,7 @@ bool snapshot_key_outdated(const struct snapshot_key *made, const struct snapsho
     memcpy(now.code, made->code, sizeof now.code);
     memcpy(now.settings, made->settings, sizeof now.settings);
     memcpy(now.gpu_driver, made->gpu_driver, sizeof now.gpu_driver);
-    if (status_is_ok(digest_parse(made->image, &image, NULL))) { /* else made without one */
+    if (status_is_ok(digest_parse(made->image, &image, nullptr))) { /* else made without one */
         memcpy(now.image, made->image, sizeof now.image);
     }
     if (snapshot_key_is_gvisors(made)) {

@@ -61,9 +61,9 @@ static struct status lane_open(struct lane *l, struct opening *o)
     }
     l->sealer = chunk_sealer_new();
     l->block = mem_alloc(disk_bytes(CHUNK_SEALED_BYTES_MAX) + CHUNK_ALIGN);
-    l->sealed = l->block == NULL ? NULL : l->block + -(uintptr_t)l->block % CHUNK_ALIGN;
+    l->sealed = l->block == nullptr ? nullptr : l->block + -(uintptr_t)l->block % CHUNK_ALIGN;
     l->content = mem_alloc(SNAPSHOT_CHUNK_BYTES);
-    bool made = l->sealer != NULL && l->sealed != NULL && l->content != NULL;
+    bool made = l->sealer != nullptr && l->sealed != nullptr && l->content != nullptr;
     return status_of(made ? STATUS_OK : STATUS_NOMEM);
 }
 
@@ -73,7 +73,7 @@ static void lane_close(struct lane *l)
         cleanup_close(&l->packs[i]);
     }
     chunk_sealer_free(l->sealer);
-    if (l->content != NULL) {
+    if (l->content != nullptr) {
         mem_wipe(l->content, SNAPSHOT_CHUNK_BYTES);
     }
     mem_free(l->content);
@@ -240,14 +240,14 @@ static void *lane_run(void *arg)
         for (size_t i = from; i < to && status_is_ok(l->status); i++) {
             l->status = lane_chunk(l, &m->chunks[i]);
         }
-        if (o->cancel != NULL && atomic_load(o->cancel)) {
+        if (o->cancel != nullptr && atomic_load(o->cancel)) {
             l->status = status_fail(&l->msg, STATUS_CANCELED, "canceled");
         }
     }
     if (!status_is_ok(l->status)) {
         atomic_store(&o->failed, true);
     }
-    return NULL;
+    return nullptr;
 }
 
 /* The disk reads ahead while the first chunks are opened. */
@@ -277,12 +277,12 @@ static struct status opening_run(struct opening *o, struct errmsg *msg)
         packs_expect(o->reading);
         /* Fewer threads than wanted are slower, and no error. */
         while (started < wanted &&
-               pthread_create(&lanes[started].thread, NULL, lane_run, &lanes[started]) == 0) {
+               pthread_create(&lanes[started].thread, nullptr, lane_run, &lanes[started]) == 0) {
             started++;
         }
         (void)lane_run(&lanes[0]);
         for (unsigned i = 1; i < started; i++) {
-            CHECK(pthread_join(lanes[i].thread, NULL) == 0);
+            CHECK(pthread_join(lanes[i].thread, nullptr) == 0);
         }
     } else {
         status_ignore(status_fail(msg, s.code, "out of memory"));

@@ -47,15 +47,15 @@ void reading_ranges(const struct reading *r, struct snapshot_range **out, size_t
 {
     char name[STORE_NAME_BYTES];
     struct buffer file = {};
-    struct snapshot_range *ranges = NULL;
+    struct snapshot_range *ranges = nullptr;
     size_t found = 0;
     store_file_name(&r->snapshot->id, PAGES_SUFFIX, name);
-    if (status_is_ok(store_read(r->store, name, RANGES_FILE_BYTES_MAX, &file, NULL)) &&
+    if (status_is_ok(store_read(r->store, name, RANGES_FILE_BYTES_MAX, &file, nullptr)) &&
         status_is_ok(ranges_open(store_secret(r->store), &r->snapshot->id,
                                  bytes_of(file.data, file.size), &ranges, &found)) &&
         !snapshot_ranges_ascend(ranges, found, r->manifest.info.memory_bytes)) {
         mem_free(ranges);
-        ranges = NULL;
+        ranges = nullptr;
         found = 0;
     }
     buffer_close(&file);

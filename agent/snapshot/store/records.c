@@ -38,7 +38,7 @@ void file_id_format(const struct file_id *id, char out[FILE_ID_STRING_BYTES])
 bool file_id_parse(const char *text, struct file_id *out)
 {
     struct file_id id = {};
-    if (!hex_parse(text, id.v, sizeof id.v, NULL)) {
+    if (!hex_parse(text, id.v, sizeof id.v, nullptr)) {
         return false;
     }
     *out = id;
@@ -92,7 +92,7 @@ static bool name_read(struct reader *r, struct name *out)
 {
     struct bytes text = reader_blob(r, NAME_BYTES_MAX);
     return !r->failed &&
-           status_is_ok(qname_parse("name", (const char *)text.data, text.size, out, NULL));
+           status_is_ok(qname_parse("name", (const char *)text.data, text.size, out, nullptr));
 }
 
 static struct status info_read(struct reader *r, struct snapshot_info *out, struct errmsg *msg)
@@ -150,7 +150,7 @@ static struct status head_read(const struct store_secret **secret, uint32_t magi
         return status_fail(msg, STATUS_UNSUPPORTED, "of version %u; this program knows %d", version,
                            VERSION);
     }
-    for (const struct store_secret *s = *secret; s != NULL; s = s->older) {
+    for (const struct store_secret *s = *secret; s != nullptr; s = s->older) {
         if (bytes_equal(id, bytes_of(s->id, strlen(s->id)))) {
             *secret = s;
             return status_ok();
@@ -165,7 +165,7 @@ static struct status seal_one(const struct seal_key *key, struct bytes aad, stru
                               struct buffer *out)
 {
     struct sealer *sealer = sealer_new();
-    if (sealer == NULL) {
+    if (sealer == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     struct status s = sealer_seal(sealer, 0, key, aad, plain, out);
@@ -177,7 +177,7 @@ static struct status open_one(const struct seal_key *key, struct bytes aad, stru
                               struct buffer *out, struct errmsg *msg)
 {
     struct sealer *sealer = sealer_new();
-    if (sealer == NULL) {
+    if (sealer == nullptr) {
         return no_memory(msg);
     }
     struct status s = sealer_open(sealer, key, aad, sealed, out);
@@ -193,7 +193,7 @@ static struct status open_one(const struct seal_key *key, struct bytes aad, stru
 
 void snapshot_manifest_close(struct snapshot_manifest *m)
 {
-    if (m->chunks != NULL) {
+    if (m->chunks != nullptr) {
         mem_wipe(m->chunks, m->chunks_count * sizeof m->chunks[0]);
     }
     mem_free(m->chunks);
@@ -258,7 +258,7 @@ static struct status lists_read(struct reader *r, struct snapshot_manifest *m, s
         return status_fail(msg, STATUS_CORRUPT, "the chunk list has the wrong length");
     }
     m->chunks = mem_zalloc(chunks, sizeof m->chunks[0]);
-    if (m->packs == NULL || m->chunks == NULL) {
+    if (m->packs == nullptr || m->chunks == nullptr) {
         return no_memory(msg);
     }
     m->chunks_count = m->chunks_capacity = chunks;
@@ -295,7 +295,7 @@ enum {
     AAD_BYTES = PURPOSE_BYTES + FILE_ID_BYTES,
     WRAPPED_BYTES = SEAL_EXTRA_BYTES + (int)SEAL_KEY_BYTES,
 };
-_Static_assert(sizeof manifest_purpose <= PURPOSE_BYTES, "purposes fit");
+static_assert(sizeof manifest_purpose <= PURPOSE_BYTES, "purposes fit");
 
 static struct bytes purpose_aad(const char *purpose, const struct file_id *id,
                                 uint8_t out[AAD_BYTES])
@@ -324,7 +324,7 @@ struct status snapshot_manifest_seal(const struct store_secret *secret, const st
     s = status_is_ok(s) ? seal_one(&key, purpose_aad(manifest_purpose, id, aad),
                                    bytes_of(body.data, body.size), out)
                         : s;
-    if (body.data != NULL) {
+    if (body.data != nullptr) {
         mem_wipe(body.data, body.size);
     }
     buffer_close(&body);
@@ -365,7 +365,7 @@ struct status snapshot_manifest_open(const struct store_secret *secret, const st
         return status_fail(msg, STATUS_CORRUPT, "truncated");
     }
     memcpy(found.v, its.data, sizeof found.v);
-    if (id != NULL && !file_id_equal(id, &found)) {
+    if (id != nullptr && !file_id_equal(id, &found)) {
         return status_fail(msg, STATUS_CORRUPT, "the file of another snapshot");
     }
     AUTO_SEAL_KEY struct seal_key key;
@@ -380,7 +380,7 @@ struct status snapshot_manifest_open(const struct store_secret *secret, const st
     if (status_is_ok(s)) {
         out->secret = secret;
     }
-    if (body.data != NULL) {
+    if (body.data != nullptr) {
         mem_wipe(body.data, body.size);
     }
     buffer_close(&body);
@@ -423,7 +423,7 @@ struct status index_decode(struct bytes body, struct index_row **rows, size_t *c
         return status_fail(msg, STATUS_CORRUPT, "invalid number of snapshots: %u", wanted);
     }
     struct index_row *list = mem_zalloc(wanted, sizeof *list);
-    if (list == NULL) {
+    if (list == nullptr) {
         return no_memory(msg);
     }
     struct status s = status_ok();
@@ -491,7 +491,7 @@ static struct status ranges_decode(struct bytes body, struct snapshot_range **ra
         return status_of(STATUS_CORRUPT);
     }
     struct snapshot_range *list = mem_zalloc(found, sizeof *list);
-    if (list == NULL) {
+    if (list == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     for (size_t i = 0; i < found; i++) {
@@ -509,9 +509,9 @@ struct status ranges_open(const struct store_secret *secret, const struct file_i
     uint8_t aad[AAD_BYTES];
     struct reader r = reader_of(file);
     struct buffer body = {};
-    TRY(head_read(&secret, MAGIC_PAGES, &r, NULL));
+    TRY(head_read(&secret, MAGIC_PAGES, &r, nullptr));
     struct status s =
-        open_one(&secret->keys.index, purpose_aad(pages_purpose, id, aad), r.rest, &body, NULL);
+        open_one(&secret->keys.index, purpose_aad(pages_purpose, id, aad), r.rest, &body, nullptr);
     s = status_is_ok(s) ? ranges_decode(bytes_of(body.data, body.size), ranges, count) : s;
     buffer_close(&body);
     return s;

@@ -31,12 +31,12 @@ struct status snapshot_keys_derive(const struct seal_key *secret, struct snapsho
 {
     struct snapshot_keys keys;
     struct status s =
-        seal_derive(secret, "skep snapshot chunks 1", bytes_of(NULL, 0), &keys.chunks);
+        seal_derive(secret, "skep snapshot chunks 1", bytes_of(nullptr, 0), &keys.chunks);
     s = status_is_ok(s)
-            ? seal_derive(secret, "skep snapshot manifests 1", bytes_of(NULL, 0), &keys.wrap)
+            ? seal_derive(secret, "skep snapshot manifests 1", bytes_of(nullptr, 0), &keys.wrap)
             : s;
     s = status_is_ok(s)
-            ? seal_derive(secret, "skep snapshot index 1", bytes_of(NULL, 0), &keys.index)
+            ? seal_derive(secret, "skep snapshot index 1", bytes_of(nullptr, 0), &keys.index)
             : s;
     if (status_is_ok(s)) {
         *out = keys;
@@ -58,15 +58,16 @@ struct status chunk_name_of(const struct snapshot_keys *keys, struct bytes conte
     AUTO_SEAL_KEY struct seal_key key;
     struct seal_key id;
     size_t size = 0;
-    _Static_assert(sizeof id == sizeof out->id, "an id is a digest");
-    if (EVP_Q_mac(NULL, "HMAC", NULL, "SHA256", NULL, keys->chunks.v, sizeof keys->chunks.v,
-                  content.data, content.size, mac.v, sizeof mac.v, &size) == NULL ||
+    static_assert(sizeof id == sizeof out->id, "an id is a digest");
+    if (EVP_Q_mac(nullptr, "HMAC", nullptr, "SHA256", nullptr, keys->chunks.v,
+                  sizeof keys->chunks.v, content.data, content.size, mac.v, sizeof mac.v,
+                  &size) == nullptr ||
         size != sizeof mac.v) {
         ERR_clear_error();
         return status_of(STATUS_NOMEM);
     }
-    TRY(seal_derive(&mac, "id", bytes_of(NULL, 0), &id));
-    TRY(seal_derive(&mac, "key", bytes_of(NULL, 0), &key));
+    TRY(seal_derive(&mac, "id", bytes_of(nullptr, 0), &id));
+    TRY(seal_derive(&mac, "key", bytes_of(nullptr, 0), &key));
     memcpy(out->id.v, id.v, sizeof out->id.v);
     out->key = key;
     return status_ok();
@@ -87,29 +88,29 @@ struct status chunk_name_check(const struct snapshot_keys *keys, const struct ch
 struct chunk_sealer *chunk_sealer_new(void)
 {
     struct chunk_sealer *c = mem_zalloc(1, sizeof *c);
-    if (c == NULL) {
-        return NULL;
+    if (c == nullptr) {
+        return nullptr;
     }
     c->sealer = sealer_new();
     c->pack = ZSTD_createCCtx();
     c->unpack = ZSTD_createDCtx();
-    if (c->sealer == NULL || c->pack == NULL || c->unpack == NULL ||
+    if (c->sealer == nullptr || c->pack == nullptr || c->unpack == nullptr ||
         !status_is_ok(buffer_reserve(&c->packed, CHUNK_SEALED_BYTES_MAX))) {
         chunk_sealer_free(c);
-        return NULL;
+        return nullptr;
     }
     return c;
 }
 
 void chunk_sealer_free(struct chunk_sealer *c)
 {
-    if (c == NULL) {
+    if (c == nullptr) {
         return;
     }
     sealer_free(c->sealer);
     ZSTD_freeCCtx(c->pack);
     ZSTD_freeDCtx(c->unpack);
-    if (c->packed.data != NULL) {
+    if (c->packed.data != nullptr) {
         mem_wipe(c->packed.data, c->packed.capacity);
     }
     buffer_close(&c->packed);

@@ -17,7 +17,7 @@
 
 void snapshot_free(struct snapshot *p)
 {
-    if (p != NULL) {
+    if (p != nullptr) {
         mem_free(p->chunks);
         mem_free(p);
     }
@@ -47,7 +47,7 @@ static size_t place_of(const struct snapshot_store *s, const struct digest *name
 static struct snapshot *find(const struct snapshot_store *s, const struct digest *name)
 {
     size_t i = place_of(s, name);
-    return i < s->count ? s->snapshots[i] : NULL;
+    return i < s->count ? s->snapshots[i] : nullptr;
 }
 
 struct snapshot *store_take(struct snapshot_store *s, size_t place)
@@ -72,7 +72,7 @@ static void content_remove(struct snapshot_store *s, struct snapshot *p)
     }
     chunk_files_settle(&s->files);
     mem_free(p->chunks);
-    p->chunks = NULL;
+    p->chunks = nullptr;
     p->chunks_count = 0;
     CHECK(s->other_bytes >= p->other_bytes);
     s->other_bytes -= p->other_bytes;
@@ -164,8 +164,8 @@ struct status store_publish(struct snapshot_store *s, struct snapshot *taken, st
         return status_fail(msg, STATUS_LIMIT, "%s: %d snapshots, all being read", s->path,
                            SNAPSHOT_STORE_RECORDS_MAX);
     }
-    struct snapshot *old = place < s->count ? s->snapshots[place] : NULL;
-    place = old != NULL ? place : s->count++;
+    struct snapshot *old = place < s->count ? s->snapshots[place] : nullptr;
+    place = old != nullptr ? place : s->count++;
     s->snapshots[place] = taken;
     s->other_bytes += taken->other_bytes;
     pthread_mutex_unlock(&s->lock);
@@ -177,15 +177,15 @@ struct status store_publish(struct snapshot_store *s, struct snapshot *taken, st
     if (!status_is_ok(st)) {
         readers_wait(s, taken);
         s->other_bytes -= taken->other_bytes;
-        gone = NULL;
+        gone = nullptr;
         place = place_of(s, &taken->info.name);
-        if (old != NULL) {
+        if (old != nullptr) {
             s->snapshots[place] = old;
         } else {
             (void)store_take(s, place);
         }
     }
-    if (gone != NULL) {
+    if (gone != nullptr) {
         readers_wait(s, gone);
         content_remove(s, gone);
         snapshot_free(gone);
@@ -247,7 +247,7 @@ struct status snapshot_store_quarantine(struct snapshot_store *s, const struct d
     pthread_mutex_lock(&s->changes);
     pthread_mutex_lock(&s->lock);
     struct snapshot *p = find(s, name);
-    if (p == NULL) {
+    if (p == nullptr) {
         pthread_mutex_unlock(&s->lock);
         pthread_mutex_unlock(&s->changes);
         return not_found(s, name, msg);
@@ -281,12 +281,12 @@ struct status snapshot_store_list(struct snapshot_store *s, struct snapshot_info
 {
     pthread_mutex_lock(&s->lock);
     struct snapshot_info *list = mem_zalloc(s->count, sizeof *list);
-    for (size_t i = 0; list != NULL && i < s->count; i++) {
+    for (size_t i = 0; list != nullptr && i < s->count; i++) {
         list[i] = s->snapshots[i]->info;
     }
     size_t listed = s->count;
     pthread_mutex_unlock(&s->lock);
-    if (list == NULL) {
+    if (list == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     *out = list;
@@ -309,11 +309,11 @@ struct status snapshot_store_find(struct snapshot_store *s, const struct digest 
 {
     pthread_mutex_lock(&s->lock);
     const struct snapshot *p = find(s, name);
-    if (p != NULL) {
+    if (p != nullptr) {
         *out = p->info;
     }
     pthread_mutex_unlock(&s->lock);
-    return status_of(p != NULL ? STATUS_OK : STATUS_NOT_FOUND);
+    return status_of(p != nullptr ? STATUS_OK : STATUS_NOT_FOUND);
 }
 
 /* `lock` is held. */
@@ -328,7 +328,7 @@ void snapshot_store_touch(struct snapshot_store *s, const struct digest *name)
 {
     pthread_mutex_lock(&s->lock);
     struct snapshot *p = find(s, name);
-    if (p != NULL) {
+    if (p != nullptr) {
         use_count(s, p);
     }
     pthread_mutex_unlock(&s->lock);
@@ -342,7 +342,7 @@ struct status reading_hold(struct snapshot_store *s, const struct digest *name, 
     pthread_mutex_lock(&s->lock);
     struct snapshot *p = find(s, name);
     struct status st = status_ok();
-    if (p == NULL) {
+    if (p == nullptr) {
         st = not_found(s, name, msg);
     } else if (p->info.offer != SNAPSHOT_STORE_OFFERED) {
         st = status_fail(msg, STATUS_DENIED, "in quarantine: %s", p->info.reason);

@@ -59,13 +59,13 @@ static struct status index_make(struct snapshot_store *s, struct buffer *out, st
 {
     pthread_mutex_lock(&s->lock);
     struct index_row *rows = mem_zalloc(s->count, sizeof *rows);
-    size_t count = rows != NULL ? s->count : 0;
+    size_t count = rows != nullptr ? s->count : 0;
     for (size_t i = 0; i < count; i++) {
         rows[i] = (struct index_row){s->snapshots[i]->id, s->snapshots[i]->info};
     }
-    s->index_old = rows == NULL;
+    s->index_old = rows == nullptr;
     pthread_mutex_unlock(&s->lock);
-    if (rows == NULL) {
+    if (rows == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     struct status st = index_seal(store_secret(s), rows, count, out, msg);

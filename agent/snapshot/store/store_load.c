@@ -43,10 +43,10 @@ static struct status snapshot_load(struct snapshot_store *s, struct snapshot *p,
     TRY(st);
     struct pack **packs = mem_zalloc(m.packs_count, sizeof(struct pack *));
     p->chunks = mem_zalloc(m.chunks_count, sizeof(struct chunk *));
-    bool memory = packs != NULL && p->chunks != NULL;
+    bool memory = packs != nullptr && p->chunks != nullptr;
     for (size_t i = 0; memory && i < m.packs_count; i++) {
         packs[i] = chunk_files_pack(&s->files, &m.packs[i]);
-        memory = packs[i] != NULL;
+        memory = packs[i] != nullptr;
     }
     st = status_of(memory ? STATUS_OK : STATUS_NOMEM);
     for (size_t i = 0; i < m.chunks_count && status_is_ok(st); i++) {
@@ -73,13 +73,13 @@ static struct status rows_take(struct snapshot_store *s, const struct index_row 
             continue;
         }
         struct snapshot *p = mem_zalloc(1, sizeof *p);
-        if (p == NULL) {
+        if (p == nullptr) {
             return status_fail(msg, STATUS_NOMEM, "out of memory");
         }
         p->id = rows[i].id;
         p->info = rows[i].info;
         s->snapshots[s->count++] = p;
-        struct status st = offered ? snapshot_load(s, p, NULL) : status_ok();
+        struct status st = offered ? snapshot_load(s, p, nullptr) : status_ok();
         if (st.code == STATUS_DENIED) {
             snapshot_free(store_take(s, s->count - 1));
             continue;
@@ -95,7 +95,7 @@ static struct status rows_take(struct snapshot_store *s, const struct index_row 
 static struct status index_load(struct snapshot_store *s, struct errmsg *msg)
 {
     struct buffer file = {};
-    struct index_row *rows = NULL;
+    struct index_row *rows = nullptr;
     size_t count = 0;
     if (faccessat(s->folder, INDEX_NAME, F_OK, AT_SYMLINK_NOFOLLOW) != 0 && errno == ENOENT) {
         return status_ok();
@@ -128,10 +128,10 @@ static bool is_leftover(const struct snapshot_store *s, const char *name)
     const char *suffix = name + FILE_ID_STRING_BYTES - 1;
     if (strcmp(suffix, CHUNKS_SUFFIX) == 0) {
         const struct pack *p = s->files.packs;
-        while (p != NULL && !file_id_equal(&p->id, &id)) {
+        while (p != nullptr && !file_id_equal(&p->id, &id)) {
             p = p->next;
         }
-        return p == NULL;
+        return p == nullptr;
     }
     if (strcmp(suffix, MANIFEST_SUFFIX) != 0 && strcmp(suffix, PAGES_SUFFIX) != 0) {
         return false;
@@ -147,10 +147,10 @@ static bool is_leftover(const struct snapshot_store *s, const char *name)
 static struct status leftovers_remove(struct snapshot_store *s, struct errmsg *msg)
 {
     DIR *dir = folders_list(s->folder, ".");
-    if (dir == NULL) {
+    if (dir == nullptr) {
         return store_file_fail(s, "", errno, msg);
     }
-    for (struct dirent *d = readdir(dir); d != NULL; d = readdir(dir)) {
+    for (struct dirent *d = readdir(dir); d != nullptr; d = readdir(dir)) {
         if (is_leftover(s, d->d_name)) {
             (void)unlinkat(s->folder, d->d_name, 0);
         }
@@ -210,7 +210,7 @@ static struct status store_load(struct snapshot_store *s, bool renew, struct err
 struct status snapshot_store_rotate(struct snapshot_store *s, const struct snapshot_secret *secret)
 {
     struct store_secret *added = mem_zalloc(1, sizeof *added);
-    if (added == NULL) {
+    if (added == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     AUTO_SEAL_KEY struct seal_key key;
@@ -228,8 +228,8 @@ struct status snapshot_store_rotate(struct snapshot_store *s, const struct snaps
 
 static void secrets_free(struct snapshot_store *s)
 {
-    struct store_secret *secret = atomic_exchange(&s->secrets, NULL);
-    while (secret != NULL) {
+    struct store_secret *secret = atomic_exchange(&s->secrets, nullptr);
+    while (secret != nullptr) {
         struct store_secret *older = secret->older;
         mem_wipe(secret, sizeof *secret);
         mem_free(secret);
@@ -242,7 +242,7 @@ struct status snapshot_store_open(struct snapshot_store **out,
 {
     struct snapshot_store *s = mem_zalloc(1, sizeof *s);
     char *path = mem_strdup(options->folder);
-    if (s == NULL || path == NULL) {
+    if (s == nullptr || path == nullptr) {
         mem_free(s);
         mem_free(path);
         return status_fail(msg, STATUS_NOMEM, "%s: out of memory", options->folder);
@@ -254,9 +254,9 @@ struct status snapshot_store_open(struct snapshot_store **out,
     s->bytes_max = options->bytes_max;
     s->free_min = options->free_min;
     s->threads = options->threads > 0 ? options->threads : THREADS_DEFAULT;
-    s->clock = options->clock != NULL ? options->clock : clock_real();
-    CHECK(pthread_mutex_init(&s->changes, NULL) == 0 && pthread_mutex_init(&s->lock, NULL) == 0 &&
-          pthread_cond_init(&s->read, NULL) == 0);
+    s->clock = options->clock != nullptr ? options->clock : clock_real();
+    CHECK(pthread_mutex_init(&s->changes, nullptr) == 0 &&
+          pthread_mutex_init(&s->lock, nullptr) == 0 && pthread_cond_init(&s->read, nullptr) == 0);
     struct status st = status_ok();
     for (size_t i = options->older_count; i > 0 && status_is_ok(st); i--) {
         st = snapshot_store_rotate(s, &options->older[i - 1]);
@@ -275,12 +275,12 @@ struct status snapshot_store_open(struct snapshot_store **out,
 
 void snapshot_store_close(struct snapshot_store *s)
 {
-    if (s == NULL) {
+    if (s == nullptr) {
         return;
     }
     if (s->index_old) {
         /* Times and uses; what it is about is on disk already. */
-        status_ignore(store_index_write(s, NULL));
+        status_ignore(store_index_write(s, nullptr));
     }
     forget(s);
     if (s->folder >= 0) {

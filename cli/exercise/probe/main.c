@@ -8,6 +8,6 @@ int main(int argc, char **argv)
 {
     const char *path = argc > 0 ? argv[0] : "";
     const char *slash = strrchr(path, '/');
-    const char *name = slash != NULL ? slash + 1 : path;
+    const char *name = slash != nullptr ? slash + 1 : path;
     return strcmp(name, "serve") == 0 ? probe_serve_run() : probe_once_run();
 }

@@ -37,7 +37,7 @@ static int once(struct skep_call *call)
 int probe_once_run(void)
 {
     const char *hold = getenv("HOLD_MS");
-    hold_ms = hold == NULL ? 0 : strtoul(hold, NULL, 10);
+    hold_ms = hold == nullptr ? 0 : strtoul(hold, nullptr, 10);
     return skep_run(
         &(struct skep_runner){.handler = once, .flags = hold_ms == 0 ? SKEP_RUNNER_INLINE : 0});
 }

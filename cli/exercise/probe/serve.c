@@ -6,7 +6,6 @@
 #include "proto/probe.h"
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -22,7 +21,7 @@ static bool say(int fd, const char *text)
 
 static bool head_read(int fd, char head[HEAD_BYTES_MAX])
 {
-    for (size_t size = 0; strstr(head, "\r\n\r\n") == NULL;) {
+    for (size_t size = 0; strstr(head, "\r\n\r\n") == nullptr;) {
         const ssize_t got = recv(fd, head + size, HEAD_BYTES_MAX - 1 - size, 0);
         if (got <= 0) {
             return false;
@@ -56,7 +55,7 @@ static void *serve(void *data)
         (void)say(fd, "HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n");
     }
     (void)close(fd);
-    return NULL;
+    return nullptr;
 }
 
 int probe_serve_run(void)
@@ -65,7 +64,7 @@ int probe_serve_run(void)
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     const int listener = socket(AF_UNIX, SOCK_STREAM, 0);
     pthread_attr_t small;
-    if (path == NULL || strlen(path) >= sizeof address.sun_path) {
+    if (path == nullptr || strlen(path) >= sizeof address.sun_path) {
         return 1;
     }
     memcpy(address.sun_path, path, strlen(path) + 1);
@@ -79,7 +78,7 @@ int probe_serve_run(void)
         pthread_t thread;
         /* lint: allow malloc: the probe is a function, and links nothing of common/. */
         int *fd = malloc(sizeof *fd);
-        if (fd == NULL || (*fd = accept(listener, NULL, NULL)) < 0 ||
+        if (fd == nullptr || (*fd = accept(listener, nullptr, nullptr)) < 0 ||
             pthread_create(&thread, &small, serve, fd) != 0) {
             free(fd);
             return 1;

@@ -28,7 +28,7 @@ static void overdue_add(void *data, const struct review_item *item)
     }
     const struct access_scope space = access_scope_namespace(item->scope);
     HASH_FIND_STR(*all, space.text, o);
-    if (o == NULL) {
+    if (o == nullptr) {
         o = mem_must(mem_zalloc(1, sizeof *o));
         o->space = space;
         HASH_ADD_STR(*all, space.text, o);
@@ -38,7 +38,7 @@ static void overdue_add(void *data, const struct review_item *item)
 
 static void reviews_raise(struct core *c, struct core_time now)
 {
-    struct overdue *all = NULL, *o, *next;
+    struct overdue *all = nullptr, *o, *next;
     access_reviews_each(&c->catalog, core_wall_ms(c, now), overdue_add, &all);
     HASH_ITER(hh, all, o, next) {
         const struct alert_found found = {.kind = ALERT_REVIEW_OVERDUE,
@@ -55,7 +55,7 @@ static void reviews_raise(struct core *c, struct core_time now)
 
 void access_alerts_raise(struct core *c, struct core_time now)
 {
-    for (const struct access_namespace *n = c->catalog.access.namespaces; n != NULL;
+    for (const struct access_namespace *n = c->catalog.access.namespaces; n != nullptr;
          n = n->hh.next) {
         if (access_opened_recently(n, core_wall_ms(c, now))) {
             const struct alert_found found = {.kind = ALERT_PRIVATE_OPENED,
@@ -78,13 +78,13 @@ static bool owns(const struct access_user *u, const struct access_namespace *n, 
 void access_alerts_tell(struct core *c, struct peer *p, const struct access_user *u,
                         uint64_t now_ms)
 {
-    if (u == NULL || !p->notices || (p->told & TOLD_OPENINGS) != 0) {
+    if (u == nullptr || !p->notices || (p->told & TOLD_OPENINGS) != 0) {
         return;
     }
     p->told |= TOLD_OPENINGS;
     unsigned told = 0;
     for (const struct access_namespace *n = c->catalog.access.namespaces;
-         n != NULL && told < OPENINGS_TOLD_MAX; n = n->hh.next) {
+         n != nullptr && told < OPENINGS_TOLD_MAX; n = n->hh.next) {
         if (access_opened_recently(n, now_ms) && owns(u, n, now_ms)) {
             char date[DATE_STRING_BYTES], text[ERRMSG_BYTES_MAX];
             date_format(n->opened_ms, date);

@@ -30,12 +30,12 @@ static const struct access_row scrape = {"instance_metrics", RIGHTS_SCRAPES, OBJ
 __attribute__((noinline)) static const struct access_row *row_named(const struct message *m)
 {
     bool query = m->type == MESSAGE_QUERY;
-    for (const struct access_row *row = query ? queries : actions; row->name != NULL; row++) {
+    for (const struct access_row *row = query ? queries : actions; row->name != nullptr; row++) {
         if (strcmp(row->name, query ? m->query.what : m->admin.action) == 0) {
             return row;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct access_row *access_row_of(const struct message *m)
@@ -46,5 +46,5 @@ const struct access_row *access_row_of(const struct message *m)
     if (message_is_scrape(m)) {
         return &scrape;
     }
-    return messages[m->type].name != NULL ? &messages[m->type] : NULL;
+    return messages[m->type].name != nullptr ? &messages[m->type] : nullptr;
 }

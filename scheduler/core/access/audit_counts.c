@@ -14,7 +14,7 @@ enum { TEXT_BYTES = AUDIT_TEXT_BYTES_MAX + 1, KEY_BYTES = 1 + 4 * TEXT_BYTES };
 
 char *audit_text_put(char *at, const char *text)
 {
-    size_t size = text == NULL ? 0 : strnlen(text, AUDIT_TEXT_BYTES_MAX);
+    size_t size = text == nullptr ? 0 : strnlen(text, AUDIT_TEXT_BYTES_MAX);
     memcpy(at, size == 0 ? "" : text, size);
     at[size] = '\0';
     return at + size + 1;
@@ -29,21 +29,21 @@ struct audit_holder *audit_holder_get(struct core *c, const char *who)
     (void)audit_text_put(name, who);
     const char *slash = strchr(name, '/');
     const struct access_token *k =
-        slash == NULL ? NULL : access_token_find(&c->catalog.access, slash + 1);
+        slash == nullptr ? nullptr : access_token_find(&c->catalog.access, slash + 1);
     const struct access_user *u =
-        slash == NULL ? NULL : access_user_find(&c->catalog.access, slash + 1);
-    if (k != NULL) {
+        slash == nullptr ? nullptr : access_user_find(&c->catalog.access, slash + 1);
+    if (k != nullptr) {
         (void)audit_text_put(name, access_scope_namespace(&k->scope).text);
-    } else if (u != NULL && u->invited) {
+    } else if (u != nullptr && u->invited) {
         const struct access_scope *scope =
-            u->holdings != NULL ? &u->holdings->scope : &access_cluster;
+            u->holdings != nullptr ? &u->holdings->scope : &access_cluster;
         (void)audit_text_put(name, access_scope_namespace(scope).text);
     } else if (strncmp(name, "join/", strlen("join/")) == 0) {
         name[strlen("join/")] = '\0';
     }
     struct audit_holder *h;
     HASH_FIND_STR(c->audit.holders, name, h);
-    if (h == NULL && (h = mem_zalloc(1, sizeof *h)) != NULL) {
+    if (h == nullptr && (h = mem_zalloc(1, sizeof *h)) != nullptr) {
         (void)audit_text_put(h->name, name);
         HASH_ADD_STR(c->audit.holders, name, h);
     }
@@ -52,7 +52,7 @@ struct audit_holder *audit_holder_get(struct core *c, const char *who)
 
 void audit_holder_tidy(struct audit *a, struct audit_holder *h)
 {
-    if (h != NULL && h->sums == 0 && h->items == 0) {
+    if (h != nullptr && h->sums == 0 && h->items == 0) {
         HASH_DEL(a->holders, h);
         mem_free(h);
     }
@@ -69,7 +69,7 @@ static struct audit_sum *sum_of(struct audit_sum **table, const struct audit_ent
     size_t size = (size_t)(audit_text_put(audit_text_put(end, e->object), e->detail) - key);
     struct audit_sum *s;
     HASH_FIND(hh, *table, key, size, s);
-    if (s == NULL && create && (s = mem_zalloc(1, sizeof *s + size)) != NULL) {
+    if (s == nullptr && create && (s = mem_zalloc(1, sizeof *s + size)) != nullptr) {
         memcpy(s->key, key, size);
         HASH_ADD_KEYPTR(hh, *table, s->key, size, s);
     }
@@ -80,10 +80,10 @@ static struct audit_sum *sum_of(struct audit_sum **table, const struct audit_ent
 static struct audit_sum *sum_held(struct audit *a, struct audit_holder *h,
                                   const struct audit_entry *e)
 {
-    bool fits = h != NULL && share_fits((struct share_use){h->sums + 1, HASH_COUNT(a->sums) + 1},
-                                        AUDIT_COUNTS_MAX);
+    bool fits = h != nullptr && share_fits((struct share_use){h->sums + 1, HASH_COUNT(a->sums) + 1},
+                                           AUDIT_COUNTS_MAX);
     struct audit_sum *s = sum_of(&a->sums, e, fits);
-    if (s != NULL && fits && s->holder == NULL) {
+    if (s != nullptr && fits && s->holder == nullptr) {
         s->holder = h;
         h->sums++;
     }
@@ -96,14 +96,14 @@ static struct audit_sum *sum_make(struct core *c, struct audit_holder *h,
 {
     struct audit *a = &c->audit;
     bool few = e->code != STATUS_OK ||
-               catalog_function_find(&c->catalog, e->object == NULL ? "" : e->object) == NULL;
-    struct audit_sum *s = !few ? sum_held(a, h, e) : NULL;
-    if (s != NULL) {
+               catalog_function_find(&c->catalog, e->object == nullptr ? "" : e->object) == nullptr;
+    struct audit_sum *s = !few ? sum_held(a, h, e) : nullptr;
+    if (s != nullptr) {
         return s;
     }
     struct audit_entry wider = {.who = e->who, .action = e->action, .object = "*", .code = e->code};
     struct audit_sum *any = sum_held(a, h, &wider);
-    if (any == NULL) {
+    if (any == nullptr) {
         wider.who = "*";
         return sum_of(&a->sums, &wider, HASH_COUNT(a->sums) < 3 * AUDIT_COUNTS_MAX);
     }
@@ -111,18 +111,18 @@ static struct audit_sum *sum_make(struct core *c, struct audit_holder *h,
         any->objects++;
         s = sum_held(a, h, e);
     }
-    return s == NULL ? any : s;
+    return s == nullptr ? any : s;
 }
 
 void audit_sum_add(struct core *c, const struct audit_entry *e)
 {
     struct audit_sum *s = sum_of(&c->audit.sums, e, false);
-    if (s == NULL) {
+    if (s == nullptr) {
         struct audit_holder *h = audit_holder_get(c, e->who);
         s = sum_make(c, h, e);
         audit_holder_tidy(&c->audit, h);
     }
-    if (s != NULL) {
+    if (s != nullptr) {
         s->count += e->count;
     }
 }
@@ -148,12 +148,12 @@ struct audit_entry audit_sum_entry(const struct audit *a, const struct audit_sum
 void audit_sum_remove(struct audit *a, struct audit_sum *s)
 {
     HASH_DEL(a->sums, s);
-    if (s->holder != NULL) {
+    if (s->holder != nullptr) {
         s->holder->sums--;
         audit_holder_tidy(a, s->holder);
     }
     mem_free(s);
-    a->sums_due_us = a->sums == NULL ? 0 : a->sums_due_us;
+    a->sums_due_us = a->sums == nullptr ? 0 : a->sums_due_us;
 }
 
 /* ---- Repeats ---- */
@@ -165,12 +165,12 @@ bool audit_repeats(struct audit *a, const struct audit_entry *e)
         audit_repeats_clear(a);
     }
     struct audit_sum *s = sum_of(&a->repeats, e, true);
-    return s != NULL && ++s->count > AUDIT_REPEATS_MAX;
+    return s != nullptr && ++s->count > AUDIT_REPEATS_MAX;
 }
 
 void audit_repeats_clear(struct audit *a)
 {
-    while (a->repeats != NULL) {
+    while (a->repeats != nullptr) {
         struct audit_sum *s = a->repeats;
         HASH_DEL(a->repeats, s);
         mem_free(s);

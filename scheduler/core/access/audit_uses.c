@@ -49,7 +49,7 @@ static void record_end(const struct writer *w)
 static void word_add(struct writer *w, const char *key, const char *name, const char *suffix)
 {
     char word[WORD_BYTES];
-    if (name == NULL || name[0] == '\0') {
+    if (name == nullptr || name[0] == '\0') {
         return;
     }
     (void)snprintf(word, sizeof word, "%s=%.*s%s", key, (int)strcspn(name, "@"), name, suffix);
@@ -70,7 +70,7 @@ static void mount_record(struct writer *w, const struct function_spec *spec,
     char object[TEXT_BYTES];
     const char *slash = strchr(spec->name, '/');
     (void)snprintf(object, sizeof object, "%.*s%s",
-                   slash == NULL ? 0 : (int)(slash + 1 - spec->name), spec->name, v->shared);
+                   slash == nullptr ? 0 : (int)(slash + 1 - spec->name), spec->name, v->shared);
     record_begin(w, AUDIT_VOLUME_MOUNT, object);
     word_add(w, "access", v->write ? "write" : "read", "");
     if (w->hold) {
@@ -82,7 +82,7 @@ static void mount_record(struct writer *w, const struct function_spec *spec,
         }
     }
     record_end(w);
-    w->open.object = NULL;
+    w->open.object = nullptr;
 }
 
 /* Completes the open record. */
@@ -129,8 +129,9 @@ static void stored_record(struct writer *w, const struct catalog *c, const struc
 {
     const struct catalog_function *f = catalog_function_find(c, w->function);
     const struct catalog_revision *r =
-        f == NULL ? NULL : catalog_revision_find(f, revision != NULL ? revision : &f->current);
-    if (r != NULL) {
+        f == nullptr ? nullptr
+                     : catalog_revision_find(f, revision != nullptr ? revision : &f->current);
+    if (r != nullptr) {
         revision_record(w, &r->spec);
     } else {
         record_end(w);
@@ -169,7 +170,7 @@ void audit_uses_add(struct catalog *c, const struct command *cmd, const struct a
         w.function = cmd->command_spawn.function;
         w.hold = true;
         event_begin(&w);
-        stored_record(&w, c, NULL);
+        stored_record(&w, c, nullptr);
         break;
     case COMMAND_FUNCTION_ROLLBACK:
         rollback_record(&w, c, &cmd->command_function_rollback);

@@ -14,7 +14,7 @@ static void scope_add(struct bound_namespaces *b, const struct access_scope *sco
     const size_t size = strcspn(scope->text, "/");
     struct bound_namespace *n;
     HASH_FIND(hh, b->names, scope->text, size, n);
-    if (n == NULL) {
+    if (n == nullptr) {
         n = mem_must(mem_zalloc(1, sizeof *n));
         HASH_ADD_KEYPTR(hh, b->names, scope->text, size, n);
     }
@@ -27,14 +27,14 @@ struct bound_namespaces bound_namespaces_of(const struct core *c, uint32_t right
         return b;
     }
     const struct asker k = asker_of(c, c->gate.asker);
-    if (k.token != NULL) {
+    if (k.token != nullptr) {
         scope_add(&b, &k.token->scope);
         /* A token has only rights of its creator, who may have them in single namespaces. */
         b.all = access_scope_is_cluster(&k.token->scope);
     }
     const struct access_user *part;
-    for (size_t i = 0; (part = sso_user_or_group(k.user, i)) != NULL; i++) {
-        for (const struct access_holding *h = part->holdings; h != NULL; h = h->hh.next) {
+    for (size_t i = 0; (part = sso_user_or_group(k.user, i)) != nullptr; i++) {
+        for (const struct access_holding *h = part->holdings; h != nullptr; h = h->hh.next) {
             scope_add(&b, &h->scope);
         }
     }
@@ -45,7 +45,7 @@ bool bound_namespaces_has(const struct bound_namespaces *b, const char *space)
 {
     const struct bound_namespace *n;
     HASH_FIND_STR(b->names, space, n);
-    return b->all || n != NULL;
+    return b->all || n != nullptr;
 }
 
 void bound_namespaces_close(struct bound_namespaces *b)

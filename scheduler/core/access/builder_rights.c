@@ -16,7 +16,7 @@ enum { OWNER_US = 90 * 1000000 }; /* A client that follows the output calls ever
 unsigned builder_of_function(const struct core *c, const char *function)
 {
     const struct catalog_function *f = catalog_function_find(&c->catalog, function);
-    return f != NULL ? catalog_current(f)->spec.builder : BUILDER_NONE;
+    return f != nullptr ? catalog_current(f)->spec.builder : BUILDER_NONE;
 }
 
 struct status builder_work_check(const struct function_spec *spec, struct errmsg *msg)
@@ -34,11 +34,12 @@ void builder_owner_note(const struct core *c, struct core_time now, struct insta
                         const struct peer *caller)
 {
     const struct catalog_function *f = catalog_function_find(&c->catalog, i->function->name);
-    const struct catalog_revision *r = f != NULL ? catalog_revision_find(f, &i->side->id) : NULL;
-    if (i->function->hold != HOLD_EXEC || r == NULL || !builder_deploys(r->spec.builder)) {
+    const struct catalog_revision *r =
+        f != nullptr ? catalog_revision_find(f, &i->side->id) : nullptr;
+    if (i->function->hold != HOLD_EXEC || r == nullptr || !builder_deploys(r->spec.builder)) {
         return;
     }
-    i->owner = i->owner != NULL ? i->owner : mem_must(mem_alloc(sizeof *i->owner));
+    i->owner = i->owner != nullptr ? i->owner : mem_must(mem_alloc(sizeof *i->owner));
     *i->owner =
         (struct builder_owner){.who = caller->who, .token = caller->token, .seen_us = now.mono_us};
     memcpy(i->owner->host, caller->host, sizeof caller->host);
@@ -47,11 +48,11 @@ void builder_owner_note(const struct core *c, struct core_time now, struct insta
 const struct builder_owner *builder_owner_find(const struct core *c, struct core_time now,
                                                uint64_t agent, struct id128 instance)
 {
-    const struct instance *i = c->leader ? instance_find(c, instance) : NULL;
-    return i != NULL && i->owner != NULL && i->node->peer == agent &&
+    const struct instance *i = c->leader ? instance_find(c, instance) : nullptr;
+    return i != nullptr && i->owner != nullptr && i->node->peer == agent &&
                    instance_takes_held_calls(i) && now.mono_us < i->owner->seen_us + OWNER_US
                ? i->owner
-               : NULL;
+               : nullptr;
 }
 
 static bool is_in(const char *function, const struct name *space)
@@ -75,7 +76,7 @@ static bool may_hold(const char *function, const struct name *space)
 static bool is_build_hold(const struct core *c, struct id128 invocation, const struct name *space)
 {
     const struct job *j = jobs_find(&c->catalog.jobs, invocation);
-    return j != NULL && may_hold(j->function->name, space);
+    return j != nullptr && may_hold(j->function->name, space);
 }
 
 static bool query_is_needed(const char *what)
@@ -95,13 +96,13 @@ static bool action_is_needed(const struct core *c, const struct admin *a, const 
 {
     struct id128 id;
     if (strcmp(a->action, "invocation.cancel") == 0) {
-        return status_is_ok(id_parse(a->name, INVOCATION_PREFIX, &id, NULL)) &&
+        return status_is_ok(id_parse(a->name, INVOCATION_PREFIX, &id, nullptr)) &&
                is_build_hold(c, id, space);
     }
     if (strcmp(a->action, "function.delete") == 0) { /* It has left its application. */
         const struct catalog_function *f = catalog_function_find(&c->catalog, a->name);
         return is_in(a->name, space) &&
-               (f == NULL || nested_has_application(&catalog_current(f)->spec));
+               (f == nullptr || nested_has_application(&catalog_current(f)->spec));
     }
     if (strcmp(a->action, "image.drop") == 0) {
         return is_in(a->name, space);

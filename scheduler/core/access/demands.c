@@ -25,9 +25,9 @@
 bool asker_has_somewhere(const struct asker *k, uint32_t rights)
 {
     bool emergency =
-        rights == RIGHTS_ALL && k->user != NULL && k->user->emergency && !k->user->suspended;
+        rights == RIGHTS_ALL && k->user != nullptr && k->user->emergency && !k->user->suspended;
     return k->founder || emergency ||
-           (access_token_rights(k->access, k->token, NULL, k->now_ms) & rights) != 0 ||
+           (access_token_rights(k->access, k->token, nullptr, k->now_ms) & rights) != 0 ||
            access_somewhere(k->user, rights, k->now_ms);
 }
 
@@ -37,7 +37,7 @@ bool asker_views_within(const struct asker *k, const struct access_scope *scope)
     if (!access_is_private(k->access, scope)) {
         return true;
     }
-    if (k->token == NULL) {
+    if (k->token == nullptr) {
         return (access_rights_within(k->user, scope, k->now_ms) & views) != 0;
     }
     return !access_scope_is_cluster(&k->token->scope) && (rights_in(k, scope) & views) != 0;
@@ -46,13 +46,13 @@ bool asker_views_within(const struct asker *k, const struct access_scope *scope)
 /* Whether the user spawned the invocation while the user's login was still an API token. */
 static bool is_of_former_token(const struct access_user *u, const struct job *j)
 {
-    return u != NULL && strcmp(j->tenant->name, u->token_user) == 0 &&
+    return u != nullptr && strcmp(j->tenant->name, u->token_user) == 0 &&
            j->created_ms >= u->token_since_ms && j->created_ms <= u->since_ms;
 }
 
 bool invocation_is_of(const struct core *c, const char *user, const struct job *j)
 {
-    if (j->child != NULL) {
+    if (j->child != nullptr) {
         return false;
     }
     const struct access_user *u = access_user_find(&c->catalog.access, user);
@@ -60,13 +60,14 @@ bool invocation_is_of(const struct core *c, const char *user, const struct job *
         return is_of_former_token(u, j);
     }
     const struct access_token *k = access_token_find(&c->catalog.access, user);
-    if (k != NULL && j->created_ms < k->since_ms) {
+    if (k != nullptr && j->created_ms < k->since_ms) {
         return false;
     }
-    if (u == NULL || j->created_ms >= u->since_ms) {
+    if (u == nullptr || j->created_ms >= u->since_ms) {
         return true;
     }
-    return !u->invited && catalog_revoked_find(&c->catalog, role_name(ROLE_USER), u->name) == NULL;
+    return !u->invited &&
+           catalog_revoked_find(&c->catalog, role_name(ROLE_USER), u->name) == nullptr;
 }
 
 bool invocation_is_own(const struct core *c, const struct peer *p, const struct job *j)
@@ -84,8 +85,8 @@ static void demand(struct request *r, uint32_t rights, const struct access_scope
 {
     CHECK(r->count < DEMANDS_MAX);
     struct demand *d = &r->demands[r->count++];
-    *d = (struct demand){.rights = rights, .somewhere = scope == NULL};
-    if (scope != NULL) {
+    *d = (struct demand){.rights = rights, .somewhere = scope == nullptr};
+    if (scope != nullptr) {
         d->scope = *scope;
     }
 }
@@ -106,10 +107,10 @@ static void demand_builder(const struct asker *k, const char *name, struct reque
     const struct access_scope named = access_scope_of(name);
     const struct access_scope space = access_scope_namespace(&named);
     const struct access_scope *within =
-        k->token == NULL ? access_scope_giving(k->user, &space, MAY(FUNCTION_DEPLOY), k->now_ms)
+        k->token == nullptr ? access_scope_giving(k->user, &space, MAY(FUNCTION_DEPLOY), k->now_ms)
         : access_scope_holds(&space, &k->token->scope) ? &k->token->scope
-                                                       : NULL;
-    demand(r, MAY(FUNCTION_DEPLOY), within != NULL ? within : &space);
+                                                       : nullptr;
+    demand(r, MAY(FUNCTION_DEPLOY), within != nullptr ? within : &space);
     r->object = name;
 }
 
@@ -135,11 +136,11 @@ static bool demand_builder_hold(const struct core *c, const struct asker *k, con
                                 struct request *r)
 {
     const struct catalog_function *f = catalog_function_find(&c->catalog, name);
-    const struct function_spec *spec = f != NULL ? &catalog_current(f)->spec : NULL;
-    if (spec != NULL ? spec->builder == BUILDER_NONE : builder_named(name) != BUILDER_STEP) {
+    const struct function_spec *spec = f != nullptr ? &catalog_current(f)->spec : nullptr;
+    if (spec != nullptr ? spec->builder == BUILDER_NONE : builder_named(name) != BUILDER_STEP) {
         return false;
     }
-    if (spec != NULL && spec->builder == BUILDER_STEP) {
+    if (spec != nullptr && spec->builder == BUILDER_STEP) {
         demand_step(spec, r);
     } else {
         demand_builder(k, name, r);
@@ -160,8 +161,8 @@ static void demand_scope(struct request *r, const char *text)
 {
     struct access_scope scope;
     const bool named =
-        status_is_ok(access_scope_parse(text, &scope, NULL)) && !access_scope_is_cluster(&scope);
-    demand(r, r->row->rights, named ? &scope : NULL);
+        status_is_ok(access_scope_parse(text, &scope, nullptr)) && !access_scope_is_cluster(&scope);
+    demand(r, r->row->rights, named ? &scope : nullptr);
     r->object = text;
 }
 
@@ -171,7 +172,7 @@ static void demand_setting(const struct asker *k, const char *key, struct reques
     struct name space;
     struct access_scope scope;
     if (r->row->object == OBJECT_SETTING && setting_logs_subject(key, &space) &&
-        status_is_ok(access_scope_parse(space.text, &scope, NULL)) &&
+        status_is_ok(access_scope_parse(space.text, &scope, nullptr)) &&
         access_is_private(k->access, &scope)) {
         demand(r, MAY(LOG_READ), &scope);
         demand(r, MAY(ACCESS_GRANT), &scope);
@@ -216,7 +217,7 @@ static void demand_callees(const struct asker *k, const struct function_spec *to
     struct access_scope first = {.text = ""};
     for (size_t i = 0; i < to->calls_count && i < MANIFEST_CALLS_MAX; i++) {
         struct name callee;
-        if (!status_is_ok(nested_callee(to->name, to->calls[i].text, &callee, NULL))) {
+        if (!status_is_ok(nested_callee(to->name, to->calls[i].text, &callee, nullptr))) {
             continue; /* No call can name it either. */
         }
         const struct access_scope scope = access_scope_of(callee.text);
@@ -266,15 +267,17 @@ static const struct catalog_revision *
 revision_awaited(const struct core *c, const struct catalog_function *f, const struct message *m)
 {
     const struct catalog_revision *canary = catalog_canary(f);
-    const char *digits =
-        m->type == MESSAGE_SPAWN && m->spawn.options_count > 0 ? m->spawn.options->revision : NULL;
+    const char *digits = m->type == MESSAGE_SPAWN && m->spawn.options_count > 0
+                             ? m->spawn.options->revision
+                             : nullptr;
     const struct job *j =
-        m->type == MESSAGE_CALL ? jobs_find(&c->catalog.jobs, m->call.hold) : NULL;
+        m->type == MESSAGE_CALL ? jobs_find(&c->catalog.jobs, m->call.hold) : nullptr;
     struct digest named;
     const bool names_canary =
-        canary != NULL &&
-        (j != NULL ? hold_revision_of(c, j, &named) && digest_compare(&named, &canary->id) == 0
-                   : digits != NULL && digits[0] != '\0' && revision_is_named(&canary->id, digits));
+        canary != nullptr &&
+        (j != nullptr
+             ? hold_revision_of(c, j, &named) && digest_compare(&named, &canary->id) == 0
+             : digits != nullptr && digits[0] != '\0' && revision_is_named(&canary->id, digits));
     return names_canary ? canary : catalog_current(f);
 }
 
@@ -288,25 +291,26 @@ static void demand_hold(const struct core *c, const struct asker *k, const struc
     const struct instance *i = m->type == MESSAGE_CALL ? instance_find(c, m->call.instance)
                                : m->type == MESSAGE_HOLD_SAVE
                                    ? instance_find(c, m->hold_save.instance)
-                                   : NULL;
-    if (f == NULL) {
+                                   : nullptr;
+    if (f == nullptr) {
         return;
     }
     const struct catalog_revision *current = catalog_current(f);
-    const struct catalog_revision *runs = i == NULL || strcmp(i->function->name, f->name) != 0
+    const struct catalog_revision *runs = i == nullptr || strcmp(i->function->name, f->name) != 0
                                               ? revision_awaited(c, f, m)
                                               : catalog_revision_find(f, &i->side->id);
-    if (runs != NULL && spec_admits_invokers(&runs->spec) && spec_admits_invokers(&current->spec)) {
+    if (runs != nullptr && spec_admits_invokers(&runs->spec) &&
+        spec_admits_invokers(&current->spec)) {
         return;
     }
     const struct access_scope space = access_scope_namespace(&r->demands[0].scope);
-    if (runs == NULL) { /* The history has dropped the revision, which may use anything. */
+    if (runs == nullptr) { /* The history has dropped the revision, which may use anything. */
         demand(r, MAY(FUNCTION_DEPLOY), &space);
         demand(r, MAY(SECRET_WRITE), &space);
         return;
     }
     demand(r, MAY(FUNCTION_DEPLOY), &r->demands[0].scope);
-    demand_revision(k, r, &runs->spec, NULL);
+    demand_revision(k, r, &runs->spec, nullptr);
 }
 
 /* The handler answers for a function or a revision that does not exist. */
@@ -337,12 +341,12 @@ static void demand_rollback(const struct core *c, const struct asker *k, const s
     const struct catalog_function *f = catalog_function_find(&c->catalog, a->name);
     const struct catalog_revision *to;
     demand_named(r, r->row->rights, a->name);
-    if (f != NULL && revision_wants_all(a)) {
+    if (f != nullptr && revision_wants_all(a)) {
         struct rollback_choice all;
         revision_choose_all(c, f, &all);
         demand_others(k, &all, r);
-    } else if (f != NULL &&
-               status_is_ok(revision_choose(c, f, arg_find(a, "revision"), &to, NULL))) {
+    } else if (f != nullptr &&
+               status_is_ok(revision_choose(c, f, arg_find(a, "revision"), &to, nullptr))) {
         demand_revision(k, r, &to->spec, &catalog_current(f)->spec);
     }
 }
@@ -352,7 +356,7 @@ static void demand_promote(const struct core *c, const struct asker *k, const ch
 {
     const struct catalog_function *f = catalog_function_find(&c->catalog, name);
     demand_named(r, r->row->rights, name);
-    if (f != NULL && catalog_canary(f) != NULL) {
+    if (f != nullptr && catalog_canary(f) != nullptr) {
         struct release_members members;
         struct rollback_choice others = {.count = 0};
         releases_members(&c->catalog, f, &members);
@@ -370,8 +374,8 @@ static void demand_scale(const struct core *c, const char *name, struct request 
 {
     const struct catalog_function *f = catalog_function_find(&c->catalog, name);
     demand_named(r, r->row->rights, name);
-    if (f != NULL &&
-        (revision_rights(&catalog_current(f)->spec, NULL) & MAY(PLACEMENT_PRIORITY)) != 0) {
+    if (f != nullptr &&
+        (revision_rights(&catalog_current(f)->spec, nullptr) & MAY(PLACEMENT_PRIORITY)) != 0) {
         demand(r, MAY(PLACEMENT_PRIORITY), &r->demands[0].scope);
     }
 }
@@ -387,18 +391,18 @@ static void demand_invocation(const struct core *c, const struct peer *p, const 
     } else if (m->admin.name[0] == '\0') {
         demand_named(r, rights, arg_find(&m->admin, "function"));
         return;
-    } else if (!status_is_ok(id_parse(m->admin.name, INVOCATION_PREFIX, &id, NULL))) {
+    } else if (!status_is_ok(id_parse(m->admin.name, INVOCATION_PREFIX, &id, nullptr))) {
         id = (struct id128){};
     }
     r->job = jobs_find(&c->catalog.jobs, id);
-    if (own != 0 && r->job != NULL && invocation_is_own_builder(c, p, r->job)) {
+    if (own != 0 && r->job != nullptr && invocation_is_own_builder(c, p, r->job)) {
         r->own = true;
         r->object = r->job->function->name;
-        demand(r, MAY(FUNCTION_DEPLOY), NULL);
+        demand(r, MAY(FUNCTION_DEPLOY), nullptr);
         return;
     }
-    demand(r, rights | own, NULL);
-    if (r->job != NULL) {
+    demand(r, rights | own, nullptr);
+    if (r->job != nullptr) {
         r->own = own != 0 && invocation_is_own(c, p, r->job);
         demand_named(r, rights | (r->own ? own : 0), r->job->function->name);
     }
@@ -419,9 +423,10 @@ static void demand_redrive(const struct core *c, const struct peer *p, const str
                            struct request *r)
 {
     const struct job_function *f = jobs_function_find(&c->catalog.jobs, r->object);
-    bool all = r->job == NULL && f != NULL && !r->demands[0].somewhere;
+    bool all = r->job == nullptr && f != nullptr && !r->demands[0].somewhere;
     const struct job *j = all ? f->lists[JOB_LIST_DEAD] : r->job;
-    for (uint32_t n = 0; j != NULL && n < BULK_BATCH_MAX; n++, j = all ? j->list_next : NULL) {
+    for (uint32_t n = 0; j != nullptr && n < BULK_BATCH_MAX;
+         n++, j = all ? j->list_next : nullptr) {
         if (redrive_exposes_input(c, p, k, j)) {
             demand_named(r, MAY(PAYLOAD_READ), j->function->name);
             return;
@@ -467,7 +472,7 @@ static void demand_logs(const struct core *c, const struct asker *k, const struc
     r->named = s.function;
     r->object = s.function.text[0] == '\0' ? m->selector : r->named.text;
     r->lookup = s.unknown && (!k->held || asker_has_somewhere(k, r->row->rights));
-    r->absent = !by_id && catalog_function_find(&c->catalog, m->selector) == NULL;
+    r->absent = !by_id && catalog_function_find(&c->catalog, m->selector) == nullptr;
     r->unowned = s.function.text[0] == '\0' && access_any_private(k->access);
     demand(r, r->row->rights, hidden ? &access_cluster : &scope);
     if (hidden && !former && access_is_private(k->access, &scope)) {
@@ -485,18 +490,19 @@ static void demand_exercise(const struct core *c, const struct admin *a, struct 
                        strcmp(a->action, "exercise.schedule") == 0;
     const char *function = arg_find(a, "function");
     const bool targeted = arg_find(a, "target")[0] != '\0';
-    const struct state_exercise *e = named ? exercise_named(&c->catalog, a->name, function) : NULL;
+    const struct state_exercise *e =
+        named ? exercise_named(&c->catalog, a->name, function) : nullptr;
     if (!named && strcmp(a->action, "exercise.check") != 0) {
         struct id128 run;
-        const bool parsed = status_is_ok(id_parse(a->name, EXERCISE_RUN_PREFIX, &run, NULL));
-        if (!parsed || (e = exercise_of_run(&c->catalog, run)) == NULL) {
-            demand(r, r->row->rights, NULL);
+        const bool parsed = status_is_ok(id_parse(a->name, EXERCISE_RUN_PREFIX, &run, nullptr));
+        if (!parsed || (e = exercise_of_run(&c->catalog, run)) == nullptr) {
+            demand(r, r->row->rights, nullptr);
             return;
         }
         function = e->function;
     }
     const struct access_scope scope = access_scope_of(function);
-    if (function[0] == '\0' || targeted || (e != NULL && exercise_is_of_cluster(e))) {
+    if (function[0] == '\0' || targeted || (e != nullptr && exercise_is_of_cluster(e))) {
         demand(r, MAY(EXERCISE_RUN), &access_cluster);
     }
     if (function[0] != '\0') {
@@ -508,7 +514,7 @@ const struct domain *domain_renewed_by(const struct catalog *c, const struct adm
 {
     const struct domain *d = domains_find(c, a->name);
     const char *space = arg_find(a, "namespace");
-    return d != NULL && (space[0] == '\0' || strcmp(space, d->record.space) == 0) ? d : NULL;
+    return d != nullptr && (space[0] == '\0' || strcmp(space, d->record.space) == 0) ? d : nullptr;
 }
 
 /* A refusal names the cluster, so that it does not tell who has the domain. A wildcard that
@@ -519,8 +525,8 @@ static void demand_domain(const struct core *c, const struct asker *k, const str
 {
     const struct domain *d = domain_renewed_by(&c->catalog, a);
     struct access_scope space;
-    (void)snprintf(space.text, sizeof space.text, "%s", d != NULL ? d->record.space : "");
-    if (d != NULL && gateways_reserving(c, a->name) == NULL &&
+    (void)snprintf(space.text, sizeof space.text, "%s", d != nullptr ? d->record.space : "");
+    if (d != nullptr && gateways_reserving(c, a->name) == nullptr &&
         (rights_in(k, &space) & MAY(FUNCTION_PUBLISH)) != 0) {
         demand(r, MAY(FUNCTION_PUBLISH), &space);
     } else {
@@ -543,7 +549,7 @@ static void demand_image(const struct asker *k, const struct message *m, struct 
             scope = function;
         }
     } else if (m->type == MESSAGE_ADMIN &&
-               status_is_ok(image_ref_parse(m->admin.name, &ref, NULL)) &&
+               status_is_ok(image_ref_parse(m->admin.name, &ref, nullptr)) &&
                ref.space.text[0] != '\0') {
         (void)snprintf(scope.text, sizeof scope.text, "%s", ref.space.text);
     }
@@ -559,9 +565,9 @@ static void demand_image(const struct asker *k, const struct message *m, struct 
 static void demand_root(const struct core *c, const struct function_spec *spec, struct request *r)
 {
     const struct catalog_image *root;
-    if (spec->image != NULL &&
+    if (spec->image != nullptr &&
         status_is_ok(
-            images_resolve_for(&c->catalog.images, spec->name, spec->image, &root, NULL)) &&
+            images_resolve_for(&c->catalog.images, spec->name, spec->image, &root, nullptr)) &&
         root->spec.with_secrets) {
         const struct access_scope space = access_scope_namespace(&r->demands[0].scope);
         demand(r, MAY(SECRET_WRITE), &space);
@@ -571,7 +577,8 @@ static void demand_root(const struct core *c, const struct function_spec *spec, 
 /* A URL in place of a webhook's name is a secret, which the audit log must not get. */
 static bool names_webhook_url(const struct admin *a)
 {
-    return strncmp(a->action, "webhook.", strlen("webhook.")) == 0 && strchr(a->name, '/') != NULL;
+    return strncmp(a->action, "webhook.", strlen("webhook.")) == 0 &&
+           strchr(a->name, '/') != nullptr;
 }
 
 void demands_fill(const struct core *c, const struct peer *p, const struct asker *k,
@@ -584,14 +591,14 @@ void demands_fill(const struct core *c, const struct peer *p, const struct asker
         demand(r, rights, &access_cluster);
         break;
     case OBJECT_SOMEWHERE:
-        demand(r, rights, NULL);
+        demand(r, rights, nullptr);
         break;
     case OBJECT_NAMED:
         if (message_names_hold(m) && demand_builder_hold(c, k, name_in(m), r)) {
             break;
         }
         if (m->type == MESSAGE_QUERY && m->query.name[0] == '\0') {
-            demand(r, rights, NULL);
+            demand(r, rights, nullptr);
         } else {
             demand_named(r, rights, name_in(m));
         }
@@ -608,9 +615,9 @@ void demands_fill(const struct core *c, const struct peer *p, const struct asker
             break;
         }
         demand_named(r, rights, m->deploy.spec->name);
-        demand_revision(k, r, m->deploy.spec, NULL);
+        demand_revision(k, r, m->deploy.spec, nullptr);
         demand_root(c, m->deploy.spec, r);
-        if (m->deploy.lease != NULL && m->deploy.lease[0] != '\0') {
+        if (m->deploy.lease != nullptr && m->deploy.lease[0] != '\0') {
             demand_namespace(r, m->deploy.spec->name); /* The whole namespace shares its leases. */
         }
         break;

@@ -23,7 +23,7 @@ struct asker asker_of(const struct core *c, const struct peer *p);
 static inline uint32_t rights_in(const struct asker *k, const struct access_scope *scope)
 {
     return k->founder ? RIGHTS_ALL
-           : k->token != NULL
+           : k->token != nullptr
                ? access_token_rights(k->access, k->token, scope, k->now_ms)
                : access_rights_usable(k->access, k->user, scope, k->now_ms) & ~k->withheld;
 }

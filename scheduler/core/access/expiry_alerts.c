@@ -32,7 +32,8 @@ static void expiry_raise(struct core *c, struct core_time now, const struct expi
     const struct alert_found found = {.kind = ALERT_CREDENTIAL_EXPIRES,
                                       .object = e->object,
                                       .command = e->command,
-                                      .scope = e->scope != NULL ? e->scope : access_cluster.text};
+                                      .scope =
+                                          e->scope != nullptr ? e->scope : access_cluster.text};
     date_format(e->until_ms, date);
     alert_raise(c, now, &found, "%s %s %s; %s", e->what,
                 core_rights_ms(c, now) < e->until_ms ? "expires at" : "expired at", date,
@@ -42,7 +43,7 @@ static void expiry_raise(struct core *c, struct core_time now, const struct expi
 /* A program may use its token only once a month, so any use counts. */
 static void api_tokens_check(struct core *c, struct core_time now)
 {
-    for (const struct access_token *k = c->catalog.access.tokens; k != NULL; k = k->hh.next) {
+    for (const struct access_token *k = c->catalog.access.tokens; k != nullptr; k = k->hh.next) {
         const uint64_t from_ms = k->until_ms - access_token_lifetime_ms(k);
         if (k->used_ms != 0 && is_due(from_ms, k->until_ms, core_rights_ms(c, now))) {
             struct expiry e = {.object = k->user,
@@ -67,7 +68,7 @@ static void api_tokens_check(struct core *c, struct core_time now)
 
 static bool admits_machines(const struct catalog *k, const struct catalog_token *t)
 {
-    return token_is_reusable(t) && t->uses < t->uses_max && access_join_ended(k, t) == NULL;
+    return token_is_reusable(t) && t->uses < t->uses_max && access_join_ended(k, t) == nullptr;
 }
 
 struct latest {
@@ -82,7 +83,7 @@ static void latest_put(struct latest **all, struct arena *a, const struct latest
 {
     struct latest *l;
     HASH_FIND_STR(*all, like->name, l);
-    if (l == NULL) {
+    if (l == nullptr) {
         l = mem_must(arena_zalloc(a, 1, sizeof *l));
         l->name = like->name;
         HASH_ADD_KEYPTR(hh, *all, l->name, strlen(l->name), l);
@@ -96,14 +97,14 @@ static void latest_put(struct latest **all, struct arena *a, const struct latest
 /* A reusable token is in the user data of an autoscaling group. */
 static void join_tokens_check(struct core *c, struct core_time now, struct arena *a)
 {
-    struct latest *pools = NULL;
-    for (const struct catalog_token *t = c->catalog.tokens; t != NULL; t = t->hh.next) {
+    struct latest *pools = nullptr;
+    for (const struct catalog_token *t = c->catalog.tokens; t != nullptr; t = t->hh.next) {
         if (admits_machines(&c->catalog, t)) {
             latest_put(&pools, a,
                        &(struct latest){.name = t->pool, .item = t, .until_ms = t->expires_ms});
         }
     }
-    for (const struct latest *l = pools; l != NULL; l = l->hh.next) {
+    for (const struct latest *l = pools; l != nullptr; l = l->hh.next) {
         const struct catalog_token *t = l->item;
         if (t->uses > 0 && is_due(0, l->until_ms, core_rights_ms(c, now))) {
             struct expiry e = {
@@ -120,12 +121,13 @@ static void join_tokens_check(struct core *c, struct core_time now, struct arena
 
 static void callers_check(struct core *c, struct core_time now)
 {
-    for (const struct access_binding *b = c->catalog.access.bindings; b != NULL; b = b->hh.next) {
+    for (const struct access_binding *b = c->catalog.access.bindings; b != nullptr;
+         b = b->hh.next) {
         if (b->until_ms != 0 && b->used_ms != 0 && access_is_caller(b->user) &&
             is_due(b->time_ms, b->until_ms, core_rights_ms(c, now)) &&
             access_caller_binding_serves(&c->catalog, b) &&
             access_caller_binding(&c->catalog, b->user, MAY(FUNCTION_CALL), &b->scope,
-                                  b->until_ms) == NULL) {
+                                  b->until_ms) == nullptr) {
             struct expiry e = {.object = b->user->name,
                                .command = "skep access list",
                                .scope = b->scope.text,
@@ -143,17 +145,17 @@ static void certificates_check(struct core *c, struct core_time now, struct aren
 {
     const struct catalog *k = &c->catalog;
     const uint64_t now_ms = core_rights_ms(c, now);
-    struct latest *users = NULL;
-    for (const struct user_certificate *x = k->access.certificates; x != NULL; x = x->hh.next) {
+    struct latest *users = nullptr;
+    for (const struct user_certificate *x = k->access.certificates; x != nullptr; x = x->hh.next) {
         if (!user_certificate_has_ended(k, x)) {
             latest_put(&users, a,
                        &(struct latest){.name = x->user, .item = x, .until_ms = x->until_ms});
         }
     }
-    for (const struct latest *l = users; l != NULL; l = l->hh.next) {
+    for (const struct latest *l = users; l != nullptr; l = l->hh.next) {
         const struct user_certificate *x = l->item;
         const struct access_user *u = access_user_find(&k->access, x->user);
-        if (u != NULL && !u->suspended && is_due(x->time_ms, x->until_ms, now_ms) &&
+        if (u != nullptr && !u->suspended && is_due(x->time_ms, x->until_ms, now_ms) &&
             (u->emergency || access_somewhere(u, RIGHTS_ALL, now_ms))) {
             struct expiry e = {
                 .object = u->name, .command = "skep ca list certificates", .until_ms = x->until_ms};

@@ -44,10 +44,10 @@ static bool token_has_ended(const struct core *c, const struct peer *p)
     const uint64_t now_ms = core_rights_ms(c, c->gate.now);
     if (p->invited) {
         const struct access_token *login = access_login_shown(a, &p->token, now_ms);
-        return login == NULL || strcmp(login->name, p->who.name.text) != 0;
+        return login == nullptr || strcmp(login->name, p->who.name.text) != 0;
     }
-    return p->by_token ? access_token_shown(a, &p->token, now_ms) == NULL
-                       : p->personal && personal_token_shown(a, &p->token, now_ms) == NULL;
+    return p->by_token ? access_token_shown(a, &p->token, now_ms) == nullptr
+                       : p->personal && personal_token_shown(a, &p->token, now_ms) == nullptr;
 }
 
 struct asker asker_of(const struct core *c, const struct peer *p)
@@ -63,7 +63,7 @@ struct asker asker_of(const struct core *c, const struct peer *p)
     }
     k.withheld = p->personal ? ~RIGHTS_OF_PERSONAL_TOKENS : 0;
     k.user = access_user_find(&c->catalog.access, p->who.name.text);
-    k.held = gate_enforces(c) || (k.user != NULL && k.user->suspended);
+    k.held = gate_enforces(c) || (k.user != nullptr && k.user->suspended);
     /* In the other modes, nothing limits what a grant gives, so a login may not grant. */
     if (p->invited && !gate_enforces(c)) {
         k.withheld |= MAY(ACCESS_GRANT);
@@ -86,7 +86,7 @@ static uint32_t allowed_in(const struct asker *k, const struct access_scope *sco
 
 bool gate_may(const struct core *c, uint32_t rights, const struct access_scope *scope)
 {
-    if (c->gate.asker == NULL) {
+    if (c->gate.asker == nullptr) {
         return true;
     }
     const struct asker k = asker_of(c, c->gate.asker);
@@ -98,7 +98,7 @@ bool gate_reads_code(const struct core *c, const struct access_scope *scope)
     if (c->gate.redacts) {
         return false;
     }
-    if (c->gate.asker == NULL || !access_is_private(&c->catalog.access, scope)) {
+    if (c->gate.asker == nullptr || !access_is_private(&c->catalog.access, scope)) {
         return true;
     }
     const struct asker k = asker_of(c, c->gate.asker);
@@ -121,16 +121,16 @@ bool gate_deploys_within(const struct core *c, const char *space)
     }
     const struct asker k = asker_of(c, c->gate.asker);
     const struct access_scope *within =
-        k.token != NULL ? &k.token->scope
-                        : access_scope_giving(k.user, &scope, MAY(FUNCTION_DEPLOY), k.now_ms);
-    return within != NULL && access_scope_holds(&scope, within) &&
+        k.token != nullptr ? &k.token->scope
+                           : access_scope_giving(k.user, &scope, MAY(FUNCTION_DEPLOY), k.now_ms);
+    return within != nullptr && access_scope_holds(&scope, within) &&
            gate_may(c, MAY(FUNCTION_DEPLOY), within);
 }
 
 bool gate_reads_audit(const struct core *c, uint64_t peer, const struct access_scope *space)
 {
     const struct peer *p = peer_find(c, peer);
-    if (p == NULL) {
+    if (p == nullptr) {
         return false;
     }
     const struct asker k = asker_of(c, p);
@@ -140,7 +140,7 @@ bool gate_reads_audit(const struct core *c, uint64_t peer, const struct access_s
 static bool peer_may_in_cluster(const struct core *c, uint64_t peer, uint32_t rights)
 {
     const struct peer *p = peer_find(c, peer);
-    if (p == NULL) {
+    if (p == nullptr) {
         return false;
     }
     const struct asker k = asker_of(c, p);
@@ -168,7 +168,7 @@ bool gate_deploys_namespace(const struct core *c, uint64_t peer, const char *spa
 {
     const struct peer *p = peer_find(c, peer);
     struct access_scope scope;
-    if (p == NULL) {
+    if (p == nullptr) {
         return false;
     }
     (void)snprintf(scope.text, sizeof scope.text, "%s", space);
@@ -179,12 +179,13 @@ bool gate_deploys_namespace(const struct core *c, uint64_t peer, const char *spa
 bool gate_reads_outcome(const struct core *c, uint64_t peer, const struct job *j)
 {
     const struct peer *p = peer_find(c, peer);
-    if (p == NULL) {
+    if (p == nullptr) {
         return false;
     }
     if (p->who.role == ROLE_AGENT) { /* core_admit_nested has checked whose job it is. */
         const struct catalog_function *f = catalog_function_find(&c->catalog, j->function->name);
-        return j->child != NULL || (f != NULL && nested_has_application(&catalog_current(f)->spec));
+        return j->child != nullptr ||
+               (f != nullptr && nested_has_application(&catalog_current(f)->spec));
     }
     if (invocation_is_own_builder(c, p, j)) {
         return true;
@@ -204,7 +205,7 @@ bool gate_reads_words(const struct core *c, const char *function)
 bool gate_peer_reads_words(const struct core *c, uint64_t peer, const char *function)
 {
     const struct peer *p = peer_find(c, peer);
-    if (p == NULL || p->who.role == ROLE_AGENT) {
+    if (p == nullptr || p->who.role == ROLE_AGENT) {
         return false;
     }
     const struct asker k = asker_of(c, p);
@@ -214,7 +215,7 @@ bool gate_peer_reads_words(const struct core *c, uint64_t peer, const char *func
 
 const char *gate_error_shown(const struct core *c, const char *function, const char *text)
 {
-    if (c->gate.asker != NULL && text != NULL && text[0] != '\0') {
+    if (c->gate.asker != nullptr && text != nullptr && text[0] != '\0') {
         const struct access_scope scope = access_scope_of(function);
         audit_count_in(c->gate.recorder, &scope,
                        &(struct audit_entry){
@@ -229,9 +230,9 @@ void gate_cut_words(const struct core *c, const char *function, char *text)
 {
     char *quote = strstr(text, ": ");
     const struct access_scope scope = access_scope_of(function);
-    if (quote != NULL && !gate_reads_words(c, function)) {
+    if (quote != nullptr && !gate_reads_words(c, function)) {
         *quote = '\0';
-    } else if (quote != NULL && access_is_private(&c->catalog.access, &scope)) {
+    } else if (quote != nullptr && access_is_private(&c->catalog.access, &scope)) {
         (void)gate_error_shown(c, function, quote);
     }
 }
@@ -302,7 +303,7 @@ void gate_refuse(struct core *c, uint64_t peer, const struct message *m, enum st
 bool gate_refuse_ended_token(struct core *c, uint64_t peer, uint64_t request)
 {
     const struct peer *p = peer_find(c, peer);
-    if (p == NULL || !token_has_ended(c, p)) {
+    if (p == nullptr || !token_has_ended(c, p)) {
         return false;
     }
     const struct message refusal = token_refusal(request);
@@ -333,7 +334,7 @@ static const struct access_scope *scope_of(const struct request *r)
             return &r->demands[i].scope;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct audit_entry entry_of(const struct peer *p, const struct request *r,
@@ -367,14 +368,14 @@ static const struct demand *demand_unmet(const struct asker *k, const struct req
             return d;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void refusal_text(const struct core *c, const struct peer *p, const struct request *r,
                          const struct demand *d, struct errmsg *msg)
 {
     status_ignore(access_refusal(&c->catalog.access, p->who.name.text, right_named(r, d),
-                                 d->somewhere ? NULL : &d->scope, core_rights_ms(c, c->gate.now),
+                                 d->somewhere ? nullptr : &d->scope, core_rights_ms(c, c->gate.now),
                                  msg));
 }
 
@@ -387,9 +388,9 @@ static void would_refuse(struct core *c, struct peer *p, const struct asker *k,
         const struct demand *d = demand_unmet(k, &one);
         /* What is uploaded, or asked of an invocation that is there, has a demand that says
          * more. */
-        if (d == NULL ||
-            (d->somewhere &&
-             (r->job != NULL || (d->rights != RIGHTS_ALL && (d->rights & (d->rights - 1)) != 0)))) {
+        if (d == nullptr ||
+            (d->somewhere && (r->job != nullptr ||
+                              (d->rights != RIGHTS_ALL && (d->rights & (d->rights - 1)) != 0)))) {
             continue;
         }
         uint32_t right = right_named(r, d);
@@ -414,7 +415,7 @@ static bool refuse(struct core *c, const struct peer *p, const struct asker *k,
                    const struct message *m, const struct request *r)
 {
     const struct demand *d = demand_unmet(k, r);
-    bool hidden = r->job != NULL && !r->own && !d->somewhere && rights_in(k, &d->scope) == 0;
+    bool hidden = r->job != nullptr && !r->own && !d->somewhere && rights_in(k, &d->scope) == 0;
     struct errmsg msg = {.text = ""};
     c->stats.access_denied[__builtin_ctz(right_named(r, d))]++;
     request_count(c, p, r, STATUS_DENIED);
@@ -449,15 +450,15 @@ static bool enters_private(const struct asker *k, const struct request *r)
 static const struct access_binding *bindings_use(struct core *c, const struct asker *k,
                                                  const struct request *r)
 {
-    const struct access_binding *b = NULL;
-    for (size_t i = 0; i < r->count && k->user != NULL; i++) {
+    const struct access_binding *b = nullptr;
+    for (size_t i = 0; i < r->count && k->user != nullptr; i++) {
         const struct demand *d = &r->demands[i];
         if (d->rights == 0 || d->rights == RIGHTS_ALL || (d->somewhere && r->count > 1)) {
             continue;
         }
-        b = access_binding_giving(k->access, k->user, d->rights, d->somewhere ? NULL : &d->scope,
+        b = access_binding_giving(k->access, k->user, d->rights, d->somewhere ? nullptr : &d->scope,
                                   k->now_ms);
-        if (b != NULL) {
+        if (b != nullptr) {
             access_note_binding(c, b, core_wall_ms(c, c->gate.now));
         }
     }
@@ -466,11 +467,11 @@ static const struct access_binding *bindings_use(struct core *c, const struct as
 
 bool gate_is_claim(const struct core *c, const struct peer *p, const struct message *m)
 {
-    const struct attempt *a = NULL;
+    const struct attempt *a = nullptr;
     if (m->type == MESSAGE_CALL && !id_is_zero(m->call.claims)) {
         HASH_FIND(hh, c->attempts, &m->call.claims, sizeof m->call.claims, a);
     }
-    return a != NULL && a->routed == ROUTED_ASSIGNED && a->peer == p->handle &&
+    return a != nullptr && a->routed == ROUTED_ASSIGNED && a->peer == p->handle &&
            strcmp(a->function->name, m->call.function) == 0;
 }
 
@@ -478,7 +479,7 @@ bool gate_is_claim(const struct core *c, const struct peer *p, const struct mess
 static bool audited(struct core *c, const struct peer *p, const struct message *m,
                     const struct request *r, const struct access_binding *b)
 {
-    bool unknown = m->type == MESSAGE_OUTCOME_QUERY && r->job == NULL;
+    bool unknown = m->type == MESSAGE_OUTCOME_QUERY && r->job == nullptr;
     bool again = m->type == MESSAGE_BACKUP_GET &&
                  m->backup_get.offset != 0; /* It goes on with what offset 0 has begun. */
     if (gate_is_claim(c, p, m)) {
@@ -493,18 +494,18 @@ static bool audited(struct core *c, const struct peer *p, const struct message *
         audit_note_request(c, scope_of(r), &e, m);
     } else if (r->row->audit == AUDITED_READ && !unknown && !again) {
         char id[ID_STRING_BYTES], object[NAME_BYTES_MAX + 1 + ID_STRING_BYTES];
-        if (r->job != NULL) {
+        if (r->job != nullptr) {
             id_format(r->job->id, INVOCATION_PREFIX, id);
             (void)snprintf(object, sizeof object, "%s %s", r->job->function->name, id);
         }
         char detail[sizeof "binding= " + 20 + AUDIT_SCOPE_BYTES] = "";
-        const int used = b == NULL ? 0
-                                   : snprintf(detail, sizeof detail, "binding=%" PRIu64 "%s", b->id,
-                                              scope_of(r) != NULL ? " " : "");
+        const int used = b == nullptr ? 0
+                                      : snprintf(detail, sizeof detail, "binding=%" PRIu64 "%s",
+                                                 b->id, scope_of(r) != nullptr ? " " : "");
         audit_scope_format(scope_of(r), detail + used);
         const struct audit_entry what = {.action = r->row->name,
                                          .detail = detail,
-                                         .object = r->job != NULL ? object : r->object};
+                                         .object = r->job != nullptr ? object : r->object};
         return audit_read(c, c->gate.now, p->handle, m, &what);
     }
     return true;
@@ -579,7 +580,7 @@ static struct status credential_check(const struct peer *p, const struct asker *
 static bool judge(struct core *c, uint64_t peer, const struct message *m, bool recorded)
 {
     struct peer *p = peer_find(c, peer);
-    if (p == NULL) {
+    if (p == nullptr) {
         return false;
     }
     if (m->type == MESSAGE_CALL && call_is_visit(&m->call)) {
@@ -592,14 +593,14 @@ static bool judge(struct core *c, uint64_t peer, const struct message *m, bool r
         return true;
     }
     struct request r = {.row = access_row_of(m)};
-    if (r.row == NULL) {
+    if (r.row == nullptr) {
         gate_refuse_unknown(c, peer, m);
         return false;
     }
     struct asker k = asker_of(c, p);
     demands_fill(c, p, &k, m, &r);
     k.held = k.held || enters_private(&k, &r);
-    bool lacks = demand_unmet(&k, &r) != NULL;
+    bool lacks = demand_unmet(&k, &r) != nullptr;
     if (!c->leader && ((lacks && k.held) || !followers_answer(m) ||
                        (m->type == MESSAGE_QUERY && r.row->audit == AUDITED_READ))) {
         send_not_leader(c, peer, m);
@@ -624,10 +625,10 @@ static bool judge(struct core *c, uint64_t peer, const struct message *m, bool r
     }
     const struct access_token *shown =
         p->invited ? access_login_shown(k.access, &p->token, k.now_ms) : k.token;
-    if (shown != NULL || (!p->by_token && !p->invited)) {
+    if (shown != nullptr || (!p->by_token && !p->invited)) {
         access_note_seen(c, shown, k.user, p->who.name.text, core_wall_ms(c, c->gate.now));
     }
-    if (!p->by_token && !p->personal && (k.user == NULL || k.user->link == NULL)) {
+    if (!p->by_token && !p->personal && (k.user == nullptr || k.user->link == nullptr)) {
         access_note_certificate(c, p, core_wall_ms(c, c->gate.now));
     }
     access_alerts_tell(c, p, k.user, k.now_ms);
@@ -684,9 +685,10 @@ void gate_resume(struct core *c, struct core_time now, uint64_t peer, const stru
 static struct identity renewed(const struct asker *k, struct identity who)
 {
     const struct user_certificate *listed = user_certificate_find(k->access, who.serial);
-    const uint64_t until_ms = k->user != NULL && k->user->link != NULL ? k->user->link->until_ms
-                              : listed != NULL                         ? listed->until_ms
-                                                                       : 0;
+    const uint64_t until_ms = k->user != nullptr && k->user->link != nullptr
+                                  ? k->user->link->until_ms
+                              : listed != nullptr ? listed->until_ms
+                                                  : 0;
     if ((int64_t)(until_ms / 1000) > who.not_after_s) {
         who.not_after_s = (int64_t)(until_ms / 1000);
     }
@@ -744,7 +746,7 @@ struct status gate_check_hold(const struct core *c, const struct peer *p, const 
         struct request r = {.row = access_row_of(&(struct message){.type = needed[n]})};
         demands_fill(c, p, &k, &call, &r);
         const struct demand *d = demand_unmet(&k, &r);
-        if (d != NULL && (k.held || enters_private(&k, &r))) {
+        if (d != nullptr && (k.held || enters_private(&k, &r))) {
             refusal_text(c, p, &r, d, msg);
             return status_of(STATUS_DENIED);
         }
@@ -756,7 +758,7 @@ bool gate_may_upload(struct core *c, struct core_time now, uint64_t peer)
 {
     const struct peer *p = peer_find(c, peer);
     struct errmsg ignored;
-    if (p == NULL) {
+    if (p == nullptr) {
         return false;
     }
     c->gate.now = now;
@@ -774,7 +776,7 @@ struct status gate_check_stream(const struct core *c, const struct peer *p, cons
         return right_check(c, p, MAY(FUNCTION_CALL), &scope, msg);
     }
     const struct catalog_function *f = catalog_function_find(&c->catalog, function);
-    return f == NULL || spec_is_public(&catalog_current(f)->spec)
+    return f == nullptr || spec_is_public(&catalog_current(f)->spec)
                ? status_ok()
                : status_fail(msg, STATUS_DENIED, "the function is no longer public");
 }
@@ -786,6 +788,6 @@ struct status core_may_follow(struct core *c, struct core_time now, uint64_t pee
     const struct access_scope scope =
         function[0] == '\0' ? access_cluster : access_scope_of(function);
     c->gate.now = now;
-    return p == NULL ? status_fail(msg, STATUS_DENIED, "the reader disconnected")
-                     : right_check(c, p, MAY(LOG_READ), &scope, msg);
+    return p == nullptr ? status_fail(msg, STATUS_DENIED, "the reader disconnected")
+                        : right_check(c, p, MAY(LOG_READ), &scope, msg);
 }

@@ -9,7 +9,7 @@
 const char *gateway_own_host(const struct gateway *g)
 {
     const size_t count = g->said.client_hosts_count;
-    return count > 0 ? g->said.client_hosts[count - 1].text : NULL;
+    return count > 0 ? g->said.client_hosts[count - 1].text : nullptr;
 }
 
 static bool is_listed(const char *list, const char *address)
@@ -43,15 +43,15 @@ void gateway_addresses_list(const struct core *c, char out[GATEWAY_HEADER_BYTES]
 {
     bool partial = gateway_members_ready(c) < HASH_COUNT(c->catalog.gateways);
     out[0] = '\0';
-    for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
+    for (const struct gateway *g = c->gateways; g != nullptr; g = g->next) {
         const char *own = gateway_own_host(g);
-        if (own != NULL) {
+        if (own != nullptr) {
             address_add(out, own, g->said.port);
         } else {
             partial = true;
         }
     }
-    for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
+    for (const struct gateway *g = c->gateways; g != nullptr; g = g->next) {
         for (size_t i = 0; i + 1 < g->said.client_hosts_count; i++) {
             address_add(out, g->said.client_hosts[i].text, g->said.port);
         }

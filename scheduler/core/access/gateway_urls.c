@@ -9,7 +9,7 @@ static size_t place_among_members(const struct core *c, const struct gateway *g)
 {
     size_t before = 0;
     for (const struct catalog_setting *m = c->catalog.gateways;
-         m != NULL && strcmp(m->key, g->name.text) != 0; m = m->hh.next) {
+         m != nullptr && strcmp(m->key, g->name.text) != 0; m = m->hh.next) {
         before++;
     }
     return before;
@@ -36,9 +36,9 @@ static bool is_better_for_urls(const struct core *c, const struct gateway *g,
 
 const struct gateway *gateway_for_urls(const struct core *c)
 {
-    const struct gateway *best = NULL;
-    for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
-        if (best == NULL || is_better_for_urls(c, g, best)) {
+    const struct gateway *best = nullptr;
+    for (const struct gateway *g = c->gateways; g != nullptr; g = g->next) {
+        if (best == nullptr || is_better_for_urls(c, g, best)) {
             best = g;
         }
     }
@@ -61,8 +61,8 @@ const char *gateway_api_host(const struct gateway *g)
     }
     const bool has_host = g->said.host[0] != '\0';
     if ((!has_host || gateway_listens_on_loopback(g)) && g->said.hosts_count > 0 &&
-        strchr(hosts[0].text, '.') != NULL) {
+        strchr(hosts[0].text, '.') != nullptr) {
         return hosts[0].text;
     }
-    return has_host ? g->said.host : NULL;
+    return has_host ? g->said.host : nullptr;
 }

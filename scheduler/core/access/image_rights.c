@@ -18,7 +18,7 @@ static struct status stack_check(const struct core *c, const struct catalog_imag
         if (image_is_owned(s) && !s->built && images_must_be_built(&c->catalog)) {
             return status_fail(msg, STATUS_DENIED, "%s: " IMAGE_NOT_BUILT_TEXT, s->name);
         }
-        if (lost != NULL && digests_find(lost, &s->digest) != NULL) {
+        if (lost != nullptr && digests_find(lost, &s->digest) != nullptr) {
             return status_fail(msg, STATUS_NOT_FOUND, "no scheduler has all chunks of image %s",
                                stack[k - 1]->ref);
         }
@@ -33,7 +33,7 @@ static struct status saved_layers_check(const struct core *c, const struct catal
         const char *pin = saved->spec.saved_layers[k].value;
         const struct catalog_image *layer =
             images_find_pinned(&c->catalog.images, saved->spec.saved_from, pin);
-        if (layer == NULL) {
+        if (layer == nullptr) {
             return status_fail(msg, STATUS_NOT_FOUND, "%s needs the layer %.150s, which is gone",
                                saved->spec.saved_name, pin);
         }
@@ -44,7 +44,7 @@ static struct status saved_layers_check(const struct core *c, const struct catal
 
 bool image_rights_owns(const struct core *c, const struct peer *p, const struct catalog_image *i)
 {
-    return p != NULL && strcmp(i->spec.saved_by, p->who.name.text) == 0 &&
+    return p != nullptr && strcmp(i->spec.saved_by, p->who.name.text) == 0 &&
            image_has_owner(&c->catalog, i);
 }
 
@@ -58,12 +58,12 @@ struct status image_rights_saved(const struct core *c, const struct peer *p, con
     const struct image_spec key = {
         .space = space.text, .saved_by = p->who.name.text, .saved_name = plain.text};
     const struct catalog_image *i = images_find_saved(&c->catalog.images, &key);
-    if (i == NULL || !image_rights_owns(c, p, i) ||
+    if (i == nullptr || !image_rights_owns(c, p, i) ||
         catalog_image_has_expired(i, durable_wall_ms(c, c->gate.now))) {
         return images_unknown_saved(&key, msg);
     }
     const struct catalog_function *f = catalog_function_find(&c->catalog, function);
-    if (i->spec.saved_phi && (f == NULL || !spec_is_sensitive(&catalog_current(f)->spec))) {
+    if (i->spec.saved_phi && (f == nullptr || !spec_is_sensitive(&catalog_current(f)->spec))) {
         return status_fail(msg, STATUS_DENIED,
                            "%s was saved from a function with data_class: phi, so it starts only "
                            "in such functions; add data_class: phi to %s",

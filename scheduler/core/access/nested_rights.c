@@ -27,7 +27,7 @@ static struct status unnamed(const struct nested_right *r, struct errmsg *msg)
     const struct function_spec *spec = &r->revision->spec;
     const char *slash = strchr(r->callee, '/');
     const bool own = same_namespace(r->function, r->callee);
-    const char *prefix = !own && slash == NULL ? NAMESPACE_DEFAULT "/" : "";
+    const char *prefix = !own && slash == nullptr ? NAMESPACE_DEFAULT "/" : "";
     char others[REASON_BYTES_MAX / 2] = "";
     size_t used = 0;
     for (size_t i = 0; i < spec->calls_count && used < sizeof others; i++) {
@@ -37,15 +37,15 @@ static struct status unnamed(const struct nested_right *r, struct errmsg *msg)
                        "%s may not call %s%s; add this line to its skep.yaml and deploy it again: "
                        "calls: [%s%s%s]",
                        r->function, prefix, r->callee, used < sizeof others ? others : "..., ",
-                       prefix, own && slash != NULL ? slash + 1 : r->callee);
+                       prefix, own && slash != nullptr ? slash + 1 : r->callee);
 }
 
 /* f may be NULL. A function that joins the application through a release counts at once. */
 static bool is_member(const struct catalog_function *f, const struct function_spec *of)
 {
-    return f != NULL &&
-           (nested_share_application(&catalog_current(f)->spec, of) ||
-            (catalog_canary(f) != NULL && nested_share_application(&catalog_canary(f)->spec, of)));
+    return f != nullptr && (nested_share_application(&catalog_current(f)->spec, of) ||
+                            (catalog_canary(f) != nullptr &&
+                             nested_share_application(&catalog_canary(f)->spec, of)));
 }
 
 /* The deployer of an application has rights in its whole namespace, and so may learn that a name
@@ -57,7 +57,7 @@ static bool is_member_or_absent(const struct core *c, const char *name,
         return false;
     }
     const struct catalog_function *f = catalog_function_find(&c->catalog, name);
-    return f != NULL ? is_member(f, of) : same_namespace(name, of->name);
+    return f != nullptr ? is_member(f, of) : same_namespace(name, of->name);
 }
 
 struct status nested_rights_reach(const struct core *c, struct nested_right *r, struct errmsg *msg)
@@ -82,7 +82,7 @@ struct status nested_rights_check(const struct core *c, struct nested_right *r, 
 {
     TRY(nested_rights_reach(c, r, msg));
     const struct catalog_function *f = catalog_function_find(&c->catalog, r->callee);
-    if (f == NULL) {
+    if (f == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND, "no function is named %s; deploy it", r->callee);
     }
     TRY(builder_work_check(&catalog_current(f)->spec, msg));
@@ -101,10 +101,11 @@ struct status nested_rights_call(const struct core *c, const char *function,
 {
     const struct catalog_function *f = catalog_function_find(&c->catalog, function);
     struct nested_right r = {.function = function,
-                             .revision = f != NULL ? catalog_revision_find(f, revision) : NULL,
+                             .revision =
+                                 f != nullptr ? catalog_revision_find(f, revision) : nullptr,
                              .callee = callee,
                              .rights = MAY(FUNCTION_CALL)};
-    return r.revision != NULL
+    return r.revision != nullptr
                ? nested_rights_check(c, &r, msg)
                : status_fail(msg, STATUS_DENIED, "the calling revision of %s is no longer stored",
                              function);
@@ -115,19 +116,19 @@ struct status nested_rights_call(const struct core *c, const char *function,
 static bool was_in_deploy(const struct catalog_function *f, uint64_t deploy)
 {
     const struct catalog_revision *r = f->revisions;
-    while (r != NULL && r->application != deploy) {
+    while (r != nullptr && r->application != deploy) {
         r = r->next;
     }
-    return deploy != 0 && (r != NULL || f->application == deploy);
+    return deploy != 0 && (r != nullptr || f->application == deploy);
 }
 
 static bool was_deployed_by(const struct catalog_function *f, const char *by)
 {
     const struct catalog_revision *r = f->revisions;
-    while (r != NULL && strcmp(r->by, by) != 0) {
+    while (r != nullptr && strcmp(r->by, by) != 0) {
         r = r->next;
     }
-    return r != NULL;
+    return r != nullptr;
 }
 
 /* own is a revision of a. Nobody can join another user's deploy, whose ID covers that user's name.
@@ -137,7 +138,7 @@ static bool share_manifest(const struct catalog_function *a, const struct catalo
                            const struct catalog_function *b)
 {
     bool shared = was_in_deploy(b, a->application);
-    for (const struct catalog_revision *r = a->revisions; r != NULL && !shared; r = r->next) {
+    for (const struct catalog_revision *r = a->revisions; r != nullptr && !shared; r = r->next) {
         shared = was_in_deploy(b, r->application);
     }
     return was_in_deploy(b, own->application) || (shared && was_deployed_by(b, own->by));
@@ -148,14 +149,14 @@ static bool is_deployers(const struct core *c, const struct catalog_revision *r,
                          const struct job *j)
 {
     const char *slash = strchr(r->by, '/'); /* ROLE/NAME */
-    return slash != NULL && j->function->hold == HOLD_NONE && invocation_is_of(c, slash + 1, j);
+    return slash != nullptr && j->function->hold == HOLD_NONE && invocation_is_of(c, slash + 1, j);
 }
 
 bool nested_rights_own_job(const struct core *c, const struct catalog_revision *r,
                            const struct job *j)
 {
     const struct catalog *k = &c->catalog;
-    if (j->child == NULL) {
+    if (j->child == nullptr) {
         return is_member(catalog_function_find(k, j->function->name), &r->spec) &&
                is_deployers(c, r, j);
     }
@@ -165,5 +166,5 @@ bool nested_rights_own_job(const struct core *c, const struct catalog_revision *
     }
     const struct catalog_function *own = catalog_function_find(k, r->spec.name);
     const struct catalog_function *spawner = catalog_function_find(k, name);
-    return own != NULL && spawner != NULL && share_manifest(own, r, spawner);
+    return own != nullptr && spawner != nullptr && share_manifest(own, r, spawner);
 }

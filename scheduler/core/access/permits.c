@@ -19,20 +19,20 @@ enum { RENEWAL_MS = 10 * 60 * 1000, PRECISION_MS = 250 };
 
 uint64_t permits_offline_ms(const struct core *c)
 {
-    const char *text = catalog_setting_find(&c->catalog, OFFLINE_SETTING, NULL);
-    return text == NULL ? ROUTED_OFFLINE_MS_DEFAULT : setting_duration_ms(text);
+    const char *text = catalog_setting_find(&c->catalog, OFFLINE_SETTING, nullptr);
+    return text == nullptr ? ROUTED_OFFLINE_MS_DEFAULT : setting_duration_ms(text);
 }
 
 void peer_token_set(const struct core *c, struct peer *p, const struct digest *hash)
 {
     const struct personal_token *own = personal_token_shown(&c->catalog.access, hash, 0);
     /* A user chooses the hash, which may be that of a public function's credential. */
-    own = own != NULL && strcmp(own->user, p->who.name.text) == 0 ? own : NULL;
+    own = own != nullptr && strcmp(own->user, p->who.name.text) == 0 ? own : nullptr;
     const struct access_token *k = access_token_shown(&c->catalog.access, hash, 0);
-    p->invited = k != NULL && k->kind == TOKEN_LOGIN && strcmp(k->name, p->who.name.text) == 0;
-    p->personal = own != NULL || p->invited;
+    p->invited = k != nullptr && k->kind == TOKEN_LOGIN && strcmp(k->name, p->who.name.text) == 0;
+    p->personal = own != nullptr || p->invited;
     p->by_token = !p->personal;
-    p->of_page = own != NULL && own->host[0] != '\0';
+    p->of_page = own != nullptr && own->host[0] != '\0';
     p->token = *hash;
 }
 
@@ -45,9 +45,9 @@ static bool may_call_after(struct core *c, struct core_time now, const struct pe
     c->gate.now =
         (struct core_time){.mono_us = now.mono_us + ms * 1000, .unix_ms = now.unix_ms + ms};
     const bool may =
-        p == NULL
-            ? status_is_ok(nested_rights_call(c, key->caller, &key->token, key->function, NULL))
-            : status_is_ok(gate_check_stream(c, p, key->function, NULL)) &&
+        p == nullptr
+            ? status_is_ok(nested_rights_call(c, key->caller, &key->token, key->function, nullptr))
+            : status_is_ok(gate_check_stream(c, p, key->function, nullptr)) &&
                   (peer_is_public(p) || token_holder_find(&c->catalog.access, &p->token,
                                                           core_rights_ms(c, c->gate.now), &who));
     c->gate.now = before;
@@ -80,7 +80,7 @@ struct permit permits_judge(struct core *c, struct core_time now, const struct p
     if (builder_of_function(c, function) != BUILDER_NONE) {
         return out;
     }
-    if (f == NULL || !peer_is_public(p) || !public_calls_withheld(c, f)) {
+    if (f == nullptr || !peer_is_public(p) || !public_calls_withheld(c, f)) {
         out.valid_ms = valid_ms_of(c, now, p, &(struct permit_key){.function = function});
     }
     return out;
@@ -92,16 +92,17 @@ struct permit permits_judge_caller(struct core *c, struct core_time now,
     const struct function_state *f = function_state_find(c, key->caller);
     (void)snprintf(user, PERMIT_USER_BYTES, "function/%s", key->caller);
     return (struct permit){.index = c->catalog.index,
-                           .valid_ms = valid_ms_of(c, now, NULL, key),
+                           .valid_ms = valid_ms_of(c, now, nullptr, key),
                            .user = user,
-                           .asks = f != NULL && (f->release_group != NULL || f->canary != NULL)};
+                           .asks = f != nullptr &&
+                                   (f->release_group != nullptr || f->canary != nullptr)};
 }
 
 struct permit permits_judge_token(struct core *c, struct core_time now,
                                   const struct permit_key *key, struct peer *scratch)
 {
-    _Static_assert(sizeof scratch->by >= PERMIT_USER_BYTES, "it may hold a function's name");
-    if (key->caller != NULL && key->caller[0] != '\0') {
+    static_assert(sizeof scratch->by >= PERMIT_USER_BYTES, "it may hold a function's name");
+    if (key->caller != nullptr && key->caller[0] != '\0') {
         return permits_judge_caller(c, now, key, scratch->by);
     }
     *scratch = (struct peer){.who = {.role = ROLE_USER, .name = {PUBLIC_USER}}};

@@ -17,19 +17,19 @@ bool peer_is_public(const struct peer *p)
 bool public_calls_withheld(const struct core *c, const struct catalog_function *f)
 {
     const struct function_state *soft =
-        spec_is_public(&catalog_current(f)->spec) ? function_state_find(c, f->name) : NULL;
-    if (soft == NULL || soft->handover.finished) {
+        spec_is_public(&catalog_current(f)->spec) ? function_state_find(c, f->name) : nullptr;
+    if (soft == nullptr || soft->handover.finished) {
         return false;
     }
     /* Until all nodes have reported, a new leader does not know which revision serves. */
     for (const struct catalog_revision *r = f->revisions;
-         r != NULL && c->round_us < c->settle_until_us; r = r->next) {
+         r != nullptr && c->round_us < c->settle_until_us; r = r->next) {
         if (r->order >= f->finished_order && !spec_is_public(&r->spec)) {
             return true;
         }
     }
     const struct catalog_revision *old = catalog_revision_find(f, &soft->handover.revision);
-    return old != NULL ? !spec_is_public(&old->spec) : !digest_is_zero(&soft->handover.revision);
+    return old != nullptr ? !spec_is_public(&old->spec) : !digest_is_zero(&soft->handover.revision);
 }
 
 bool public_calls_admit(struct core *c, const struct peer *p, const struct message *m)
@@ -43,12 +43,13 @@ bool public_calls_admit(struct core *c, const struct peer *p, const struct messa
     }
     const bool http = m->type == MESSAGE_CALL && m->call.kind == ITEM_KIND_HTTP &&
                       m->call.caller_count == 0 && id_is_zero(m->call.hold) &&
-                      (m->call.revision == NULL || m->call.revision[0] == '\0');
+                      (m->call.revision == nullptr || m->call.revision[0] == '\0');
     const struct catalog_function *f =
-        http ? catalog_function_find(&c->catalog, m->call.function) : NULL;
-    if (f == NULL || !spec_is_public(&catalog_current(f)->spec)) {
+        http ? catalog_function_find(&c->catalog, m->call.function) : nullptr;
+    if (f == nullptr || !spec_is_public(&catalog_current(f)->spec)) {
         c->stats.access_denied[PERMISSION_FUNCTION_CALL]++;
-        audit_count(c, p->by, message_type_name(m->type), f != NULL ? f->name : "", STATUS_DENIED);
+        audit_count(c, p->by, message_type_name(m->type), f != nullptr ? f->name : "",
+                    STATUS_DENIED);
         gate_refuse(c, p->handle, m, STATUS_DENIED, "this request needs a token");
         return false;
     }

@@ -16,7 +16,7 @@
 uint32_t revision_rights(const struct function_spec *to, const struct function_spec *current)
 {
     bool raises = spec_priority(to) > MANIFEST_PRIORITY_DEFAULT &&
-                  (current == NULL || spec_priority(to) > spec_priority(current));
+                  (current == nullptr || spec_priority(to) > spec_priority(current));
     return (raises ? MAY(PLACEMENT_PRIORITY) : 0) |
            (to->secrets_count > 0 ? MAY(SECRET_WRITE) : 0) |
            (spec_is_public(to) ? MAY(FUNCTION_PUBLISH) : 0);
@@ -86,7 +86,7 @@ const char *revision_gain(const struct function_spec *to, const struct function_
     }
     for (size_t i = 0; i < to->calls_count; i++) {
         struct name callee;
-        if (status_is_ok(nested_callee(to->name, to->calls[i].text, &callee, NULL)) &&
+        if (status_is_ok(nested_callee(to->name, to->calls[i].text, &callee, nullptr)) &&
             !nested_names(current, callee.text)) {
             return "another function in calls";
         }
@@ -110,7 +110,7 @@ const char *revision_gain(const struct function_spec *to, const struct function_
                         (to->tmp_exec && !current->tmp_exec) ||
                         (to->terminal && !current->terminal) ||
                         (to->interfaces && !current->interfaces);
-    return weaker ? "weaker isolation" : NULL;
+    return weaker ? "weaker isolation" : nullptr;
 }
 
 bool revision_is_named(const struct digest *revision, const char *prefix)
@@ -125,26 +125,26 @@ struct status revision_choose(const struct core *c, const struct catalog_functio
                               struct errmsg *msg)
 {
     const struct catalog_revision *found =
-        wanted[0] != '\0'           ? NULL
-        : catalog_canary(f) != NULL ? catalog_current(f) /* That ends the release. */
-                                    : revision_previous(function_state_find(c, f->name), f);
-    for (const struct catalog_revision *r = f->revisions; r != NULL && wanted[0] != '\0';
+        wanted[0] != '\0'              ? nullptr
+        : catalog_canary(f) != nullptr ? catalog_current(f) /* That ends the release. */
+                                       : revision_previous(function_state_find(c, f->name), f);
+    for (const struct catalog_revision *r = f->revisions; r != nullptr && wanted[0] != '\0';
          r = r->next) {
         if (revision_is_named(&r->id, wanted)) {
-            if (found != NULL) {
+            if (found != nullptr) {
                 return status_fail(msg, STATUS_INVALID,
                                    "revision %.20s is ambiguous; give more digits", wanted);
             }
             found = r;
         }
     }
-    if (found == NULL && wanted[0] == '\0' && f->revisions != catalog_current(f)) {
+    if (found == nullptr && wanted[0] == '\0' && f->revisions != catalog_current(f)) {
         return status_fail(msg, STATUS_NOT_FOUND,
                            "each earlier revision of %s failed to start or was rolled back; name a "
                            "revision from skep function history %s",
                            f->name, f->name);
     }
-    if (found == NULL) {
+    if (found == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND,
                            "function %s has no %s; see skep function history %s", f->name,
                            wanted[0] == '\0' ? "earlier revision" : "such revision", f->name);
@@ -159,7 +159,7 @@ static const struct catalog_revision *previous_of(const struct core *c,
                                                   const struct catalog_function *k)
 {
     const struct function_state *f = function_state_find(c, k->name);
-    const struct catalog_revision *found = NULL, *current = catalog_current(k);
+    const struct catalog_revision *found = nullptr, *current = catalog_current(k);
     for (const struct catalog_revision *r = k->revisions; r != current; r = r->next) {
         found = revision_is_rolled_back(f, r) ? found : r;
     }
@@ -171,48 +171,49 @@ static const struct catalog_revision *previous_of(const struct core *c,
 static bool has_lost_previous(const struct catalog_function *k)
 {
     const struct catalog_revision *current = catalog_current(k), *r = current->next;
-    while (r != NULL && (r->index >= current->index || r->order == 0)) {
+    while (r != nullptr && (r->index >= current->index || r->order == 0)) {
         r = r->next;
     }
-    return r != NULL;
+    return r != nullptr;
 }
 
 void revision_choose_all(const struct core *c, const struct catalog_function *named,
                          struct rollback_choice *out)
 {
-    const struct catalog_function *last = previous_of(c, named) != NULL ? named : NULL;
+    const struct catalog_function *last = previous_of(c, named) != nullptr ? named : nullptr;
     struct release_members open = {.count = 0};
     out->count = 0;
-    out->unknown = NULL;
+    out->unknown = nullptr;
     releases_members(&c->catalog, named, &open);
-    for (const struct catalog_function *f = named->application == 0 ? NULL : c->catalog.functions;
-         f != NULL && open.count == 0; f = f->hh.next) {
+    for (const struct catalog_function *f = named->application == 0 ? nullptr
+                                                                    : c->catalog.functions;
+         f != nullptr && open.count == 0; f = f->hh.next) {
         if (f->application == named->application) {
             releases_members(&c->catalog, f, &open);
-            last = previous_of(c, f) != NULL &&
-                           (last == NULL ||
+            last = previous_of(c, f) != nullptr &&
+                           (last == nullptr ||
                             catalog_current(f)->deployed_ms > catalog_current(last)->deployed_ms)
                        ? f
                        : last;
         }
     }
-    if (open.count > 0 || last == NULL) {
+    if (open.count > 0 || last == nullptr) {
         out->items[0] = (struct rollback_item){
-            open.items[0], open.count > 0 ? catalog_current(open.items[0]) : NULL};
+            open.items[0], open.count > 0 ? catalog_current(open.items[0]) : nullptr};
         out->count = open.count > 0;
         return;
     }
     /* A manifest that is deployed again has its earlier ID, as have revisions that stayed. */
     const uint64_t deploy = catalog_current(last)->application;
     out->items[out->count++] = (struct rollback_item){last, previous_of(c, last)};
-    for (const struct catalog_function *f = deploy == 0 ? NULL : c->catalog.functions;
-         f != NULL && out->count < RELEASE_MEMBERS_MAX; f = f->hh.next) {
+    for (const struct catalog_function *f = deploy == 0 ? nullptr : c->catalog.functions;
+         f != nullptr && out->count < RELEASE_MEMBERS_MAX; f = f->hh.next) {
         if (f->application != named->application || catalog_current(f)->application != deploy ||
             (f != last && catalog_current(f)->deployed_ms <= out->items[0].to->deployed_ms)) {
             continue;
         }
         out->unknown = has_lost_previous(f) ? f : out->unknown;
-        if (f != last && previous_of(c, f) != NULL) {
+        if (f != last && previous_of(c, f) != nullptr) {
             out->items[out->count++] = (struct rollback_item){f, previous_of(c, f)};
         }
     }
@@ -229,10 +230,10 @@ bool revision_wants_all(const struct admin *a)
 bool revision_changed_since(const struct catalog *c, const struct job *j)
 {
     const struct catalog_function *f = catalog_function_find(c, j->function->name);
-    if (f == NULL) {
+    if (f == nullptr) {
         return false;
     }
     const struct catalog_revision *r = catalog_current(f);
-    bool single = f->revisions->next == NULL;
+    bool single = f->revisions->next == nullptr;
     return r->time_ms > j->created_ms || (single ? r->index : f->index) > j->index;
 }

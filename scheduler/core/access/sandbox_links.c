@@ -65,7 +65,7 @@ static struct sandbox_ports declared_ports(const struct core *c, const struct jo
     struct sandbox_ports ports = {.count = 0};
     jobs_content(&c->catalog.jobs, j, &a, &content);
     const char *text = content.options_count > 0 ? content.options->ports : "";
-    const bool is_valid = status_is_ok(sandbox_ports_parse(text, &ports, NULL));
+    const bool is_valid = status_is_ok(sandbox_ports_parse(text, &ports, nullptr));
     arena_close(&a);
     return is_valid ? ports : (struct sandbox_ports){.count = 0};
 }
@@ -93,7 +93,7 @@ static bool link_opens(const struct core *c, const struct job *j, const struct s
     struct sandbox_link expected = *l;
     return link_sign(c, j, &expected) &&
            hmac_equal(expected.signature, l->signature, sizeof l->signature) &&
-           status_is_ok(sandbox_links_check_time(c, l->until_ms, NULL)) &&
+           status_is_ok(sandbox_links_check_time(c, l->until_ms, nullptr)) &&
            j->state == INVOCATION_QUEUED && id_compare(m->hold, l->hold) == 0 &&
            strcmp(m->function, l->function.text) == 0 && visit_port_of(m->payload) == l->port &&
            m->payload.size <= (size_t)2 * SANDBOX_BODY_BYTES_MAX && m->kind == ITEM_KIND_HTTP &&
@@ -105,11 +105,11 @@ static void visit_count(struct core *c, const struct peer *p, const struct job *
                         enum status_code code)
 {
     char object[OBJECT_BYTES];
-    const struct access_scope scope = access_scope_of(j != NULL ? j->function->name : "");
-    audit_count_in(c, j != NULL ? &scope : NULL,
+    const struct access_scope scope = access_scope_of(j != nullptr ? j->function->name : "");
+    audit_count_in(c, j != nullptr ? &scope : nullptr,
                    &(struct audit_entry){.who = p->by,
                                          .action = "sandbox.visit",
-                                         .object = j != NULL ? object_of(j, object) : "",
+                                         .object = j != nullptr ? object_of(j, object) : "",
                                          .code = code});
 }
 
@@ -124,7 +124,7 @@ static void visit_refuse(struct core *c, const struct peer *p, const struct job 
 static const struct job *sandbox_find(const struct core *c, struct id128 hold)
 {
     const struct job *j = jobs_find(&c->catalog.jobs, hold);
-    return j != NULL && j->function->hold == HOLD_EXEC ? j : NULL;
+    return j != nullptr && j->function->hold == HOLD_EXEC ? j : nullptr;
 }
 
 static bool tunnel_opens(const struct core *c, const struct job *j, const struct sandbox_tunnel *t)
@@ -141,7 +141,7 @@ static void tunnel_exchange(struct core *c, const struct peer *p, const struct s
                             const struct message *m)
 {
     const struct job *j = sandbox_find(c, t->hold);
-    if (j == NULL || !tunnel_opens(c, j, t)) {
+    if (j == nullptr || !tunnel_opens(c, j, t)) {
         visit_refuse(c, p, j, m);
         return;
     }
@@ -169,10 +169,10 @@ bool sandbox_links_admit(struct core *c, const struct peer *p, const struct mess
         return false;
     }
     struct sandbox_link l = {};
-    const struct job *j = sandbox_link_parse(m->call.link, &l) ? sandbox_find(c, l.hold) : NULL;
-    const bool known = j != NULL && strcmp(j->function->name, l.function.text) == 0;
+    const struct job *j = sandbox_link_parse(m->call.link, &l) ? sandbox_find(c, l.hold) : nullptr;
+    const bool known = j != nullptr && strcmp(j->function->name, l.function.text) == 0;
     if (!known || !link_opens(c, j, &l, &m->call)) {
-        visit_refuse(c, p, known ? j : NULL, m);
+        visit_refuse(c, p, known ? j : nullptr, m);
         return false;
     }
     visit_count(c, p, j, STATUS_OK);
@@ -197,7 +197,7 @@ static struct status own_sandbox_find(struct core *c, const struct peer *p, cons
     struct id128 hold;
     TRY(id_parse(id, INVOCATION_PREFIX, &hold, msg));
     const struct job *j = jobs_find(&c->catalog.jobs, hold);
-    if (j == NULL) { /* The gate gives another namespace's invocation the same answer. */
+    if (j == nullptr) { /* The gate gives another namespace's invocation the same answer. */
         return jobs_unknown(hold, msg);
     }
     if (j->function->hold == HOLD_NONE || !invocation_is_own(c, p, j)) {
@@ -248,7 +248,7 @@ static struct status url_format(const struct core *c, const char *link, char out
 {
     const char *domain = catalog_setting_find(&c->catalog, SANDBOXES_DOMAIN_SETTING, "");
     const struct gateway *g = c->gateways;
-    if (g == NULL) {
+    if (g == nullptr) {
         return domain[0] == '\0' ? status_ok() : no_gateway(msg);
     }
     char port[16] = "";
@@ -292,7 +292,7 @@ static void request_answer(struct core *c, const struct peer *p, const struct me
 static struct status link_answer(struct core *c, const struct peer *p, const struct message *m,
                                  struct errmsg *msg)
 {
-    const struct job *j = NULL;
+    const struct job *j = nullptr;
     struct sandbox_link l = {};
     char link[SANDBOX_LINK_BYTES], url[URL_BYTES] = "", detail[64];
     TRY(own_sandbox_find(c, p, m->admin.name, &j, msg));
@@ -309,11 +309,11 @@ static struct status link_answer(struct core *c, const struct peer *p, const str
 static struct status tunnels_answer(struct core *c, const struct peer *p, const struct message *m,
                                     struct errmsg *msg)
 {
-    const struct job *j = NULL;
+    const struct job *j = nullptr;
     const char *domain = catalog_setting_find(&c->catalog, SANDBOXES_DOMAIN_SETTING, "");
     char authority[URL_BYTES] = "", labels[SANDBOX_PORTS_MAX * SANDBOX_TUNNEL_BYTES] = "";
     TRY(own_sandbox_find(c, p, m->admin.name, &j, msg));
-    if (domain[0] != '\0' && c->gateways == NULL) {
+    if (domain[0] != '\0' && c->gateways == nullptr) {
         return no_gateway(msg);
     }
     if (domain[0] != '\0') {
@@ -342,7 +342,7 @@ static void request_serve(struct core *c, struct core_time now, uint64_t peer,
 {
     const struct peer *p = peer_find(c, peer);
     struct errmsg msg = {.text = ""};
-    if (p == NULL) {
+    if (p == nullptr) {
         return;
     }
     c->gate.now = now;
@@ -370,8 +370,8 @@ void sandbox_links_list_tunnels(struct core *c, struct core_time now, uint64_t p
 static const char *site_of(const char *host)
 {
     const char *last = strrchr(host, '.');
-    const char *before = last != NULL ? memrchr(host, '.', (size_t)(last - host)) : NULL;
-    return before != NULL ? before + 1 : host;
+    const char *before = last != nullptr ? memrchr(host, '.', (size_t)(last - host)) : nullptr;
+    return before != nullptr ? before + 1 : host;
 }
 
 static struct status site_check(const char *domain, const char *host, struct errmsg *msg)
@@ -395,13 +395,13 @@ struct status sandbox_links_check_setting(const struct core *c, const char *key,
     if (strcmp(key, SANDBOXES_DOMAIN_SETTING) != 0) {
         return status_ok();
     }
-    for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
+    for (const struct gateway *g = c->gateways; g != nullptr; g = g->next) {
         TRY(site_check(value, g->said.domain, msg));
         for (size_t i = 0; i < g->said.hosts_count; i++) {
             TRY(site_check(value, g->said.hosts[i].text, msg));
         }
     }
-    for (const struct domain *d = k->domains; d != NULL; d = d->hh.next) {
+    for (const struct domain *d = k->domains; d != nullptr; d = d->hh.next) {
         const char *host = d->record.host;
         const bool is_own_certificate = host[0] == '*' && strcmp(host + 2, value) == 0;
         TRY(is_own_certificate ? status_ok() : site_check(value, host, msg));

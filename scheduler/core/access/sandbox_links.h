@@ -18,7 +18,7 @@ enum {
 
 static inline bool call_is_visit(const struct call *m)
 {
-    return m->link != NULL && m->link[0] != '\0';
+    return m->link != nullptr && m->link[0] != '\0';
 }
 
 /* The gate for a visit. False: it has been answered. */

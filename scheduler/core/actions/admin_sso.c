@@ -20,7 +20,7 @@ static struct status mapping_take(const struct action *a, const struct pair *arg
         *out = (struct pair){.key = arg->value, .value = ""};
         return status_ok();
     }
-    if (equals == NULL || equals[1] == '\0') {
+    if (equals == nullptr || equals[1] == '\0') {
         return status_fail(a->msg, STATUS_INVALID,
                            "--map: write GROUP=ROLE@SCOPE, such as sre=operator@cluster");
     }
@@ -48,7 +48,7 @@ struct status make_sso_set(const struct action *a, struct command *out)
             TRY(mapping_take(a, arg, &set->groups[set->groups_count++]));
             continue;
         }
-        struct sso_options trial = {{NULL}};
+        struct sso_options trial = {{nullptr}};
         TRY(sso_options_put(&trial, arg->key, arg->value, a->msg));
         sso_options_close(&trial);
         set->options[set->options_count++] = (struct pair){.key = arg->key, .value = arg->value};
@@ -94,7 +94,7 @@ struct status make_sso_logout(const struct action *a, struct command *out)
 {
     const char *name = out->by + strlen("user/");
     const struct access_user *u = access_user_find(&core_catalog(a->core)->access, name);
-    return u != NULL && u->link != NULL
+    return u != nullptr && u->link != nullptr
                ? user_change(a, name, SSO_LOGOUT, out)
                : status_fail(a->msg, STATUS_NOT_FOUND, "%s has no login", name);
 }

@@ -90,7 +90,7 @@ static void secrets_propose(struct deletion *d)
     const struct secret *all = c->catalog.secrets.secrets;
     struct name *names = mem_must(mem_zalloc(HASH_COUNT(all) + 1, sizeof *names));
     size_t count = 0;
-    for (const struct secret *s = all; s != NULL; s = s->hh.next) {
+    for (const struct secret *s = all; s != nullptr; s = s->hh.next) {
         if (!s->in_use && application_owns_secret(d->application.text, s)) {
             memcpy(names[count++].text, s->name, sizeof s->name);
         }
@@ -157,7 +157,7 @@ void application_deletion_begin(struct core *c, struct core_time now, uint64_t p
                                 const struct message *m)
 {
     const struct peer *from = peer_find(c, peer);
-    if (from == NULL) {
+    if (from == nullptr) {
         return;
     }
     struct arena a = {};

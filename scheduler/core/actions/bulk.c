@@ -36,30 +36,30 @@ static struct id128 *invocation_of(struct command *cmd)
 /* The first unfinished invocation of f, or of the function's later entries for holds. */
 static const struct job *queued_first(const struct job_function *f)
 {
-    while (f != NULL && f->lists[JOB_LIST_QUEUED] == NULL) {
+    while (f != nullptr && f->lists[JOB_LIST_QUEUED] == nullptr) {
         f = jobs_function_next(f);
-        f = f != NULL && f->base != NULL ? f : NULL;
+        f = f != nullptr && f->base != nullptr ? f : nullptr;
     }
-    return f == NULL ? NULL : f->lists[JOB_LIST_QUEUED];
+    return f == nullptr ? nullptr : f->lists[JOB_LIST_QUEUED];
 }
 
 /* The invocation after j that the command applies to; j NULL: the first. */
 static const struct job *job_next(const struct job_function *f, const struct command *cmd,
                                   const struct job *j)
 {
-    if (cmd->type == COMMAND_INVOCATION_CANCEL && (j == NULL || j->list_next == NULL)) {
-        const struct job_function *next = j == NULL ? f : jobs_function_next(j->function);
-        return next == f || (next != NULL && next->base == f) ? queued_first(next) : NULL;
+    if (cmd->type == COMMAND_INVOCATION_CANCEL && (j == nullptr || j->list_next == nullptr)) {
+        const struct job_function *next = j == nullptr ? f : jobs_function_next(j->function);
+        return next == f || (next != nullptr && next->base == f) ? queued_first(next) : nullptr;
     }
-    if (j != NULL && (j->list_next != NULL || j->release != OUTPUT_EVICTABLE)) {
+    if (j != nullptr && (j->list_next != nullptr || j->release != OUTPUT_EVICTABLE)) {
         return j->list_next;
     }
     if (cmd->type != COMMAND_RELEASE) {
         return f->lists[JOB_LIST_DEAD];
     }
     const struct job *evictable =
-        j == NULL && !cmd->command_release.lazy ? f->lists[JOB_LIST_EVICTABLE] : NULL;
-    return evictable != NULL ? evictable : f->lists[JOB_LIST_KEPT];
+        j == nullptr && !cmd->command_release.lazy ? f->lists[JOB_LIST_EVICTABLE] : nullptr;
+    return evictable != nullptr ? evictable : f->lists[JOB_LIST_KEPT];
 }
 
 static void answer(struct bulk *b)
@@ -87,7 +87,7 @@ static void command_done(void *data, struct status s, const char *message, uint6
     if (--b->open > 0) {
         return;
     }
-    if (b->more && b->left > 0 && !b->refused && peer_find(b->core, b->peer) != NULL) {
+    if (b->more && b->left > 0 && !b->refused && peer_find(b->core, b->peer) != nullptr) {
         batch_start(b, b->core->applying);
     } else {
         answer(b);
@@ -102,9 +102,9 @@ static void batch_start(struct bulk *b, struct core_time now)
     const struct job_function *f = jobs_function_find(&c->catalog.jobs, b->function);
     struct command cmd = b->command;
     cmd.by = from->by;
-    const struct job *j = f == NULL ? NULL : job_next(f, &cmd, NULL);
+    const struct job *j = f == nullptr ? nullptr : job_next(f, &cmd, nullptr);
     b->open = 1; /* A refused command reports before the batch is complete. */
-    for (uint32_t n = 0; j != NULL && n < BULK_BATCH_MAX && b->left > 0 && !b->refused; n++) {
+    for (uint32_t n = 0; j != nullptr && n < BULK_BATCH_MAX && b->left > 0 && !b->refused; n++) {
         if (cmd.type == COMMAND_REDRIVE && !gate_may_redrive(c, from, j)) {
             b->refused = true; /* The gate gives the reason when the command is repeated. */
             break;
@@ -115,7 +115,7 @@ static void batch_start(struct bulk *b, struct core_time now)
         core_submit_work(c, now, &cmd, from->who.name.text, command_done, b);
         j = job_next(f, &cmd, j);
     }
-    b->more = j != NULL;
+    b->more = j != nullptr;
     if (--b->open == 0) {
         answer(b);
     }
@@ -141,7 +141,7 @@ void bulk_start(struct core *c, struct core_time now, uint64_t peer, const struc
         b->command.command_invocation_cancel.reason = b->reason;
     }
     const struct job_function *f = jobs_function_find(&c->catalog.jobs, b->function);
-    bool all = f != NULL && arg_find(&m->admin, "all")[0] != '\0';
+    bool all = f != nullptr && arg_find(&m->admin, "all")[0] != '\0';
     b->left = all ? count_now(f, cmd->type) : BULK_BATCH_MAX;
     batch_start(b, now);
 }

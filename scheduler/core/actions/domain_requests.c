@@ -18,12 +18,12 @@
 struct status make_domain_add(const struct action *a, struct command *out)
 {
     const struct admin *m = a->admin;
-    const bool renews = domain_renewed_by(&a->core->catalog, m) != NULL;
+    const bool renews = domain_renewed_by(&a->core->catalog, m) != nullptr;
     const char *space = arg_find(m, "namespace");
     TRY(web_domain_check(m->name, a->msg));
     const struct gateway *g =
-        renews || m->name[0] == '*' ? NULL : gateways_reserving(a->core, m->name);
-    if (g != NULL) {
+        renews || m->name[0] == '*' ? nullptr : gateways_reserving(a->core, m->name);
+    if (g != nullptr) {
         return status_fail(a->msg, STATUS_CONFLICT,
                            "skep-web %s has %s as a name of the API or below its functions.domain "
                            "or sandboxes.domain",
@@ -37,7 +37,7 @@ struct status make_domain_add(const struct action *a, struct command *out)
                                                                 : NAMESPACE_DEFAULT,
                                     .certificate = arg_find(m, "certificate"),
                                     .key = arg_find(m, "key"),
-                                    .expires_ms = strtoull(arg_find(m, "expires_ms"), NULL, 10)};
+                                    .expires_ms = strtoull(arg_find(m, "expires_ms"), nullptr, 10)};
     return status_ok();
 }
 
@@ -53,24 +53,24 @@ struct status make_domain_remove(const struct action *a, struct command *out)
 void certificate_alerts(struct core *c, struct core_time now)
 {
     char date[DATE_STRING_BYTES];
-    const struct state_domain *first = NULL;
+    const struct state_domain *first = nullptr;
     struct alert_found found = {
         .kind = ALERT_CERTIFICATE_EXPIRES, .object = "cluster", .command = "skep domain list"};
-    for (const struct domain *d = c->catalog.domains; d != NULL; d = d->hh.next) {
+    for (const struct domain *d = c->catalog.domains; d != nullptr; d = d->hh.next) {
         const struct state_domain *r = &d->record;
         if (r->expires_ms != 0 && now.unix_ms + CERTIFICATE_WARN_MS >= r->expires_ms) {
-            first = first == NULL || r->expires_ms < first->expires_ms ? r : first;
+            first = first == nullptr || r->expires_ms < first->expires_ms ? r : first;
             found.count++;
         }
     }
-    if (first != NULL) {
+    if (first != nullptr) {
         date_format(first->expires_ms, date);
         alert_raise(c, now, &found,
                     "the certificate of %s %s %s%s; replace it with skep domain add", first->host,
                     first->expires_ms > now.unix_ms ? "expires at" : "expired at", date,
                     found.count > 1 ? ", and others follow within 14 days" : "");
     }
-    for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
+    for (const struct gateway *g = c->gateways; g != nullptr; g = g->next) {
         struct errmsg missing;
         if (!status_is_ok(gateway_certificate_check(c, g, &missing))) {
             found = (struct alert_found){.kind = ALERT_CERTIFICATE_MISSING,

@@ -37,7 +37,7 @@ static struct status spare_take(struct draft *d, const char *text, struct errmsg
     uint64_t milli_percent = 0;
     if (strcmp(text, "auto") != 0 &&
         (text[size - 1] != '%' ||
-         !status_is_ok(unit_parse(UNIT_FACTOR, text, size - 1, &milli_percent, NULL)) ||
+         !status_is_ok(unit_parse(UNIT_FACTOR, text, size - 1, &milli_percent, nullptr)) ||
          milli_percent < 100 || milli_percent > 100000)) {
         return status_fail(msg, STATUS_INVALID, "expected a percentage, such as 95%%");
     }
@@ -60,7 +60,7 @@ static struct status pair_take(struct draft *d, const char *text, struct pair *p
                                struct errmsg *msg)
 {
     const char *equals = strchr(text, '=');
-    if (equals == NULL) {
+    if (equals == nullptr) {
         return status_fail(msg, STATUS_INVALID, "expected KEY=VALUE, or KEY= to remove it");
     }
     const struct pair given = {.key = mem_must(arena_text(d->arena, text, (size_t)(equals - text))),
@@ -83,7 +83,7 @@ static struct status pair_take(struct draft *d, const char *text, struct pair *p
     return status_ok();
 }
 
-#define AT(field) offsetof(struct draft, field), sizeof((struct draft *)NULL)->field
+#define AT(field) offsetof(struct draft, field), sizeof((struct draft *)nullptr)->field
 static const struct {
     const char *key;
     enum unit unit;
@@ -124,8 +124,8 @@ static struct status arg_take(struct draft *d, const struct pair *arg, struct er
                  : strcmp(key, "egress") == 0   ? &d->size.egress
                  : strcmp(key, "images") == 0   ? &d->images
                  : strcmp(key, "external") == 0 ? &d->external
-                                                : NULL;
-    if (flag != NULL) {
+                                                : nullptr;
+    if (flag != nullptr) {
         return flag_parse(text, flag, msg);
     }
     if (strcmp(key, "spare") == 0) {
@@ -155,7 +155,7 @@ static struct draft *draft_new(const struct action *a, const struct catalog_pool
     struct draft *d = mem_must(arena_zalloc(a->arena, 1, sizeof *d));
     d->arena = a->arena;
     d->size.gpu_model = "";
-    if (p != NULL) {
+    if (p != nullptr) {
         d->spec = p->spec;
         d->size = *p->spec.size;
         d->external = !p->spec.managed && p->spec.max != 0; /* Its max can change. */
@@ -191,7 +191,7 @@ struct status pool_changes_parse(const struct admin *request, struct arena *aren
                                  struct pool_spec *out, struct errmsg *msg)
 {
     const struct action a = {.admin = request, .arena = arena, .msg = msg};
-    struct draft *d = draft_new(&a, NULL);
+    struct draft *d = draft_new(&a, nullptr);
     TRY(draft_fill(d, &a));
     *out = d->spec;
     return status_ok();
@@ -204,7 +204,7 @@ struct status make_pool_set(const struct action *a, struct command *out)
     TRY(draft_fill(d, a));
     out->type = COMMAND_POOL_PUT;
     out->command_pool_put =
-        (struct command_pool_put){.spec = &d->spec, .check_index = p == NULL ? 0 : p->index};
+        (struct command_pool_put){.spec = &d->spec, .check_index = p == nullptr ? 0 : p->index};
     return status_ok();
 }
 

@@ -15,13 +15,13 @@ static struct status member_find(const struct action *a, const struct function_s
     const char *name = a->admin->name, *wanted = arg_find(a->admin, "revision");
     const struct catalog_function *k = catalog_function_find(&a->core->catalog, name);
     const struct function_state *f = function_state_find(a->core, name);
-    if (k == NULL || f == NULL) {
+    if (k == nullptr || f == nullptr) {
         return function_unknown(a->core, name, "", a->msg);
     }
-    if (f->canary == NULL) {
+    if (f->canary == nullptr) {
         return status_fail(a->msg, STATUS_CONFLICT, "%s has no open release%s%s", name,
-                           k->release == NULL ? "" : "; see skep release status ",
-                           k->release == NULL ? "" : name);
+                           k->release == nullptr ? "" : "; see skep release status ",
+                           k->release == nullptr ? "" : name);
     }
     if (!revision_is_named(&f->canary->id, wanted)) {
         return status_fail(a->msg, STATUS_CONFLICT,

@@ -36,18 +36,18 @@ static void effect_count(const struct core *c, const struct command_setting *cha
 {
     const struct catalog *k = &c->catalog;
     struct node_reservation *next = reserved_nodes_index(k, change);
-    for (const struct catalog_node *known = k->nodes; known != NULL; known = known->hh.next) {
+    for (const struct catalog_node *known = k->nodes; known != nullptr; known = known->hh.next) {
         const struct node *n = node_find(c, known->name);
         const struct name owner = reserved_nodes_owner(next, k, known->name);
-        const uint32_t own = n == NULL ? 0 : reserved_nodes_instances(n, e->space.text);
+        const uint32_t own = n == nullptr ? 0 : reserved_nodes_instances(n, e->space.text);
         if (owner_count(e, reserved_nodes_owner(c->reservations, k, known->name), owner)) {
             e->nodes++;
-            e->others_leave += n == NULL ? 0 : n->instances_count - own;
+            e->others_leave += n == nullptr ? 0 : n->instances_count - own;
         } else if (e->confined || owner.text[0] != '\0') {
             e->own_leave += own;
         }
     }
-    for (const struct catalog_pool *p = k->pools; p != NULL; p = p->hh.next) {
+    for (const struct catalog_pool *p = k->pools; p != nullptr; p = p->hh.next) {
         e->pools += owner_count(e, reserved_nodes_pool_owner(c->reservations, p),
                                 reserved_nodes_pool_owner(next, p));
     }
@@ -57,13 +57,13 @@ static void effect_count(const struct core *c, const struct command_setting *cha
 static bool is_known(const struct catalog *k, struct node_selector s)
 {
     char *equals = strchr(s.text, '=');
-    if (equals != NULL) {
+    if (equals != nullptr) {
         *equals = '\0';
         return label_key_recorded(k, s.text);
     }
     return strncmp(s.text, POOL_SELECTOR, strlen(POOL_SELECTOR)) == 0
-               ? catalog_pool_find(k, s.text + strlen(POOL_SELECTOR)) != NULL
-               : catalog_node_find(k, s.text) != NULL;
+               ? catalog_pool_find(k, s.text + strlen(POOL_SELECTOR)) != nullptr
+               : catalog_node_find(k, s.text) != nullptr;
 }
 
 __attribute__((format(printf, 2, 3))) static void say(struct errmsg *msg, const char *format, ...)
@@ -131,7 +131,7 @@ struct status reservation_change_check(const struct core *c, const struct comman
     effect_say(&e, msg);
     if (unknown.text[0] != '\0') {
         say(msg, "; warning: %s matches nothing yet%s", unknown.text,
-            strchr(unknown.text, '=') != NULL ? " (labels in agent.yaml do not count)" : "");
+            strchr(unknown.text, '=') != nullptr ? " (labels in agent.yaml do not count)" : "");
     }
     return status_ok();
 }

@@ -73,7 +73,7 @@ static struct status overrides_parse(const struct action *a, struct command_func
 /* Arguments: min, max, buffer, for, and reset, which first removes all overrides. */
 struct status make_function_scale(const struct action *a, struct command *out)
 {
-    if (catalog_function_find(&a->core->catalog, a->admin->name) == NULL) {
+    if (catalog_function_find(&a->core->catalog, a->admin->name) == nullptr) {
         return function_unknown(a->core, a->admin->name, "", a->msg);
     }
     out->type = COMMAND_FUNCTION_SCALE;
@@ -87,7 +87,7 @@ struct status make_function_scale(const struct action *a, struct command *out)
 /* A rollout's replacements do not count. */
 bool scale_changes_exceed(const struct function_state *f)
 {
-    return f->current != NULL && function_staying(f) > f->bounds.max && !rollout_is_on(f);
+    return f->current != nullptr && function_staying(f) > f->bounds.max && !rollout_is_on(f);
 }
 
 void scale_changes_trim(struct core *c, struct core_time now, struct function_state *f)
@@ -96,12 +96,12 @@ void scale_changes_trim(struct core *c, struct core_time now, struct function_st
         return;
     }
     struct instance **order = surplus_order(f);
-    for (struct instance **at = order; *at != NULL && scale_changes_exceed(f); at++) {
+    for (struct instance **at = order; *at != nullptr && scale_changes_exceed(f); at++) {
         /* attempt_place bounds the slots. With a concurrency of 1 that leaves instances idle.
          * Otherwise a backlog can keep some slots busy on every instance. */
         if ((*at)->inflight + (*at)->foreign == 0) {
             instance_retire(c, now, *at, SCALE_MAX_EXCEEDED);
-        } else if (f->current->spec.concurrency > 1 || f->free != NULL) {
+        } else if (f->current->spec.concurrency > 1 || f->free != nullptr) {
             leaving_order(c, *at, LEAVE_MAX, false);
         } else {
             break;
@@ -126,7 +126,7 @@ void scale_changes_tick(struct core *c, struct core_time now)
         return;
     }
     uint64_t next_ms = UINT64_MAX;
-    for (const struct catalog_function *k = c->catalog.functions; k != NULL; k = k->hh.next) {
+    for (const struct catalog_function *k = c->catalog.functions; k != nullptr; k = k->hh.next) {
         const uint64_t due_ms = scale_overrides_due_ms(&k->overrides);
         next_ms = due_ms < next_ms ? due_ms : next_ms;
         if (due_ms <= now_ms && c->scale_ends_pending < ENDS_AT_ONCE_MAX) {

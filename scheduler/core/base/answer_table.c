@@ -15,7 +15,7 @@ static bool rows_grow(struct table *t)
 {
     size_t capacity = t->capacity == 0 ? 16 : 2 * t->capacity;
     struct record *rows = arena_zalloc(&t->arena, capacity, sizeof *rows);
-    if (rows == NULL) {
+    if (rows == nullptr) {
         return false;
     }
     if (t->count > 0) {
@@ -46,7 +46,7 @@ static bool fields_grow(struct table *t, struct record *r)
     size_t before = t->count > 1 ? t->rows[t->count - 2].fields_count : 0;
     size_t capacity = r->fields_count < before ? before : r->fields_count * 2 + 8;
     struct pair *fields = arena_zalloc(&t->arena, capacity, sizeof *fields);
-    if (fields == NULL) {
+    if (fields == nullptr) {
         return false;
     }
     if (r->fields_count > 0) {
@@ -92,8 +92,8 @@ void put(struct table *t, const char *key, uint32_t kind, const char *value)
     size_t size = strlen(value);
     t->bytes += strlen(key) + size + FIELD_EXTRA_BYTES;
     const char *copy =
-        t->full || t->bytes > TABLE_BYTES_MAX ? NULL : arena_text(&t->arena, value, size);
-    t->full = copy == NULL;
+        t->full || t->bytes > TABLE_BYTES_MAX ? nullptr : arena_text(&t->arena, value, size);
+    t->full = copy == nullptr;
     if (t->full) {
         return;
     }

@@ -71,6 +71,6 @@ bool core_invocation_sensitive(const struct core *c, struct id128 invocation)
 {
     const struct job *j = jobs_find(&c->catalog.jobs, invocation);
     const struct catalog_function *f =
-        j == NULL ? NULL : catalog_function_find(&c->catalog, j->function->name);
-    return f != NULL && spec_is_sensitive(&catalog_current(f)->spec);
+        j == nullptr ? nullptr : catalog_function_find(&c->catalog, j->function->name);
+    return f != nullptr && spec_is_sensitive(&catalog_current(f)->spec);
 }

@@ -32,7 +32,7 @@ static struct decision_group *child_find(const struct decision_group *parent, co
 static struct decision_group *child_get(struct decision_group *parent, const char *name)
 {
     struct decision_group *g = child_find(parent, name);
-    if (g == NULL) {
+    if (g == nullptr) {
         g = mem_must(mem_zalloc(1, sizeof *g));
         (void)snprintf(g->name, sizeof g->name, "%s", name);
         g->parent = parent;
@@ -47,23 +47,23 @@ static struct decision_group *function_find(const struct decisions *d, const cha
     struct name space;
     qname_namespace(function, &space);
     const struct decision_group *g = child_find(&d->namespaces, space.text);
-    return g == NULL ? NULL : child_find(g, function);
+    return g == nullptr ? nullptr : child_find(g, function);
 }
 
 /* Counts an added entry of that order, or with order 0 a removed entry, in the group and above it.
  * Frees the groups that become empty. */
 static void group_count(struct decision_group *g, uint64_t order)
 {
-    for (struct decision_group *parent; g != NULL; g = parent) {
+    for (struct decision_group *parent; g != nullptr; g = parent) {
         parent = g->parent;
-        if (parent != NULL) {
+        if (parent != nullptr) {
             RB_REMOVE(decision_ranks, &parent->ranks, g);
         }
         g->count = order != 0 ? g->count + 1 : g->count - 1;
         g->order = order != 0 ? order : g->order;
-        if (parent != NULL && g->count > 0) {
+        if (parent != nullptr && g->count > 0) {
             RB_INSERT(decision_ranks, &parent->ranks, g);
-        } else if (parent != NULL) {
+        } else if (parent != nullptr) {
             HASH_DEL(parent->children, g);
             mem_free(g);
         }
@@ -73,7 +73,7 @@ static void group_count(struct decision_group *g, uint64_t order)
 /* The function with the longest list in the group; the group itself if it has no children. */
 static struct decision_group *group_largest(struct decision_group *g)
 {
-    while (g->children != NULL) {
+    while (g->children != nullptr) {
         g = RB_MIN(decision_ranks, &g->ranks);
     }
     return g;
@@ -90,8 +90,8 @@ static uint32_t entry_hash(const char *subject, const char *text)
 /* A quote may begin within parentheses. */
 static void text_unquote(char text[REASON_BYTES_MAX])
 {
-    if (quote_erase(text, REASON_BYTES_MAX) && strchr(text, '(') != NULL &&
-        strchr(text, ')') == NULL) {
+    if (quote_erase(text, REASON_BYTES_MAX) && strchr(text, '(') != nullptr &&
+        strchr(text, ')') == nullptr) {
         text[strlen(text)] = ')';
     }
 }
@@ -118,7 +118,7 @@ static void oldest_remove(struct decisions *d, struct decision_group *g)
 /* Frees the group too, unless it is a member of struct decisions. NULL: nothing to do. */
 static void group_clear(struct decisions *d, struct decision_group *g)
 {
-    for (uint32_t left = g == NULL ? 0 : g->count; left > 0; left--) {
+    for (uint32_t left = g == nullptr ? 0 : g->count; left > 0; left--) {
         oldest_remove(d, group_largest(g));
     }
 }
@@ -140,7 +140,7 @@ static struct decision *entry_find(const struct decision_group *g, const struct 
             return e;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void entry_put(struct decisions *d, struct decision_group *g, struct decision *event)
@@ -148,7 +148,7 @@ static void entry_put(struct decisions *d, struct decision_group *g, struct deci
     event->hash = entry_hash(event->subject, event->text);
     struct decision *e = entry_find(g, event);
     d->order++;
-    if (e == NULL) {
+    if (e == nullptr) {
         e = mem_must(mem_dup(event, sizeof *event));
         e->first_ms = event->unix_ms;
         e->function = g->name;
@@ -176,7 +176,7 @@ bool quote_has_expired(const struct core *c, struct core_time now, uint64_t quot
 
 static bool quote_of_error_is_allowed(const struct core *c, struct id128 invocation)
 {
-    return jobs_find(&c->catalog.jobs, invocation) != NULL &&
+    return jobs_find(&c->catalog.jobs, invocation) != nullptr &&
            !core_invocation_sensitive(c, invocation);
 }
 
@@ -203,7 +203,7 @@ void decisions_add(struct core *c, struct core_time now, const char *subject, co
 static struct decision_group *function_get(struct core *c, const char *function)
 {
     decisions_follow(c, function);
-    if (catalog_function_find(&c->catalog, function) == NULL) {
+    if (catalog_function_find(&c->catalog, function) == nullptr) {
         return function_find(&c->decisions, function);
     }
     struct name space;
@@ -215,18 +215,18 @@ void decisions_of(struct core *c, struct core_time now, struct decision_subject 
                   const char *format, ...)
 {
     struct decision_group *g = function_get(c, about.function);
-    if (g == NULL) {
+    if (g == nullptr) {
         return;
     }
     struct decision e = {.unix_ms = now.unix_ms, .quoted_ms = about.quoted_ms};
-    if (about.job != NULL) {
+    if (about.job != nullptr) {
         e.invocation = about.job->id;
         e.quoted_ms = about.job->created_ms;
     } else if (about.quoted_ms == 0) {
         e.quoted_ms = durable_wall_ms(c, now);
     }
     (void)snprintf(e.subject, sizeof e.subject, "%s",
-                   about.subject != NULL ? about.subject : about.function);
+                   about.subject != nullptr ? about.subject : about.function);
     va_list args;
     va_start(args, format);
     (void)vsnprintf(e.text, sizeof e.text, format, args);
@@ -251,17 +251,18 @@ const char *decisions_other(const char *function, const char *other)
 /* Whether the entries are those of a deleted function whose name is in use again. */
 static bool has_successor(const struct core *c, const struct decision_group *g)
 {
-    return g->deleted && catalog_function_find(&c->catalog, g->name) != NULL;
+    return g->deleted && catalog_function_find(&c->catalog, g->name) != nullptr;
 }
 
 void decisions_follow(struct core *c, const char *function)
 {
     struct decision_group *g = function_find(&c->decisions, function);
-    if (g != NULL && has_successor(c, g)) {
+    if (g != nullptr && has_successor(c, g)) {
         group_clear(&c->decisions, g);
-    } else if (g != NULL && !g->deleted && catalog_function_find(&c->catalog, function) == NULL) {
+    } else if (g != nullptr && !g->deleted &&
+               catalog_function_find(&c->catalog, function) == nullptr) {
         g->deleted = true;
-        for (struct decision *e = g->entries; e != NULL; e = e->next) {
+        for (struct decision *e = g->entries; e != nullptr; e = e->next) {
             entry_unquote(&c->decisions, e);
         }
     }
@@ -270,14 +271,14 @@ void decisions_follow(struct core *c, const char *function)
 void decisions_forget(struct core *c, const char *space)
 {
     struct decisions *d = &c->decisions;
-    group_clear(d, space == NULL ? &d->namespaces : child_find(&d->namespaces, space));
+    group_clear(d, space == nullptr ? &d->namespaces : child_find(&d->namespaces, space));
 }
 
 void decisions_expire(struct core *c, struct core_time now, size_t count)
 {
     struct decisions *d = &c->decisions;
-    const struct decision *last = d->quoting == NULL ? NULL : d->quoting->quoting_prev;
-    for (struct decision *e = NULL; e != last && count > 0; count--) {
+    const struct decision *last = d->quoting == nullptr ? nullptr : d->quoting->quoting_prev;
+    for (struct decision *e = nullptr; e != last && count > 0; count--) {
         e = d->quoting;
         if (has_expired(c, now, e)) {
             entry_unquote(d, e);
@@ -292,13 +293,13 @@ void decisions_expire(struct core *c, struct core_time now, size_t count)
 
 bool decisions_exist(const struct core *c, const char *function)
 {
-    return function_find(&c->decisions, function) != NULL;
+    return function_find(&c->decisions, function) != nullptr;
 }
 
 static void group_each(const struct core *c, const struct decision_group *g,
                        void (*fn)(void *data, const struct decision *e), void *data)
 {
-    for (const struct decision *e = has_successor(c, g) ? NULL : g->entries; e != NULL;
+    for (const struct decision *e = has_successor(c, g) ? nullptr : g->entries; e != nullptr;
          e = e->next) {
         fn(data, e);
     }
@@ -309,8 +310,8 @@ void decisions_each(const struct core *c, void (*fn)(void *data, const struct de
 {
     const struct decision_group *space = c->decisions.namespaces.children;
     group_each(c, &c->decisions.cluster, fn, data);
-    for (; space != NULL; space = space->hh.next) {
-        for (const struct decision_group *g = space->children; g != NULL; g = g->hh.next) {
+    for (; space != nullptr; space = space->hh.next) {
+        for (const struct decision_group *g = space->children; g != nullptr; g = g->hh.next) {
             group_each(c, g, fn, data);
         }
     }

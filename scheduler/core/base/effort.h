@@ -4,7 +4,6 @@
 #ifndef SCHEDULER_CORE_BASE_EFFORT_H
 #define SCHEDULER_CORE_BASE_EFFORT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {

@@ -7,7 +7,6 @@
 #include "common/hash.h"
 #include "common/pki/identity.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

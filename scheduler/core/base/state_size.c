@@ -15,9 +15,9 @@ enum {
     /* For the other tables, and for the outputs of attempts that already run. */
     REST_BYTES = 112 << 20,
 };
-_Static_assert(STATE_SIZE_OUTPUTS_BYTES_MAX + REST_BYTES <= BACKUP_STATE_BYTES_MAX &&
-                   (int)BACKUP_STATE_BYTES_MAX <= (int)RESTORE_BYTES_MAX,
-               "the largest state can be backed up and restored");
+static_assert(STATE_SIZE_OUTPUTS_BYTES_MAX + REST_BYTES <= BACKUP_STATE_BYTES_MAX &&
+                  (int)BACKUP_STATE_BYTES_MAX <= (int)RESTORE_BYTES_MAX,
+              "the largest state can be backed up and restored");
 
 static uint64_t catalog_bytes(const struct core *c)
 {

@@ -21,7 +21,7 @@ void wheel_init(struct wheel *w, uint64_t now_us)
 
 void wheel_add(struct wheel *w, struct wheel_entry *e, uint64_t deadline_us)
 {
-    CHECK(e->next == NULL);
+    CHECK(e->next == nullptr);
     /* A deadline in the past goes where the next look is. Rounding up: an entry is never seen too
      * early. */
     uint64_t slot = deadline_us / WHEEL_SLOT_US + 1;
@@ -34,13 +34,13 @@ void wheel_add(struct wheel *w, struct wheel_entry *e, uint64_t deadline_us)
 
 void wheel_remove(struct wheel_entry *e)
 {
-    if (e->next == NULL) {
+    if (e->next == nullptr) {
         return;
     }
     e->prev->next = e->next;
     e->next->prev = e->prev;
-    e->next = NULL;
-    e->prev = NULL;
+    e->next = nullptr;
+    e->prev = nullptr;
 }
 
 /* Moves the slot's entries whose deadline has passed into the ring `due`. */
@@ -75,7 +75,7 @@ struct wheel_entry *wheel_expired(struct wheel *w, uint64_t now_us)
 
 void wheel_advance(struct wheel *w, struct wheel_entry *e, uint64_t deadline_us)
 {
-    if (e->next == NULL || deadline_us < e->deadline_us) {
+    if (e->next == nullptr || deadline_us < e->deadline_us) {
         wheel_remove(e);
         wheel_add(w, e, deadline_us);
     }
@@ -96,7 +96,7 @@ struct wheel_entry *wheel_next(struct wheel_entry *due)
 {
     struct wheel_entry *e = due->next;
     if (e == due) {
-        return NULL;
+        return nullptr;
     }
     wheel_remove(e);
     return e;

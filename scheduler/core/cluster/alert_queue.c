@@ -100,8 +100,8 @@ static struct queued_alert *entry_find(const struct alert_queue *q, const char *
 /* A namespace's first entry always fits. */
 static bool entry_fits(const struct alert_queue *q, const struct queue_share *share)
 {
-    if (share == NULL || share->space.text[0] == '\0') {
-        return share == NULL || share->count < ALERT_QUEUE_CLUSTER_MAX;
+    if (share == nullptr || share->space.text[0] == '\0') {
+        return share == nullptr || share->count < ALERT_QUEUE_CLUSTER_MAX;
     }
     const struct share_use use = {share->count + 1, HASH_COUNT(q->entries) - q->of_cluster + 1};
     return share_fits(use, ALERT_QUEUE_SHARED_MAX);
@@ -114,9 +114,9 @@ static struct queued_alert *entry_add(struct alert_queue *q, const char *id, con
     struct queue_share *share;
     HASH_FIND_STR(q->shares, space, share);
     if (!entry_fits(q, share)) {
-        return NULL;
+        return nullptr;
     }
-    if (share == NULL) {
+    if (share == nullptr) {
         share = mem_must(mem_zalloc(1, sizeof *share));
         (void)snprintf(share->space.text, sizeof share->space.text, "%s", space);
         HASH_ADD_STR(q->shares, space.text, share);
@@ -154,9 +154,9 @@ void alert_queue_close(struct alert_queue *q)
 
 void alert_queue_inherit(struct alert_queue *q, const struct webhook_table *t, struct core_time now)
 {
-    for (const struct posted_alert *p = t->posted; p != NULL; p = p->hh.next) {
+    for (const struct posted_alert *p = t->posted; p != nullptr; p = p->hh.next) {
         struct queued_alert *e = entry_add(q, p->id, p->space.text, now);
-        if (e != NULL) {
+        if (e != nullptr) {
             e->told = true;
             e->notice.since_ms = p->since_ms;
             e->ends_us = now.mono_us + ALERT_QUEUE_INHERITED_MS * UINT64_C(1000);
@@ -180,10 +180,10 @@ static void alert_follow(struct alert_queue *q, enum alert_kind kind, const stru
     char id[POSTED_ALERT_ID_BYTES];
     (void)snprintf(id, sizeof id, "%s/%s", alert_kind_name(kind), a->object);
     struct queued_alert *e = entry_find(q, id);
-    if (e == NULL && alert_has_lasted(kind, a->since_us, now)) {
+    if (e == nullptr && alert_has_lasted(kind, a->since_us, now)) {
         e = entry_add(q, id, space_of(kind, a), now);
     }
-    if (e == NULL) {
+    if (e == nullptr) {
         return;
     }
     e->kind = kind;
@@ -200,11 +200,11 @@ static void alert_follow(struct alert_queue *q, enum alert_kind kind, const stru
 void alert_queue_follow(struct alert_queue *q, const struct alerts *alerts, struct core_time now)
 {
     for (enum alert_kind kind = 0; kind < ALERT_KINDS; kind++) {
-        for (const struct alert *a = alerts->of_kind[kind]; a != NULL; a = a->hh.next) {
+        for (const struct alert *a = alerts->of_kind[kind]; a != nullptr; a = a->hh.next) {
             alert_follow(q, kind, a, now);
         }
     }
-    for (struct queued_alert *e = q->entries; e != NULL; e = e->hh.next) {
+    for (struct queued_alert *e = q->entries; e != nullptr; e = e->hh.next) {
         if (e->pass != alerts->pass && e->ends_us == 0) {
             e->ends_us = now.mono_us + ALERT_QUEUE_ENDS_MS * UINT64_C(1000);
         }
@@ -221,7 +221,7 @@ static bool is_due(const struct queued_alert *e, struct core_time now)
 uint64_t alert_queue_due(const struct alert_queue *q, struct core_time now)
 {
     uint64_t count = 0;
-    for (const struct queued_alert *e = q->entries; e != NULL; e = e->hh.next) {
+    for (const struct queued_alert *e = q->entries; e != nullptr; e = e->hh.next) {
         count += is_due(e, now);
     }
     return count;
@@ -261,7 +261,7 @@ size_t alert_queue_next(const struct alert_queue *q, struct core_time now,
 {
     struct queued_alert **due = mem_must(mem_zalloc(HASH_COUNT(q->entries), sizeof due[0]));
     size_t count = 0;
-    for (struct queued_alert *e = q->entries; e != NULL; e = e->hh.next) {
+    for (struct queued_alert *e = q->entries; e != nullptr; e = e->hh.next) {
         e->share->ranked = 0;
         if (is_due(e, now)) {
             due[count++] = e;
@@ -287,7 +287,7 @@ size_t alert_queue_next(const struct alert_queue *q, struct core_time now,
 void alert_queue_told(struct alert_queue *q, const struct alert_notice *n)
 {
     struct queued_alert *e = entry_find(q, n->id);
-    if (e == NULL) {
+    if (e == nullptr) {
         return; /* A pause has emptied the queue during the post. */
     }
     if (n->ended) {

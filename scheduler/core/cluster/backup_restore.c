@@ -52,7 +52,7 @@ static struct restore_piece *piece_release(struct restore_piece *p)
 
 void restore_close(struct restore *r)
 {
-    for (struct restore_piece *p = r->first; p != NULL;) {
+    for (struct restore_piece *p = r->first; p != nullptr;) {
         p = piece_release(p);
     }
     *r = (struct restore){.total = 0};
@@ -62,11 +62,11 @@ void restore_close(struct restore *r)
 static void piece_add(struct restore *r, struct bytes data)
 {
     struct restore_piece *p = mem_must(mem_alloc(sizeof *p + data.size));
-    p->next = NULL;
+    p->next = nullptr;
     p->refs = 1;
     p->size = (uint32_t)data.size;
     memcpy(p->bytes, data.data, data.size);
-    if (r->last == NULL) {
+    if (r->last == nullptr) {
         r->first = p;
     } else {
         r->last->next = p;
@@ -219,7 +219,7 @@ static struct status finish(struct core *c, struct core_time now, const struct c
 {
     struct buffer collected = {};
     struct status s = buffer_reserve(&collected, (size_t)c->restore.size);
-    for (const struct restore_piece *p = c->restore.first; p != NULL && status_is_ok(s);
+    for (const struct restore_piece *p = c->restore.first; p != nullptr && status_is_ok(s);
          p = p->next) {
         s = buffer_append(&collected, p->bytes, p->size);
     }
@@ -235,7 +235,7 @@ static struct status finish(struct core *c, struct core_time now, const struct c
         nodes_sync(c); /* The reservations hold before any function starts. */
         function_states_sync(c, now);
         /* Nobody has deployed them here: as for a new leader, only their records count. */
-        for (struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
+        for (struct function_state *f = c->functions; f != nullptr; f = f->hh.next) {
             trial_begin(c, f);
             release_run_restored(f);
         }
@@ -256,7 +256,7 @@ static struct status piece_check(const struct core *c, const struct command_rest
                                  struct errmsg *msg)
 {
     const struct restore *r = &c->restore;
-    if (c->catalog.functions == NULL && c->catalog.secrets.secrets != NULL) {
+    if (c->catalog.functions == nullptr && c->catalog.secrets.secrets != nullptr) {
         return status_fail(msg, STATUS_CONFLICT,
                            "this cluster has secrets; a backup includes its secrets and can be "
                            "restored only into an empty cluster");
@@ -319,11 +319,11 @@ static struct status head_gather(const struct restore *r, struct bytes last, str
 {
     const struct restore_piece *p = r->first;
     for (bool more = true; more;) {
-        more = p != NULL;
+        more = p != nullptr;
         TRY(buffer_append(out, more ? p->bytes : last.data, more ? p->size : last.size));
         struct reader in = reader_of(bytes_of(out->data, out->size));
         (void)reader_blob(&in, FRAME_MAX);
-        p = more ? p->next : NULL;
+        p = more ? p->next : nullptr;
         more = more && in.failed;
     }
     return status_ok();
@@ -357,7 +357,7 @@ struct status core_restore_judge(const struct core *c, const struct command_rest
                                  struct errmsg *msg)
 {
     const struct restore *r = &c->restore;
-    TRY(setting_check(HOLD_SETTING, p->hold == NULL ? "" : p->hold, msg));
+    TRY(setting_check(HOLD_SETTING, p->hold == nullptr ? "" : p->hold, msg));
     bool last = p->data.size > 0 && p->offset + p->data.size == p->total;
     if (!last || (p->offset != 0 && p->offset != r->size)) {
         return status_ok();
@@ -368,8 +368,9 @@ struct status core_restore_judge(const struct core *c, const struct command_rest
     struct state from = {.functions_count = 0};
     struct status s = head_gather(p->offset == 0 ? &none : r, p->data, &gathered);
     struct reader in = reader_of(bytes_of(gathered.data, gathered.size));
-    struct bytes head = status_is_ok(s) ? reader_blob(&in, FRAME_MAX) : bytes_of(NULL, 0);
-    bool read = status_is_ok(s) && !in.failed && status_is_ok(state_decode(head, &a, &from, NULL));
+    struct bytes head = status_is_ok(s) ? reader_blob(&in, FRAME_MAX) : bytes_of(nullptr, 0);
+    bool read =
+        status_is_ok(s) && !in.failed && status_is_ok(state_decode(head, &a, &from, nullptr));
     s = read ? time_judge(&from, msg) : s;
     if (read && status_is_ok(s) && from.secrets_count > 0 && c->catalog.keys.count == 0) {
         s = status_fail(
@@ -395,12 +396,12 @@ struct status core_restore_judge(const struct core *c, const struct command_rest
 
 struct restore_pin *restore_pin(const struct restore *r)
 {
-    if (r->first == NULL) {
-        return NULL;
+    if (r->first == nullptr) {
+        return nullptr;
     }
     struct restore_pin *pin = mem_must(mem_zalloc(1, sizeof *pin));
     *pin = (struct restore_pin){.id = r->id, .total = r->total, .first = r->first};
-    for (struct restore_piece *p = r->first; p != NULL; p = p->next) {
+    for (struct restore_piece *p = r->first; p != nullptr; p = p->next) {
         p->refs++;
         pin->pieces++;
     }
@@ -411,10 +412,10 @@ struct restore_pin *restore_pin(const struct restore *r)
 struct status restore_pin_encode(const struct restore_pin *p, struct parts *out)
 {
     uint64_t offset = 0;
-    const struct restore_piece *piece = p == NULL ? NULL : p->first;
+    const struct restore_piece *piece = p == nullptr ? nullptr : p->first;
     struct buffer frame = {};
     struct status s = status_ok();
-    for (uint64_t i = 0; p != NULL && i < p->pieces && status_is_ok(s); i++) {
+    for (uint64_t i = 0; p != nullptr && i < p->pieces && status_is_ok(s); i++) {
         piece = i == 0 ? piece : piece->next;
         const struct command cmd = {
             .type = COMMAND_RESTORE,
@@ -425,8 +426,8 @@ struct status restore_pin_encode(const struct restore_pin *p, struct parts *out)
                                 .data = bytes_of(piece->bytes, piece->size)}};
         frame.size = 0;
         s = command_encode(&cmd, &frame);
-        struct buffer *to = status_is_ok(s) ? parts_next(out) : NULL;
-        s = status_is_ok(s) && to == NULL ? status_of(STATUS_NOMEM) : s;
+        struct buffer *to = status_is_ok(s) ? parts_next(out) : nullptr;
+        s = status_is_ok(s) && to == nullptr ? status_of(STATUS_NOMEM) : s;
         s = status_is_ok(s) ? buffer_put_blob(to, bytes_of(frame.data, frame.size)) : s;
         offset += piece->size;
     }
@@ -436,8 +437,8 @@ struct status restore_pin_encode(const struct restore_pin *p, struct parts *out)
 
 void restore_unpin(struct restore_pin *p)
 {
-    struct restore_piece *piece = p == NULL ? NULL : p->first;
-    for (uint64_t i = 0; p != NULL && i < p->pieces; i++) {
+    struct restore_piece *piece = p == nullptr ? nullptr : p->first;
+    for (uint64_t i = 0; p != nullptr && i < p->pieces; i++) {
         piece = piece_release(piece);
     }
     mem_free(p);
@@ -451,7 +452,7 @@ static struct status load_one(struct restore *r, struct bytes frame, struct aren
     const struct command_restore *p = &cmd.command_restore;
     if (cmd.type != COMMAND_RESTORE || p->offset != r->size || p->total == 0 ||
         p->total > RESTORE_BYTES_MAX || p->data.size == 0 || p->data.size > p->total - p->offset ||
-        (r->first != NULL && (r->total != p->total || id_compare(r->id, p->restore) != 0))) {
+        (r->first != nullptr && (r->total != p->total || id_compare(r->id, p->restore) != 0))) {
         return status_fail(msg, STATUS_CORRUPT, "a piece of a restore does not fit");
     }
     r->id = p->restore;

@@ -40,7 +40,7 @@ struct deploy_leases {
 
 static struct deploy_leases *table_get(struct core *c)
 {
-    if (c->deploy_leases == NULL) {
+    if (c->deploy_leases == nullptr) {
         c->deploy_leases = mem_must(mem_zalloc(1, sizeof *c->deploy_leases));
     }
     return c->deploy_leases;
@@ -48,8 +48,8 @@ static struct deploy_leases *table_get(struct core *c)
 
 static struct deploy_lease *lease_find(const struct core *c, const struct name *name)
 {
-    struct deploy_lease *l = NULL;
-    if (c->deploy_leases != NULL) {
+    struct deploy_lease *l = nullptr;
+    if (c->deploy_leases != nullptr) {
         HASH_FIND_STR(c->deploy_leases->all, name->text, l);
     }
     return l;
@@ -58,7 +58,7 @@ static struct deploy_lease *lease_find(const struct core *c, const struct name *
 static struct name lease_name(const char *object, const char *lease)
 {
     struct name name;
-    CHECK(status_is_ok(deploy_lease_qualify(object, lease, &name, NULL)));
+    CHECK(status_is_ok(deploy_lease_qualify(object, lease, &name, nullptr)));
     return name;
 }
 
@@ -72,12 +72,12 @@ static void lease_begin(struct deploy_lease *l, struct core_time now)
 static struct deploy_lease *lease_get(struct core *c, struct core_time now, const char *object,
                                       const char *lease)
 {
-    if (lease == NULL || lease[0] == '\0') {
-        return NULL;
+    if (lease == nullptr || lease[0] == '\0') {
+        return nullptr;
     }
     const struct name name = lease_name(object, lease);
     struct deploy_lease *l = lease_find(c, &name);
-    if (l == NULL) {
+    if (l == nullptr) {
         struct deploy_leases *t = table_get(c);
         l = mem_must(mem_zalloc(1, sizeof *l));
         l->name = name;
@@ -141,24 +141,25 @@ static void deletion_add(struct deletions *d, const struct deploy_lease *l, cons
 static bool has_work(const struct core *c, const struct catalog_function *f)
 {
     const struct job_function *jobs = jobs_function_find(&c->catalog.jobs, f->name);
-    const struct job *j = jobs != NULL ? jobs->lists[JOB_LIST_QUEUED] : NULL;
-    while (j != NULL && job_is_scheduled(j)) {
+    const struct job *j = jobs != nullptr ? jobs->lists[JOB_LIST_QUEUED] : nullptr;
+    while (j != nullptr && job_is_scheduled(j)) {
         j = j->list_next;
     }
     const struct function_state *soft = function_state_find(c, f->name);
-    uint64_t attempts = soft != NULL ? soft->queued : 0;
-    for (const struct instance *i = soft != NULL ? soft->instances : NULL; i != NULL; i = i->next) {
+    uint64_t attempts = soft != nullptr ? soft->queued : 0;
+    for (const struct instance *i = soft != nullptr ? soft->instances : nullptr; i != nullptr;
+         i = i->next) {
         attempts += i->inflight + i->foreign;
     }
-    return j != NULL || jobs_holds_queued(jobs) > 0 ||
-           attempts > (jobs != NULL ? jobs->running : 0);
+    return j != nullptr || jobs_holds_queued(jobs) > 0 ||
+           attempts > (jobs != nullptr ? jobs->running : 0);
 }
 
 static void functions_check(struct core *c, struct core_time now, struct deletions *d)
 {
-    for (const struct catalog_function *f = c->catalog.functions; f != NULL; f = f->hh.next) {
+    for (const struct catalog_function *f = c->catalog.functions; f != nullptr; f = f->hh.next) {
         struct deploy_lease *l = lease_get(c, now, f->name, f->lease.text);
-        if (l == NULL) {
+        if (l == nullptr) {
             continue;
         }
         l->has_members = true;
@@ -176,9 +177,9 @@ static void functions_check(struct core *c, struct core_time now, struct deletio
 static void secrets_check(struct core *c, struct core_time now, struct deletions *d)
 {
     bool marked = false;
-    for (const struct secret *s = c->catalog.secrets.secrets; s != NULL; s = s->hh.next) {
+    for (const struct secret *s = c->catalog.secrets.secrets; s != nullptr; s = s->hh.next) {
         struct deploy_lease *l = lease_get(c, now, s->name, s->lease.text);
-        if (l == NULL) {
+        if (l == nullptr) {
             continue;
         }
         l->has_members = true;
@@ -218,7 +219,7 @@ static void deletion_propose(struct core *c, struct core_time now, const struct 
         cmd.type = COMMAND_FUNCTION_DELETE;
         cmd.command_function_delete =
             (struct command_function_delete){.name = name, .lease = d->lease.text};
-        if (f != NULL && f->deleting) {
+        if (f != nullptr && f->deleting) {
             cmd.command_function_delete.invocations =
                 jobs_function_list(&c->catalog.jobs, name, words);
         }
@@ -234,7 +235,7 @@ static void pass(struct core *c, struct core_time now)
     struct deploy_lease *l, *next;
     t->pass_us = now.mono_us + PASS_US;
     t->complete = true;
-    for (l = t->all; l != NULL; l = l->hh.next) {
+    for (l = t->all; l != nullptr; l = l->hh.next) {
         l->has_members = l->has_deletions = false;
     }
     functions_check(c, now, &d);
@@ -257,7 +258,7 @@ static void pass(struct core *c, struct core_time now)
 static void stall_forgive(struct deploy_leases *t, struct core_time now)
 {
     if (now.mono_us > t->tick_us + STALL_US) {
-        for (struct deploy_lease *l = t->all; l != NULL; l = l->hh.next) {
+        for (struct deploy_lease *l = t->all; l != nullptr; l = l->hh.next) {
             if (t->tick_us < l->functions_until_us) {
                 lease_begin(l, now);
             }
@@ -277,7 +278,7 @@ void deploy_leases_tick(struct core *c, struct core_time now)
 
 void deploy_leases_applied(struct core *c, struct core_time now, const struct command *cmd)
 {
-    struct deploy_lease *l = NULL;
+    struct deploy_lease *l = nullptr;
     if (!c->leader) {
         return;
     }
@@ -288,7 +289,7 @@ void deploy_leases_applied(struct core *c, struct core_time now, const struct co
     } else if (cmd->type == COMMAND_RESTORE) {
         table_get(c)->complete = false;
     }
-    if (l != NULL) {
+    if (l != nullptr) {
         lease_begin(l, now);
     }
 }
@@ -296,7 +297,7 @@ void deploy_leases_applied(struct core *c, struct core_time now, const struct co
 void deploy_leases_role_lost(struct core *c)
 {
     struct deploy_leases *t = table_get(c);
-    while (t->all != NULL) {
+    while (t->all != nullptr) {
         lease_answer(c, t->all);
         lease_free(c, t->all);
     }
@@ -306,11 +307,11 @@ void deploy_leases_role_lost(struct core *c)
 
 void deploy_leases_close(struct core *c)
 {
-    while (c->deploy_leases != NULL && c->deploy_leases->all != NULL) {
+    while (c->deploy_leases != nullptr && c->deploy_leases->all != nullptr) {
         lease_free(c, c->deploy_leases->all);
     }
     mem_free(c->deploy_leases);
-    c->deploy_leases = NULL;
+    c->deploy_leases = nullptr;
 }
 
 uint64_t deploy_leases_left_ms(const struct core *c, struct core_time now,
@@ -318,10 +319,10 @@ uint64_t deploy_leases_left_ms(const struct core *c, struct core_time now,
 {
     const struct name name = lease_name(f->name, f->lease.text);
     const struct deploy_lease *l = lease_find(c, &name);
-    if (f->deleting || (l != NULL && now.mono_us >= l->functions_until_us)) {
+    if (f->deleting || (l != nullptr && now.mono_us >= l->functions_until_us)) {
         return 0;
     }
-    return l != NULL ? (l->functions_until_us - now.mono_us) / 1000 : DEPLOY_LEASE_MS;
+    return l != nullptr ? (l->functions_until_us - now.mono_us) / 1000 : DEPLOY_LEASE_MS;
 }
 
 /* ---- Requests ---- */
@@ -338,8 +339,8 @@ static struct deploy_lease *requested(struct core *c, struct core_time now, uint
     if (!c->deploy_leases->complete) {
         pass(c, now);
     }
-    struct deploy_lease *l = status_is_ok(s) ? lease_find(c, &name) : NULL;
-    if (l == NULL) {
+    struct deploy_lease *l = status_is_ok(s) ? lease_find(c, &name) : nullptr;
+    if (l == nullptr) {
         send_reply(c, peer, m->request, s.code, msg.text);
     }
     return l;
@@ -349,7 +350,7 @@ void deploy_leases_renew(struct core *c, struct core_time now, uint64_t peer,
                          const struct message *m)
 {
     struct deploy_lease *l = requested(c, now, peer, m);
-    if (l != NULL) {
+    if (l != nullptr) {
         send_reply(c, peer, m->request, STATUS_OK, lease_renew(l, now) ? "renewed" : "");
     }
 }
@@ -357,8 +358,8 @@ void deploy_leases_renew(struct core *c, struct core_time now, uint64_t peer,
 void deploy_leases_end(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
 {
     const struct peer *from = peer_find(c, peer);
-    struct deploy_lease *l = from != NULL ? requested(c, now, peer, m) : NULL;
-    if (l == NULL) {
+    struct deploy_lease *l = from != nullptr ? requested(c, now, peer, m) : nullptr;
+    if (l == nullptr) {
         return;
     }
     const struct access_scope named = access_scope_of(l->name.text);

@@ -18,11 +18,11 @@ enum {
 
 void exercise_runs_close(struct core *c)
 {
-    if (c->runs != NULL) {
+    if (c->runs != nullptr) {
         call_faults_clear(c);
         exercise_stops_prune(c, true);
         mem_free(c->runs);
-        c->runs = NULL;
+        c->runs = nullptr;
     }
 }
 
@@ -52,7 +52,7 @@ static bool has_lapsed(const struct core *c, struct core_time now, const struct 
     }
     for (size_t i = 0; i < e->targets_count; i++) {
         const struct catalog_node *n = exercise_target_node(&c->catalog, e->targets[i].text);
-        if (n != NULL && n->until_ms != 0 && wall_ms >= n->until_ms) {
+        if (n != nullptr && n->until_ms != 0 && wall_ms >= n->until_ms) {
             return true;
         }
     }
@@ -75,10 +75,10 @@ static void look(struct core *c, struct core_time now)
     call_faults_sync(c, now);
     const bool idle = r->pending == 0;
     for (const struct catalog_exercise *x = c->catalog.exercises;
-         x != NULL && idle && r->pending < PENDING_MAX; x = x->next) {
+         x != nullptr && idle && r->pending < PENDING_MAX; x = x->next) {
         const struct state_exercise *e = &x->record;
         const char *stopper = exercise_runs_stopper(c, e->run);
-        if (stopper != NULL) {
+        if (stopper != nullptr) {
             /* A scheduler stops only a run whose lease is over, which is abandoned. */
             const bool is_abandoned = strncmp(stopper, "scheduler/", strlen("scheduler/")) == 0 &&
                                       core_wall_ms(c, now) >= e->until_ms;
@@ -91,7 +91,7 @@ static void look(struct core *c, struct core_time now)
 
 void exercise_runs_tick(struct core *c, struct core_time now)
 {
-    if (c->runs != NULL ? now.mono_us >= c->runs->look_us : c->catalog.exercises != NULL) {
+    if (c->runs != nullptr ? now.mono_us >= c->runs->look_us : c->catalog.exercises != nullptr) {
         look(c, now);
     }
 }
@@ -103,22 +103,22 @@ void exercise_runs_applied(struct core *c, struct core_time now, const struct co
     if (!own && cmd->type != COMMAND_SETTING && cmd->type != COMMAND_FUNCTION_DELETE) {
         return;
     }
-    for (const struct catalog_exercise *x = c->catalog.exercises; x != NULL; x = x->next) {
+    for (const struct catalog_exercise *x = c->catalog.exercises; x != nullptr; x = x->next) {
         const struct state_exercise *e = &x->record;
         const bool touched = e->verdict == EXERCISE_RUNNING || e->ended_ms == c->catalog.time_ms;
         for (size_t i = 0; touched && i < e->targets_count; i++) {
             const struct catalog_node *n = exercise_target_node(&c->catalog, e->targets[i].text);
-            if (n != NULL && n->index == c->catalog.index) {
+            if (n != nullptr && n->index == c->catalog.index) {
                 node_sync(c, n->name);
             }
         }
     }
-    if (!c->leader || (c->runs == NULL && c->catalog.exercises == NULL)) {
+    if (!c->leader || (c->runs == nullptr && c->catalog.exercises == nullptr)) {
         return;
     }
     call_faults_sync(c, now);
-    const struct state_exercise *e = own ? exercise_of_run(&c->catalog, m->run) : NULL;
-    if (e != NULL && m->change == EXERCISE_STEP && fault_is_of_calls(m->fault)) {
+    const struct state_exercise *e = own ? exercise_of_run(&c->catalog, m->run) : nullptr;
+    if (e != nullptr && m->change == EXERCISE_STEP && fault_is_of_calls(m->fault)) {
         decisions_of(c, now, ABOUT(.function = e->function), "exercise %s of %s began %s for %u ms",
                      e->name, e->by, m->fault, m->hold_ms);
     }
@@ -133,7 +133,7 @@ static bool stop_covers(const struct core *c, struct id128 run, const struct sta
 
 void exercise_runs_stop(struct core *c, struct core_time now, struct id128 run, const char *by)
 {
-    for (const struct catalog_exercise *x = c->catalog.exercises; x != NULL; x = x->next) {
+    for (const struct catalog_exercise *x = c->catalog.exercises; x != nullptr; x = x->next) {
         if (stop_covers(c, run, &x->record)) {
             exercise_stop_note(c, &x->record, by);
         }
@@ -152,14 +152,14 @@ struct status exercise_runs_take_stop(struct core *c, struct core_time now, uint
                                       struct id128 run, bool *of_cluster, struct errmsg *msg)
 {
     const struct peer *p = peer_find(c, peer);
-    CHECK(p != NULL);
+    CHECK(p != nullptr);
     c->gate.asker = p;
     const bool all = gate_may(c, MAY(EXERCISE_RUN), &access_cluster);
-    const struct state_exercise *stopped = NULL;
+    const struct state_exercise *stopped = nullptr;
     unsigned count = 0;
     bool denied = false;
-    for (const struct catalog_exercise *x = c->catalog.exercises; x != NULL && (all || c->leader);
-         x = x->next) {
+    for (const struct catalog_exercise *x = c->catalog.exercises;
+         x != nullptr && (all || c->leader); x = x->next) {
         const struct state_exercise *e = &x->record;
         if (stop_covers(c, run, e) && may_stop(c, e)) {
             exercise_stop_note(c, e, p->by);
@@ -169,7 +169,7 @@ struct status exercise_runs_take_stop(struct core *c, struct core_time now, uint
             denied = denied || exercise_is_of_cluster(e);
         }
     }
-    c->gate.asker = NULL;
+    c->gate.asker = nullptr;
     if (!all && !c->leader) {
         return status_fail(msg, STATUS_NOT_LEADER, "this scheduler is not the leader");
     }
@@ -196,9 +196,9 @@ static void drain_state(const struct core *c, const struct drill *d, const char 
                         struct drill_state *out)
 {
     const struct catalog_node *n = exercise_target_node(&c->catalog, target);
-    const struct node *soft = n == NULL ? NULL : node_find(c, n->name);
-    out->count = soft == NULL ? 0 : soft->instances_count;
-    if (n == NULL) {
+    const struct node *soft = n == nullptr ? nullptr : node_find(c, n->name);
+    out->count = soft == nullptr ? 0 : soft->instances_count;
+    if (n == nullptr) {
         out->state = DRILL_REFUSED;
         out->message = "only a node can be drained";
     } else if (n->until_ms != 0) {
@@ -225,10 +225,10 @@ void exercise_runs_own_state(const struct core *c, struct core_time now, const s
     const char *function = target + sizeof prefix - 1;
     const struct call_fault *f = call_fault_find(c, function);
     if (d->check) {
-        const bool known = catalog_function_find(&c->catalog, function) != NULL;
+        const bool known = catalog_function_find(&c->catalog, function) != nullptr;
         out->state = known ? DRILL_ABLE : DRILL_REFUSED;
         out->message = known ? "" : "there is no such function";
-    } else if (f != NULL && id_compare(f->run, d->run) == 0 && f->step == d->step) {
+    } else if (f != nullptr && id_compare(f->run, d->run) == 0 && f->step == d->step) {
         out->state = call_fault_is_active(c, now, f) ? DRILL_ACTIVE : DRILL_ENDED;
         out->held_us = (f->ended_us != 0 ? f->ended_us : now.mono_us) - f->since_us;
         out->count = f->affected;

@@ -67,7 +67,7 @@ static bool is_expendable(const void *data, const struct catalog_function *f,
 
 static void kept_mark(const struct catalog *c, const char *space, struct bytes kept)
 {
-    for (struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
+    for (struct catalog_image *i = c->images.images; i != nullptr; i = i->hh.next) {
         for (size_t at = 0; is_in(i, space) && at + DIGEST_BYTES <= kept.size; at += DIGEST_BYTES) {
             if (memcmp(kept.data + at, i->spec.digest.v, DIGEST_BYTES) == 0) {
                 image_uses_mark_needed(c, i);
@@ -84,7 +84,7 @@ static void droppable_list(const struct dropping *d, const char *space, struct b
     const struct catalog *c = &d->core->catalog;
     out->count = 0;
     /* An idle builder's layers already count as unused. */
-    if (d->function == NULL || catalog_current(d->function)->spec.builder != BUILDER_NONE) {
+    if (d->function == nullptr || catalog_current(d->function)->spec.builder != BUILDER_NONE) {
         return;
     }
     image_uses_mark_without(c, (struct revision_filter){is_expendable, d});
@@ -114,11 +114,11 @@ static void sharers_name(const struct catalog *c, struct dropped_layer layer, st
 {
     static const char more[] = " and more";
     msg->text[0] = '\0';
-    for (const struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
-        for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
+    for (const struct catalog_function *f = c->functions; f != nullptr; f = f->hh.next) {
+        for (const struct catalog_revision *r = f->revisions; r != nullptr; r = r->next) {
             const bool is_lost = r != layer.revision && r->spec.builder == BUILDER_NONE &&
                                  image_is_in_spec(&c->images, &r->spec, layer.image) &&
-                                 status_is_ok(images_are_there(&c->images, &r->spec, NULL));
+                                 status_is_ok(images_are_there(&c->images, &r->spec, nullptr));
             if (!is_lost) {
                 continue;
             }
@@ -140,7 +140,7 @@ struct status image_space_drop_check(const struct core *c, struct core_time now,
 {
     const struct dropping d = {c, now, catalog_function_find(&c->catalog, function), false};
     struct space_plan all;
-    droppable_list(&d, "", bytes_of(NULL, 0), &all);
+    droppable_list(&d, "", bytes_of(nullptr, 0), &all);
     for (size_t k = 0; k < all.count; k++) {
         if (strcmp(all.layers[k].image->ref, ref) == 0) {
             sharers_name(&c->catalog, all.layers[k], msg);
@@ -165,9 +165,9 @@ static struct yielding unused_measure(const struct core *c, struct core_time now
                                       const struct space_request *r)
 {
     struct yielding y = {};
-    image_uses_mark(&c->catalog, NULL);
+    image_uses_mark(&c->catalog, nullptr);
     kept_mark(&c->catalog, r->space, r->kept);
-    for (const struct catalog_image *i = c->catalog.images.images; i != NULL; i = i->hh.next) {
+    for (const struct catalog_image *i = c->catalog.images.images; i != nullptr; i = i->hh.next) {
         if (!catalog_image_is_layer(i) || i->needed_ms == IMAGE_NEEDED_NOW) {
             continue;
         }
@@ -202,17 +202,17 @@ static struct status stores_check(const struct core *c, const struct space_reque
                                   struct errmsg *msg)
 {
     const struct member_health *h = &c->member_health;
-    const struct member_view *small = NULL;
+    const struct member_view *small = nullptr;
     size_t voters = 0, able = 0;
     for (const struct member_view *m = h->members; m < h->members + h->count; m++) {
         const bool takes = capacity_of(m) == 0 || store_takes(c, r, capacity_of(m));
         voters += m->voter;
         able += m->voter && takes;
-        if (!takes && m->voter && (small == NULL || m->self)) {
+        if (!takes && m->voter && (small == nullptr || m->self)) {
             small = m;
         }
     }
-    if (small == NULL || (!small->self && able > voters / 2)) {
+    if (small == nullptr || (!small->self && able > voters / 2)) {
         return status_ok();
     }
     char needed[READABLE_BYTES], capacity[READABLE_BYTES];
@@ -228,11 +228,11 @@ static struct status stores_check(const struct core *c, const struct space_reque
 static struct status nodes_check(const struct core *c, const struct space_request *r,
                                  struct errmsg *msg)
 {
-    if (r->function[0] == '\0' || c->nodes == NULL || c->catalog.pools != NULL) {
+    if (r->function[0] == '\0' || c->nodes == nullptr || c->catalog.pools != nullptr) {
         return status_ok();
     }
     uint64_t largest = 0;
-    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+    for (const struct node *n = c->nodes; n != nullptr; n = n->hh.next) {
         const uint64_t capacity = n->disk.image_capacity_bytes;
         if (capacity == 0 || store_takes(c, r, capacity)) {
             return status_ok();

@@ -35,7 +35,7 @@ static uint64_t capacity_bound(const struct core *c, struct share_use use, uint6
 static void calls_rows(const struct core *c, struct table *t, const char *function)
 {
     const struct namespace_state *n = namespace_state_find(c, function);
-    const struct call_load own = n == NULL ? (struct call_load){} : n->calls;
+    const struct call_load own = n == nullptr ? (struct call_load){} : n->calls;
     limit_row(t, "calls", (struct share_use){own.count, c->calls.count}, c->config.calls_max);
     limit_row(t, "call_bytes", (struct share_use){own.bytes, c->calls.bytes}, c->payload_bytes_max);
 }
@@ -57,7 +57,7 @@ static void invocations_rows(const struct core *c, struct table *t, const char *
     static const struct job_namespace none;
     const struct job_table *all = &c->catalog.jobs;
     const struct job_namespace *n = jobs_namespace_find(all, function);
-    n = n == NULL ? &none : n;
+    n = n == nullptr ? &none : n;
     const struct share_use count = {n->jobs, HASH_COUNT(all->jobs)};
     const struct share_use files = {n->file_bytes, all->file_bytes};
     usage_row(t, "invocations", count.own, capacity_bound(c, count, JOBS_MAX));
@@ -75,7 +75,7 @@ static void metrics_row(const struct core *c, struct table *t, const char *space
 {
     const struct usage_share *share;
     HASH_FIND_STR(c->usages.shares, space, share);
-    const struct share_use use = {.own = share == NULL ? 0 : share->named,
+    const struct share_use use = {.own = share == nullptr ? 0 : share->named,
                                   .total = c->usages.named};
     limit_row(t, "function_metrics", use, USAGE_NAMED_MAX);
 }
@@ -101,7 +101,7 @@ struct status ask_namespace_usage(const struct core *c, const struct query *q, s
     const char *space = q->name;
     struct access_scope scope;
     if (!access_has_namespace(&c->catalog.access, space) ||
-        !status_is_ok(access_scope_parse(space, &scope, NULL)) ||
+        !status_is_ok(access_scope_parse(space, &scope, nullptr)) ||
         !gate_may(c, RIGHTS_ALL, &scope)) {
         return status_fail(msg, STATUS_NOT_FOUND,
                            "no namespace is named %.80s; see skep namespace list", space);

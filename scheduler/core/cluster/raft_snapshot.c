@@ -25,7 +25,8 @@ struct core_pin *core_pin(struct core *c)
     struct core_pin *p = mem_zalloc(1, sizeof *p);
     struct arena a = {.bytes_max = SIZE_MAX / 2};
     struct state state;
-    struct status s = p == NULL ? status_of(STATUS_NOMEM) : catalog_export(&c->catalog, &a, &state);
+    struct status s =
+        p == nullptr ? status_of(STATUS_NOMEM) : catalog_export(&c->catalog, &a, &state);
     if (status_is_ok(s)) {
         s = state_encode(&state, &p->catalog);
         CHECK(s.code != STATUS_UNSUPPORTED); /* Members that read no more are possible. */
@@ -33,17 +34,17 @@ struct core_pin *core_pin(struct core *c)
     arena_close(&a);
     if (status_is_ok(s)) {
         p->jobs = jobs_pin(&c->catalog.jobs);
-        s = p->jobs == NULL ? status_of(STATUS_NOMEM) : s;
+        s = p->jobs == nullptr ? status_of(STATUS_NOMEM) : s;
     }
     if (!status_is_ok(s)) {
-        if (p != NULL) {
+        if (p != nullptr) {
             buffer_close(&p->catalog);
         }
         mem_free(p);
-        return NULL;
+        return nullptr;
     }
-    p->has_credentials = c->catalog.backup != NULL && c->catalog.backup->credentials[0] != '\0';
-    p->has_uploads = c->catalog.jobs.uploads != NULL;
+    p->has_credentials = c->catalog.backup != nullptr && c->catalog.backup->credentials[0] != '\0';
+    p->has_uploads = c->catalog.jobs.uploads != nullptr;
     p->restore = restore_pin(&c->restore);
     return p;
 }
@@ -122,11 +123,11 @@ static struct status restore_state(struct core *c, struct bytes frame, uint64_t 
 struct status core_restore(struct core *c, struct core_time now, struct bytes snapshot,
                            struct errmsg *msg)
 {
-    for (struct function_state *f = c->functions; f != NULL; f = function_state_next(f)) {
-        f->current = NULL;
-        f->jobs = NULL; /* The table goes away; function_states_sync finds its successor. */
+    for (struct function_state *f = c->functions; f != nullptr; f = function_state_next(f)) {
+        f->current = nullptr;
+        f->jobs = nullptr; /* The table goes away; function_states_sync finds its successor. */
     }
-    decisions_forget(c, NULL); /* The snapshot does not say which names have changed hands. */
+    decisions_forget(c, nullptr); /* The snapshot does not say which names have changed hands. */
     c->attempt_leases.node_removed_us = now.mono_us; /* Nor which nodes have been removed. */
     struct reader r = reader_of(snapshot);
     struct bytes frame = reader_blob(&r, FRAME_BYTES_MAX);
@@ -156,7 +157,7 @@ struct status core_restore(struct core *c, struct core_time now, struct bytes sn
 void core_payloads(const struct core *c, void (*fn)(void *data, const struct digest *payload),
                    void *data)
 {
-    for (const struct job_payload *p = c->catalog.jobs.payloads; p != NULL; p = p->hh.next) {
+    for (const struct job_payload *p = c->catalog.jobs.payloads; p != nullptr; p = p->hh.next) {
         fn(data, &p->digest);
     }
 }
@@ -164,7 +165,7 @@ void core_payloads(const struct core *c, void (*fn)(void *data, const struct dig
 void core_payloads_of_work(const struct core *c,
                            void (*fn)(void *data, const struct digest *payload), void *data)
 {
-    for (const struct job_payload *p = c->catalog.jobs.payloads; p != NULL; p = p->hh.next) {
+    for (const struct job_payload *p = c->catalog.jobs.payloads; p != nullptr; p = p->hh.next) {
         if (!p->marker && p->refs > p->upload_refs) {
             fn(data, &p->digest);
         }
@@ -175,12 +176,12 @@ bool core_payload_named(const struct core *c, const struct digest *payload)
 {
     const struct job_payload *p;
     HASH_FIND(hh, c->catalog.jobs.payloads, payload, sizeof *payload, p);
-    return p != NULL;
+    return p != nullptr;
 }
 
 const char *core_invocation_function(const struct core *c, struct id128 invocation)
 {
     const struct job *j = jobs_find(&c->catalog.jobs, invocation);
-    const struct attempt *call = j == NULL ? attempt_find(c, invocation) : NULL;
-    return j != NULL ? j->function->name : call != NULL ? call->function->name : "";
+    const struct attempt *call = j == nullptr ? attempt_find(c, invocation) : nullptr;
+    return j != nullptr ? j->function->name : call != nullptr ? call->function->name : "";
 }

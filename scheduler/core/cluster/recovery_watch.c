@@ -61,10 +61,10 @@ struct backup_times core_backup_times(const struct core *c, struct core_time now
         return t;
     }
     if (every_ms == 0) {
-        t.deadline_ms = spec != NULL && spec->origin == BACKUP_BY_RESTORE ? spec->since_ms : 0;
+        t.deadline_ms = spec != nullptr && spec->origin == BACKUP_BY_RESTORE ? spec->since_ms : 0;
         return t;
     }
-    uint64_t from_ms = max_of(t.last_ms, spec != NULL ? unless_future(spec->since_ms, now) : 0);
+    uint64_t from_ms = max_of(t.last_ms, spec != nullptr ? unless_future(spec->since_ms, now) : 0);
     from_ms = max_of(from_ms != 0 ? from_ms : w->scheduled_ms, unless_future(w->empty_ms, now));
     uint64_t grace_ms = max_of(every_ms < GRACE_MS_MAX ? every_ms : GRACE_MS_MAX, GRACE_MS_MIN);
     t.deadline_ms = from_ms + every_ms + grace_ms;
@@ -74,7 +74,7 @@ struct backup_times core_backup_times(const struct core *c, struct core_time now
 static bool schedule_is_missing(const struct core *c)
 {
     const struct backup_report *r = &c->recovery.report;
-    return r->production && r->every_ms == 0 && c->catalog.backup == NULL &&
+    return r->production && r->every_ms == 0 && c->catalog.backup == nullptr &&
            !catalog_is_empty(&c->catalog);
 }
 
@@ -124,7 +124,7 @@ static uint32_t voters_expected(const struct catalog *k)
 {
     const char *set = catalog_setting_find(k, SCHEDULERS_EXPECTED_SETTING, "");
     uint64_t count = 0;
-    if (status_is_ok(unit_parse(UNIT_COUNT, set, strlen(set), &count, NULL))) {
+    if (status_is_ok(unit_parse(UNIT_COUNT, set, strlen(set), &count, nullptr))) {
         return (uint32_t)count;
     }
     return (uint32_t)max_of(HASH_COUNT(k->schedulers),

@@ -26,7 +26,7 @@ void save_expiry_tick(struct core *c, struct core_time now)
     struct expired found[SAVE_EXPIRY_BATCH_MAX];
     size_t count = 0;
     for (const struct catalog_image *i = c->catalog.images.images;
-         i != NULL && count < SAVE_EXPIRY_BATCH_MAX; i = i->hh.next) {
+         i != nullptr && count < SAVE_EXPIRY_BATCH_MAX; i = i->hh.next) {
         if (i->spec.saved_name[0] != '\0' && catalog_image_has_expired(i, now_ms)) {
             struct expired *e = &found[count++];
             (void)snprintf(e->name, sizeof e->name, "%s/%s", i->spec.space, i->spec.saved_name);
@@ -39,6 +39,6 @@ void save_expiry_tick(struct core *c, struct core_time now)
                                     .command_image_delete = {.name = qname_strip_default(e->name),
                                                              .saved_by = e->owner.text,
                                                              .if_expired = true}};
-        core_submit(c, now, &cmd, on_deleted, NULL);
+        core_submit(c, now, &cmd, on_deleted, nullptr);
     }
 }

@@ -16,8 +16,8 @@ static const char stopped_text[] = "the scheduler stopped while the call ran; it
 /* Whether a call runs that was sent before that time, on a node that can deliver its result. */
 static bool call_runs(const struct core *c, uint64_t before_us)
 {
-    for (const struct attempt *a = c->attempts; a != NULL; a = a->hh.next) {
-        if (a->job == NULL && a->state == ATTEMPT_RUNNING && a->routed < ROUTED_ASSIGNED &&
+    for (const struct attempt *a = c->attempts; a != nullptr; a = a->hh.next) {
+        if (a->job == nullptr && a->state == ATTEMPT_RUNNING && a->routed < ROUTED_ASSIGNED &&
             a->sent_us <= before_us && a->instance->node->peer != 0) {
             return true;
         }
@@ -29,7 +29,7 @@ static void calls_end(struct core *c, struct core_time now, enum attempt_state s
 {
     struct attempt *a, *next;
     HASH_ITER(hh, c->attempts, a, next) {
-        if (a->job != NULL || a->state != state || a->routed >= ROUTED_ASSIGNED) {
+        if (a->job != nullptr || a->state != state || a->routed >= ROUTED_ASSIGNED) {
             continue;
         }
         if (state == ATTEMPT_QUEUED) {
@@ -68,7 +68,7 @@ bool shutdown_step(struct core *c, struct core_time now, bool hurry)
 bool shutdown_is_clean(const struct core *c)
 {
     uint64_t routed = 0; /* These do not depend on this scheduler. */
-    for (const struct attempt *a = c->attempts; a != NULL; a = a->hh.next) {
+    for (const struct attempt *a = c->attempts; a != nullptr; a = a->hh.next) {
         routed += a->routed >= ROUTED_ASSIGNED;
     }
     return c->refuses_work && c->calls.count == routed && former_calls_count(c) == 0 &&

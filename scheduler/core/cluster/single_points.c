@@ -62,9 +62,9 @@ struct holders {
 
 static void holders_add(struct holders *h, struct machine *m)
 {
-    if (h->first == NULL) {
+    if (h->first == nullptr) {
         h->first = m;
-    } else if (m != NULL && m != h->first) {
+    } else if (m != nullptr && m != h->first) {
         h->several = true;
     }
 }
@@ -72,7 +72,7 @@ static void holders_add(struct holders *h, struct machine *m)
 /* NULL: no machine has it, or several do. */
 static struct machine *holders_only(const struct holders *h)
 {
-    return h->several ? NULL : h->first;
+    return h->several ? nullptr : h->first;
 }
 
 static const char *text_copy(struct search *s, const char *text)
@@ -83,14 +83,14 @@ static const char *text_copy(struct search *s, const char *text)
 /* Does nothing without a machine. */
 static void point_add(struct search *s, struct machine *m, struct single_point point)
 {
-    if (m == NULL) {
+    if (m == nullptr) {
         return;
     }
     struct single_point *p = mem_must(arena_zalloc(s->arena, 1, sizeof *p));
     *p = point;
     p->machine = m->name;
     p->what = text_copy(s, point.what);
-    p->brief = point.brief != NULL ? text_copy(s, point.brief) : p->what;
+    p->brief = point.brief != nullptr ? text_copy(s, point.brief) : p->what;
     DL_APPEND(m->points, p);
 }
 
@@ -118,7 +118,7 @@ static struct machine *machine_put(struct search *s, const struct connected_daem
         host_of(d->address, key);
     }
     HASH_FIND_STR(s->machines, key, m);
-    if (m == NULL) {
+    if (m == nullptr) {
         m = mem_must(arena_zalloc(s->arena, 1, sizeof *m));
         (void)snprintf(m->key, sizeof m->key, "%s", key);
         m->name = text_copy(s, d->name);
@@ -133,7 +133,7 @@ static void host_put(struct search *s, const struct connected_daemon *d, struct 
     struct host *h;
     host_of(d->address, address);
     HASH_FIND_STR(s->hosts, address, h);
-    if (h == NULL) {
+    if (h == nullptr) {
         h = mem_must(arena_zalloc(s->arena, 1, sizeof *h));
         h->address = text_copy(s, address);
         h->machine = m;
@@ -148,14 +148,14 @@ static void machines_list(struct search *s)
     s->nodes = mem_must(arena_zalloc(s->arena, count + 1, sizeof *s->nodes));
     for (size_t i = 0; i < count; i++) {
         const struct connected_daemon *d = &s->facts->daemons[i];
-        const struct node *n = d->role == ROLE_AGENT ? node_find(s->core, d->name) : NULL;
+        const struct node *n = d->role == ROLE_AGENT ? node_find(s->core, d->name) : nullptr;
         struct machine *m = machine_put(s, d);
         s->of_daemon[i] = m;
         host_put(s, d, m);
         m->voters += d->votes;
         m->gateways += d->role == ROLE_WEB;
         m->has_ca_key = m->has_ca_key || d->has_ca_key;
-        if (n != NULL && node_ready(n)) {
+        if (n != nullptr && node_ready(n)) {
             s->nodes[s->nodes_count++] = (struct placed_node){n, m};
         }
     }
@@ -172,7 +172,7 @@ static struct machine *machine_at(const struct search *s, const char *address, s
     }
     const struct host *h;
     HASH_FIND_STR(s->hosts, host, h);
-    return h != NULL ? h->machine : NULL;
+    return h != nullptr ? h->machine : nullptr;
 }
 
 /* NULL: the daemon is not connected. */
@@ -184,7 +184,7 @@ static struct machine *machine_of(const struct search *s, enum role role, const 
             return s->of_daemon[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* ---- Schedulers and gateways ---- */
@@ -193,7 +193,7 @@ static void quorum_check(struct search *s)
 {
     const size_t voters = s->facts->voters;
     size_t connected = 0;
-    for (const struct machine *m = s->machines; m != NULL; m = m->hh.next) {
+    for (const struct machine *m = s->machines; m != nullptr; m = m->hh.next) {
         connected += m->voters;
     }
     const struct single_point point = {
@@ -201,7 +201,7 @@ static void quorum_check(struct search *s)
         .what = voters == 1 ? "the scheduler" : "schedulers that the quorum needs",
         .remedy = connected < voters ? "start the schedulers that are down, or replace them"
                                      : "run three schedulers, each on a machine of its own"};
-    for (struct machine *m = s->machines; m != NULL; m = m->hh.next) {
+    for (struct machine *m = s->machines; m != nullptr; m = m->hh.next) {
         if (m->voters > 0 && connected - m->voters <= voters / 2) {
             point_add(s, m, point);
         }
@@ -211,9 +211,9 @@ static void quorum_check(struct search *s)
 static void ca_key_check(struct search *s)
 {
     struct holders keys = {}, voters = {};
-    for (struct machine *m = s->machines; m != NULL; m = m->hh.next) {
-        holders_add(&keys, m->has_ca_key ? m : NULL);
-        holders_add(&voters, m->voters > 0 ? m : NULL);
+    for (struct machine *m = s->machines; m != nullptr; m = m->hh.next) {
+        holders_add(&keys, m->has_ca_key ? m : nullptr);
+        holders_add(&voters, m->voters > 0 ? m : nullptr);
     }
     /* Schedulers that join get the key, so the remedy for the quorum covers a lone machine. */
     if (voters.several) {
@@ -230,14 +230,15 @@ static void urls_check(struct search *s)
 {
     const struct core *c = s->core;
     const struct gateway *named = gateway_for_urls(c);
-    const char *host = named != NULL ? gateway_api_host(named) : NULL;
-    if (host == NULL || catalog_setting_find(&c->catalog, GATEWAY_NAMES_SETTING, NULL) != NULL) {
+    const char *host = named != nullptr ? gateway_api_host(named) : nullptr;
+    if (host == nullptr ||
+        catalog_setting_find(&c->catalog, GATEWAY_NAMES_SETTING, nullptr) != nullptr) {
         return;
     }
     struct holders h = {};
-    for (const struct gateway *g = c->gateways; g != NULL; g = g->next) {
+    for (const struct gateway *g = c->gateways; g != nullptr; g = g->next) {
         const char *its_host = gateway_api_host(g);
-        if (its_host != NULL && strcmp(its_host, host) == 0) {
+        if (its_host != nullptr && strcmp(its_host, host) == 0) {
             holders_add(&h, machine_of(s, ROLE_WEB, g->name.text));
         }
     }
@@ -251,8 +252,8 @@ static void urls_check(struct search *s)
 static void gateways_check(struct search *s)
 {
     struct holders h = {};
-    for (struct machine *m = s->machines; m != NULL; m = m->hh.next) {
-        holders_add(&h, m->gateways > 0 ? m : NULL);
+    for (struct machine *m = s->machines; m != nullptr; m = m->hh.next) {
+        holders_add(&h, m->gateways > 0 ? m : nullptr);
     }
     point_add(s, holders_only(&h),
               (struct single_point){.kind = "gateway",
@@ -273,13 +274,13 @@ static void volumes_check(struct search *s)
     for (const struct placed_node *p = s->nodes; p < s->nodes + s->nodes_count; p++) {
         const struct directory_report *d = directory_find(&p->node->volumes, SHARED_DIRECTORY);
         holders_add(&nodes, p->machine);
-        if (d == NULL || d->problem[0] != '\0') {
+        if (d == nullptr || d->problem[0] != '\0') {
             continue;
         }
         holders_add(&mounts, p->machine);
         if (d->on_local_disk) {
             holders_add(&disks, p->machine);
-        } else if (d->nfs_server != NULL && d->nfs_server[0] != '\0' && disks.first == NULL) {
+        } else if (d->nfs_server != nullptr && d->nfs_server[0] != '\0' && disks.first == nullptr) {
             holders_add(&disks, machine_at(s, d->nfs_server, p->machine));
         }
     }
@@ -289,7 +290,7 @@ static void volumes_check(struct search *s)
                   .what = "the shared volumes",
                   .remedy = "move them to a network filesystem outside the cluster, mount it on "
                             "every node, and run skep volume check"});
-    if (nodes.several && disks.first == NULL) {
+    if (nodes.several && disks.first == nullptr) {
         point_add(
             s, holders_only(&mounts),
             (struct single_point){.kind = "shared_volumes",
@@ -301,11 +302,11 @@ static void volumes_check(struct search *s)
 static void backups_check(struct search *s)
 {
     const struct machine_facts *f = s->facts;
-    struct machine *holder = NULL;
-    if (f->backups_server != NULL) {
+    struct machine *holder = nullptr;
+    if (f->backups_server != nullptr) {
         holder = machine_at(s, f->backups_server, s->machines);
     }
-    if (f->backups_scheduler != NULL) {
+    if (f->backups_scheduler != nullptr) {
         holder = machine_of(s, ROLE_SCHEDULER, f->backups_scheduler);
     }
     point_add(s, holder,
@@ -325,7 +326,7 @@ static bool takes_work(const struct node *n)
 static bool is_replaced_by_pool(const struct search *s, const struct node *n)
 {
     const struct catalog_pool *p = catalog_pool_of(&s->core->catalog, n->name);
-    return p != NULL && p->spec.managed && pool_machines_max(p) > 0;
+    return p != nullptr && p->spec.managed && pool_machines_max(p) > 0;
 }
 
 static bool pools_add_machines(const struct search *s, bool with_gpus)
@@ -350,13 +351,13 @@ static bool nodes_check(struct search *s)
 {
     struct holders h = {.several = pools_add_machines(s, false)};
     for (const struct placed_node *p = s->nodes; p < s->nodes + s->nodes_count; p++) {
-        holders_add(&h, takes_work(p->node) ? p->machine : NULL);
+        holders_add(&h, takes_work(p->node) ? p->machine : nullptr);
     }
     point_add(s, holders_only(&h),
               (struct single_point){.kind = "nodes",
                                     .what = "a node that takes work",
                                     .remedy = "run a node (the role agent) on another machine"});
-    return holders_only(&h) != NULL;
+    return holders_only(&h) != nullptr;
 }
 
 struct gpu_model {
@@ -369,7 +370,7 @@ static struct gpu_model *gpu_model_put(struct search *s, struct gpu_model **all,
 {
     struct gpu_model *m;
     HASH_FIND_STR(*all, name, m);
-    if (m == NULL) {
+    if (m == nullptr) {
         m = mem_must(arena_zalloc(s->arena, 1, sizeof *m));
         m->name = name;
         HASH_ADD_KEYPTR(hh, *all, name, strlen(name), m);
@@ -380,7 +381,7 @@ static struct gpu_model *gpu_model_put(struct search *s, struct gpu_model **all,
 static void gpus_check(struct search *s)
 {
     struct holders any = {.several = pools_add_machines(s, true)};
-    struct gpu_model *models = NULL;
+    struct gpu_model *models = nullptr;
     for (const struct placed_node *p = s->nodes; p < s->nodes + s->nodes_count; p++) {
         const struct gpu_inventory *v = &p->node->gpu;
         for (size_t i = 0; i < v->gpus_count && takes_work(p->node); i++) {
@@ -393,7 +394,7 @@ static void gpus_check(struct search *s)
     point_add(s, holders_only(&any),
               (struct single_point){
                   .kind = "gpus", .what = "GPUs", .remedy = "add a node or a pool with GPUs"});
-    for (const struct gpu_model *m = any.several ? models : NULL; m != NULL; m = m->hh.next) {
+    for (const struct gpu_model *m = any.several ? models : nullptr; m != nullptr; m = m->hh.next) {
         char what[WHAT_BYTES];
         (void)snprintf(what, sizeof what, "the GPU model %.80s", m->name);
         point_add(s, holders_only(&m->holders),
@@ -409,7 +410,7 @@ static void gpus_check(struct search *s)
 /* Build steps need a writable root, and most builds a network. 0: the node builds nothing. */
 static unsigned build_rank(const struct node *n, const struct pair *label)
 {
-    const bool is_chosen = label->key == NULL || node_has_label(n, label);
+    const bool is_chosen = label->key == nullptr || node_has_label(n, label);
     if (!takes_work(n) || !is_chosen || n->reserved_for.text[0] != '\0') {
         return 0;
     }
@@ -420,8 +421,8 @@ static void builds_check(struct search *s)
 {
     const char *setting = catalog_setting_find(&s->core->catalog, BUILDER_SETTINGS "nodes", "");
     const char *equals = strchr(setting, '=');
-    struct pair label = {.key = NULL};
-    if (equals != NULL) {
+    struct pair label = {.key = nullptr};
+    if (equals != nullptr) {
         label.key = mem_must(arena_text(s->arena, setting, (size_t)(equals - setting)));
         label.value = equals + 1;
     } else if (pools_add_machines(s, false)) {
@@ -443,7 +444,7 @@ static void builds_check(struct search *s)
               (struct single_point){
                   .kind = "builds",
                   .what = "a node that builds",
-                  .remedy = label.key != NULL
+                  .remedy = label.key != nullptr
                                 ? "give another node the label of the setting builder.nodes"
                                 : "add an unreserved node with egress and a writable root; see "
                                   "skep node show"});
@@ -453,7 +454,7 @@ static void builds_check(struct search *s)
 static bool is_deployed(const struct core *c, const struct function_state *f)
 {
     const struct catalog_function *k = catalog_function_find(&c->catalog, f->name);
-    return f->current != NULL && k != NULL && !function_is_internal(k) &&
+    return f->current != nullptr && k != nullptr && !function_is_internal(k) &&
            application_of(k).kind != APPLICATION_RUN;
 }
 
@@ -461,7 +462,7 @@ static void functions_count(struct search *s)
 {
     size_t checks = 0;
     for (const struct function_state *f = s->core->functions;
-         f != NULL && checks < SINGLE_POINTS_CHECKS_MAX; f = f->hh.next) {
+         f != nullptr && checks < SINGLE_POINTS_CHECKS_MAX; f = f->hh.next) {
         if (!is_deployed(s->core, f)) {
             continue;
         }
@@ -472,7 +473,7 @@ static void functions_count(struct search *s)
             }
         }
         struct machine *m = holders_only(&h);
-        if (m == NULL || pool_prospect_of(s->core, f).fits) {
+        if (m == nullptr || pool_prospect_of(s->core, f).fits) {
             continue;
         }
         if (m->functions < FUNCTIONS_NAMED) {
@@ -485,7 +486,7 @@ static void functions_count(struct search *s)
 static void functions_check(struct search *s)
 {
     functions_count(s);
-    for (struct machine *m = s->machines; m != NULL; m = m->hh.next) {
+    for (struct machine *m = s->machines; m != nullptr; m = m->hh.next) {
         if (m->functions == 0) {
             continue;
         }
@@ -533,8 +534,8 @@ const struct single_point *single_points_find(const struct core *c,
             functions_check(&s);
         }
     }
-    struct single_point *all = NULL;
-    for (struct machine *m = s.machines; m != NULL; m = m->hh.next) {
+    struct single_point *all = nullptr;
+    for (struct machine *m = s.machines; m != nullptr; m = m->hh.next) {
         DL_CONCAT(all, m->points);
     }
     HASH_CLEAR(hh, s.machines);
@@ -546,7 +547,7 @@ const struct single_point *single_points_find(const struct core *c,
 
 void single_points_put(const struct single_point *list, struct table *t)
 {
-    for (const struct single_point *p = list; p != NULL; p = p->next) {
+    for (const struct single_point *p = list; p != nullptr; p = p->next) {
         row_begin(t);
         put(t, "machine", VALUE_TEXT, p->machine);
         put(t, "kind", VALUE_TEXT, p->kind);
@@ -559,7 +560,7 @@ void single_points_name(const struct single_point *list, char *out, size_t size)
 {
     size_t used = 0;
     out[0] = '\0';
-    for (const struct single_point *p = list; p != NULL; p = p->next) {
+    for (const struct single_point *p = list; p != nullptr; p = p->next) {
         if (used + strlen(p->kind) + strlen(p->machine) + sizeof ",=" > size) {
             return;
         }
@@ -572,12 +573,12 @@ void single_points_name(const struct single_point *list, char *out, size_t size)
 static void clause_write(const struct single_point *before, const struct single_point *p,
                          char out[WHAT_BYTES])
 {
-    if (before == NULL || before->machine != p->machine) {
-        (void)snprintf(out, WHAT_BYTES, "%sonly %s has %s", before == NULL ? "" : "; ", p->machine,
-                       p->brief);
+    if (before == nullptr || before->machine != p->machine) {
+        (void)snprintf(out, WHAT_BYTES, "%sonly %s has %s", before == nullptr ? "" : "; ",
+                       p->machine, p->brief);
         return;
     }
-    const bool is_last = p->next == NULL || p->next->machine != p->machine;
+    const bool is_last = p->next == nullptr || p->next->machine != p->machine;
     (void)snprintf(out, WHAT_BYTES, "%s %s", is_last ? " and" : ",", p->brief);
 }
 
@@ -586,11 +587,12 @@ void single_points_describe(const struct single_point *list, char out[SINGLE_POI
     static const char more[] = ", and more";
     size_t used = 0;
     out[0] = '\0';
-    if (list != NULL && strcmp(list->kind, EVERYTHING) == 0) {
+    if (list != nullptr && strcmp(list->kind, EVERYTHING) == 0) {
         (void)snprintf(out, SINGLE_POINTS_TEXT_BYTES, "everything runs on one machine");
         return;
     }
-    for (const struct single_point *p = list, *before = NULL; p != NULL; before = p, p = p->next) {
+    for (const struct single_point *p = list, *before = nullptr; p != nullptr;
+         before = p, p = p->next) {
         char clause[WHAT_BYTES];
         clause_write(before, p, clause);
         const bool fits = used + strlen(clause) + sizeof more <= SINGLE_POINTS_TEXT_BYTES;

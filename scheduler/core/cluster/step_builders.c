@@ -16,7 +16,7 @@ static void on_deleted(void *, struct status, const char *, uint64_t)
 static bool is_idle(struct core *c, struct core_time now, const struct catalog_function *f)
 {
     const struct job_function *jobs = jobs_function_find(&c->catalog.jobs, f->name);
-    return (jobs == NULL || jobs->queued + jobs_holds_queued(jobs) == 0) &&
+    return (jobs == nullptr || jobs->queued + jobs_holds_queued(jobs) == 0) &&
            core_wall_ms(c, now) >= f->created_ms + STEP_BUILDERS_PERIOD_MS;
 }
 
@@ -29,7 +29,7 @@ void step_builders_tick(struct core *c, struct core_time now)
     struct name idle[PROPOSALS_MAX];
     size_t count = 0;
     for (const struct catalog_function *f = c->catalog.functions;
-         f != NULL && count < PROPOSALS_MAX; f = f->hh.next) {
+         f != nullptr && count < PROPOSALS_MAX; f = f->hh.next) {
         if (builder_named(f->name) != BUILDER_STEP || catalog_current(f)->spec.builder == 0) {
             continue;
         }
@@ -42,6 +42,6 @@ void step_builders_tick(struct core *c, struct core_time now)
         const struct command cmd = {.type = COMMAND_FUNCTION_DELETE,
                                     .by = "scheduler",
                                     .command_function_delete.name = idle[i].text};
-        core_submit(c, now, &cmd, on_deleted, NULL);
+        core_submit(c, now, &cmd, on_deleted, nullptr);
     }
 }

@@ -93,7 +93,7 @@ static void unknown_add(struct survey *s, const char *peer, const char *why)
 
 void survey_expect(struct survey *s, const char *peer, const char *why)
 {
-    if (why != NULL) {
+    if (why != nullptr) {
         unknown_add(s, peer, why);
         return;
     }
@@ -106,7 +106,7 @@ bool survey_take(struct survey *s, const char *peer, const struct retention_repo
 {
     struct survey_peer *p;
     HASH_FIND_STR(s->awaited, peer, p);
-    if (p != NULL) {
+    if (p != nullptr) {
         peer_free(s, p);
         for (size_t i = 0; i < r->findings_count && i < SURVEY_FINDINGS_MAX; i++) {
             row_add(s, peer, &r->findings[i]);
@@ -115,7 +115,7 @@ bool survey_take(struct survey *s, const char *peer, const struct retention_repo
             unknown_add(s, peer, "its report is empty");
         }
     }
-    return s->awaited != NULL;
+    return s->awaited != nullptr;
 }
 
 static int by_peer(const struct survey_row *a, const struct survey_row *b)
@@ -136,7 +136,7 @@ void survey_end(struct survey *s)
 
 static void rows_put(const struct survey *s, const struct survey_row *rows, struct table *t)
 {
-    for (const struct survey_row *r = rows; r != NULL; r = r->next) {
+    for (const struct survey_row *r = rows; r != nullptr; r = r->next) {
         row_begin(t);
         put(t, "where", VALUE_TEXT, r->peer);
         put(t, "kind", VALUE_TEXT, r->kind);

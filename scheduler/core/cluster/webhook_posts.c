@@ -27,27 +27,27 @@ struct webhook_posts {
 
 void webhook_posts_clear(struct core *c)
 {
-    if (c->posts != NULL) {
+    if (c->posts != nullptr) {
         alert_queue_close(&c->posts->queue);
     }
     mem_free(c->posts);
-    c->posts = NULL;
+    c->posts = nullptr;
     c->stats.alerts_unposted = 0;
 }
 
 static bool is_active(const struct core *c, enum webhook_kind kind)
 {
     const struct webhook *w = &c->catalog.webhooks.of[kind];
-    return c->leader && w->url != NULL && w->pause == WEBHOOK_ACTIVE;
+    return c->leader && w->url != nullptr && w->pause == WEBHOOK_ACTIVE;
 }
 
 /* NULL: this leader has not used the current URL. */
 static struct receiver *receiver_find(const struct core *c, enum webhook_kind kind)
 {
-    return c->posts != NULL && is_active(c, kind) &&
+    return c->posts != nullptr && is_active(c, kind) &&
                    c->posts->of[kind].webhook_index == c->catalog.webhooks.of[kind].index
                ? &c->posts->of[kind]
-               : NULL;
+               : nullptr;
 }
 
 /* Follows the catalog. NULL: nothing may be posted. */
@@ -55,10 +55,10 @@ static struct receiver *receiver_get(struct core *c, struct core_time now, enum 
 {
     const bool active = is_active(c, kind);
     struct receiver *r = receiver_find(c, kind);
-    if (r != NULL || (!active && c->posts == NULL)) {
+    if (r != nullptr || (!active && c->posts == nullptr)) {
         return r;
     }
-    c->posts = c->posts != NULL ? c->posts : mem_must(mem_zalloc(1, sizeof *c->posts));
+    c->posts = c->posts != nullptr ? c->posts : mem_must(mem_zalloc(1, sizeof *c->posts));
     r = &c->posts->of[kind];
     *r = (struct receiver){.webhook_index = active ? c->catalog.webhooks.of[kind].index : 0};
     if (kind == WEBHOOK_ALERTS) {
@@ -68,12 +68,12 @@ static struct receiver *receiver_get(struct core *c, struct core_time now, enum 
     if (kind == WEBHOOK_ALERTS && active) {
         alert_queue_inherit(&c->posts->queue, &c->catalog.webhooks, now);
     }
-    return active ? r : NULL;
+    return active ? r : nullptr;
 }
 
 void webhook_posts_follow(struct core *c, struct core_time now)
 {
-    if (receiver_get(c, now, WEBHOOK_ALERTS) != NULL) {
+    if (receiver_get(c, now, WEBHOOK_ALERTS) != nullptr) {
         alert_queue_follow(&c->posts->queue, &c->alerts, now);
         c->stats.alerts_unposted = alert_queue_due(&c->posts->queue, now);
     }
@@ -84,14 +84,14 @@ void webhook_posts_follow(struct core *c, struct core_time now)
 /* Web functions count too, because a restore forgets the gateways. */
 static bool heartbeat_is_withheld(const struct core *c)
 {
-    if (c->gateways != NULL || c->catalog.gateways != NULL) {
-        return c->gateways == NULL;
+    if (c->gateways != nullptr || c->catalog.gateways != nullptr) {
+        return c->gateways == nullptr;
     }
     const struct catalog_function *f = c->catalog.functions;
-    while (f != NULL && !catalog_current(f)->spec.web) {
+    while (f != nullptr && !catalog_current(f)->spec.web) {
         f = f->hh.next;
     }
-    return f != NULL;
+    return f != nullptr;
 }
 
 static void post_begin(const struct core *c, enum webhook_kind kind, bool test,
@@ -108,7 +108,7 @@ bool webhook_posts_take(struct core *c, struct core_time now, enum webhook_kind 
                         struct webhook_post *out)
 {
     struct receiver *r = receiver_get(c, now, kind);
-    if (r == NULL || r->posting || now.mono_us < r->due_us) {
+    if (r == nullptr || r->posting || now.mono_us < r->due_us) {
         return false;
     }
     post_begin(c, kind, false, out);
@@ -133,7 +133,7 @@ struct status webhook_posts_test(const struct core *c, enum webhook_kind kind,
                                  struct webhook_post *out, struct errmsg *msg)
 {
     const struct webhook *w = &c->catalog.webhooks.of[kind];
-    if (w->url == NULL) {
+    if (w->url == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND, "webhook %s is not set; see skep webhook set",
                            webhook_name(kind));
     }
@@ -170,7 +170,7 @@ static void notices_record(struct core *c, struct core_time now, const struct we
         }
     }
     c->stats.alerts_unposted = alert_queue_due(&c->posts->queue, now);
-    core_submit(c, now, &cmd, on_recorded, NULL);
+    core_submit(c, now, &cmd, on_recorded, nullptr);
 }
 
 static uint64_t pause_after(const struct receiver *r, enum webhook_kind kind, bool failed)
@@ -186,7 +186,7 @@ static uint64_t pause_after(const struct receiver *r, enum webhook_kind kind, bo
 void webhook_posts_report(struct core *c, struct core_time now, const struct webhook_post *post,
                           const char *failure)
 {
-    const bool failed = failure != NULL;
+    const bool failed = failure != nullptr;
     if (post->kind == WEBHOOK_ALERTS) {
         c->stats.alert_posts += !failed;
         c->stats.alert_posts_failed += failed;
@@ -195,7 +195,7 @@ void webhook_posts_report(struct core *c, struct core_time now, const struct web
         c->stats.heartbeats_failed += failed;
     }
     struct receiver *r = receiver_get(c, now, post->kind);
-    if (r == NULL || post->term != c->term || post->webhook_index != r->webhook_index ||
+    if (r == nullptr || post->term != c->term || post->webhook_index != r->webhook_index ||
         !(post->test || r->posting)) {
         return;
     }
@@ -224,7 +224,7 @@ void webhook_posts_alert(struct core *c, struct core_time now)
                                     .command = "skep webhook list"};
         if (w->pause != WEBHOOK_ACTIVE) {
             alert_raise(c, now, &found, "nothing is posted since the restore: %s", pause_remedy(w));
-        } else if (r != NULL && r->failure[0] != '\0') {
+        } else if (r != nullptr && r->failure[0] != '\0') {
             found.kind = ALERT_WEBHOOK_FAILS;
             found.since_us = r->failing_us;
             found.command = "skep webhook test";
@@ -238,8 +238,8 @@ static void state_put(const struct core *c, struct table *t, enum webhook_kind k
 {
     const struct webhook *w = &c->catalog.webhooks.of[kind];
     const struct receiver *r = receiver_find(c, kind);
-    const char *state = r != NULL && r->accepted_ms != 0 ? "ok" : "untried", *why = "";
-    if (w->url == NULL) {
+    const char *state = r != nullptr && r->accepted_ms != 0 ? "ok" : "untried", *why = "";
+    if (w->url == nullptr) {
         state = "unset";
     } else if (w->pause != WEBHOOK_ACTIVE) {
         state = "paused";
@@ -247,14 +247,15 @@ static void state_put(const struct core *c, struct table *t, enum webhook_kind k
     } else if (kind == WEBHOOK_HEARTBEAT && heartbeat_is_withheld(c)) {
         state = "withheld";
         why = "no gateway is connected";
-    } else if (r != NULL && r->failure[0] != '\0') {
+    } else if (r != nullptr && r->failure[0] != '\0') {
         state = "failing";
         why = r->failure;
     }
     put(t, "state", VALUE_TEXT, state);
-    put_number(t, "accepted_ms", r != NULL ? r->accepted_ms : 0);
+    put_number(t, "accepted_ms", r != nullptr ? r->accepted_ms : 0);
     put_number(t, "queued",
-               r != NULL && kind == WEBHOOK_ALERTS ? alert_queue_due(&c->posts->queue, t->now) : 0);
+               r != nullptr && kind == WEBHOOK_ALERTS ? alert_queue_due(&c->posts->queue, t->now)
+                                                      : 0);
     put(t, "why", VALUE_TEXT, why);
 }
 
@@ -271,10 +272,10 @@ struct status ask_webhooks(const struct core *c, const struct query *q, struct t
         state_put(c, t, kind);
         put(t, "set_by", VALUE_TEXT, w->by);
         put_number(t, "set_ms", w->time_ms);
-        put_bool(t, "ca", w->url != NULL && w->ca[0] != '\0');
+        put_bool(t, "ca", w->url != nullptr && w->ca[0] != '\0');
         if (q->name[0] != '\0') {
             /* A URL that must be set again counts as different. */
-            if (w->url != NULL && w->pause != WEBHOOK_UNTIL_SET) {
+            if (w->url != nullptr && w->pause != WEBHOOK_UNTIL_SET) {
                 TRY(webhook_fingerprint(w->url, w->ca, fingerprint));
             }
             put_bool(t, "matches", strcmp(fingerprint, q->name) == 0);

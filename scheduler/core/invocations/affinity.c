@@ -28,7 +28,7 @@ bool affinity_serves(struct core_time now, const struct instance *i)
         return false;
     }
     return instance_usable(i) ||
-           (i->state == INSTANCE_READY && !i->ending && i->function->current != NULL &&
+           (i->state == INSTANCE_READY && !i->ending && i->function->current != nullptr &&
             i->misplaced_us == 0 && i->health.failures < HEALTH_FAILURES_MAX &&
             now.mono_us < leaving_deadline_us(now, i));
 }
@@ -37,13 +37,13 @@ static struct instance *serving_find(const struct core *c, struct core_time now,
                                      const struct function_state *f, struct id128 id)
 {
     struct instance *i = instance_find(c, id);
-    return i != NULL && i->function == f && affinity_serves(now, i) ? i : NULL;
+    return i != nullptr && i->function == f && affinity_serves(now, i) ? i : nullptr;
 }
 
 /* Moves the session to the front of its set. A new session replaces the oldest. */
 static struct session_place *place_get(struct function_state *f, uint64_t session)
 {
-    if (f->sessions == NULL) {
+    if (f->sessions == nullptr) {
         f->sessions = mem_must(mem_zalloc(1, sizeof *f->sessions));
     }
     struct session_place *set = f->sessions->sets[(session ^ session >> 32) % PLACE_SETS];
@@ -64,17 +64,18 @@ struct instance *affinity_find(const struct core *c, struct core_time now, struc
                                struct id128 wanted, uint64_t session)
 {
     struct instance *i = serving_find(c, now, f, wanted);
-    return i != NULL || session == 0 ? i : serving_find(c, now, f, place_get(f, session)->instance);
+    return i != nullptr || session == 0 ? i
+                                        : serving_find(c, now, f, place_get(f, session)->instance);
 }
 
 struct instance *affinity_place(const struct core *c, const struct attempt *a,
                                 struct instance *offered)
 {
     struct instance *best = offered, *i = *offered->free_list;
-    for (unsigned k = 0; i != NULL && k < CHOICES_MAX; k++, i = i->free_next) {
+    for (unsigned k = 0; i != nullptr && k < CHOICES_MAX; k++, i = i->free_next) {
         if (i->tier == offered->tier &&
             session_score(a->session, i->id) > session_score(a->session, best->id) &&
-            (c->env.room == NULL ||
+            (c->env.room == nullptr ||
              c->env.room(c->env.data, i->node->peer, a->payload_size, false))) {
             best = i;
         }

@@ -12,10 +12,10 @@
 
 struct attempt *ancestors_parent(const struct core *c, const struct attempt *a)
 {
-    const bool is_alone = a->job != NULL && a->job->child != NULL && a->job->child->detached &&
-                          a->job->waiters == NULL;
-    struct attempt *parent = is_alone ? NULL : attempt_find(c, attempt_parent(a));
-    return parent != NULL && parent->instance != NULL ? parent : NULL;
+    const bool is_alone = a->job != nullptr && a->job->child != nullptr &&
+                          a->job->child->detached && a->job->waiters == nullptr;
+    struct attempt *parent = is_alone ? nullptr : attempt_find(c, attempt_parent(a));
+    return parent != nullptr && parent->instance != nullptr ? parent : nullptr;
 }
 
 /* A priority above the default stays within its namespace. */
@@ -35,11 +35,12 @@ struct inheritance ancestors_inheritance(const struct core *c, struct core_time 
 {
     const struct attempt *a = attempt_find(c, invocation);
     /* What this leader has not started is older than all that it knows. */
-    struct inheritance from = {.began_us = a == NULL && !id_is_zero(invocation) ? 0 : now.mono_us};
+    struct inheritance from = {.began_us =
+                                   a == nullptr && !id_is_zero(invocation) ? 0 : now.mono_us};
     ancestor_add(&from, i, true);
-    a = a != NULL && a->instance == i ? a : NULL;
-    for (uint32_t k = 0; a != NULL && k <= NESTED_DEPTH_MAX; k++, a = ancestors_parent(c, a)) {
-        const uint64_t began_us = a->job != NULL && a->attempt_term != c->term ? 0 : a->sent_us;
+    a = a != nullptr && a->instance == i ? a : nullptr;
+    for (uint32_t k = 0; a != nullptr && k <= NESTED_DEPTH_MAX; k++, a = ancestors_parent(c, a)) {
+        const uint64_t began_us = a->job != nullptr && a->attempt_term != c->term ? 0 : a->sent_us;
         from.began_us = began_us < from.began_us ? began_us : from.began_us;
         ancestor_add(&from, a->instance, a->function->space == i->function->space);
     }
@@ -50,10 +51,10 @@ bool ancestors_include(const struct core *c, struct id128 invocation,
                        const struct function_state *f)
 {
     const struct attempt *a = attempt_find(c, invocation);
-    for (uint32_t k = 0; a != NULL && a->function != f && k < NESTED_DEPTH_MAX; k++) {
+    for (uint32_t k = 0; a != nullptr && a->function != f && k < NESTED_DEPTH_MAX; k++) {
         a = ancestors_parent(c, a);
     }
-    return a != NULL && a->function == f;
+    return a != nullptr && a->function == f;
 }
 
 uint64_t ancestors_turn_key(const char *tenant)
@@ -68,25 +69,26 @@ static struct turn turn_of(uint32_t priority, uint32_t weight, const char *tenan
 
 struct turn ancestors_turn(const struct core *c, struct id128 invocation)
 {
-    const struct attempt *root = NULL;
+    const struct attempt *root = nullptr;
     for (uint32_t k = 0; k <= NESTED_DEPTH_MAX; k++) {
         const struct job *j = jobs_find(&c->catalog.jobs, invocation);
-        if (j != NULL) {
-            return j->child != NULL && j->child->turn != 0
+        if (j != nullptr) {
+            return j->child != nullptr && j->child->turn != 0
                        ? (struct turn){j->priority, j->child->weight, j->child->turn}
                        : turn_of(j->priority, j->tenant->weight, j->tenant->name);
         }
         const struct attempt *a = attempt_find(c, invocation);
-        if (a == NULL) {
+        if (a == nullptr) {
             break;
         }
         root = a;
         invocation = attempt_parent(a);
     }
-    if (root != NULL && root->routed == ROUTED_BEGUN) {
+    if (root != nullptr && root->routed == ROUTED_BEGUN) {
         return (struct turn){SPAWN_PRIORITY_DEFAULT, 1, root->turn};
     }
-    const struct peer *p = root == NULL || root->wait != NULL ? NULL : peer_find(c, root->peer);
-    return p == NULL ? (struct turn){.priority = SPAWN_PRIORITY_DEFAULT}
-                     : turn_of(SPAWN_PRIORITY_DEFAULT, 1, p->who.name.text);
+    const struct peer *p =
+        root == nullptr || root->wait != nullptr ? nullptr : peer_find(c, root->peer);
+    return p == nullptr ? (struct turn){.priority = SPAWN_PRIORITY_DEFAULT}
+                        : turn_of(SPAWN_PRIORITY_DEFAULT, 1, p->who.name.text);
 }

@@ -100,9 +100,9 @@ static inline struct bytes attempt_trace(const struct attempt *a)
 /* Zero for an invocation that no function has made. */
 static inline struct id128 attempt_parent(const struct attempt *a)
 {
-    return a->wait != NULL                           ? a->wait->parent->key.invocation
-           : a->job != NULL && a->job->child != NULL ? a->job->child->family->parent
-                                                     : (struct id128){};
+    return a->wait != nullptr                              ? a->wait->parent->key.invocation
+           : a->job != nullptr && a->job->child != nullptr ? a->job->child->family->parent
+                                                           : (struct id128){};
 }
 
 /* Whether an attempt that ran and ended with that code counts against its revision. */

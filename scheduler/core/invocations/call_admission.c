@@ -65,9 +65,9 @@ static void deadline_extend(struct core *c, struct attempt *a, uint64_t by_us)
 static uint64_t default_timeout_ms(const struct function_state *f)
 {
     uint64_t longest = 0;
-    for (const struct revision_state *s = f->sides; s != NULL; s = s->next) {
+    for (const struct revision_state *s = f->sides; s != nullptr; s = s->next) {
         const struct catalog_revision *r = s->revision;
-        const uint64_t ms = r == NULL ? 0 : r->spec.startup_timeout_ms + r->spec.timeout_ms;
+        const uint64_t ms = r == nullptr ? 0 : r->spec.startup_timeout_ms + r->spec.timeout_ms;
         longest = ms > longest ? ms : longest;
     }
     return longest;
@@ -88,10 +88,10 @@ static struct attempt *call_new(struct core *c, struct core_time now, uint64_t p
 {
     struct attempt *a = attempt_new(trace_context_checked(m->call.trace));
     uint8_t *payload = mem_dup(m->call.payload.data, m->call.payload.size);
-    if (a == NULL || payload == NULL) {
+    if (a == nullptr || payload == nullptr) {
         mem_free(a);
         mem_free(payload);
-        return NULL;
+        return nullptr;
     }
     a->id = core_new_id(c, now);
     a->function = f;
@@ -107,8 +107,8 @@ static struct attempt *call_new(struct core *c, struct core_time now, uint64_t p
     const bool names_caller =
         a->stream.kind == ITEM_KIND_HTTP && m->call.caller_count == 1 && p->who.role != ROLE_USER;
     const struct instance *calling =
-        names_caller ? instance_find(c, m->call.caller->instance) : NULL;
-    if (calling != NULL) {
+        names_caller ? instance_find(c, m->call.caller->instance) : nullptr;
+    if (calling != nullptr) {
         (void)snprintf(a->calling.text, sizeof a->calling.text, "%s", calling->function->name);
     }
     if (f->current->spec.web_affinity) {
@@ -117,15 +117,15 @@ static struct attempt *call_new(struct core *c, struct core_time now, uint64_t p
     }
     a->hold = m->call.hold;
     struct sandbox_link link;
-    if (how->held != NULL && sandbox_link_parse(m->call.link, &link)) {
+    if (how->held != nullptr && sandbox_link_parse(m->call.link, &link)) {
         a->stream.link_until_ms = link.until_ms;
     }
     a->stream.overflows = m->call.overflows;
     a->stream.body_follows = m->call.body_follows;
     a->release = how->release;
     a->wait = how->parent->wait;
-    how->parent->wait = NULL;
-    if (a->wait != NULL) {
+    how->parent->wait = nullptr;
+    if (a->wait != nullptr) {
         a->wait->call = a;
     }
     a->arrived_us = now.mono_us;
@@ -150,7 +150,7 @@ static bool may_have_session(const struct core *c, struct core_time now, struct 
 {
     return f->current->spec.web_affinity &&
            ((!id_is_zero(m->instance) && !core_settled(c, now)) ||
-            affinity_find(c, now, f, m->instance, m->session) != NULL);
+            affinity_find(c, now, f, m->instance, m->session) != nullptr);
 }
 
 /* Decides who chooses the call's side of a release. A session's instance comes before a token. */
@@ -159,11 +159,11 @@ static struct status side_admit(const struct core *c, struct core_time now,
                                 struct admission *how, struct errmsg *msg)
 {
     struct attempt_release *r = &how->release;
-    if (m->revision != NULL && m->revision[0] != '\0') {
+    if (m->revision != nullptr && m->revision[0] != '\0') {
         r->by = SIDE_BY_CALLER;
         return pinned_calls_side(f, m->revision, &how->pin, msg);
     }
-    if (f->release_group == NULL) {
+    if (f->release_group == nullptr) {
         return status_ok();
     }
     r->token = release_token_find(f, m);
@@ -174,7 +174,7 @@ static struct status side_admit(const struct core *c, struct core_time now,
         r->by = SIDE_BY_BROWSER;
         r->tag = (struct release_tag){f->release_group->key, release_token_is_canary(r->token)};
     }
-    if (r->by != SIDE_BY_SPLIT && f->canary != NULL) {
+    if (r->by != SIDE_BY_SPLIT && f->canary != nullptr) {
         how->pin = r->tag.canary ? f->canary : f->side;
     }
     return status_ok();
@@ -186,7 +186,7 @@ static void receive_pinned(struct core *c, struct core_time now, uint64_t peer,
 {
     struct revision_state *side = how->pin;
     const bool waits = attempt_place_on(c, f, pinned_calls_filter(f, side, how->release.by),
-                                        m->call.payload.size, false) == NULL;
+                                        m->call.payload.size, false) == nullptr;
     if ((f->pinned >= PINNED_CALLS_MAX && how->release.by == SIDE_BY_CALLER) ||
         (waits && f->queued + f->pinned >= f->current->spec.queue_max)) {
         refuse_for_limit(c, now, peer, m, f,
@@ -194,7 +194,7 @@ static void receive_pinned(struct core *c, struct core_time now, uint64_t peer,
         return;
     }
     struct attempt *a = call_new(c, now, peer, m, f, how);
-    if (a == NULL) {
+    if (a == nullptr) {
         refuse_for_limit(c, now, peer, m, f, "the scheduler is out of memory; try again");
         return;
     }
@@ -209,14 +209,14 @@ static void receive_pinned(struct core *c, struct core_time now, uint64_t peer,
 
 void calls_receive(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
 {
-    calls_receive_child(c, now, peer, m, &(struct call_parent){.wait = NULL});
+    calls_receive_child(c, now, peer, m, &(struct call_parent){.wait = nullptr});
 }
 
 /* Visits count apart, so that visitors cannot lock a sandbox's owner out. */
 static uint32_t held_queued(const struct instance *i, bool visits)
 {
     uint32_t count = 0;
-    for (const struct attempt *a = i->named; a != NULL; a = a->next) {
+    for (const struct attempt *a = i->named; a != nullptr; a = a->next) {
         count += (a->stream.link_until_ms != 0) == visits;
     }
     return count;
@@ -228,29 +228,30 @@ static void receive_admitted(struct core *c, struct core_time now, uint64_t peer
                              const struct admission *how)
 {
     struct instance *own = how->held; /* the only instance that may get the call */
-    struct instance *at_once = f->queue == NULL && !calls_are_congested(c, peer, f)
+    struct instance *at_once = f->queue == nullptr && !calls_are_congested(c, peer, f)
                                    ? attempt_place(c, f, m->call.payload.size, false)
-                                   : NULL;
+                                   : nullptr;
     if (f->current->spec.web_affinity) {
         own = affinity_find(c, now, f, m->call.instance, m->call.session);
-        at_once = core_settled(c, now) ? at_once : NULL;
+        at_once = core_settled(c, now) ? at_once : nullptr;
     }
     /* Each instance has a queue of its own, so that its sessions cannot fill the function's. */
-    const bool visits = how->held != NULL && call_is_visit(&m->call);
-    const uint32_t queued = how->held != NULL ? held_queued(how->held, visits)
-                            : own != NULL     ? own->named_count
-                                              : f->queued;
-    if ((own != NULL || at_once == NULL) &&
+    const bool visits = how->held != nullptr && call_is_visit(&m->call);
+    const uint32_t queued = how->held != nullptr ? held_queued(how->held, visits)
+                            : own != nullptr     ? own->named_count
+                                                 : f->queued;
+    if ((own != nullptr || at_once == nullptr) &&
         queued >= (visits ? VISITS_QUEUED_MAX : f->current->spec.queue_max)) {
         char text[REASON_BYTES_MAX];
-        (void)snprintf(
-            text, sizeof text, "%u calls of %s are queued, %s; try again", queued, f->name,
-            how->held != NULL ? "as many as a sandbox takes" : "as many as scaling.queue allows");
+        (void)snprintf(text, sizeof text, "%u calls of %s are queued, %s; try again", queued,
+                       f->name,
+                       how->held != nullptr ? "as many as a sandbox takes"
+                                            : "as many as scaling.queue allows");
         refuse_for_limit(c, now, peer, m, f, text);
         return;
     }
     struct attempt *a = call_new(c, now, peer, m, f, how);
-    if (a == NULL) {
+    if (a == nullptr) {
         refuse_for_limit(c, now, peer, m, f, "the scheduler is out of memory; try again");
         return;
     }
@@ -260,12 +261,12 @@ static void receive_admitted(struct core *c, struct core_time now, uint64_t peer
     if (f->hold == HOLD_HANDLER && m->call.timeout_ms == 0) {
         deadline_extend(c, a, own->timeout_us);
     }
-    if (own != NULL) {
+    if (own != nullptr) {
         calls_enter_named(c, a, own);
         calls_run_named(c, now, own);
         return;
     }
-    if (at_once != NULL) {
+    if (at_once != nullptr) {
         calls_run_on(c, now, a, a->session != 0 ? affinity_place(c, a, at_once) : at_once);
         return;
     }
@@ -286,13 +287,13 @@ void calls_receive_child(struct core *c, struct core_time now, uint64_t peer,
         send_not_leader(c, peer, m);
         return;
     }
-    if (peer_find(c, peer) == NULL || m->request == 0) {
+    if (peer_find(c, peer) == nullptr || m->request == 0) {
         c->stats.messages_refused++;
         return;
     }
     c->stats.calls++;
     struct function_state *f = function_state_find(c, m->call.function);
-    if (f == NULL || f->current == NULL) {
+    if (f == nullptr || f->current == nullptr) {
         struct errmsg msg = {.text = ""};
         refuse(c, peer, m, function_unknown(c, m->call.function, SEE_FUNCTION_LIST, &msg).code,
                msg.text);
@@ -346,7 +347,7 @@ void calls_receive_child(struct core *c, struct core_time now, uint64_t peer,
         refuse(c, peer, m, sided.code, full.text);
         return;
     }
-    if (how.pin != NULL) {
+    if (how.pin != nullptr) {
         receive_pinned(c, now, peer, m, f, &how);
         return;
     }

@@ -14,8 +14,8 @@ enum { SEND_AGAIN_US = 10000 }; /* while the node's send queue is full */
 
 static struct call_fault *find(const struct core *c, const char *function)
 {
-    struct call_fault *f = NULL;
-    if (c->runs != NULL) {
+    struct call_fault *f = nullptr;
+    if (c->runs != nullptr) {
         HASH_FIND_STR(c->runs->faults, function, f);
     }
     return f;
@@ -28,7 +28,7 @@ const struct call_fault *call_fault_find(const struct core *c, const char *funct
 
 bool call_fault_is_active(const struct core *c, struct core_time now, const struct call_fault *f)
 {
-    return f != NULL && f->ended_us == 0 && core_wall_ms(c, now) < f->until_ms;
+    return f != nullptr && f->ended_us == 0 && core_wall_ms(c, now) < f->until_ms;
 }
 
 static void due_at(struct core *c, struct attempt *a, uint64_t at_us)
@@ -43,8 +43,9 @@ static void fault_end(struct core *c, struct core_time now, struct call_fault *f
 {
     f->ended_us = now.mono_us;
     const struct function_state *state = function_state_find(c, f->function);
-    for (struct instance *i = state == NULL ? NULL : state->instances; i != NULL; i = i->next) {
-        for (struct attempt *a = i->attempts; a != NULL; a = a->next) {
+    for (struct instance *i = state == nullptr ? nullptr : state->instances; i != nullptr;
+         i = i->next) {
+        for (struct attempt *a = i->attempts; a != nullptr; a = a->next) {
             if (a->held == HELD_TO_SLOW) {
                 due_at(c, a, now.mono_us);
             }
@@ -62,10 +63,10 @@ static void fault_begin(struct core *c, struct core_time now, const struct state
 {
     struct exercise_runs *r = exercise_runs_of(c);
     struct call_fault *f = find(c, e->function);
-    if (f != NULL && id_compare(f->run, e->run) == 0 && f->step == e->calls_step) {
+    if (f != nullptr && id_compare(f->run, e->run) == 0 && f->step == e->calls_step) {
         return;
     }
-    if (f != NULL) {
+    if (f != nullptr) {
         fault_free(c, f);
     }
     f = mem_must(mem_alloc(sizeof *f));
@@ -86,16 +87,16 @@ void call_faults_sync(struct core *c, struct core_time now)
     struct call_fault *f, *next;
     HASH_ITER(hh, exercise_runs_of(c)->faults, f, next) {
         const struct state_exercise *e =
-            f->ended_us == 0 ? exercise_of_run(&c->catalog, f->run) : NULL;
-        if (f->ended_us == 0 && (e == NULL || !exercise_runs_goes_on(c, e) ||
+            f->ended_us == 0 ? exercise_of_run(&c->catalog, f->run) : nullptr;
+        if (f->ended_us == 0 && (e == nullptr || !exercise_runs_goes_on(c, e) ||
                                  e->calls_step != f->step || wall_ms >= f->until_ms)) {
             fault_end(c, now, f);
         }
-        if (catalog_function_find(&c->catalog, f->function) == NULL) {
+        if (catalog_function_find(&c->catalog, f->function) == nullptr) {
             fault_free(c, f);
         }
     }
-    for (const struct catalog_exercise *x = c->catalog.exercises; x != NULL; x = x->next) {
+    for (const struct catalog_exercise *x = c->catalog.exercises; x != nullptr; x = x->next) {
         if (wall_ms < x->record.calls_until_ms && exercise_runs_goes_on(c, &x->record)) {
             fault_begin(c, now, &x->record);
         }
@@ -104,7 +105,7 @@ void call_faults_sync(struct core *c, struct core_time now)
 
 void call_faults_clear(struct core *c)
 {
-    while (c->runs != NULL && c->runs->faults != NULL) {
+    while (c->runs != nullptr && c->runs->faults != nullptr) {
         fault_free(c, c->runs->faults);
     }
 }
@@ -140,7 +141,7 @@ static void held_fail(struct core *c, struct core_time now, struct attempt *a)
     const struct call_fault *f = find(c, a->function->name);
     const bool slow = a->held == HELD_TO_SLOW;
     char text[REASON_BYTES_MAX];
-    (void)snprintf(text, sizeof text, "exercise %s %s", f == NULL ? "" : f->exercise,
+    (void)snprintf(text, sizeof text, "exercise %s %s", f == nullptr ? "" : f->exercise,
                    slow ? "delayed this attempt beyond its timeout (" FAULT_CALLS_SLOW ")"
                         : "failed this attempt on purpose (" FAULT_CALLS_FAIL ")");
     dispatch_end_held(c, now, a, slow ? STATUS_TIMEOUT : STATUS_FAILED, text);
@@ -152,8 +153,8 @@ void call_faults_release(struct core *c, struct core_time now, struct attempt *a
         held_fail(c, now, a);
         return;
     }
-    const bool durable = a->job != NULL;
-    if (c->env.room != NULL &&
+    const bool durable = a->job != nullptr;
+    if (c->env.room != nullptr &&
         !c->env.room(c->env.data, a->instance->node->peer,
                      durable ? SPAWN_INLINE_BYTES_MAX : a->payload_size, durable)) {
         due_at(c, a, now.mono_us + SEND_AGAIN_US);

@@ -47,7 +47,7 @@ void connections_end(struct core *c, struct core_time now, struct instance *i, c
     char text[REASON_BYTES_MAX];
     uint32_t count = 0;
     (void)snprintf(text, sizeof text, "the stream was ended, because its instance stops: %s", why);
-    for (struct attempt *a = i->attempts, *next; a != NULL; a = next) {
+    for (struct attempt *a = i->attempts, *next; a != nullptr; a = next) {
         next = a->next;
         if (stream_has_begun(&a->stream)) {
             attempt_abandon(c, a, text);
@@ -55,7 +55,7 @@ void connections_end(struct core *c, struct core_time now, struct instance *i, c
             count++;
         }
     }
-    for (struct foreign *f = i->foreigners; f != NULL; f = f->next) {
+    for (struct foreign *f = i->foreigners; f != nullptr; f = f->next) {
         if (f->stream) {
             const struct message m = {.type = MESSAGE_CANCEL,
                                       .term = c->term,

@@ -39,13 +39,13 @@ void dispatch(struct core *c, struct core_time now, struct function_state *f)
 {
     keep_warm_load(now, f);
     bool durable = core_settled(c, now), calls = true;
-    for (uint32_t starts = 0; (f->free != NULL || f->canary_free != NULL) && f->current != NULL;
-         starts++) {
+    for (uint32_t starts = 0;
+         (f->free != nullptr || f->canary_free != nullptr) && f->current != nullptr; starts++) {
         if (starts == DISPATCH_STARTS_MAX) {
             c->round_soon = true;
             return;
         }
-        calls = calls && (f->queue != NULL || f->pinned > 0);
+        calls = calls && (f->queue != nullptr || f->pinned > 0);
         bool calls_turn = calls && (!durable || f->turn++ % (CALLS_PER_JOB + 1) != 0);
         if (!calls_turn && durable && durable_run(c, now, f)) {
             continue;
@@ -62,15 +62,15 @@ void dispatch(struct core *c, struct core_time now, struct function_state *f)
 
 void dispatch_job(struct core *c, struct core_time now, const struct job *j)
 {
-    if (j->lane == NULL) {
+    if (j->lane == nullptr) {
         return;
     }
     struct function_state *f = j->function->state;
-    if (f == NULL) {
+    if (f == nullptr) {
         return;
     }
-    const bool has_slot = f->free != NULL;
-    if (has_slot || f->canary_free != NULL) {
+    const bool has_slot = f->free != nullptr;
+    if (has_slot || f->canary_free != nullptr) {
         dispatch(c, now, f);
     }
     const bool is_first =
@@ -86,7 +86,7 @@ void dispatch_job(struct core *c, struct core_time now, const struct job *j)
 static void release_count(struct core *c, struct core_time now, struct attempt *a,
                           enum status_code code, const char *message)
 {
-    if (a->function->release_group != NULL) {
+    if (a->function->release_group != nullptr) {
         release_results_end(c, now, a, code, message);
     }
 }
@@ -129,7 +129,7 @@ static void health_count(struct core *c, struct core_time now, const struct atte
 static void named_serve(struct core *c, struct core_time now, struct instance *i)
 {
     struct function_state *f = i->function;
-    if ((f->queue != NULL && f->queue->arrived_us < i->named->arrived_us) ||
+    if ((f->queue != nullptr && f->queue->arrived_us < i->named->arrived_us) ||
         (f->jobs->waiting > 0 && ++i->named_turns % (CALLS_PER_JOB + 1) == 0)) {
         dispatch(c, now, f);
     }
@@ -140,7 +140,7 @@ static void named_serve(struct core *c, struct core_time now, struct instance *i
 static void slot_freed(struct core *c, struct core_time now, struct instance *i)
 {
     instance_refile(c, i);
-    if (i->named != NULL) {
+    if (i->named != nullptr) {
         named_serve(c, now, i);
     }
     if (c->allocation.waiting > 0 && i->inflight + i->foreign == 0) {
@@ -155,7 +155,7 @@ static void job_ended(struct core *c, struct core_time now, struct attempt *a,
 {
     struct function_state *next = limit_turns_pass(c, now, a->function, a->job);
     durable_ended(c, now, a, r, n->peer, n->name);
-    if (next != NULL) {
+    if (next != nullptr) {
         dispatch(c, now, next);
     }
 }
@@ -166,7 +166,7 @@ static void late_result(struct core *c, struct core_time now, const struct resul
 {
     c->stats.results_late++;
     struct instance *i = instance_find(c, r->instance);
-    if (i != NULL && instance_foreign_take(i, r->invocation, r->attempt)) {
+    if (i != nullptr && instance_foreign_take(i, r->invocation, r->attempt)) {
         slot_freed(c, now, i);
     }
 }
@@ -200,7 +200,7 @@ static void take_refusal(struct core *c, struct core_time now, struct attempt *a
 {
     enum status_code code = status_from_wire(r->code);
     c->stats.calls_requeued++;
-    if (a->job != NULL) {
+    if (a->job != nullptr) {
         durable_refused(c, now, a);
     } else {
         if (code == STATUS_LIMIT) {
@@ -243,7 +243,7 @@ void dispatch_count_result(struct core *c, struct core_time now, struct attempt 
 void dispatch_result(struct core *c, struct core_time now, uint64_t peer, const struct result *r)
 {
     struct instance *i = instance_find(c, r->instance);
-    if (i != NULL && i->node->peer != peer) {
+    if (i != nullptr && i->node->peer != peer) {
         c->stats.messages_refused++;
         return;
     }
@@ -251,8 +251,8 @@ void dispatch_result(struct core *c, struct core_time now, uint64_t peer, const 
         return; /* Its outcome could be out of date at once. The agent sends it again. */
     }
     struct attempt *a = attempt_find(c, r->invocation);
-    if (a == NULL || a->state != ATTEMPT_RUNNING || a->attempt != r->attempt || a->instance != i ||
-        (a->job != NULL && a->attempt_term != r->attempt_term)) {
+    if (a == nullptr || a->state != ATTEMPT_RUNNING || a->attempt != r->attempt ||
+        a->instance != i || (a->job != nullptr && a->attempt_term != r->attempt_term)) {
         late_result(c, now, r);
         if (r->durable) {
             durable_late(c, now, peer, r);
@@ -272,7 +272,7 @@ void dispatch_result(struct core *c, struct core_time now, uint64_t peer, const 
             instance_gone(c, now, i, STATUS_UNKNOWN, "the agent does not know this instance");
             return;
         }
-    } else if (a->job != NULL) {
+    } else if (a->job != nullptr) {
         job_ended(c, now, a, r, i->node);
     } else {
         const struct result ended = as_forced(r, i);
@@ -300,10 +300,10 @@ void dispatch_end_held(struct core *c, struct core_time now, struct attempt *a,
 {
     struct instance *i = a->instance;
     attempt_leave(a);
-    if (a->job != NULL) {
+    if (a->job != nullptr) {
         job_failed(c, now, a, code, message, i->node->name);
     } else {
-        calls_ended(c, now, a, &(struct result){.code = code, .message = message}, i, NULL, 0);
+        calls_ended(c, now, a, &(struct result){.code = code, .message = message}, i, nullptr, 0);
     }
     slot_freed(c, now, i);
 }
@@ -312,7 +312,7 @@ void dispatch_expire(struct core *c, struct core_time now)
 {
     for (uint32_t n = 0; n < DISPATCH_ENDS_MAX; n++) {
         struct wheel_entry *e = wheel_expired(&c->wheel, now.mono_us);
-        if (e == NULL) {
+        if (e == nullptr) {
             return;
         }
         struct attempt *a = WHEEL_OWNER(e, struct attempt, deadline);
@@ -330,11 +330,11 @@ void dispatch_expire(struct core *c, struct core_time now)
         } else if (a->unsent) {
             attempt_abandon(c, a, "its input was not sent in time");
             durable_refused(c, now, a);
-        } else if (a->job != NULL && a->instance->ending) {
+        } else if (a->job != nullptr && a->instance->ending) {
             /* The agent answers once its process is gone: until then it would run beside the next
              * attempt. */
             wheel_add(&c->wheel, e, now.mono_us + DISPATCH_TIMEOUT_GRACE_US);
-        } else if (a->job != NULL) {
+        } else if (a->job != nullptr) {
             const char *node = a->instance->node->name;
             release_count(c, now, a, output_queue_verdict(a->output, STATUS_TIMEOUT), "");
             attempt_abandon(c, a, "deadline");
@@ -359,16 +359,16 @@ void dispatch_fail_one(struct core *c, struct core_time now, struct attempt *a,
     }
     if (code == STATUS_CRASHED) {
         failing_count(c, now, a, code);
-    } else if (a->job == NULL && i->node->lost) {
+    } else if (a->job == nullptr && i->node->lost) {
         loss_count(c, now, a);
     }
     release_count(c, now, a, code == STATUS_CRASHED ? code : STATUS_UNKNOWN, message);
     attempt_leave(a);
-    if (a->job != NULL && i->spent && !i->confirmed && code != STATUS_CRASHED) {
+    if (a->job != nullptr && i->spent && !i->confirmed && code != STATUS_CRASHED) {
         durable_back(c, now, a); /* Its owner has not learned of this instance. */
         return;
     }
-    if (a->job != NULL) {
+    if (a->job != nullptr) {
         /* An instance that ended for another reason (killed for an attempt before this one,
          * stopped, lost) is not this attempt's failure. */
         code = code == STATUS_CRASHED ? code : STATUS_UNKNOWN;
@@ -376,13 +376,13 @@ void dispatch_fail_one(struct core *c, struct core_time now, struct attempt *a,
         return;
     }
     const struct result r = {.code = code, .message = message};
-    calls_ended(c, now, a, &r, i, NULL, 0);
+    calls_ended(c, now, a, &r, i, nullptr, 0);
 }
 
 void dispatch_fail_instance(struct core *c, struct core_time now, struct instance *i,
                             enum status_code code, const char *message)
 {
-    while (i->attempts != NULL) {
+    while (i->attempts != nullptr) {
         dispatch_fail_one(c, now, i->attempts, code, message);
     }
 }
@@ -391,7 +391,7 @@ void dispatch_fail_all(struct core *c, struct core_time now)
 {
     struct attempt *a, *next;
     HASH_ITER(hh, c->attempts, a, next) {
-        if (a->job != NULL) {
+        if (a->job != nullptr) {
             durable_back(c, now, a);
         } else {
             calls_lost(c, now, a);
@@ -403,7 +403,7 @@ void dispatch_fail_all(struct core *c, struct core_time now)
 void dispatch_in_pass(struct core *c, struct core_time now, struct function_state *f,
                       uint64_t attempts)
 {
-    if (f->free != NULL && c->stats.attempts_durable >= attempts + DISPATCH_STARTS_MAX) {
+    if (f->free != nullptr && c->stats.attempts_durable >= attempts + DISPATCH_STARTS_MAX) {
         c->round_soon = true;
         return;
     }

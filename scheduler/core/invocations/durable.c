@@ -109,7 +109,8 @@ static void clock_start(struct core *c, struct core_time now, struct attempt *a)
 void core_input_sent(struct core *c, struct core_time now, const struct message *m)
 {
     struct attempt *a = attempt_find(c, m->invoke.invocation);
-    if (a != NULL && a->unsent && a->attempt == m->invoke.attempt && a->attempt_term == m->term) {
+    if (a != nullptr && a->unsent && a->attempt == m->invoke.attempt &&
+        a->attempt_term == m->term) {
         a->unsent = false;
         clock_start(c, now, a);
     }
@@ -127,7 +128,7 @@ static void run_job(struct core *c, struct core_time now, struct job *j,
     a->id = j->id;
     a->job = j;
     a->function = i->function;
-    a->depth = j->child != NULL ? j->child->depth : 0;
+    a->depth = j->child != nullptr ? j->child->depth : 0;
     a->release.tag = release_tag_of_job(c, j);
     a->release.by =
         release_tag_decides(a->function, a->release.tag) ? SIDE_BY_PARENT : SIDE_BY_SPLIT;
@@ -170,10 +171,10 @@ static void release_job(struct core *c, struct attempt *a)
     if (a->leased) {
         attempt_leases_hold(c, a);
     }
-    if (a->instance != NULL) {
+    if (a->instance != nullptr) {
         attempt_leave(a);
     }
-    a->job->running = NULL;
+    a->job->running = nullptr;
     attempt_free(c, a);
 }
 
@@ -187,8 +188,8 @@ static void stray_cancel(struct core *c, const struct node *n, struct cancel x)
 static void strays_cancel(struct core *c, const struct job *j)
 {
     const struct function_state *f = j->function->state;
-    for (struct instance *i = f != NULL ? f->instances : NULL; i != NULL; i = i->next) {
-        for (struct foreign *a = i->foreigners; a != NULL; a = a->next) {
+    for (struct instance *i = f != nullptr ? f->instances : nullptr; i != nullptr; i = i->next) {
+        for (struct foreign *a = i->foreigners; a != nullptr; a = a->next) {
             if (!a->canceled && id_compare(a->invocation, j->id) == 0) {
                 const struct cancel x = {
                     .invocation = j->id, .attempt = a->attempt, .instance = i->id};
@@ -202,7 +203,7 @@ static void strays_cancel(struct core *c, const struct job *j)
 bool durable_stray_note(struct core *c, const struct node *n, const struct attempt_report *r)
 {
     struct job *j = jobs_find(&c->catalog.jobs, r->invocation);
-    if (j != NULL && j->state == INVOCATION_QUEUED) {
+    if (j != nullptr && j->state == INVOCATION_QUEUED) {
         j->has_strays = true;
         return false;
     }
@@ -217,14 +218,15 @@ static void on_changed(void *data, struct job *j, enum job_change change)
     struct core *c = data;
     j->parked = false;
     if (change == JOB_QUEUED) {
-        j->busy = j->running != NULL; /* The end of its attempt, if any, is what was committed. */
+        /* The end of its attempt, if any, is what was committed. */
+        j->busy = j->running != nullptr;
         return;
     }
     if (change == JOB_ENDED) {
         count_end(c, j);
         nested_cancels_job(c, j);
     }
-    if (j->running != NULL) {
+    if (j->running != nullptr) {
         running_less(j);
         attempt_abandon(c, j->running, finished_text);
         release_job(c, j->running);
@@ -239,14 +241,14 @@ static void on_changed(void *data, struct job *j, enum job_change change)
 static void on_payload_dropped(void *data, const struct digest *payload)
 {
     struct core *c = data;
-    if (c->env.payload_dropped != NULL) {
+    if (c->env.payload_dropped != nullptr) {
         c->env.payload_dropped(c->env.data, payload);
     }
 }
 
 static void on_waits(void *data, const struct job_function *f)
 {
-    if (f->state != NULL) {
+    if (f->state != nullptr) {
         function_wake(data, f->state);
     }
 }
@@ -267,7 +269,7 @@ static struct job *spawned(const struct core *c, const struct command_spawn *s,
 {
     return outcome == STATUS_OK       ? jobs_find(&c->catalog.jobs, s->invocation)
            : outcome == STATUS_EXISTS ? jobs_spawned_before(&c->catalog.jobs, s)
-                                      : NULL;
+                                      : nullptr;
 }
 
 const struct job *durable_applied(struct core *c, const struct command *cmd,
@@ -275,23 +277,23 @@ const struct job *durable_applied(struct core *c, const struct command *cmd,
 {
     jobs_collect(&c->catalog.jobs, COLLECT_APPLY_MAX);
     if (!c->leader) {
-        return NULL;
+        return nullptr;
     }
-    struct job *j = NULL;
+    struct job *j = nullptr;
     switch (cmd->type) {
     case COMMAND_SPAWN:
         j = spawned(c, &cmd->command_spawn, outcome);
-        if (j != NULL) {
+        if (j != nullptr) {
             *invocation = j->id;
             const struct job_function *base = j->function->base;
-            if (base != NULL && base->state != NULL && base->state->current != NULL) {
+            if (base != nullptr && base->state != nullptr && base->state->current != nullptr) {
                 struct function_state *f =
                     function_holds_get(c, c->applying, base->state, j->function->hold);
                 f->dedicates = f->dedicates || j->has_options;
                 hold_requests_renewed(c, c->applying, j);
             }
             nested_cancels_job(c, j);
-            if (j->function->queued == 1 && j->function->state != NULL) {
+            if (j->function->queued == 1 && j->function->state != nullptr) {
                 j->function->state->parents_max = 0; /* The backlog that needed it is gone. */
             }
             if (j->tenant->jobs == 1) {
@@ -305,23 +307,23 @@ const struct job *durable_applied(struct core *c, const struct command *cmd,
     case COMMAND_HOLD_RENEW:
         hold_requests_renewed(c, c->applying,
                               jobs_find(&c->catalog.jobs, cmd->command_hold_renew.invocation));
-        return NULL;
+        return nullptr;
     case COMMAND_FINISH:
         return jobs_find(&c->catalog.jobs, cmd->command_finish.invocation);
     case COMMAND_REDRIVE:
         return jobs_find(&c->catalog.jobs, cmd->command_redrive.invocation);
     case COMMAND_RELEASE:
         j = jobs_find(&c->catalog.jobs, cmd->command_release.invocation);
-        if (j != NULL && j->release == OUTPUT_EVICTABLE && unstored_blocks(c, j->function)) {
+        if (j != nullptr && j->release == OUTPUT_EVICTABLE && unstored_blocks(c, j->function)) {
             evictions_ask(c, &j->function->space->name);
         }
-        return NULL;
+        return nullptr;
     case COMMAND_SETTING:
     case COMMAND_RESTORE:
         tenants_limits(c);
-        return NULL;
+        return nullptr;
     default:
-        return NULL;
+        return nullptr;
     }
 }
 
@@ -333,10 +335,10 @@ bool durable_is_held(const struct core *c, const struct job *j)
         return false;
     }
     const struct waiter *w = j->waiters;
-    while (w != NULL && w->awaited_prev == NULL) {
+    while (w != nullptr && w->awaited_prev == nullptr) {
         w = w->next;
     }
-    return w == NULL;
+    return w == nullptr;
 }
 
 /* Work that has waited longer than limits.queue_age fails as too old, instead of being done in a
@@ -382,7 +384,7 @@ struct places {
 
 static struct instance *place_of(const struct places *p, const struct job *j)
 {
-    if (p->function->canary == NULL) {
+    if (p->function->canary == nullptr) {
         return p->root;
     }
     const struct release_tag tag = release_tag_of_job(p->core, j);
@@ -391,7 +393,7 @@ static struct instance *place_of(const struct places *p, const struct job *j)
 
 static bool has_place(const void *data, const struct job *j)
 {
-    return place_of(data, j) != NULL;
+    return place_of(data, j) != nullptr;
 }
 
 /* During a hold, only the jobs that a running parent waits for start. */
@@ -400,26 +402,26 @@ static struct job *awaited_pick(struct core *c, struct core_time now, const stru
     struct job_function *f = p->function->jobs;
     for (uint32_t priority = SPAWN_PRIORITY_MAX; priority > 0; priority--) {
         uint32_t looks = 0;
-        for (struct waiter *w = f->lanes[priority] != NULL ? f->awaited : NULL;
-             w != NULL && looks++ < DURABLE_AWAITED_MAX; w = w->awaited_next) {
-            if (w->job->lane != NULL && w->job->priority == priority && has_place(p, w->job) &&
+        for (struct waiter *w = f->lanes[priority] != nullptr ? f->awaited : nullptr;
+             w != nullptr && looks++ < DURABLE_AWAITED_MAX; w = w->awaited_next) {
+            if (w->job->lane != nullptr && w->job->priority == priority && has_place(p, w->job) &&
                 jobs_tenant_take(w->job->tenant, f, now.mono_us)) {
                 jobs_take(&c->catalog.jobs, w->job);
                 return w->job;
             }
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* A root that has failed on the canary's side, or has children on the old side, stays there. */
 static bool avoids_canary(const struct core *c, const struct function_state *f, struct job *j)
 {
     const struct job_family *family = job_family_find(&c->catalog.jobs, j->id);
-    const struct job_child *child = family == NULL             ? NULL
-                                    : family->attached != NULL ? family->attached
-                                                               : family->others;
-    j->avoids_canary = j->avoids_canary || (child != NULL && !child->tag.canary) ||
+    const struct job_child *child = family == nullptr             ? nullptr
+                                    : family->attached != nullptr ? family->attached
+                                                                  : family->others;
+    j->avoids_canary = j->avoids_canary || (child != nullptr && !child->tag.canary) ||
                        (j->attempts > 0 && has_failed_on_canary(c, f, j));
     return j->avoids_canary && !release_group_is_promoting(f->release_group);
 }
@@ -430,10 +432,10 @@ static struct instance *instance_for(const struct core *c, const struct places *
     const struct function_state *f = p->function;
     struct instance *i = place_of(p, j);
     if (j->has_options || !id_is_zero(i->dedicated)) {
-        return j->has_options ? NULL : hold_starts_find_plain(f);
+        return j->has_options ? nullptr : hold_starts_find_plain(f);
     }
     const bool is_root =
-        f->release_group != NULL && !release_tag_decides(f, release_tag_of_job(c, j));
+        f->release_group != nullptr && !release_tag_decides(f, release_tag_of_job(c, j));
     if (is_root && avoids_canary(c, f, j) && i->side == f->canary && !release_split_overflows(f)) {
         i = p->sides[false];
     }
@@ -447,18 +449,18 @@ static struct job *pick(struct core *c, struct core_time now, const struct place
 {
     const struct job_filter filter = {has_place, p};
     struct job_function *f = p->function->jobs;
-    const bool held = f->awaited != NULL && durable_is_paused(c, f);
+    const bool held = f->awaited != nullptr && durable_is_paused(c, f);
     struct job *passed[PASSED_MAX];
-    struct job *j = p->function->dedicates ? hold_starts_take(c, now, p->function, i) : NULL;
+    struct job *j = p->function->dedicates ? hold_starts_take(c, now, p->function, i) : nullptr;
     size_t count = 0;
-    while (j == NULL && count < PASSED_MAX &&
+    while (j == nullptr && count < PASSED_MAX &&
            (j = held ? awaited_pick(c, now, p)
                      : jobs_pick(&c->catalog.jobs, f, now.mono_us,
-                                 p->function->canary != NULL ? &filter : NULL)) != NULL) {
-        if (!holds_may_start(c, j) || (*i = instance_for(c, p, j)) == NULL) {
+                                 p->function->canary != nullptr ? &filter : nullptr)) != nullptr) {
+        if (!holds_may_start(c, j) || (*i = instance_for(c, p, j)) == nullptr) {
             bucket_give(&j->tenant->bucket, j->tenant->rate_nano);
             passed[count++] = j;
-            j = NULL;
+            j = nullptr;
         }
     }
     for (size_t k = 0; k < count; k++) {
@@ -472,12 +474,12 @@ static struct job *pick(struct core *c, struct core_time now, const struct place
 static bool is_orphaned(const struct core *c, const struct function_state *f, const struct job *j,
                         char text[REASON_BYTES_MAX])
 {
-    if (j->child == NULL || !j->child->tag.canary || j->waiters == NULL) {
+    if (j->child == nullptr || !j->child->tag.canary || j->waiters == nullptr) {
         return false;
     }
     const struct attempt *parent = attempt_find(c, j->child->family->parent);
     (void)snprintf(text, REASON_BYTES_MAX, "its parent runs a canary revision that was given up");
-    return (parent == NULL || parent->release.tag.canary) &&
+    return (parent == nullptr || parent->release.tag.canary) &&
            release_tag_is_lost(catalog_function_find(&c->catalog, f->name), j->child->tag);
 }
 
@@ -496,17 +498,17 @@ bool durable_run(struct core *c, struct core_time now, struct function_state *f)
     /* A larger payload lies outside the log, and is sent when there is room for it. */
     struct places p = {
         .core = c, .function = f, .root = attempt_place(c, f, SPAWN_INLINE_BYTES_MAX, true)};
-    if (f->canary != NULL) {
-        p.sides[false] = attempt_place_on(c, f, NULL, SPAWN_INLINE_BYTES_MAX, true);
+    if (f->canary != nullptr) {
+        p.sides[false] = attempt_place_on(c, f, nullptr, SPAWN_INLINE_BYTES_MAX, true);
         p.sides[true] = attempt_place_on(c, f, f->canary, SPAWN_INLINE_BYTES_MAX, true);
     }
-    if ((p.root == NULL && p.sides[false] == NULL && p.sides[true] == NULL) ||
+    if ((p.root == nullptr && p.sides[false] == nullptr && p.sides[true] == nullptr) ||
         !bucket_take(&f->jobs->bucket, spec_rate_nano(spec), spec->rate_burst, now.mono_us)) {
         return false;
     }
-    struct instance *i = NULL;
+    struct instance *i = nullptr;
     struct job *j = pick(c, now, &p, &i);
-    if (j == NULL) {
+    if (j == nullptr) {
         bucket_give(&f->jobs->bucket, spec_rate_nano(spec));
         return false;
     }
@@ -542,10 +544,10 @@ bool durable_run(struct core *c, struct core_time now, struct function_state *f)
 bool durable_adopt(struct core *c, struct core_time now, struct instance *i,
                    const struct attempt_report *r)
 {
-    struct job *j = r->durable ? jobs_find(&c->catalog.jobs, r->invocation) : NULL;
+    struct job *j = r->durable ? jobs_find(&c->catalog.jobs, r->invocation) : nullptr;
     bool room = instance_slots_used(i) < i->concurrency;
-    if (j == NULL || j->state != INVOCATION_QUEUED || !room || r->attempt == 0 ||
-        i->function->current == NULL || j->function->state != i->function ||
+    if (j == nullptr || j->state != INVOCATION_QUEUED || !room || r->attempt == 0 ||
+        i->function->current == nullptr || j->function->state != i->function ||
         (r->lease_us != 0 && !attempt_leases_resume(c, now, j, r)) || j->busy) {
         return false;
     }

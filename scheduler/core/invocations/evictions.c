@@ -16,7 +16,7 @@ void evictions_ask(struct core *c, const struct name *space)
 {
     struct eviction *e;
     HASH_FIND_STR(c->evictions, space->text, e);
-    if (e == NULL) {
+    if (e == nullptr) {
         e = mem_must(mem_zalloc(1, sizeof *e));
         e->space = *space;
         HASH_ADD_STR(c->evictions, space.text, e);
@@ -25,7 +25,7 @@ void evictions_ask(struct core *c, const struct name *space)
 
 void core_input_refused(struct core *c, const char *function)
 {
-    if (c->leader && catalog_function_find(&c->catalog, function) != NULL) {
+    if (c->leader && catalog_function_find(&c->catalog, function) != nullptr) {
         struct name space;
         qname_namespace(function, &space);
         evictions_ask(c, &space);
@@ -64,14 +64,14 @@ static bool evict(struct core *c, struct core_time now, struct eviction *e, cons
 static void batch_start(struct core *c, struct core_time now, struct eviction *e, bool own)
 {
     const struct job_function *f = c->catalog.jobs.functions;
-    for (; f != NULL; f = jobs_function_next(f)) {
+    for (; f != nullptr; f = jobs_function_next(f)) {
         /* A hold that has ended counts as canceled, also with the output of its entry point. */
         const struct job *j =
             f->lists[f->hold != HOLD_NONE ? JOB_LIST_CANCELED : JOB_LIST_EVICTABLE];
-        if (j == NULL || (own && strcmp(f->space->name.text, e->space.text) != 0)) {
+        if (j == nullptr || (own && strcmp(f->space->name.text, e->space.text) != 0)) {
             continue;
         }
-        for (; j != NULL; j = j->list_next) {
+        for (; j != nullptr; j = j->list_next) {
             if (j->release != OUTPUT_EVICTABLE) {
                 continue;
             }
@@ -114,7 +114,7 @@ void evictions_tick(struct core *c, struct core_time now)
 
 void evictions_role_lost(struct core *c)
 {
-    while (c->evictions != NULL) {
+    while (c->evictions != nullptr) {
         eviction_free(c, c->evictions);
     }
 }

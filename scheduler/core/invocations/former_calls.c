@@ -46,15 +46,15 @@ bool former_calls_keep(struct core *c, struct core_time now, struct attempt *a)
     if (!n->answers_former || n->peer == 0) {
         return false;
     }
-    if (c->former == NULL) {
+    if (c->former == nullptr) {
         c->former = mem_zalloc(1, sizeof *c->former);
-        if (c->former == NULL) {
+        if (c->former == nullptr) {
             return false;
         }
         wheel_init(&c->former->deadlines, now.mono_us);
     }
     struct former_call *k = mem_alloc(sizeof *k);
-    if (k == NULL) {
+    if (k == nullptr) {
         return false;
     }
     *k = (struct former_call){.id = a->id,
@@ -69,7 +69,7 @@ bool former_calls_keep(struct core *c, struct core_time now, struct attempt *a)
                               .stream = a->stream};
     a->stream.output_window.extra = a->stream.input_window.extra = 0; /* The copy has them. */
     memcpy(k->function, a->function->name, sizeof k->function);
-    if (a->wait != NULL) {
+    if (a->wait != nullptr) {
         k->calling = a->wait->parent->function;
         k->calling_revision = a->wait->parent->revision;
     }
@@ -125,8 +125,8 @@ static void cancel_send(struct core *c, const struct former_call *k, const char 
 
 static struct former_call *call_find(const struct core *c, struct id128 invocation)
 {
-    struct former_call *k = NULL;
-    if (c->former != NULL) {
+    struct former_call *k = nullptr;
+    if (c->former != nullptr) {
         HASH_FIND(hh, c->former->by_id, &invocation, sizeof invocation, k);
     }
     return k;
@@ -135,7 +135,7 @@ static struct former_call *call_find(const struct core *c, struct id128 invocati
 bool former_calls_route(const struct core *c, struct id128 invocation, struct stream_route *out)
 {
     struct former_call *k = call_find(c, invocation);
-    if (k != NULL) {
+    if (k != nullptr) {
         *out = (struct stream_route){.stream = &k->stream,
                                      .attempt = k->attempt,
                                      .caller = k->caller->handle,
@@ -143,13 +143,13 @@ bool former_calls_route(const struct core *c, struct id128 invocation, struct st
                                      .agent = k->agent->handle,
                                      .function = k->function};
     }
-    return k != NULL;
+    return k != nullptr;
 }
 
 void former_calls_abort(struct core *c, struct id128 invocation, const char *message)
 {
     struct former_call *k = call_find(c, invocation);
-    CHECK(k != NULL);
+    CHECK(k != nullptr);
     cancel_send(c, k, message);
     call_fail(c, k, STATUS_UNKNOWN, message);
 }
@@ -160,7 +160,7 @@ void former_calls_deny(struct core *c, struct peer *p,
                                         struct errmsg *why))
 {
     struct errmsg why;
-    for (struct former_call *k = *made_by(p), *next; k != NULL; k = next) {
+    for (struct former_call *k = *made_by(p), *next; k != nullptr; k = next) {
         next = k->caller_next;
         const struct call_maker maker = {p, k->calling.text, &k->calling_revision};
         if (must_end(c, maker, k->function, &k->stream, &why)) {
@@ -173,7 +173,7 @@ void former_calls_deny(struct core *c, struct peer *p,
 void former_calls_result(struct core *c, uint64_t peer, const struct result *r)
 {
     struct former_call *k = call_find(c, r->invocation);
-    if (k == NULL || k->agent->handle != peer || k->attempt != r->attempt) {
+    if (k == nullptr || k->agent->handle != peer || k->attempt != r->attempt) {
         return;
     }
     const enum status_code code = status_from_wire(r->code);
@@ -209,7 +209,7 @@ void former_calls_tick(struct core *c, struct core_time now)
     }
     for (uint32_t n = 0; n < DISPATCH_ENDS_MAX; n++) {
         struct wheel_entry *e = wheel_expired(&c->former->deadlines, now.mono_us);
-        if (e == NULL) {
+        if (e == nullptr) {
             return;
         }
         struct former_call *k = WHEEL_OWNER(e, struct former_call, deadline);
@@ -227,11 +227,11 @@ static void call_abandon(struct core *c, struct former_call *k)
 void former_calls_cancel(struct core *c, uint64_t peer, uint64_t request)
 {
     struct peer *p = peer_find(c, peer);
-    struct former_call *k = p == NULL ? NULL : *made_by(p);
-    while (k != NULL && k->request != request) {
+    struct former_call *k = p == nullptr ? nullptr : *made_by(p);
+    while (k != nullptr && k->request != request) {
         k = k->caller_next;
     }
-    if (k != NULL) {
+    if (k != nullptr) {
         call_abandon(c, k);
     }
 }
@@ -239,10 +239,10 @@ void former_calls_cancel(struct core *c, uint64_t peer, uint64_t request)
 void former_calls_peer_close(struct core *c, uint64_t peer)
 {
     struct peer *p = peer_find(c, peer);
-    while (*made_by(p) != NULL) {
+    while (*made_by(p) != nullptr) {
         call_abandon(c, *made_by(p));
     }
-    while (p->former != NULL) {
+    while (p->former != nullptr) {
         call_fail(c, p->former, STATUS_UNKNOWN,
                   "the leader changed and the node disconnected while the call ran; it may have "
                   "been done");
@@ -251,7 +251,7 @@ void former_calls_peer_close(struct core *c, uint64_t peer)
 
 uint32_t former_calls_count(const struct core *c)
 {
-    return c->former == NULL ? 0 : HASH_COUNT(c->former->by_id);
+    return c->former == nullptr ? 0 : HASH_COUNT(c->former->by_id);
 }
 
 void former_calls_close(struct core *c, const char *message)
@@ -264,5 +264,5 @@ void former_calls_close(struct core *c, const char *message)
         call_fail(c, k, STATUS_UNKNOWN, message);
     }
     mem_free(c->former);
-    c->former = NULL;
+    c->former = nullptr;
 }

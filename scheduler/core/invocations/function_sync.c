@@ -27,7 +27,7 @@
 static void namespace_state_enter(struct core *c, struct function_state *f)
 {
     f->space = namespace_state_hold(c, f->name);
-    if (f->space->functions == NULL) {
+    if (f->space->functions == nullptr) {
         f->space->quota = quota_read(&c->catalog, f->space->name.text);
     }
     DL_APPEND2(f->space->functions, f, space_prev, space_next);
@@ -44,7 +44,7 @@ static struct function_state *function_state_new(struct core *c, const char *nam
     f->priority = f->own_priority = MANIFEST_PRIORITY_DEFAULT;
     f->base = base;
     f->hold = hold;
-    if (base != NULL) {
+    if (base != nullptr) {
         f->derived = mem_must(mem_zalloc(2, sizeof *f->derived));
         base->holds[hold] = f;
     } else {
@@ -56,19 +56,19 @@ static struct function_state *function_state_new(struct core *c, const char *nam
 
 static void function_state_free(struct core *c, struct function_state *f)
 {
-    CHECK(f->instances == NULL && f->queue == NULL);
+    CHECK(f->instances == nullptr && f->queue == nullptr);
     claim_close(c, f);
     usage_forget(c, f);
     keep_warm_close(f);
     function_rest(c, f);
-    if (f->jobs != NULL) {
-        f->jobs->state = NULL;
+    if (f->jobs != nullptr) {
+        f->jobs->state = nullptr;
         jobs_function_release(&c->catalog.jobs, f->jobs);
     }
     fleet_group_free(c->fleet, f->group);
     namespace_state_leave(c, f);
-    if (f->base != NULL) {
-        f->base->holds[f->hold] = NULL; /* A deleted function stays awake until it is freed. */
+    if (f->base != nullptr) {
+        f->base->holds[f->hold] = nullptr; /* A deleted function stays awake until it is freed. */
     } else {
         HASH_DEL(c->functions, f);
     }
@@ -85,17 +85,17 @@ static void function_state_free(struct core *c, struct function_state *f)
 
 void function_state_release(struct core *c, struct function_state *f)
 {
-    if (f->current == NULL && f->instances == NULL && f->queue == NULL &&
-        (f->base != NULL || function_holds_next(f) == NULL)) {
+    if (f->current == nullptr && f->instances == nullptr && f->queue == nullptr &&
+        (f->base != nullptr || function_holds_next(f) == nullptr)) {
         function_state_free(c, f);
     }
 }
 
 void function_states_clear(struct core *c)
 {
-    while (c->functions != NULL) {
+    while (c->functions != nullptr) {
         struct function_state *holds = function_holds_next(c->functions);
-        function_state_free(c, holds != NULL ? holds : c->functions);
+        function_state_free(c, holds != nullptr ? holds : c->functions);
     }
 }
 
@@ -108,7 +108,7 @@ static const struct catalog_revision *revision_derive(const struct function_stat
 {
     enum { IDLE_MS = 1000, CALLS_QUEUED_MAX = 256 };
     *derived = *r;
-    derived->prev = derived->next = NULL;
+    derived->prev = derived->next = nullptr;
     struct function_spec *s = &derived->spec;
     s->concurrency = 1;
     s->queue_max = CALLS_QUEUED_MAX;
@@ -132,21 +132,21 @@ static void sides_follow(const struct core *c, struct function_state *f,
                          const struct catalog_function *known)
 {
     const struct catalog_revision *canary =
-        known != NULL && c->leader ? catalog_canary(known) : NULL;
-    if (f->current == NULL && f->usage != NULL) { /* A deleted function's instances remain. */
+        known != nullptr && c->leader ? catalog_canary(known) : nullptr;
+    if (f->current == nullptr && f->usage != nullptr) { /* A deleted function's instances remain. */
         meter_clear(f->usage->meter);
     }
-    f->current = known == NULL ? NULL : catalog_current(known);
-    if (f->current != NULL && f->base != NULL) {
+    f->current = known == nullptr ? nullptr : catalog_current(known);
+    if (f->current != nullptr && f->base != nullptr) {
         f->current = revision_derive(f, f->current, &f->derived[0]);
-        canary = canary == NULL ? NULL : revision_derive(f, canary, &f->derived[1]);
+        canary = canary == nullptr ? nullptr : revision_derive(f, canary, &f->derived[1]);
     }
-    f->side = revision_state_get(f, known == NULL ? &(struct digest){} : &known->current);
-    struct revision_state *other = canary == NULL ? NULL : revision_state_get(f, &canary->id);
-    *(f->base != NULL ? &f->held_canary : &f->canary) = other;
+    f->side = revision_state_get(f, known == nullptr ? &(struct digest){} : &known->current);
+    struct revision_state *other = canary == nullptr ? nullptr : revision_state_get(f, &canary->id);
+    *(f->base != nullptr ? &f->held_canary : &f->canary) = other;
     f->next = f->next == other ? other : f->side;
-    for (struct revision_state *s = f->sides; s != NULL; s = s->next) {
-        s->revision = s == f->side ? f->current : s == other ? canary : NULL;
+    for (struct revision_state *s = f->sides; s != nullptr; s = s->next) {
+        s->revision = s == f->side ? f->current : s == other ? canary : nullptr;
     }
 }
 
@@ -160,10 +160,10 @@ static void changed(struct core *c, struct function_state *f, const struct catal
         failing_calls_changed(f);
         rollout_begin(c, f, &before->id, before->ready);
     }
-    if (known == NULL) {
+    if (known == nullptr) {
         f->handover = (struct handover){.old = 0}; /* Another function may get the name. */
     }
-    f->index = known == NULL ? 0 : known->index;
+    f->index = known == nullptr ? 0 : known->index;
     start_allowed(f->side); /* Another revision may start where the last one could not. */
     f->side->crash_loop = (struct crash_loop){};
     trial_changed(c, f);
@@ -175,10 +175,11 @@ static void changed(struct core *c, struct function_state *f, const struct catal
 static void scale_changes_follow(struct core *c, struct function_state *f,
                                  const struct catalog_function *known)
 {
-    f->bounds = known == NULL     ? (struct scale_bounds){}
-                : f->base != NULL ? (struct scale_bounds){.max = MANIFEST_SCALE_MAX_MAX}
-                                  : scale_bounds_of(known);
-    const uint64_t due_ms = known == NULL ? UINT64_MAX : scale_overrides_due_ms(&known->overrides);
+    f->bounds = known == nullptr     ? (struct scale_bounds){}
+                : f->base != nullptr ? (struct scale_bounds){.max = MANIFEST_SCALE_MAX_MAX}
+                                     : scale_bounds_of(known);
+    const uint64_t due_ms =
+        known == nullptr ? UINT64_MAX : scale_overrides_due_ms(&known->overrides);
     c->scale_ends_ms = due_ms < c->scale_ends_ms ? due_ms : c->scale_ends_ms;
 }
 
@@ -189,7 +190,7 @@ struct sides_before {
 
 static const struct revision_state *canary_of(const struct function_state *f)
 {
-    return f->base != NULL ? f->held_canary : f->canary;
+    return f->base != nullptr ? f->held_canary : f->canary;
 }
 
 static void state_follow(struct core *c, struct core_time now, struct function_state *f,
@@ -197,13 +198,13 @@ static void state_follow(struct core *c, struct core_time now, struct function_s
 {
     const struct revision_state *before = sides.side, *canary_before = sides.canary;
     const struct catalog_revision *r = f->current;
-    if (f->base == NULL) {
+    if (f->base == nullptr) {
         release_run_follow(c, now, f, known);
     }
     scale_changes_follow(c, f, known);
     restart_follow(now, f, known);
     /* A restored function has the index of another log, which may come again in this one. */
-    if ((known == NULL ? 0 : known->index) != f->index || f->side != before) {
+    if ((known == nullptr ? 0 : known->index) != f->index || f->side != before) {
         changed(c, f, known, before);
     } else if (canary_of(f) != canary_before) {
         f->replacing = false;
@@ -211,7 +212,7 @@ static void state_follow(struct core *c, struct core_time now, struct function_s
     }
     /* Also without a change: a state that was loaded has the same revision elsewhere in memory. */
     function_group_ask(c, f);
-    if (r != NULL) {
+    if (r != nullptr) {
         uint32_t said = spec_priority(&r->spec);
         f->own_priority = said < MANIFEST_PRIORITY_MAX ? said : MANIFEST_PRIORITY_MAX;
     }
@@ -220,20 +221,20 @@ static void state_follow(struct core *c, struct core_time now, struct function_s
     keep_warm_follow(c, now, f);
     f->jobs = jobs_function_get(&c->catalog.jobs, f->name, f->hold);
     f->jobs->state = f;
-    for (struct revision_state *s = f->sides, *next; s != NULL; s = next) {
+    for (struct revision_state *s = f->sides, *next; s != nullptr; s = next) {
         next = s->next;
-        if (s->revision == NULL) {
+        if (s->revision == nullptr) {
             calls_unpin(c, s);
             pinned_calls_fail(c, now, s, STATUS_CONFLICT, PINNED_GONE_TEXT);
             revision_state_release(f, s);
         }
     }
-    if (r == NULL) {
+    if (r == nullptr) {
         calls_fail_queue(c, now, f, STATUS_NOT_FOUND, "the function was deleted");
     }
     struct instance *i;
     DL_FOREACH(f->instances, i) {
-        if (instance_is_live(i) && f->base == NULL) {
+        if (instance_is_live(i) && f->base == nullptr) {
             i->packed = function_packs(&i->side->revision->spec);
         }
         /* It was started when its revision was current, for holds that do not name a canary. */
@@ -249,10 +250,10 @@ static void state_follow(struct core *c, struct core_time now, struct function_s
 struct function_state *function_holds_get(struct core *c, struct core_time now,
                                           struct function_state *base, enum hold_kind hold)
 {
-    if (base->holds[hold] == NULL) {
+    if (base->holds[hold] == nullptr) {
         const struct catalog_function *known = catalog_function_find(&c->catalog, base->name);
         struct function_state *f = function_state_new(c, base->name, base, hold);
-        const struct sides_before before = {f->side, NULL};
+        const struct sides_before before = {f->side, nullptr};
         sides_follow(c, f, known);
         state_follow(c, now, f, known, before);
     }
@@ -263,22 +264,22 @@ struct function_state *function_holds_get(struct core *c, struct core_time now,
 static void follow(struct core *c, struct core_time now, struct function_state *f,
                    const struct catalog_function *known)
 {
-    for (const struct catalog_revision *r = known != NULL ? known->revisions : NULL; r != NULL;
-         r = r->next) {
+    for (const struct catalog_revision *r = known != nullptr ? known->revisions : nullptr;
+         r != nullptr; r = r->next) {
         f->writes_shared = f->writes_shared || spec_writes_shared(&r->spec);
     }
     struct sides_before before[HOLD_KINDS] = {};
-    for (struct function_state *g = f; g != NULL; g = function_holds_next(g)) {
+    for (struct function_state *g = f; g != nullptr; g = function_holds_next(g)) {
         before[g->hold] = (struct sides_before){g->side, canary_of(g)};
         sides_follow(c, g, known);
     }
-    for (struct function_state *g = f; g != NULL; g = function_holds_next(g)) {
+    for (struct function_state *g = f; g != nullptr; g = function_holds_next(g)) {
         state_follow(c, now, g, known, before[g->hold]);
     }
     for (enum hold_kind hold = HOLD_NONE + 1; hold < HOLD_KINDS; hold++) {
-        if (f->holds[hold] != NULL) {
+        if (f->holds[hold] != nullptr) {
             function_state_release(c, f->holds[hold]);
-        } else if (known != NULL && f->jobs->holds[hold] != NULL) {
+        } else if (known != nullptr && f->jobs->holds[hold] != nullptr) {
             (void)function_holds_get(c, now, f, hold);
         }
     }
@@ -289,12 +290,12 @@ void function_state_sync(struct core *c, struct core_time now, const char *name)
 {
     const struct catalog_function *known = catalog_function_find(&c->catalog, name);
     struct function_state *f = function_state_find(c, name);
-    if (f == NULL && known == NULL) {
+    if (f == nullptr && known == nullptr) {
         return;
     }
-    f = f != NULL ? f : function_state_new(c, known->name, NULL, HOLD_NONE);
-    const bool deployed = known != NULL && digest_compare(&known->current, &f->side->id) != 0;
-    if (known == NULL || known->index != f->index || deployed || f->canary != NULL) {
+    f = f != nullptr ? f : function_state_new(c, known->name, nullptr, HOLD_NONE);
+    const bool deployed = known != nullptr && digest_compare(&known->current, &f->side->id) != 0;
+    if (known == nullptr || known->index != f->index || deployed || f->canary != nullptr) {
         node_snapshots_follow(c, name);
     }
     follow(c, now, f, known);
@@ -305,7 +306,7 @@ void function_state_sync(struct core *c, struct core_time now, const char *name)
 
 void function_states_sync_moved(struct core *c, struct core_time now, const char *except)
 {
-    for (const struct catalog_function *k = c->catalog.functions; k != NULL; k = k->hh.next) {
+    for (const struct catalog_function *k = c->catalog.functions; k != nullptr; k = k->hh.next) {
         if (k->moved_index == c->catalog.index && strcmp(k->name, except) != 0) {
             function_state_sync(c, now, k->name);
         }
@@ -318,9 +319,9 @@ void function_states_sync(struct core *c, struct core_time now)
     HASH_ITER(hh, c->functions, f, next) {
         follow(c, now, f, catalog_function_find(&c->catalog, f->name));
     }
-    for (struct catalog_function *k = c->catalog.functions; k != NULL; k = k->hh.next) {
-        if (function_state_find(c, k->name) == NULL) {
-            follow(c, now, function_state_new(c, k->name, NULL, HOLD_NONE), k);
+    for (struct catalog_function *k = c->catalog.functions; k != nullptr; k = k->hh.next) {
+        if (function_state_find(c, k->name) == nullptr) {
+            follow(c, now, function_state_new(c, k->name, nullptr, HOLD_NONE), k);
         }
     }
 }

@@ -16,7 +16,7 @@ static uint64_t time_before(uint64_t at_us, uint64_t us)
 static struct function_state *function_of(const struct core *c, const char *name)
 {
     struct function_state *f = function_state_find(c, name);
-    return f != NULL && f->current != NULL ? f : NULL;
+    return f != nullptr && f->current != nullptr ? f : nullptr;
 }
 
 static void failure_count(struct core *c, struct core_time now, struct function_state *f,
@@ -47,7 +47,7 @@ static void failure_take(struct core *c, struct core_time now,
                          const struct reported_failure *failure)
 {
     struct function_state *f = function_of(c, failure->function);
-    if (f == NULL || failure->count == 0 || counted_calls_have(c, failure->invocation)) {
+    if (f == nullptr || failure->count == 0 || counted_calls_have(c, failure->invocation)) {
         return;
     }
     if (failure->code != STATUS_OK) {
@@ -63,7 +63,7 @@ static void stall_take(const struct core *c, struct core_time now,
 {
     struct function_state *f = function_of(c, stall->function);
     const uint64_t to_us = time_before(now.mono_us, stall->ago_us);
-    if (f != NULL && to_us != 0) {
+    if (f != nullptr && to_us != 0) {
         outages_note_stall(now, f,
                            (struct outage_span){time_before(to_us, stall->duration_us), to_us});
     }
@@ -73,7 +73,7 @@ void gateway_reports_take(struct core *c, struct core_time now, uint64_t peer,
                           const struct web_report *report)
 {
     const struct peer *p = peer_find(c, peer);
-    if (!c->leader || p == NULL || p->who.role != ROLE_WEB) {
+    if (!c->leader || p == nullptr || p->who.role != ROLE_WEB) {
         return;
     }
     for (size_t k = 0; k < report->failures_count; k++) {

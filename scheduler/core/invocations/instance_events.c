@@ -64,7 +64,7 @@ static void waiting_calls_fail(struct core *c, struct core_time now,
     }
     pinned_calls_fail(c, now, s, code, text);
     if (!f->handover.old_serves && !trial_goes_on(c, f) &&
-        (f->canary == NULL || !release_split_overflows(f))) {
+        (f->canary == nullptr || !release_split_overflows(f))) {
         calls_fail_queue(c, now, f, code, text);
         if (start_is_own_fault(start->cause) || code == STATUS_TIMEOUT) {
             finishing_start_failed(c, now, f, code, text);
@@ -141,7 +141,7 @@ void instance_gone(struct core *c, struct core_time now, struct instance *i, enu
         restore_health_note_end(c, now, i, lost);
     }
     calls_unname(c, now, i);
-    struct revision_state *live = instance_is_live(i) ? i->side : NULL;
+    struct revision_state *live = instance_is_live(i) ? i->side : nullptr;
     const struct failed_start failure = {f, live, n, i->id, code, code, message, i->dedicated};
     bool began = !starting || !start_is_refused(code);
     if (began || i->gpu_millis % 1000 != 0) { /* Others may have used a shared device before. */
@@ -170,7 +170,7 @@ void instances_event(struct core *c, struct core_time now, struct node *n,
                      const struct instance_report *r, enum status_code code)
 {
     struct instance *i = instance_find(c, r->instance);
-    if (i == NULL || i->node != n) {
+    if (i == nullptr || i->node != n) {
         c->stats.reports_stale++;
         strays_note(n, r);
         if (r->state != INSTANCE_ENDED) {

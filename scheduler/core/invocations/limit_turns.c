@@ -15,8 +15,8 @@ static struct function_state *turn_holder(const struct core *c, struct core_time
                                           const struct job_turn *t)
 {
     struct function_state *f =
-        now.mono_us < t->until_us ? function_state_find(c, t->function) : NULL;
-    return f != NULL && t->hold != HOLD_NONE ? f->holds[t->hold] : f;
+        now.mono_us < t->until_us ? function_state_find(c, t->function) : nullptr;
+    return f != nullptr && t->hold != HOLD_NONE ? f->holds[t->hold] : f;
 }
 
 /* Whether f, with so many running attempts, comes before g. Under a rate alone, running attempts do
@@ -37,7 +37,7 @@ static void turn_enter(const struct core *c, struct core_time now, const struct 
                        struct job_turn *t, bool by_running)
 {
     const struct function_state *holder = turn_holder(c, now, t);
-    if (holder == NULL || holder == f || precedes(f, f->jobs->running, holder, by_running)) {
+    if (holder == nullptr || holder == f || precedes(f, f->jobs->running, holder, by_running)) {
         memcpy(t->function, f->name, sizeof t->function);
         t->hold = (uint8_t)f->hold;
         t->until_us = now.mono_us + TURN_US;
@@ -53,7 +53,8 @@ static bool has_turn(struct core_time now, const struct function_state *f, const
 static bool can_get_slot(const struct function_state *f)
 {
     return !attempts_are_at_max(f) &&
-           (f->free != NULL || (f->pending_us == 0 && f->side->failures + f->side->refused == 0));
+           (f->free != nullptr ||
+            (f->pending_us == 0 && f->side->failures + f->side->refused == 0));
 }
 
 static bool can_use_turn(const struct core *c, struct core_time now, const struct function_state *f)
@@ -66,7 +67,7 @@ static void parent_turn_enter(const struct core *c, struct core_time now,
                               const struct function_state *f)
 {
     struct job_turn *t = &f->jobs->space->parent_turn;
-    if (!durable_may_start(c, f) || f->jobs->awaited != NULL || !can_get_slot(f) ||
+    if (!durable_may_start(c, f) || f->jobs->awaited != nullptr || !can_get_slot(f) ||
         jobs_running_allowance(f->jobs->running, durable_running_max(f)) == 0) {
         return;
     }
@@ -90,7 +91,7 @@ void limit_turns_enter(const struct core *c, struct core_time now, struct functi
     const bool space_allows = jobs_namespace_allowance(f->jobs, now.mono_us) > 0;
     bool tenant_allows = false;
     for (int priority = SPAWN_PRIORITY_MAX; priority > 0; priority--) {
-        for (const struct job_lane *l = f->jobs->lanes[priority]; l != NULL; l = l->next) {
+        for (const struct job_lane *l = f->jobs->lanes[priority]; l != nullptr; l = l->next) {
             struct job_tenant *n = l->key.tenant;
             const bool allows = jobs_tenant_allowance(n, f->jobs, now.mono_us, 0) > 0;
             tenant_allows = tenant_allows || allows;
@@ -128,12 +129,12 @@ static struct function_state *turn_pass(const struct core *c, struct core_time n
                                         bool reached)
 {
     struct function_state *holder = turn_holder(c, now, t);
-    if (holder == NULL || holder == f) {
-        return NULL;
+    if (holder == nullptr || holder == f) {
+        return nullptr;
     }
     if (reached && f->jobs->waiting > 0 && precedes(f, f->jobs->running - 1, holder, true)) {
         t->until_us = 0;
-        return NULL;
+        return nullptr;
     }
     return holder;
 }
@@ -146,6 +147,6 @@ struct function_state *limit_turns_pass(const struct core *c, struct core_time n
     struct function_state *by_space =
         turn_pass(c, now, f, &space->turn, space->running >= space->running_max);
     struct function_state *by_tenant =
-        n->running_max > 0 ? turn_pass(c, now, f, &n->turn, n->running >= n->running_max) : NULL;
-    return by_tenant != NULL ? by_tenant : by_space;
+        n->running_max > 0 ? turn_pass(c, now, f, &n->turn, n->running >= n->running_max) : nullptr;
+    return by_tenant != nullptr ? by_tenant : by_space;
 }

@@ -33,7 +33,7 @@ static void cancel_add(struct core *c, struct id128 parent, uint64_t until_us)
     struct nested *n = nested_get(c);
     struct nested_cancel *k;
     HASH_FIND(hh, n->cancels, &parent, sizeof parent, k);
-    if (k == NULL) {
+    if (k == nullptr) {
         k = mem_must(mem_alloc(sizeof *k));
         *k = (struct nested_cancel){.parent = parent, .until_us = until_us};
         HASH_ADD(hh, n->cancels, parent, sizeof k->parent, k);
@@ -61,16 +61,16 @@ static bool was_stopped(const struct core *c, const struct job *j)
 static void family_look(struct core *c, const struct job_family *f)
 {
     const struct job *parent =
-        f == NULL || f->attached == NULL ? NULL : jobs_find(&c->catalog.jobs, f->parent);
-    if (parent != NULL && was_stopped(c, parent)) {
+        f == nullptr || f->attached == nullptr ? nullptr : jobs_find(&c->catalog.jobs, f->parent);
+    if (parent != nullptr && was_stopped(c, parent)) {
         cancel_add(c, f->parent, 0);
     }
 }
 
 void nested_cancels_job(struct core *c, const struct job *j)
 {
-    if (c->leader && c->catalog.jobs.families != NULL) {
-        const bool spawned = j->state == INVOCATION_QUEUED && j->child != NULL;
+    if (c->leader && c->catalog.jobs.families != nullptr) {
+        const bool spawned = j->state == INVOCATION_QUEUED && j->child != nullptr;
         family_look(c, spawned ? j->child->family : job_family_find(&c->catalog.jobs, j->id));
     }
 }
@@ -79,14 +79,15 @@ void nested_cancels_call(struct core *c, struct core_time now, uint64_t peer,
                          const struct result *r)
 {
     const struct instance *i = instance_find(c, r->instance);
-    if (i == NULL || i->node->peer != peer || jobs_find(&c->catalog.jobs, r->invocation) != NULL) {
+    if (i == nullptr || i->node->peer != peer ||
+        jobs_find(&c->catalog.jobs, r->invocation) != nullptr) {
         return;
     }
     const struct catalog_revision *current =
         instance_is_live(i) ? i->side->revision : i->function->current;
-    const bool may_spawn = current != NULL && nested_may_call(&current->spec) &&
+    const bool may_spawn = current != nullptr && nested_may_call(&current->spec) &&
                            HASH_COUNT(nested_get(c)->cancels) < CALLS_KEPT_MAX;
-    if (may_spawn || job_family_find(&c->catalog.jobs, r->invocation) != NULL) {
+    if (may_spawn || job_family_find(&c->catalog.jobs, r->invocation) != nullptr) {
         cancel_add(c, r->invocation, now.mono_us + CALL_KEPT_US);
     }
 }
@@ -95,8 +96,8 @@ void nested_cancels_register(struct core *c, struct core_time now, const struct 
 {
     for (size_t i = 0; i < r->stopped_calls_count; i++) {
         const struct id128 call = r->stopped_calls[i].invocation;
-        if (jobs_find(&c->catalog.jobs, call) == NULL &&
-            job_family_find(&c->catalog.jobs, call) != NULL) {
+        if (jobs_find(&c->catalog.jobs, call) == nullptr &&
+            job_family_find(&c->catalog.jobs, call) != nullptr) {
             cancel_add(c, call, now.mono_us + CALL_KEPT_US);
         }
     }
@@ -105,7 +106,8 @@ void nested_cancels_register(struct core *c, struct core_time now, const struct 
 void nested_cancels_begin(struct core *c)
 {
     const struct job_families *all = c->catalog.jobs.families;
-    for (const struct job_family *f = all == NULL ? NULL : all->all; f != NULL; f = f->hh.next) {
+    for (const struct job_family *f = all == nullptr ? nullptr : all->all; f != nullptr;
+         f = f->hh.next) {
         family_look(c, f);
     }
 }
@@ -126,13 +128,13 @@ static size_t batch_fill(struct core *c, struct core_time now, struct id128 out[
         struct nested_cancel *k = n->cancels;
         const struct job_family *f = job_family_find(&c->catalog.jobs, k->parent);
         const struct job *parent = jobs_find(&c->catalog.jobs, k->parent);
-        const struct job_child *child = f == NULL ? NULL : f->attached;
-        if ((parent != NULL && !was_stopped(c, parent)) || /* It was redriven. */
-            (child == NULL && now.mono_us >= k->until_us)) {
+        const struct job_child *child = f == nullptr ? nullptr : f->attached;
+        if ((parent != nullptr && !was_stopped(c, parent)) || /* It was redriven. */
+            (child == nullptr && now.mono_us >= k->until_us)) {
             cancel_free(c, k);
             continue;
         }
-        for (; child != NULL && count < BATCH_MAX; child = child->next) {
+        for (; child != nullptr && count < BATCH_MAX; child = child->next) {
             out[count++] = child->job->id;
         }
         HASH_DEL(n->cancels, k);
@@ -157,7 +159,7 @@ void nested_cancels_tick(struct core *c, struct core_time now)
 
 void nested_cancels_clear(struct core *c)
 {
-    while (c->nested != NULL && c->nested->cancels != NULL) {
+    while (c->nested != nullptr && c->nested->cancels != nullptr) {
         cancel_free(c, c->nested->cancels);
     }
 }
@@ -170,7 +172,7 @@ bool nested_canceled_with_parent(const struct core *c, const struct job *j)
     struct arena a = {};
     struct state_job s;
     jobs_content(&c->catalog.jobs, j, &a, &s);
-    const bool with_parent = strstr(s.message, REASON) != NULL;
+    const bool with_parent = strstr(s.message, REASON) != nullptr;
     arena_close(&a);
     return with_parent;
 }

@@ -30,7 +30,7 @@ struct nested_space {
 
 struct nested *nested_get(struct core *c)
 {
-    if (c->nested == NULL) {
+    if (c->nested == nullptr) {
         c->nested = mem_must(mem_zalloc(1, sizeof *c->nested));
     }
     return c->nested;
@@ -38,12 +38,12 @@ struct nested *nested_get(struct core *c)
 
 void nested_close(struct core *c)
 {
-    if (c->nested != NULL) {
+    if (c->nested != nullptr) {
         nested_waits_forget(c, 0, 0);
         nested_cancels_clear(c);
-        CHECK(c->nested->parents == NULL);
+        CHECK(c->nested->parents == nullptr);
         mem_free(c->nested);
-        c->nested = NULL;
+        c->nested = nullptr;
     }
 }
 
@@ -53,18 +53,18 @@ bool nested_parent_runs(const struct core *c, struct id128 invocation, const str
 {
     const struct attempt *a = attempt_find(c, invocation);
     const struct foreign *n = i->foreigners;
-    while (n != NULL && id_compare(n->invocation, invocation) != 0) {
+    while (n != nullptr && id_compare(n->invocation, invocation) != 0) {
         n = n->next;
     }
-    return id_is_zero(invocation) || (a != NULL && a->instance == i) || n != NULL;
+    return id_is_zero(invocation) || (a != nullptr && a->instance == i) || n != nullptr;
 }
 
 struct nested_parent *nested_parent_find(const struct core *c, struct id128 invocation,
                                          struct id128 instance)
 {
     const struct nested_parent_key key = {invocation, instance};
-    struct nested_parent *p = NULL;
-    if (c->nested != NULL) {
+    struct nested_parent *p = nullptr;
+    if (c->nested != nullptr) {
         HASH_FIND(hh, c->nested->parents, &key, sizeof key, p);
     }
     return p;
@@ -73,13 +73,13 @@ struct nested_parent *nested_parent_find(const struct core *c, struct id128 invo
 struct instance *nested_parent_instance(const struct core *c, const struct nested_parent *p)
 {
     struct instance *i = instance_find(c, p->key.instance);
-    return i != NULL && i->sequence == p->sequence ? i : NULL;
+    return i != nullptr && i->sequence == p->sequence ? i : nullptr;
 }
 
 static struct nested_space *space_find(const struct core *c, const struct instance *i)
 {
-    struct nested_space *n = NULL;
-    if (c->nested != NULL) {
+    struct nested_space *n = nullptr;
+    if (c->nested != nullptr) {
         HASH_FIND_STR(c->nested->spaces, i->function->space->name.text, n);
     }
     return n;
@@ -94,7 +94,7 @@ static struct nested_parent *parent_new(struct core *c, const struct instance *i
     memcpy(p->function.text, i->function->name, sizeof p->function.text);
     p->revision = i->side->id;
     p->space = space_find(c, i);
-    if (p->space == NULL) {
+    if (p->space == nullptr) {
         p->space = mem_must(mem_zalloc(1, sizeof *p->space));
         p->space->name = i->function->space->name;
         HASH_ADD_STR(all->spaces, name.text, p->space);
@@ -106,7 +106,7 @@ static struct nested_parent *parent_new(struct core *c, const struct instance *i
 static void parent_free(struct core *c, struct nested_parent *p)
 {
     struct instance *i = nested_parent_instance(c, p);
-    if (i != NULL) {
+    if (i != nullptr) {
         i->waiting -= p->lends;
         if (i->cpu_released && (instance_works(i) || i->state == INSTANCE_STARTING)) {
             idle_cpu_take_back(c, i);
@@ -128,8 +128,8 @@ static void parent_free(struct core *c, struct nested_parent *p)
 struct status nested_waits_check(const struct core *c, const struct instance *i, struct errmsg *msg)
 {
     const struct nested_space *n = space_find(c, i);
-    return n == NULL || share_fits((struct share_use){n->waits + 1, c->nested->waits + 1},
-                                   NESTED_WAITS_MAX)
+    return n == nullptr || share_fits((struct share_use){n->waits + 1, c->nested->waits + 1},
+                                      NESTED_WAITS_MAX)
                ? status_ok()
                : status_fail(msg, STATUS_LIMIT,
                              "the functions of namespace %s wait for %" PRIu64
@@ -141,7 +141,7 @@ struct nested_wait *nested_wait_begin(struct core *c, struct core_time now, stru
                                       struct id128 invocation, uint32_t depth)
 {
     struct nested_parent *p = nested_parent_find(c, invocation, i->id);
-    if (p == NULL) {
+    if (p == nullptr) {
         p = parent_new(c, i, invocation);
         p->depth = depth;
         p->since_us = now.mono_us;
@@ -163,8 +163,8 @@ void nested_wait_adopt(struct core *c, struct core_time now, struct attempt *a,
                        const struct caller *parent)
 {
     struct instance *i = instance_find(c, parent->instance);
-    if (i != NULL && nested_parent_runs(c, parent->invocation, i) &&
-        status_is_ok(nested_waits_check(c, i, NULL))) {
+    if (i != nullptr && nested_parent_runs(c, parent->invocation, i) &&
+        status_is_ok(nested_waits_check(c, i, nullptr))) {
         a->wait = nested_wait_begin(c, now, i, parent->invocation, parent->depth);
         a->wait->call = a;
     }
@@ -180,7 +180,7 @@ void nested_wait_end(struct core *c, struct nested_wait *w)
     mem_free(w);
     p->space->waits--;
     c->nested->waits--;
-    if (p->waits == NULL) {
+    if (p->waits == nullptr) {
         parent_free(c, p);
     }
 }
@@ -195,13 +195,13 @@ void nested_wait_keep(struct core *c, struct nested_wait *w, uint64_t peer, uint
 void nested_waits_forget(struct core *c, uint64_t peer, uint64_t request)
 {
     struct nested_wait *w, *next;
-    if (c->nested == NULL) {
+    if (c->nested == nullptr) {
         return;
     }
     if (request != 0) {
         const struct nested_wait_key key = {peer, request};
         HASH_FIND(hh, c->nested->former, &key, sizeof key, w);
-        if (w != NULL) {
+        if (w != nullptr) {
             nested_wait_end(c, w);
         }
         return;
@@ -240,11 +240,12 @@ void nested_lend_for(struct core *c, struct core_time now, const struct nested_p
                      struct function_state *callee)
 {
     struct instance *i = nested_parent_instance(c, p);
-    if (i != NULL && callee != NULL && callee->current != NULL && callee->free == NULL) {
+    if (i != nullptr && callee != nullptr && callee->current != nullptr &&
+        callee->free == nullptr) {
         idle_cpu_lend(c, i);
         callee_note(c, now, p, ancestors_inheritance(c, now, i, p->key.invocation), callee);
         awaited_follow(c, now, callee);
-    } else if (i != NULL && quota_has_excess(i->function->space)) {
+    } else if (i != nullptr && quota_has_excess(i->function->space)) {
         idle_cpu_lend(c, i); /* The callee's instance has started on this CPU. */
     }
 }
@@ -256,11 +257,11 @@ static void parent_check(struct core *c, struct core_time now, const struct nest
     if (now.mono_us - p->since_us >= CHECK_US) {
         idle_cpu_lend(c, i);
     }
-    for (const struct nested_wait *w = p->waits; w != NULL; w = w->next) {
-        struct function_state *callee = w->call != NULL     ? w->call->function
-                                        : w->waiter != NULL ? w->waiter->job->function->state
-                                                            : NULL;
-        if (callee != NULL && callee->current != NULL) {
+    for (const struct nested_wait *w = p->waits; w != nullptr; w = w->next) {
+        struct function_state *callee = w->call != nullptr     ? w->call->function
+                                        : w->waiter != nullptr ? w->waiter->job->function->state
+                                                               : nullptr;
+        if (callee != nullptr && callee->current != nullptr) {
             callee_note(c, now, p, from, callee);
         }
     }
@@ -269,18 +270,18 @@ static void parent_check(struct core *c, struct core_time now, const struct nest
 void nested_tick(struct core *c, struct core_time now)
 {
     struct nested *n = c->nested;
-    if (n == NULL) {
+    if (n == nullptr) {
         return;
     }
     nested_cancels_tick(c, now);
-    if (n->parents == NULL || now.mono_us - n->checked_us < period_us(n)) {
+    if (n->parents == nullptr || now.mono_us - n->checked_us < period_us(n)) {
         return;
     }
     n->checked_us = now.mono_us;
     n->passes++;
-    for (const struct nested_parent *p = n->parents; p != NULL; p = p->hh.next) {
+    for (const struct nested_parent *p = n->parents; p != nullptr; p = p->hh.next) {
         struct instance *i = nested_parent_instance(c, p);
-        if (i != NULL) {
+        if (i != nullptr) {
             parent_check(c, now, p, i);
             queued_children_note(c, now, p, period_us(n));
         }

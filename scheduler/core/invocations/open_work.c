@@ -52,8 +52,8 @@ static void calls_check(struct core *c, struct core_time now, struct peer *p)
 {
     static const struct nested_parent none;
     struct errmsg why;
-    for (struct attempt *a = p->called, *next; a != NULL; a = next) {
-        const struct nested_parent *parent = a->wait != NULL ? a->wait->parent : &none;
+    for (struct attempt *a = p->called, *next; a != nullptr; a = next) {
+        const struct nested_parent *parent = a->wait != nullptr ? a->wait->parent : &none;
         const struct call_maker maker = {p, parent->function.text, &parent->revision};
         next = a->peer_next;
         if (!must_end(c, maker, a->function->name, &a->stream, &why)) {
@@ -74,7 +74,7 @@ static void streams_check(struct core *c, struct core_time now)
     if (c->calls.streams == 0 && former_calls_count(c) == 0) {
         return;
     }
-    for (struct peer *p = c->peers; p != NULL; p = p->hh.next) {
+    for (struct peer *p = c->peers; p != nullptr; p = p->hh.next) {
         if (p->calls > 0) {
             calls_check(c, now, p);
         }
@@ -108,8 +108,8 @@ static void cancel_done(void *data, struct status s, const char *, uint64_t)
 {
     struct canceling *k = data;
     struct core *c = k->core;
-    const struct job *j = status_is_ok(s) ? jobs_find(&c->catalog.jobs, k->hold) : NULL;
-    if (j != NULL) {
+    const struct job *j = status_is_ok(s) ? jobs_find(&c->catalog.jobs, k->hold) : nullptr;
+    if (j != nullptr) {
         end_record(c, j);
     }
     if (--c->gate.cancels_pending == 0 && status_is_ok(s)) {
@@ -149,7 +149,7 @@ static void hold_check(struct core *c, struct core_time now, const struct job *j
 /* Requests get half of the limit, so that they cannot block the periodic check. */
 void open_work_check_hold(struct core *c, struct core_time now, const struct job *j)
 {
-    if (j != NULL && j->function->hold != HOLD_NONE &&
+    if (j != nullptr && j->function->hold != HOLD_NONE &&
         c->gate.cancels_pending < OPEN_WORK_CANCELS_MAX / 2) {
         hold_check(c, now, j);
     }
@@ -158,9 +158,9 @@ void open_work_check_hold(struct core *c, struct core_time now, const struct job
 static void holds_check(struct core *c, struct core_time now)
 {
     const struct job_function *f = c->catalog.jobs.functions;
-    for (; f != NULL; f = jobs_function_next(f)) {
-        const struct job *j = f->hold != HOLD_NONE ? f->lists[JOB_LIST_QUEUED] : NULL;
-        for (; j != NULL && c->gate.cancels_pending < OPEN_WORK_CANCELS_MAX; j = j->list_next) {
+    for (; f != nullptr; f = jobs_function_next(f)) {
+        const struct job *j = f->hold != HOLD_NONE ? f->lists[JOB_LIST_QUEUED] : nullptr;
+        for (; j != nullptr && c->gate.cancels_pending < OPEN_WORK_CANCELS_MAX; j = j->list_next) {
             hold_check(c, now, j);
         }
     }

@@ -45,8 +45,8 @@ static bool outcome_refuse(struct core *c, const struct outcome_asker *to, const
     if (gate_refuse_ended_token(c, to->peer, to->request)) {
         return true;
     }
-    if (j == NULL || !gate_reads_outcome(c, to->peer, j)) {
-        bool denied = j != NULL && to->admitted;
+    if (j == nullptr || !gate_reads_outcome(c, to->peer, j)) {
+        bool denied = j != nullptr && to->admitted;
         outcome_fail(c, to->peer, to->request, denied ? STATUS_DENIED : STATUS_NOT_FOUND,
                      denied ? "your permission to read this outcome ended during the wait; see "
                               "skep whoami"
@@ -149,32 +149,33 @@ static void outcome_send(struct core *c, const struct outcome_asker *to, const s
                                     .exit_code = s.exit_code,
                                     .held = held,
                                     .blocked = blocked}};
-    const struct peer *asker = s.hold != HOLD_NONE ? peer_find(c, to->peer) : NULL;
-    m.outcome.hold = asker != NULL && invocation_is_own(c, asker, j) ? s.hold : HOLD_NONE;
+    const struct peer *asker = s.hold != HOLD_NONE ? peer_find(c, to->peer) : nullptr;
+    m.outcome.hold = asker != nullptr && invocation_is_own(c, asker, j) ? s.hold : HOLD_NONE;
     if (m.outcome.hold != HOLD_NONE) {
         m.outcome.labels = s.labels;
         m.outcome.labels_count = s.labels_count;
     } else if (s.hold != HOLD_NONE) { /* Only its owner may read what a sandbox has printed. */
-        m.outcome.output = bytes_of(NULL, 0);
+        m.outcome.output = bytes_of(nullptr, 0);
         m.outcome.output_ref = (struct digest){};
         m.outcome.output_bytes = 0;
     }
     char obstacle[REASON_BYTES_MAX];
-    if (hold_instance(j) != NULL) {
+    if (hold_instance(j) != nullptr) {
         const struct hold_ending ending = hold_ending_of(c, hold_instance(j));
         const struct function_state *f = hold_instance(j)->function;
-        const bool has_canary = f->held_canary != NULL && !release_is_staged(f->base);
+        const bool has_canary = f->held_canary != nullptr && !release_is_staged(f->base);
         m.outcome.instance = hold_instance(j)->id;
         m.outcome.revision = hold_instance(j)->side->id;
         m.outcome.canary = has_canary ? f->held_canary->id : (struct digest){};
         m.outcome.notice = ending.reason;
         m.outcome.ends_in_ms = ending.in_ms;
-    } else if (j->function->hold != HOLD_NONE && j->lane != NULL && j->function->state != NULL) {
+    } else if (j->function->hold != HOLD_NONE && j->lane != nullptr &&
+               j->function->state != nullptr) {
         trial_obstacle(c, j->function->state, obstacle, sizeof obstacle);
         m.outcome.result_message = obstacle;
     }
     char stall[2 * REASON_BYTES_MAX];
-    if (j->lane != NULL && j->function->state != NULL) {
+    if (j->lane != nullptr && j->function->state != nullptr) {
         const bool reads = gate_peer_reads_words(c, to->peer, j->function->name);
         m.outcome.stalled = trial_stall(c, j->function->state, reads, stall, sizeof stall);
         m.outcome.stalled_why = stall;
@@ -200,10 +201,10 @@ static struct outcome_asker waiter_asker(const struct waiter *w)
 static void waiter_free(struct core *c, struct waiter *w)
 {
     wheel_remove(&w->deadline);
-    if (w->wait != NULL) {
+    if (w->wait != nullptr) {
         nested_wait_end(c, w->wait);
     }
-    if (w->awaited_prev != NULL) {
+    if (w->awaited_prev != nullptr) {
         DL_DELETE2(w->job->function->awaited, w, awaited_prev, awaited_next);
     }
     DL_DELETE(w->job->waiters, w);
@@ -211,7 +212,7 @@ static void waiter_free(struct core *c, struct waiter *w)
     c->waiters_count--;
     w->job->function->space->waiters--;
     struct peer *p = peer_find(c, w->key.peer);
-    if (p != NULL) {
+    if (p != nullptr) {
         p->calls--;
         DL_DELETE2(p->waiters, w, peer_prev, peer_next);
     }
@@ -230,7 +231,7 @@ static void barrier_done(void *data, struct status s, const char *message, uint6
     struct core *c = data;
     bool committed = status_is_ok(s) && index != 0;
     bool limited = s.code == STATUS_LIMIT;
-    while (c->readings_sent != NULL) {
+    while (c->readings_sent != nullptr) {
         struct reading *r = c->readings_sent;
         c->readings_sent = r->next;
         c->readings_count--;
@@ -248,11 +249,11 @@ static void barrier_done(void *data, struct status s, const char *message, uint6
     }
     if (!committed) {
         c->readings_sent = c->readings;
-        c->readings = NULL;
-        if (c->readings_sent != NULL) {
+        c->readings = nullptr;
+        if (c->readings_sent != nullptr) {
             barrier_done(c, s, message, index);
         }
-    } else if (c->readings != NULL) {
+    } else if (c->readings != nullptr) {
         barrier_send(c, c->applying);
     }
 }
@@ -260,7 +261,7 @@ static void barrier_done(void *data, struct status s, const char *message, uint6
 static void barrier_send(struct core *c, struct core_time now)
 {
     c->readings_sent = c->readings;
-    c->readings = NULL;
+    c->readings = nullptr;
     const struct command cmd = {
         .type = COMMAND_EXPIRE, .by = "", .command_expire = {.max = 0}}; /* changes nothing */
     core_submit_end(c, now, &cmd, barrier_done, c);
@@ -270,10 +271,10 @@ static void read_later(struct core *c, struct core_time now, const struct outcom
                        struct id128 invocation)
 {
     const struct job *j = jobs_find(&c->catalog.jobs, invocation);
-    struct namespace_state *n = namespace_state_hold(c, j != NULL ? j->function->name : "/");
+    struct namespace_state *n = namespace_state_hold(c, j != nullptr ? j->function->name : "/");
     const struct share_use use = {n->readings + 1, c->readings_count + 1};
-    struct reading *r = share_fits(use, READINGS_MAX) ? mem_zalloc(1, sizeof *r) : NULL;
-    if (r == NULL) {
+    struct reading *r = share_fits(use, READINGS_MAX) ? mem_zalloc(1, sizeof *r) : nullptr;
+    if (r == nullptr) {
         namespace_state_release(c, n);
         outcome_fail(c, asker->peer, asker->request, STATUS_LIMIT,
                      "too many queries are in progress; try again");
@@ -284,7 +285,7 @@ static void read_later(struct core *c, struct core_time now, const struct outcom
     r->next = c->readings;
     c->readings = r;
     c->readings_count++;
-    if (c->readings_sent == NULL) {
+    if (c->readings_sent == nullptr) {
         barrier_send(c, now);
     }
 }
@@ -303,50 +304,50 @@ void outcomes_receive(struct core *c, struct core_time now, uint64_t peer, const
     }
     struct peer *p = peer_find(c, peer);
     struct job *j = jobs_find(&c->catalog.jobs, m->outcome_query.invocation);
-    if (p == NULL) {
+    if (p == nullptr) {
         outcome_fail(c, peer, m->request, STATUS_NOT_FOUND, unknown_text);
         return;
     }
-    j = j != NULL && gate_reads_outcome(c, peer, j) ? j : NULL;
+    j = j != nullptr && gate_reads_outcome(c, peer, j) ? j : nullptr;
     const struct outcome_asker asker = {.peer = peer,
                                         .request = m->request,
                                         .output_max = output_max_of(&m->outcome_query),
                                         .part = m->outcome_query.part,
                                         .input = m->outcome_query.input,
-                                        .admitted = j != NULL};
+                                        .admitted = j != nullptr};
     if (asker.input && p->who.role == ROLE_AGENT) { /* nested_gate.c answers for its own. */
         outcome_fail(c, peer, m->request, STATUS_DENIED, "a function can read only its own input");
         return;
     }
-    if (asker.input && j != NULL) {
+    if (asker.input && j != nullptr) {
         outcome_send(c, &asker, j); /* An input never changes: true whoever leads. */
         return;
     }
-    if (j != NULL && j->state == INVOCATION_DONE && m->outcome_query.part != 0) {
+    if (j != nullptr && j->state == INVOCATION_DONE && m->outcome_query.part != 0) {
         if (!outcome_refuse(c, &asker, j)) {
             payload_parts_send(c, peer, m, j);
         }
         return;
     }
-    if (j != NULL && (j->state == INVOCATION_DONE || j->state == INVOCATION_CANCELED)) {
+    if (j != nullptr && (j->state == INVOCATION_DONE || j->state == INVOCATION_CANCELED)) {
         outcome_send(c, &asker, j); /* An end that stays: true whoever leads. */
         return;
     }
-    if (j != NULL && m->outcome_query.until_held && hold_instance(j) != NULL) {
+    if (j != nullptr && m->outcome_query.until_held && hold_instance(j) != nullptr) {
         outcome_send(c, &asker, j); /* If the instance is lost by now, the first call says so. */
         return;
     }
     const bool of_parent = p->who.role == ROLE_AGENT && m->outcome_query.caller_count == 1 &&
                            !id_is_zero(m->outcome_query.caller->invocation);
-    if (j == NULL || j->state == INVOCATION_DEAD || m->outcome_query.wait_ms == 0 ||
+    if (j == nullptr || j->state == INVOCATION_DEAD || m->outcome_query.wait_ms == 0 ||
         (!of_parent && durable_is_held(c, j))) { /* Nobody waits for what nobody begins. */
         read_later(c, now, &asker, m->outcome_query.invocation);
         return;
     }
     struct errmsg msg = {.text = "the scheduler is out of memory; try again"};
     struct waiter *w =
-        status_is_ok(work_bounds_waiter(c, now, j, &msg)) ? mem_zalloc(1, sizeof *w) : NULL;
-    if (w == NULL) {
+        status_is_ok(work_bounds_waiter(c, now, j, &msg)) ? mem_zalloc(1, sizeof *w) : nullptr;
+    if (w == nullptr) {
         outcome_fail(c, peer, m->request, STATUS_LIMIT, msg.text);
         return;
     }
@@ -373,7 +374,7 @@ void outcomes_expire(struct core *c, struct core_time now)
 {
     for (uint32_t n = 0; n < DISPATCH_ENDS_MAX; n++) {
         struct wheel_entry *e = wheel_expired(&c->waits, now.mono_us);
-        if (e == NULL) {
+        if (e == nullptr) {
             return;
         }
         struct waiter *w = WHEEL_OWNER(e, struct waiter, deadline);
@@ -390,13 +391,13 @@ bool outcomes_forget_peer(struct core *c, uint64_t peer, uint64_t request)
     if (request != 0) {
         const struct waiter_key key = {peer, request};
         HASH_FIND(hh, c->waiters, &key, sizeof key, w);
-        if (w != NULL) {
+        if (w != nullptr) {
             waiter_free(c, w);
         }
-        return w != NULL;
+        return w != nullptr;
     }
     const struct peer *p = peer_find(c, peer);
-    while (p != NULL && p->waiters != NULL) {
+    while (p != nullptr && p->waiters != nullptr) {
         waiter_free(c, p->waiters);
     }
     return c->waiters_count != before;
@@ -404,10 +405,10 @@ bool outcomes_forget_peer(struct core *c, uint64_t peer, uint64_t request)
 
 void outcomes_tell(struct core *c, struct job *j, enum job_change change)
 {
-    while (j->waiters != NULL) {
+    while (j->waiters != nullptr) {
         struct waiter *w = j->waiters;
         const struct outcome_asker asker = waiter_asker(w);
-        outcome_send(c, &asker, change == JOB_ENDED ? j : NULL);
+        outcome_send(c, &asker, change == JOB_ENDED ? j : nullptr);
         waiter_free(c, w);
     }
 }
@@ -432,7 +433,7 @@ void outcomes_fail_waiter(struct core *c, struct waiter *w, enum status_code cod
 
 void outcomes_role_lost(struct core *c)
 {
-    while (c->waiters != NULL) {
+    while (c->waiters != nullptr) {
         outcomes_fail_waiter(c, c->waiters, STATUS_NOT_LEADER,
                              "this scheduler is no longer the leader");
     }

@@ -23,11 +23,11 @@ struct output_upload {
 struct output_upload *output_queue_join(struct core *c, const struct job *j, uint32_t attempt,
                                         uint64_t attempt_term)
 {
-    struct attempt *a = j == NULL ? NULL : j->running;
-    if (a == NULL || a->attempt != attempt || a->attempt_term != attempt_term) {
-        return NULL;
+    struct attempt *a = j == nullptr ? nullptr : j->running;
+    if (a == nullptr || a->attempt != attempt || a->attempt_term != attempt_term) {
+        return nullptr;
     }
-    if (a->output == NULL) {
+    if (a->output == nullptr) {
         a->output = mem_must(mem_zalloc(1, sizeof *a->output));
         a->output->space = namespace_state_hold(c, j->function->name);
         a->output->attempt = a;
@@ -38,7 +38,7 @@ struct output_upload *output_queue_join(struct core *c, const struct job *j, uin
 
 void output_queue_leave(struct core *c, struct output_upload *u)
 {
-    if (u != NULL) {
+    if (u != nullptr) {
         DL_DELETE(u->space->outputs, u);
         namespace_state_release(c, u->space);
         mem_free(u);
@@ -47,13 +47,13 @@ void output_queue_leave(struct core *c, struct output_upload *u)
 
 bool output_queue_is_first(const struct output_upload *u)
 {
-    return u != NULL && u == u->space->outputs;
+    return u != nullptr && u == u->space->outputs;
 }
 
 uint64_t output_queue_count(const struct output_upload *u)
 {
     uint64_t count = 0;
-    for (; u != NULL; u = u->next) {
+    for (; u != nullptr; u = u->next) {
         count++;
     }
     return count;
@@ -73,7 +73,7 @@ static bool must_yield(const struct core *c, const struct output_upload *u)
 struct status output_queue_check(const struct core *c, struct core_time now,
                                  struct output_upload *u, bool holds_parts, struct errmsg *msg)
 {
-    if (u == NULL) {
+    if (u == nullptr) {
         return status_ok();
     }
     const struct output_upload *first = u->space->outputs;
@@ -89,7 +89,7 @@ struct status output_queue_check(const struct core *c, struct core_time now,
 
 void output_queue_refused(struct output_upload *u, struct core_time now, const char *why)
 {
-    if (u == NULL) {
+    if (u == nullptr) {
         return;
     }
     u->waited = u->waits = true;
@@ -102,7 +102,7 @@ void output_queue_refused(struct output_upload *u, struct core_time now, const c
 
 void output_queue_stored(struct output_upload *u)
 {
-    if (u != NULL) {
+    if (u != nullptr) {
         u->waits = false;
         u->stalled_us = 0;
     }
@@ -111,7 +111,7 @@ void output_queue_stored(struct output_upload *u)
 enum status_code output_queue_verdict(const struct output_upload *u, enum status_code code)
 {
     /* An output that never fits must end as a dead letter. */
-    if (u == NULL ||
+    if (u == nullptr ||
         (u->attempt->attempt > OUTPUT_EXCUSED_MAX && (output_queue_is_first(u) || !u->preempted))) {
         return code;
     }
@@ -124,7 +124,7 @@ enum status_code output_queue_verdict(const struct output_upload *u, enum status
 
 void output_queue_explain(const struct output_upload *u, char *text, size_t size)
 {
-    if (u != NULL && u->waits) {
+    if (u != nullptr && u->waits) {
         const size_t used = strlen(text);
         (void)snprintf(text + used, size - used, "; its output waits for space: %s", u->why);
     }

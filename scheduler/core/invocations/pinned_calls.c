@@ -15,7 +15,7 @@ struct status pinned_calls_side(const struct function_state *f, const char *pref
 {
     const bool current = revision_is_named(&f->side->id, prefix);
     const bool canary =
-        f->canary != NULL && !release_is_staged(f) && revision_is_named(&f->canary->id, prefix);
+        f->canary != nullptr && !release_is_staged(f) && revision_is_named(&f->canary->id, prefix);
     if (current != canary) {
         *out = current ? f->side : f->canary;
         return status_ok();
@@ -53,35 +53,35 @@ const struct revision_state *pinned_calls_filter(const struct function_state *f,
                                                  const struct revision_state *s,
                                                  enum attempt_side by)
 {
-    return s == f->side && f->canary != NULL && by != SIDE_BY_CALLER ? NULL : s;
+    return s == f->side && f->canary != nullptr && by != SIDE_BY_CALLER ? nullptr : s;
 }
 
 /* Naming a revision must not let a call pass those that have waited longer for the same slot. */
 static bool is_behind(const struct function_state *f, const struct attempt *a)
 {
-    const bool competes = a->pin == f->side || f->free != NULL;
-    return competes && f->queue != NULL && f->queue->arrived_us < a->arrived_us;
+    const bool competes = a->pin == f->side || f->free != nullptr;
+    return competes && f->queue != nullptr && f->queue->arrived_us < a->arrived_us;
 }
 
 struct attempt *pinned_calls_next(const struct core *c, const struct function_state *f,
                                   struct instance **on)
 {
-    for (const struct revision_state *s = f->sides; s != NULL; s = s->next) {
+    for (const struct revision_state *s = f->sides; s != nullptr; s = s->next) {
         struct attempt *a = s->pinned;
-        if (a != NULL && !is_behind(f, a) &&
-            (c->env.congested == NULL || !c->env.congested(c->env.data, a->peer, f->name)) &&
+        if (a != nullptr && !is_behind(f, a) &&
+            (c->env.congested == nullptr || !c->env.congested(c->env.data, a->peer, f->name)) &&
             (*on = attempt_place_on(c, f, pinned_calls_filter(f, s, a->release.by), a->payload_size,
-                                    false)) != NULL) {
+                                    false)) != nullptr) {
             return a;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 void pinned_calls_fail(struct core *c, struct core_time now, const struct revision_state *s,
                        enum status_code code, const char *message)
 {
-    while (s->pinned != NULL) {
+    while (s->pinned != nullptr) {
         calls_fail_queued(c, now, s->pinned, code, message);
     }
 }

@@ -18,7 +18,7 @@ enum {
 
 static bool never_starts(const struct function_state *f)
 {
-    return f == NULL || f->current == NULL || f->bounds.max == 0 ||
+    return f == nullptr || f->current == nullptr || f->bounds.max == 0 ||
            (function_serving(f) == 0 &&
             (f->side->failures > 0 || (f->pending_us != 0 && f->obstacles.never)));
 }
@@ -26,7 +26,7 @@ static bool never_starts(const struct function_state *f)
 static void callee_add(struct attempt_children *k, const struct function_state *f)
 {
     k->hopeless = k->hopeless || never_starts(f);
-    k->served = k->served || (f != NULL && function_serving(f) > 0);
+    k->served = k->served || (f != nullptr && function_serving(f) > 0);
 }
 
 /* One check may reach an ancestor through several of its children. */
@@ -44,24 +44,25 @@ void queued_children_note(struct core *c, struct core_time now, const struct nes
                           uint64_t period_us)
 {
     struct attempt *a = attempt_find(c, p->key.invocation);
-    if (a == NULL || a->instance != nested_parent_instance(c, p)) {
+    if (a == nullptr || a->instance != nested_parent_instance(c, p)) {
         return;
     }
     const uint64_t began_ms = durable_wall_ms(c, now) - (now.mono_us - a->sent_us) / 1000;
     struct attempt_children k = {.queued_ms = (uint32_t)(period_us / 1000)};
-    for (const struct nested_wait *w = p->waits; w != NULL; w = w->next) {
-        const struct job *j = w->waiter != NULL ? w->waiter->job : NULL;
-        a->children.resumed = a->children.resumed || (j != NULL && j->created_ms + 1 < began_ms);
-        if (j != NULL ? j->lane != NULL : w->call != NULL && w->call->state == ATTEMPT_QUEUED) {
-            callee_add(&k, j != NULL ? j->function->state : w->call->function);
-            k.called = k.called || j == NULL;
+    for (const struct nested_wait *w = p->waits; w != nullptr; w = w->next) {
+        const struct job *j = w->waiter != nullptr ? w->waiter->job : nullptr;
+        a->children.resumed = a->children.resumed || (j != nullptr && j->created_ms + 1 < began_ms);
+        if (j != nullptr ? j->lane != nullptr
+                         : w->call != nullptr && w->call->state == ATTEMPT_QUEUED) {
+            callee_add(&k, j != nullptr ? j->function->state : w->call->function);
+            k.called = k.called || j == nullptr;
             k.seen_us = now.mono_us;
         }
     }
-    for (uint32_t depth = 0; k.seen_us != 0 && a != NULL && depth <= NESTED_DEPTH_MAX; depth++) {
+    for (uint32_t depth = 0; k.seen_us != 0 && a != nullptr && depth <= NESTED_DEPTH_MAX; depth++) {
         children_merge(&a->children, &k);
-        k.called = k.called && a->job == NULL; /* A spawned parent outlives the attempt above. */
-        a = a->job == NULL || a->job->waiters != NULL ? ancestors_parent(c, a) : NULL;
+        k.called = k.called && a->job == nullptr; /* A spawned parent outlives the attempt above. */
+        a = a->job == nullptr || a->job->waiters != nullptr ? ancestors_parent(c, a) : nullptr;
     }
 }
 
@@ -83,12 +84,12 @@ static bool was_delayed(struct core_time now, const struct attempt *a)
 /* j is NULL for a call. */
 static struct parent_timeout verdict_of(const struct job *j, const struct attempt_children *k)
 {
-    const struct function_state *f = j != NULL ? j->function->state : NULL;
+    const struct function_state *f = j != nullptr ? j->function->state : nullptr;
     if (k->hopeless) {
         return (struct parent_timeout){.cause = QUEUED " for a function that cannot start"};
     }
-    const bool excused = f != NULL && f->current != NULL && f->current->spec.retries_max > 0 &&
-                         j->attempt < JOB_ATTEMPTS_MAX &&
+    const bool excused = f != nullptr && f->current != nullptr &&
+                         f->current->spec.retries_max > 0 && j->attempt < JOB_ATTEMPTS_MAX &&
                          ((k->resumed && k->served) ||
                           j->attempts < j->failures + j->crashes + QUEUED_CHILDREN_REPEATS_MAX);
     return (struct parent_timeout){excused ? QUEUED ", so no retry was used" : QUEUED, excused};
@@ -99,10 +100,10 @@ struct parent_timeout queued_children_judge_late(const struct core *c, const str
                                                  enum status_code code)
 {
     const struct job_family *family =
-        code == STATUS_TIMEOUT ? job_family_find(&c->catalog.jobs, j->id) : NULL;
+        code == STATUS_TIMEOUT ? job_family_find(&c->catalog.jobs, j->id) : nullptr;
     struct attempt_children k = {};
-    for (const struct job_child *child = family != NULL ? family->attached : NULL; child != NULL;
-         child = child->next) {
+    for (const struct job_child *child = family != nullptr ? family->attached : nullptr;
+         child != nullptr; child = child->next) {
         if (!child->job->delayed) {
             callee_add(&k, child->job->function->state);
             k.resumed = k.served = true; /* The callee's node may not have registered yet. */
@@ -117,7 +118,7 @@ struct parent_timeout queued_children_judge(const struct core *c, struct core_ti
     if (code == STATUS_TIMEOUT && was_delayed(now, a)) {
         return verdict_of(a->job, &a->children);
     }
-    return a->job != NULL && a->attempt_term != c->term
+    return a->job != nullptr && a->attempt_term != c->term
                ? queued_children_judge_late(c, a->job, code)
                : (struct parent_timeout){};
 }
@@ -125,10 +126,11 @@ struct parent_timeout queued_children_judge(const struct core *c, struct core_ti
 const char *queued_children_explain(struct parent_timeout t, const char *message,
                                     char text[REASON_BYTES_MAX])
 {
-    if (t.cause == NULL) {
+    if (t.cause == nullptr) {
         return message;
     }
-    (void)snprintf(text, REASON_BYTES_MAX, "%.150s; %s", message != NULL ? message : "", t.cause);
+    (void)snprintf(text, REASON_BYTES_MAX, "%.150s; %s", message != nullptr ? message : "",
+                   t.cause);
     return text;
 }
 

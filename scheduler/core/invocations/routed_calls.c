@@ -34,7 +34,7 @@ static void deadline_set(struct core *c, struct attempt *a, uint64_t at_us)
 static struct permit permit_of(struct core *c, struct core_time now, const struct attempt *a,
                                char user[PERMIT_USER_BYTES])
 {
-    if (a->wait == NULL) {
+    if (a->wait == nullptr) {
         return permits_judge(c, now, peer_find(c, a->peer), a->function->name);
     }
     const struct permit_key key = {.token = a->wait->parent->revision,
@@ -54,9 +54,9 @@ void routed_calls_assign(struct core *c, struct core_time now, struct attempt *a
     struct invoke filled = *v;
     /* A gateway's ask can reach a new leader before its announcement does. */
     const struct gateway *g = gateways_find(c, p->carrier != 0 ? p->carrier : a->peer);
-    const bool relays = g != NULL && !gateway_routes_subscribe(c, g, a->function);
+    const bool relays = g != nullptr && !gateway_routes_subscribe(c, g, a->function);
     /* Only the leader can report the phases of the start that a call of the API has waited for. */
-    if (relays || (a->waited && a->stream.kind != ITEM_KIND_HTTP && a->wait == NULL)) {
+    if (relays || (a->waited && a->stream.kind != ITEM_KIND_HTTP && a->wait == nullptr)) {
         place.key = 0;
     }
     a->stream.http_status = a->stream.kind == ITEM_KIND_HTTP ? 200 : 0;
@@ -131,8 +131,8 @@ static struct attempt *try_enter(struct core *c, struct core_time now, struct in
                                  const struct call_record *r)
 {
     struct attempt *a = attempt_new(trace_context_checked(r->trace));
-    if (a == NULL) {
-        return NULL;
+    if (a == nullptr) {
+        return nullptr;
     }
     a->id = r->invocation;
     a->attempt = r->attempt;
@@ -167,8 +167,8 @@ static void result_take(struct core *c, struct core_time now, const struct node 
                                   .message = r->message,
                                   .run_us = r->age_us,
                                   .final = r->final,
-                                  .offset = a == NULL ? 0 : a->stream.output.offset};
-    if (a != NULL && !stream_has_begun(&a->stream)) {
+                                  .offset = a == nullptr ? 0 : a->stream.output.offset};
+    if (a != nullptr && !stream_has_begun(&a->stream)) {
         a->stream.http_status = r->http_status;
     }
     if (r->code == STATUS_TIMEOUT || r->code == STATUS_CANCELED) {
@@ -217,7 +217,7 @@ static void events_take(struct core *c, struct core_time now, struct attempt *a,
 static void sum_take(struct core *c, struct core_time now, const struct call_record *r)
 {
     struct function_state *f = function_state_find(c, r->function);
-    if (f == NULL || f->current == NULL || r->count == 0) {
+    if (f == nullptr || f->current == nullptr || r->count == 0) {
         return;
     }
     if ((r->events & CALL_TRIED) != 0) {
@@ -241,8 +241,8 @@ static void sum_take(struct core *c, struct core_time now, const struct call_rec
 static bool is_other_work(const struct core *c, const struct attempt *a, const struct instance *i,
                           struct id128 invocation, uint32_t attempt)
 {
-    return a != NULL ? a->routed < ROUTED_ASSIGNED || a->instance != i || a->attempt != attempt
-                     : jobs_find(&c->catalog.jobs, invocation) != NULL;
+    return a != nullptr ? a->routed < ROUTED_ASSIGNED || a->instance != i || a->attempt != attempt
+                        : jobs_find(&c->catalog.jobs, invocation) != nullptr;
 }
 
 /* Slots that are assigned and not yet refused can double the count. No honest agent exceeds
@@ -263,24 +263,24 @@ void routed_calls_record(struct core *c, struct core_time now, struct node *n,
         sum_take(c, now, r);
         return;
     }
-    const bool is_known = i != NULL && i->node == n;
+    const bool is_known = i != nullptr && i->node == n;
     if ((r->events & CALL_TRIED) != 0 &&
-        (is_known || function_state_find(c, r->function) != NULL)) {
+        (is_known || function_state_find(c, r->function) != nullptr)) {
         tries_count(c, is_known ? i->function->name : r->function, r);
     }
     if (!is_known || is_other_work(c, a, i, r->invocation, r->attempt)) {
         return;
     }
-    const bool enters = a == NULL && (r->events & CALL_BEGUN) != 0 &&
+    const bool enters = a == nullptr && (r->events & CALL_BEGUN) != 0 &&
                         i->state != INSTANCE_STARTING &&
                         (instance_foreign_take(i, r->invocation, r->attempt) || may_run_more(i));
     if (enters) {
         a = try_enter(c, now, i, r);
     }
-    if (a != NULL) {
+    if (a != nullptr) {
         events_take(c, now, a, r);
     }
-    if (a != NULL && enters) {
+    if (a != nullptr && enters) {
         if (r->age_us >= CONNECTION_AFTER_US || a->stream.http_status == 101) {
             (void)connection_begin(c, a); /* Otherwise, a new leader would scale out for it. */
         }
@@ -288,9 +288,9 @@ void routed_calls_record(struct core *c, struct core_time now, struct node *n,
         instance_refile(c, i);
         keep_warm_load(now, a->function);
     }
-    if (a != NULL && (r->events & CALL_LEFT) != 0) {
+    if (a != nullptr && (r->events & CALL_LEFT) != 0) {
         calls_caller_left(c, now, a);
-        a = NULL;
+        a = nullptr;
     }
     if ((r->events & CALL_ENDED) != 0) {
         result_take(c, now, n, a, r);
@@ -305,13 +305,13 @@ static void call_adopt(struct core *c, struct instance *i, const struct attempt_
     if (is_other_work(c, a, i, r->invocation, r->attempt)) {
         return;
     }
-    if (a != NULL && a->routed == ROUTED_ASSIGNED && r->canceled) {
+    if (a != nullptr && a->routed == ROUTED_ASSIGNED && r->canceled) {
         routed_calls_drop(c, a);
-        a = NULL;
-    } else if (a != NULL && a->routed == ROUTED_ASSIGNED) {
+        a = nullptr;
+    } else if (a != nullptr && a->routed == ROUTED_ASSIGNED) {
         grant_begin(c, a);
     }
-    if (a != NULL || i->state == INSTANCE_STARTING || !may_run_more(i)) {
+    if (a != nullptr || i->state == INSTANCE_STARTING || !may_run_more(i)) {
         return;
     }
     if (!r->canceled) {
@@ -326,8 +326,8 @@ void routed_calls_adopt(struct core *c, struct core_time now, struct node *n,
 {
     for (size_t k = 0; k < r->attempts_count; k++) {
         const struct attempt_report *call = &r->attempts[k];
-        struct instance *i = call->routed ? instance_find(c, call->instance) : NULL;
-        if (i != NULL && i->node == n && i->function->hold == HOLD_NONE) {
+        struct instance *i = call->routed ? instance_find(c, call->instance) : nullptr;
+        if (i != nullptr && i->node == n && i->function->hold == HOLD_NONE) {
             n->routed_us = now.mono_us;
             call_adopt(c, i, call);
         }

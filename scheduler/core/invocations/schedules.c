@@ -131,7 +131,7 @@ uint64_t durable_schedule_since(const struct core *c, const struct catalog_funct
         return last == 0 ? r->time_ms : last;
     }
     const struct function_state *soft = function_state_find(c, f->name);
-    uint64_t used_ms = f->index == r->index || soft == NULL ? r->time_ms : soft->used_ms;
+    uint64_t used_ms = f->index == r->index || soft == nullptr ? r->time_ms : soft->used_ms;
     return used_ms > last + LOOK_MS ? used_ms - LOOK_MS : last;
 }
 
@@ -146,8 +146,8 @@ static uint64_t last_ended_ms(const struct core *c, const struct catalog_functio
         .function = f->name, .tenant = JOB_SCHEDULES_TENANT, .key = key};
     const struct job *j = jobs_spawned_before(&c->catalog.jobs, &s);
     *last = j;
-    if (j == NULL || j->state == INVOCATION_QUEUED) {
-        return j == NULL ? 0 : UINT64_MAX;
+    if (j == nullptr || j->state == INVOCATION_QUEUED) {
+        return j == nullptr ? 0 : UINT64_MAX;
     }
     struct arena a = {};
     struct state_job content;
@@ -168,7 +168,7 @@ static bool still_runs(const struct core *c, const struct catalog_function *f, c
     const struct function_state *soft = function_state_find(c, f->name);
     const struct instance *i;
     const struct foreign *n;
-    if (soft == NULL || j == NULL) {
+    if (soft == nullptr || j == nullptr) {
         return false;
     }
     DL_FOREACH(soft->instances, i) {
@@ -254,26 +254,26 @@ static uint32_t pending_max_next(const struct core *c)
 static void namespace_serve(struct core *c, struct core_time now, struct namespace_state *n)
 {
     uint32_t pending_max = pending_max_next(c);
-    struct function_state *first = n->schedules_next != NULL ? n->schedules_next : n->functions;
-    n->schedules_next = NULL;
-    for (struct function_state *f = first; f != NULL;) {
-        const bool looks = f->current != NULL && !f->schedule_proposed;
+    struct function_state *first = n->schedules_next != nullptr ? n->schedules_next : n->functions;
+    n->schedules_next = nullptr;
+    for (struct function_state *f = first; f != nullptr;) {
+        const bool looks = f->current != nullptr && !f->schedule_proposed;
         for (size_t i = 0; looks && i < f->current->spec.schedules_count; i++) {
             look(c, now, catalog_function_find(&c->catalog, f->name),
                  &f->current->spec.schedules[i], pending_max);
         }
-        f = f->space_next != NULL ? f->space_next : n->functions;
+        f = f->space_next != nullptr ? f->space_next : n->functions;
         if (c->schedules_pending >= pending_max) {
             n->schedules_next = f;
             return;
         }
-        f = f == first ? NULL : f;
+        f = f == first ? nullptr : f;
     }
 }
 
 void durable_schedules(struct core *c, struct core_time now)
 {
-    if (durable_hold(c) != NULL) {
+    if (durable_hold(c) != nullptr) {
         return;
     }
     if (c->schedules_pending > 0 || !memory_has_room(c, SPAWN_INLINE_BYTES_MAX)) {
@@ -282,10 +282,10 @@ void durable_schedules(struct core *c, struct core_time now)
     struct namespace_state *n;
     HASH_FIND_STR(c->namespaces, c->schedules_next, n);
     c->schedules_next[0] = '\0';
-    n = n != NULL ? n : c->namespaces;
+    n = n != nullptr ? n : c->namespaces;
     for (unsigned left = HASH_COUNT(c->namespaces); left > 0; left--) {
         namespace_serve(c, now, n);
-        n = n->hh.next != NULL ? n->hh.next : c->namespaces;
+        n = n->hh.next != nullptr ? n->hh.next : c->namespaces;
         if (c->schedules_pending >= PENDING_MAX) {
             memcpy(c->schedules_next, n->name.text, sizeof c->schedules_next);
             return;
@@ -306,7 +306,7 @@ static void run_done(void *data, struct status s, const char *message, uint64_t 
     struct requested_run *r = data;
     struct function_state *f = function_state_find(r->core, r->function.text);
     char id[ID_STRING_BYTES];
-    if (f != NULL) {
+    if (f != nullptr) {
         f->schedule_proposed = false;
     }
     if (status_is_ok(s)) {
@@ -334,7 +334,7 @@ static const struct schedule_spec *schedule_find(const struct function_spec *spe
                      : name[0] == '\0' ? "no schedule"
                                        : "no such schedule",
                      spec->name);
-    return NULL;
+    return nullptr;
 }
 
 /* The run becomes the schedule's last time, which would drop an earlier time that is still due. */
@@ -345,7 +345,7 @@ static struct status run_check(const struct core *c, struct core_time now,
     const struct catalog_function *f = catalog_function_find(&c->catalog, soft->name);
     uint64_t due[MANIFEST_CATCH_UP_MAX + 1];
     const struct job *last;
-    if (durable_hold(c) != NULL) {
+    if (durable_hold(c) != nullptr) {
         char held[REASON_BYTES_MAX];
         durable_hold_text(c, held);
         return status_fail(msg, STATUS_CONFLICT, "%s", held);
@@ -370,13 +370,13 @@ static struct status run_propose(struct core *c, struct core_time now, const str
                                  const struct message *m, struct errmsg *msg)
 {
     struct function_state *f = function_state_find(c, m->admin.name);
-    if (f == NULL || f->current == NULL) {
+    if (f == nullptr || f->current == nullptr) {
         return function_unknown(c, m->admin.name, SEE_FUNCTION_LIST, msg);
     }
     struct status s = status_ok();
     const struct schedule_spec *k =
         schedule_find(&f->current->spec, arg_find(&m->admin, "schedule"), &s, msg);
-    if (k == NULL) {
+    if (k == nullptr) {
         return s;
     }
     TRY(run_check(c, now, f, k, msg));
@@ -384,7 +384,7 @@ static struct status run_propose(struct core *c, struct core_time now, const str
     struct command cmd = spawn_make(c, now, f->name, k, durable_wall_ms(c, now), key);
     TRY(work_bounds_spawn(c, now, &cmd.command_spawn, &(struct core_storing){}, msg));
     struct requested_run *r = mem_alloc(sizeof *r);
-    if (r == NULL) {
+    if (r == nullptr) {
         return status_fail(msg, STATUS_LIMIT, "the scheduler is out of memory");
     }
     *r = (struct requested_run){.core = c, .peer = p->handle, .request = m->request};
@@ -399,7 +399,7 @@ static struct status run_propose(struct core *c, struct core_time now, const str
 void schedules_run(struct core *c, struct core_time now, uint64_t peer, const struct message *m)
 {
     const struct peer *p = peer_find(c, peer);
-    if (p == NULL || c->refuses_work) {
+    if (p == nullptr || c->refuses_work) {
         send_not_leader(c, peer, m);
         return;
     }

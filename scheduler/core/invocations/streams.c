@@ -26,10 +26,10 @@ static struct id128 invocation_of(const struct message *m)
 static bool route_find(const struct core *c, struct id128 invocation, struct stream_route *out)
 {
     struct attempt *a = attempt_find(c, invocation);
-    if (a == NULL) {
+    if (a == nullptr) {
         return former_calls_route(c, invocation, out) && stream_takes_items(out->stream);
     }
-    if (!stream_takes_items(&a->stream) || a->instance == NULL || a->held != HELD_NOT ||
+    if (!stream_takes_items(&a->stream) || a->instance == nullptr || a->held != HELD_NOT ||
         a->routed != ROUTED_NOT) {
         return false;
     }
@@ -54,7 +54,7 @@ static void stream_break(struct core *c, struct core_time now, struct id128 invo
                          const char *why)
 {
     struct attempt *a = attempt_find(c, invocation);
-    if (a == NULL) {
+    if (a == nullptr) {
         former_calls_abort(c, invocation, why);
         return;
     }
@@ -77,7 +77,7 @@ static void head_note(struct core *c, struct core_time now, const struct stream_
 {
     struct attempt *a = r->call;
     r->stream->http_status = http_head_status(items->items[0].data);
-    if (a != NULL) {
+    if (a != nullptr) {
         a->head_only = items->items_count == 1 && http_head_is_alone(items->items[0].data);
         streams_head_note(c, now, a, http_head_lasts(items->items[0].data));
         items->instance = a->ran_on;
@@ -97,7 +97,7 @@ static void output_pass(struct core *c, struct core_time now, const struct strea
     m.items.release_token = 0;
     if (items->offset == 0 && r->stream->kind == ITEM_KIND_HTTP) {
         head_note(c, now, r, &m.items);
-    } else if (r->call != NULL) {
+    } else if (r->call != nullptr) {
         instance_health_note_body(c, now, r->call);
     }
     m.items.function = r->function; /* The server queues outputs by namespace. */
@@ -175,7 +175,7 @@ void streams_conclude(struct core *c, const struct stream_state *s, const char *
     if (reply->code == STATUS_OK && reply->offset != s->output.offset) {
         reply->code = STATUS_UNKNOWN;
         reply->message = GAP_TEXT;
-        reply->output = bytes_of(NULL, 0);
+        reply->output = bytes_of(nullptr, 0);
     }
     reply->offset = s->output.offset;
     if (!stream_is_committed(s)) {

@@ -11,15 +11,15 @@
 static const char *name_in_settings(const char *tenant)
 {
     const char *slash = strchr(tenant, '/');
-    return slash == NULL ? tenant : slash + 1;
+    return slash == nullptr ? tenant : slash + 1;
 }
 
 const char *tenant_setting_find(const struct core *c, const char *tenant, const char *what,
                                 char key[CATALOG_TEXT_BYTES_MAX])
 {
     (void)snprintf(key, CATALOG_TEXT_BYTES_MAX, "tenant.%s.%s", name_in_settings(tenant), what);
-    const char *value = catalog_setting_find(&c->catalog, key, NULL);
-    if (value != NULL) {
+    const char *value = catalog_setting_find(&c->catalog, key, nullptr);
+    if (value != nullptr) {
         return value;
     }
     (void)snprintf(key, CATALOG_TEXT_BYTES_MAX, "tenant.default.%s", what);
@@ -47,10 +47,10 @@ static uint32_t namespace_setting(const struct core *c, const struct job_namespa
 {
     char name[CATALOG_TEXT_BYTES_MAX];
     (void)snprintf(name, sizeof name, "namespace.%s.%s", n->name.text, key);
-    const char *value = catalog_setting_find(&c->catalog, name, NULL);
+    const char *value = catalog_setting_find(&c->catalog, name, nullptr);
     (void)snprintf(name, sizeof name, NAMESPACES_SETTINGS "%s", key);
     double number =
-        setting_number(value != NULL ? value : catalog_setting_find(&c->catalog, name, "0"));
+        setting_number(value != nullptr ? value : catalog_setting_find(&c->catalog, name, "0"));
     return number > 0 && number < UINT32_MAX ? (uint32_t)number : 0;
 }
 
@@ -63,20 +63,20 @@ void tenants_namespace_limits(const struct core *c, struct job_namespace *n)
 static bool is_shared_limit(const char *key)
 {
     const char *word = strrchr(key, '.');
-    return word != NULL && (strcmp(word, ".running") == 0 || strcmp(word, ".rate") == 0);
+    return word != nullptr && (strcmp(word, ".running") == 0 || strcmp(word, ".rate") == 0);
 }
 
 void tenants_limits(struct core *c)
 {
     quotas_follow(c);
     c->shared_limits = false;
-    for (const struct catalog_setting *s = c->catalog.settings; s != NULL; s = s->hh.next) {
+    for (const struct catalog_setting *s = c->catalog.settings; s != nullptr; s = s->hh.next) {
         c->shared_limits = c->shared_limits || is_shared_limit(s->key);
     }
-    for (struct job_namespace *n = c->catalog.jobs.namespaces; n != NULL; n = n->hh.next) {
+    for (struct job_namespace *n = c->catalog.jobs.namespaces; n != nullptr; n = n->hh.next) {
         tenants_namespace_limits(c, n);
     }
-    for (struct job_tenant *n = c->catalog.jobs.tenants; n != NULL; n = n->hh.next) {
+    for (struct job_tenant *n = c->catalog.jobs.tenants; n != nullptr; n = n->hh.next) {
         tenant_limits(c, n);
     }
 }
@@ -90,12 +90,12 @@ uint64_t tenants_namespace_queued_max(const struct core *c, const struct job_nam
 struct status tenant_has_room(const struct core *c, const char *tenant, struct errmsg *msg)
 {
     const struct job_tenant *n = jobs_tenant_find(&c->catalog.jobs, tenant);
-    uint64_t max = n != NULL ? n->queued_max : (uint64_t)tenant_setting(c, tenant, "queued");
+    uint64_t max = n != nullptr ? n->queued_max : (uint64_t)tenant_setting(c, tenant, "queued");
     if (max == 0) {
         return status_ok();
     }
     uint64_t queued =
-        (n != NULL ? n->queued : 0) + pending_shares_count(&c->tenants_queuing, tenant);
+        (n != nullptr ? n->queued : 0) + pending_shares_count(&c->tenants_queuing, tenant);
     if (queued < max) {
         return status_ok();
     }

@@ -43,14 +43,14 @@ struct unstored {
 static void end(struct core *c, struct core_time now, struct unstored *u)
 {
     struct job *j = jobs_find(&c->catalog.jobs, u->invocation);
-    if (j != NULL && j->state == INVOCATION_QUEUED && j->busy && j->running == NULL) {
+    if (j != nullptr && j->state == INVOCATION_QUEUED && j->busy && j->running == nullptr) {
         jobs_unbusy(&c->catalog.jobs, j, durable_wall_ms(c, now), true);
     }
-    if (u->blockage != NULL && --u->refusals->outputs == 0) {
+    if (u->blockage != nullptr && --u->refusals->outputs == 0) {
         HASH_DEL(u->blockage->functions, u->refusals);
         mem_free(u->refusals);
     }
-    if (u->blockage != NULL && --u->blockage->outputs == 0) {
+    if (u->blockage != nullptr && --u->blockage->outputs == 0) {
         HASH_DEL(c->blockages, u->blockage);
         mem_free(u->blockage);
     }
@@ -69,7 +69,7 @@ static struct unstored *find(const struct core *c, struct id128 invocation)
 static void put(struct core *c, struct core_time now, struct id128 invocation)
 {
     struct unstored *u = find(c, invocation);
-    if (u != NULL) {
+    if (u != nullptr) {
         HASH_DEL(c->unstored, u);
     } else {
         u = mem_must(mem_zalloc(1, sizeof *u));
@@ -82,7 +82,7 @@ static void put(struct core *c, struct core_time now, struct id128 invocation)
 static void wait_for_output(struct core *c, struct core_time now, const struct result *r, bool ran)
 {
     struct job *j = jobs_find(&c->catalog.jobs, r->invocation);
-    if (j == NULL || j->state != INVOCATION_QUEUED) {
+    if (j == nullptr || j->state != INVOCATION_QUEUED) {
         return;
     }
     /* A new leader has not known the attempt, or it was given up: it is done all the same. */
@@ -90,7 +90,7 @@ static void wait_for_output(struct core *c, struct core_time now, const struct r
         jobs_take(&c->catalog.jobs, j);
         ran = true;
     }
-    if (ran || find(c, r->invocation) != NULL) {
+    if (ran || find(c, r->invocation) != nullptr) {
         put(c, now, r->invocation);
     }
 }
@@ -100,7 +100,7 @@ static void wait_for_output(struct core *c, struct core_time now, const struct r
 static void refusal_count(struct blockage *b, struct unstored *u, const struct job_function *f)
 {
     struct refusals *r = blockage_refusals_find(b, f);
-    if (r == NULL) {
+    if (r == nullptr) {
         r = mem_must(mem_zalloc(1, sizeof *r));
         (void)snprintf(r->function, sizeof r->function, "%s", f->name);
         HASH_ADD_STR(b->functions, function, r);
@@ -114,14 +114,14 @@ static void refusal_count(struct blockage *b, struct unstored *u, const struct j
 static void block(struct core *c, struct core_time now, struct unstored *u,
                   const struct job_function *f, const char *why)
 {
-    struct blockage *b = u->blockage != NULL ? u->blockage : blockage_find(c, f);
-    if (b == NULL) {
+    struct blockage *b = u->blockage != nullptr ? u->blockage : blockage_find(c, f);
+    if (b == nullptr) {
         b = mem_must(mem_zalloc(1, sizeof *b));
         b->space = f->space->name;
         b->since_us = now.mono_us;
         HASH_ADD_STR(c->blockages, space.text, b);
     }
-    if (u->blockage == NULL) {
+    if (u->blockage == nullptr) {
         refusal_count(b, u, f);
     }
     (void)snprintf(b->function, sizeof b->function, "%s", f->name);
@@ -134,7 +134,7 @@ static void hold_end_without_output(struct core *c, struct core_time now, uint64
                                     const struct result *r, const struct job *j)
 {
     struct result bare = *r;
-    bare.output = bytes_of(NULL, 0);
+    bare.output = bytes_of(nullptr, 0);
     bare.output_ref = (struct digest){};
     bare.output_bytes = 0;
     evictions_ask(c, &j->function->space->name);
@@ -146,12 +146,12 @@ static void take_refusal(struct core *c, struct core_time now, uint64_t peer,
 {
     const struct job *j = jobs_find(&c->catalog.jobs, r->invocation);
     struct unstored *u = find(c, r->invocation);
-    if (j == NULL || j->state != INVOCATION_QUEUED) {
+    if (j == nullptr || j->state != INVOCATION_QUEUED) {
         /* Canceled or expired meanwhile: the agent is told to forget the output. */
         durable_late(c, now, peer, r);
     } else if (j->function->hold != HOLD_NONE) {
         hold_end_without_output(c, now, peer, r, j);
-    } else if (u != NULL) {
+    } else if (u != nullptr) {
         block(c, now, u, j->function, why);
     }
 }
@@ -169,20 +169,20 @@ void unstored_explain(const struct core *c, const struct job_function *f, const 
 {
     const struct blockage *b = blockage_find(c, f);
     out[0] = '\0';
-    if (j != NULL && (j->state != INVOCATION_QUEUED || j->running != NULL || j->delayed)) {
+    if (j != nullptr && (j->state != INVOCATION_QUEUED || j->running != nullptr || j->delayed)) {
         return;
     }
     struct errmsg msg;
     if (blockage_stops(b, f, 1)) {
         blockage_text(b, out);
-    } else if (j != NULL && blockage_by_memory(c, f, &msg)) {
+    } else if (j != nullptr && blockage_by_memory(c, f, &msg)) {
         (void)snprintf(out, UNSTORED_TEXT_BYTES, "%s", msg.text);
     }
 }
 
 void unstored_alert(struct core *c, struct core_time now)
 {
-    for (const struct blockage *b = c->blockages; b != NULL; b = b->hh.next) {
+    for (const struct blockage *b = c->blockages; b != nullptr; b = b->hh.next) {
         char text[UNSTORED_TEXT_BYTES], command[ALERT_COMMAND_BYTES];
         blockage_text(b, text);
         (void)snprintf(command, sizeof command, "skep why %s", b->function);
@@ -204,11 +204,11 @@ static struct instance *attempt_over(struct core *c, struct core_time now, const
 {
     struct instance *i = instance_find(c, r->instance);
     struct attempt *a = attempt_find(c, r->invocation);
-    bool runs = a != NULL && a->job != NULL && a->instance == i && a->attempt == r->attempt &&
+    bool runs = a != nullptr && a->job != nullptr && a->instance == i && a->attempt == r->attempt &&
                 a->attempt_term == r->attempt_term;
     if (runs) {
         /* No attempt is left when the result returns from the store. */
-        if (why != NULL && i != NULL) {
+        if (why != nullptr && i != nullptr) {
             dispatch_count_result(c, now, a, r);
             usage_ended(c, now, a->function,
                         &(struct usage_end){.code = status_from_wire(r->code),
@@ -216,7 +216,7 @@ static struct instance *attempt_over(struct core *c, struct core_time now, const
                                             .durable = true,
                                             .attempt = a});
         }
-        if (why != NULL && why[0] != '\0') {
+        if (why != nullptr && why[0] != '\0') {
             char id[ID_STRING_BYTES];
             id_format(a->id, INVOCATION_PREFIX, id);
             decisions_of(c, now, ABOUT(.function = a->function->name, .subject = id),
@@ -226,8 +226,8 @@ static struct instance *attempt_over(struct core *c, struct core_time now, const
         durable_leave(c, a);
     }
     wait_for_output(c, now, r, runs);
-    if (i == NULL || !(runs || instance_foreign_take(i, r->invocation, r->attempt))) {
-        return NULL;
+    if (i == nullptr || !(runs || instance_foreign_take(i, r->invocation, r->attempt))) {
+        return nullptr;
     }
     i->used_us = now.mono_us;
     instance_refile(c, i);
@@ -237,7 +237,7 @@ static struct instance *attempt_over(struct core *c, struct core_time now, const
 static bool may_report(const struct core *c, uint64_t peer, struct id128 instance)
 {
     const struct instance *i = instance_find(c, instance);
-    return c->leader && (i == NULL || i->node->peer == peer);
+    return c->leader && (i == nullptr || i->node->peer == peer);
 }
 
 static void output_waits(struct core *c, struct core_time now, uint64_t peer,
@@ -250,7 +250,7 @@ static void output_waits(struct core *c, struct core_time now, uint64_t peer,
     if (refused) {
         take_refusal(c, now, peer, r, why);
     }
-    if (freed != NULL) {
+    if (freed != nullptr) {
         dispatch(c, now, freed->function);
     }
 }
@@ -265,7 +265,7 @@ void unstored_reported(struct core *c, struct core_time now, uint64_t peer,
                                        .attempt_term = f->attempt_term,
                                        .instance = f->instance};
         if (may_report(c, peer, f->instance)) {
-            (void)attempt_over(c, now, &follows, NULL);
+            (void)attempt_over(c, now, &follows, nullptr);
         }
     }
 }
@@ -285,21 +285,21 @@ void core_output_refused(struct core *c, struct core_time now, uint64_t peer,
 void unstored_end(struct core *c, struct core_time now, struct id128 invocation)
 {
     struct unstored *u = find(c, invocation);
-    if (u != NULL) {
+    if (u != nullptr) {
         end(c, now, u);
     }
 }
 
 void unstored_tick(struct core *c, struct core_time now)
 {
-    while (c->unstored != NULL && c->unstored->until_us <= now.mono_us) {
+    while (c->unstored != nullptr && c->unstored->until_us <= now.mono_us) {
         end(c, now, c->unstored);
     }
 }
 
 void unstored_role_lost(struct core *c, struct core_time now)
 {
-    while (c->unstored != NULL) {
+    while (c->unstored != nullptr) {
         end(c, now, c->unstored);
     }
 }

@@ -20,7 +20,7 @@ enum { RESERVE_FRACTION = 4, RESERVE_BYTES_MIN = 2 * PART_BYTES };
 
 void work_bounds_note(struct namespace_state *n, struct core_time now, const char *why)
 {
-    if (n != NULL) {
+    if (n != nullptr) {
         n->refusal.at_us = now.mono_us;
         (void)snprintf(n->refusal.text, sizeof n->refusal.text, "%.*s", REASON_BYTES_MAX - 1, why);
     }
@@ -238,7 +238,7 @@ struct status work_bounds_spawn(struct core *c, struct core_time now, const stru
                                 const struct core_storing *storing, struct errmsg *msg)
 {
     const struct function_state *f = function_state_find(c, s->function);
-    if (id_is_zero(s->renews) && jobs_spawned_before(&c->catalog.jobs, s) != NULL) {
+    if (id_is_zero(s->renews) && jobs_spawned_before(&c->catalog.jobs, s) != nullptr) {
         return status_ok();
     }
     char tenant[JOB_TENANT_NAME_BYTES];
@@ -274,8 +274,8 @@ static struct status redrive_check(struct core *c, struct core_time now, struct 
                                    struct errmsg *msg)
 {
     const struct job *j = jobs_find(&c->catalog.jobs, invocation);
-    const struct function_state *f = j == NULL ? NULL : j->function->state;
-    if (f == NULL || j->state != INVOCATION_DEAD) {
+    const struct function_state *f = j == nullptr ? nullptr : j->function->state;
+    if (f == nullptr || j->state != INVOCATION_DEAD) {
         return status_ok(); /* Applying the command gives the error. */
     }
     const struct growth g = {.stored = j->function->space, .space = f->space};
@@ -296,9 +296,10 @@ struct status work_bounds_request(struct core *c, struct core_time now, const st
                            "%s has reached the per-user limit of uncommitted work; try again",
                            user);
     }
-    const char *function = namespaces_are_shared(c) ? work_in_flight_function(c, cmd) : NULL;
-    const struct namespace_state *n = function == NULL ? NULL : namespace_state_find(c, function);
-    if (n == NULL) {
+    const char *function = namespaces_are_shared(c) ? work_in_flight_function(c, cmd) : nullptr;
+    const struct namespace_state *n =
+        function == nullptr ? nullptr : namespace_state_find(c, function);
+    if (n == nullptr) {
         return status_ok();
     }
     const struct share_use count = {n->pending.requests + 1, all->count + 1};
@@ -331,7 +332,7 @@ void core_submit_work(struct core *c, struct core_time now, const struct command
 
 void work_bounds_round(struct core *c, const struct function_state *f)
 {
-    if (f->jobs->waiting > 0 && !status_is_ok(work_bounds_outputs(c, f, NULL))) {
+    if (f->jobs->waiting > 0 && !status_is_ok(work_bounds_outputs(c, f, nullptr))) {
         evictions_ask(c, &f->space->name);
     }
 }
@@ -346,7 +347,7 @@ static struct status output_check(struct core *c, struct core_time now, const st
                                   struct errmsg *msg)
 {
     const struct function_state *f = j->function->state;
-    if (f == NULL || !namespaces_are_shared(c)) {
+    if (f == nullptr || !namespaces_are_shared(c)) {
         return status_ok();
     }
     struct growth g = {.stored = j->function->space,
@@ -368,7 +369,7 @@ struct status core_output_check(struct core *c, struct core_time now, struct id1
                                 struct errmsg *msg)
 {
     const struct job *j = jobs_find(&c->catalog.jobs, invocation);
-    if (j == NULL || j->state != INVOCATION_QUEUED) {
+    if (j == nullptr || j->state != INVOCATION_QUEUED) {
         return status_fail(msg, STATUS_CONFLICT, "the invocation has already finished");
     }
     return output_check(c, now, j, (struct output_size){.bytes = bytes}, storing, msg);
@@ -417,7 +418,7 @@ struct status work_bounds_part(struct core *c, struct core_time now, const struc
         return status_ok();
     }
     /* Running attempts bound the uploads of outputs. */
-    if (parts.size == 0 && j == NULL && !share_fits(uploads, UPLOADS_MAX)) {
+    if (parts.size == 0 && j == nullptr && !share_fits(uploads, UPLOADS_MAX)) {
         return noted(f->space, now,
                      status_fail(msg, STATUS_LIMIT,
                                  "namespace %s has reached its limit of unfinished uploads (%u)",
@@ -429,12 +430,12 @@ struct status work_bounds_part(struct core *c, struct core_time now, const struc
                              .storing = *storing,
                              .file_bytes = jobs_file_bytes(p->bytes)};
     struct output_upload *u = output_queue_join(c, j, p->key->attempt, p->key->attempt_term);
-    struct status fits = j == NULL ? input_check(c, &g, parts_file_bytes(parts), msg)
-                                   : output_queue_check(c, now, u, parts.size > 0, msg);
-    if (j != NULL && status_is_ok(fits) && !output_queue_is_first(u)) {
+    struct status fits = j == nullptr ? input_check(c, &g, parts_file_bytes(parts), msg)
+                                      : output_queue_check(c, now, u, parts.size > 0, msg);
+    if (j != nullptr && status_is_ok(fits) && !output_queue_is_first(u)) {
         fits = reserve_check(c, &g, msg);
     }
-    if (j != NULL && status_is_ok(fits)) {
+    if (j != nullptr && status_is_ok(fits)) {
         const struct output_size size = {p->bytes, (uint64_t)part_list_count(parts) * PART_BYTES};
         fits = output_check(c, now, j, size, storing, msg);
     }

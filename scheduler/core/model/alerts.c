@@ -112,19 +112,19 @@ static struct alert_share *share_take(struct alerts *s, const struct alert_found
     struct name space;
     struct alert_share *share;
     qname_namespace(found->object, &space);
-    if (found->scope != NULL) {
+    if (found->scope != nullptr) {
         (void)snprintf(space.text, sizeof space.text, "%.*s", (int)strcspn(found->scope, "/"),
                        found->scope);
     }
     HASH_FIND_STR(s->shares[found->kind], space.text, share);
-    if (share == NULL) {
+    if (share == nullptr) {
         share = mem_must(mem_zalloc(1, sizeof *share));
         share->space = space;
         HASH_ADD_STR(s->shares[found->kind], space.text, share);
     }
     const struct share_use use = {share->count + 1, HASH_COUNT(s->of_kind[found->kind]) + 1};
     if (share->count > 0 && !share_fits(use, ALERTS_OF_KIND_MAX)) {
-        return NULL;
+        return nullptr;
     }
     share->count++;
     return share;
@@ -145,8 +145,8 @@ static struct alert *alert_add(struct alerts *s, struct core_time now,
                                const struct alert_found *found)
 {
     struct alert_share *share = share_take(s, found);
-    if (share == NULL) {
-        return NULL;
+    if (share == nullptr) {
+        return nullptr;
     }
     struct alert *a = mem_must(mem_zalloc(1, sizeof *a));
     a->share = share;
@@ -167,14 +167,14 @@ void alert_raise(struct core *c, struct core_time now, const struct alert_found 
         return;
     }
     struct alert *a = alert_find(s, found->kind, found->object);
-    a = a != NULL ? a : alert_add(s, now, found);
-    if (a == NULL) {
+    a = a != nullptr ? a : alert_add(s, now, found);
+    if (a == nullptr) {
         s->more[found->kind]++;
         return;
     }
     a->pass = s->pass;
     a->count = found->count > 0 ? found->count : 1;
-    if (found->options == NULL) {
+    if (found->options == nullptr) {
         (void)snprintf(a->command, sizeof a->command, "%s", found->command);
     } else {
         (void)snprintf(a->command, sizeof a->command, "%s %s%s", found->command, found->object,
@@ -200,8 +200,8 @@ void alerts_sweep(struct alerts *s)
 
 void alerts_announce(struct core *c, struct core_time now)
 {
-    for (enum alert_kind kind = 0; kind < ALERT_KINDS && c->env.alert_changed != NULL; kind++) {
-        for (struct alert *a = c->alerts.of_kind[kind]; a != NULL; a = a->hh.next) {
+    for (enum alert_kind kind = 0; kind < ALERT_KINDS && c->env.alert_changed != nullptr; kind++) {
+        for (struct alert *a = c->alerts.of_kind[kind]; a != nullptr; a = a->hh.next) {
             const bool fires =
                 a->pass == c->alerts.pass && alert_has_lasted(kind, a->since_us, now);
             if (fires != a->announced) {
@@ -225,7 +225,7 @@ void alerts_clear(struct core *c)
 static uint64_t shown_count(const struct alerts *s, enum alert_kind kind, struct core_time now)
 {
     uint64_t count = 0;
-    for (const struct alert *a = s->of_kind[kind]; a != NULL; a = a->hh.next) {
+    for (const struct alert *a = s->of_kind[kind]; a != nullptr; a = a->hh.next) {
         count += alert_has_lasted(kind, a->since_us, now);
     }
     return count;
@@ -252,7 +252,7 @@ void function_alerts_each(const struct core *c, struct core_time now,
                           void *data)
 {
     for (enum alert_kind kind = 0; kind < ALERT_KINDS; kind++) {
-        for (const struct alert *a = c->alerts.of_kind[kind]; a != NULL; a = a->hh.next) {
+        for (const struct alert *a = c->alerts.of_kind[kind]; a != nullptr; a = a->hh.next) {
             if (a->of_function && alert_has_lasted(kind, a->since_us, now)) {
                 fn(data, a->object, kinds[kind].name);
             }
@@ -266,8 +266,8 @@ struct alert *alert_find_shown(const struct alerts *s, const char *id, struct co
         size_t size = strlen(kinds[kind].name);
         if (strncmp(id, kinds[kind].name, size) == 0 && id[size] == '/') {
             struct alert *a = alert_find(s, kind, id + size + 1);
-            return a != NULL && alert_has_lasted(kind, a->since_us, now) ? a : NULL;
+            return a != nullptr && alert_has_lasted(kind, a->since_us, now) ? a : nullptr;
         }
     }
-    return NULL;
+    return nullptr;
 }

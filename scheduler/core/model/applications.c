@@ -21,7 +21,7 @@ enum { RUN_DIGITS = 6, SANDBOX_DIGITS = 12, SECRET_DIGITS = 6 };
 static const char *plain_name(const char *function)
 {
     const char *slash = strchr(function, '/');
-    return slash != NULL ? slash + 1 : function;
+    return slash != nullptr ? slash + 1 : function;
 }
 
 /* Puts a name into the function's namespace. False: the result is too long. */
@@ -42,12 +42,12 @@ static const char *suffix_find(const char *name, const char *mark, size_t digits
 {
     const size_t size = strlen(mark) + digits;
     if (strlen(name) <= size) {
-        return NULL;
+        return nullptr;
     }
     const char *suffix = name + strlen(name) - size;
     const bool fits =
         begins_with(suffix, mark) && strspn(suffix + strlen(mark), "0123456789abcdef") == digits;
-    return fits ? suffix : NULL;
+    return fits ? suffix : nullptr;
 }
 
 /* ---- Applications ---- */
@@ -98,7 +98,7 @@ struct application application_find(const struct catalog *c, const char *name, s
     struct application found = {
         .functions = mem_must(arena_alloc(a, (HASH_COUNT(c->functions) + 1) * sizeof(void *)))};
     name = qname_strip_default(name);
-    for (const struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
+    for (const struct catalog_function *f = c->functions; f != nullptr; f = f->hh.next) {
         const struct application_id id = application_of(f);
         if (strcmp(id.name.text, name) != 0) {
             continue;
@@ -161,14 +161,14 @@ static size_t varying_bytes(const struct catalog_function *f)
 {
     const char *name = plain_name(f->name);
     if (catalog_current(f)->spec.builder == BUILDER_STEP) {
-        return suffix_find(name, "-", BUILDER_STEP_DIGITS) != NULL ? 1 + BUILDER_STEP_DIGITS : 0;
+        return suffix_find(name, "-", BUILDER_STEP_DIGITS) != nullptr ? 1 + BUILDER_STEP_DIGITS : 0;
     }
-    if (has_own_lease(f) && suffix_find(name, SANDBOX_WORD "-", SANDBOX_DIGITS) != NULL) {
+    if (has_own_lease(f) && suffix_find(name, SANDBOX_WORD "-", SANDBOX_DIGITS) != nullptr) {
         return 1 + SANDBOX_DIGITS;
     }
     const char *of_function = suffix_find(name, RUN_MARK, RUN_DIGITS);
     const char *of_lease = suffix_find(f->lease.text, RUN_MARK, RUN_DIGITS);
-    if (of_function != NULL && of_lease != NULL && strcmp(of_function, of_lease) == 0) {
+    if (of_function != nullptr && of_lease != nullptr && strcmp(of_function, of_lease) == 0) {
         return strlen(of_function);
     }
     return 0;

@@ -48,17 +48,17 @@ struct refusals *blockage_refusals_find(const struct blockage *b, const struct j
 
 bool blockage_stops(const struct blockage *b, const struct job_function *f, uint32_t max)
 {
-    const struct refusals *r = b == NULL ? NULL : blockage_refusals_find(b, f);
-    return b != NULL && (f->space->input_file_bytes == 0 || (r != NULL && r->outputs >= max));
+    const struct refusals *r = b == nullptr ? nullptr : blockage_refusals_find(b, f);
+    return b != nullptr && (f->space->input_file_bytes == 0 || (r != nullptr && r->outputs >= max));
 }
 
 bool blockage_by_memory(const struct core *c, const struct job_function *f, struct errmsg *msg)
 {
-    return f->state != NULL && !status_is_ok(work_bounds_outputs(c, f->state, msg));
+    return f->state != nullptr && !status_is_ok(work_bounds_outputs(c, f->state, msg));
 }
 
 bool unstored_blocks(const struct core *c, const struct job_function *f)
 {
     return blockage_stops(blockage_find(c, f), f, UNSTORED_REFUSED_MAX) ||
-           blockage_by_memory(c, f, NULL);
+           blockage_by_memory(c, f, nullptr);
 }

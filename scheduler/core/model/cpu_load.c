@@ -21,7 +21,7 @@ enum {
 
 static const struct function_spec *spec_of(const struct instance *i)
 {
-    return i->side->revision != NULL ? &i->side->revision->spec : NULL;
+    return i->side->revision != nullptr ? &i->side->revision->spec : nullptr;
 }
 
 /* An instance that always runs or waits for a CPU would use a whole CPU on a less busy machine.
@@ -37,7 +37,7 @@ static uint32_t percent_of(const struct instance *i, uint64_t used_millis)
 {
     const struct function_spec *spec = spec_of(i);
     const bool has_one_cpu = i->cpu_millis > ONE_CPU_MILLIS && used_millis < PARALLEL_MILLIS &&
-                             spec != NULL && strcmp(spec->runtime, "python") == 0;
+                             spec != nullptr && strcmp(spec->runtime, "python") == 0;
     const double percent =
         (double)used_millis * 100 / (has_one_cpu ? ONE_CPU_MILLIS : i->cpu_millis);
     return percent < PERCENT_MAX ? (uint32_t)percent : PERCENT_MAX;
@@ -88,7 +88,7 @@ void cpu_load_note(struct core *c, struct core_time now, struct instance *i, uin
 uint64_t cpu_load_patience_us(const struct instance *i)
 {
     const struct function_spec *spec = spec_of(i);
-    if (spec != NULL && strcmp(spec->snapshot, "memory") == 0) {
+    if (spec != nullptr && strcmp(spec->snapshot, "memory") == 0) {
         return 0;
     }
     const uint64_t half_us = i->startup_us / 2;

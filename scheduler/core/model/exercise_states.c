@@ -12,7 +12,7 @@ struct run_stop {
 
 struct exercise_runs *exercise_runs_of(struct core *c)
 {
-    if (c->runs == NULL) {
+    if (c->runs == nullptr) {
         c->runs = mem_must(mem_zalloc(1, sizeof *c->runs));
     }
     return c->runs;
@@ -23,7 +23,7 @@ void exercise_stops_prune(struct core *c, bool all)
     struct run_stop *s, *next;
     HASH_ITER(hh, c->runs->stops, s, next) {
         const struct state_exercise *e = exercise_of_run(&c->catalog, s->run);
-        if (all || e == NULL || e->verdict != EXERCISE_RUNNING) {
+        if (all || e == nullptr || e->verdict != EXERCISE_RUNNING) {
             HASH_DEL(c->runs->stops, s);
             mem_free(s);
         }
@@ -32,16 +32,16 @@ void exercise_stops_prune(struct core *c, bool all)
 
 const char *exercise_runs_stopper(const struct core *c, struct id128 run)
 {
-    const struct run_stop *s = NULL;
-    if (c->runs != NULL) {
+    const struct run_stop *s = nullptr;
+    if (c->runs != nullptr) {
         HASH_FIND(hh, c->runs->stops, &run, sizeof run, s);
     }
-    return s == NULL ? NULL : s->by;
+    return s == nullptr ? nullptr : s->by;
 }
 
 bool exercise_runs_goes_on(const struct core *c, const struct state_exercise *e)
 {
-    return e->verdict == EXERCISE_RUNNING && exercise_runs_stopper(c, e->run) == NULL;
+    return e->verdict == EXERCISE_RUNNING && exercise_runs_stopper(c, e->run) == nullptr;
 }
 
 void exercise_stop_note(struct core *c, const struct state_exercise *e, const char *by)

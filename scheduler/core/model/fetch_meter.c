@@ -49,8 +49,8 @@ void fetch_meter_note(struct fetch_meter *m, struct core_time now, uint64_t done
     m->bytes = bytes;
     m->done_bytes = done;
     rate_update(m, now);
-    if (source == NULL ||
-        !status_is_ok(name_parse("source", source, strlen(source), &m->source, NULL))) {
+    if (source == nullptr ||
+        !status_is_ok(name_parse("source", source, strlen(source), &m->source, nullptr))) {
         m->source.text[0] = '\0';
     }
 }

@@ -11,31 +11,31 @@ static uint64_t holder_since_ms(const struct access *access, const char *name)
 {
     const struct access_token *k = access_token_find(access, name);
     const struct access_user *u = access_user_find(access, name);
-    return k != NULL ? k->since_ms : u != NULL ? u->since_ms : 0;
+    return k != nullptr ? k->since_ms : u != nullptr ? u->since_ms : 0;
 }
 
 struct hold_choice hold_choice_of(const struct core *c, struct id128 hold, struct arena *a)
 {
     const struct job *j = jobs_find(&c->catalog.jobs, hold);
-    if (j == NULL || !j->has_options) {
-        return (struct hold_choice){.owner = NULL};
+    if (j == nullptr || !j->has_options) {
+        return (struct hold_choice){.owner = nullptr};
     }
     struct state_job content;
     jobs_content(&c->catalog.jobs, j, a, &content);
     const struct hold_options *o = content.options;
     const struct catalog_image *saved =
-        o->saved[0] == '\0' ? NULL
+        o->saved[0] == '\0' ? nullptr
                             : images_find_pinned(&c->catalog.images, content.function, o->image);
-    const bool is_root = saved != NULL && saved->spec.run_count > 0;
+    const bool is_root = saved != nullptr && saved->spec.run_count > 0;
     struct hold_choice choice = {.options = *o,
                                  .owner = content.tenant,
-                                 .workdir = is_root ? NULL : saved,
-                                 .saved_root = is_root ? saved : NULL,
+                                 .workdir = is_root ? nullptr : saved,
+                                 .saved_root = is_root ? saved : nullptr,
                                  .owner_since_ms =
                                      holder_since_ms(&c->catalog.access, content.tenant)};
     /* A user whose login was an API token keeps that token's directories. */
     const struct access_user *u = access_user_find(&c->catalog.access, content.tenant);
-    if (u != NULL && u->token_user[0] != '\0') {
+    if (u != nullptr && u->token_user[0] != '\0') {
         choice.owner = mem_must(arena_text(a, u->token_user, strlen(u->token_user)));
         choice.owner_since_ms = u->token_since_ms;
     }
@@ -51,7 +51,7 @@ bool hold_revision_of(const struct core *c, const struct job *hold, struct diges
     struct state_job content;
     jobs_content(&c->catalog.jobs, hold, &a, &content);
     const bool names = content.options->revision[0] != '\0';
-    if (names && !status_is_ok(digest_parse(content.options->revision, out, NULL))) {
+    if (names && !status_is_ok(digest_parse(content.options->revision, out, nullptr))) {
         *out = (struct digest){}; /* No revision has this ID. */
     }
     arena_close(&a);
@@ -88,8 +88,9 @@ static void volumes_apply(const struct hold_choice *h, struct arena *a, struct f
     size_t count = 0;
     for (const struct volume_use *v = spec->volumes; v < spec->volumes + spec->volumes_count; v++) {
         kept[count] = *v;
-        kept[count].subdirectory =
-            h->owner != NULL && hold_subdirectory_applies(spec, v) ? subdirectory_of(h, v, a) : "";
+        kept[count].subdirectory = h->owner != nullptr && hold_subdirectory_applies(spec, v)
+                                       ? subdirectory_of(h, v, a)
+                                       : "";
         count += volume_has_subdirectory(&kept[count]) || !volume_has_subdirectory(v);
     }
     spec->volumes = kept;
@@ -101,15 +102,15 @@ void hold_choice_apply(const struct hold_choice *h, struct arena *a, struct func
     if (spec->volumes_count > 0) {
         volumes_apply(h, a, spec);
     }
-    if (h->owner == NULL) {
+    if (h->owner == nullptr) {
         return;
     }
     spec->snapshot = ""; /* It would carry one hold's files to other instances. */
-    if (h->options.image[0] != '\0' && h->workdir == NULL) {
+    if (h->options.image[0] != '\0' && h->workdir == nullptr) {
         spec->image = h->options.image;
         spec->root = "writable";
     }
-    if (h->saved_root != NULL && h->saved_root->spec.saved_layers_count > 0) {
+    if (h->saved_root != nullptr && h->saved_root->spec.saved_layers_count > 0) {
         spec->layers = h->saved_root->spec.saved_layers;
         spec->layers_count = h->saved_root->spec.saved_layers_count;
     }

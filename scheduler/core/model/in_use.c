@@ -22,11 +22,11 @@ const char *in_use_name(enum in_use how)
 static bool runs_work(const struct core *c, const char *function, const struct catalog_revision *r)
 {
     const struct catalog_function *stored = catalog_function_find(&c->catalog, function);
-    for (const struct function_state *f = function_state_find(c, function); f != NULL;
+    for (const struct function_state *f = function_state_find(c, function); f != nullptr;
          f = function_holds_next(f)) {
-        for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+        for (const struct instance *i = f->instances; i != nullptr; i = i->next) {
             if (i->inflight + i->foreign > 0 &&
-                r == (stored == NULL ? NULL : catalog_revision_find(stored, &i->side->id))) {
+                r == (stored == nullptr ? nullptr : catalog_revision_find(stored, &i->side->id))) {
                 return true;
             }
         }
@@ -42,7 +42,7 @@ static uint64_t resume_us(const struct core *c)
 
 void in_use_note_lost(const struct core *c, struct core_time now, const struct instance *i)
 {
-    struct function_state *f = i->function->base != NULL ? i->function->base : i->function;
+    struct function_state *f = i->function->base != nullptr ? i->function->base : i->function;
     if (i->inflight + i->foreign > 0) {
         f->lost_work_until_us = now.mono_us + resume_us(c);
     }
@@ -53,7 +53,7 @@ static bool awaits_reports(const struct core *c, struct core_time now, const cha
     const struct function_state *f = function_state_find(c, function);
     return c->nodes_reported < HASH_COUNT(c->catalog.nodes) &&
            (now.mono_us < c->usage_since_us + resume_us(c) ||
-            (f != NULL && now.mono_us < f->lost_work_until_us));
+            (f != nullptr && now.mono_us < f->lost_work_until_us));
 }
 
 enum in_use in_use_revision(const struct core *c, struct core_time now,
@@ -69,7 +69,7 @@ enum in_use in_use_revision(const struct core *c, struct core_time now,
 
 bool in_use_unstored(const struct core *c, const struct function_state *f)
 {
-    return runs_work(c, f->name, NULL);
+    return runs_work(c, f->name, nullptr);
 }
 
 struct bytes in_use_list(const struct core *c, struct core_time now, const char *function,
@@ -77,7 +77,7 @@ struct bytes in_use_list(const struct core *c, struct core_time now, const char 
 {
     const struct catalog_function *f = catalog_function_find(&c->catalog, function);
     size_t count = 0;
-    for (const struct catalog_revision *r = f == NULL ? NULL : f->revisions; r != NULL;
+    for (const struct catalog_revision *r = f == nullptr ? nullptr : f->revisions; r != nullptr;
          r = r->next) {
         if (in_use_revision(c, now, f, r) > IN_USE_UNKNOWN) {
             CHECK(count < CATALOG_REVISIONS_MAX);
@@ -97,8 +97,8 @@ static struct in_use_by user_find(const struct core *c, struct core_time now, sp
 {
     struct in_use_by found = {.how = IN_USE_NO};
     for (const struct catalog_function *f = c->catalog.functions;
-         f != NULL && found.how != IN_USE_CURRENT; f = f->hh.next) {
-        for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
+         f != nullptr && found.how != IN_USE_CURRENT; f = f->hh.next) {
+        for (const struct catalog_revision *r = f->revisions; r != nullptr; r = r->next) {
             const enum in_use how =
                 names(&c->catalog, &r->spec, object) ? in_use_revision(c, now, f, r) : IN_USE_NO;
             found = how > found.how ? (struct in_use_by){how, r} : found;
@@ -131,7 +131,7 @@ bool spec_mounts_cache(const struct function_spec *spec, const char *name)
     for (size_t k = 0; k < spec->volumes_count; k++) {
         struct name own;
         if (volume_is_cache(&spec->volumes[k]) &&
-            status_is_ok(cache_qualify(spec->name, spec->volumes[k].cache, &own, NULL)) &&
+            status_is_ok(cache_qualify(spec->name, spec->volumes[k].cache, &own, nullptr)) &&
             strcmp(own.text, name) == 0) {
             return true;
         }
@@ -159,7 +159,7 @@ static void revision_secrets_mark(struct secret_table *t, const struct function_
 {
     for (size_t k = 0; k < spec->secrets_count; k++) {
         struct secret *s = secrets_find_for(t, spec->name, spec->secrets[k].name);
-        if (s != NULL) {
+        if (s != nullptr) {
             s->in_use = true;
         }
     }
@@ -167,11 +167,11 @@ static void revision_secrets_mark(struct secret_table *t, const struct function_
 
 void in_use_secrets_mark(struct core *c, struct core_time now)
 {
-    for (struct secret *s = c->catalog.secrets.secrets; s != NULL; s = s->hh.next) {
+    for (struct secret *s = c->catalog.secrets.secrets; s != nullptr; s = s->hh.next) {
         s->in_use = false;
     }
-    for (const struct catalog_function *f = c->catalog.functions; f != NULL; f = f->hh.next) {
-        for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
+    for (const struct catalog_function *f = c->catalog.functions; f != nullptr; f = f->hh.next) {
+        for (const struct catalog_revision *r = f->revisions; r != nullptr; r = r->next) {
             if (r->spec.secrets_count > 0 && in_use_revision(c, now, f, r) != IN_USE_NO) {
                 revision_secrets_mark(&c->catalog.secrets, &r->spec);
             }
@@ -185,7 +185,7 @@ static struct status unused_check(struct in_use_by by, const char *kind, const c
                                   struct errmsg *msg)
 {
     char id[DIGEST_STRING_BYTES];
-    if (by.revision == NULL) {
+    if (by.revision == nullptr) {
         return status_ok();
     }
     const char *function = by.revision->spec.name;
@@ -211,19 +211,19 @@ struct status in_use_secret_check(const struct core *c, struct core_time now, co
                                   struct errmsg *msg)
 {
     const struct secret *s = secrets_find(&c->catalog.secrets, name);
-    return s == NULL ? status_ok()
-                     : unused_check(user_find(c, now, names_secret, s), "secret", name, msg);
+    return s == nullptr ? status_ok()
+                        : unused_check(user_find(c, now, names_secret, s), "secret", name, msg);
 }
 
 struct status in_use_image_check(const struct core *c, struct core_time now, const char *name,
                                  struct errmsg *msg)
 {
     struct image_ref ref;
-    if (!status_is_ok(image_ref_parse(name, &ref, NULL))) {
+    if (!status_is_ok(image_ref_parse(name, &ref, nullptr))) {
         return status_ok(); /* The command reports the invalid name. */
     }
-    image_uses_mark(&c->catalog, NULL);
-    for (const struct catalog_image *i = c->catalog.images.images; i != NULL; i = i->hh.next) {
+    image_uses_mark(&c->catalog, nullptr);
+    for (const struct catalog_image *i = c->catalog.images.images; i != nullptr; i = i->hh.next) {
         TRY(i->needed_ms == IMAGE_NEEDED_NOW && image_matches(i, &ref)
                 ? unused_check(in_use_image(c, now, i), "image", i->ref, msg)
                 : status_ok());

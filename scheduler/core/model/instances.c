@@ -76,19 +76,19 @@ bool instance_foreign_take(struct instance *i, struct id128 invocation, uint32_t
 
 void instance_foreign_clear(struct instance *i)
 {
-    while (i->foreigners != NULL) {
+    while (i->foreigners != nullptr) {
         foreign_drop(i, i->foreigners);
     }
 }
 
 bool instance_is_current(const struct instance *i)
 {
-    return i->side == i->function->side && i->function->current != NULL;
+    return i->side == i->function->side && i->function->current != nullptr;
 }
 
 bool instance_is_live(const struct instance *i)
 {
-    return i->side->revision != NULL;
+    return i->side->revision != nullptr;
 }
 
 bool instance_works(const struct instance *i)
@@ -100,7 +100,8 @@ bool instance_works(const struct instance *i)
 
 struct instance *hold_instance(const struct job *j)
 {
-    return j->running != NULL && j->running->instance->confirmed ? j->running->instance : NULL;
+    return j->running != nullptr && j->running->instance->confirmed ? j->running->instance
+                                                                    : nullptr;
 }
 
 bool instance_runs_calls(const struct instance *i)
@@ -111,26 +112,26 @@ bool instance_runs_calls(const struct instance *i)
     if (i->background) {
         return true;
     }
-    for (const struct attempt *a = i->attempts; a != NULL; a = a->next) {
-        if (a->job == NULL) {
+    for (const struct attempt *a = i->attempts; a != nullptr; a = a->next) {
+        if (a->job == nullptr) {
             return true;
         }
     }
     const struct foreign *f = i->foreigners;
-    while (f != NULL && f->canceled) {
+    while (f != nullptr && f->canceled) {
         f = f->next;
     }
-    return f != NULL; /* Nobody knows what that is. */
+    return f != nullptr; /* Nobody knows what that is. */
 }
 
 bool instance_has_streams(const struct instance *i)
 {
-    for (const struct attempt *a = i->attempts; a != NULL; a = a->next) {
+    for (const struct attempt *a = i->attempts; a != nullptr; a = a->next) {
         if (stream_has_begun(&a->stream)) {
             return true;
         }
     }
-    for (const struct foreign *f = i->foreigners; f != NULL; f = f->next) {
+    for (const struct foreign *f = i->foreigners; f != nullptr; f = f->next) {
         if (f->stream) {
             return true;
         }
@@ -174,12 +175,12 @@ static uint64_t restart_generation(const struct function_state *f, struct id128 
 /* spec NULL: the revision is no longer stored, so only its agent knows what it takes. */
 static void settings_take(struct instance *i, const struct function_spec *spec)
 {
-    const uint64_t grace_ms = spec == NULL ? 0 : spec->stream_grace_ms;
-    i->concurrency = spec == NULL ? UINT32_MAX / 2 : spec->concurrency;
-    i->connections_max = spec == NULL ? 0 : spec->web_connections;
-    i->batches = spec != NULL && spec->batch_max > 0;
+    const uint64_t grace_ms = spec == nullptr ? 0 : spec->stream_grace_ms;
+    i->concurrency = spec == nullptr ? UINT32_MAX / 2 : spec->concurrency;
+    i->connections_max = spec == nullptr ? 0 : spec->web_connections;
+    i->batches = spec != nullptr && spec->batch_max > 0;
     i->stream_grace_us = (grace_ms != 0 ? grace_ms : MANIFEST_STREAM_GRACE_MS_DEFAULT) * 1000;
-    i->timeout_us = spec == NULL ? i->stream_grace_us : spec->timeout_ms * 1000;
+    i->timeout_us = spec == nullptr ? i->stream_grace_us : spec->timeout_ms * 1000;
 }
 
 void instance_limit(struct instance *i, uint32_t offered)
@@ -198,7 +199,7 @@ struct instance *instance_new(struct core *c, struct core_time now, struct funct
     i->function = f;
     i->side = revision_state_get(f, claim->revision);
     i->node = n;
-    i->restarted_ms = restart_generation(f, id, claim->spec == NULL);
+    i->restarted_ms = restart_generation(f, id, claim->spec == nullptr);
     i->state = INSTANCE_STARTING;
     i->created_us = now.mono_us;
     i->start_seen_us = now.mono_us;
@@ -209,14 +210,14 @@ struct instance *instance_new(struct core *c, struct core_time now, struct funct
     i->gpu_millis = gpu_millis_of(i->gpus, claim->gpu_share_millis);
     struct fleet_claim own = *claim;
     own.owner = i;
-    if (own.spec == NULL) { /* It is adopted. */
+    if (own.spec == nullptr) { /* It is adopted. */
         const struct catalog_function *known = catalog_function_find(&c->catalog, f->name);
         const struct catalog_revision *r =
-            known == NULL ? NULL : catalog_revision_find(known, claim->revision);
-        own.spec = r == NULL ? NULL : &r->spec;
+            known == nullptr ? nullptr : catalog_revision_find(known, claim->revision);
+        own.spec = r == nullptr ? nullptr : &r->spec;
     }
     settings_take(i, own.spec);
-    i->packed = own.spec != NULL && function_packs(own.spec);
+    i->packed = own.spec != nullptr && function_packs(own.spec);
     if (f->hold != HOLD_NONE) {
         i->concurrency = 1;
         i->connections_max = UINT32_MAX / 2; /* until instance_limit */
@@ -252,10 +253,10 @@ void instances_forget(struct core *c, const char *space)
 const char *instance_function_name(const struct core *c, struct id128 id)
 {
     const struct instance *i = instance_find(c, id);
-    for (size_t k = 0; i == NULL && k < INSTANCE_PASTS_MAX; k++) {
+    for (size_t k = 0; i == nullptr && k < INSTANCE_PASTS_MAX; k++) {
         if (id_compare(c->pasts[k].id, id) == 0) {
             return c->pasts[k].function;
         }
     }
-    return i == NULL ? "" : i->function->name;
+    return i == nullptr ? "" : i->function->name;
 }

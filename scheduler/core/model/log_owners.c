@@ -34,15 +34,16 @@ struct log_subject log_subject_of(const struct core *c, const struct logs *reque
     }
     struct log_subject s = {.instance = request->instance, .invocation = request->invocation};
     bool asked = !id_is_zero(s.instance) || !id_is_zero(s.invocation);
-    bool by_id = status_is_ok(id_parse(request->selector, INSTANCE_PREFIX, &s.instance, NULL)) ||
-                 status_is_ok(id_parse(request->selector, INVOCATION_PREFIX, &s.invocation, NULL));
+    bool by_id =
+        status_is_ok(id_parse(request->selector, INSTANCE_PREFIX, &s.instance, nullptr)) ||
+        status_is_ok(id_parse(request->selector, INVOCATION_PREFIX, &s.invocation, nullptr));
     const char *known = "";
     if (!id_is_zero(s.instance)) {
         s.invocation = (struct id128){};
         known = instance_function_name(c, s.instance);
     } else {
         const struct job *j = jobs_find(&c->catalog.jobs, s.invocation);
-        known = j == NULL ? "" : j->function->name;
+        known = j == nullptr ? "" : j->function->name;
     }
     s.function = name_of(known[0] != '\0' || by_id ? known : request->selector);
     if (known[0] == '\0' && (!id_is_zero(s.instance) || !id_is_zero(s.invocation))) {
@@ -59,7 +60,7 @@ static uint64_t created_ms(const struct core *c, const char *function)
     const struct access_namespace *n;
     qname_namespace(function, &space);
     HASH_FIND_STR(c->catalog.access.namespaces, space.text, n);
-    return n == NULL ? 0 : n->time_ms;
+    return n == nullptr ? 0 : n->time_ms;
 }
 
 bool log_predates_namespace(const struct core *c, const char *function, struct id128 instance)
@@ -71,10 +72,10 @@ bool log_predates_namespace(const struct core *c, const char *function, struct i
 static uint64_t function_created_ms(const struct core *c, const char *name)
 {
     const struct catalog_function *f = catalog_function_find(&c->catalog, name);
-    uint64_t ms = f == NULL ? 0 : f->created_ms, first_ms = UINT64_MAX,
+    uint64_t ms = f == nullptr ? 0 : f->created_ms, first_ms = UINT64_MAX,
              space_ms = created_ms(c, name);
     size_t count = 0;
-    for (const struct catalog_revision *r = f == NULL ? NULL : f->revisions; r != NULL;
+    for (const struct catalog_revision *r = f == nullptr ? nullptr : f->revisions; r != nullptr;
          r = r->next) {
         first_ms = r->time_ms < first_ms ? r->time_ms : first_ms;
         count++;
@@ -116,6 +117,6 @@ uint64_t log_start_ms(const struct core *c, struct core_time now, const char *fu
     uint64_t wall_ms = core_wall_ms(c, now), least_ms = function_created_ms(c, function);
     uint64_t ms = now.unix_ms < wall_ms ? now.unix_ms : wall_ms;
     const struct catalog_function *f = catalog_function_find(&c->catalog, function);
-    least_ms = f != NULL && f->restarted_ms > least_ms ? f->restarted_ms : least_ms;
+    least_ms = f != nullptr && f->restarted_ms > least_ms ? f->restarted_ms : least_ms;
     return ms > least_ms ? ms : least_ms;
 }

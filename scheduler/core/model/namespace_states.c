@@ -17,7 +17,7 @@ struct namespace_state *namespace_state_find(const struct core *c, const char *f
 struct namespace_state *namespace_state_hold(struct core *c, const char *function)
 {
     struct namespace_state *n = namespace_state_find(c, function);
-    if (n == NULL) {
+    if (n == nullptr) {
         n = mem_must(mem_zalloc(1, sizeof *n));
         qname_namespace(function, &n->name);
         n->scope.space = n;
@@ -31,7 +31,7 @@ static void namespace_share_close(struct namespace_share *s)
 {
     for (uint32_t priority = 0; priority <= MANIFEST_PRIORITY_MAX; priority++) {
         for (enum share_kind kind = 0; kind < SHARE_KINDS; kind++) {
-            if (s->sums[priority][kind] != NULL) {
+            if (s->sums[priority][kind] != nullptr) {
                 share_sums_close(s->sums[priority][kind]);
             }
             mem_free(s->sums[priority][kind]);
@@ -66,13 +66,13 @@ static bool probe_namespace_is_idle(const struct core *c)
 {
     const struct access_namespace *exists;
     HASH_FIND_STR(c->catalog.access.namespaces, PROBE_NAMESPACE, exists);
-    if (exists == NULL) {
+    if (exists == nullptr) {
         return false;
     }
     const struct namespace_state *n = namespace_state_find(c, PROBE_FUNCTION);
-    for (const struct function_state *f = n == NULL ? NULL : n->functions; f != NULL;
+    for (const struct function_state *f = n == nullptr ? nullptr : n->functions; f != nullptr;
          f = f->space_next) {
-        if (f->current != NULL && (f->instances_count > 0 || !probe_is(f->name))) {
+        if (f->current != nullptr && (f->instances_count > 0 || !probe_is(f->name))) {
             return false;
         }
     }
@@ -83,8 +83,8 @@ bool namespaces_are_shared(const struct core *c)
 {
     unsigned named = HASH_COUNT(c->catalog.access.namespaces);
     named -= named <= 2 && probe_namespace_is_idle(c) ? 1 : 0;
-    const struct namespace_state *n = named == 1 ? namespace_state_find(c, "") : NULL;
-    return named > 1 || (n != NULL && n->functions != NULL);
+    const struct namespace_state *n = named == 1 ? namespace_state_find(c, "") : nullptr;
+    return named > 1 || (n != nullptr && n->functions != nullptr);
 }
 
 uint64_t namespace_created_ms(const struct core *c, const char *function)
@@ -92,5 +92,5 @@ uint64_t namespace_created_ms(const struct core *c, const char *function)
     struct name space;
     qname_namespace(function, &space);
     const struct access_namespace *n = access_namespace_find(&c->catalog.access, space.text);
-    return n != NULL ? n->time_ms : strcmp(space.text, NAMESPACE_DEFAULT) == 0 ? 0 : UINT64_MAX;
+    return n != nullptr ? n->time_ms : strcmp(space.text, NAMESPACE_DEFAULT) == 0 ? 0 : UINT64_MAX;
 }

@@ -42,7 +42,7 @@ void node_gpus_keep(struct core *c, struct core_time now, struct node *n,
     n->gpu_said = status_is_ok(gpu_inventory_copy(&n->gpu_arena, gpu, &n->gpu));
     for (size_t k = 0; checking && k < n->gpu.gpus_count; k++) {
         const char *dirty = n->gpu.gpus[k].dirty;
-        n->gpu_unchecked = n->gpu_unchecked || (dirty != NULL && dirty[0] != '\0');
+        n->gpu_unchecked = n->gpu_unchecked || (dirty != nullptr && dirty[0] != '\0');
     }
     n->gpu_unchecked = n->gpu_unchecked || node_gpus_await_check(n);
     if (cards_count(n) > n->cards_max) {
@@ -73,7 +73,7 @@ void node_gpus_doubt(struct core *c, struct core_time now, const struct instance
 bool node_gpus_are_listed(const struct node *n)
 {
     if (n->gpu.state == GPU_STATE_NONE) {
-        return n->gpu.driver != NULL && n->gpu.driver[0] != '\0';
+        return n->gpu.driver != nullptr && n->gpu.driver[0] != '\0';
     }
     return n->gpu.state == GPU_STATE_OK || n->gpu.state == GPU_STATE_SIMULATED;
 }
@@ -108,8 +108,8 @@ uint32_t gpu_millis_of(uint32_t count, uint32_t share_millis)
 
 struct gpu_users node_gpu_users(const struct node *n, const char *uuid)
 {
-    void *first = NULL;
-    struct gpu_users users = {.first = NULL};
+    void *first = nullptr;
+    struct gpu_users users = {.first = nullptr};
     users.count = fleet_gpu_holders(n->placed, uuid, &first, 1, &users.millis);
     users.first = first;
     return users;

@@ -12,7 +12,7 @@
 static bool digest_of_pin(const char *pin, struct digest *out)
 {
     struct image_ref ref;
-    if (pin == NULL || pin[0] == '\0' || !status_is_ok(image_ref_parse(pin, &ref, NULL)) ||
+    if (pin == nullptr || pin[0] == '\0' || !status_is_ok(image_ref_parse(pin, &ref, nullptr)) ||
         !ref.pinned) {
         return false;
     }
@@ -29,13 +29,13 @@ bool node_image_of(const struct function_spec *spec, struct digest *out)
 uint32_t node_images_oldest_agent(const struct core *c)
 {
     uint32_t oldest = VERSION_LATEST;
-    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+    for (const struct node *n = c->nodes; n != nullptr; n = n->hh.next) {
         if (n->reads != 0 && n->reads < oldest) {
             oldest = n->reads;
         }
     }
-    for (const struct catalog_pool *p = c->catalog.pools; p != NULL; p = p->hh.next) {
-        const bool is_known = p->learned != NULL && p->learned->reads != 0;
+    for (const struct catalog_pool *p = c->catalog.pools; p != nullptr; p = p->hh.next) {
+        const bool is_known = p->learned != nullptr && p->learned->reads != 0;
         if (is_known && !p->deleting && p->learned->reads < oldest) {
             oldest = p->learned->reads;
         }
@@ -104,7 +104,7 @@ size_t node_image_source(struct core *c, struct node *n, const char *pin, uint64
         return 0;
     }
     const struct node *before = image_chains_join(c, n, &image);
-    if (before != NULL) {
+    if (before != nullptr) {
         *out = (struct pair){.key = before->name, .value = before->address};
         return 1;
     }

@@ -81,7 +81,7 @@ struct fleet_facts node_facts(const struct core *c, const struct node *n)
                                 .reserved_for = n->reserved_for.text,
                                 .labels = n->labels,
                                 .labels_count = n->labels_count,
-                                .gpus = n->gpu_said ? &n->gpu : NULL};
+                                .gpus = n->gpu_said ? &n->gpu : nullptr};
 }
 
 void node_describe(struct core *c, struct node *n)
@@ -143,7 +143,7 @@ void node_follow_catalog(struct core *c, struct node *n)
 {
     const struct catalog_node *known = catalog_node_find(&c->catalog, n->name);
     c->nodes_admitted -= n->admitted;
-    n->admitted = known != NULL;
+    n->admitted = known != nullptr;
     c->nodes_admitted += n->admitted;
     n->mode = catalog_node_mode(&c->catalog, n->name);
     const struct name before = n->reserved_for;
@@ -158,7 +158,7 @@ void node_follow_catalog(struct core *c, struct node *n)
 void node_sync(struct core *c, const char *name)
 {
     struct node *n = node_find(c, name);
-    if (n != NULL) {
+    if (n != nullptr) {
         node_follow_catalog(c, n);
     }
 }
@@ -166,8 +166,8 @@ void node_sync(struct core *c, const char *name)
 void nodes_sync(struct core *c)
 {
     reserved_nodes_free(c->reservations);
-    c->reservations = reserved_nodes_index(&c->catalog, NULL);
-    for (struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+    c->reservations = reserved_nodes_index(&c->catalog, nullptr);
+    for (struct node *n = c->nodes; n != nullptr; n = n->hh.next) {
         node_follow_catalog(c, n);
     }
 }
@@ -180,18 +180,19 @@ bool node_encrypts(const struct node *n)
 struct node *node_of_peer(const struct core *c, uint64_t peer)
 {
     const struct peer *p = peer_find(c, peer);
-    struct node *n = p == NULL || p->who.role != ROLE_AGENT ? NULL : node_find(c, p->who.name.text);
-    return n != NULL && n->peer == peer ? n : NULL;
+    struct node *n =
+        p == nullptr || p->who.role != ROLE_AGENT ? nullptr : node_find(c, p->who.name.text);
+    return n != nullptr && n->peer == peer ? n : nullptr;
 }
 
 void strays_note(struct node *n, const struct instance_report *r)
 {
     struct stray *s;
     HASH_FIND(hh, n->strays, &r->instance, sizeof r->instance, s);
-    if (s != NULL && r->state == INSTANCE_ENDED) {
+    if (s != nullptr && r->state == INSTANCE_ENDED) {
         HASH_DEL(n->strays, s);
         mem_free(s);
-    } else if (s == NULL && r->state != INSTANCE_ENDED &&
+    } else if (s == nullptr && r->state != INSTANCE_ENDED &&
                HASH_COUNT(n->strays) < NODE_INSTANCES_MAX) {
         s = mem_must(mem_zalloc(1, sizeof *s));
         s->id = r->instance;

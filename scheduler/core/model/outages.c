@@ -49,21 +49,21 @@ void outages_note_end(struct core_time now, struct function_state *f, const stru
 {
     struct outages *o = &f->outages;
     const struct attempt *a = end->attempt;
-    o->unrouted += end->durable || (a != NULL && a->routed == ROUTED_NOT);
-    if (a != NULL && a->stream.kind == ITEM_KIND_HTTP && stream_has_begun(&a->stream) &&
+    o->unrouted += end->durable || (a != nullptr && a->routed == ROUTED_NOT);
+    if (a != nullptr && a->stream.kind == ITEM_KIND_HTTP && stream_has_begun(&a->stream) &&
         a->stream.http_status < 500) {
         return; /* It has counted at its head. */
     }
-    if (end->reported != NULL) {
+    if (end->reported != nullptr) {
         o->errors += end->more + UINT64_C(1); /* The gateway's stall says when that was. */
     } else if (end->code == STATUS_OK && end->http_status < 500 &&
-               (a == NULL || !attempt_has_failed(a, end->code))) {
+               (a == nullptr || !attempt_has_failed(a, end->code))) {
         outages_note_success(now, f);
         o->successes += end->more;
     } else if (end->code != STATUS_CANCELED) {
         /* A handler that fails has worked until then. */
         const bool waited = (end->code == STATUS_UNKNOWN || end->code == STATUS_TIMEOUT) &&
-                            (a == NULL || !stream_has_begun(&a->stream));
+                            (a == nullptr || !stream_has_begun(&a->stream));
         o->errors += end->durable ? 0 : end->more + UINT64_C(1);
         span_extend(o, waited && end->since_us != 0 ? end->since_us : now.mono_us, now.mono_us);
     }
@@ -93,10 +93,10 @@ void outages_note_stall(struct core_time now, struct function_state *f, struct o
 static bool owes_answer(const struct instance *i)
 {
     const struct attempt *a = i->attempts;
-    while (a != NULL && stream_has_begun(&a->stream)) {
+    while (a != nullptr && stream_has_begun(&a->stream)) {
         a = a->next;
     }
-    return a != NULL;
+    return a != nullptr;
 }
 
 /* An instance that became ready during the outage may load its model in its first request. */
@@ -119,7 +119,7 @@ void outages_look(struct core_time now, struct function_state *f, bool jobs_wait
     if (!waits && f->slots == 0) {
         return;
     }
-    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+    for (const struct instance *i = f->instances; i != nullptr; i = i->next) {
         if (i->state == INSTANCE_READY && node_ready(i->node)) {
             if (!is_unproven(now, &f->outages, i)) {
                 return;

@@ -19,7 +19,7 @@ enum {
 
 static struct core_time time_now(const struct core *c)
 {
-    return c->pools == NULL ? c->applying : c->pools->now;
+    return c->pools == nullptr ? c->applying : c->pools->now;
 }
 
 uint64_t machine_lost_us(const struct core *c, const struct catalog_machine *m)
@@ -30,10 +30,10 @@ uint64_t machine_lost_us(const struct core *c, const struct catalog_machine *m)
     if (m->state != MACHINE_JOINED && m->state != MACHINE_LEAVING) {
         return 0;
     }
-    if (n != NULL) {
+    if (n != nullptr) {
         return !n->lost ? 0 : now_us > n->seen_us ? now_us - n->seen_us : 1;
     }
-    if (w == NULL || now_us < w->began_us + w->paused_us) {
+    if (w == nullptr || now_us < w->began_us + w->paused_us) {
         return 0;
     }
     const uint64_t silent_us = now_us - w->began_us - w->paused_us;
@@ -43,7 +43,7 @@ uint64_t machine_lost_us(const struct core *c, const struct catalog_machine *m)
 bool machine_serves(const struct core *c, const struct catalog_machine *m)
 {
     const struct catalog_node *n = catalog_node_find(&c->catalog, m->name);
-    return m->state == MACHINE_JOINED && n != NULL && n->mode == NODE_MODE_NORMAL &&
+    return m->state == MACHINE_JOINED && n != nullptr && n->mode == NODE_MODE_NORMAL &&
            machine_lost_us(c, m) == 0;
 }
 
@@ -60,8 +60,8 @@ static bool has_gpu_that_is(const struct node *n, enum gpu_health health)
 const char *machine_fault(const struct core *c, const struct catalog_machine *m)
 {
     const struct node *n = node_find(c, m->name);
-    if (n == NULL || !n->gpu_said) {
-        return NULL;
+    if (n == nullptr || !n->gpu_said) {
+        return nullptr;
     }
     if (n->no_cells[0] != '\0') {
         return "no cell starts";
@@ -75,29 +75,29 @@ const char *machine_fault(const struct core *c, const struct catalog_machine *m)
     if (n->gpu.state != GPU_STATE_STARTING && node_gpus_are_missing(n)) {
         return "a GPU has disappeared";
     }
-    return has_gpu_that_is(n, GPU_HEALTH_DEGRADED) ? "a GPU is degraded" : NULL;
+    return has_gpu_that_is(n, GPU_HEALTH_DEGRADED) ? "a GPU is degraded" : nullptr;
 }
 
 bool machine_is_faulty(const struct core *c, const struct catalog_machine *m)
 {
     const struct node *n = node_find(c, m->name);
-    if (n == NULL || !n->gpu_said) {
+    if (n == nullptr || !n->gpu_said) {
         return false;
     }
-    return machine_fault(c, m) != NULL || n->gpu.state == GPU_STATE_STARTING ||
+    return machine_fault(c, m) != nullptr || n->gpu.state == GPU_STATE_STARTING ||
            node_gpus_await_check(n);
 }
 
 bool machine_is_sound(const struct core *c, const struct catalog_machine *m)
 {
     const struct machine_watch *w = machine_watch_find(pool_watch_find(c, m->pool->name), m->name);
-    return w != NULL && w->sound;
+    return w != nullptr && w->sound;
 }
 
 uint64_t machine_fault_due_us(const struct core *c, const struct catalog_machine *m)
 {
     const struct machine_watch *w = machine_watch_find(pool_watch_find(c, m->pool->name), m->name);
-    if (w == NULL || w->faulty_us == 0) {
+    if (w == nullptr || w->faulty_us == 0) {
         return UINT64_MAX;
     }
     const uint32_t doublings =
@@ -108,18 +108,18 @@ uint64_t machine_fault_due_us(const struct core *c, const struct catalog_machine
 bool machine_is_proven(const struct core *c, const struct catalog_machine *m)
 {
     const struct node *n = node_find(c, m->name);
-    return !machine_is_faulty(c, m) && (n == NULL || !node_probes_gvisor(n));
+    return !machine_is_faulty(c, m) && (n == nullptr || !node_probes_gvisor(n));
 }
 
 bool machine_is_doubled(const struct core *c, const struct catalog_machine *m)
 {
     const struct machine_watch *w = machine_watch_find(pool_watch_find(c, m->pool->name), m->name);
-    return w != NULL && w->alive > 1;
+    return w != nullptr && w->alive > 1;
 }
 
 static uint64_t replace_before_ms(const struct core *c)
 {
-    return c->pools == NULL ? 0 : c->pools->replace_before_ms;
+    return c->pools == nullptr ? 0 : c->pools->replace_before_ms;
 }
 
 uint64_t pool_epoch(const struct core *c, const struct catalog_pool *p)
@@ -138,7 +138,7 @@ const char *machine_outdated(const struct core *c, const struct catalog_machine 
     const struct catalog_pool *p = m->pool;
     const struct core_time now = time_now(c);
     if (m->external) {
-        return NULL;
+        return nullptr;
     }
     if (m->joined_ms != 0 && machine_is_doubled(c, m)) {
         return "the provider has several machines of this name";
@@ -152,10 +152,10 @@ const char *machine_outdated(const struct core *c, const struct catalog_machine 
         return "it has reached max_age";
     }
     if (now.mono_us < machine_fault_due_us(c, m)) {
-        return NULL;
+        return nullptr;
     }
     const char *fault = machine_fault(c, m);
-    return fault != NULL ? fault : "its GPUs have not passed their check";
+    return fault != nullptr ? fault : "its GPUs have not passed their check";
 }
 
 const char *machine_condition(const struct core *c, const struct catalog_machine *m)
@@ -169,17 +169,17 @@ const char *machine_condition(const struct core *c, const struct catalog_machine
 struct pool_counts pool_count(const struct core *c, const struct catalog_pool *p)
 {
     struct pool_counts n = {.all = p->machines_count};
-    for (const struct catalog_machine *m = p->machines; m != NULL; m = m->next) {
+    for (const struct catalog_machine *m = p->machines; m != nullptr; m = m->next) {
         if (m->state == MACHINE_WANTED || m->state == MACHINE_BOOTING) {
             n.booting++;
         } else if (m->state == MACHINE_LEAVING) {
             n.leaving++;
-            n.leaving_outdated += machine_outdated(c, m) != NULL;
+            n.leaving_outdated += machine_outdated(c, m) != nullptr;
             n.leaving_lost += machine_lost_us(c, m) != 0;
         } else if (m->state != MACHINE_JOINED) {
             n.removing++;
         } else if (machine_serves(c, m)) {
-            const bool outdated = machine_outdated(c, m) != NULL;
+            const bool outdated = machine_outdated(c, m) != nullptr;
             n.serving++;
             n.outdated += outdated;
             n.unproven += !outdated && !machine_is_proven(c, m);
@@ -223,7 +223,7 @@ static const char *join_obstacle(const struct core *c, const struct catalog_pool
                                                   ? JOIN_BACKOFF_SICK_MS
                                                   : p->failures * (uint64_t)JOIN_BACKOFF_MS);
     if (p->failures == 0 || now_ms >= until_ms) {
-        return NULL;
+        return nullptr;
     }
     (void)snprintf(out, REASON_BYTES_MAX,
                    "new machines did not join (%u in a row); next attempt in %" PRIu64 " s",

@@ -22,7 +22,7 @@ struct name reserved_nodes_find(const struct node_reservation *index, const char
 {
     const struct node_reservation *r;
     HASH_FIND_STR(index, selector, r);
-    return r != NULL ? r->space : (struct name){""};
+    return r != nullptr ? r->space : (struct name){""};
 }
 
 /* A selector that the index has already keeps its namespace. */
@@ -46,12 +46,12 @@ static void index_add(struct node_reservation **index, const char *key, const ch
 struct node_reservation *reserved_nodes_index(const struct catalog *k,
                                               const struct command_setting *change)
 {
-    struct node_reservation *index = NULL;
-    if (change != NULL) {
+    struct node_reservation *index = nullptr;
+    if (change != nullptr) {
         index_add(&index, change->key, change->value);
     }
-    for (const struct catalog_setting *s = k->settings; s != NULL; s = s->hh.next) {
-        if (change == NULL || strcmp(s->key, change->key) != 0) {
+    for (const struct catalog_setting *s = k->settings; s != nullptr; s = s->hh.next) {
+        if (change == nullptr || strcmp(s->key, change->key) != 0) {
             index_add(&index, s->key, s->value);
         }
     }
@@ -62,7 +62,7 @@ void reserved_nodes_free(struct node_reservation *index)
 {
     struct node_reservation *r = index;
     HASH_CLEAR(hh, index);
-    while (r != NULL) {
+    while (r != nullptr) {
         struct node_reservation *next = r->hh.next;
         mem_free(r);
         r = next;
@@ -73,7 +73,7 @@ bool reserved_nodes_changed(const struct core *c, const struct command *cmd)
 {
     return cmd->type == COMMAND_SETTING
                ? setting_reserves_nodes(cmd->command_setting.key)
-               : cmd->type == COMMAND_NAMESPACE_END && c->reservations != NULL;
+               : cmd->type == COMMAND_NAMESPACE_END && c->reservations != nullptr;
 }
 
 /* ---- Owners ---- */
@@ -93,16 +93,16 @@ struct name reserved_nodes_owner(const struct node_reservation *index, const str
                                  const char *node)
 {
     struct name owner = reserved_nodes_find(index, node);
-    if (index == NULL) {
+    if (index == nullptr) {
         return owner;
     }
     const struct catalog_pool *p = catalog_pool_of(k, node);
-    if (p != NULL) {
+    if (p != nullptr) {
         owner_try(&owner, index, POOL_SELECTOR, "", p->name);
     }
     struct arena a = {};
     size_t count;
-    const struct node_label *labels = node_labels_list(k, node, NULL, 0, &a, &count);
+    const struct node_label *labels = node_labels_list(k, node, nullptr, 0, &a, &count);
     for (size_t i = 0; i < count; i++) {
         owner_try(&owner, index, labels[i].key, "=", labels[i].value);
     }
@@ -172,7 +172,7 @@ bool reserved_nodes_admit(const struct catalog *k, const struct node *n, const c
 uint32_t reserved_nodes_instances(const struct node *n, const char *space)
 {
     uint32_t count = 0;
-    for (const struct instance *i = n->instances; i != NULL; i = i->node_next) {
+    for (const struct instance *i = n->instances; i != nullptr; i = i->node_next) {
         count += strcmp(i->function->space->name.text, space) == 0;
     }
     return count;

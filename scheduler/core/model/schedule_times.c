@@ -5,10 +5,10 @@
 bool schedule_times_read(const struct schedule_spec *k, struct schedule_times *out)
 {
     out->local = k->zone_rule[0] != '\0';
-    return status_is_ok(cron_parse(k->cron, &out->cron, NULL)) &&
+    return status_is_ok(cron_parse(k->cron, &out->cron, nullptr)) &&
            (!out->local ||
-            (status_is_ok(zone_parse(k->zone_rule, &out->zone, NULL)) &&
-             status_is_ok(zone_parse_exceptions(k->zone_exceptions, &out->zone, NULL))));
+            (status_is_ok(zone_parse(k->zone_rule, &out->zone, nullptr)) &&
+             status_is_ok(zone_parse_exceptions(k->zone_exceptions, &out->zone, nullptr))));
 }
 
 uint64_t schedule_times_next(const struct schedule_times *t, uint64_t after_ms)

@@ -20,7 +20,7 @@
 
 static void tell(const struct core *c, const char *origin, const char *phase, uint64_t us)
 {
-    if (c->env.start_took != NULL) {
+    if (c->env.start_took != nullptr) {
         c->env.start_took(c->env.data, origin, phase, us);
     }
 }
@@ -33,7 +33,7 @@ static void cold_start_note(const struct instance *i, const struct instance_repo
             s->load_us = i->start.phases[k].us;
         }
     }
-    (void)snprintf(s->notice, sizeof s->notice, "%s", r->notice != NULL ? r->notice : "");
+    (void)snprintf(s->notice, sizeof s->notice, "%s", r->notice != nullptr ? r->notice : "");
     for (char *at = s->notice; *at != '\0'; at++) {
         *at = *at >= ' ' && *at <= '~' ? *at : '?';
     }

@@ -25,15 +25,15 @@ const uint64_t usage_bounds_us[USAGE_BOUNDS] = {
 static void usage_free(struct core *c, struct usage *u)
 {
     struct usages *all = &c->usages;
-    struct usage **list = u->meter != NULL ? &all->active : &all->quiet;
+    struct usage **list = u->meter != nullptr ? &all->active : &all->quiet;
     DL_DELETE(*list, u);
-    all->named -= u->named != NULL;
-    if (u->named != NULL && --u->named->named == 0) {
+    all->named -= u->named != nullptr;
+    if (u->named != nullptr && --u->named->named == 0) {
         HASH_DEL(all->shares, u->named);
         mem_free(u->named);
     }
     usage_account_close(c, u);
-    u->function->usage = NULL;
+    u->function->usage = nullptr;
     mem_free(u->web);
     meter_free(c, &u->meter);
     mem_free(u);
@@ -41,10 +41,10 @@ static void usage_free(struct core *c, struct usage *u)
 
 static void queued_set(struct core *c, struct function_state *f, uint64_t queued)
 {
-    const struct meter *own = f->usage == NULL ? NULL : f->usage->meter;
-    const uint64_t before = own == NULL ? 0 : own->levels[SERIES_QUEUED];
+    const struct meter *own = f->usage == nullptr ? nullptr : f->usage->meter;
+    const uint64_t before = own == nullptr ? 0 : own->levels[SERIES_QUEUED];
     struct meter *meters[USAGE_METERS_MAX];
-    const size_t count = queued == before ? 0 : usage_meters(c, f, NULL, meters);
+    const size_t count = queued == before ? 0 : usage_meters(c, f, nullptr, meters);
     for (size_t k = 0; k < count; k++) {
         meter_level_set(c, meters[k], SERIES_QUEUED,
                         meters[k]->levels[SERIES_QUEUED] - before + queued);
@@ -53,7 +53,7 @@ static void queued_set(struct core *c, struct function_state *f, uint64_t queued
 
 void usage_forget(struct core *c, struct function_state *f)
 {
-    if (f->usage != NULL) {
+    if (f->usage != nullptr) {
         queued_set(c, f, 0);
         usage_free(c, f->usage);
     }
@@ -61,10 +61,10 @@ void usage_forget(struct core *c, struct function_state *f)
 
 void usage_role_lost(struct core *c)
 {
-    for (struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+    for (struct node *n = c->nodes; n != nullptr; n = n->hh.next) {
         meter_free(c, &n->meter);
     }
-    for (struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
+    for (struct namespace_state *n = c->namespaces; n != nullptr; n = n->hh.next) {
         meter_free(c, &n->meter);
     }
     meter_free(c, &c->usages.cluster);
@@ -85,11 +85,11 @@ static bool place_make(struct core *c, const struct name *space)
 {
     const struct usages *all = &c->usages;
     const struct usage_share *share = share_find(all, space);
-    const uint32_t own = share == NULL ? 0 : share->named;
+    const uint32_t own = share == nullptr ? 0 : share->named;
     if (share_fits((struct share_use){own + 1, all->named + 1}, USAGE_NAMED_MAX)) {
         return true;
     }
-    for (struct usage *u = all->quiet; u != NULL; u = u->next) {
+    for (struct usage *u = all->quiet; u != nullptr; u = u->next) {
         const struct share_use without = {own + 1, all->named};
         if (u->named == share || (u->named->named > own && share_fits(without, USAGE_NAMED_MAX))) {
             usage_free(c, u);
@@ -104,34 +104,34 @@ static void usage_name(struct core *c, struct usage *u)
     struct usages *all = &c->usages;
     struct name space;
     qname_namespace(u->function->name, &space);
-    if (u->named == NULL && place_make(c, &space)) {
+    if (u->named == nullptr && place_make(c, &space)) {
         u->named = share_find(all, &space);
-        if (u->named == NULL && (u->named = mem_zalloc(1, sizeof *u->named)) != NULL) {
+        if (u->named == nullptr && (u->named = mem_zalloc(1, sizeof *u->named)) != nullptr) {
             u->named->space = space;
             HASH_ADD_STR(all->shares, space.text, u->named);
         }
-        if (u->named != NULL) {
+        if (u->named != nullptr) {
             u->named->named++;
             all->named++;
         }
     }
-    all->others_used = all->others_used || u->named == NULL;
+    all->others_used = all->others_used || u->named == nullptr;
 }
 
 static bool usage_activate(struct core *c, struct function_state *f)
 {
     struct usages *all = &c->usages;
-    struct usage *u = f->usage != NULL ? f->usage : mem_zalloc(1, sizeof *u);
-    if (u == NULL) {
+    struct usage *u = f->usage != nullptr ? f->usage : mem_zalloc(1, sizeof *u);
+    if (u == nullptr) {
         return false;
     }
     u->function = f;
     if (!usage_account_open(c, u) || !meter_ensure(&u->meter, ACTIVITY_FUNCTION, f->name)) {
         usage_account_close(c, u);
-        mem_free(u != f->usage ? u : NULL);
+        mem_free(u != f->usage ? u : nullptr);
         return false;
     }
-    if (f->usage != NULL) {
+    if (f->usage != nullptr) {
         DL_DELETE(all->quiet, u);
     }
     u->used_ms = all->now_ms;
@@ -153,11 +153,11 @@ size_t usage_meters(struct core *c, struct function_state *f, struct node *n,
                     struct meter *out[USAGE_METERS_MAX])
 {
     struct usages *all = &c->usages;
-    f = f->base != NULL ? f->base : f;
-    if (((f->usage == NULL || f->usage->meter == NULL) && !usage_activate(c, f)) ||
+    f = f->base != nullptr ? f->base : f;
+    if (((f->usage == nullptr || f->usage->meter == nullptr) && !usage_activate(c, f)) ||
         !meter_ensure(&f->space->meter, ACTIVITY_NAMESPACE, f->space->name.text) ||
         !meter_ensure(&all->cluster, ACTIVITY_CLUSTER, "") ||
-        (n != NULL && !meter_ensure(&n->meter, ACTIVITY_NODE, n->name))) {
+        (n != nullptr && !meter_ensure(&n->meter, ACTIVITY_NODE, n->name))) {
         return 0;
     }
     if (f->usage->used_ms / SERIES_STEP_MS != all->now_ms / SERIES_STEP_MS) {
@@ -166,21 +166,21 @@ size_t usage_meters(struct core *c, struct function_state *f, struct node *n,
     out[0] = f->usage->meter;
     out[1] = f->space->meter;
     out[2] = all->cluster;
-    out[3] = n == NULL ? NULL : n->meter;
-    return n == NULL ? 3 : 4;
+    out[3] = n == nullptr ? nullptr : n->meter;
+    return n == nullptr ? 3 : 4;
 }
 
 static void quiet_find(struct core *c)
 {
     struct usages *all = &c->usages;
-    for (unsigned i = 0; i < TICK_MAX && all->active != NULL; i++) {
+    for (unsigned i = 0; i < TICK_MAX && all->active != nullptr; i++) {
         struct usage *u = all->active;
         if (all->now_ms - u->used_ms < USAGE_QUIET_MS) {
             return;
         }
         if (u->meter->levels[SERIES_QUEUED] > 0 || function_instances_all(u->function) > 0) {
             usage_renew(c, u);
-        } else if (u->named != NULL) {
+        } else if (u->named != nullptr) {
             DL_DELETE(all->active, u);
             DL_APPEND(all->quiet, u);
             meter_free(c, &u->meter);
@@ -222,7 +222,7 @@ void usage_flush(struct core *c, struct core_time now)
 
 static struct usage_totals *totals_of(struct core *c, struct usage *u)
 {
-    return u->named != NULL ? &u->totals : &c->usages.others;
+    return u->named != nullptr ? &u->totals : &c->usages.others;
 }
 
 static enum usage_outcome outcome_of(const struct usage_end *end)
@@ -252,12 +252,13 @@ void usage_ended(struct core *c, struct core_time now, struct function_state *f,
         return; /* What users do in their sandboxes says nothing about the function. */
     }
     const struct attempt *a = end->attempt;
-    const struct instance *i = a == NULL || a->sent_us == 0 ? NULL : instance_find(c, a->ran_on);
+    const struct instance *i =
+        a == nullptr || a->sent_us == 0 ? nullptr : instance_find(c, a->ran_on);
     struct meter *meters[USAGE_METERS_MAX];
     outages_note_end(now, f, end);
     c->usages.now_ms = now.unix_ms;
-    struct node *n = i == NULL ? NULL : i->node;
-    if (end->reported != NULL) {
+    struct node *n = i == nullptr ? nullptr : i->node;
+    if (end->reported != nullptr) {
         i = instance_find(c, end->reported->instance);
         n = node_find(c, end->reported->node);
     }
@@ -282,7 +283,7 @@ void usage_ended(struct core *c, struct core_time now, struct function_state *f,
     totals->durations[range_of(us)] += end->refused ? 0 : times;
     totals->duration_us += us * times;
     if (end->code != STATUS_OK || end->http_status >= 500 ||
-        (a != NULL && attempt_has_failed(a, end->code))) {
+        (a != nullptr && attempt_has_failed(a, end->code))) {
         failures_note(c, now, f, i, end);
     }
 }
@@ -296,7 +297,7 @@ void usage_started(struct core *c, struct core_time now, struct function_state *
         meter_counts(c, meters[k])[SERIES_COLD_STARTS]++;
     }
     if (count > 0) {
-        totals_of(c, (f->base != NULL ? f->base : f)->usage)->cold_starts++;
+        totals_of(c, (f->base != nullptr ? f->base : f)->usage)->cold_starts++;
     }
 }
 
@@ -324,9 +325,10 @@ void usage_requests(struct core *c, struct core_time now, struct function_state 
 {
     struct meter *meters[USAGE_METERS_MAX];
     c->usages.now_ms = now.unix_ms;
-    const size_t meters_count = usage_meters(c, f, NULL, meters);
-    struct usage *u = meters_count > 0 ? f->usage : NULL;
-    if (u == NULL || (u->web == NULL && (u->web = mem_zalloc(1, sizeof *u->web)) == NULL)) {
+    const size_t meters_count = usage_meters(c, f, nullptr, meters);
+    struct usage *u = meters_count > 0 ? f->usage : nullptr;
+    if (u == nullptr ||
+        (u->web == nullptr && (u->web = mem_zalloc(1, sizeof *u->web)) == nullptr)) {
         return;
     }
     const enum series_value class = count->status < 300   ? SERIES_HTTP_2XX
@@ -338,7 +340,7 @@ void usage_requests(struct core *c, struct core_time now, struct function_state 
         usage_spread_add(&meters[k]->step.durations[SERIES_OF_REQUESTS], count->us / count->count,
                          count->count);
     }
-    web_totals_add(u->named != NULL ? u->web : &c->usages.others_web, count);
+    web_totals_add(u->named != nullptr ? u->web : &c->usages.others_web, count);
 }
 
 void usage_look(struct core *c, struct core_time now, struct function_state *f)
@@ -353,13 +355,13 @@ unsigned usage_rows(const struct core *c, struct usage_row out[USAGE_ROWS_MAX])
 {
     const struct usage *const lists[] = {c->usages.active, c->usages.quiet};
     struct usage_row others = {.function = USAGE_OTHERS, .totals = c->usages.others};
-    others.web = c->usages.others_web.statuses[0].status != 0 ? &c->usages.others_web : NULL;
+    others.web = c->usages.others_web.statuses[0].status != 0 ? &c->usages.others_web : nullptr;
     unsigned count = 0;
     for (size_t i = 0; i < countof(lists); i++) {
-        for (const struct usage *u = lists[i]; u != NULL; u = u->next) {
+        for (const struct usage *u = lists[i]; u != nullptr; u = u->next) {
             const struct function_state *f = u->function;
-            struct usage_row *row = u->named != NULL ? &out[count++] : &others;
-            if (u->named != NULL) {
+            struct usage_row *row = u->named != nullptr ? &out[count++] : &others;
+            if (u->named != nullptr) {
                 *row = (struct usage_row){.function = f->name, .totals = u->totals};
                 row->web = u->web;
             }

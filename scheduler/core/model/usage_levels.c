@@ -8,7 +8,7 @@
 #include "scheduler/core/model/usage_accounts.h"
 #include "scheduler/core/stats/meter.h"
 
-_Static_assert(SERIES_INSTANCES + INSTANCE_LEVELS == SERIES_SEEN, "instances have those levels");
+static_assert(SERIES_INSTANCES + INSTANCE_LEVELS == SERIES_SEEN, "instances have those levels");
 
 enum {
     RATE_US_MIN = 100000, /* between two readings of a CPU time, for a meaningful rate */
@@ -24,7 +24,7 @@ static const enum ledger_value ledger_levels[SERIES_VALUES] = {
     [SERIES_MEMORY_USED] = LEDGER_MEMORY_USED,
     [SERIES_GPU_RESERVED] = LEDGER_GPU_RESERVED,
     [SERIES_GPU_BUSY] = LEDGER_GPU_USED};
-_Static_assert(LEDGER_CALLS == 0, "the other entries name no level");
+static_assert(LEDGER_CALLS == 0, "the other entries name no level");
 
 static uint64_t memory_units(uint64_t bytes)
 {
@@ -40,7 +40,7 @@ static uint32_t bounded(uint64_t value)
 static struct usage *usage_of(const struct instance *i)
 {
     const struct function_state *f = i->function;
-    return i->levels[0] == 0 ? NULL : (f->base != NULL ? f->base : f)->usage;
+    return i->levels[0] == 0 ? nullptr : (f->base != nullptr ? f->base : f)->usage;
 }
 
 static uint64_t started_ms(const struct instance *i)
@@ -64,7 +64,7 @@ static void level_set(struct core *c, struct instance *i, enum series_value leve
     }
     if (count > 0 && ledger_levels[level] != LEDGER_CALLS) {
         const struct function_state *f = i->function;
-        usage_account_level(c, (f->base != NULL ? f->base : f)->usage, ledger_levels[level],
+        usage_account_level(c, (f->base != nullptr ? f->base : f)->usage, ledger_levels[level],
                             (int64_t)bounded(value) - *own);
     }
     *own = count > 0 ? bounded(value) : *own;
@@ -92,7 +92,7 @@ static void time_before_adoption_add(struct core *c, struct instance *i)
     if (i->shelf != SHELF_NONE) {
         levels.values[LEDGER_CPU_RESERVED] = 0;
     }
-    if (usage_of(i) != NULL) {
+    if (usage_of(i) != nullptr) {
         usage_account_adopt(c, usage_of(i), &levels, started_ms(i), i->created_us);
     }
     i->usage_owed = false;
@@ -147,7 +147,7 @@ static void instance_measured(struct core *c, struct core_time now, struct insta
             before_us != 0 && u->cpu_wait_us > before_us ? u->cpu_wait_us - before_us : 0;
         cpu_load_note(c, now, i, millis, waited_us / (span_us / 1000));
     }
-    if (usage_of(i) != NULL && u->cpu_us > i->usage.cpu_us &&
+    if (usage_of(i) != nullptr && u->cpu_us > i->usage.cpu_us &&
         (i->usage_us != 0 || !i->usage_adopted)) {
         const uint64_t used_us = u->cpu_us - i->usage.cpu_us;
         usage_account_add(usage_of(i), LEDGER_CPU_USED,
@@ -193,7 +193,7 @@ static void node_measured(struct core *c, struct node *n, const struct heartbeat
     struct gpu_use use = {};
     for (size_t k = 0; k < n->gpu.gpus_count; k++) {
         const struct gpu_report *g = &n->gpu.gpus[k];
-        if (g->parent == NULL || g->parent[0] == '\0') { /* A MIG instance is part of its GPU. */
+        if (g->parent == nullptr || g->parent[0] == '\0') { /* A MIG instance is part of its GPU. */
             gpu_use_add(&use, g, 1);
         }
     }
@@ -212,12 +212,13 @@ void usage_levels_heartbeat(struct core *c, struct core_time now, struct node *n
     const uint64_t read_us = h->unix_ms != 0 ? h->unix_ms * 1000 : now.mono_us;
     for (size_t k = 0; k < h->instances_count; k++) {
         struct instance *i = instance_find(c, h->instances[k].instance);
-        if (i != NULL && i->node == n) {
+        if (i != nullptr && i->node == n) {
             instance_measured(c, now, i, &h->instances[k], read_us);
         }
     }
     const bool gpus_are_new = h->gpu_count > 0 && n->gpu.gpus_count > 0;
-    for (struct instance *i = gpus_are_new ? n->instances : NULL; i != NULL; i = i->node_next) {
+    for (struct instance *i = gpus_are_new ? n->instances : nullptr; i != nullptr;
+         i = i->node_next) {
         if (i->gpus > 0) {
             instance_gpus_measured(c, i);
         }
@@ -225,7 +226,7 @@ void usage_levels_heartbeat(struct core *c, struct core_time now, struct node *n
     /* After an outage, cluster time is behind until the nodes have confirmed the clock. */
     const bool adopts =
         usage_accounts_inherited_ms(c) != 0 && clock_latest_ms(c, now) == durable_wall_ms(c, now);
-    for (struct instance *i = adopts ? n->instances : NULL; i != NULL; i = i->node_next) {
+    for (struct instance *i = adopts ? n->instances : nullptr; i != nullptr; i = i->node_next) {
         if (i->usage_owed && (i->usage_us == 0 || cpu_is_representative(c, i))) {
             if (i->gpus > 0) { /* Few heartbeats have an inventory, but the registration had one. */
                 instance_gpus_measured(c, i);
@@ -240,7 +241,7 @@ void usage_levels_heartbeat(struct core *c, struct core_time now, struct node *n
 
 void usage_levels_flush(struct core *c)
 {
-    for (struct instance *i = c->instances; i != NULL; i = i->hh.next) {
+    for (struct instance *i = c->instances; i != nullptr; i = i->hh.next) {
         if (i->usage_owed) {
             time_before_adoption_add(c, i);
         }
@@ -249,8 +250,8 @@ void usage_levels_flush(struct core *c)
 
 void usage_levels_node_lost(struct core *c, struct node *n)
 {
-    n->counted_term = n->instances != NULL ? c->term : n->counted_term;
-    for (enum series_value level = SERIES_CPU_USED; level < SERIES_VALUES && n->meter != NULL;
+    n->counted_term = n->instances != nullptr ? c->term : n->counted_term;
+    for (enum series_value level = SERIES_CPU_USED; level < SERIES_VALUES && n->meter != nullptr;
          level++) {
         meter_level_set(c, n->meter, level, 0);
     }

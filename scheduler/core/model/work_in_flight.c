@@ -11,7 +11,7 @@ static const struct job *job_of(const struct core *c, const struct command *cmd)
     switch (cmd->type) {
     case COMMAND_FINISH:
         return digest_is_zero(&cmd->command_finish.output_ref)
-                   ? NULL
+                   ? nullptr
                    : jobs_find(t, cmd->command_finish.invocation);
     case COMMAND_INVOCATION_CANCEL:
         return jobs_find(t, cmd->command_invocation_cancel.invocation);
@@ -26,7 +26,7 @@ static const struct job *job_of(const struct core *c, const struct command *cmd)
     case COMMAND_RELEASE:
         return jobs_find(t, cmd->command_release.invocation);
     default:
-        return NULL;
+        return nullptr;
     }
 }
 
@@ -34,13 +34,13 @@ const char *work_in_flight_function(const struct core *c, const struct command *
 {
     if (cmd->type == COMMAND_SPAWN) {
         const char *function = cmd->command_spawn.function;
-        return strcmp(function, JOB_MARKER_NAME) == 0 ? NULL : function;
+        return strcmp(function, JOB_MARKER_NAME) == 0 ? nullptr : function;
     }
     if (cmd->type == COMMAND_PART) {
         return cmd->command_part.key->function;
     }
     const struct job *j = job_of(c, cmd);
-    return j == NULL ? NULL : j->function->name;
+    return j == nullptr ? nullptr : j->function->name;
 }
 
 static void load_add(struct work_load *sum, const struct work_load *load, bool in)
@@ -54,7 +54,7 @@ static void load_add(struct work_load *sum, const struct work_load *load, bool i
 struct work_in_flight work_in_flight_add(struct core *c, const struct command *cmd, bool requested)
 {
     const char *function = work_in_flight_function(c, cmd);
-    if (function == NULL) {
+    if (function == nullptr) {
         return (struct work_in_flight){};
     }
     struct work_in_flight w = {.space = namespace_state_hold(c, function),
@@ -73,7 +73,7 @@ struct work_in_flight work_in_flight_add(struct core *c, const struct command *c
     } else if (cmd->type == COMMAND_FINISH) {
         w.load.file_bytes = jobs_file_bytes(cmd->command_finish.output_bytes);
     }
-    w.load.queuing = w.tenant != NULL;
+    w.load.queuing = w.tenant != nullptr;
     load_add(&w.space->pending, &w.load, true);
     load_add(&c->pending, &w.load, true);
     return w;
@@ -81,10 +81,10 @@ struct work_in_flight work_in_flight_add(struct core *c, const struct command *c
 
 void work_in_flight_remove(struct core *c, const struct work_in_flight *w)
 {
-    if (w->space == NULL) {
+    if (w->space == nullptr) {
         return;
     }
-    if (w->tenant != NULL) {
+    if (w->tenant != nullptr) {
         pending_shares_give(&c->tenants_queuing, w->tenant, 0);
     }
     load_add(&w->space->pending, &w->load, false);

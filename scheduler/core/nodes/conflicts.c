@@ -25,7 +25,7 @@ void conflicts_own_cluster(struct core *c, const struct cluster_id *own)
 
 bool conflicts_cluster_is_empty(const struct core *c)
 {
-    return c->cluster_id.kind != CLUSTER_ID_NONE && c->catalog.functions == NULL;
+    return c->cluster_id.kind != CLUSTER_ID_NONE && c->catalog.functions == nullptr;
 }
 
 /* NULL: this scheduler does not lead, or the table is full. */
@@ -38,10 +38,10 @@ static struct conflict *report(struct core *c, struct core_time now, enum alert_
     key.kind = kind;
     (void)snprintf(key.name, sizeof key.name, "%s", name);
     HASH_FIND(hh, c->conflicts, &key, sizeof key, k);
-    if (!c->leader || (k == NULL && HASH_COUNT(c->conflicts) >= CONFLICTS_MAX)) {
-        return NULL;
+    if (!c->leader || (k == nullptr && HASH_COUNT(c->conflicts) >= CONFLICTS_MAX)) {
+        return nullptr;
     }
-    if (k == NULL) {
+    if (k == nullptr) {
         k = mem_must(mem_zalloc(1, sizeof *k));
         k->key = key;
         HASH_ADD(hh, c->conflicts, key, sizeof k->key, k);
@@ -55,7 +55,7 @@ void conflicts_foreign_scheduler(struct core *c, struct core_time now, const cha
 {
     char theirs[CLUSTER_ID_TEXT_BYTES], ours[CLUSTER_ID_TEXT_BYTES];
     struct conflict *k = report(c, now, ALERT_FOREIGN_SCHEDULER, name);
-    if (k == NULL) {
+    if (k == nullptr) {
         return;
     }
     bool empty = conflicts_cluster_is_empty(c);
@@ -78,7 +78,7 @@ void conflicts_foreign_node(struct core *c, struct core_time now, const char *na
 {
     char ours[CLUSTER_ID_TEXT_BYTES];
     struct conflict *k = report(c, now, ALERT_FOREIGN_NODE, name);
-    if (k == NULL) {
+    if (k == nullptr) {
         return;
     }
     cluster_id_describe(&c->cluster_id, ours);
@@ -92,7 +92,7 @@ void conflicts_cloned_node(struct core *c, struct core_time now, const char *nam
                            const char *holder_address, const char *clone_address)
 {
     struct conflict *k = report(c, now, ALERT_NODE_CLONED, name);
-    if (k == NULL) {
+    if (k == nullptr) {
         return;
     }
     (void)snprintf(k->text, sizeof k->text,
@@ -106,7 +106,7 @@ void conflicts_wrong_architecture(struct core *c, struct core_time now, const ch
                                   const char *why)
 {
     struct conflict *k = report(c, now, ALERT_WRONG_ARCHITECTURE, name);
-    if (k == NULL) {
+    if (k == nullptr) {
         return;
     }
     (void)snprintf(k->text, sizeof k->text, "%s", why);

@@ -20,7 +20,7 @@ struct held_gpus {
 static struct held_gpus held_gpus_of(const struct instance *i)
 {
     const struct gpu_inventory *inventory = &i->node->gpu;
-    struct held_gpus held = {.worst = NULL};
+    struct held_gpus held = {.worst = nullptr};
     uint32_t listed = 0, health = GPU_HEALTH_OK;
     for (size_t k = 0; k < inventory->gpus_count; k++) {
         const struct gpu_report *g = &inventory->gpus[k];
@@ -40,14 +40,14 @@ static struct held_gpus held_gpus_of(const struct instance *i)
 static enum gpu_health health_of(const struct instance *i)
 {
     const struct held_gpus held = held_gpus_of(i);
-    if (held.worst != NULL && held.worst->health >= GPU_HEALTH_FAILED) {
+    if (held.worst != nullptr && held.worst->health >= GPU_HEALTH_FAILED) {
         return GPU_HEALTH_FAILED;
     }
     if (held.unlisted) {
         return node_gpus_are_listed(i->node) ? GPU_HEALTH_FAILED : i->gpu_health;
     }
     const bool is_replaceable = i->function->hold == HOLD_NONE;
-    return held.worst != NULL && is_replaceable ? GPU_HEALTH_DEGRADED : GPU_HEALTH_OK;
+    return held.worst != nullptr && is_replaceable ? GPU_HEALTH_DEGRADED : GPU_HEALTH_OK;
 }
 
 bool gpu_health_explain(const struct instance *i, char out[REASON_BYTES_MAX])
@@ -59,7 +59,7 @@ bool gpu_health_explain(const struct instance *i, char out[REASON_BYTES_MAX])
                        i->node->name);
         return true;
     }
-    if (held.worst == NULL) {
+    if (held.worst == nullptr) {
         return false;
     }
     (void)snprintf(out, REASON_BYTES_MAX, "an instance on %s holds GPU %s, which is %s: %s",
@@ -112,7 +112,7 @@ static void health_change(struct core *c, struct core_time now, struct instance 
 
 void gpu_health_follow(struct core *c, struct core_time now, struct node *n)
 {
-    for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
+    for (struct instance *i = n->instances; i != nullptr; i = i->node_next) {
         if (i->gpus == 0) {
             continue;
         }

@@ -25,10 +25,10 @@ enum { FIRST_MS = 10 * 1000, FIRST_SPREAD_MS = 50 * 1000 };
 
 uint64_t isolation_interval_ms(const struct core *c)
 {
-    const char *text = catalog_setting_find(&c->catalog, "isolation.interval", NULL);
+    const char *text = catalog_setting_find(&c->catalog, "isolation.interval", nullptr);
     uint64_t ms = CORE_ISOLATION_MS;
-    if (text != NULL) {
-        (void)!status_is_ok(unit_parse(UNIT_DURATION, text, strlen(text), &ms, NULL));
+    if (text != nullptr) {
+        (void)!status_is_ok(unit_parse(UNIT_DURATION, text, strlen(text), &ms, nullptr));
     }
     return ms == 0 || ms >= CORE_ISOLATION_MS_MIN ? ms : CORE_ISOLATION_MS_MIN;
 }
@@ -62,7 +62,7 @@ void isolation_registered(struct core *c, struct core_time now, struct node *n, 
 static void results_forget(struct node_isolation *i)
 {
     arena_reset(&i->arena);
-    i->results = NULL;
+    i->results = nullptr;
     i->results_count = 0;
     i->failed[0] = '\0';
 }
@@ -101,11 +101,11 @@ static void check_send(struct core *c, struct core_time now, struct node *n)
     struct message m = {.type = MESSAGE_ISOLATION_CHECK, .term = c->term};
     m.isolation_check.round = i->round;
     m.isolation_check.isolation = "cell";
-    const char *metadata = catalog_setting_find(&c->catalog, "isolation.metadata", NULL);
-    m.isolation_check.metadata = metadata != NULL && strcmp(metadata, "yes") == 0;
+    const char *metadata = catalog_setting_find(&c->catalog, "isolation.metadata", nullptr);
+    m.isolation_check.metadata = metadata != nullptr && strcmp(metadata, "yes") == 0;
     m.isolation_check.addresses =
         mem_must(arena_zalloc(&a, schedulers, sizeof m.isolation_check.addresses[0]));
-    for (struct catalog_setting *s = c->catalog.schedulers; s != NULL; s = s->hh.next) {
+    for (struct catalog_setting *s = c->catalog.schedulers; s != nullptr; s = s->hh.next) {
         m.isolation_check.addresses[m.isolation_check.addresses_count++].text = s->value;
     }
     c->env.send(c->env.data, n->peer, &m);
@@ -115,10 +115,10 @@ static void check_send(struct core *c, struct core_time now, struct node *n)
 struct status isolation_run(struct core *c, const char *node, uint32_t *count, struct errmsg *msg)
 {
     *count = 0;
-    struct node *one = NULL;
+    struct node *one = nullptr;
     if (node[0] != '\0') {
         one = node_find(c, node);
-        if (one == NULL) {
+        if (one == nullptr) {
             return status_fail(msg, STATUS_NOT_FOUND, "no node is named %.80s; see skep node list",
                                node);
         }
@@ -127,8 +127,8 @@ struct status isolation_run(struct core *c, const char *node, uint32_t *count, s
             return s;
         }
     }
-    for (struct node *n = c->nodes; n != NULL; n = n->hh.next) {
-        if ((one == NULL || one == n) && status_is_ok(may_check(n, NULL))) {
+    for (struct node *n = c->nodes; n != nullptr; n = n->hh.next) {
+        if ((one == nullptr || one == n) && status_is_ok(may_check(n, nullptr))) {
             n->isolation.wanted = true;
             node_look_at(c, n, 0);
             (*count)++;
@@ -169,7 +169,7 @@ static void breaches_tell(struct core *c, struct core_time now, struct node *n)
         }
         c->stats.isolation_breaches++;
         decisions_add(c, now, n->name, "isolation check %s failed: %s", r->check, r->detail);
-        if (c->env.isolation_failed != NULL) {
+        if (c->env.isolation_failed != nullptr) {
             c->env.isolation_failed(c->env.data, n->name, r->check, r->detail);
         }
     }
@@ -196,7 +196,7 @@ void isolation_report(struct core *c, struct core_time now, uint64_t peer, const
 {
     struct node *n = node_of_peer(c, peer);
     const struct isolation_report *r = &m->isolation_report;
-    if (!c->leader || n == NULL || m->term != c->term) {
+    if (!c->leader || n == nullptr || m->term != c->term) {
         return;
     }
     struct node_isolation *i = &n->isolation;
@@ -241,7 +241,7 @@ static void on_cordoned(void *data, struct status s, const char *, uint64_t)
 {
     struct cordoning *k = data;
     struct node *n = node_find(k->core, k->node);
-    if (n != NULL) {
+    if (n != nullptr) {
         n->isolation.cordoning = false;
         /* Whatever else went wrong is tried again by the next round. */
         n->isolation.cordon_due = n->isolation.cordon_due && !status_is_ok(s);
@@ -258,7 +258,7 @@ static void cordon(struct core *c, struct core_time now, struct node *n)
     (void)snprintf(reason, sizeof reason, "isolation check %s failed", i->failed);
     /* A draining node takes nothing new either, but it ends a shutdown's drain by itself, and an
      * exercise's drain ends too. */
-    if (k == NULL ||
+    if (k == nullptr ||
         (k->mode == NODE_MODE_DRAINING && k->until_ms == 0 && !shutdown_drain_is_on(k)) ||
         (k->mode == NODE_MODE_CORDONED && strcmp(k->reason, reason) == 0)) {
         i->cordon_due = false;
@@ -282,7 +282,7 @@ void isolation_follow(struct core *c)
         return;
     }
     c->isolation_interval_ms = interval_ms;
-    for (struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+    for (struct node *n = c->nodes; n != nullptr; n = n->hh.next) {
         node_look_at(c, n, 0);
     }
 }
@@ -306,7 +306,7 @@ void isolation_look(struct core *c, struct core_time now, struct node *n)
         node_look_at(c, n, 0);
         return;
     }
-    bool possible = status_is_ok(may_check(n, NULL));
+    bool possible = status_is_ok(may_check(n, nullptr));
     bool due = interval_ms != 0 && now.mono_us >= due_us(n, interval_ms);
     if (!i->waiting && (due || i->wanted)) {
         i->wanted = false;

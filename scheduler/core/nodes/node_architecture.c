@@ -12,7 +12,7 @@ static const struct architecture unknown = {.name = "of an unknown architecture"
 
 bool node_architecture_differs(const struct core *c, const struct node *n)
 {
-    return n->architecture != NULL && n->architecture != cluster_architecture_get(&c->catalog);
+    return n->architecture != nullptr && n->architecture != cluster_architecture_get(&c->catalog);
 }
 
 static void refusal_write(const struct core *c, const struct node *n, char out[REASON_BYTES_MAX])
@@ -29,14 +29,15 @@ bool node_architecture_admit(struct core *c, struct core_time now, struct node *
                              const struct message *m)
 {
     const struct architecture *reported = cluster_architecture_named(m->node_register.architecture);
-    n->architecture = reported != NULL ? reported : &unknown;
+    n->architecture = reported != nullptr ? reported : &unknown;
     n->refused = false;
     struct errmsg ignored;
     /* After a failure the choice stays open, and the next heartbeat brings another registration. */
-    if (reported != NULL && !status_is_ok(architecture_choice_make(c, now, reported, &ignored))) {
+    if (reported != nullptr &&
+        !status_is_ok(architecture_choice_make(c, now, reported, &ignored))) {
         return false;
     }
-    if (reported != NULL && architecture_choice_is_open(c)) {
+    if (reported != nullptr && architecture_choice_is_open(c)) {
         return false;
     }
     if (!node_architecture_differs(c, n)) {

@@ -23,8 +23,8 @@ struct sought {
 
 static bool pin_has(const char *pin, const char *hex)
 {
-    const char *colon = pin == NULL ? NULL : strrchr(pin, ':');
-    return colon != NULL && strcmp(colon + 1, hex) == 0;
+    const char *colon = pin == nullptr ? nullptr : strrchr(pin, ':');
+    return colon != nullptr && strcmp(colon + 1, hex) == 0;
 }
 
 static bool stack_has(const struct catalog_image *top, const char *hex)
@@ -43,7 +43,7 @@ static bool is_cached(const struct sought *s)
     struct name space;
     qname_namespace(s->item->function, &space);
     const bool owned = s->item->kind == STORED_IMAGE && s->item->function[0] != '\0';
-    for (const struct catalog_image *i = owned ? s->images->images : NULL; i != NULL;
+    for (const struct catalog_image *i = owned ? s->images->images : nullptr; i != nullptr;
          i = i->hh.next) {
         if ((digest_compare(&i->spec.digest, &s->item->id) == 0 ||
              (i->spec.below_count == 1 && pin_has(i->spec.below[0].text, s->hex))) &&
@@ -68,14 +68,14 @@ static bool revision_names(const struct catalog_revision *r, const struct sought
         }
         const struct catalog_image *top =
             layer_pin_is_step(spec->image) ? images_find_pinned(s->images, spec->name, spec->image)
-                                           : NULL;
-        return named || pin_has(spec->image, s->hex) || (top != NULL && stack_has(top, s->hex));
+                                           : nullptr;
+        return named || pin_has(spec->image, s->hex) || (top != nullptr && stack_has(top, s->hex));
     }
     named = step_needs_cache_is_of(s->item->cache, spec->name);
     for (size_t k = 0; k < spec->volumes_count && !named; k++) {
         struct name cache;
         named = volume_is_cache(&spec->volumes[k]) &&
-                status_is_ok(cache_qualify(spec->name, spec->volumes[k].cache, &cache, NULL)) &&
+                status_is_ok(cache_qualify(spec->name, spec->volumes[k].cache, &cache, nullptr)) &&
                 strcmp(cache.text, s->item->cache) == 0;
     }
     return named;
@@ -83,11 +83,11 @@ static bool revision_names(const struct catalog_revision *r, const struct sought
 
 static bool function_names(const struct catalog_function *f, const struct sought *s)
 {
-    const struct catalog_revision *r = f == NULL ? NULL : f->revisions;
-    while (r != NULL && !revision_names(r, s)) {
+    const struct catalog_revision *r = f == nullptr ? nullptr : f->revisions;
+    while (r != nullptr && !revision_names(r, s)) {
         r = r->next;
     }
-    return r != NULL;
+    return r != nullptr;
 }
 
 /* Returns the item's owner, or "" for none. NULL: the agent is right, or must ask again. */
@@ -98,16 +98,16 @@ static const char *correction_of(struct core *c, struct core_time now,
     digest_format(&item->id, s.hex);
     if (item->kind == STORED_SNAPSHOT || item->kind >= STORED_KINDS ||
         function_names(catalog_function_find(&c->catalog, item->function), &s) || is_cached(&s)) {
-        return NULL;
+        return nullptr;
     }
     if (item->kind == STORED_CODE && item->function[0] != '\0') {
         return ""; /* A revision belongs to one function. */
     }
     if (c->owner_search_us > now.mono_us + SEARCH_AHEAD_US_MAX) {
-        return NULL;
+        return nullptr;
     }
     c->owner_search_us = c->owner_search_us > now.mono_us ? c->owner_search_us : now.mono_us;
-    for (const struct catalog_function *f = c->catalog.functions; f != NULL; f = f->hh.next) {
+    for (const struct catalog_function *f = c->catalog.functions; f != nullptr; f = f->hh.next) {
         c->owner_search_us += SEARCH_US_PER_FUNCTION;
         if (function_names(f, &s)) {
             return f->name;
@@ -124,7 +124,7 @@ static void owners_answer(struct core *c, struct core_time now, const struct nod
     for (size_t k = 0; k < h->stored_count && k < STORED_ITEMS_MAX; k++) {
         items[count] = h->stored[k];
         items[count].function = correction_of(c, now, &h->stored[k]);
-        count += items[count].function != NULL;
+        count += items[count].function != nullptr;
     }
     if (count > 0) {
         const struct message m = {.type = MESSAGE_STORED_OWNERS,
@@ -165,7 +165,7 @@ void node_disks_alert(struct core *c, struct core_time now, const struct node *n
     }
     /* The alert of a scheduler with the same name is more urgent. */
     const struct alert *other = alert_find(&c->alerts, ALERT_DISK_LOW, n->name);
-    if (other != NULL && other->pass == c->alerts.pass) {
+    if (other != nullptr && other->pass == c->alerts.pass) {
         return;
     }
     char warning[NODE_DISKS_WARNING_BYTES];

@@ -63,10 +63,10 @@ static void lease_renew(struct core *c, struct core_time now, struct node *n)
 static bool runs_attempts(const struct node *n)
 {
     const struct instance *i = n->instances;
-    while (i != NULL && i->attempts == NULL) {
+    while (i != nullptr && i->attempts == nullptr) {
         i = i->node_next;
     }
-    return i != NULL;
+    return i != nullptr;
 }
 
 /* Whether open work waits for the node beyond its lease. */
@@ -79,7 +79,7 @@ static bool is_expected(const struct node *n)
 static void state_changed(struct core *c, struct node *n)
 {
     node_describe(c, n);
-    for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
+    for (struct instance *i = n->instances; i != nullptr; i = i->node_next) {
         instance_changed(c, i);
     }
 }
@@ -88,7 +88,7 @@ static void state_changed(struct core *c, struct node *n)
 static void silence_end(struct core *c, struct core_time now, struct node *n)
 {
     n->silent = false;
-    for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
+    for (struct instance *i = n->instances; i != nullptr; i = i->node_next) {
         i->used_us = i->start_seen_us = now.mono_us;
     }
     node_look_at(c, n, 0);
@@ -116,7 +116,7 @@ void nodes_note_arrival(struct core *c, struct core_time now)
 static uint32_t count_awaited(const struct core *c, struct core_time now)
 {
     uint32_t present = 0;
-    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+    for (const struct node *n = c->nodes; n != nullptr; n = n->hh.next) {
         present += !is_long_absent(c, now, n);
     }
     return lease_has_passed(c, now, c->node_arrival_us) ? present : 0;
@@ -125,10 +125,10 @@ static uint32_t count_awaited(const struct core *c, struct core_time now)
 void nodes_peer_open(struct core *c, struct core_time now, uint64_t peer, const char *name)
 {
     struct node *n = node_find(c, name);
-    if (n == NULL || is_long_absent(c, now, n)) {
+    if (n == nullptr || is_long_absent(c, now, n)) {
         nodes_note_arrival(c, now);
     }
-    if (n == NULL) {
+    if (n == nullptr) {
         n = node_new(c, name);
     }
     c->nodes_awaited = 0; /* The count may not include this node. */
@@ -136,7 +136,7 @@ void nodes_peer_open(struct core *c, struct core_time now, uint64_t peer, const 
     n->reads = 0;
     n->agent_stops = false;
     n->answers_former = false;
-    n->architecture = NULL;
+    n->architecture = nullptr;
     n->refused = false;
     n->registered = false;
     lease_renew(c, now, n);
@@ -151,7 +151,7 @@ void nodes_peer_open(struct core *c, struct core_time now, uint64_t peer, const 
 void core_agent_build(struct core *c, uint64_t peer, const char *build)
 {
     struct node *n = node_of_peer(c, peer);
-    if (n != NULL) {
+    if (n != nullptr) {
         build_version_copy(n->build, build);
     }
 }
@@ -159,7 +159,7 @@ void core_agent_build(struct core *c, uint64_t peer, const char *build)
 void nodes_peer_close(struct core *c, struct core_time now, uint64_t peer)
 {
     struct node *n = node_of_peer(c, peer);
-    if (n == NULL) {
+    if (n == nullptr) {
         return; /* A newer connection of the same node has taken its place. */
     }
     /* An agent closes its connection to a leader that is paused, so that end is no sign of the
@@ -185,7 +185,7 @@ void nodes_peer_close(struct core *c, struct core_time now, uint64_t peer)
 void nodes_begin(struct core *c, struct core_time now)
 {
     c->nodes_awaited = count_awaited(c, now);
-    for (struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+    for (struct node *n = c->nodes; n != nullptr; n = n->hh.next) {
         lease_renew(c, now, n);
         n->registered = false;
         n->silent = n->lost = n->redials = n->refused = false;
@@ -212,7 +212,7 @@ static void admit(struct core *c, struct core_time now, struct node *n)
      * again if it fails. */
     const struct command cmd = {
         .type = COMMAND_NODE_ADMIT, .by = "scheduler", .command_node_admit = {.name = n->name}};
-    core_submit(c, now, &cmd, ignore_outcome, NULL);
+    core_submit(c, now, &cmd, ignore_outcome, nullptr);
 }
 
 static void keep_claims(struct node *n, const struct node_register *r)
@@ -243,7 +243,7 @@ static void keep_walls(struct node *n, const struct node_register *r)
 
 static void keep_cells(struct node *n, const char *why)
 {
-    (void)snprintf(n->no_cells, sizeof n->no_cells, "%s", why == NULL ? "" : why);
+    (void)snprintf(n->no_cells, sizeof n->no_cells, "%s", why == nullptr ? "" : why);
 }
 
 /* Returns whether the node has gained an ability since it registered. */
@@ -261,22 +261,22 @@ static void keep_writable_root(struct node *n, const struct node_register *r)
 {
     n->writable_root = r->writable_root;
     (void)snprintf(n->writable_root_why, sizeof n->writable_root_why, "%s",
-                   r->writable_root_why == NULL ? "" : r->writable_root_why);
+                   r->writable_root_why == nullptr ? "" : r->writable_root_why);
 }
 
 static void keep_gvisor(struct node *n, const char *platform, const char *why)
 {
-    (void)snprintf(n->gvisor, sizeof n->gvisor, "%s", platform == NULL ? "" : platform);
-    (void)snprintf(n->gvisor_why, sizeof n->gvisor_why, "%s", why == NULL ? "" : why);
+    (void)snprintf(n->gvisor, sizeof n->gvisor, "%s", platform == nullptr ? "" : platform);
+    (void)snprintf(n->gvisor_why, sizeof n->gvisor_why, "%s", why == nullptr ? "" : why);
 }
 
 static void keep_encryption(struct node *n, const char *method, const char *why,
                             const char *plaintext)
 {
     struct node_encryption *e = &n->encryption;
-    (void)snprintf(e->method, sizeof e->method, "%s", method == NULL ? "" : method);
-    (void)snprintf(e->why, sizeof e->why, "%s", why == NULL ? "" : why);
-    (void)snprintf(e->plaintext, sizeof e->plaintext, "%s", plaintext == NULL ? "" : plaintext);
+    (void)snprintf(e->method, sizeof e->method, "%s", method == nullptr ? "" : method);
+    (void)snprintf(e->why, sizeof e->why, "%s", why == nullptr ? "" : why);
+    (void)snprintf(e->plaintext, sizeof e->plaintext, "%s", plaintext == nullptr ? "" : plaintext);
 }
 
 void rounds_node_gained(struct core *c, struct core_time now)
@@ -287,7 +287,7 @@ void rounds_node_gained(struct core *c, struct core_time now)
         return;
     }
     uint64_t attempts = c->stats.attempts_durable;
-    for (struct function_state *f = c->awake; f != NULL; f = f->awake_next) {
+    for (struct function_state *f = c->awake; f != nullptr; f = f->awake_next) {
         if (!f->handover.finished) {
             rollout_update(c, now, f); /* An old instance that serves again is no free capacity. */
         }
@@ -302,7 +302,7 @@ void nodes_register(struct core *c, struct core_time now, uint64_t peer, const s
     /* Agents report to all schedulers; only the leader listens. A report made before the agent knew
      * this term, or a second one over the same connection, could lack calls that were sent
      * meanwhile. */
-    if (!c->leader || n == NULL || m->term != c->term) {
+    if (!c->leader || n == nullptr || m->term != c->term) {
         return;
     }
     if (n->registered) {
@@ -328,15 +328,15 @@ void nodes_register(struct core *c, struct core_time now, uint64_t peer, const s
     clock_heard(n, now, m->node_register.unix_ms);
     n->agent_clock_us = m->node_register.clock_us;
     (void)snprintf(n->address, sizeof n->address, "%s",
-                   m->node_register.address == NULL ? "" : m->node_register.address);
+                   m->node_register.address == nullptr ? "" : m->node_register.address);
     keep_writable_root(n, &m->node_register);
     const char *no_images = m->node_register.no_images;
-    (void)snprintf(n->no_images, sizeof n->no_images, "%s", no_images == NULL ? "" : no_images);
+    (void)snprintf(n->no_images, sizeof n->no_images, "%s", no_images == nullptr ? "" : no_images);
     keep_claims(n, &m->node_register);
     label_updates_follow(c, n);
     keep_walls(n, &m->node_register);
     keep_cells(n, m->node_register.no_cells);
-    const char *python = m->node_register.python != NULL ? m->node_register.python : "";
+    const char *python = m->node_register.python != nullptr ? m->node_register.python : "";
     (void)snprintf(n->python, sizeof n->python, "%.*s", (int)strspn(python, "0123456789."), python);
     keep_gvisor(n, m->node_register.gvisor, m->node_register.gvisor_why);
     keep_encryption(n, m->node_register.encryption, m->node_register.encryption_why,
@@ -364,7 +364,8 @@ void nodes_register(struct core *c, struct core_time now, uint64_t peer, const s
     } else if (restarted) {
         node_snapshots_forget(c, n);
     }
-    node_volumes_keep(c, n, m->node_register.volumes_count > 0 ? m->node_register.volumes : NULL);
+    node_volumes_keep(c, n,
+                      m->node_register.volumes_count > 0 ? m->node_register.volumes : nullptr);
     /* Not before: what the report lacks would be replaced here and then taken for lacking too. */
     n->registered = true;
     n->lost = n->redials = false;
@@ -395,10 +396,10 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
         /* The agent waits to hear that a former leader has its last results. */
         send_reply(c, peer, m->request, STATUS_NOT_LEADER, "");
     }
-    if (!c->leader || n == NULL) {
+    if (!c->leader || n == nullptr) {
         return;
     }
-    if (m->heartbeat.refusal != NULL && m->heartbeat.refusal[0] != '\0') {
+    if (m->heartbeat.refusal != nullptr && m->heartbeat.refusal[0] != '\0') {
         conflicts_foreign_node(c, now, n->name, m->heartbeat.refusal);
         if (n->registered) {
             /* It has changed over to another cluster: its lease runs out, and nothing waits. */
@@ -429,19 +430,19 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     }
     drain_heartbeat(n, &m->heartbeat);
     n->beat = m->heartbeat;
-    n->beat.instances = NULL;
+    n->beat.instances = nullptr;
     n->beat.instances_count = 0;
-    n->beat.gpu = NULL;
+    n->beat.gpu = nullptr;
     n->beat.gpu_count = 0;
-    n->beat.snapshots = NULL;
+    n->beat.snapshots = nullptr;
     n->beat.snapshots_count = 0;
-    n->beat.volumes = NULL;
+    n->beat.volumes = nullptr;
     n->beat.volumes_count = 0;
-    n->beat.disk = NULL;
-    n->beat.stored = NULL;
-    n->beat.leased_attempts = NULL;
+    n->beat.disk = nullptr;
+    n->beat.stored = nullptr;
+    n->beat.leased_attempts = nullptr;
     n->beat.leased_attempts_count = 0;
-    n->beat.prefetches = NULL;
+    n->beat.prefetches = nullptr;
     n->beat.prefetches_count = 0;
     n->beat.disk_count = n->beat.stored_count = 0;
     n->beat.gvisor = "";
@@ -475,9 +476,9 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
     usage_levels_heartbeat(c, now, n, &m->heartbeat);
     prefetch_heartbeat(c, now, n, &m->heartbeat);
     (void)snprintf(n->gateways, sizeof n->gateways, "%s",
-                   m->heartbeat.gateways == NULL ? "" : m->heartbeat.gateways);
+                   m->heartbeat.gateways == nullptr ? "" : m->heartbeat.gateways);
     (void)snprintf(n->egress_why, sizeof n->egress_why, "%s",
-                   m->heartbeat.egress_why == NULL ? "" : m->heartbeat.egress_why);
+                   m->heartbeat.egress_why == nullptr ? "" : m->heartbeat.egress_why);
     gateway_routes_tell_node(c, now, n);
     host_ports_heartbeat(c, now, n);
     send_reply(c, peer, m->request, STATUS_OK, "");
@@ -489,7 +490,7 @@ void nodes_heartbeat(struct core *c, struct core_time now, uint64_t peer, const 
 
 static void node_lose(struct core *c, struct node *n)
 {
-    for (struct instance *i = n->instances; i != NULL && n->silent; i = i->node_next) {
+    for (struct instance *i = n->instances; i != nullptr && n->silent; i = i->node_next) {
         gateway_routes_strand(i);
     }
     n->lost = true;
@@ -507,8 +508,9 @@ static void node_lose(struct core *c, struct node *n)
 static void calls_cancel(struct core *c, const struct instance *i)
 {
     const struct node *n = i->node;
-    for (const struct attempt *a = n->peer != 0 ? i->attempts : NULL; a != NULL; a = a->next) {
-        if (a->job == NULL && a->held == HELD_NOT && a->routed == ROUTED_NOT) {
+    for (const struct attempt *a = n->peer != 0 ? i->attempts : nullptr; a != nullptr;
+         a = a->next) {
+        if (a->job == nullptr && a->held == HELD_NOT && a->routed == ROUTED_NOT) {
             attempt_orphan_cancel(
                 c, n->peer, c->term,
                 (struct cancel){.invocation = a->id, .attempt = a->attempt, .instance = i->id});
@@ -525,7 +527,7 @@ static void node_write_off(struct core *c, struct core_time now, struct node *n,
     (void)snprintf(text, sizeof text, "node %s was lost (%s); the call may have been done", n->name,
                    why);
     /* Removing one may scale its function and add others, never on this node. */
-    while (n->instances != NULL) {
+    while (n->instances != nullptr) {
         struct instance *i = n->instances;
         in_use_note_lost(c, now, i);
         calls_cancel(c, i);
@@ -537,7 +539,7 @@ static void node_write_off(struct core *c, struct core_time now, struct node *n,
 
 static void node_free(struct core *c, struct node *n)
 {
-    CHECK(n->instances == NULL);
+    CHECK(n->instances == nullptr);
     c->nodes_admitted -= n->admitted;
     c->nodes_reported -= n->counted;
     wheel_remove(&n->lease);
@@ -589,7 +591,7 @@ static void leases_end(struct core *c, struct core_time now)
             node_lose(c, n);
         }
     }
-    for (struct wheel_entry *e = wheel_next(&due); e != NULL; e = wheel_next(&due)) {
+    for (struct wheel_entry *e = wheel_next(&due); e != nullptr; e = wheel_next(&due)) {
         struct node *n = WHEEL_OWNER(e, struct node, lease);
         const char *why = n->refused ? "wrong architecture" : "no heartbeat";
         node_write_off(c, now, n, n->peer == 0 ? "not connected" : why);
@@ -602,7 +604,7 @@ void nodes_round(struct core *c, struct core_time now)
     isolation_follow(c);
     struct wheel_entry due;
     wheel_collect(&c->node_looks, now.mono_us, &due);
-    for (struct wheel_entry *e = wheel_next(&due); e != NULL; e = wheel_next(&due)) {
+    for (struct wheel_entry *e = wheel_next(&due); e != nullptr; e = wheel_next(&due)) {
         struct node *n = WHEEL_OWNER(e, struct node, look);
         if (n->lost && n->peer == 0 && !n->admitted) {
             node_free(c, n);
@@ -618,7 +620,7 @@ void nodes_round(struct core *c, struct core_time now)
 void node_removed(struct core *c, struct core_time now, const char *name, const char *why)
 {
     struct node *n = node_find(c, name);
-    if (n != NULL && c->leader && !n->lost) {
+    if (n != nullptr && c->leader && !n->lost) {
         node_lose(c, n);
         node_write_off(c, now, n, why);
     }
@@ -626,12 +628,12 @@ void node_removed(struct core *c, struct core_time now, const char *name, const 
 
 void nodes_follow_architecture(struct core *c, struct core_time now)
 {
-    c->architecture_chosen = NULL;
-    for (struct node *n = c->nodes; n != NULL && c->leader; n = n->hh.next) {
+    c->architecture_chosen = nullptr;
+    for (struct node *n = c->nodes; n != nullptr && c->leader; n = n->hh.next) {
         if (n->registered && node_architecture_differs(c, n)) {
             node_removed(c, now, n->name, "the cluster's architecture has changed");
         }
-        if (!n->registered && n->peer != 0 && n->architecture != NULL) {
+        if (!n->registered && n->peer != 0 && n->architecture != nullptr) {
             node_send_lead(c, n, true);
         }
     }

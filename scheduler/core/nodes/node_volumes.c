@@ -44,14 +44,14 @@ void node_volumes_sweep(struct core *c, struct node *n)
 
 void node_volumes_keep(struct core *c, struct node *n, const struct volume_inventory *volumes)
 {
-    if (volumes == NULL && n->volumes.why == NULL) {
+    if (volumes == nullptr && n->volumes.why == nullptr) {
         return;
     }
     arena_reset(&n->volumes_arena);
     n->volumes = (struct volume_inventory){};
-    if (volumes != NULL) {
+    if (volumes != nullptr) {
         const struct status s = volume_inventory_copy(&n->volumes_arena, volumes, &n->volumes);
-        (void)mem_must(status_is_ok(s) ? n : NULL);
+        (void)mem_must(status_is_ok(s) ? n : nullptr);
     }
     node_volumes_sweep(c, n);
 }
@@ -61,14 +61,15 @@ void node_volumes_keep(struct core *c, struct node *n, const struct volume_inven
 static bool mounts(const struct core *c, const struct instance *i, const char *cache)
 {
     const struct catalog_function *f = catalog_function_find(&c->catalog, i->function->name);
-    const struct catalog_revision *r = f == NULL ? NULL : catalog_revision_find(f, &i->side->id);
-    return r != NULL && spec_mounts_cache(&r->spec, cache);
+    const struct catalog_revision *r =
+        f == nullptr ? nullptr : catalog_revision_find(f, &i->side->id);
+    return r != nullptr && spec_mounts_cache(&r->spec, cache);
 }
 
 /* The agent removes the files when these instances have ended. Their successors get a new cache. */
 static void users_retire(struct core *c, struct core_time now, struct node *n, const char *cache)
 {
-    for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
+    for (struct instance *i = n->instances; i != nullptr; i = i->node_next) {
         if (mounts(c, i, cache)) {
             instance_finish(c, now, i, "a cache that it mounts was deleted");
         }
@@ -93,10 +94,10 @@ void node_volumes_delete(struct core *c, struct core_time now, uint64_t peer,
     const char *name = m->admin.name, *node = arg_find(&m->admin, "node");
     char text[REASON_BYTES_MAX];
     struct snapshot_round *round = order_round_open(c, peer, m, "cache");
-    if (round == NULL) {
+    if (round == nullptr) {
         return;
     }
-    for (struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+    for (struct node *n = c->nodes; n != nullptr; n = n->hh.next) {
         if (node[0] == '\0' || strcmp(node, n->name) == 0) {
             delete_on(c, now, n, name, round);
         }

@@ -40,9 +40,9 @@ static void node_excuse(struct core *c, struct node *n, struct pause p)
     if (n->isolation.waiting) {
         (void)postpone(&n->isolation.since_us, p);
     }
-    for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
+    for (struct instance *i = n->instances; i != nullptr; i = i->node_next) {
         (void)postpone(&i->start_seen_us, p);
-        if (i->owner != NULL) {
+        if (i->owner != nullptr) {
             (void)postpone(&i->owner->seen_us, p);
         }
     }
@@ -54,7 +54,7 @@ static void pool_excuse(struct pool_watch *w, struct pause p)
     if (w->polled_us != 0) {
         (void)postpone(&w->polled_us, p);
     }
-    for (struct machine_watch *m = w->machines; m != NULL; m = m->hh.next) {
+    for (struct machine_watch *m = w->machines; m != nullptr; m = m->hh.next) {
         m->paused_us += p.length_us;
     }
 }
@@ -74,11 +74,11 @@ static void pause_excuse(struct core *c, struct core_time now, uint64_t gap_us)
 {
     const struct pause p = {.length_us = gap_us - c->config.pause_ms * UINT64_C(1000),
                             .end_us = now.mono_us};
-    for (struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+    for (struct node *n = c->nodes; n != nullptr; n = n->hh.next) {
         node_excuse(c, n, p);
     }
-    if (c->pools != NULL) {
-        for (struct pool_watch *w = c->pools->pools; w != NULL; w = w->hh.next) {
+    if (c->pools != nullptr) {
+        for (struct pool_watch *w = c->pools->pools; w != nullptr; w = w->hh.next) {
             pool_excuse(w, p);
         }
     }

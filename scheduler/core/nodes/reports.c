@@ -41,7 +41,7 @@ static const char *no_room(const struct core *c, const struct node *n,
         return "more instances than the leader can track";
     }
     const bool full = fleet_node_use(n->placed).memory_bytes >= n->memory_bytes;
-    return full && !has_work(r) ? "more instances than the node has capacity for" : NULL;
+    return full && !has_work(r) ? "more instances than the node has capacity for" : nullptr;
 }
 
 /* An instance takes what its revision says, even when its agent says less. of: NULL for another
@@ -49,11 +49,11 @@ static const char *no_room(const struct core *c, const struct node *n,
 static struct fleet_claim claim_of(const struct instance_report *r,
                                    const struct catalog_revision *of)
 {
-    uint32_t cpu_min = of == NULL ? 0 : of->spec.cpu_millis;
-    uint64_t memory_min = of == NULL ? 0 : of->spec.memory_bytes;
+    uint32_t cpu_min = of == nullptr ? 0 : of->spec.cpu_millis;
+    uint64_t memory_min = of == nullptr ? 0 : of->spec.memory_bytes;
     uint64_t said =
         r->memory_bytes < MANIFEST_MEMORY_BYTES_MAX ? r->memory_bytes : MANIFEST_MEMORY_BYTES_MAX;
-    uint32_t share = of == NULL ? r->gpu_share_millis : of->spec.gpu_share_millis;
+    uint32_t share = of == nullptr ? r->gpu_share_millis : of->spec.gpu_share_millis;
     return (struct fleet_claim){.revision = &r->revision,
                                 .cpu_millis = r->cpu_millis > cpu_min ? r->cpu_millis : cpu_min,
                                 .memory_bytes = said > memory_min ? said : memory_min,
@@ -66,15 +66,15 @@ static void adopt(struct core *c, struct core_time now, struct node *n,
                   const struct instance_report *r)
 {
     struct function_state *f = function_state_find(c, r->function);
-    bool known =
-        f != NULL && f->current != NULL && !log_predates_namespace(c, r->function, r->instance);
+    bool known = f != nullptr && f->current != nullptr &&
+                 !log_predates_namespace(c, r->function, r->instance);
     if (known && r->hold != HOLD_NONE) {
         known = r->hold < HOLD_KINDS;
         f = known ? function_holds_get(c, now, f, (enum hold_kind)r->hold) : f;
     }
-    const struct revision_state *side = known ? revision_state_find(f, &r->revision) : NULL;
-    const struct catalog_revision *live = side == NULL ? NULL : side->revision;
-    const bool current = live != NULL; /* or the canary */
+    const struct revision_state *side = known ? revision_state_find(f, &r->revision) : nullptr;
+    const struct catalog_revision *live = side == nullptr ? nullptr : side->revision;
+    const bool current = live != nullptr; /* or the canary */
     /* It takes nothing new, but what runs there goes on. */
     bool ending = r->state == INSTANCE_STOPPING && has_work(r);
     bool alive = r->state == INSTANCE_READY || r->state == INSTANCE_STARTING || ending;
@@ -88,11 +88,11 @@ static void adopt(struct core *c, struct core_time now, struct node *n,
     const char *refused = unknown_hold ? "the leader does not know its sandbox"
                           : !wanted || !alive || r->concurrency == 0 ? "its revision is not current"
                                                                      : no_room(c, n, r);
-    if (refused != NULL) {
+    if (refused != nullptr) {
         bool holds = alive ? !wanted : r->state == INSTANCE_STOPPING;
-        if (known && holds && no_room(c, n, r) == NULL) {
+        if (known && holds && no_room(c, n, r) == nullptr) {
             /* Until it has ended, its agent refuses a start that needs what it holds. */
-            const struct fleet_claim held = claim_of(r, NULL);
+            const struct fleet_claim held = claim_of(r, nullptr);
             instance_retire(c, now, instance_new(c, now, f, n, r->instance, &held), refused);
         } else if (r->state != INSTANCE_ENDED) {
             instance_send_stop(c, n->peer, r->instance, false, refused);
@@ -134,7 +134,7 @@ static void mark_instances(struct core *c, const struct node *n, const struct no
 {
     for (size_t k = 0; k < r->instances_count; k++) {
         struct instance *i = instance_find(c, r->instances[k].instance);
-        if (i != NULL && i->node == n && r->instances[k].state != INSTANCE_ENDED) {
+        if (i != nullptr && i->node == n && r->instances[k].state != INSTANCE_ENDED) {
             i->reported = true;
         }
     }
@@ -145,7 +145,7 @@ static void mark_attempts(struct core *c, const struct node *n, const struct nod
 {
     for (size_t k = 0; k < r->attempts_count; k++) {
         struct attempt *w = attempt_find(c, r->attempts[k].invocation);
-        if (w != NULL && w->instance != NULL && w->instance->node == n &&
+        if (w != nullptr && w->instance != nullptr && w->instance->node == n &&
             w->attempt == r->attempts[k].attempt) {
             w->reported = true;
         }
@@ -163,11 +163,11 @@ static bool orphan_cancel(struct core *c, const struct node *n, const struct att
     const struct cancel x = {
         .invocation = r->invocation, .attempt = r->attempt, .instance = r->instance};
     const struct instance *i = instance_find(c, r->instance);
-    const struct foreign *known = i == NULL ? NULL : i->foreigners;
-    while (known != NULL && id_compare(known->invocation, r->invocation) != 0) {
+    const struct foreign *known = i == nullptr ? nullptr : i->foreigners;
+    while (known != nullptr && id_compare(known->invocation, r->invocation) != 0) {
         known = known->next;
     }
-    if (known == NULL || !known->canceled) {
+    if (known == nullptr || !known->canceled) {
         attempt_orphan_cancel(c, n->peer, c->term, x);
         return false;
     }
@@ -187,10 +187,10 @@ static void sync_attempts(struct core *c, struct core_time now, struct node *n,
     mark_attempts(c, n, r);
     for (size_t k = 0; k < r->attempts_count; k++) {
         canceled[k] = !r->attempts[k].routed &&
-                      attempt_find(c, r->attempts[k].invocation) == NULL &&
+                      attempt_find(c, r->attempts[k].invocation) == nullptr &&
                       orphan_cancel(c, n, &r->attempts[k]);
     }
-    for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
+    for (struct instance *i = n->instances; i != nullptr; i = i->node_next) {
         instance_foreign_clear(i);
         struct attempt *w, *next;
         DL_FOREACH_SAFE(i->attempts, w, next) {
@@ -207,8 +207,8 @@ static void sync_attempts(struct core *c, struct core_time now, struct node *n,
     for (size_t k = 0; k < r->attempts_count; k++) {
         struct instance *i = instance_find(c, r->attempts[k].instance);
         const struct attempt *w = attempt_find(c, r->attempts[k].invocation);
-        bool ours = w != NULL && w->instance == i;
-        const bool known = i != NULL && i->node == n;
+        bool ours = w != nullptr && w->instance == i;
+        const bool known = i != nullptr && i->node == n;
         if ((known && ours) || r->attempts[k].routed ||
             (known && durable_adopt(c, now, i, &r->attempts[k]))) {
             continue;
@@ -236,7 +236,7 @@ void reports_take_routed(struct core *c, struct core_time now, struct node *n,
                          const struct node_register *r)
 {
     mark_attempts(c, n, r);
-    for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
+    for (struct instance *i = n->instances; i != nullptr; i = i->node_next) {
         struct attempt *w, *next;
         struct foreign *f, *after;
         DL_FOREACH_SAFE(i->attempts, w, next) {
@@ -276,7 +276,7 @@ void reports_take(struct core *c, struct core_time now, struct node *n,
     for (size_t k = 0; k < r->instances_count; k++) {
         const struct instance_report *report = &r->instances[k];
         i = instance_find(c, report->instance);
-        if (i == NULL) {
+        if (i == nullptr) {
             adopt(c, now, n, report);
         } else if (i->node == n) {
             instances_event(c, now, n, report, STATUS_OK);

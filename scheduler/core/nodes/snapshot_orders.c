@@ -82,11 +82,11 @@ struct snapshot_round *order_round_open(struct core *c, uint64_t peer, const str
                                         const char *noun)
 {
     const char *node = arg_find(&m->admin, "node");
-    if (node[0] != '\0' && node_find(c, node) == NULL) {
+    if (node[0] != '\0' && node_find(c, node) == nullptr) {
         char text[REASON_BYTES_MAX];
         (void)snprintf(text, sizeof text, "no node is named %.80s; see skep node list", node);
         send_reply(c, peer, m->request, STATUS_NOT_FOUND, text);
-        return NULL;
+        return nullptr;
     }
     struct snapshot_round *round = mem_must(mem_zalloc(1, sizeof *round));
     /* Open until all are sent, so that it is not answered before. */
@@ -152,14 +152,15 @@ static bool concerns(const struct core *c, const struct asked *a, const struct n
         return s->state == SNAPSHOT_OFFERED;
     }
     const struct function_state *f = function_state_find(c, a->function);
-    const struct revision_state *side = f == NULL ? NULL : revision_state_find(f, &s->revision);
-    return strcmp(a->action, "renew") != 0 || (side != NULL && side->revision != NULL);
+    const struct revision_state *side =
+        f == nullptr ? nullptr : revision_state_find(f, &s->revision);
+    return strcmp(a->action, "renew") != 0 || (side != nullptr && side->revision != nullptr);
 }
 
 static void order_all(struct core *c, struct core_time now, const struct asked *a,
                       struct snapshot_round *round)
 {
-    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+    for (const struct node *n = c->nodes; n != nullptr; n = n->hh.next) {
         for (size_t k = 0; k < n->snapshots.snapshots_count; k++) {
             const struct snapshot_report *s = &n->snapshots.snapshots[k];
             const struct message m = {
@@ -183,7 +184,7 @@ static void round_begin(struct core *c, struct core_time now, uint64_t peer,
     const struct asked a = {order, m->admin.name, node};
     char text[REASON_BYTES_MAX];
     struct snapshot_round *round = order_round_open(c, peer, m, "snapshot");
-    if (round == NULL) {
+    if (round == nullptr) {
         return;
     }
     order_all(c, now, &a, round);

@@ -24,15 +24,15 @@ struct largest {
 static bool largest_parse(const struct core *c, const char *path, struct largest *out)
 {
     const char *slash = strchr(path, '/');
-    const char *dot = slash != NULL ? memrchr(path, '.', (size_t)(slash - path)) : NULL;
+    const char *dot = slash != nullptr ? memrchr(path, '.', (size_t)(slash - path)) : nullptr;
     *out = (struct largest){.is_deleted = false};
-    if (dot == NULL ||
-        !status_is_ok(name_parse("", path, (size_t)(dot - path), &out->space, NULL)) ||
-        !status_is_ok(
-            unit_parse(UNIT_COUNT, dot + 1, (size_t)(slash - dot - 1), &out->created_ms, NULL))) {
+    if (dot == nullptr ||
+        !status_is_ok(name_parse("", path, (size_t)(dot - path), &out->space, nullptr)) ||
+        !status_is_ok(unit_parse(UNIT_COUNT, dot + 1, (size_t)(slash - dot - 1), &out->created_ms,
+                                 nullptr))) {
         return false;
     }
-    if (!status_is_ok(name_parse("", slash + 1, strlen(slash + 1), &out->volume, NULL))) {
+    if (!status_is_ok(name_parse("", slash + 1, strlen(slash + 1), &out->volume, nullptr))) {
         out->volume.text[0] = '\0';
     }
     char member[NAME_BYTES_MAX + 3];
@@ -45,8 +45,8 @@ static bool largest_parse(const struct core *c, const char *path, struct largest
 static const struct directory_report *shortage_find(const struct node *n)
 {
     const struct directory_report *d = directory_find(&n->volumes, SHARED_DIRECTORY);
-    if (!node_ready(n) || d == NULL || d->problem[0] != '\0' || d->shortage == SHORTAGE_NONE) {
-        return NULL;
+    if (!node_ready(n) || d == nullptr || d->problem[0] != '\0' || d->shortage == SHORTAGE_NONE) {
+        return nullptr;
     }
     return d;
 }
@@ -102,7 +102,7 @@ static void full_raise(struct core *c, struct core_time now, const struct direct
         } else {
             (void)snprintf(command, sizeof command, "skep volume list --in %s", l.space.text);
         }
-    } else if (raised != NULL && raised->pass == c->alerts.pass) {
+    } else if (raised != nullptr && raised->pass == c->alerts.pass) {
         return;
     }
     shortage_say(d, catalog_setting_find(&c->catalog, SHARED_SETTING, ""), shortage);
@@ -114,10 +114,10 @@ static void full_raise(struct core *c, struct core_time now, const struct direct
 struct volume_alert_name volume_alerts_largest(const struct core *c)
 {
     struct volume_alert_name name = {.text = ""};
-    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+    for (const struct node *n = c->nodes; n != nullptr; n = n->hh.next) {
         const struct directory_report *d = shortage_find(n);
         struct largest l;
-        if (d == NULL || !largest_parse(c, d->largest, &l)) {
+        if (d == nullptr || !largest_parse(c, d->largest, &l)) {
             continue;
         }
         struct access_scope scope;
@@ -158,13 +158,13 @@ void volume_alerts_raise(struct core *c, struct core_time now, const struct node
         return;
     }
     const struct directory_report *shared = directory_find(&n->volumes, SHARED_DIRECTORY);
-    if (shared != NULL && shared->problem[0] != '\0') {
+    if (shared != nullptr && shared->problem[0] != '\0') {
         const struct alert_found unavailable = {
             .kind = ALERT_VOLUMES_UNAVAILABLE, .object = n->name, .command = "skep volume check"};
         alert_raise(c, now, &unavailable, "it cannot use %s for shared volumes: %s",
                     catalog_setting_find(&c->catalog, SHARED_SETTING, ""), shared->problem);
     }
-    if (shortage_find(n) != NULL) {
+    if (shortage_find(n) != nullptr) {
         full_raise(c, now, shared);
     }
     for (size_t k = 0; k < n->volumes.directories_count; k++) {

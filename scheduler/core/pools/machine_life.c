@@ -46,8 +46,8 @@ static void step_wanted(struct pool_look *k, const struct catalog_machine *m,
                         const struct machine_watch *w)
 {
     const char *outdated = machine_outdated(k->core, m);
-    if (k->pool->deleting || outdated != NULL) {
-        machine_send(k, m, MACHINE_REMOVING, outdated != NULL ? outdated : deleted);
+    if (k->pool->deleting || outdated != nullptr) {
+        machine_send(k, m, MACHINE_REMOVING, outdated != nullptr ? outdated : deleted);
     } else if (w->added || (w->alive > 0 && w->order.number == 0)) {
         machine_propose(k, (struct command_machine_move){
                                .name = m->name, .state = MACHINE_BOOTING, .id = w->id});
@@ -113,8 +113,8 @@ static bool is_emptied(const struct pool_look *k, const struct catalog_machine *
 {
     const struct core_env *env = &k->core->env;
     const struct node *n = node_find(k->core, m->name);
-    return n != NULL && drain_is_over(n) &&
-           (env->logs_store == NULL || env->logs_store(env->data, m->name, n->drain.since_us));
+    return n != nullptr && drain_is_over(n) &&
+           (env->logs_store == nullptr || env->logs_store(env->data, m->name, n->drain.since_us));
 }
 
 static void step_leaving(struct pool_look *k, const struct catalog_machine *m,
@@ -200,7 +200,7 @@ static void faults_watch(const struct pool_look *k, const struct catalog_machine
                          struct machine_watch *w)
 {
     const struct node *n = node_find(k->core, m->name);
-    if (n == NULL || !n->gpu_said) {
+    if (n == nullptr || !n->gpu_said) {
         return;
     }
     if (machine_is_faulty(k->core, m)) {
@@ -221,8 +221,8 @@ static void strays_record(struct pool_look *k)
         if (of == k->pool) {
             continue;
         }
-        if (w->listed == 0 || of != NULL ||
-            (catalog_node_find(c, w->name) != NULL && !machine_name_is_of(w->name, k->pool))) {
+        if (w->listed == 0 || of != nullptr ||
+            (catalog_node_find(c, w->name) != nullptr && !machine_name_is_of(w->name, k->pool))) {
             machine_watch_free(k->watch, w);
         } else if (k->pool->machines_count < POOL_MACHINES_MAX) {
             machine_propose(k, (struct command_machine_move){
@@ -241,7 +241,7 @@ void machine_life_look(struct pool_look *k)
         [MACHINE_JOINED] = step_joined,     [MACHINE_LEAVING] = step_leaving,
         [MACHINE_REMOVING] = step_removing, [MACHINE_STRAY] = step_stray};
     strays_record(k);
-    for (const struct catalog_machine *m = k->pool->machines; m != NULL; m = m->next) {
+    for (const struct catalog_machine *m = k->pool->machines; m != nullptr; m = m->next) {
         if (m->state == MACHINE_JOINED) {
             (void)is_emptied(k, m); /* Whoever has drained it may remove it at any time. */
         }

@@ -18,9 +18,9 @@ static const struct provider_fault *fault_find(const struct catalog_pool *p,
                                                const struct pool_watch *w, const char **verb)
 {
     bool waits = w->add_fault.refused;
-    for (const struct catalog_machine *m = p->machines; m != NULL; m = m->next) {
+    for (const struct catalog_machine *m = p->machines; m != nullptr; m = m->next) {
         const struct machine_watch *k = machine_watch_find(w, m->name);
-        if (k != NULL && fault_counts(&k->removal)) {
+        if (k != nullptr && fault_counts(&k->removal)) {
             *verb = "remove";
             return &k->removal;
         }
@@ -29,7 +29,7 @@ static const struct provider_fault *fault_find(const struct catalog_pool *p,
     *verb = fault_counts(&w->list_fault) ? "list" : "add";
     return fault_counts(&w->list_fault)           ? &w->list_fault
            : waits && fault_counts(&w->add_fault) ? &w->add_fault
-                                                  : NULL;
+                                                  : nullptr;
 }
 
 static void managed_check(struct core *c, struct core_time now, const struct catalog_pool *p,
@@ -48,7 +48,7 @@ static void managed_check(struct core *c, struct core_time now, const struct cat
     }
     struct alert_found found = {.object = object, .command = "skep why", .options = ""};
     const struct provider_fault *f = fault_find(p, w, &verb);
-    if (f != NULL) {
+    if (f != nullptr) {
         found.kind = ALERT_POOL_PROVIDER_FAILS;
         found.since_us = f->first_us;
         found.count = f->count;
@@ -81,7 +81,7 @@ static void managed_check(struct core *c, struct core_time now, const struct cat
 
 void pool_alerts_raise(struct core *c, struct core_time now)
 {
-    for (const struct catalog_pool *p = c->catalog.pools; p != NULL; p = p->hh.next) {
+    for (const struct catalog_pool *p = c->catalog.pools; p != nullptr; p = p->hh.next) {
         char object[NAME_BYTES_MAX + 1], command[ALERT_COMMAND_BYTES];
         pool_subject(p->name, object);
         if (p->paused) {

@@ -86,10 +86,10 @@ static struct census_entry *entry_add(struct pool_census *s, struct census_entry
 static struct plan_node *node_of(struct pool_census *s, const struct node *n)
 {
     struct census_entry *e = entry_find(s->nodes, n->name);
-    if (e == NULL) {
+    if (e == nullptr) {
         const char *name = name_keep(s, n->name);
         const bool repaired =
-            n->gpu_unchecked || catalog_pool_of(&s->core->catalog, n->name) != NULL;
+            n->gpu_unchecked || catalog_pool_of(&s->core->catalog, n->name) != nullptr;
         e = entry_add(s, &s->nodes, name);
         e->node = plan_node_add(&s->plan, name, n->placed, repaired);
     }
@@ -99,7 +99,7 @@ static struct plan_node *node_of(struct pool_census *s, const struct node *n)
 static struct census_entry *quotas_of(struct pool_census *s, const struct namespace_state *n)
 {
     struct census_entry *e = entry_find(s->quotas, n->name.text);
-    if (e == NULL) {
+    if (e == nullptr) {
         e = entry_add(s, &s->quotas, name_keep(s, n->name.text));
         e->quota = (struct resources){.cpu_millis = n->quota.limits[QUOTA_CPU],
                                       .memory_bytes = n->quota.limits[QUOTA_MEMORY],
@@ -143,7 +143,7 @@ static bool use_of(const struct pool_census *s, const struct instance *i, bool f
            : is_resting(s, i) ? PLAN_RESTS
            : spec->idle_auto  ? PLAN_SURPLUS
                               : PLAN_WARM;
-    const bool spreads = spec->spread != NULL && spec->spread[0] != '\0';
+    const bool spreads = spec->spread != nullptr && spec->spread[0] != '\0';
     return stays_on_node(i) &&
            (*use < PLAN_WARM || (i->holding == HOLDING_STAYING && (*use == PLAN_WARM || spreads)));
 }
@@ -160,8 +160,8 @@ static struct tally tally_of(const struct pool_census *s, struct core_time now,
                              const struct function_state *f)
 {
     struct tally t = {.youngest_us = 0};
-    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
-        if (i->attempts != NULL) {
+    for (const struct instance *i = f->instances; i != nullptr; i = i->next) {
+        if (i->attempts != nullptr) {
             const uint64_t age_us = now.mono_us - i->attempts->prev->sent_us + 1;
             t.youngest_us = t.youngest_us == 0 ? age_us : smaller(t.youngest_us, age_us);
         }
@@ -193,7 +193,7 @@ static uint64_t run_us_of(const struct function_state *f, const struct tally *t)
 static uint64_t backlog_slots(const struct core *c, const struct function_state *f,
                               const struct tally *t, uint64_t boot_ms)
 {
-    if (f->free != NULL) {
+    if (f->free != nullptr) {
         return 0;
     }
     uint64_t startable = durable_demand(c, f);
@@ -302,7 +302,7 @@ static struct plan_need *outgoing_add(struct pool_census *s, const struct instan
                                    .spread_nodes = next->spread_nodes,
                                    .quota = next->quota};
     struct function_spec spec =
-        i->side->revision != NULL ? i->side->revision->spec : *function_next_spec(i->function);
+        i->side->revision != nullptr ? i->side->revision->spec : *function_next_spec(i->function);
     spec.cpu_millis = i->cpu_millis;
     spec.memory_bytes = i->memory_bytes;
     spec.gpu_count = i->gpus;
@@ -315,12 +315,12 @@ static struct plan_need *outgoing_add(struct pool_census *s, const struct instan
 static void instances_hold(struct pool_census *s, struct core_time now,
                            const struct function_state *f, struct plan_need *need)
 {
-    struct plan_need *outgoing = NULL;
+    struct plan_need *outgoing = nullptr;
     uint32_t replaced = 0, overbooked = 0;
     const uint32_t canaries =
         f->next == f->canary && !release_is_staged(f) ? release_starts_lacking(s->core, f) : 0;
     const bool old_stay = canaries > 0 && !release_starts_may_evict(f);
-    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+    for (const struct instance *i = f->instances; i != nullptr; i = i->next) {
         const bool staying = i->holding == HOLDING_STAYING;
         const bool serves = !staying && instance_is_leaving(i) && rollout_serves(i);
         const bool canary = i->side == f->canary;
@@ -330,7 +330,7 @@ static void instances_hold(struct pool_census *s, struct core_time now,
         if (!use_of(s, i, is_busy(i) || reserved || (staying && old_stay), &use)) {
             continue;
         }
-        if (outgoing == NULL && i->side != f->next) {
+        if (outgoing == nullptr && i->side != f->next) {
             outgoing = outgoing_add(s, i, need);
         }
         struct plan_need *own = i->side == f->next ? need : outgoing;
@@ -349,7 +349,7 @@ static void instances_hold(struct pool_census *s, struct core_time now,
 static void function_count(struct pool_census *s, struct core_time now,
                            const struct function_state *f)
 {
-    if (f->current == NULL) {
+    if (f->current == nullptr) {
         return;
     }
     const struct tally t = tally_of(s, now, f);
@@ -361,9 +361,9 @@ static void function_count(struct pool_census *s, struct core_time now,
     instances_hold(s, now, f, need_add(s, f, &need));
     /* Free capacity that is left for a callee is of no use to its parent (scaling/headroom.h). */
     const struct function_state *callee =
-        f->pending_us == 0 ? NULL : function_state_find(s->core, f->headroom.callee.text);
-    if (callee != NULL && callee->current != NULL && callee->slots == 0 &&
-        entry_find(s->callees, callee->name) == NULL) {
+        f->pending_us == 0 ? nullptr : function_state_find(s->core, f->headroom.callee.text);
+    if (callee != nullptr && callee->current != nullptr && callee->slots == 0 &&
+        entry_find(s->callees, callee->name) == nullptr) {
         need = need_of(s, callee);
         (void)entry_add(s, &s->callees, need.function);
         need.lacking = 1;
@@ -373,8 +373,8 @@ static void function_count(struct pool_census *s, struct core_time now,
 
 static bool stage_stops(struct pool_census *s, const char *next)
 {
-    (void)snprintf(s->next, sizeof s->next, "%s", next != NULL ? next : "");
-    s->stage += next == NULL;
+    (void)snprintf(s->next, sizeof s->next, "%s", next != nullptr ? next : "");
+    s->stage += next == nullptr;
     return true;
 }
 
@@ -382,16 +382,16 @@ static bool stage_functions(struct pool_census *s, struct core_time now, uint64_
 {
     const struct function_state *f =
         s->next[0] == '\0' ? s->core->functions : function_state_find(s->core, s->next);
-    if (f == NULL && s->next[0] != '\0') {
+    if (f == nullptr && s->next[0] != '\0') {
         return false;
     }
-    for (; f != NULL && *left > 0; f = f->hh.next) {
-        for (const struct function_state *g = f; g != NULL; g = function_holds_next(g)) {
+    for (; f != nullptr && *left > 0; f = f->hh.next) {
+        for (const struct function_state *g = f; g != nullptr; g = function_holds_next(g)) {
             function_count(s, now, g);
         }
         *left = less(*left, 1 + (uint64_t)function_instances_all(f));
     }
-    return stage_stops(s, f != NULL ? f->name : NULL);
+    return stage_stops(s, f != nullptr ? f->name : nullptr);
 }
 
 /* ---- Nodes ---- */
@@ -430,11 +430,11 @@ static bool gpus_are_awaited(const struct core *c, const struct catalog_machine 
 static void node_count(struct pool_census *s, const struct node *n)
 {
     const struct catalog_machine *m = catalog_machine_find(&s->core->catalog, n->name);
-    const uint32_t pool = m == NULL ? PLAN_NO_POOL : place_in_list(&s->list, m->pool);
+    const uint32_t pool = m == nullptr ? PLAN_NO_POOL : place_in_list(&s->list, m->pool);
     if (n->cpu_millis == 0 || n->silent || n->lost || node_cells_fail(n) || n->disk.full ||
         n->mode != NODE_MODE_NORMAL ||
         (pool != PLAN_NO_POOL &&
-         (!machine_serves(s->core, m) || (node_probes_gvisor(n) && n->instances == NULL) ||
+         (!machine_serves(s->core, m) || (node_probes_gvisor(n) && n->instances == nullptr) ||
           gpus_are_awaited(s->core, m, n)))) {
         return;
     }
@@ -447,7 +447,7 @@ static uint32_t boots_expected(const struct catalog_pool *p, uint32_t booting)
 {
     uint32_t count = 0;
     for (const struct catalog_machine *m = p->machines;
-         m != NULL && booting > 0 && p->failures == 0; m = m->next) {
+         m != nullptr && booting > 0 && p->failures == 0; m = m->next) {
         count += m->state == MACHINE_BOOTING;
     }
     return count;
@@ -462,14 +462,15 @@ static void pool_count_in(struct pool_census *s, uint32_t k)
     const struct pool_load *load = &s->loads[k];
     s->present[k] = counts.serving + counts.booting;
     const struct pool_template *t = &pool_watch_find(s->core, p->name)->template;
-    pool->template = plan_node_add(&s->plan, NULL, t->placed, true);
+    pool->template = plan_node_add(&s->plan, nullptr, t->placed, true);
     pool->sampled = t->certain;
-    for (const struct catalog_machine *m = p->machines; m != NULL && !pool->sampled; m = m->next) {
+    for (const struct catalog_machine *m = p->machines; m != nullptr && !pool->sampled;
+         m = m->next) {
         pool->sampled = m->state == MACHINE_JOINED && machine_is_current(s->core, m);
     }
     pool->spare_share =
         load->work > 0 && load->prepared > load->work ? load->prepared / load->work - 1 : 0;
-    pool->blocked = pool_obstacle(s->core, p, why) != NULL;
+    pool->blocked = pool_obstacle(s->core, p, why) != nullptr;
     pool->max = (uint32_t)less(pool_machines_max(p), (uint64_t)counts.held + counts.lost);
     pool->min = (uint32_t)smaller(p->spec.min, pool->max);
     const uint64_t coming = pool->blocked ? counts.serving + boots_expected(p, counts.booting)
@@ -480,13 +481,13 @@ static void pool_count_in(struct pool_census *s, uint32_t k)
 static bool stage_nodes(struct pool_census *s, uint64_t *left)
 {
     const struct node *n = s->next[0] == '\0' ? s->core->nodes : node_find(s->core, s->next);
-    if (n == NULL && s->next[0] != '\0') {
+    if (n == nullptr && s->next[0] != '\0') {
         return false;
     }
-    for (; n != NULL && *left > 0; n = n->hh.next, --*left) {
+    for (; n != nullptr && *left > 0; n = n->hh.next, --*left) {
         node_count(s, n);
     }
-    return stage_stops(s, n != NULL ? n->name : NULL);
+    return stage_stops(s, n != nullptr ? n->name : nullptr);
 }
 
 static void stage_pools(struct pool_census *s, uint64_t *left)

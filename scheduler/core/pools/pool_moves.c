@@ -27,7 +27,7 @@ static void on_done(void *data, struct status s, const char *, uint64_t)
     struct move_sent *sent = data;
     struct core *c = sent->core;
     struct pool_watch *w = pool_watch_find(c, sent->pool);
-    if (w != NULL && c->term == sent->term && w->began_us == sent->began_us) {
+    if (w != nullptr && c->term == sent->term && w->began_us == sent->began_us) {
         w->proposals--;
         if (status_is_ok(s)) {
             w->due_us = 0;
@@ -73,13 +73,13 @@ void machine_propose(struct pool_look *k, struct command_machine_move move)
     }
     const struct catalog_machine *m = catalog_machine_find(&k->core->catalog, move.name);
     move.pool = k->pool->name;
-    move.moves = m == NULL ? 0 : m->moves;
-    move.id = move.id == NULL ? "" : move.id;
-    move.why = move.why == NULL ? "" : move.why;
+    move.moves = m == nullptr ? 0 : m->moves;
+    move.id = move.id == nullptr ? "" : move.id;
+    move.why = move.why == nullptr ? "" : move.why;
     struct move_sent sent = {.totals = {.added = move.state == MACHINE_WANTED,
                                         .removed = move.state == MACHINE_GONE,
                                         .join_failures = move.failed}};
-    if (verbs[move.state] != NULL) {
+    if (verbs[move.state] != nullptr) {
         (void)snprintf(sent.decision, sizeof sent.decision, "%s %s%s%s", verbs[move.state],
                        move.name, move.why[0] == '\0' ? "" : ": ", move.why);
     }

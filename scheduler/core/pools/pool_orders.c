@@ -167,7 +167,7 @@ struct status pool_orders_fill(struct core *c, const struct query *q, struct tab
         order_give(&p, &w->list, ORDER_LIST, "");
         w->list_due_us = now_us + SECONDS_US(LIST_EVERY_S);
     }
-    for (const struct catalog_machine *m = pool->machines; m != NULL; m = m->next) {
+    for (const struct catalog_machine *m = pool->machines; m != nullptr; m = m->next) {
         if (m->state == MACHINE_WANTED || m->state == MACHINE_REMOVING) {
             machine_order(&p, m);
         }
@@ -207,7 +207,7 @@ static uint64_t backoff_s(const struct report *r, uint32_t failures)
     const char *text = arg_find(r->args, "retry_after_s");
     const bool add = r->order.verb == ORDER_ADD;
     uint64_t asked_s = 0;
-    if (add && status_is_ok(unit_parse(UNIT_COUNT, text, strlen(text), &asked_s, NULL)) &&
+    if (add && status_is_ok(unit_parse(UNIT_COUNT, text, strlen(text), &asked_s, nullptr)) &&
         asked_s > 0) {
         return asked_s < RETRY_AFTER_S_MAX ? asked_s : RETRY_AFTER_S_MAX;
     }
@@ -309,7 +309,7 @@ static struct status list_check(const struct report *r, size_t *rows, struct err
 static int64_t connected_ms(const struct report *r)
 {
     int64_t longest = -1;
-    for (const struct catalog_machine *m = r->pool->machines; m != NULL; m = m->next) {
+    for (const struct catalog_machine *m = r->pool->machines; m != nullptr; m = m->next) {
         const int64_t ms = (int64_t)(core_wall_ms(r->core, r->now) - m->joined_ms);
         if ((m->state == MACHINE_JOINED || m->state == MACHINE_LEAVING) &&
             machine_lost_us(r->core, m) == 0 && ms > longest) {
@@ -322,17 +322,17 @@ static int64_t connected_ms(const struct report *r)
 static void list_take(const struct report *r)
 {
     struct pool_watch *w = r->watch;
-    for (const struct catalog_machine *m = r->pool->machines; m != NULL; m = m->next) {
+    for (const struct catalog_machine *m = r->pool->machines; m != nullptr; m = m->next) {
         (void)machine_watch_get(w, m->name);
     }
-    for (struct machine_watch *m = w->machines; m != NULL; m = m->hh.next) {
+    for (struct machine_watch *m = w->machines; m != nullptr; m = m->hh.next) {
         m->listed = m->alive = 0;
     }
     for (size_t i = 0; i < r->args->args_count; i++) {
         struct name name;
         bool alive;
         if (strcmp(r->args->args[i].key, "machine") == 0 &&
-            status_is_ok(row_parse(r->args->args[i].value, &name, &alive, NULL))) {
+            status_is_ok(row_parse(r->args->args[i].value, &name, &alive, nullptr))) {
             struct machine_watch *m = machine_watch_get(w, name.text);
             m->listed++;
             m->alive += alive;
@@ -348,7 +348,7 @@ static void list_take(const struct report *r)
         }
         /* No look forgets the names of a paused pool. */
         if (m->listed == 0 && r->pool->paused &&
-            catalog_machine_find(&r->core->catalog, m->name) == NULL) {
+            catalog_machine_find(&r->core->catalog, m->name) == nullptr) {
             machine_watch_free(w, m);
         }
     }
@@ -406,7 +406,7 @@ static void report_take(struct report *r)
         list_reported(r);
         return;
     }
-    for (struct machine_watch *m = r->watch->machines; m != NULL; m = m->hh.next) {
+    for (struct machine_watch *m = r->watch->machines; m != nullptr; m = m->hh.next) {
         if (order_take(r, &m->order)) {
             (r->order.verb == ORDER_ADD ? add_reported : remove_reported)(r, m);
             return;

@@ -24,8 +24,8 @@ bool machine_may_return(const struct pool_look *k, const struct catalog_machine 
 {
     const struct catalog_node *n = catalog_node_find(&k->core->catalog, m->name);
     const struct node *live = node_find(k->core, m->name);
-    return m->state == MACHINE_LEAVING && n != NULL && strcmp(n->reason, m->why) == 0 &&
-           live != NULL && node_starts_cells(live) && machine_outdated(k->core, m) == NULL;
+    return m->state == MACHINE_LEAVING && n != nullptr && strcmp(n->reason, m->why) == 0 &&
+           live != nullptr && node_starts_cells(live) && machine_outdated(k->core, m) == nullptr;
 }
 
 static uint32_t room_to_add(const struct pool_look *k, uint32_t max)
@@ -33,7 +33,7 @@ static uint32_t room_to_add(const struct pool_look *k, uint32_t max)
     const struct catalog_pool *p = k->pool;
     char obstacle[REASON_BYTES_MAX];
     if (k->watch->listed_us == 0 || k->counts.all >= max ||
-        pool_obstacle(k->core, p, obstacle) != NULL) {
+        pool_obstacle(k->core, p, obstacle) != nullptr) {
         return 0;
     }
     /* While attempts fail, one machine finds out whether they still do. */
@@ -56,7 +56,7 @@ static void machines_add(struct pool_look *k, uint32_t count, bool replaces, con
             suffix[d] = digits[bits % (sizeof digits - 1)];
         }
         (void)snprintf(name, sizeof name, "%.*s-%s", POOL_NAME_BYTES_MAX, k->pool->name, suffix);
-        if (machine_watch_find(k->watch, name) == NULL) {
+        if (machine_watch_find(k->watch, name) == nullptr) {
             machine_watch_get(k->watch, name)->replaces = replaces;
             machine_propose(k, (struct command_machine_move){
                                    .name = name, .state = MACHINE_WANTED, .why = why});
@@ -66,7 +66,7 @@ static void machines_add(struct pool_look *k, uint32_t count, bool replaces, con
 
 static void grow(struct pool_look *k, uint32_t missing)
 {
-    for (const struct catalog_machine *m = k->pool->machines; m != NULL && missing > 0;
+    for (const struct catalog_machine *m = k->pool->machines; m != nullptr && missing > 0;
          m = m->next) {
         if (machine_may_return(k, m)) {
             machine_send(k, m, MACHINE_JOINED, k->watch->want.why);
@@ -82,7 +82,8 @@ enum condition { CONDITION_USELESS, CONDITION_BROKEN, CONDITION_WORKING };
 
 static bool computes_on_gpus(const struct node *n)
 {
-    for (const struct instance *i = n == NULL ? NULL : n->instances; i != NULL; i = i->node_next) {
+    for (const struct instance *i = n == nullptr ? nullptr : n->instances; i != nullptr;
+         i = i->node_next) {
         if (i->gpus > 0 && i->gpu_health != GPU_HEALTH_FAILED) {
             return true;
         }
@@ -104,30 +105,31 @@ static const struct function_state *stranded_on(const struct pool_look *k,
                                                 const struct catalog_machine *m)
 {
     const bool judged = k->watch->template.certain && !machine_is_doubled(k->core, m);
-    const struct node *n = judged ? node_find(k->core, m->name) : NULL;
-    for (const struct instance *i = n == NULL ? NULL : n->instances; i != NULL; i = i->node_next) {
+    const struct node *n = judged ? node_find(k->core, m->name) : nullptr;
+    for (const struct instance *i = n == nullptr ? nullptr : n->instances; i != nullptr;
+         i = i->node_next) {
         const struct function_state *f = i->function;
         const bool stays = i->holding == HOLDING_STAYING || leaving_reason(i) == LEAVE_GPU_DEGRADED;
-        if (stays && f->current != NULL && pool_failing(k->core, k->pool, f) != 0) {
+        if (stays && f->current != nullptr && pool_failing(k->core, k->pool, f) != 0) {
             return f;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Why the machine is to be replaced; NULL: it is not, or it cannot be. */
 static const char *replaceable(const struct pool_look *k, const struct catalog_machine *m)
 {
-    const char *why = machine_serves(k->core, m) ? machine_outdated(k->core, m) : NULL;
-    return why != NULL && stranded_on(k, m) == NULL ? why : NULL;
+    const char *why = machine_serves(k->core, m) ? machine_outdated(k->core, m) : nullptr;
+    return why != nullptr && stranded_on(k, m) == nullptr ? why : nullptr;
 }
 
 static uint32_t replaceable_count(const struct pool_look *k, uint32_t max)
 {
     uint32_t count = 0;
     for (const struct catalog_machine *m = k->pool->machines;
-         m != NULL && count < max && k->counts.outdated > 0; m = m->next) {
-        count += replaceable(k, m) != NULL;
+         m != nullptr && count < max && k->counts.outdated > 0; m = m->next) {
+        count += replaceable(k, m) != nullptr;
     }
     return count;
 }
@@ -135,9 +137,10 @@ static uint32_t replaceable_count(const struct pool_look *k, uint32_t max)
 /* The oldest first. Returns how many of count are left. */
 static uint32_t outdated_drain_where(struct pool_look *k, uint32_t count, enum condition condition)
 {
-    for (const struct catalog_machine *m = k->pool->machines; m != NULL && count > 0; m = m->next) {
+    for (const struct catalog_machine *m = k->pool->machines; m != nullptr && count > 0;
+         m = m->next) {
         const char *why = replaceable(k, m);
-        if (why != NULL && condition_of(k, m) == condition) {
+        if (why != nullptr && condition_of(k, m) == condition) {
             machine_send(k, m, MACHINE_LEAVING, why);
             count--;
         }
@@ -189,10 +192,10 @@ static void shrink(struct pool_look *k, uint32_t surplus)
     /* Beyond max, the successor that was of no use leaves, even if it has other work. */
     if (k->counts.serving == k->pool->spec.max + 1 && k->counts.outdated > 0 &&
         machine_serves(k->core, k->pool->machines->prev) &&
-        machine_outdated(k->core, k->pool->machines->prev) == NULL) {
+        machine_outdated(k->core, k->pool->machines->prev) == nullptr) {
         m = k->pool->machines->prev;
     }
-    if (m != NULL) {
+    if (m != nullptr) {
         machine_send(k, m, MACHINE_LEAVING, k->watch->want.why);
     }
 }
@@ -201,7 +204,7 @@ static void shrink(struct pool_look *k, uint32_t surplus)
 static uint32_t successors_take(const struct pool_look *k)
 {
     uint32_t count = 0;
-    for (const struct catalog_machine *m = k->pool->machines; m != NULL; m = m->next) {
+    for (const struct catalog_machine *m = k->pool->machines; m != nullptr; m = m->next) {
         struct machine_watch *w = machine_watch_get(k->watch, m->name);
         if (w->replaces && machine_serves(k->core, m) && machine_is_proven(k->core, m) &&
             k->watch->template.certain) {
@@ -218,7 +221,7 @@ static void replace(struct pool_look *k)
     const uint32_t at_once = (n->serving + n->leaving_outdated + REPLACE_PARTS - 1) / REPLACE_PARTS;
     char obstacle[REASON_BYTES_MAX];
     if (n->outdated == 0 || n->booting + n->unproven > 0 || n->leaving_outdated >= at_once ||
-        pool_obstacle(k->core, k->pool, obstacle) != NULL) {
+        pool_obstacle(k->core, k->pool, obstacle) != nullptr) {
         return;
     }
     machines_add(k, replaceable_count(k, at_once - n->leaving_outdated), true,
@@ -234,12 +237,12 @@ static void stall_note(const struct pool_look *k)
         return;
     }
     if (replaceable_count(k, 1) == 0) {
-        for (const struct catalog_machine *m = p->machines; m != NULL && text[0] == '\0';
+        for (const struct catalog_machine *m = p->machines; m != nullptr && text[0] == '\0';
              m = m->next) {
             const bool outdated =
-                machine_serves(k->core, m) && machine_outdated(k->core, m) != NULL;
-            const struct function_state *f = outdated ? stranded_on(k, m) : NULL;
-            if (f != NULL) {
+                machine_serves(k->core, m) && machine_outdated(k->core, m) != nullptr;
+            const struct function_state *f = outdated ? stranded_on(k, m) : nullptr;
+            if (f != nullptr) {
                 (void)snprintf(
                     text, REASON_BYTES_MAX,
                     "%.50s stays, because its successor would not run %.64s: correct the "

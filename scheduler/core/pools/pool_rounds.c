@@ -58,7 +58,7 @@ static void look(struct pool_look *k)
         }
         template_record(k);
         pool_spares_look(k);
-    } else if (p->machines == NULL && !first_list_comes(k)) {
+    } else if (p->machines == nullptr && !first_list_comes(k)) {
         pool_propose(k, &(struct command){.type = COMMAND_POOL_CHANGE,
                                           .command_pool_change = {p->name, POOL_END}});
     }
@@ -67,11 +67,11 @@ static void look(struct pool_look *k)
 static void templates_follow(struct core *c, struct core_time now)
 {
     uint64_t before_ms = 0;
-    const char *date = catalog_setting_find(&c->catalog, REPLACE_SETTING, NULL);
-    if (date != NULL && !status_is_ok(date_parse(date, &before_ms, NULL))) {
+    const char *date = catalog_setting_find(&c->catalog, REPLACE_SETTING, nullptr);
+    if (date != nullptr && !status_is_ok(date_parse(date, &before_ms, nullptr))) {
         before_ms = 0;
     }
-    for (const struct catalog_pool *p = c->catalog.pools; p != NULL; p = p->hh.next) {
+    for (const struct catalog_pool *p = c->catalog.pools; p != nullptr; p = p->hh.next) {
         struct pool_watch *w = pool_watch_get(c, now, p);
         c->pools->replace_before_ms = before_ms;
         if (now.mono_us >= w->template.due_us) {
@@ -83,12 +83,12 @@ static void templates_follow(struct core *c, struct core_time now)
 
 void pool_rounds_tick(struct core *c, struct core_time now)
 {
-    if (c->catalog.pools != NULL) {
+    if (c->catalog.pools != nullptr) {
         templates_follow(c, now);
     }
     pool_sizing_tick(c, now);
     uint32_t seen = 0;
-    for (const struct catalog_pool *p = c->catalog.pools; p != NULL; p = p->hh.next) {
+    for (const struct catalog_pool *p = c->catalog.pools; p != nullptr; p = p->hh.next) {
         struct pool_watch *w = pool_watch_get(c, now, p);
         if (w->proposals > 0 || now.mono_us < w->due_us || seen >= ROUND_MACHINES_MAX ||
             !core_settled(c, now)) {
@@ -113,8 +113,8 @@ static void machine_moved(struct core *c, struct core_time now,
 static void node_admitted(struct core *c, struct core_time now, const char *name)
 {
     const struct catalog_machine *m = catalog_machine_find(&c->catalog, name);
-    struct pool_watch *w = m == NULL ? NULL : pool_watch_find(c, m->pool->name);
-    if (w != NULL) {
+    struct pool_watch *w = m == nullptr ? nullptr : pool_watch_find(c, m->pool->name);
+    if (w != nullptr) {
         char subject[NAME_BYTES_MAX + 1];
         pool_subject(w->name, subject);
         decisions_add(c, now, subject, "%s joined", name);
@@ -137,13 +137,13 @@ void pool_rounds_applied(struct core *c, struct core_time now, const struct comm
             templates_follow(c, now);
         }
     } else if (c->leader && reserved_nodes_changed(c, cmd)) {
-        for (const struct catalog_pool *p = c->catalog.pools; p != NULL; p = p->hh.next) {
+        for (const struct catalog_pool *p = c->catalog.pools; p != nullptr; p = p->hh.next) {
             pool_template_follow(c, p, pool_watch_get(c, now, p));
         }
     } else if (cmd->type == COMMAND_POOL_CHANGE &&
-               catalog_pool_find(&c->catalog, cmd->command_pool_change.name) == NULL) {
+               catalog_pool_find(&c->catalog, cmd->command_pool_change.name) == nullptr) {
         struct pool_watch *w = pool_watch_find(c, cmd->command_pool_change.name);
-        if (w != NULL) {
+        if (w != nullptr) {
             pool_watch_free(c, w);
         }
         nodes_sync(c);

@@ -44,8 +44,8 @@ struct pool_sizings {
 
 static struct pool_sizing *sizing_find(const struct core *c, const char *name)
 {
-    struct pool_sizing *z = NULL;
-    if (c->sizings != NULL) {
+    struct pool_sizing *z = nullptr;
+    if (c->sizings != nullptr) {
         HASH_FIND_STR(c->sizings->all, name, z);
     }
     return z;
@@ -74,7 +74,7 @@ static struct pool_sizing *sizing_get(struct core *c, struct core_time now,
                                       const struct catalog_pool *p)
 {
     struct pool_sizing *z = sizing_find(c, p->name);
-    if (z == NULL) {
+    if (z == nullptr) {
         z = mem_must(mem_zalloc(1, sizeof *z));
         memcpy(z->name, p->name, sizeof z->name);
         z->noted_us = now.mono_us;
@@ -93,7 +93,7 @@ static void sizings_prune(struct core *c, bool all)
     struct pool_sizing *z, *next;
     HASH_ITER(hh, c->sizings->all, z, next) {
         const struct catalog_pool *p = catalog_pool_find(&c->catalog, z->name);
-        if (all || p == NULL || !p->spec.managed) {
+        if (all || p == nullptr || !p->spec.managed) {
             HASH_DEL(c->sizings->all, z);
             mem_free(z);
         }
@@ -114,7 +114,7 @@ static void census_begin(struct core *c, struct core_time now)
 
 static void name_set(char out[NAME_BYTES_MAX + 1], const char *name)
 {
-    (void)snprintf(out, NAME_BYTES_MAX + 1, "%s", name != NULL ? name : "");
+    (void)snprintf(out, NAME_BYTES_MAX + 1, "%s", name != nullptr ? name : "");
 }
 
 /* A size that only min asks for is no anchor. */
@@ -141,14 +141,14 @@ static void result_take(struct pool_sizing *z, struct core_time now, const struc
                         const struct pool_load *load, const struct plan_pool *packed)
 {
     for (; z->noted_us <= now.mono_us; z->noted_us += SECOND_US) {
-        pool_forecast_note(&z->forecast, load->work, packed->cause != NULL, pool_boot_ms(p));
+        pool_forecast_note(&z->forecast, load->work, packed->cause != nullptr, pool_boot_ms(p));
         pool_bursts_note(&z->bursts, pool_forecast_level(&z->forecast), packed->machines);
     }
     const bool bursts = p->spec.idle_ms == 0 && pool_bursts_recur(&z->bursts);
     const double growth = pool_forecast_growth(&z->forecast, spare_milli_of(p), pool_boot_ms(p));
     /* Attempts that end together leave resting instances beside the spare ones for one census. */
     const bool blip =
-        packed->cause == NULL && z->figures.known && packed->machines > z->packed_last;
+        packed->cause == nullptr && z->figures.known && packed->machines > z->packed_last;
     uint32_t needed = blip ? z->packed_last : packed->machines;
     needed = bursts ? needed_in_bursts(z, p, packed) : needed;
     z->packed_last = packed->machines;
@@ -169,7 +169,7 @@ static void result_take(struct pool_sizing *z, struct core_time now, const struc
                                        .spare = packed->spare,
                                        .refused = packed->refused,
                                        .grew_for = z->figures.grew_for};
-    if (packed->cause != NULL) {
+    if (packed->cause != nullptr) {
         name_set(z->figures.grew_for.text, packed->cause);
     }
     name_set(z->figures.cause, packed->cause);
@@ -198,10 +198,10 @@ static uint64_t signature_of(const struct core *c)
 void pool_sizing_tick(struct core *c, struct core_time now)
 {
     const uint64_t signature = signature_of(c);
-    if (c->sizings == NULL && (signature == 0 || !core_settled(c, now))) {
+    if (c->sizings == nullptr && (signature == 0 || !core_settled(c, now))) {
         return;
     }
-    if (c->sizings == NULL) {
+    if (c->sizings == nullptr) {
         c->sizings = mem_must(mem_zalloc(1, sizeof *c->sizings));
         c->sizings->due_us = now.mono_us + SECOND_US; /* Adopted instances look busy until then. */
     }
@@ -235,11 +235,11 @@ void pool_sizing_tick(struct core *c, struct core_time now)
 
 void pool_sizing_clear(struct core *c)
 {
-    if (c->sizings != NULL) {
+    if (c->sizings != nullptr) {
         sizings_prune(c, true);
         pool_census_close(&c->sizings->census);
         mem_free(c->sizings);
-        c->sizings = NULL;
+        c->sizings = nullptr;
     }
 }
 
@@ -249,10 +249,10 @@ struct pool_figures pool_sizing_figures(const struct core *c, struct core_time n
                                         const struct catalog_pool *p)
 {
     const struct pool_sizing *z = sizing_find(c, p->name);
-    struct pool_figures out = z != NULL ? z->figures : (struct pool_figures){.known = false};
+    struct pool_figures out = z != nullptr ? z->figures : (struct pool_figures){.known = false};
     out.keep_ms = keep_ms_of(p);
     out.spare_milli = spare_milli_of(p);
-    if (z != NULL) {
+    if (z != nullptr) {
         const uint64_t until_us = z->peaks.peaks[0].at_us + out.keep_ms * 1000;
         out.kept = z->peaks.peaks[0].machines;
         out.kept_left_ms = until_us > now.mono_us ? (until_us - now.mono_us) / 1000 : 0;
@@ -309,34 +309,35 @@ static const struct catalog_machine *if_serves(const struct core *c, const struc
                                                const char *name)
 {
     const struct catalog_machine *m = catalog_machine_find(&c->catalog, name);
-    return m != NULL && m->pool == p && machine_serves(c, m) ? m : NULL;
+    return m != nullptr && m->pool == p && machine_serves(c, m) ? m : nullptr;
 }
 
 /* A drain cancels the starts on its node, and their calls would wait for a second start. */
 static bool is_spared(const struct core *c, const struct pool_sizing *z, const char *name)
 {
     const struct node *n = node_find(c, name);
-    const struct instance *i = n == NULL ? NULL : n->instances;
-    while (i != NULL && i->state != INSTANCE_STARTING) {
+    const struct instance *i = n == nullptr ? nullptr : n->instances;
+    while (i != nullptr && i->state != INSTANCE_STARTING) {
         i = i->node_next;
     }
-    return i != NULL && c->round_us - z->needed_us < START_PATIENCE_US;
+    return i != nullptr && c->round_us - z->needed_us < START_PATIENCE_US;
 }
 
 const struct catalog_machine *pool_sizing_emptiest(const struct core *c,
                                                    const struct catalog_pool *p)
 {
     const struct pool_sizing *z = sizing_find(c, p->name);
-    const struct catalog_machine *found = NULL;
-    for (uint32_t k = 0; z != NULL && k < z->leavers_count && found == NULL; k++) {
-        found = is_spared(c, z, z->leavers[k].text) ? NULL : if_serves(c, p, z->leavers[k].text);
+    const struct catalog_machine *found = nullptr;
+    for (uint32_t k = 0; z != nullptr && k < z->leavers_count && found == nullptr; k++) {
+        found = is_spared(c, z, z->leavers[k].text) ? nullptr : if_serves(c, p, z->leavers[k].text);
     }
-    if (found != NULL || pool_count(c, p).serving <= pool_machines_max(p)) {
+    if (found != nullptr || pool_count(c, p).serving <= pool_machines_max(p)) {
         return found;
     }
-    found = z != NULL ? if_serves(c, p, z->emptiest.text) : NULL;
-    for (const struct catalog_machine *m = p->machines; m != NULL && found == NULL; m = m->next) {
-        found = machine_serves(c, m) ? m : NULL;
+    found = z != nullptr ? if_serves(c, p, z->emptiest.text) : nullptr;
+    for (const struct catalog_machine *m = p->machines; m != nullptr && found == nullptr;
+         m = m->next) {
+        found = machine_serves(c, m) ? m : nullptr;
     }
     return found;
 }

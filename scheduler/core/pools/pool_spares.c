@@ -10,18 +10,18 @@
 /* NULL: no machine of the pool runs an instance. */
 static const struct function_state *function_started_last(const struct pool_look *k)
 {
-    const struct instance *last = NULL;
-    for (const struct catalog_machine *m = k->pool->machines; m != NULL; m = m->next) {
+    const struct instance *last = nullptr;
+    for (const struct catalog_machine *m = k->pool->machines; m != nullptr; m = m->next) {
         const struct node *n = node_find(k->core, m->name);
-        if (n == NULL || n->instances == NULL) {
+        if (n == nullptr || n->instances == nullptr) {
             continue;
         }
         const struct instance *newest = n->instances->node_prev;
-        if (last == NULL || id_compare(newest->id, last->id) > 0) {
+        if (last == nullptr || id_compare(newest->id, last->id) > 0) {
             last = newest;
         }
     }
-    return last != NULL ? function_state_find(k->core, last->function->name) : NULL;
+    return last != nullptr ? function_state_find(k->core, last->function->name) : nullptr;
 }
 
 /* A pool that has grown by its min or a forecast, or under another leader, knows no cause. */
@@ -29,18 +29,18 @@ static const struct function_state *function_expected(const struct pool_look *k)
 {
     const struct pool_figures figures = pool_sizing_figures(k->core, k->now, k->pool);
     const struct function_state *cause = function_state_find(k->core, figures.grew_for.text);
-    return cause != NULL ? cause : function_started_last(k);
+    return cause != nullptr ? cause : function_started_last(k);
 }
 
 void pool_spares_look(struct pool_look *k)
 {
     const struct function_state *f = function_expected(k);
-    if (f == NULL) {
+    if (f == nullptr) {
         return;
     }
-    for (const struct catalog_machine *m = k->pool->machines; m != NULL; m = m->next) {
+    for (const struct catalog_machine *m = k->pool->machines; m != nullptr; m = m->next) {
         struct node *n = node_find(k->core, m->name);
-        if (n != NULL && n->instances == NULL && machine_serves(k->core, m)) {
+        if (n != nullptr && n->instances == nullptr && machine_serves(k->core, m)) {
             prefetch_for_spare(k->core, k->now, n, f);
         }
     }

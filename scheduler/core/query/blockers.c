@@ -38,17 +38,18 @@ static void add(struct blockers *b, const struct claimant *k, struct instance *i
 void blockers_open(struct blockers *b, const struct claimant *k, const struct node *n)
 {
     const struct namespace_state *space = k->function->space;
-    const size_t size = preemption_plan_size(n != NULL ? &n->scope : &space->scope) + 1;
+    const size_t size = preemption_plan_size(n != nullptr ? &n->scope : &space->scope) + 1;
     *b = (struct blockers){.function = k->function,
                            .node = n,
                            .all = mem_must(mem_alloc(size * sizeof(struct victim))),
                            .holds = mem_must(mem_alloc(size * sizeof(struct fleet_hold *)))};
-    for (struct instance *i = n != NULL ? n->instances : NULL; i != NULL; i = i->node_next) {
+    for (struct instance *i = n != nullptr ? n->instances : nullptr; i != nullptr;
+         i = i->node_next) {
         add(b, k, i);
     }
-    for (const struct function_state *g = n == NULL ? space->functions : NULL; g != NULL;
+    for (const struct function_state *g = n == nullptr ? space->functions : nullptr; g != nullptr;
          g = g->space_next) {
-        for (struct instance *i = g->instances; i != NULL; i = i->next) {
+        for (struct instance *i = g->instances; i != nullptr; i = i->next) {
             if (i->holding != HOLDING_NONE) {
                 add(b, k, i);
             }
@@ -77,8 +78,8 @@ uint32_t blockers_failing(const struct blockers *b, size_t gone)
         freed[i->holding] = resources_add(freed[i->holding], instance_resources(i), 1);
         b->holds[at] = i->hold;
     }
-    return b->node != NULL ? fleet_failing(b->function->group, b->node->placed, b->holds, gone)
-                           : quota_exceeded(b->function, freed) != QUOTA_RESOURCES;
+    return b->node != nullptr ? fleet_failing(b->function->group, b->node->placed, b->holds, gone)
+                              : quota_exceeded(b->function, freed) != QUOTA_RESOURCES;
 }
 
 size_t blockers_needed(const struct blockers *b)

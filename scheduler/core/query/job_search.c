@@ -72,13 +72,13 @@ static bool matches(struct search *s, const struct job *j)
 /* Returns where the search goes on; NULL: it is complete. */
 static const struct job *table_walk(struct search *s, const struct job *j, size_t steps)
 {
-    for (; j != NULL && s->count < s->max && steps > 0; steps--) {
+    for (; j != nullptr && s->count < s->max && steps > 0; steps--) {
         if (matches(s, j)) {
             s->found[s->count++] = j;
         }
         j = s->wanted->newest ? j->hh.prev : j->hh.next;
     }
-    return s->count < s->max ? j : NULL;
+    return s->count < s->max ? j : nullptr;
 }
 
 /* ---- In the lists ---- */
@@ -103,7 +103,7 @@ static bool candidates_of_function(const struct search *s, const struct job_func
 {
     for (int list = 0; list < JOB_LISTS; list++) {
         const struct job *j = f->lists[list];
-        for (; j != NULL && (s->state == 0 || j->state == s->state); j = j->list_next) {
+        for (; j != nullptr && (s->state == 0 || j->state == s->state); j = j->list_next) {
             if (!candidate_add(k, j)) {
                 return false;
             }
@@ -115,14 +115,14 @@ static bool candidates_of_function(const struct search *s, const struct job_func
 static bool candidates_find(struct search *s, struct candidates *k)
 {
     if (strcmp(s->wanted->state, "running") == 0) {
-        for (const struct attempt *a = s->core->attempts; a != NULL; a = a->hh.next) {
-            if (a->job != NULL && !candidate_add(k, a->job)) {
+        for (const struct attempt *a = s->core->attempts; a != nullptr; a = a->hh.next) {
+            if (a->job != nullptr && !candidate_add(k, a->job)) {
                 return false;
             }
         }
         return true;
     }
-    for (const struct job_function *f = s->core->catalog.jobs.functions; f != NULL;
+    for (const struct job_function *f = s->core->catalog.jobs.functions; f != nullptr;
          f = jobs_function_next(f)) {
         if (f->jobs > 0 && wants_function(s, f) && !candidates_of_function(s, f, k)) {
             return false;
@@ -164,7 +164,7 @@ size_t job_search(const struct core *c, const struct job_search *wanted, const s
         return 0;
     }
     const struct job *rest = table_walk(&s, first, JOB_SEARCH_STEPS_MAX);
-    if (rest != NULL && !lists_search(&s, rest)) {
+    if (rest != nullptr && !lists_search(&s, rest)) {
         (void)table_walk(&s, rest, SIZE_MAX);
     }
     return s.count;

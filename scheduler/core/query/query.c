@@ -76,7 +76,7 @@ struct status ask_instances(const struct core *c, const struct query *q, struct 
 {
     static const char *const states[] = {"", "starting", "ready", "stopping", "ended"};
     TRY(query_selection_check(c, q, msg));
-    for (struct instance *i = c->instances; i != NULL; i = i->hh.next) {
+    for (struct instance *i = c->instances; i != nullptr; i = i->hh.next) {
         if ((query_has(q->node) && strcmp(q->node, i->node->name) != 0) ||
             !query_selects(c, q, i->function->name)) {
             continue;
@@ -116,7 +116,7 @@ struct status ask_instances(const struct core *c, const struct query *q, struct 
 struct status ask_tokens(const struct core *c, const struct query *, struct table *t,
                          struct errmsg *)
 {
-    for (struct catalog_token *k = c->catalog.tokens; k != NULL; k = k->hh.next) {
+    for (struct catalog_token *k = c->catalog.tokens; k != nullptr; k = k->hh.next) {
         row_begin(t);
         put(t, "token", VALUE_TEXT, k->id);
         put(t, "role", VALUE_TEXT, k->role);
@@ -125,17 +125,17 @@ struct status ask_tokens(const struct core *c, const struct query *, struct tabl
         put(t, "used_by", VALUE_TEXT, k->used_by);
         const bool used = token_is_reusable(k) ? k->uses >= k->uses_max : k->used_by[0] != '\0';
         const bool expired = k->expires_ms < core_rights_ms(c, t->now);
-        const char *ended = used                             ? NULL
-                            : expired && k->ended[0] == '\0' ? NULL
+        const char *ended = used                             ? nullptr
+                            : expired && k->ended[0] == '\0' ? nullptr
                                                              : access_join_ended(&c->catalog, k);
         put(t, "by", VALUE_TEXT, k->by);
         put(t, "grant", VALUE_TEXT, k->grant);
         put(t, "state", VALUE_TEXT,
-            used            ? "used"
-            : ended != NULL ? "revoked"
-            : expired       ? "expired"
-                            : "open");
-        put(t, "why", VALUE_TEXT, ended == NULL ? "" : ended);
+            used               ? "used"
+            : ended != nullptr ? "revoked"
+            : expired          ? "expired"
+                               : "open");
+        put(t, "why", VALUE_TEXT, ended == nullptr ? "" : ended);
         put(t, "pool", VALUE_TEXT, k->pool);
         if (token_is_reusable(k)) {
             put_number(t, "uses", k->uses);
@@ -148,7 +148,7 @@ struct status ask_tokens(const struct core *c, const struct query *, struct tabl
 struct status ask_revoked(const struct core *c, const struct query *, struct table *t,
                           struct errmsg *)
 {
-    for (struct catalog_revoked *r = c->catalog.revoked; r != NULL; r = r->hh.next) {
+    for (struct catalog_revoked *r = c->catalog.revoked; r != nullptr; r = r->hh.next) {
         row_begin(t);
         put(t, "revoked", VALUE_TEXT, r->what);
         put(t, "reason", VALUE_TEXT, r->reason);
@@ -171,7 +171,7 @@ static void answer(struct core *c, uint64_t peer, const struct message *m, struc
                                     .request = m->request,
                                     .records = {.code = s.code,
                                                 .message = status_is_ok(s) ? "" : msg->text,
-                                                .rows = status_is_ok(s) ? t->rows : NULL,
+                                                .rows = status_is_ok(s) ? t->rows : nullptr,
                                                 .rows_count = status_is_ok(s) ? t->count : 0,
                                                 .pages = table_pages(t)}};
     c->env.send(c->env.data, peer, &records);
@@ -184,7 +184,7 @@ void query_run(struct core *c, struct core_time now, uint64_t peer, const struct
     struct table t = {.now = now, .page = m->query.page, .pages = m->query.pages};
     struct errmsg msg = {.text = ""};
     struct status s = ask(c, &m->query, &t, &msg);
-    if (s.code == STATUS_DENIED && c->gate.asker != NULL) {
+    if (s.code == STATUS_DENIED && c->gate.asker != nullptr) {
         audit_count(c, c->gate.asker->by, m->query.what, m->query.name, s.code);
     }
     answer(c, peer, m, &t, s, &msg);

@@ -19,7 +19,7 @@ enum { OWNERS_TEXT_BYTES = 256, WORDS_MAX = 3, DAY_MS = 24 * 3600 * 1000, ADOPT_
 
 static const char *asker_name(const struct core *c)
 {
-    return c->gate.asker == NULL ? "" : c->gate.asker->who.name.text;
+    return c->gate.asker == nullptr ? "" : c->gate.asker->who.name.text;
 }
 
 static void put_rights(struct table *t, const char *key, uint32_t rights)
@@ -59,7 +59,8 @@ static bool binding_shows(const struct core *c, const struct table *t,
 struct status ask_bindings(const struct core *c, const struct query *q, struct table *t,
                            struct errmsg *)
 {
-    for (const struct access_binding *b = c->catalog.access.bindings; b != NULL; b = b->hh.next) {
+    for (const struct access_binding *b = c->catalog.access.bindings; b != nullptr;
+         b = b->hh.next) {
         if ((q->name[0] == '\0' || binding_applies(c, b, q->name)) && binding_shows(c, t, b)) {
             binding_row(t, b);
         }
@@ -78,8 +79,8 @@ static void roles_append(char *out, size_t size, const struct access_role *role,
 static void own_roles_append(char *out, size_t size, const struct access_holding *h,
                              uint64_t now_ms)
 {
-    for (; h != NULL; h = h->hh.next) {
-        for (const struct access_binding *b = h->bindings; b != NULL; b = b->next) {
+    for (; h != nullptr; h = h->hh.next) {
+        for (const struct access_binding *b = h->bindings; b != nullptr; b = b->next) {
             if (access_binding_live(b, now_ms)) {
                 roles_append(out, size, b->role, &b->scope);
             }
@@ -92,12 +93,12 @@ static void put_roles(struct table *t, const struct access_user *u, const struct
                       uint64_t now_ms)
 {
     char text[4 * OWNERS_TEXT_BYTES] = "";
-    if (k != NULL) {
+    if (k != nullptr) {
         roles_append(text, sizeof text, k->role, &k->scope);
     }
     const struct access_user *part;
-    for (size_t i = 0; (part = sso_user_or_group(u, i)) != NULL; i++) {
-        own_roles_append(text, sizeof text, i > 0 && part->suspended ? NULL : part->holdings,
+    for (size_t i = 0; (part = sso_user_or_group(u, i)) != nullptr; i++) {
+        own_roles_append(text, sizeof text, i > 0 && part->suspended ? nullptr : part->holdings,
                          now_ms);
     }
     put(t, "roles", VALUE_TEXT, text);
@@ -110,25 +111,25 @@ static void user_row(const struct core *c, struct table *t, const char *name,
     row_begin(t);
     put(t, "user", VALUE_TEXT, name);
     put(t, "kind", VALUE_TEXT,
-        k != NULL                             ? "token"
-        : u != NULL && u->emergency           ? "emergency"
+        k != nullptr                          ? "token"
+        : u != nullptr && u->emergency        ? "emergency"
         : sso_is_group(&c->catalog.access, u) ? "group"
         : access_is_caller(u)                 ? "function"
                                               : "person");
     put(t, "state", VALUE_TEXT,
         access_user_revoked(&c->catalog, name) ? "revoked"
-        : u != NULL && u->suspended            ? "suspended"
+        : u != nullptr && u->suspended         ? "suspended"
                                                : "active");
     put_roles(t, u, k, core_rights_ms(c, t->now));
-    put_number(t, "seen_ms", k != NULL ? k->used_ms : u != NULL ? u->seen_ms : 0);
+    put_number(t, "seen_ms", k != nullptr ? k->used_ms : u != nullptr ? u->seen_ms : 0);
 }
 
 struct status ask_whoami(const struct core *c, const struct query *, struct table *t,
                          struct errmsg *)
 {
-    bool token = c->gate.asker != NULL && c->gate.asker->by_token;
+    bool token = c->gate.asker != nullptr && c->gate.asker->by_token;
     user_row(c, t, asker_name(c),
-             token ? access_token_shown(&c->catalog.access, &c->gate.asker->token, 0) : NULL);
+             token ? access_token_shown(&c->catalog.access, &c->gate.asker->token, 0) : nullptr);
     put(t, "mode", VALUE_TEXT, access_mode_name(core_access_mode(c)));
     put_bool(t, "audit_by_namespace",
              !gate_may(c, MAY(AUDIT_READ), &access_cluster) &&
@@ -136,8 +137,8 @@ struct status ask_whoami(const struct core *c, const struct query *, struct tabl
                                   MAY(ACCESS_READ), core_rights_ms(c, t->now)));
     const struct access_user *u = access_user_find(&c->catalog.access, asker_name(c));
     put_bool(t, "personal_token",
-             c->gate.asker != NULL && c->gate.asker->personal && !c->gate.asker->invited);
-    if (u != NULL && u->link != NULL) {
+             c->gate.asker != nullptr && c->gate.asker->personal && !c->gate.asker->invited);
+    if (u != nullptr && u->link != nullptr) {
         put(t, "login_strength", VALUE_TEXT, u->link->strength);
         put_number(t, "login_until_ms", (uint64_t)c->gate.asker->who.not_after_s * 1000);
     }
@@ -158,14 +159,14 @@ struct serials {
 
 static struct serials *serials_by_user(const struct core *c, const struct table *t, struct arena *a)
 {
-    struct serials *all = NULL, *s;
-    for (const struct user_certificate *k = c->catalog.access.certificates; k != NULL;
+    struct serials *all = nullptr, *s;
+    for (const struct user_certificate *k = c->catalog.access.certificates; k != nullptr;
          k = k->hh.next) {
         if (!is_current(c, t, k)) {
             continue;
         }
         HASH_FIND_STR(all, k->user, s);
-        if (s == NULL) {
+        if (s == nullptr) {
             s = mem_must(arena_zalloc(a, 1, sizeof *s));
             HASH_ADD_KEYPTR(hh, all, k->user, strlen(k->user), s);
         }
@@ -182,10 +183,10 @@ static void holder_user_row(const struct core *c, struct table *t, const char *n
 {
     const struct serials *own;
     HASH_FIND_STR(all, name, own);
-    user_row(c, t, name, NULL);
-    put(t, "certificates", VALUE_TEXT, own == NULL ? "" : own->text);
-    put_number(t, "certificate_ms", u == NULL || u->invited ? 0 : u->holder_ms);
-    put(t, "invited_by", VALUE_TEXT, u == NULL ? "" : u->invited_by);
+    user_row(c, t, name, nullptr);
+    put(t, "certificates", VALUE_TEXT, own == nullptr ? "" : own->text);
+    put_number(t, "certificate_ms", u == nullptr || u->invited ? 0 : u->holder_ms);
+    put(t, "invited_by", VALUE_TEXT, u == nullptr ? "" : u->invited_by);
 }
 
 struct status ask_users(const struct core *c, const struct query *, struct table *t,
@@ -193,15 +194,15 @@ struct status ask_users(const struct core *c, const struct query *, struct table
 {
     struct arena a = {};
     struct serials *serials = serials_by_user(c, t, &a);
-    for (const struct access_user *u = c->catalog.access.users; u != NULL; u = u->hh.next) {
+    for (const struct access_user *u = c->catalog.access.users; u != nullptr; u = u->hh.next) {
         holder_user_row(c, t, u->name, u, serials);
     }
     static const char prefix[] = "user/";
-    for (const struct catalog_revoked *r = c->catalog.revoked; r != NULL; r = r->hh.next) {
+    for (const struct catalog_revoked *r = c->catalog.revoked; r != nullptr; r = r->hh.next) {
         const char *name = r->what + strlen(prefix);
         if (strncmp(r->what, prefix, strlen(prefix)) == 0 &&
-            access_user_find(&c->catalog.access, name) == NULL) {
-            holder_user_row(c, t, name, NULL, serials);
+            access_user_find(&c->catalog.access, name) == nullptr) {
+            holder_user_row(c, t, name, nullptr, serials);
         }
     }
     HASH_CLEAR(hh, serials);
@@ -212,7 +213,7 @@ struct status ask_users(const struct core *c, const struct query *, struct table
 struct status ask_certificates(const struct core *c, const struct query *, struct table *t,
                                struct errmsg *)
 {
-    for (const struct user_certificate *k = c->catalog.access.certificates; k != NULL;
+    for (const struct user_certificate *k = c->catalog.access.certificates; k != nullptr;
          k = k->hh.next) {
         if (is_current(c, t, k)) {
             row_begin(t);
@@ -239,7 +240,7 @@ static const char *token_state(const struct access *a, const struct access_token
 static uint64_t overlap_until_ms(const struct access_token *k, uint64_t now_ms)
 {
     uint64_t until_ms = 0;
-    for (const struct access_token *v = k->older; v != NULL; v = v->older) {
+    for (const struct access_token *v = k->older; v != nullptr; v = v->older) {
         until_ms = v->until_ms > now_ms && v->until_ms > until_ms ? v->until_ms : until_ms;
     }
     return until_ms;
@@ -258,7 +259,7 @@ static const char *token_kind_name(enum token_kind kind)
 struct status ask_api_tokens(const struct core *c, const struct query *, struct table *t,
                              struct errmsg *)
 {
-    for (const struct access_token *k = c->catalog.access.tokens; k != NULL; k = k->hh.next) {
+    for (const struct access_token *k = c->catalog.access.tokens; k != nullptr; k = k->hh.next) {
         if (gate_may(c, MAY(ACCESS_READ), &k->scope)) {
             row_begin(t);
             put(t, "token", VALUE_TEXT, k->name);
@@ -289,13 +290,13 @@ static void role_row(struct table *t, const struct access_role *r, bool built_in
 struct status ask_roles(const struct core *c, const struct query *, struct table *t,
                         struct errmsg *)
 {
-    for (size_t i = 0; access_role_built_in(i) != NULL; i++) {
+    for (size_t i = 0; access_role_built_in(i) != nullptr; i++) {
         const struct access_role *r = access_role_built_in(i);
         if (access_role_find(&c->catalog.access, r->name) == r) {
             role_row(t, r, true);
         }
     }
-    for (const struct access_role *r = c->catalog.access.roles; r != NULL; r = r->hh.next) {
+    for (const struct access_role *r = c->catalog.access.roles; r != nullptr; r = r->hh.next) {
         role_row(t, r, false);
     }
     return status_ok();
@@ -348,15 +349,15 @@ static void put_capacity(struct table *t, struct namespace_capacity n)
 static void put_switches(const struct core *c, struct table *t, const struct access_scope *space)
 {
     const struct access_namespace *n = access_namespace_find(&c->catalog.access, space->text);
-    put_bool(t, "private", n != NULL && n->is_private);
-    put_bool(t, "gvisor", n != NULL && n->gvisor);
+    put_bool(t, "private", n != nullptr && n->is_private);
+    put_bool(t, "gvisor", n != nullptr && n->gvisor);
     const char *nodes = reserved_nodes_of(&c->catalog, space->text);
     const bool confined = reserved_nodes_confine(&c->catalog, space->text);
     if (nodes[0] != '\0' || confined) {
         put(t, "nodes", VALUE_TEXT, nodes);
         put_bool(t, "confined", confined);
     }
-    if (n != NULL && n->opened_ms != 0) {
+    if (n != nullptr && n->opened_ms != 0) {
         put_number(t, "opened_ms", n->opened_ms);
         put(t, "opened", VALUE_TEXT, n->opened);
     }
@@ -365,27 +366,28 @@ static void put_switches(const struct core *c, struct table *t, const struct acc
 struct status ask_namespaces(const struct core *c, const struct query *q, struct table *t,
                              struct errmsg *msg)
 {
-    struct tally *all = NULL, *k;
+    struct tally *all = nullptr, *k;
     tally_add(c, q, t, &all, &(struct access_namespace){.name = NAMESPACE_DEFAULT});
-    for (const struct access_namespace *n = c->catalog.access.namespaces; n != NULL;
+    for (const struct access_namespace *n = c->catalog.access.namespaces; n != nullptr;
          n = n->hh.next) {
         tally_add(c, q, t, &all, n);
     }
-    if (all == NULL && q->name[0] != '\0') {
+    if (all == nullptr && q->name[0] != '\0') {
         return status_fail(msg, STATUS_NOT_FOUND,
                            "no namespace is named %.80s; see skep namespace list", q->name);
     }
-    for (const struct catalog_function *f = c->catalog.functions; f != NULL; f = f->hh.next) {
+    for (const struct catalog_function *f = c->catalog.functions; f != nullptr; f = f->hh.next) {
         struct name space;
         qname_namespace(f->name, &space);
         HASH_FIND_STR(all, space.text, k);
-        if (k != NULL) {
+        if (k != nullptr) {
             k->functions++;
         }
     }
-    for (const struct access_binding *b = c->catalog.access.bindings; b != NULL; b = b->hh.next) {
+    for (const struct access_binding *b = c->catalog.access.bindings; b != nullptr;
+         b = b->hh.next) {
         HASH_FIND_STR(all, b->scope.text, k);
-        if (k != NULL && strcmp(b->role->name, "owner") == 0 &&
+        if (k != nullptr && strcmp(b->role->name, "owner") == 0 &&
             access_binding_live(b, core_rights_ms(c, t->now))) {
             size_t used = strlen(k->owners);
             (void)snprintf(k->owners + used, sizeof k->owners - used, "%s%s", used == 0 ? "" : ",",
@@ -393,7 +395,7 @@ struct status ask_namespaces(const struct core *c, const struct query *q, struct
         }
     }
     const uint64_t active_weight = namespace_active_weight(c);
-    for (k = all; k != NULL; k = k->hh.next) {
+    for (k = all; k != nullptr; k = k->hh.next) {
         row_begin(t);
         put(t, "namespace", VALUE_TEXT, k->space.text);
         put(t, "owners", VALUE_TEXT, k->owners);
@@ -459,9 +461,9 @@ static void holder_row(struct table *t, const char *user, const struct access_ro
 /* Lists the users who have a group's binding, as of their last logins. */
 static void member_rows(const struct core *c, struct table *t, const struct access_binding *b)
 {
-    for (const struct access_user *u = c->catalog.access.users; u != NULL && b->user->members > 0;
-         u = u->hh.next) {
-        if (u->link != NULL && !u->suspended && sso_binding_applies(u, b)) {
+    for (const struct access_user *u = c->catalog.access.users;
+         u != nullptr && b->user->members > 0; u = u->hh.next) {
+        if (u->link != nullptr && !u->suspended && sso_binding_applies(u, b)) {
             holder_row(t, u->name, b->role, &b->scope, b->until_ms, b->id);
             put(t, "group", VALUE_TEXT, b->user->name);
         }
@@ -491,14 +493,14 @@ struct status ask_access_who(const struct core *c, const struct query *q, struct
     if (!access_scope_is_cluster(&i.scope) && !gate_may(c, RIGHTS_ALL, &i.scope)) {
         return access_refusal(a, asker_name(c), MAY(FUNCTION_READ), &i.scope, now_ms, msg);
     }
-    for (const struct access_binding *b = a->bindings; b != NULL; b = b->hh.next) {
+    for (const struct access_binding *b = a->bindings; b != nullptr; b = b->hh.next) {
         const struct inquiry at = inquiry_at(c, &i, &b->scope);
         if (binding_gives(a, b, &at, now_ms) && !access_user_revoked(&c->catalog, b->user->name)) {
             holder_row(t, b->user->name, b->role, &b->scope, b->until_ms, b->id);
             member_rows(c, t, b);
         }
     }
-    for (const struct access_token *k = a->tokens; k != NULL; k = k->hh.next) {
+    for (const struct access_token *k = a->tokens; k != nullptr; k = k->hh.next) {
         const struct inquiry at = inquiry_at(c, &i, &k->scope);
         if ((access_token_rights(a, k, &at.scope, now_ms) & i.right) != 0) {
             holder_row(t, k->user, k->role, &k->scope, k->until_ms, 0);
@@ -512,13 +514,13 @@ static const struct access_token *person_token_giving(const struct core *c, cons
                                                       uint64_t now_ms)
 {
     const struct access *a = &c->catalog.access;
-    for (const struct access_token *k = a->tokens; k != NULL; k = k->hh.next) {
+    for (const struct access_token *k = a->tokens; k != nullptr; k = k->hh.next) {
         if (strcmp(k->name, i->user) == 0 && access_token_may_be_person(&c->catalog, k) &&
             (access_token_rights(a, k, &i->scope, now_ms) & i->right) != 0) {
             return k;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct status ask_access_can(const struct core *c, const struct query *q, struct table *t,
@@ -532,7 +534,7 @@ struct status ask_access_can(const struct core *c, const struct query *q, struct
         return access_refusal(a, asker_name(c), MAY(ACCESS_READ), &i.scope, now_ms, msg);
     }
     const bool revoked = access_user_revoked(&c->catalog, i.user);
-    const struct access_user *u = revoked ? NULL : access_user_find(a, i.user);
+    const struct access_user *u = revoked ? nullptr : access_user_find(a, i.user);
     const struct access_binding *b =
         access_is_caller(u) ? access_caller_binding(&c->catalog, u, i.right, &i.scope, now_ms)
                             : access_binding_giving(a, u, i.right, &i.scope, now_ms);
@@ -540,19 +542,19 @@ struct status ask_access_can(const struct core *c, const struct query *q, struct
     /* A refusal names a token's role and scope, which may be another namespace. */
     bool hidden = strncmp(i.user, ACCESS_TOKEN_PREFIX, strlen(ACCESS_TOKEN_PREFIX)) == 0 &&
                   strcmp(i.user, asker_name(c)) != 0 &&
-                  (k == NULL || !gate_may(c, MAY(ACCESS_READ), &k->scope));
-    k = (access_token_rights(a, k, &i.scope, now_ms) & i.right) != 0 ? k : NULL;
-    if (b == NULL && k == NULL && gate_may(c, MAY(ACCESS_READ), &i.scope)) {
+                  (k == nullptr || !gate_may(c, MAY(ACCESS_READ), &k->scope));
+    k = (access_token_rights(a, k, &i.scope, now_ms) & i.right) != 0 ? k : nullptr;
+    if (b == nullptr && k == nullptr && gate_may(c, MAY(ACCESS_READ), &i.scope)) {
         k = person_token_giving(c, &i, now_ms);
     }
-    const char *role = b != NULL ? b->role->name : k != NULL ? k->role->name : "";
-    const char *scope = b != NULL ? b->scope.text : k != NULL ? k->scope.text : "";
+    const char *role = b != nullptr ? b->role->name : k != nullptr ? k->role->name : "";
+    const char *scope = b != nullptr ? b->scope.text : k != nullptr ? k->scope.text : "";
     struct errmsg why = {.text = ""};
-    if (b != NULL || k != NULL) {
+    if (b != nullptr || k != nullptr) {
         (void)snprintf(why.text, sizeof why.text, "%s is %s in %s%s%s",
-                       b != NULL ? i.user : k->user, role, scope,
-                       b != NULL && b->user != u ? " through " : "",
-                       b != NULL && b->user != u ? b->user->name : "");
+                       b != nullptr ? i.user : k->user, role, scope,
+                       b != nullptr && b->user != u ? " through " : "",
+                       b != nullptr && b->user != u ? b->user->name : "");
     } else if (revoked) {
         (void)snprintf(why.text, sizeof why.text, "%s was removed or revoked; see skep ca list",
                        i.user);
@@ -563,8 +565,8 @@ struct status ask_access_can(const struct core *c, const struct query *q, struct
         status_ignore(access_refusal(a, i.user, i.right, &i.scope, now_ms, &why));
     }
     row_begin(t);
-    put_bool(t, "allowed", b != NULL || k != NULL);
-    put_number(t, "binding", b != NULL ? b->id : 0);
+    put_bool(t, "allowed", b != nullptr || k != nullptr);
+    put_number(t, "binding", b != nullptr ? b->id : 0);
     put(t, "role", VALUE_TEXT, role);
     put(t, "scope", VALUE_TEXT, scope);
     put(t, "why", VALUE_TEXT, why.text);
@@ -585,7 +587,7 @@ static void wanted_add(struct table *t, struct wanted **all, const char *user,
     const struct access_use_key key = access_use_key(user, scope, 0);
     struct wanted *w;
     HASH_FIND(hh, *all, &key, sizeof key, w);
-    if (w == NULL) {
+    if (w == nullptr) {
         w = mem_must(arena_zalloc(&t->arena, 1, sizeof *w));
         w->key = key;
         HASH_ADD(hh, *all, key, sizeof w->key, w);
@@ -623,18 +625,18 @@ struct status ask_access_adopt(const struct core *c, const struct query *q, stru
     const uint64_t now_ms = core_rights_ms(c, t->now);
     uint64_t days = 30;
     if (q->name[0] != '\0' &&
-        (!status_is_ok(unit_parse(UNIT_COUNT, q->name, strlen(q->name), &days, NULL)) ||
+        (!status_is_ok(unit_parse(UNIT_COUNT, q->name, strlen(q->name), &days, nullptr)) ||
          days == 0 || days > ADOPT_DAYS_MAX)) {
         return status_fail(msg, STATUS_INVALID, "--days: not between 1 and %d", ADOPT_DAYS_MAX);
     }
-    struct wanted *all = NULL;
-    for (const struct access_use *u = a->uses; u != NULL; u = u->hh.next) {
+    struct wanted *all = nullptr;
+    for (const struct access_use *u = a->uses; u != nullptr; u = u->hh.next) {
         if (u->time_ms + days * DAY_MS > now_ms && !access_use_allowed(a, u, now_ms)) {
             wanted_add(t, &all, u->key.user, u->key.scope.text[0] == '\0' ? &usual : &u->key.scope,
                        UINT32_C(1) << u->key.permission);
         }
     }
-    for (const struct wanted *w = all; w != NULL; w = w->hh.next) {
+    for (const struct wanted *w = all; w != nullptr; w = w->hh.next) {
         wanted_rows(a, t, w);
     }
     HASH_CLEAR(hh, all);
@@ -647,19 +649,22 @@ static void unchecked_row(void *data, const struct access_unchecked *found)
     const struct access_binding *b = found->binding;
     const struct access_token *k = found->token;
     row_begin(t);
-    put(t, "kind", VALUE_TEXT, b != NULL ? "binding" : k != NULL ? "token" : "break-glass");
+    put(t, "kind", VALUE_TEXT, b != nullptr ? "binding" : k != nullptr ? "token" : "break-glass");
     put(t, "user", VALUE_TEXT,
-        b != NULL   ? b->user->name
-        : k != NULL ? k->user
-                    : found->emergency->name);
-    put(t, "role", VALUE_TEXT, b != NULL ? b->role->name : k != NULL ? k->role->name : "root");
+        b != nullptr   ? b->user->name
+        : k != nullptr ? k->user
+                       : found->emergency->name);
+    put(t, "role", VALUE_TEXT,
+        b != nullptr   ? b->role->name
+        : k != nullptr ? k->role->name
+                       : "root");
     put(t, "scope", VALUE_TEXT,
-        b != NULL   ? b->scope.text
-        : k != NULL ? k->scope.text
-                    : access_cluster.text);
-    put(t, "by", VALUE_TEXT, b != NULL ? b->by : k != NULL ? k->by : "");
-    put_number(t, "until_ms", b != NULL ? b->until_ms : k != NULL ? k->until_ms : 0);
-    put_number(t, "binding", b != NULL ? b->id : 0);
+        b != nullptr   ? b->scope.text
+        : k != nullptr ? k->scope.text
+                       : access_cluster.text);
+    put(t, "by", VALUE_TEXT, b != nullptr ? b->by : k != nullptr ? k->by : "");
+    put_number(t, "until_ms", b != nullptr ? b->until_ms : k != nullptr ? k->until_ms : 0);
+    put_number(t, "binding", b != nullptr ? b->id : 0);
 }
 
 struct status ask_access_unchecked(const struct core *c, const struct query *, struct table *t,

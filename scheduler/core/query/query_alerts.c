@@ -50,7 +50,7 @@ struct status alerts_list(const struct core *c, const struct query *, struct tab
 {
     const struct alerts *s = &c->alerts;
     for (enum alert_kind kind = 0; kind < ALERT_KINDS; kind++) {
-        for (const struct alert *a = s->of_kind[kind]; a != NULL; a = a->hh.next) {
+        for (const struct alert *a = s->of_kind[kind]; a != nullptr; a = a->hh.next) {
             if (alert_has_lasted(kind, a->since_us, t->now)) {
                 alert_row(c, t, kind, a);
             }
@@ -72,7 +72,7 @@ struct status ask_function_alerts(const struct core *c, const struct query *q, s
 {
     TRY(query_selection_check(c, q, msg));
     for (enum alert_kind kind = 0; kind < ALERT_KINDS; kind++) {
-        for (const struct alert *a = c->alerts.of_kind[kind]; a != NULL; a = a->hh.next) {
+        for (const struct alert *a = c->alerts.of_kind[kind]; a != nullptr; a = a->hh.next) {
             if (a->of_function && alert_has_lasted(kind, a->since_us, t->now) &&
                 query_selects(c, q, a->object)) {
                 alert_row(c, t, kind, a);
@@ -130,7 +130,7 @@ static struct health health_of(const struct core *c, struct core_time now,
 struct health function_health(const struct core *c, struct core_time now,
                               const struct function_state *f)
 {
-    if (f == NULL || f->current == NULL) {
+    if (f == nullptr || f->current == nullptr) {
         return (struct health){"idle", HEALTH_IDLE};
     }
     return health_of(c, now, f);
@@ -146,7 +146,8 @@ void alerts_explain(const struct core *c, const char *object, struct table *t)
     for (enum alert_kind kind = 0; kind < ALERT_KINDS; kind++) {
         const struct alert *a = alert_find(&c->alerts, kind, object);
         /* start_fails quotes a function, and the decisions have the same text. */
-        if (a != NULL && kind != ALERT_START_FAILS && alert_has_lasted(kind, a->since_us, t->now)) {
+        if (a != nullptr && kind != ALERT_START_FAILS &&
+            alert_has_lasted(kind, a->since_us, t->now)) {
             char text[ALERT_ID_BYTES + ALERT_TEXT_BYTES];
             (void)snprintf(text, sizeof text, "alert %s: %s", alert_kind_name(kind), a->text);
             row_begin(t);

@@ -47,12 +47,12 @@ static struct members members_list(const struct core *c, const struct query *q, 
 {
     const size_t most = HASH_COUNT(c->catalog.functions) + 1;
     struct members all = {.items = mem_must(arena_alloc(&t->arena, most * sizeof *all.items))};
-    for (const struct catalog_function *f = c->catalog.functions; f != NULL; f = f->hh.next) {
+    for (const struct catalog_function *f = c->catalog.functions; f != nullptr; f = f->hh.next) {
         if (!query_space_has(q, f->name) || !gate_sees(c, f->name)) {
             continue;
         }
         const struct application_id id = application_shown(c, f);
-        if (name == NULL || strcmp(id.name.text, name) == 0) {
+        if (name == nullptr || strcmp(id.name.text, name) == 0) {
             all.items[all.count++] = (struct member){id, f};
         }
     }
@@ -91,7 +91,7 @@ struct deployer {
 /* A revision has only its first deploy, and a function from before version 10 has no changes. */
 static struct deployer last_deployer(const struct catalog_function *f)
 {
-    for (size_t k = f->changes != NULL ? f->changes->count : 0; k > 0; k--) {
+    for (size_t k = f->changes != nullptr ? f->changes->count : 0; k > 0; k--) {
         const struct function_change *change = &f->changes->items[k - 1];
         if (change->kind == CHANGE_DEPLOY) {
             return (struct deployer){change->time_ms, change->by};
@@ -103,7 +103,7 @@ static struct deployer last_deployer(const struct catalog_function *f)
 static void put_deployer(struct table *t, struct deployer last)
 {
     const char *slash = strchr(last.by, '/'); /* ROLE/NAME */
-    put(t, "owner", VALUE_TEXT, slash != NULL ? slash + 1 : last.by);
+    put(t, "owner", VALUE_TEXT, slash != nullptr ? slash + 1 : last.by);
     put_number(t, "deployed_ms", last.time_ms);
 }
 
@@ -130,7 +130,7 @@ static struct totals totals_of(const struct core *c, struct core_time now, struc
     for (size_t k = 0; k < members.count; k++) {
         const struct catalog_function *f = members.items[k].function;
         const struct function_state *soft = function_state_find(c, f->name);
-        if (soft != NULL) {
+        if (soft != nullptr) {
             sum.instances += soft->instances_count;
             sum.queued += soft->queued + soft->named + soft->jobs->waiting;
         }
@@ -169,7 +169,7 @@ static void application_row(const struct core *c, struct table *t, struct member
     if (first->application.kind == APPLICATION_RUN) {
         put_number(t, "ends_in_ms", deploy_leases_left_ms(c, t->now, first->function));
     }
-    if (sum.first_web != NULL) {
+    if (sum.first_web != nullptr) {
         put_function_url(c, t, sum.first_web);
     }
     if (sum.is_internal) {
@@ -182,7 +182,7 @@ static void application_row(const struct core *c, struct table *t, struct member
 struct status ask_applications(const struct core *c, const struct query *q, struct table *t,
                                struct errmsg *)
 {
-    for (struct members rest = members_list(c, q, NULL, t); rest.count > 0;) {
+    for (struct members rest = members_list(c, q, nullptr, t); rest.count > 0;) {
         application_row(c, t, first_application_take(&rest));
     }
     return status_ok();
@@ -223,7 +223,7 @@ struct status ask_application_revisions(const struct core *c, const struct query
         if (!gate_may(c, MAY(FUNCTION_READ), &scope)) {
             continue;
         }
-        for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
+        for (const struct catalog_revision *r = f->revisions; r != nullptr; r = r->next) {
             row_begin(t);
             put(t, "function", VALUE_TEXT, f->name);
             put_revision(c, t, f, r);

@@ -14,8 +14,8 @@ static void attempt_row(struct table *t, const char *state, const char *code,
     put_number(t, "attempt", r->attempt);
     put(t, "state", VALUE_TEXT, state);
     put(t, "code", VALUE_TEXT, code);
-    put(t, "message", VALUE_TEXT, r->message == NULL ? "" : r->message);
-    put(t, "node", VALUE_TEXT, r->node == NULL ? "" : r->node);
+    put(t, "message", VALUE_TEXT, r->message == nullptr ? "" : r->message);
+    put(t, "node", VALUE_TEXT, r->node == nullptr ? "" : r->node);
     put_id_or_none(t, "instance", r->instance, INSTANCE_PREFIX);
     put_digest_or_none(t, "revision", &r->revision);
     put_number(t, "started_ms", r->started_ms);
@@ -58,11 +58,11 @@ struct status ask_attempts(const struct core *c, const struct query *q, struct t
         const struct attempt_record *r = attempt_record_find(&s, number);
         /* A cancel, the deadline or an earlier attempt has ended the invocation while it ran. */
         const bool cut = number > s.attempts && j->state != INVOCATION_QUEUED;
-        if (r != NULL) {
+        if (r != nullptr) {
             recorded_row(t, *r,
                          gate_reads_error(c, j) ? gate_error_shown(c, j->function->name, r->message)
                                                 : "");
-        } else if (j->running != NULL && j->running->attempt == number) {
+        } else if (j->running != nullptr && j->running->attempt == number) {
             running_row(c, t, j->running);
         } else {
             attempt_row(t, cut ? "canceled" : "unknown", "",

@@ -41,13 +41,13 @@ struct status ask_changes(const struct core *c, const struct query *q, struct ta
     TRY(query_selection_check(c, q, msg));
     const size_t limit = query_limit(q);
     struct found *all = arena_zalloc(&t->arena, 2 * limit + FUNCTION_CHANGES_MAX, sizeof *all);
-    if (all == NULL) {
+    if (all == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     size_t count = 0;
     uint64_t floor_ms = 0; /* An older change cannot be among the newest. */
-    for (const struct catalog_function *f = c->catalog.functions; f != NULL; f = f->hh.next) {
-        size_t k = f->changes != NULL && query_selects(c, q, f->name) ? f->changes->count : 0;
+    for (const struct catalog_function *f = c->catalog.functions; f != nullptr; f = f->hh.next) {
+        size_t k = f->changes != nullptr && query_selects(c, q, f->name) ? f->changes->count : 0;
         while (k-- > 0 && f->changes->items[k].time_ms >= floor_ms) {
             all[count++] = (struct found){f->name, &f->changes->items[k]};
         }
@@ -69,7 +69,7 @@ void put_revision_authors(struct table *t, const struct catalog_function *f,
                           const struct catalog_revision *r)
 {
     struct function_change rollback = {.by = ""};
-    for (size_t k = 0; f->changes != NULL && k < f->changes->count; k++) {
+    for (size_t k = 0; f->changes != nullptr && k < f->changes->count; k++) {
         const struct function_change *item = &f->changes->items[k];
         if (item->kind == CHANGE_ROLLBACK && digest_compare(&item->revision, &r->id) == 0) {
             rollback = *item;

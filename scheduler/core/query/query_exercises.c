@@ -22,8 +22,8 @@ static void put_texts(struct table *t, const char *key, const struct text *texts
         s = buffer_printf(&all, "%s%s", i == 0 ? "" : ",", texts[i].text);
     }
     const char *text = arena_text(&t->arena, all.size == 0 ? "" : (const char *)all.data, all.size);
-    t->full = t->full || !status_is_ok(s) || text == NULL;
-    put(t, key, VALUE_TEXT, text == NULL ? "" : text);
+    t->full = t->full || !status_is_ok(s) || text == nullptr;
+    put(t, key, VALUE_TEXT, text == nullptr ? "" : text);
     buffer_close(&all);
 }
 
@@ -56,7 +56,7 @@ static void put_exercise(const struct core *c, const struct state_exercise *e, s
     if (!digest_is_zero(&e->report)) {
         digest_format(&e->report, report);
     }
-    const char *stopped = stopping ? exercise_verdict_name(EXERCISE_STOPPED) : NULL;
+    const char *stopped = stopping ? exercise_verdict_name(EXERCISE_STOPPED) : nullptr;
     const uint64_t period_ms = exercise_period_ms(e);
     struct line why = {.used = 0};
     why_say(e, &why);
@@ -78,7 +78,7 @@ static void put_exercise(const struct core *c, const struct state_exercise *e, s
     put_texts(t, "targets", e->targets, e->targets_count);
     put_number(t, "step", e->step);
     put(t, "fault", VALUE_TEXT, e->fault);
-    put_number(t, "affected", f != NULL && id_compare(f->run, e->run) == 0 ? f->affected : 0);
+    put_number(t, "affected", f != nullptr && id_compare(f->run, e->run) == 0 ? f->affected : 0);
     put_number(t, "every_ms", period_ms);
     put_number(t, "due_ms", period_ms == 0 ? 0 : e->counted_ms + period_ms);
     put_bool(t, "overdue", is_overdue(e, core_wall_ms(c, t->now)));
@@ -90,7 +90,7 @@ struct status ask_exercises(const struct core *c, const struct query *q, struct 
                             struct errmsg *)
 {
     const bool all = gate_may(c, MAY(CLUSTER_READ) | MAY(EXERCISE_RUN), &access_cluster);
-    for (const struct catalog_exercise *x = c->catalog.exercises; x != NULL; x = x->next) {
+    for (const struct catalog_exercise *x = c->catalog.exercises; x != nullptr; x = x->next) {
         const struct state_exercise *e = &x->record;
         if ((q->name[0] == '\0' || strcmp(q->name, e->name) == 0) &&
             (all || (!exercise_is_of_cluster(e) && gate_sees(c, e->function)))) {
@@ -122,7 +122,7 @@ void why_exercise(const struct core *c, const char *function, struct table *t)
 void exercise_alerts(struct core *c, struct core_time now)
 {
     const uint64_t wall_ms = core_wall_ms(c, now);
-    for (const struct catalog_exercise *x = c->catalog.exercises; x != NULL; x = x->next) {
+    for (const struct catalog_exercise *x = c->catalog.exercises; x != nullptr; x = x->next) {
         const struct state_exercise *e = &x->record;
         struct alert_found found = {.object = e->function[0] != '\0' ? e->function : e->name,
                                     .command = "skep exercise list"};

@@ -30,18 +30,18 @@ static int newest_first(const void *a, const void *b)
 static const char *message_of(const struct core *c, const struct found *f, struct arena *a)
 {
     const struct catalog_function *known = catalog_function_find(&c->catalog, f->function);
-    if (known == NULL || spec_is_sensitive(&catalog_current(known)->spec)) {
+    if (known == nullptr || spec_is_sensitive(&catalog_current(known)->spec)) {
         return "";
     }
     const struct job *j =
-        f->failure->durable ? jobs_find(&c->catalog.jobs, f->failure->invocation) : NULL;
-    if (j == NULL) {
+        f->failure->durable ? jobs_find(&c->catalog.jobs, f->failure->invocation) : nullptr;
+    if (j == nullptr) {
         return f->failure->message;
     }
     struct state_job content;
     jobs_content(&c->catalog.jobs, j, a, &content);
     const struct attempt_record *r = attempt_record_find(&content, f->failure->attempt);
-    return r == NULL ? "" : r->message;
+    return r == nullptr ? "" : r->message;
 }
 
 /* Only a call that ran has a revision. */
@@ -54,15 +54,16 @@ static const struct failure *last_of_revision(const struct activity *a, const st
             return &e->failure;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const char *failure_quote(const struct core *c, struct table *t, const char *function)
 {
     const struct catalog_function *f = catalog_function_find(&c->catalog, function);
     const struct activity *a = activity_find(c, ACTIVITY_FUNCTION, function);
-    const struct failure *last = f == NULL || a == NULL ? NULL : last_of_revision(a, &f->current);
-    if (last == NULL || quote_has_expired(c, t->now, last->time_ms) ||
+    const struct failure *last =
+        f == nullptr || a == nullptr ? nullptr : last_of_revision(a, &f->current);
+    if (last == nullptr || quote_has_expired(c, t->now, last->time_ms) ||
         !gate_reads_words(c, function)) {
         return "";
     }
@@ -74,7 +75,7 @@ const char *failure_quote(const struct core *c, struct table *t, const char *fun
     }
     const char *line = arena_text(&t->arena, message, size);
     arena_close(&scratch);
-    return line == NULL ? "" : gate_error_shown(c, function, line);
+    return line == nullptr ? "" : gate_error_shown(c, function, line);
 }
 
 /* Skep's own text stands in for a message that is gone, or that the asker may not read. */
@@ -149,10 +150,10 @@ struct status ask_failures(const struct core *c, const struct query *q, struct t
         TRY(id_parse(q->object, INVOCATION_PREFIX, &s.invocation, msg));
     }
     s.found = arena_zalloc(&t->arena, 2 * s.limit + FAILURES_MAX, sizeof *s.found);
-    if (s.found == NULL) {
+    if (s.found == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    for (const struct activity *a = c->activities->all; a != NULL; a = a->hh.next) {
+    for (const struct activity *a = c->activities->all; a != nullptr; a = a->hh.next) {
         if (a->failures.count > 0 && query_selects(c, q, a->key.name.text) &&
             activity_find(c, ACTIVITY_FUNCTION, a->key.name.text) == a) {
             search_function(c, t->now, &s, a);

@@ -59,7 +59,8 @@ static void spawned_add(const struct core *c, const struct job_family *f, struct
     const struct job_child *const lists[] = {f->attached, f->others};
     const uint32_t before = m->count;
     for (size_t i = 0; i < countof(lists); i++) {
-        for (const struct job_child *k = lists[i]; k != NULL && m->named < NAMED_MAX; k = k->next) {
+        for (const struct job_child *k = lists[i]; k != nullptr && m->named < NAMED_MAX;
+             k = k->next) {
             member_add(c, m, k->job->id, k->job->function->name, query_job_state(k->job));
         }
     }
@@ -70,11 +71,12 @@ static void spawned_add(const struct core *c, const struct job_family *f, struct
 static void awaited_add(const struct core *c, const struct nested_parent *p, bool calls_only,
                         struct members *m)
 {
-    for (const struct nested_wait *w = p == NULL ? NULL : p->waits; w != NULL; w = w->next) {
-        if (w->call != NULL) {
+    for (const struct nested_wait *w = p == nullptr ? nullptr : p->waits; w != nullptr;
+         w = w->next) {
+        if (w->call != nullptr) {
             member_add(c, m, w->call->id, w->call->function->name,
                        w->call->state == ATTEMPT_QUEUED ? "queued" : "running");
-        } else if (w->waiter == NULL) {
+        } else if (w->waiter == nullptr) {
             m->count++;
         } else if (!calls_only) {
             const struct job *j = w->waiter->job;
@@ -85,21 +87,22 @@ static void awaited_add(const struct core *c, const struct nested_parent *p, boo
 
 static const struct nested_parent *parent_of(const struct core *c, const struct attempt *a)
 {
-    return a == NULL || a->instance == NULL ? NULL : nested_parent_find(c, a->id, a->instance->id);
+    return a == nullptr || a->instance == nullptr ? nullptr
+                                                  : nested_parent_find(c, a->id, a->instance->id);
 }
 
 void family_put(const struct core *c, struct table *t, const struct job *j)
 {
-    const struct job_family *up = j->child == NULL ? NULL : j->child->family;
+    const struct job_family *up = j->child == nullptr ? nullptr : j->child->family;
     const struct job_family *own = job_family_find(&c->catalog.jobs, j->id);
-    const bool shows = up != NULL && gate_sees(c, up->function.text);
+    const bool shows = up != nullptr && gate_sees(c, up->function.text);
     char parent[ID_STRING_BYTES] = "";
     struct members children = {};
     if (shows) {
         id_format(up->parent, INVOCATION_PREFIX, parent);
     }
     awaited_add(c, parent_of(c, j->running), true, &children);
-    if (own != NULL) {
+    if (own != nullptr) {
         spawned_add(c, own, &children);
     }
     put(t, "parent", VALUE_TEXT, parent);
@@ -123,13 +126,13 @@ static void why_parent(const struct core *c, const char *name, struct id128 id, 
     const struct job *j = jobs_find(&c->catalog.jobs, id);
     const struct attempt *a = attempt_find(c, id);
     struct members m = {};
-    if (j != NULL && j->child != NULL) {
+    if (j != nullptr && j->child != nullptr) {
         member_add(c, &m, j->child->family->parent, j->child->family->function.text, "");
-    } else if (a != NULL && a->wait != NULL && gate_sees(c, a->function->name)) {
+    } else if (a != nullptr && a->wait != nullptr && gate_sees(c, a->function->name)) {
         member_add(c, &m, a->wait->parent->key.invocation, a->wait->parent->function.text, "");
     }
     if (m.count > 0) {
-        row_put(t, name, j != NULL && j->child->detached ? "parent (detached)" : "parent",
+        row_put(t, name, j != nullptr && j->child->detached ? "parent (detached)" : "parent",
                 m.named > 0 ? m.text : "a function that you may not see");
     }
 }
@@ -137,8 +140,8 @@ static void why_parent(const struct core *c, const char *name, struct id128 id, 
 static void why_waits(const struct core *c, const char *name, const struct nested_parent *p,
                       struct table *t)
 {
-    const struct instance *i = p == NULL ? NULL : nested_parent_instance(c, p);
-    if (i == NULL || !gate_sees(c, p->function.text)) {
+    const struct instance *i = p == nullptr ? nullptr : nested_parent_instance(c, p);
+    if (i == nullptr || !gate_sees(c, p->function.text)) {
         return;
     }
     char id[ID_STRING_BYTES], lead[REASON_BYTES_MAX];
@@ -154,16 +157,16 @@ static void why_function(const struct core *c, const struct function_state *f, s
 {
     struct members callers = {};
     uint32_t rows = 0;
-    for (const struct nested_parent *p = c->nested->parents; p != NULL; p = p->hh.next) {
+    for (const struct nested_parent *p = c->nested->parents; p != nullptr; p = p->hh.next) {
         if (strcmp(p->function.text, f->name) == 0 && rows++ < NAMED_MAX) {
             why_waits(c, f->name, p, t);
         }
         const struct nested_wait *w = p->waits;
-        while (w != NULL && (w->call == NULL || w->call->function != f) &&
-               (w->waiter == NULL || w->waiter->job->function != f->jobs)) {
+        while (w != nullptr && (w->call == nullptr || w->call->function != f) &&
+               (w->waiter == nullptr || w->waiter->job->function != f->jobs)) {
             w = w->next;
         }
-        if (w != NULL) {
+        if (w != nullptr) {
             member_add(c, &callers, p->key.invocation, p->function.text, "");
         }
     }
@@ -175,9 +178,9 @@ static void why_function(const struct core *c, const struct function_state *f, s
 void why_family(const struct core *c, const char *name, struct table *t)
 {
     struct id128 id;
-    if (!status_is_ok(id_parse(name, INVOCATION_PREFIX, &id, NULL))) {
+    if (!status_is_ok(id_parse(name, INVOCATION_PREFIX, &id, nullptr))) {
         const struct function_state *f = function_state_find(c, name);
-        if (f != NULL && c->nested != NULL) {
+        if (f != nullptr && c->nested != nullptr) {
             why_function(c, f, t);
         }
         return;
@@ -185,7 +188,7 @@ void why_family(const struct core *c, const char *name, struct table *t)
     why_parent(c, name, id, t);
     why_waits(c, name, parent_of(c, attempt_find(c, id)), t);
     const struct job_family *f = job_family_find(&c->catalog.jobs, id);
-    if (f != NULL && gate_sees(c, f->function.text)) {
+    if (f != nullptr && gate_sees(c, f->function.text)) {
         char lead[REASON_BYTES_MAX];
         struct members m = {};
         spawned_add(c, f, &m);

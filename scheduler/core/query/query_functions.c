@@ -22,7 +22,7 @@ void put_internal(const struct core *c, struct table *t, const char *function)
 {
     const struct catalog_function *f = catalog_function_find(&c->catalog, function);
     /* The sandboxes of build steps outlive their functions, whose names no deploy can take. */
-    if (f != NULL ? function_is_internal(f) : builder_named(function) == BUILDER_STEP) {
+    if (f != nullptr ? function_is_internal(f) : builder_named(function) == BUILDER_STEP) {
         put_bool(t, "internal", true);
     }
 }
@@ -36,15 +36,15 @@ void function_row_begin(const struct core *c, struct table *t, const struct cata
     put(t, "runtime", VALUE_TEXT, r->spec.runtime);
     put_digest(t, "revision", &f->current);
     put_number(t, "index", f->index);
-    put_number(t, "instances", soft == NULL ? 0 : soft->instances_count);
-    put_number(t, "ready", soft == NULL ? 0 : soft->side->ready);
-    put_number(t, "starting", soft == NULL ? 0 : soft->side->starting);
-    put_number(t, "queued", soft == NULL ? 0 : soft->queued + soft->named);
+    put_number(t, "instances", soft == nullptr ? 0 : soft->instances_count);
+    put_number(t, "ready", soft == nullptr ? 0 : soft->side->ready);
+    put_number(t, "starting", soft == nullptr ? 0 : soft->side->starting);
+    put_number(t, "queued", soft == nullptr ? 0 : soft->queued + soft->named);
     const struct job_function *jobs = jobs_function_find(&c->catalog.jobs, f->name);
-    put_number(t, "durable_queued", jobs == NULL ? 0 : jobs->queued);
-    put_number(t, "durable_running", jobs == NULL ? 0 : jobs->running);
-    put_number(t, "dead", jobs == NULL ? 0 : jobs->dead);
-    put_number(t, "serving", soft == NULL ? 0 : function_serving(soft));
+    put_number(t, "durable_queued", jobs == nullptr ? 0 : jobs->queued);
+    put_number(t, "durable_running", jobs == nullptr ? 0 : jobs->running);
+    put_number(t, "dead", jobs == nullptr ? 0 : jobs->dead);
+    put_number(t, "serving", soft == nullptr ? 0 : function_serving(soft));
     if (r->spec.web) {
         put_bool(t, "public", spec_is_public(&r->spec));
     }
@@ -66,7 +66,7 @@ void function_row_begin(const struct core *c, struct table *t, const struct cata
 static void put_fetch(struct table *t, const struct function_state *f)
 {
     const struct instance *i = trial_fetching(t->now, f);
-    if (i == NULL) {
+    if (i == nullptr) {
         return;
     }
     const bool is_prefetch = i->state != INSTANCE_STARTING;
@@ -91,7 +91,7 @@ static void put_start(const struct core *c, struct table *t, const char *name)
 {
     static const char *const states[] = {"idle", "starting", "waiting", "ready", "failed"};
     const struct function_state *f = function_state_find(c, name);
-    if (f == NULL) {
+    if (f == nullptr) {
         return;
     }
     const struct trial *k = &f->trial;
@@ -102,7 +102,7 @@ static void put_start(const struct core *c, struct table *t, const char *name)
     put(t, "start_why", VALUE_TEXT, obstacle);
     put_fetch(t, f);
     const struct listeners *listeners = trial_listeners(f);
-    if (listeners != NULL) {
+    if (listeners != nullptr) {
         char ports[LISTENERS_TEXT_BYTES];
         listeners_list(listeners, ports);
         put(t, "start_ports", VALUE_TEXT, ports);
@@ -153,7 +153,7 @@ static void put_start(const struct core *c, struct table *t, const char *name)
     if (f->side->notice[0] != '\0' && gate_reads_words(c, name)) {
         put(t, "start_notice", VALUE_TEXT, f->side->notice);
     }
-    if (f->current != NULL) {
+    if (f->current != nullptr) {
         put_snapshot_state(c, t, f->current);
     }
 }
@@ -161,13 +161,13 @@ static void put_start(const struct core *c, struct table *t, const char *name)
 void put_calls_fail(const struct core *c, struct table *t, const struct function_state *f)
 {
     struct calls_verdict v;
-    const bool fails = f != NULL && failing_calls_explain(c, t->now, f, &v);
+    const bool fails = f != nullptr && failing_calls_explain(c, t->now, f, &v);
     put_bool(t, "calls_fail", fails);
     if (fails) {
         put(t, "calls_fail_why", VALUE_TEXT, v.text);
         put(t, "calls_fail_command", VALUE_TEXT, v.command);
     }
-    if (fails && v.rollback != NULL) {
+    if (fails && v.rollback != nullptr) {
         put_digest(t, "rollback_revision", &v.rollback->id);
     }
 }
@@ -178,12 +178,12 @@ struct status ask_functions(const struct core *c, const struct query *q, struct 
 {
     if (q->name[0] != '\0') {
         const struct catalog_function *f = catalog_function_find(&c->catalog, q->name);
-        if (f != NULL) {
+        if (f != nullptr) {
             function_row_begin(c, t, f);
         }
         return status_ok();
     }
-    for (struct catalog_function *f = c->catalog.functions; f != NULL; f = f->hh.next) {
+    for (struct catalog_function *f = c->catalog.functions; f != nullptr; f = f->hh.next) {
         if (gate_sees(c, f->name)) {
             function_row_begin(c, t, f);
         }
@@ -195,14 +195,14 @@ struct status find_function(const struct core *c, const char *name,
                             const struct catalog_function **out, struct errmsg *msg)
 {
     *out = catalog_function_find(&c->catalog, name);
-    return *out != NULL ? status_ok() : function_unknown(c, name, "", msg);
+    return *out != nullptr ? status_ok() : function_unknown(c, name, "", msg);
 }
 
 /* The settings that outsiders see of a private function: numbers, fixed words, and where it may be
  * placed. A new key with free text is hidden unless it is added here. */
 static bool shows_outside(const struct manifest_key *k)
 {
-    return k->words != NULL || k->number_field != NULL ||
+    return k->words != nullptr || k->number_field != nullptr ||
            strncmp(k->path, "placement.", strlen("placement.")) == 0 ||
            strncmp(k->path, "resources.", strlen("resources.")) == 0;
 }
@@ -210,16 +210,16 @@ static bool shows_outside(const struct manifest_key *k)
 static struct status put_keys(struct table *t, const struct function_spec *s, bool whole,
                               struct buffer *text)
 {
-    for (const struct manifest_key *k = manifest_keys; k->path != NULL; k++) {
-        if (k->shown_if != NULL && !k->shown_if(s)) {
+    for (const struct manifest_key *k = manifest_keys; k->path != nullptr; k++) {
+        if (k->shown_if != nullptr && !k->shown_if(s)) {
             continue;
         }
-        if (k->number_field != NULL) {
+        if (k->number_field != nullptr) {
             put_number(t, k->number_field, manifest_number_show(k, s));
         }
-        if (k->kind == MANIFEST_SWITCH && k->text_field != NULL) {
+        if (k->kind == MANIFEST_SWITCH && k->text_field != nullptr) {
             put_bool(t, k->text_field, *(const bool *)((const char *)s + k->offset));
-        } else if (k->text_field != NULL) {
+        } else if (k->text_field != nullptr) {
             TRY(manifest_text_show(k, s, text));
             put(t, k->text_field, VALUE_TEXT,
                 whole || shows_outside(k) ? (const char *)text->data : "(private)");
@@ -256,7 +256,7 @@ struct status ask_function_settings(const struct core *c, const struct query *q,
 {
     const struct catalog_function *f;
     struct manifest_setting *s, *files;
-    const char *digests = q->after != NULL ? q->after : "";
+    const char *digests = q->after != nullptr ? q->after : "";
     const struct access_scope scope = access_scope_of(q->name);
     if (!gate_may(c, MAY(FUNCTION_READ), &scope)) {
         return status_fail(msg, STATUS_DENIED, "the settings of a function require function.read");
@@ -270,12 +270,12 @@ struct status ask_function_settings(const struct core *c, const struct query *q,
     TRY(manifest_files_setting(&catalog_current(f)->spec, &t->arena, &files));
     manifest_settings_conceal(s, digests);
     manifest_settings_conceal(files, digests);
-    for (; s != NULL; s = s->next) {
+    for (; s != nullptr; s = s->next) {
         row_begin(t);
         put(t, "key", VALUE_TEXT, s->path);
         put(t, "value", VALUE_TEXT, s->value);
         put_bool(t, "sensitive", s->hidden);
-        if (files != NULL) {
+        if (files != nullptr) {
             put_bool(t, "same_files", files->value[0] != '\0');
         }
     }
@@ -285,22 +285,22 @@ struct status ask_function_settings(const struct core *c, const struct query *q,
 /* The row of the manifest's table that has the setting; NULL: the setting is the code. */
 static const struct manifest_key *key_of(const struct manifest_setting *s)
 {
-    for (const struct manifest_key *k = manifest_keys; k->path != NULL; k++) {
+    for (const struct manifest_key *k = manifest_keys; k->path != nullptr; k++) {
         const size_t size = strlen(k->path);
         const bool has_entries = k->kind == MANIFEST_PAIRS || k->kind == MANIFEST_RECORDS;
         if (strncmp(s->path, k->path, size) == 0 &&
-            (s->path[size] == '\0' || (has_entries && strchr(".[", s->path[size]) != NULL))) {
+            (s->path[size] == '\0' || (has_entries && strchr(".[", s->path[size]) != nullptr))) {
             return k;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Unlike shows_outside, it hides the entries of a list whose length is shown. */
 static bool setting_shows_outside(const struct manifest_key *k)
 {
     return k->kind == MANIFEST_NUMBER || k->kind == MANIFEST_SWITCH ||
-           (shows_outside(k) && k->number_field == NULL);
+           (shows_outside(k) && k->number_field == nullptr);
 }
 
 /* The settings of the current revision. A sensitive one has no value. */
@@ -313,11 +313,11 @@ struct status ask_function_manifest(const struct core *c, const struct query *q,
     TRY(manifest_settings(&catalog_current(f)->spec, &t->arena, &s));
     const struct access_scope scope = access_scope_of(f->name);
     const bool whole = gate_reads_code(c, &scope);
-    for (const struct manifest_key *before = NULL; s != NULL; s = s->next) {
+    for (const struct manifest_key *before = nullptr; s != nullptr; s = s->next) {
         const struct manifest_key *k = key_of(s);
         /* The names of entries are private too, so one row stands for all of a key. */
-        const bool withheld = k != NULL && !whole && !setting_shows_outside(k);
-        if (k != NULL && !(withheld && k == before)) {
+        const bool withheld = k != nullptr && !whole && !setting_shows_outside(k);
+        if (k != nullptr && !(withheld && k == before)) {
             row_begin(t);
             put(t, "key", VALUE_TEXT, withheld ? k->path : s->path);
             put(t, "value", VALUE_TEXT, withheld || s->hidden ? "" : s->value);
@@ -333,11 +333,11 @@ static void change_row(struct table *t, const struct manifest_change *change)
     row_begin(t);
     put(t, "key", VALUE_TEXT, change->path);
     put(t, "change", VALUE_TEXT,
-        change->before == NULL  ? "added"
-        : change->after == NULL ? "removed"
-                                : "changed");
-    put(t, "from", VALUE_TEXT, change->hidden || change->before == NULL ? "" : change->before);
-    put(t, "to", VALUE_TEXT, change->hidden || change->after == NULL ? "" : change->after);
+        change->before == nullptr  ? "added"
+        : change->after == nullptr ? "removed"
+                                   : "changed");
+    put(t, "from", VALUE_TEXT, change->hidden || change->before == nullptr ? "" : change->before);
+    put(t, "to", VALUE_TEXT, change->hidden || change->after == nullptr ? "" : change->after);
     put_bool(t, "sensitive", change->hidden);
 }
 
@@ -353,10 +353,10 @@ struct status ask_function_diff(const struct core *c, const struct query *q, str
         return status_fail(msg, STATUS_DENIED,
                            "only members of a private namespace can compare its revisions");
     }
-    const struct catalog_revision *from = NULL, *to = catalog_current(f);
+    const struct catalog_revision *from = nullptr, *to = catalog_current(f);
     if (query_has(q->object)) {
         TRY(revision_choose(c, f, q->object, &to, msg));
-    } else if (!query_has(q->after) && catalog_canary(f) != NULL) {
+    } else if (!query_has(q->after) && catalog_canary(f) != nullptr) {
         to = catalog_canary(f); /* A rollback would keep the current revision. */
     }
     TRY(revision_choose(c, f, query_has(q->after) ? q->after : "", &from, msg));
@@ -369,7 +369,7 @@ struct status ask_function_diff(const struct core *c, const struct query *q, str
         bytes_equal(from->spec.files_digest, to->spec.files_digest)) {
         manifest_diff_drop_code(&change);
     }
-    for (; change != NULL; change = change->next) {
+    for (; change != nullptr; change = change->next) {
         change_row(t, change);
     }
     return status_ok();
@@ -385,7 +385,7 @@ void put_revision(const struct core *c, struct table *t, const struct catalog_fu
     const struct function_state *soft = function_state_find(c, f->name);
     const struct catalog_revision *canary = catalog_canary(f);
     const struct catalog_revision *previous =
-        canary != NULL ? catalog_current(f) : revision_previous(soft, f);
+        canary != nullptr ? catalog_current(f) : revision_previous(soft, f);
     put_digest(t, "revision", &r->id);
     put_number(t, "index", r->index);
     put_number(t, "time_ms", r->time_ms);
@@ -404,7 +404,7 @@ struct status ask_history(const struct core *c, const struct query *q, struct ta
 {
     const struct catalog_function *f;
     TRY(find_function(c, q->name, &f, msg));
-    for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
+    for (const struct catalog_revision *r = f->revisions; r != nullptr; r = r->next) {
         row_begin(t);
         put_revision(c, t, f, r);
     }

@@ -26,7 +26,7 @@ struct image_users {
 static void users_add(const struct core *c, struct core_time now, const struct catalog_function *f,
                       struct image_users *table)
 {
-    for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
+    for (const struct catalog_revision *r = f->revisions; r != nullptr; r = r->next) {
         struct catalog_image *used[SPEC_IMAGES_MAX];
         size_t left = r->spec.builder == BUILDER_STEP
                           ? 0
@@ -37,9 +37,9 @@ static void users_add(const struct core *c, struct core_time now, const struct c
         for (; left > 0; left--) {
             struct image_users *u;
             HASH_FIND_PTR(table, &used[left - 1], u);
-            CHECK(u != NULL);
+            CHECK(u != nullptr);
             u->by = by.how > u->by.how ? by : u->by;
-            u->first = u->first != NULL ? u->first : f->name;
+            u->first = u->first != nullptr ? u->first : f->name;
             u->is_root = u->is_root || strcmp(u->image->pin, root) == 0;
         }
     }
@@ -50,12 +50,13 @@ static struct image_users *users_list(const struct core *c, struct core_time now
 {
     struct image_users *all =
         mem_must(mem_zalloc(HASH_COUNT(c->catalog.images.images), sizeof *all));
-    struct image_users *table = NULL, *u = all;
-    for (const struct catalog_image *i = c->catalog.images.images; i != NULL; i = i->hh.next, u++) {
+    struct image_users *table = nullptr, *u = all;
+    for (const struct catalog_image *i = c->catalog.images.images; i != nullptr;
+         i = i->hh.next, u++) {
         u->image = i;
         HASH_ADD_PTR(table, image, u);
     }
-    for (const struct catalog_function *f = c->catalog.functions; f != NULL; f = f->hh.next) {
+    for (const struct catalog_function *f = c->catalog.functions; f != nullptr; f = f->hh.next) {
         users_add(c, now, f, table);
     }
     HASH_CLEAR(hh, table);
@@ -77,14 +78,14 @@ static bool is_seen(const struct core *c, const struct catalog_image *i, const c
     if (gate_may(c, MAY(FUNCTION_READ) | MAY(CLUSTER_READ), &space) && gate_reads_code(c, &space)) {
         return true;
     }
-    const struct access_scope function = access_scope_of(user == NULL ? "" : user);
-    return user != NULL && gate_sees(c, user) && gate_reads_code(c, &function);
+    const struct access_scope function = access_scope_of(user == nullptr ? "" : user);
+    return user != nullptr && gate_sees(c, user) && gate_reads_code(c, &function);
 }
 
 /* "old": only a rollback needs the image. */
 static const char *use_name(const struct image_users *u)
 {
-    if (u->by.how == IN_USE_NO && u->first != NULL) {
+    if (u->by.how == IN_USE_NO && u->first != nullptr) {
         return "old";
     }
     return in_use_name(u->by.how);
@@ -108,7 +109,7 @@ static void put_stack(const struct core *c, struct table *t, const struct catalo
 static void image_row(const struct core *c, struct table *t, const struct image_users *u)
 {
     const struct catalog_image *i = u->image;
-    const char *user = u->by.revision != NULL ? u->by.revision->spec.name : u->first;
+    const char *user = u->by.revision != nullptr ? u->by.revision->spec.name : u->first;
     char hex[DIGEST_STRING_BYTES];
     digest_format(&i->spec.digest, hex);
     char name[CATALOG_IMAGE_REF_BYTES];
@@ -119,7 +120,7 @@ static void image_row(const struct core *c, struct table *t, const struct image_
     put(t, "digest", VALUE_TEXT, hex);
     put_number(t, "bytes", i->spec.bytes);
     put(t, "used_by", VALUE_TEXT,
-        user == NULL         ? ""
+        user == nullptr      ? ""
         : gate_sees(c, user) ? user
                              : "another namespace");
     put_number(t, "created_ms", i->time_ms);
@@ -136,7 +137,7 @@ static void image_row(const struct core *c, struct table *t, const struct image_
         put_stack(c, t, i);
     }
     const struct digests *lost = c->member_health.lost_revisions;
-    if (lost != NULL && digests_find(lost, &i->spec.digest) != NULL) {
+    if (lost != nullptr && digests_find(lost, &i->spec.digest) != nullptr) {
         put_bool(t, "incomplete", true);
     }
 }
@@ -145,7 +146,7 @@ struct status ask_images(const struct core *c, const struct query *, struct tabl
                          struct errmsg *)
 {
     struct image_users *all = users_list(c, t->now);
-    image_uses_mark(&c->catalog, NULL);
+    image_uses_mark(&c->catalog, nullptr);
     for (size_t k = 0; k < HASH_COUNT(c->catalog.images.images); k++) {
         const struct catalog_image *i = all[k].image;
         if (is_seen(c, i, all[k].first)) {
@@ -168,10 +169,10 @@ static void put_texts(struct table *t, const char *key, const struct text *texts
     for (size_t i = 0; i < count; i++) {
         struct status s = buffer_append(&all, texts[i].text, strlen(texts[i].text));
         s = status_is_ok(s) ? buffer_append(&all, i + 1 == count ? "" : " ", i + 1 < count) : s;
-        (void)mem_must(status_is_ok(s) ? t : NULL);
+        (void)mem_must(status_is_ok(s) ? t : nullptr);
     }
     struct status ended = buffer_append(&all, "", 1);
-    (void)mem_must(status_is_ok(ended) ? t : NULL);
+    (void)mem_must(status_is_ok(ended) ? t : nullptr);
     put(t, key, VALUE_TEXT, (const char *)all.data);
     buffer_close(&all);
 }
@@ -181,18 +182,18 @@ static void put_texts(struct table *t, const char *key, const struct text *texts
 static struct status put_spec(struct table *t, struct image_spec spec)
 {
     struct buffer encoded = {};
-    spec.lists = spec.content_lists = spec.build_keys = bytes_of(NULL, 0);
+    spec.lists = spec.content_lists = spec.build_keys = bytes_of(nullptr, 0);
     spec.step = "";
     const struct command cmd = {.type = COMMAND_IMAGE_PUT, .command_image_put.spec = &spec};
     char *hex = status_is_ok(command_encode(&cmd, &encoded))
                     ? arena_alloc(&t->arena, 2 * encoded.size + 1)
-                    : NULL;
-    if (hex != NULL) {
+                    : nullptr;
+    if (hex != nullptr) {
         hex_format(bytes_of(encoded.data, encoded.size), hex);
         put(t, "spec", VALUE_TEXT, hex);
     }
     buffer_close(&encoded);
-    return status_of(hex == NULL ? STATUS_NOMEM : STATUS_OK);
+    return status_of(hex == nullptr ? STATUS_NOMEM : STATUS_OK);
 }
 
 static void put_user(struct table *t, const struct image_run *run)
@@ -217,8 +218,8 @@ static void put_run(struct table *t, const struct image_run *run)
 {
     char stop[16];
     const char *name = sigabbrev_np(run->stop_signal != 0 ? (int)run->stop_signal : SIGTERM);
-    (void)(name != NULL ? snprintf(stop, sizeof stop, "SIG%s", name)
-                        : snprintf(stop, sizeof stop, "%u", run->stop_signal));
+    (void)(name != nullptr ? snprintf(stop, sizeof stop, "SIG%s", name)
+                           : snprintf(stop, sizeof stop, "%u", run->stop_signal));
     put_user(t, run);
     put_texts(t, "ports", run->ports, run->ports_count);
     if (image_run_http_port(run) != 0) {
@@ -235,15 +236,15 @@ static struct status image_named(const struct core *c, const char *text,
     const char *mark = strstr(text, BUILD_KEY_MARK);
     char name[CATALOG_IMAGE_REF_BYTES];
     struct digest key;
-    if (mark == NULL) {
+    if (mark == nullptr) {
         return images_resolve(&c->catalog.images, text, out, msg);
     }
     TRY(digest_parse(mark + strlen(BUILD_KEY_MARK), &key, msg));
     (void)snprintf(name, sizeof name, "%.*s", (int)(mark - text), text);
     *out = images_find_built(&c->catalog.images, name, &key);
     const bool usable =
-        *out != NULL &&
-        (catalog_image_is_step(*out) ? status_is_ok(image_rights_check(c, *out, NULL))
+        *out != nullptr &&
+        (catalog_image_is_step(*out) ? status_is_ok(image_rights_check(c, *out, nullptr))
                                      : (*out)->spec.built || !images_must_be_built(&c->catalog));
     return usable ? status_ok() : images_unknown(text, msg);
 }
@@ -256,17 +257,17 @@ struct status ask_image(const struct core *c, const struct query *q, struct tabl
     const struct catalog_image *i;
     TRY(image_named(c, q->name, &i, msg));
     /* The deployer of one function builds on the namespace's images, but cannot browse layers. */
-    const bool by_key = strstr(q->name, BUILD_KEY_MARK) != NULL;
+    const bool by_key = strstr(q->name, BUILD_KEY_MARK) != nullptr;
     const bool deploys = image_is_owned(&i->spec) && gate_deploys_within(c, i->spec.space);
     const bool is_base = by_key ? catalog_image_is_step(i)
-                                : !catalog_image_is_layer(i) || strchr(q->name, '@') != NULL;
+                                : !catalog_image_is_layer(i) || strchr(q->name, '@') != nullptr;
     const struct image_users users = {
         .image = i, .by = in_use_image(c, t->now, i), .first = images_user(&c->catalog, i, true)};
     if (!(deploys && is_base) && !is_seen(c, i, users.first)) {
         return images_unknown(q->name, msg);
     }
     /* A deploy finds the parts of a package stack by their digests. */
-    if (deploys && catalog_image_is_layer(i) && strchr(q->name, '@') != NULL) {
+    if (deploys && catalog_image_is_layer(i) && strchr(q->name, '@') != nullptr) {
         uploads_note_hit(c, t->now, i);
     }
     image_row(c, t, &users);

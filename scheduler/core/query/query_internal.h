@@ -28,7 +28,7 @@ struct status find_job(const struct core *c, const char *name, const struct job 
 
 static inline bool query_has(const char *field)
 {
-    return field != NULL && field[0] != '\0';
+    return field != nullptr && field[0] != '\0';
 }
 
 /* How many rows of a list of the newest events are wanted. */

@@ -22,7 +22,7 @@ const char *query_job_state(const struct job *j)
     if (j->state != INVOCATION_QUEUED) {
         return states[j->state];
     }
-    return j->running != NULL        ? "running"
+    return j->running != nullptr     ? "running"
            : j->delayed || j->parked ? "delayed"
            : j->busy                 ? "ending"
                                      : "queued";
@@ -45,7 +45,7 @@ static void job_row(const struct core *c, struct table *t, const struct job *j)
     bool reads = gate_reads_error(c, j);
     put(t, "message", VALUE_TEXT, reads ? gate_error_shown(c, j->function->name, s.message) : "");
     put(t, "key", VALUE_TEXT, reads ? s.key : "");
-    put(t, "node", VALUE_TEXT, j->running != NULL ? j->running->instance->node->name : s.node);
+    put(t, "node", VALUE_TEXT, j->running != nullptr ? j->running->instance->node->name : s.node);
     put_number(t, "payload_bytes", s.payload_bytes);
     put_number(t, "output_bytes", s.output_bytes);
     put_number(t, "created_ms", s.created_ms);
@@ -75,15 +75,15 @@ static struct status job_first(const struct core *c, const struct query *q, cons
                                struct errmsg *msg)
 {
     const struct job *j = c->catalog.jobs.jobs;
-    if (j != NULL && q->newest) {
+    if (j != nullptr && q->newest) {
         j = ELMT_FROM_HH(j->hh.tbl, j->hh.tbl->tail);
     }
-    if (q->after != NULL && q->after[0] != '\0') {
+    if (q->after != nullptr && q->after[0] != '\0') {
         struct id128 id;
         TRY(status_prefix(msg, id_parse(q->after, INVOCATION_PREFIX, &id, msg), "after"));
         const struct job *known = jobs_find(&c->catalog.jobs, id);
-        j = known != NULL ? job_step(known, q->newest) : j;
-        while (known == NULL && j != NULL && (id_compare(j->id, id) > 0) == q->newest) {
+        j = known != nullptr ? job_step(known, q->newest) : j;
+        while (known == nullptr && j != nullptr && (id_compare(j->id, id) > 0) == q->newest) {
             j = job_step(j, q->newest);
         }
     }
@@ -96,7 +96,7 @@ static struct status job_first(const struct core *c, const struct query *q, cons
 static struct status job_rows(const struct core *c, const struct query *q, const char *state,
                               struct table *t, struct errmsg *msg)
 {
-    const struct job *j = NULL;
+    const struct job *j = nullptr;
     TRY(query_selection_check(c, q, msg));
     TRY(job_first(c, q, &j, msg));
     const struct job_search wanted = {
@@ -116,7 +116,7 @@ static struct status job_rows(const struct core *c, const struct query *q, const
 struct status ask_invocations(const struct core *c, const struct query *q, struct table *t,
                               struct errmsg *msg)
 {
-    return job_rows(c, q, q->state == NULL ? "" : q->state, t, msg);
+    return job_rows(c, q, q->state == nullptr ? "" : q->state, t, msg);
 }
 
 struct status ask_dead(const struct core *c, const struct query *q, struct table *t,
@@ -146,9 +146,9 @@ static struct status jobs_named(const struct core *c, const struct query *q,
         return status_fail(msg, STATUS_INVALID, "%.40s is not an invocation id", name);
     }
     struct id128 id;
-    if (status_is_ok(id_parse(name, INVOCATION_PREFIX, &id, NULL))) {
+    if (status_is_ok(id_parse(name, INVOCATION_PREFIX, &id, nullptr))) {
         found[0] = jobs_find(&c->catalog.jobs, id);
-        *count = found[0] != NULL && gate_sees(c, found[0]->function->name);
+        *count = found[0] != nullptr && gate_sees(c, found[0]->function->name);
     } else {
         const struct job_search wanted = {
             .function = "", .state = "", .prefix = name, .space = q->space};
@@ -164,7 +164,7 @@ static struct status jobs_named(const struct core *c, const struct query *q,
 struct status find_job(const struct core *c, const char *name, const struct job **out,
                        struct errmsg *msg)
 {
-    const struct job *found[PREFIX_ROWS_MAX] = {NULL};
+    const struct job *found[PREFIX_ROWS_MAX] = {nullptr};
     size_t count = 0;
     TRY(jobs_named(c, &(struct query){.name = name}, found, &count, msg));
     *out = found[0];
@@ -190,7 +190,7 @@ struct status ask_schedules(const struct core *c, const struct query *q, struct 
                             struct errmsg *msg)
 {
     TRY(query_selection_check(c, q, msg));
-    for (struct catalog_function *f = c->catalog.functions; f != NULL; f = f->hh.next) {
+    for (struct catalog_function *f = c->catalog.functions; f != nullptr; f = f->hh.next) {
         const struct function_spec *s = &catalog_current(f)->spec;
         for (size_t i = 0; i < s->schedules_count; i++) {
             if (!query_selects(c, q, f->name)) {
@@ -227,7 +227,7 @@ void put_rate(struct table *t, uint64_t rate_nano)
 struct status ask_tenants(const struct core *c, const struct query *q, struct table *t,
                           struct errmsg *)
 {
-    for (struct job_tenant *n = c->catalog.jobs.tenants; n != NULL; n = n->hh.next) {
+    for (struct job_tenant *n = c->catalog.jobs.tenants; n != nullptr; n = n->hh.next) {
         if ((q->name[0] != '\0' && strcmp(q->name, n->name) != 0) ||
             strcmp(n->name, JOB_MARKER_NAME) == 0) {
             continue;

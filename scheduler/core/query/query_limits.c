@@ -69,7 +69,7 @@ static void say_tenants(const struct limit_rows *r, const struct job_function *j
     size_t count = 0;
     for (int priority = SPAWN_PRIORITY_MAX; priority > 0; priority--) {
         const struct job_lane *l = jobs->lanes[priority];
-        for (; l != NULL && count < TENANTS_NAMED_MAX; l = l->next) {
+        for (; l != nullptr && count < TENANTS_NAMED_MAX; l = l->next) {
             const struct job_tenant *n = l->jobs->tenant;
             if (!is_among(named, count, n) && say_tenant(r, n)) {
                 named[count++] = n;
@@ -128,7 +128,7 @@ static void say_schedules(const struct limit_rows *r, const struct function_stat
 void why_limits(const struct core *c, const struct function_state *f, const char *subject,
                 struct table *t)
 {
-    if (f == NULL || f->current == NULL) {
+    if (f == nullptr || f->current == nullptr) {
         return;
     }
     const struct limit_rows r = {c, t, subject};
@@ -137,9 +137,9 @@ void why_limits(const struct core *c, const struct function_state *f, const char
         say(&r, "an instance was evicted while it started, so the next start waits up to 1 s");
     }
     struct id128 id;
-    const struct job *j = status_is_ok(id_parse(subject, INVOCATION_PREFIX, &id, NULL))
+    const struct job *j = status_is_ok(id_parse(subject, INVOCATION_PREFIX, &id, nullptr))
                               ? jobs_find(&c->catalog.jobs, id)
-                              : NULL;
+                              : nullptr;
     why_scale_overrides(c, f->name, subject, t);
     if (f->queued + f->named + f->pinned + f->jobs->waiting > 0 &&
         f->slots >= (uint64_t)f->bounds.max * spec->concurrency + f->silent_slots) {
@@ -149,17 +149,17 @@ void why_limits(const struct core *c, const struct function_state *f, const char
     if (f->jobs->waiting > 0) {
         say_durable(&r, f);
     }
-    if (j != NULL) {
+    if (j != nullptr) {
         (void)say_tenant(&r, j->tenant);
         say_turn(&r, f, &j->tenant->turn, "tenant", j->tenant->name);
     } else {
         say_tenants(&r, f->jobs);
     }
-    if (j == NULL && spec->schedules_count > 0) {
+    if (j == nullptr && spec->schedules_count > 0) {
         say_schedules(&r, f);
     }
     struct errmsg msg;
-    if (j == NULL && !status_is_ok(work_bounds_reached(c, t->now, f, &msg))) {
+    if (j == nullptr && !status_is_ok(work_bounds_reached(c, t->now, f, &msg))) {
         say(&r, "%s", msg.text);
     }
 }

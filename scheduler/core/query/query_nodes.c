@@ -17,7 +17,7 @@
 static const char *node_state(const struct core *c, const struct catalog_node *k)
 {
     const struct node *n = node_find(c, k->name);
-    if (n == NULL || n->lost) {
+    if (n == nullptr || n->lost) {
         return "lost";
     }
     if (n->peer == 0 || n->agent_stops || n->silent) {
@@ -41,7 +41,7 @@ static void put_gpus(struct table *t, const struct node *n)
 {
     const char *model = "";
     uint64_t count = 0;
-    for (size_t i = 0; n != NULL && i < n->gpu.gpus_count; i++) {
+    for (size_t i = 0; n != nullptr && i < n->gpu.gpus_count; i++) {
         const struct gpu_report *g = &n->gpu.gpus[i];
         if (gpu_whole(g)) {
             model = count == 0 || strcmp(model, g->model) == 0 ? g->model : "mixed";
@@ -49,7 +49,7 @@ static void put_gpus(struct table *t, const struct node *n)
         }
     }
     char text[GPU_TEXT_BYTES + 16];
-    bool simulated = n != NULL && n->gpu.state == GPU_STATE_SIMULATED;
+    bool simulated = n != nullptr && n->gpu.state == GPU_STATE_SIMULATED;
     (void)snprintf(text, sizeof text, "%s%s", model, simulated ? " (simulated)" : "");
     put_number(t, "gpu_count", count);
     put(t, "gpu_model", VALUE_TEXT, text);
@@ -62,42 +62,43 @@ static void node_row(const struct core *c, struct table *t, const struct catalog
     put(t, "name", VALUE_TEXT, k->name);
     put(t, "state", VALUE_TEXT, node_state(c, k));
     put(t, "reason", VALUE_TEXT, k->reason);
-    put_number(t, "instances", n == NULL ? 0 : n->instances_count);
-    put_number(t, "cpu_millis", n == NULL ? 0 : n->cpu_millis);
-    put_number(t, "cpu_reserved_millis", n == NULL ? 0 : fleet_node_use(n->placed).cpu_millis);
-    put_number(t, "cpu_used_millis", n == NULL ? 0 : n->beat.cpu_used_millis);
-    put_number(t, "memory_bytes", n == NULL ? 0 : n->memory_bytes);
-    put_number(t, "memory_reserved_bytes", n == NULL ? 0 : fleet_node_use(n->placed).memory_bytes);
-    put_number(t, "memory_used_bytes", n == NULL ? 0 : n->beat.memory_used_bytes);
-    bool draining = n != NULL && k->mode == NODE_MODE_DRAINING;
+    put_number(t, "instances", n == nullptr ? 0 : n->instances_count);
+    put_number(t, "cpu_millis", n == nullptr ? 0 : n->cpu_millis);
+    put_number(t, "cpu_reserved_millis", n == nullptr ? 0 : fleet_node_use(n->placed).cpu_millis);
+    put_number(t, "cpu_used_millis", n == nullptr ? 0 : n->beat.cpu_used_millis);
+    put_number(t, "memory_bytes", n == nullptr ? 0 : n->memory_bytes);
+    put_number(t, "memory_reserved_bytes",
+               n == nullptr ? 0 : fleet_node_use(n->placed).memory_bytes);
+    put_number(t, "memory_used_bytes", n == nullptr ? 0 : n->beat.memory_used_bytes);
+    bool draining = n != nullptr && k->mode == NODE_MODE_DRAINING;
     put_bool(t, "drained", draining && drain_is_over(n));
     put_number(t, "instances_left", draining ? n->instances_count : 0);
     put_number(t, "instances_forced", draining ? n->drain.forced : 0);
-    if (n != NULL && node_ready(n) && n->no_cells[0] != '\0') {
+    if (n != nullptr && node_ready(n) && n->no_cells[0] != '\0') {
         put(t, "cells_why", VALUE_TEXT, n->no_cells);
     }
-    if (n != NULL && node_ready(n) && n->disk.low) {
+    if (n != nullptr && node_ready(n) && n->disk.low) {
         put(t, "disk_state", VALUE_TEXT, n->disk.full ? "full" : "low");
     }
-    put(t, "build", VALUE_TEXT, n == NULL ? "" : n->build);
-    bool said = n != NULL && n->encryption.method[0] != '\0';
+    put(t, "build", VALUE_TEXT, n == nullptr ? "" : n->build);
+    bool said = n != nullptr && n->encryption.method[0] != '\0';
     put(t, "encryption", VALUE_TEXT, said ? n->encryption.method : "unknown");
     const struct catalog_pool *pool = catalog_pool_of(&c->catalog, k->name);
-    if (pool != NULL) {
+    if (pool != nullptr) {
         put(t, "pool", VALUE_TEXT, pool->name);
     }
     const struct name owner = reserved_nodes_owner(c->reservations, &c->catalog, k->name);
     if (owner.text[0] != '\0') {
         put(t, "reserved_for", VALUE_TEXT, owner.text);
         put_number(t, "instances_of_others",
-                   n == NULL ? 0 : n->instances_count - reserved_nodes_instances(n, owner.text));
+                   n == nullptr ? 0 : n->instances_count - reserved_nodes_instances(n, owner.text));
     }
 }
 
 struct status ask_nodes(const struct core *c, const struct query *, struct table *t,
                         struct errmsg *)
 {
-    for (struct catalog_node *k = c->catalog.nodes; k != NULL; k = k->hh.next) {
+    for (struct catalog_node *k = c->catalog.nodes; k != nullptr; k = k->hh.next) {
         node_row(c, t, k);
         put_gpus(t, node_find(c, k->name));
     }
@@ -133,12 +134,12 @@ static void list_add(struct buffer *b, const char *separator, const struct node_
 {
     const struct status added =
         buffer_printf(b, "%s%s=%s%s", b->size == 0 ? "" : separator, l->key, l->value, note);
-    (void)mem_must(status_is_ok(added) ? b : NULL);
+    (void)mem_must(status_is_ok(added) ? b : nullptr);
 }
 
 static void put_buffer(struct table *t, const char *key, struct buffer *b)
 {
-    (void)mem_must(status_is_ok(buffer_append(b, "", 1)) ? b : NULL);
+    (void)mem_must(status_is_ok(buffer_append(b, "", 1)) ? b : nullptr);
     put(t, key, VALUE_TEXT, (const char *)b->data);
     buffer_close(b);
 }
@@ -154,8 +155,9 @@ static void put_labels(const struct core *c, struct table *t, const char *name,
     struct arena a = {};
     struct buffer labels = {}, sourced = {};
     size_t count;
-    const struct node_label *all = node_labels_list(&c->catalog, name, n == NULL ? NULL : n->claims,
-                                                    n == NULL ? 0 : n->claims_count, &a, &count);
+    const struct node_label *all =
+        node_labels_list(&c->catalog, name, n == nullptr ? nullptr : n->claims,
+                         n == nullptr ? 0 : n->claims_count, &a, &count);
     for (size_t i = 0; i < count; i++) {
         const struct node_label *l = &all[i];
         list_add(&sourced, ", ", l, sources[l->source]);
@@ -172,13 +174,13 @@ struct status ask_node(const struct core *c, const struct query *q, struct table
                        struct errmsg *msg)
 {
     const struct catalog_node *k = catalog_node_find(&c->catalog, q->name);
-    if (k == NULL) {
+    if (k == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND, "no node is named %.80s; see skep node list",
                            q->name);
     }
     node_row(c, t, k);
     const struct node *n = node_find(c, k->name);
-    if (n == NULL) {
+    if (n == nullptr) {
         put_labels(c, t, k->name, n);
         put_gpus(t, n);
         return status_ok();
@@ -261,11 +263,11 @@ static bool passed_recently(const struct core *c, const struct node *n, uint64_t
 struct status ask_isolation(const struct core *c, const struct query *q, struct table *t,
                             struct errmsg *msg)
 {
-    if (q->name[0] != '\0' && node_find(c, q->name) == NULL) {
+    if (q->name[0] != '\0' && node_find(c, q->name) == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND, "no node is named %.80s; see skep node list",
                            q->name);
     }
-    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+    for (const struct node *n = c->nodes; n != nullptr; n = n->hh.next) {
         if (q->name[0] != '\0' && strcmp(q->name, n->name) != 0) {
             continue;
         }
@@ -283,7 +285,7 @@ struct status ask_isolation(const struct core *c, const struct query *q, struct 
         put_number(t, "round", n->isolation.round);
         put(t, "failed", VALUE_TEXT, n->isolation.failed);
         put(t, "why", VALUE_TEXT, n->isolation.message);
-        put(t, "node_state", VALUE_TEXT, k == NULL ? "joining" : node_state(c, k));
+        put(t, "node_state", VALUE_TEXT, k == nullptr ? "joining" : node_state(c, k));
         put_number(t, "interval_ms", isolation_interval_ms(c));
         put_bool(t, "passed_recently", passed_recently(c, n, t->now.unix_ms));
     }
@@ -295,7 +297,7 @@ struct status ask_isolation_checks(const struct core *c, const struct query *q, 
                                    struct errmsg *msg)
 {
     const struct node *n = node_find(c, q->name);
-    if (n == NULL) {
+    if (n == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND, "no node is named %.80s; see skep node list",
                            q->name);
     }
@@ -357,7 +359,7 @@ static void gpu_row(struct table *t, const struct node *n, const struct gpu_repo
     }
     char used_by[ID_STRING_BYTES] = "";
     const struct gpu_users users = node_gpu_users(n, g->uuid);
-    if (users.first != NULL) {
+    if (users.first != nullptr) {
         id_format(users.first->id, INSTANCE_PREFIX, used_by);
     }
     put(t, "used_by", VALUE_TEXT, used_by);
@@ -372,11 +374,11 @@ static void gpu_row(struct table *t, const struct node *n, const struct gpu_repo
 struct status ask_gpus(const struct core *c, const struct query *q, struct table *t,
                        struct errmsg *msg)
 {
-    if (q->name[0] != '\0' && catalog_node_find(&c->catalog, q->name) == NULL) {
+    if (q->name[0] != '\0' && catalog_node_find(&c->catalog, q->name) == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND, "no node is named %.80s; see skep node list",
                            q->name);
     }
-    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+    for (const struct node *n = c->nodes; n != nullptr; n = n->hh.next) {
         bool asked = q->name[0] == '\0' || strcmp(q->name, n->name) == 0;
         for (size_t i = 0; asked && i < n->gpu.gpus_count; i++) {
             gpu_row(t, n, &n->gpu.gpus[i]);
@@ -392,11 +394,11 @@ struct status ask_drain(const struct core *c, const struct query *q, struct tabl
                         struct errmsg *msg)
 {
     const struct node *n = node_find(c, q->name);
-    if (n == NULL) {
+    if (n == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND, "no node is named %.80s; see skep node list",
                            q->name);
     }
-    for (const struct instance *i = n->instances; i != NULL; i = i->node_next) {
+    for (const struct instance *i = n->instances; i != nullptr; i = i->node_next) {
         char text[2 * REASON_BYTES_MAX];
         drain_explain(i, t->now, text, sizeof text);
         row_begin(t);
@@ -421,7 +423,7 @@ static size_t pythons_list(const struct core *c, const char *out[VERSIONS_MAX])
 {
     const char *versions[VERSIONS_MAX];
     size_t nodes[VERSIONS_MAX] = {}, count = 0;
-    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+    for (const struct node *n = c->nodes; n != nullptr; n = n->hh.next) {
         size_t i = 0;
         while (i < count && strcmp(versions[i], n->python) != 0) {
             i++;

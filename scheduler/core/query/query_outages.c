@@ -20,7 +20,7 @@ enum { TRAFFIC_US = 60000000, DOWN_US = 3000000 };
 static bool is_listed(const char *list, const char *name)
 {
     const size_t size = strlen(name);
-    for (const char *at = list; (at = strstr(at, name)) != NULL; at++) {
+    for (const char *at = list; (at = strstr(at, name)) != nullptr; at++) {
         if ((at == list || at[-1] == ',') && (at[size] == '\0' || at[size] == ',')) {
             return true;
         }
@@ -38,7 +38,8 @@ static bool has_traffic(const struct function_state *f, struct core_time now)
 static uint64_t instances_on(const struct function_state *f, const char *nodes)
 {
     uint64_t count = 0;
-    for (const struct instance *i = nodes == NULL ? NULL : f->instances; i != NULL; i = i->next) {
+    for (const struct instance *i = nodes == nullptr ? nullptr : f->instances; i != nullptr;
+         i = i->next) {
         count += i->state == INSTANCE_READY && is_listed(nodes, i->node->name);
     }
     return count;
@@ -52,7 +53,7 @@ static void put_hosts(const struct core *c, struct table *t, const struct functi
     char label[WEB_LABEL_BYTES_MAX + 1];
     const char *last = "";
     const bool has_label = status_is_ok(web_label_of(spec->name, label));
-    for (const struct gateway *g = c->gateways; g != NULL && has_label; g = g->next) {
+    for (const struct gateway *g = c->gateways; g != nullptr && has_label; g = g->next) {
         const char *domain = gateway_domain(c, g);
         if (domain[0] != '\0' && strcmp(domain, last) != 0) {
             line_say(&hosts, "%s%s.%s", hosts.used > 0 ? "," : "", label, domain);
@@ -64,15 +65,15 @@ static void put_hosts(const struct core *c, struct table *t, const struct functi
     }
     const struct catalog_function *f = catalog_function_find(&c->catalog, spec->name);
     put(t, "hosts", VALUE_TEXT, hosts.text);
-    put_number(t, "port", f != NULL ? function_port(&c->catalog, f) : 0);
+    put_number(t, "port", f != nullptr ? function_port(&c->catalog, f) : 0);
 }
 
 struct status ask_outages(const struct core *c, const struct query *q, struct table *t,
                           struct errmsg *)
 {
-    for (const struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
+    for (const struct function_state *f = c->functions; f != nullptr; f = f->hh.next) {
         const struct outages *o = &f->outages;
-        if (f->current == NULL || o->successes + o->open.to_us == 0 || !gate_sees(c, f->name)) {
+        if (f->current == nullptr || o->successes + o->open.to_us == 0 || !gate_sees(c, f->name)) {
             continue;
         }
         const struct outage_span worst = outages_worst(t->now, o);
@@ -100,12 +101,12 @@ struct status ask_outages(const struct core *c, const struct query *q, struct ta
 
 static bool is_stranded(const struct core *c, const struct function_state *f, const char *nodes)
 {
-    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+    for (const struct instance *i = f->instances; i != nullptr; i = i->next) {
         if (!is_listed(nodes, i->node->name)) {
             return false;
         }
     }
-    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+    for (const struct node *n = c->nodes; n != nullptr; n = n->hh.next) {
         if (node_ready(n) && fleet_failing_empty(f->group, n->placed) == 0 &&
             !is_listed(nodes, n->name)) {
             return false;
@@ -117,9 +118,9 @@ static bool is_stranded(const struct core *c, const struct function_state *f, co
 struct status ask_stranded(const struct core *c, const struct query *q, struct table *t,
                            struct errmsg *)
 {
-    for (const struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
-        if (f->current != NULL && f->instances != NULL && has_traffic(f, t->now) &&
-            gate_sees(c, f->name) && is_stranded(c, f, q->node == NULL ? "" : q->node)) {
+    for (const struct function_state *f = c->functions; f != nullptr; f = f->hh.next) {
+        if (f->current != nullptr && f->instances != nullptr && has_traffic(f, t->now) &&
+            gate_sees(c, f->name) && is_stranded(c, f, q->node == nullptr ? "" : q->node)) {
             row_begin(t);
             put(t, "name", VALUE_TEXT, f->name);
         }

@@ -48,14 +48,14 @@ static void function_rows(const struct core *c, struct table *t, const struct pe
     const struct access *a = &c->catalog.access;
     if (asker->by_token) {
         const struct access_token *k = access_token_shown(a, &asker->token, 0);
-        if (k != NULL) {
+        if (k != nullptr) {
             function_row(c, t, &k->scope);
         }
         return;
     }
     const struct access_user *u = access_user_find(a, asker->who.name.text), *part;
-    for (size_t i = 0; (part = sso_user_or_group(u, i)) != NULL; i++) {
-        for (const struct access_holding *h = part->holdings; h != NULL; h = h->hh.next) {
+    for (size_t i = 0; (part = sso_user_or_group(u, i)) != nullptr; i++) {
+        for (const struct access_holding *h = part->holdings; h != nullptr; h = h->hh.next) {
             function_row(c, t, &h->scope);
         }
     }
@@ -67,13 +67,13 @@ struct status ask_permissions(const struct core *c, const struct query *, struct
     const uint32_t everywhere = rights_at(c, &access_cluster);
     scope_row(t, &access_cluster, everywhere);
     scope_row_if_other(c, t, &(struct access_scope){.text = NAMESPACE_DEFAULT}, everywhere);
-    for (const struct access_namespace *n = c->catalog.access.namespaces; n != NULL;
+    for (const struct access_namespace *n = c->catalog.access.namespaces; n != nullptr;
          n = n->hh.next) {
         struct access_scope space = {.text = ""};
         memcpy(space.text, n->name, sizeof n->name);
         scope_row_if_other(c, t, &space, everywhere);
     }
-    if (c->gate.asker != NULL) {
+    if (c->gate.asker != nullptr) {
         function_rows(c, t, c->gate.asker);
     }
     return status_ok();

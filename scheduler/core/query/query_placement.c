@@ -112,12 +112,12 @@ static void matrix_add(struct matrix *m, const struct node *n, const struct func
 {
     uint32_t lasting = obstacles_lasting(n, f);
     /* Of a node that has never reported nothing else is known. */
-    uint32_t failing =
-        n->cpu_millis == 0 ? 1u << FLEET_CHECK_READY : fleet_failing(f->group, n->placed, NULL, 0);
+    uint32_t failing = n->cpu_millis == 0 ? 1u << FLEET_CHECK_READY
+                                          : fleet_failing(f->group, n->placed, nullptr, 0);
     uint64_t cost = n->cpu_millis == 0 ? UINT32_MAX : cost_of(n, f, failing, lasting);
     m->nodes++;
     m->possible += lasting == 0;
-    if (m->cheapest == NULL || cost < m->cost ||
+    if (m->cheapest == nullptr || cost < m->cost ||
         (cost == m->cost && strcmp(n->name, m->cheapest->name) < 0)) {
         m->cheapest = n;
         m->cost = cost;
@@ -310,10 +310,10 @@ static void change_row(const struct core *c, struct table *t, const char *subjec
                        const struct node *n, const struct function_state *f)
 {
     struct line l = {.text = ""};
-    uint32_t failing = n == NULL            ? 0
+    uint32_t failing = n == nullptr         ? 0
                        : n->cpu_millis == 0 ? 1u << FLEET_CHECK_READY
-                                            : fleet_failing(f->group, n->placed, NULL, 0);
-    if (n == NULL) {
+                                            : fleet_failing(f->group, n->placed, nullptr, 0);
+    if (n == nullptr) {
         line_say(&l, "the cheapest change: start an agent");
     } else if (failing == 0) {
         line_say(&l, "no change is needed: %s has capacity", n->name);
@@ -329,7 +329,7 @@ static void change_row(const struct core *c, struct table *t, const char *subjec
         }
     }
     line_row(t, subject, "change", &l);
-    put(t, "node", VALUE_TEXT, n == NULL ? "" : n->name);
+    put(t, "node", VALUE_TEXT, n == nullptr ? "" : n->name);
     put_checks(t, "checks", failing);
 }
 
@@ -338,20 +338,20 @@ static void unusable_rows(const struct core *c, const struct function_state *f, 
                           struct table *t)
 {
     unsigned shown = 0;
-    for (const struct node *n = c->nodes; n != NULL && shown < NAMES_SHOWN; n = n->hh.next) {
-        shown += why_unusable(n, has(fleet_failing(f->group, n->placed, NULL, 0), FLEET_CHECK_GPU),
-                              subject, t);
+    for (const struct node *n = c->nodes; n != nullptr && shown < NAMES_SHOWN; n = n->hh.next) {
+        shown += why_unusable(
+            n, has(fleet_failing(f->group, n->placed, nullptr, 0), FLEET_CHECK_GPU), subject, t);
     }
 }
 
 void why_no_place(const struct core *c, const struct function_state *f, const char *subject,
                   struct table *t)
 {
-    if (f == NULL || f->current == NULL || f->pending_us == 0 || f->obstacles.quota) {
+    if (f == nullptr || f->current == nullptr || f->pending_us == 0 || f->obstacles.quota) {
         return;
     }
     struct matrix *m = mem_must(mem_zalloc(1, sizeof *m));
-    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+    for (const struct node *n = c->nodes; n != nullptr; n = n->hh.next) {
         matrix_add(m, n, f);
     }
     qsort(m->groups, m->groups_count, sizeof m->groups[0], by_interest);

@@ -38,11 +38,11 @@ static void say_boot(struct line *l, const struct core *c, const struct catalog_
                      struct core_time now)
 {
     const struct catalog_machine *m = p->machines;
-    while (m != NULL && m->state != MACHINE_WANTED && m->state != MACHINE_BOOTING) {
+    while (m != nullptr && m->state != MACHINE_WANTED && m->state != MACHINE_BOOTING) {
         m = m->next;
     }
     const uint64_t now_ms = core_wall_ms(c, now);
-    if (m != NULL && now_ms >= m->created_ms) {
+    if (m != nullptr && now_ms >= m->created_ms) {
         line_say(l, " for up to %" PRIu64 " s", (now_ms - m->created_ms) / 1000);
     }
 }
@@ -167,7 +167,7 @@ static void replacement_row(const struct core *c, const struct catalog_pool *p, 
     const struct pool_counts n = pool_count(c, p);
     const struct pool_watch *w = pool_watch_find(c, p->name);
     const uint32_t outdated = n.outdated + n.leaving_outdated;
-    if (w == NULL || outdated == 0 || p->deleting) {
+    if (w == nullptr || outdated == 0 || p->deleting) {
         return;
     }
     struct line l = {.text = ""};
@@ -188,7 +188,7 @@ static void backoff_row(const struct core *c, const struct catalog_pool *p, cons
                         struct table *t)
 {
     const struct pool_watch *w = pool_watch_find(c, p->name);
-    if (w == NULL || w->bad_in_a_row < 2 || p->deleting) {
+    if (w == nullptr || w->bad_in_a_row < 2 || p->deleting) {
         return;
     }
     struct line l = {.text = ""};
@@ -208,8 +208,8 @@ void why_pool(const struct core *c, const char *subject, struct table *t)
 {
     const struct catalog_pool *p =
         why_names_pool(subject) ? catalog_pool_find(&c->catalog, subject + strlen(POOL_PREFIX))
-                                : NULL;
-    if (p == NULL) {
+                                : nullptr;
+    if (p == nullptr) {
         return;
     }
     size_row(c, p, subject, t);
@@ -222,7 +222,7 @@ void why_pool(const struct core *c, const char *subject, struct table *t)
     replacement_row(c, p, subject, t);
     backoff_row(c, p, subject, t);
     char why[REASON_BYTES_MAX];
-    if (p->spec.managed && pool_obstacle(c, p, why) != NULL) {
+    if (p->spec.managed && pool_obstacle(c, p, why) != nullptr) {
         struct line l = {.text = ""};
         line_say(&l, "it cannot add a machine: %s", why);
         line_row(t, subject, "pool_obstacle", &l);

@@ -17,7 +17,7 @@ static const char *pool_state(const struct core *c, const struct catalog_pool *p
 {
     const struct pool_counts n = pool_count(c, p);
     problem[0] = '\0';
-    const bool blocked = (p->spec.managed || p->paused) && pool_obstacle(c, p, problem) != NULL;
+    const bool blocked = (p->spec.managed || p->paused) && pool_obstacle(c, p, problem) != nullptr;
     if (p->paused || p->deleting) {
         return p->paused ? "paused" : "deleting";
     }
@@ -55,7 +55,7 @@ static void pool_row(const struct core *c, struct table *t, const struct catalog
     put_number(t, "gpus", size->gpu_count);
     put(t, "gpu_model", VALUE_TEXT, size->gpu_model);
     put(t, "size_from", VALUE_TEXT,
-        p->learned != NULL                                 ? "node"
+        p->learned != nullptr                              ? "node"
         : size->cpu_millis != 0 && size->memory_bytes != 0 ? "operator"
                                                            : "unknown");
     put(t, "problem", VALUE_TEXT, problem);
@@ -64,7 +64,7 @@ static void pool_row(const struct core *c, struct table *t, const struct catalog
 struct status ask_pools(const struct core *c, const struct query *, struct table *t,
                         struct errmsg *)
 {
-    for (const struct catalog_pool *p = c->catalog.pools; p != NULL; p = p->hh.next) {
+    for (const struct catalog_pool *p = c->catalog.pools; p != nullptr; p = p->hh.next) {
         pool_row(c, t, p);
     }
     return status_ok();
@@ -88,7 +88,7 @@ static void volumes_put(struct table *t, const struct pool_watch *w)
 {
     const struct volume_inventory none = {.disk_bytes = 0};
     const struct volume_inventory *v =
-        w != NULL && w->template.offer.volumes_count > 0 ? w->template.offer.volumes : &none;
+        w != nullptr && w->template.offer.volumes_count > 0 ? w->template.offer.volumes : &none;
     const size_t size = v->directories_count * (NAME_BYTES_MAX + 1) + 1;
     char *names = mem_must(arena_zalloc(&t->arena, size, 1));
     for (size_t i = 0, used = 0; i < v->directories_count; i++) {
@@ -158,10 +158,11 @@ static const char *machine_reason(const struct core *c, struct core_time now,
 {
     const char *outdated = machine_outdated(c, m), *fault = machine_fault(c, m);
     const uint64_t due_us = machine_fault_due_us(c, m);
-    if (outdated != NULL && m->why[0] == '\0') {
+    if (outdated != nullptr && m->why[0] == '\0') {
         return outdated;
     }
-    if (fault == NULL || due_us == UINT64_MAX || due_us <= now.mono_us || !machine_serves(c, m)) {
+    if (fault == nullptr || due_us == UINT64_MAX || due_us <= now.mono_us ||
+        !machine_serves(c, m)) {
         return m->why;
     }
     (void)snprintf(text, REASON_BYTES_MAX,
@@ -181,8 +182,8 @@ static void machine_row(const struct core *c, struct table *t, const struct cata
     put(t, "pool", VALUE_TEXT, m->pool->name);
     put(t, "state", VALUE_TEXT, machine_condition(c, m));
     put_number(t, "age_ms", now_ms > m->created_ms ? now_ms - m->created_ms : 0);
-    put_number(t, "instances", n == NULL ? 0 : n->instances_count);
-    put_bool(t, "outdated", outdated != NULL);
+    put_number(t, "instances", n == nullptr ? 0 : n->instances_count);
+    put_bool(t, "outdated", outdated != nullptr);
     put(t, "id", VALUE_TEXT, m->id);
     put(t, "reason", VALUE_TEXT, machine_reason(c, t->now, m, reason));
     put_bool(t, "external", m->external);
@@ -191,10 +192,10 @@ static void machine_row(const struct core *c, struct table *t, const struct cata
 struct status ask_machines(const struct core *c, const struct query *q, struct table *t,
                            struct errmsg *msg)
 {
-    struct catalog_pool *only = NULL;
+    struct catalog_pool *only = nullptr;
     TRY(q->name[0] == '\0' ? status_ok() : pool_or_fail(&c->catalog, q->name, &only, msg));
-    for (const struct catalog_machine *m = c->catalog.machines; m != NULL; m = m->hh.next) {
-        if (only == NULL || m->pool == only) {
+    for (const struct catalog_machine *m = c->catalog.machines; m != nullptr; m = m->hh.next) {
+        if (only == nullptr || m->pool == only) {
             machine_row(c, t, m);
         }
     }
@@ -205,9 +206,9 @@ struct status pool_tally_each(const struct core *c,
                               struct status (*fn)(void *data, const struct pool_tally *p),
                               void *data)
 {
-    for (const struct catalog_pool *p = c->catalog.pools; p != NULL; p = p->hh.next) {
+    for (const struct catalog_pool *p = c->catalog.pools; p != nullptr; p = p->hh.next) {
         const struct pool_watch *w = pool_watch_find(c, p->name);
-        if (w == NULL) {
+        if (w == nullptr) {
             continue;
         }
         const struct pool_counts n = pool_count(c, p);

@@ -37,11 +37,11 @@ static void on_step(void *data, const struct series_step *step)
 /* Under this leader, or an earlier one. */
 static bool was_used(const struct core *c, struct core_time now, const struct function_state *f)
 {
-    if (f->usage != NULL && f->usage->meter != NULL) {
+    if (f->usage != nullptr && f->usage->meter != nullptr) {
         return true;
     }
     const struct activity *a = activity_find(c, ACTIVITY_FUNCTION, f->name);
-    return a != NULL && a->series.tiers[0].size > 0 &&
+    return a != nullptr && a->series.tiers[0].size > 0 &&
            a->series.tiers[0].last + SERIES_STEPS_MAX > now.unix_ms / SERIES_STEP_MS;
 }
 
@@ -49,7 +49,7 @@ static void put_last_failure(const struct core *c, struct table *t, const char *
 {
     const struct activity *a = activity_find(c, ACTIVITY_FUNCTION, function);
     struct failure last = {.code = STATUS_OK};
-    for (const struct failure_entry *e = a == NULL ? NULL : a->failures.entries; e != NULL;
+    for (const struct failure_entry *e = a == nullptr ? nullptr : a->failures.entries; e != nullptr;
          e = e->next) {
         last = e->failure.code != STATUS_OK ? e->failure : last;
     }
@@ -62,7 +62,7 @@ static void put_usage(const struct core *c, struct table *t, const struct functi
 {
     struct totals all = {.last = t->now.unix_ms / SERIES_STEP_MS};
     const struct meter_subject subject = {ACTIVITY_FUNCTION, f->name,
-                                          f->usage == NULL ? NULL : f->usage->meter};
+                                          f->usage == nullptr ? nullptr : f->usage->meter};
     const uint64_t first = all.last < SERIES_STEPS_MAX ? 0 : all.last + 1 - SERIES_STEPS_MAX;
     meter_read(
         c, t->now, &subject,
@@ -111,10 +111,10 @@ static void put_obstacles(const struct core *c, struct table *t, const struct fu
 struct status ask_recent_functions(const struct core *c, const struct query *q, struct table *t,
                                    struct errmsg *)
 {
-    for (const struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
+    for (const struct function_state *f = c->functions; f != nullptr; f = f->hh.next) {
         bool fails = trial_fails(c, t->now, f);
-        bool told = f->current != NULL && (was_used(c, t->now, f) || fails || f->pending_us != 0 ||
-                                           failing_calls_found(t->now, f));
+        bool told = f->current != nullptr && (was_used(c, t->now, f) || fails ||
+                                              f->pending_us != 0 || failing_calls_found(t->now, f));
         if (!told || (q->name[0] != '\0' && strcmp(q->name, f->name) != 0) ||
             !gate_sees(c, f->name)) {
             continue;

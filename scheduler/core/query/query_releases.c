@@ -20,8 +20,8 @@ static void put_share(struct table *t, const char *key, const struct state_relea
 
 static uint32_t ready_of(const struct function_state *f, const struct digest *revision)
 {
-    const struct revision_state *s = f == NULL ? NULL : revision_state_find(f, revision);
-    return s == NULL ? 0 : s->ready;
+    const struct revision_state *s = f == nullptr ? nullptr : revision_state_find(f, revision);
+    return s == nullptr ? 0 : s->ready;
 }
 
 static void put_figures(struct table *t, const struct function_state *f,
@@ -31,7 +31,7 @@ static void put_figures(struct table *t, const struct function_state *f,
         {"calls", "failures", "p50_us", "p99_us", "instances"},
         {"old_calls", "old_failures", "old_p50_us", "old_p99_us", "old_instances"}};
     struct release_figures seen[RELEASE_SIDES] = {};
-    if (f != NULL && f->release != NULL) {
+    if (f != nullptr && f->release != nullptr) {
         release_run_figures(f->release, seen);
     }
     for (size_t side = 0; side < RELEASE_SIDES; side++) {
@@ -63,8 +63,8 @@ static void put_others(const struct core *c, struct table *t, const struct funct
 {
     struct names names = {.used = 0};
     for (const struct function_state *g =
-             f == NULL || f->canary == NULL ? NULL : f->release_group->members;
-         g != NULL && g->canary != NULL; g = g->member_next) {
+             f == nullptr || f->canary == nullptr ? nullptr : f->release_group->members;
+         g != nullptr && g->canary != nullptr; g = g->member_next) {
         if (g != f) {
             name_add(c, &names, g->name);
         }
@@ -75,8 +75,8 @@ static void put_others(const struct core *c, struct table *t, const struct funct
 void put_application(const struct core *c, struct table *t, const struct catalog_function *k)
 {
     struct names names = {.used = 0};
-    for (const struct catalog_function *g = k->application == 0 ? NULL : c->catalog.functions;
-         g != NULL; g = g->hh.next) {
+    for (const struct catalog_function *g = k->application == 0 ? nullptr : c->catalog.functions;
+         g != nullptr; g = g->hh.next) {
         if (g != k && g->application == k->application) {
             name_add(c, &names, g->name);
         }
@@ -92,7 +92,7 @@ static void release_row(const struct core *c, struct table *t, const struct cata
     const struct state_release *r = &k->release->record;
     char steps[RELEASE_STEPS_TEXT_BYTES], waits_for[REASON_BYTES_MAX] = "";
     release_steps_format(r->steps, r->steps_count, steps);
-    if (f != NULL && f->canary != NULL) {
+    if (f != nullptr && f->canary != nullptr) {
         release_moves_explain(c, t->now, f, waits_for);
     }
     /* A release that has begun again still has the record of its earlier end. */
@@ -116,7 +116,7 @@ static void release_row(const struct core *c, struct table *t, const struct cata
     put_number(t, "moved_ms", r->moved_ms);
     put(t, "cause", VALUE_TEXT, release_cause_name(decided ? r->cause : RELEASE_CAUSE_NONE));
     put(t, "reason", VALUE_TEXT, decided ? r->reason : "");
-    const bool has_error = f != NULL && f->release != NULL && gate_reads_words(c, k->name);
+    const bool has_error = f != nullptr && f->release != nullptr && gate_reads_words(c, k->name);
     put(t, "error", VALUE_TEXT, has_error ? gate_error_shown(c, k->name, f->release->error) : "");
     put(t, "waits_for", VALUE_TEXT, waits_for);
     put_figures(t, f, r);
@@ -134,13 +134,13 @@ struct status ask_releases(const struct core *c, const struct query *q, struct t
     const struct catalog_function *k;
     if (q->name[0] != '\0') {
         TRY(find_function(c, q->name, &k, msg));
-        if (k->release != NULL) {
+        if (k->release != nullptr) {
             release_row(c, t, k);
         }
         return status_ok();
     }
-    for (k = c->catalog.functions; k != NULL; k = k->hh.next) {
-        if (k->release != NULL && gate_sees(c, k->name)) {
+    for (k = c->catalog.functions; k != nullptr; k = k->hh.next) {
+        if (k->release != nullptr && gate_sees(c, k->name)) {
             release_row(c, t, k);
         }
     }
@@ -152,7 +152,7 @@ struct status ask_release(const struct core *c, const struct query *q, struct ta
 {
     const struct catalog_function *k;
     TRY(find_function(c, q->name, &k, msg));
-    if (k->release == NULL) {
+    if (k->release == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND,
                            "%s has had no canary release; begin one with skep deploy --canary 10%%",
                            k->name);
@@ -163,7 +163,7 @@ struct status ask_release(const struct core *c, const struct query *q, struct ta
 
 void put_canary(struct table *t, const struct catalog_function *k)
 {
-    if (catalog_canary(k) != NULL) {
+    if (catalog_canary(k) != nullptr) {
         put_digest(t, "canary_revision", &k->release->record.revision);
         put_share(t, "canary_share", &k->release->record);
     }
@@ -173,15 +173,16 @@ void why_release(const struct core *c, const char *function, struct table *t)
 {
     const struct catalog_function *k = catalog_function_find(&c->catalog, function);
     const struct function_state *f = function_state_find(c, function);
-    const struct state_release *r = k == NULL || k->release == NULL ? NULL : &k->release->record;
-    if (f == NULL || r == NULL ||
-        (f->canary == NULL && (r->state != RELEASE_BACK || r->followed))) {
+    const struct state_release *r =
+        k == nullptr || k->release == nullptr ? nullptr : &k->release->record;
+    if (f == nullptr || r == nullptr ||
+        (f->canary == nullptr && (r->state != RELEASE_BACK || r->followed))) {
         return;
     }
     struct line l = {.used = 0};
     char revision[DIGEST_STRING_BYTES], waits_for[REASON_BYTES_MAX];
     digest_format(&r->revision, revision);
-    if (f->canary == NULL) {
+    if (f->canary == nullptr) {
         line_say(&l, "%s %.12s was rolled back because %s",
                  r->steps_count > 0 ? "the canary revision" : "the deploy of revision", revision,
                  r->reason);
@@ -196,10 +197,10 @@ void why_release(const struct core *c, const char *function, struct table *t)
             "the canary revision %.12s has %g%% of the invocations, and its release waits for %s",
             revision, release_weight(r) / 10.0, waits_for);
     }
-    if (f->canary != NULL && release_split_overflows(f)) {
+    if (f->canary != nullptr && release_split_overflows(f)) {
         line_say(&l, "; it gets all of them while the old revision cannot start");
     }
-    if (f->release != NULL && f->release->error[0] != '\0' && gate_reads_words(c, function)) {
+    if (f->release != nullptr && f->release->error[0] != '\0' && gate_reads_words(c, function)) {
         line_say(&l, "; its last error was %s", gate_error_shown(c, function, f->release->error));
     }
     line_row(t, function, "release", &l);

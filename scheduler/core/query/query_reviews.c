@@ -24,18 +24,18 @@ static void review_row(void *data, const struct review_item *item)
         !gate_may(l->core, MAY(ACCESS_READ), item->scope)) {
         return;
     }
-    (void)snprintf(id, sizeof id, "%" PRIu64, b != NULL ? b->id : 0);
+    (void)snprintf(id, sizeof id, "%" PRIu64, b != nullptr ? b->id : 0);
     row_begin(t);
-    put(t, "id", VALUE_TEXT, b != NULL ? id : k->user);
-    put(t, "kind", VALUE_TEXT, b != NULL ? "binding" : "token");
-    put(t, "user", VALUE_TEXT, b != NULL ? b->user->name : k->user);
-    put(t, "role", VALUE_TEXT, b != NULL ? b->role->name : k->role->name);
+    put(t, "id", VALUE_TEXT, b != nullptr ? id : k->user);
+    put(t, "kind", VALUE_TEXT, b != nullptr ? "binding" : "token");
+    put(t, "user", VALUE_TEXT, b != nullptr ? b->user->name : k->user);
+    put(t, "role", VALUE_TEXT, b != nullptr ? b->role->name : k->role->name);
     put(t, "scope", VALUE_TEXT, item->scope->text);
-    put(t, "by", VALUE_TEXT, b != NULL ? b->by : k->by);
-    put(t, "reason", VALUE_TEXT, b != NULL ? b->reason : "");
-    put_number(t, "created_ms", b != NULL ? b->time_ms : k->time_ms);
-    put_number(t, "until_ms", b != NULL ? b->until_ms : k->until_ms);
-    put_number(t, "used_ms", b != NULL ? b->used_ms : k->used_ms);
+    put(t, "by", VALUE_TEXT, b != nullptr ? b->by : k->by);
+    put(t, "reason", VALUE_TEXT, b != nullptr ? b->reason : "");
+    put_number(t, "created_ms", b != nullptr ? b->time_ms : k->time_ms);
+    put_number(t, "until_ms", b != nullptr ? b->until_ms : k->until_ms);
+    put_number(t, "used_ms", b != nullptr ? b->used_ms : k->used_ms);
     put_number(t, "reviewed_ms", reviewer[0] != '\0' ? item->review->time_ms : 0);
     put(t, "reviewed_by", VALUE_TEXT, reviewer);
     put_bool(t, "self_reviewed",

@@ -71,7 +71,7 @@ struct answer {
 
 static void answer_row(struct table *t, const char *subject, const struct answer *a)
 {
-    const char *remedy = a->remedy != NULL ? a->remedy : rules[a->rule].remedy;
+    const char *remedy = a->remedy != nullptr ? a->remedy : rules[a->rule].remedy;
     struct line l = {.text = ""};
     line_say(&l, "%s: %s%s%s", rules[a->rule].title, a->cause.text, remedy[0] != '\0' ? "; " : "",
              remedy);
@@ -88,7 +88,7 @@ static void say_holder(struct answer *a, const struct claimant *k, const struct 
              why_other_name(k->core, k->function, g->name));
     /* A function and its sandboxes have one priority, and a lower priority yields already. */
     if (strcmp(g->name, k->function->name) == 0 || g->priority < k->function->priority) {
-        a->remedy = v->verdict.rule == PREEMPT_REPLACED ? NULL : SMALLER;
+        a->remedy = v->verdict.rule == PREEMPT_REPLACED ? nullptr : SMALLER;
     }
 }
 
@@ -113,7 +113,8 @@ static void say_verdict(struct answer *a, const struct claimant *k, const struct
     if (left_us > 0 && left_us != PREEMPTION_NEVER) {
         line_say(&a->cause, " for another %" PRId64 " s", seconds_up(left_us));
     }
-    if (i->function == k->function && (rollout_is_on(k->function) || k->function->canary != NULL)) {
+    if (i->function == k->function &&
+        (rollout_is_on(k->function) || k->function->canary != nullptr)) {
         a->rule = DEPLOYS;
     } else if (rule == KEEP_LAST_MINIMUM && i->function->space != k->function->space) {
         a->remedy = "ask an operator for a quota on that namespace, raise "
@@ -143,20 +144,22 @@ static void say_work(struct answer *a, const struct claimant *k, const struct vi
 static void say_plan(struct answer *a, const struct claimant *k, const struct preemption_plan *p)
 {
     const struct plan_wait w = plan_wait_of(k, p);
-    if (w.graced != NULL && (w.attempt == NULL || (w.graced->verdict.grace_us >= p->ready_us &&
-                                                   run_times_fit(&w.attempt->function->times, 0,
-                                                                 w.graced->verdict.grace_us)))) {
+    if (w.graced != nullptr &&
+        (w.attempt == nullptr ||
+         (w.graced->verdict.grace_us >= p->ready_us &&
+          run_times_fit(&w.attempt->function->times, 0, w.graced->verdict.grace_us)))) {
         say_verdict(a, k, w.graced);
-        line_say(&a->cause, "%s", w.attempt != NULL ? ", and then finishes its running work" : "");
+        line_say(&a->cause, "%s",
+                 w.attempt != nullptr ? ", and then finishes its running work" : "");
     } else if (p->ready_us > 0) {
-        say_work(a, k, w.attempt != NULL ? w.busy : &p->victims[p->count - 1]);
-        line_say(&a->cause, "%s", w.attempt == NULL ? ", within its timeout" : "");
+        say_work(a, k, w.attempt != nullptr ? w.busy : &p->victims[p->count - 1]);
+        line_say(&a->cause, "%s", w.attempt == nullptr ? ", within its timeout" : "");
     } else {
         a->rule = EVICTION;
         a->remedy = "";
         line_say(&a->cause, "it can evict an instance as soon as its queue justifies a start");
     }
-    if (w.attempt != NULL && p->ready_us > 0) {
+    if (w.attempt != nullptr && p->ready_us > 0) {
         line_say(&a->cause, ", which has at most %" PRId64 " s left", seconds_up(w.attempt_us));
     }
 }
@@ -176,12 +179,12 @@ static void say_unplanned(struct answer *a, const struct claimant *k, const stru
 {
     const struct function_state *f = k->function;
     const struct function_state *holder =
-        (b->node != NULL ? &b->node->scope : &f->space->scope)->holder;
+        (b->node != nullptr ? &b->node->scope : &f->space->scope)->holder;
     struct headroom_check h = {
         .core = k->core, .function = f, .gone = b->all, .gone_count = needed};
-    if (headroom_applies(f) && !headroom_allows(&h, b->node) && h.lacking != NULL) {
+    if (headroom_applies(f) && !headroom_allows(&h, b->node) && h.lacking != nullptr) {
         say_callee(a, k, h.lacking->name);
-    } else if (holder != NULL && holder != f) {
+    } else if (holder != nullptr && holder != f) {
         a->rule = ORDER;
         line_say(&a->cause, "%s comes first, and has reserved the capacity until it starts",
                  why_other_name(k->core, f, holder->name));
@@ -199,38 +202,38 @@ static void say_unplanned(struct answer *a, const struct claimant *k, const stru
 /* Opens the blockers of the node that is easiest to get. False: instances are not the obstacle. */
 static bool easiest_open(struct blockers *out, const struct claimant *k)
 {
-    const struct node *best = NULL;
+    const struct node *best = nullptr;
     enum firmness least = FIRM_NOT;
     int64_t soonest_us = 0;
-    for (const struct node *n = k->core->nodes; n != NULL; n = n->hh.next) {
+    for (const struct node *n = k->core->nodes; n != nullptr; n = n->hh.next) {
         if (fleet_failing_empty(k->function->group, n->placed) != 0) {
             continue;
         }
         struct blockers b;
         blockers_open(&b, k, n);
         const size_t needed = blockers_needed(&b);
-        const struct victim *v = needed > 0 && needed <= b.count ? &b.all[needed - 1] : NULL;
-        const enum firmness firmness = v != NULL ? blocker_firmness(v) : FIRM_NOT;
-        const int64_t ready_us = v != NULL ? v->ready_us : -1;
+        const struct victim *v = needed > 0 && needed <= b.count ? &b.all[needed - 1] : nullptr;
+        const enum firmness firmness = v != nullptr ? blocker_firmness(v) : FIRM_NOT;
+        const int64_t ready_us = v != nullptr ? v->ready_us : -1;
         if (needed <= b.count &&
-            (best == NULL || firmness < least || (firmness == least && ready_us < soonest_us))) {
+            (best == nullptr || firmness < least || (firmness == least && ready_us < soonest_us))) {
             best = n;
             least = firmness;
             soonest_us = ready_us;
         }
         blockers_close(&b);
     }
-    if (best != NULL) {
+    if (best != nullptr) {
         blockers_open(out, k, best);
     }
-    return best != NULL;
+    return best != nullptr;
 }
 
 static void say_blockers(struct answer *a, const struct claimant *k)
 {
     struct blockers b;
     if (k->function->obstacles.quota) {
-        blockers_open(&b, k, NULL);
+        blockers_open(&b, k, nullptr);
     } else if (!easiest_open(&b, k)) {
         return;
     }
@@ -248,11 +251,12 @@ static void say_capacity(struct answer *a, const struct claimant *k)
     const struct function_state *f = k->function;
     struct preemption_plan plan;
     uint64_t steps = 0;
-    if (claim_granted_node(f) != NULL) {
+    if (claim_granted_node(f) != nullptr) {
         a->rule = EVICTION;
         a->remedy = "";
         line_say(&a->cause, "it starts once the evicted instances stop, within their stop_grace");
-    } else if (f->claim.target != NULL && preemption_plan_open(&plan, k, f->claim.target, &steps)) {
+    } else if (f->claim.target != nullptr &&
+               preemption_plan_open(&plan, k, f->claim.target, &steps)) {
         say_plan(a, k, &plan);
         preemption_plan_close(&plan);
     } else {
@@ -308,11 +312,11 @@ static void quota_row(struct table *t, const char *subject, const struct functio
 static void rule_row(const struct core *c, const struct function_state *f, const char *subject,
                      struct table *t)
 {
-    if (f->current == NULL || f->pending_us == 0) {
+    if (f->current == nullptr || f->pending_us == 0) {
         return;
     }
     struct answer a = {.rule = NONE};
-    if (!f->obstacles.never && !f->pending_for_good && c->nodes != NULL) {
+    if (!f->obstacles.never && !f->pending_for_good && c->nodes != nullptr) {
         const struct claimant k = claimant_of(c, t->now, f);
         line_say(&a.cause, "%s",
                  f->hold != HOLD_NONE ? "a sandbox or shell needs its own instance, and " : "");
@@ -329,7 +333,7 @@ static void rule_row(const struct core *c, const struct function_state *f, const
 void why_rule(const struct core *c, const struct function_state *f, const char *subject,
               struct table *t)
 {
-    for (; f != NULL; f = strcmp(subject, f->name) == 0 ? function_holds_next(f) : NULL) {
+    for (; f != nullptr; f = strcmp(subject, f->name) == 0 ? function_holds_next(f) : nullptr) {
         rule_row(c, f, subject, t);
     }
 }
@@ -339,36 +343,36 @@ void why_rule(const struct core *c, const struct function_state *f, const char *
 /* The function at which the awaited child is queued; NULL: it is not queued. */
 static const char *queued_at(const struct nested_wait *w)
 {
-    if (w->call != NULL) {
-        return w->call->state == ATTEMPT_QUEUED ? w->call->function->name : NULL;
+    if (w->call != nullptr) {
+        return w->call->state == ATTEMPT_QUEUED ? w->call->function->name : nullptr;
     }
-    return w->waiter != NULL && w->waiter->job->lane != NULL ? w->waiter->job->function->name
-                                                             : NULL;
+    return w->waiter != nullptr && w->waiter->job->lane != nullptr ? w->waiter->job->function->name
+                                                                   : nullptr;
 }
 
 void why_rule_of_parent(const struct core *c, const char *subject, struct table *t)
 {
     struct id128 id;
-    const bool is_id = status_is_ok(id_parse(subject, INVOCATION_PREFIX, &id, NULL));
-    const char *callee = NULL;
+    const bool is_id = status_is_ok(id_parse(subject, INVOCATION_PREFIX, &id, nullptr));
+    const char *callee = nullptr;
     bool stuck = false;
-    for (const struct nested_parent *p = c->nested != NULL ? c->nested->parents : NULL;
-         p != NULL && !stuck; p = p->hh.next) {
+    for (const struct nested_parent *p = c->nested != nullptr ? c->nested->parents : nullptr;
+         p != nullptr && !stuck; p = p->hh.next) {
         const bool asked = (is_id ? id_compare(p->key.invocation, id) == 0
                                   : strcmp(p->function.text, subject) == 0) &&
                            gate_sees(c, p->function.text);
-        for (const struct nested_wait *w = asked ? p->waits : NULL; w != NULL; w = w->next) {
-            if (queued_at(w) != NULL) {
+        for (const struct nested_wait *w = asked ? p->waits : nullptr; w != nullptr; w = w->next) {
+            if (queued_at(w) != nullptr) {
                 callee = queued_at(w);
                 stuck = p->stuck_us != 0;
             }
         }
     }
-    if (callee == NULL) {
+    if (callee == nullptr) {
         return;
     }
     const bool named = gate_sees(c, callee);
-    struct answer a = {.rule = stuck ? STUCK : CHILDREN, .remedy = stuck ? NULL : ""};
+    struct answer a = {.rule = stuck ? STUCK : CHILDREN, .remedy = stuck ? nullptr : ""};
     line_say(&a.cause, "its children are queued for %s",
              named ? callee : "a function that you may not see");
     if (stuck) {

@@ -17,7 +17,7 @@ void put_hold_ending(const struct core *c, struct table *t, const struct instanc
 /* The names that an owner has chosen may be those of customers, so others do not see them. */
 static void choices_put(const struct core *c, struct table *t, const struct job *j)
 {
-    const bool own = c->gate.asker != NULL && invocation_is_own(c, c->gate.asker, j);
+    const bool own = c->gate.asker != nullptr && invocation_is_own(c, c->gate.asker, j);
     struct arena a = {};
     struct state_job content;
     jobs_content(&c->catalog.jobs, j, &a, &content);
@@ -31,7 +31,7 @@ static void choices_put(const struct core *c, struct table *t, const struct job 
     put(t, "name", VALUE_TEXT, has_labels ? content.labels->name : "");
     put(t, "tags", VALUE_TEXT, has_labels ? content.labels->tags : "");
     put_number(t, "left_ms",
-               j->running == NULL
+               j->running == nullptr
                    ? content.timeout_ms
                    : (uint64_t)hold_timeout_left_us(c, c->gate.now, j->running) / 1000);
     arena_close(&a);
@@ -45,11 +45,11 @@ static void sandbox_row(const struct core *c, struct table *t, const struct job 
     put(t, "function", VALUE_TEXT, j->function->name);
     put(t, "tenant", VALUE_TEXT, j->tenant->name);
     put(t, "sandbox", VALUE_TEXT, hold_kind_name(j->function->hold));
-    put(t, "state", VALUE_TEXT, i != NULL ? "running" : j->has_held ? "ending" : "waiting");
+    put(t, "state", VALUE_TEXT, i != nullptr ? "running" : j->has_held ? "ending" : "waiting");
     put_number(t, "created_ms", j->created_ms);
-    put_id_or_none(t, "instance", i != NULL ? i->id : (struct id128){}, INSTANCE_PREFIX);
-    put(t, "node", VALUE_TEXT, i != NULL ? i->node->name : "");
-    put_number(t, "memory_bytes", i != NULL ? i->usage.memory_bytes : 0);
+    put_id_or_none(t, "instance", i != nullptr ? i->id : (struct id128){}, INSTANCE_PREFIX);
+    put(t, "node", VALUE_TEXT, i != nullptr ? i->node->name : "");
+    put_number(t, "memory_bytes", i != nullptr ? i->usage.memory_bytes : 0);
     choices_put(c, t, j);
     put_hold_ending(c, t, i);
     put_internal(c, t, j->function->name);
@@ -60,10 +60,10 @@ struct status ask_sandboxes(const struct core *c, const struct query *q, struct 
 {
     TRY(query_selection_check(c, q, msg));
     const struct job_function *f = c->catalog.jobs.functions;
-    for (; f != NULL; f = jobs_function_next(f)) {
+    for (; f != nullptr; f = jobs_function_next(f)) {
         const bool listed = f->hold != HOLD_NONE && query_selects(c, q, f->name);
-        const struct job *j = listed ? f->lists[JOB_LIST_QUEUED] : NULL;
-        for (; j != NULL; j = j->list_next) {
+        const struct job *j = listed ? f->lists[JOB_LIST_QUEUED] : nullptr;
+        for (; j != nullptr; j = j->list_next) {
             sandbox_row(c, t, j);
         }
     }

@@ -24,7 +24,7 @@ static void put_stack(const struct core *c, struct table *t, const struct catalo
     for (size_t k = images_stack(&c->catalog.images, top, stack); k > 0; k--) {
         const struct image_spec *s = &stack[k - 1]->spec;
         bytes += image_is_saved(s) ? s->bytes : 0;
-        incomplete = incomplete || (lost != NULL && digests_find(lost, &s->digest) != NULL);
+        incomplete = incomplete || (lost != nullptr && digests_find(lost, &s->digest) != nullptr);
     }
     put_number(t, "bytes", bytes);
     put_bool(t, "incomplete", incomplete);
@@ -34,7 +34,7 @@ static void put_stack(const struct core *c, struct table *t, const struct catalo
 struct status ask_saved(const struct core *c, const struct query *q, struct table *t,
                         struct errmsg *)
 {
-    for (const struct catalog_image *i = c->catalog.images.images; i != NULL; i = i->hh.next) {
+    for (const struct catalog_image *i = c->catalog.images.images; i != nullptr; i = i->hh.next) {
         if (i->spec.saved_name[0] == '\0' || !is_managed(c, i) ||
             catalog_image_has_expired(i, durable_wall_ms(c, c->gate.now)) ||
             (query_has(q->space) && strcmp(q->space, i->spec.space) != 0)) {
@@ -60,10 +60,10 @@ struct status make_saved_delete(const struct action *a, struct command *out)
     const char *owner = arg_find(a->admin, "owner");
     struct name space, name;
     TRY(images_saved_name_parse(a->admin->name, &space, &name, a->msg));
-    owner = owner[0] == '\0' && asker != NULL ? asker->who.name.text : owner;
+    owner = owner[0] == '\0' && asker != nullptr ? asker->who.name.text : owner;
     const struct image_spec key = {.space = space.text, .saved_by = owner, .saved_name = name.text};
     const struct catalog_image *i = images_find_saved(&a->core->catalog.images, &key);
-    if (i == NULL || !is_managed(a->core, i)) {
+    if (i == nullptr || !is_managed(a->core, i)) {
         return images_unknown_saved(&key, a->msg);
     }
     out->type = COMMAND_IMAGE_DELETE;

@@ -24,7 +24,7 @@ static void overrides_describe(const struct core *c, struct core_time now,
     out[0] = '\0';
     for (enum scale_bound bound = 0; bound < SCALE_BOUNDS_COUNT; bound++) {
         const struct scale_override *o = scale_overrides_find(&f->overrides, bound);
-        if (o == NULL) {
+        if (o == nullptr) {
             continue;
         }
         char left[UNIT_STRING_BYTES] = "";
@@ -56,7 +56,7 @@ void why_scale_overrides(const struct core *c, const char *function, const char 
                          struct table *t)
 {
     const struct catalog_function *f = catalog_function_find(&c->catalog, function);
-    if (f == NULL || f->overrides.count == 0) {
+    if (f == nullptr || f->overrides.count == 0) {
         return;
     }
     char overrides[OVERRIDES_TEXT_BYTES], text[2 * OVERRIDES_TEXT_BYTES];

@@ -13,7 +13,7 @@ static struct status named(const struct core *c, const struct query *q, const st
                            struct errmsg *msg)
 {
     *out = secrets_find(&c->catalog.secrets, q->name);
-    return *out != NULL || q->name[0] == '\0'
+    return *out != nullptr || q->name[0] == '\0'
                ? status_ok()
                : status_fail(msg, STATUS_NOT_FOUND, "no secret is named %.80s", q->name);
 }
@@ -34,7 +34,7 @@ static void users_note(struct users **all, const struct secret_version *v,
 {
     struct users *u;
     HASH_FIND_PTR(*all, &v, u);
-    if (u == NULL) {
+    if (u == nullptr) {
         u = mem_must(mem_zalloc(1, sizeof *u));
         *u = (struct users){.version = v, .first = f->name};
         HASH_ADD_PTR(*all, version, u);
@@ -46,16 +46,16 @@ static void users_note(struct users **all, const struct secret_version *v,
 /* as_newest: whoever has a version of a secret counts for its newest. */
 static struct users *users_find(const struct core *c, struct core_time now, bool as_newest)
 {
-    struct users *all = NULL;
-    for (const struct catalog_function *f = c->catalog.functions; f != NULL; f = f->hh.next) {
-        for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
+    struct users *all = nullptr;
+    for (const struct catalog_function *f = c->catalog.functions; f != nullptr; f = f->hh.next) {
+        for (const struct catalog_revision *r = f->revisions; r != nullptr; r = r->next) {
             if (r->spec.secrets_count == 0 || in_use_revision(c, now, f, r) == IN_USE_NO) {
                 continue;
             }
             for (size_t i = 0; i < r->spec.secrets_count; i++) {
                 const struct secret_use *use = &r->spec.secrets[i];
                 const struct secret *s = secrets_find_for(&c->catalog.secrets, f->name, use->name);
-                if (s != NULL && gate_sees(c, f->name)) {
+                if (s != nullptr && gate_sees(c, f->name)) {
                     users_note(&all, secret_version_find(s, as_newest ? 0 : use->version), f);
                 }
             }
@@ -74,8 +74,8 @@ static void version_row(struct table *t, const struct secret *s, const struct se
     put_number(t, "version", v->number);
     put_number(t, "set_ms", v->time_ms);
     put(t, "set_by", VALUE_TEXT, v->by);
-    put_number(t, "functions", u == NULL ? 0 : u->count);
-    put(t, "used_by", VALUE_TEXT, u == NULL ? "" : u->first);
+    put_number(t, "functions", u == nullptr ? 0 : u->count);
+    put(t, "used_by", VALUE_TEXT, u == nullptr ? "" : u->first);
     if (s->lease.text[0] != '\0') {
         put(t, "lease", VALUE_TEXT, s->lease.text);
     }
@@ -87,11 +87,11 @@ struct status ask_secrets(const struct core *c, const struct query *q, struct ta
 {
     const struct secret *one;
     TRY(named(c, q, &one, msg));
-    struct users *all = users_find(c, t->now, one == NULL);
-    for (size_t i = 0; one != NULL && i < one->count; i++) {
+    struct users *all = users_find(c, t->now, one == nullptr);
+    for (size_t i = 0; one != nullptr && i < one->count; i++) {
         version_row(t, one, &one->versions[i], all);
     }
-    for (const struct secret *s = c->catalog.secrets.secrets; one == NULL && s != NULL;
+    for (const struct secret *s = c->catalog.secrets.secrets; one == nullptr && s != nullptr;
          s = s->hh.next) {
         if (gate_sees(c, s->name)) {
             version_row(t, s, secret_version_find(s, 0), all);
@@ -149,13 +149,13 @@ struct status ask_secret_status(const struct core *c, const struct query *q, str
 {
     const struct secret *one;
     TRY(named(c, q, &one, msg));
-    for (const struct instance *i = c->instances; i != NULL; i = i->hh.next) {
+    for (const struct instance *i = c->instances; i != nullptr; i = i->hh.next) {
         const struct function_spec *spec =
-            gate_sees(c, i->function->name) ? secret_updates_spec(c, i) : NULL;
-        for (size_t k = 0; spec != NULL && k < spec->secrets_count; k++) {
+            gate_sees(c, i->function->name) ? secret_updates_spec(c, i) : nullptr;
+        for (size_t k = 0; spec != nullptr && k < spec->secrets_count; k++) {
             const struct secret_use *use = &spec->secrets[k];
             const struct secret *s = secrets_find_for(&c->catalog.secrets, spec->name, use->name);
-            if (s != NULL && (one == NULL || s == one)) {
+            if (s != nullptr && (one == nullptr || s == one)) {
                 instance_row(t, i, s, use);
             }
         }

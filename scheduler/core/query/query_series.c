@@ -44,7 +44,7 @@ static void subject_read(struct chart *k, struct meter_subject subject,
 
 static void function_add(struct chart *k, const struct function_state *f)
 {
-    const struct meter *m = f->usage == NULL ? NULL : f->usage->meter;
+    const struct meter *m = f->usage == nullptr ? nullptr : f->usage->meter;
     subject_read(k, (struct meter_subject){ACTIVITY_FUNCTION, f->name, m}, on_step);
 }
 
@@ -56,11 +56,11 @@ static void namespace_add(struct chart *k, const char *space)
     HASH_FIND_STR(k->core->namespaces, space, n);
     (void)snprintf(scope.text, sizeof scope.text, "%s", space);
     if (gate_may(k->core, MAY(FUNCTION_READ) | MAY(CLUSTER_READ), &scope)) {
-        const struct meter *m = n == NULL ? NULL : n->meter;
+        const struct meter *m = n == nullptr ? nullptr : n->meter;
         subject_read(k, (struct meter_subject){ACTIVITY_NAMESPACE, space, m}, on_step);
         return;
     }
-    for (const struct function_state *f = n == NULL ? NULL : n->functions; f != NULL;
+    for (const struct function_state *f = n == nullptr ? nullptr : n->functions; f != nullptr;
          f = f->space_next) {
         if (f->hold == HOLD_NONE && gate_sees(k->core, f->name)) {
             function_add(k, f);
@@ -73,12 +73,12 @@ static struct status node_add(struct chart *k, const char *name, struct errmsg *
     if (!gate_may(k->core, MAY(CLUSTER_READ), &access_cluster)) {
         return status_fail(msg, STATUS_DENIED, "the statistics of a node require cluster.read");
     }
-    if (catalog_node_find(&k->core->catalog, name) == NULL) {
+    if (catalog_node_find(&k->core->catalog, name) == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND, "no node is named %.80s; see skep node list",
                            name);
     }
     const struct node *n = node_find(k->core, name);
-    const struct meter_subject node = {ACTIVITY_NODE, name, n == NULL ? NULL : n->meter};
+    const struct meter_subject node = {ACTIVITY_NODE, name, n == nullptr ? nullptr : n->meter};
     subject_read(k, node, on_step);
     subject_read(k, node, on_seen);
     return status_ok();
@@ -99,7 +99,7 @@ static struct status subjects_add(struct chart *k, const struct query *q, struct
         const struct catalog_function *known;
         TRY(find_function(c, q->name, &known, msg));
         const struct function_state *f = function_state_find(c, known->name);
-        if (f != NULL) {
+        if (f != nullptr) {
             function_add(k, f);
         }
         k->web = k->web || catalog_current(known)->spec.web;
@@ -109,7 +109,7 @@ static struct status subjects_add(struct chart *k, const struct query *q, struct
     } else if (gate_may(c, MAY(FUNCTION_READ) | MAY(CLUSTER_READ), &access_cluster)) {
         subject_read(k, cluster, on_step);
     } else {
-        for (const struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
+        for (const struct namespace_state *n = c->namespaces; n != nullptr; n = n->hh.next) {
             namespace_add(k, n->name.text);
         }
     }
@@ -204,7 +204,7 @@ struct status ask_recent(const struct core *c, const struct query *q, struct tab
                          struct errmsg *msg)
 {
     struct chart *k = arena_zalloc(&t->arena, 1, sizeof *k);
-    if (k == NULL) {
+    if (k == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     k->core = c;

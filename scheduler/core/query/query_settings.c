@@ -23,7 +23,7 @@ static void setting_row(struct table *t, const char *key, const char *value, con
     row_begin(t);
     put(t, "key", VALUE_TEXT, key);
     put(t, "value", VALUE_TEXT, value);
-    if (source != NULL) {
+    if (source != nullptr) {
         put(t, "source", VALUE_TEXT, source);
     }
 }
@@ -85,10 +85,10 @@ struct status ask_settings(const struct core *c, const struct query *q, struct t
         return effective_row(c, q->name, t, msg);
     }
     const bool all = query_has(q->state) && strcmp(q->state, "all") == 0;
-    for (struct catalog_setting *s = c->catalog.settings; s != NULL; s = s->hh.next) {
-        setting_row(t, s->key, value_shown(c, s->key, s->value), all ? "set" : NULL);
+    for (struct catalog_setting *s = c->catalog.settings; s != nullptr; s = s->hh.next) {
+        setting_row(t, s->key, value_shown(c, s->key, s->value), all ? "set" : nullptr);
     }
-    for (size_t i = 0; all && setting_key(i) != NULL; i++) {
+    for (size_t i = 0; all && setting_key(i) != nullptr; i++) {
         const bool is_set = catalog_setting_find(&c->catalog, setting_key(i), "")[0] != '\0';
         TRY(is_set ? status_ok() : effective_row(c, setting_key(i), t, msg));
     }

@@ -11,13 +11,13 @@ enum { KEY_NAME_BYTES = 64, REVISION_SHOWN = 12 };
 static bool is_current(const struct core *c, const struct snapshot_report *s)
 {
     const struct catalog_function *f = catalog_function_find(&c->catalog, s->function);
-    return f != NULL && digest_compare(&f->current, &s->revision) == 0;
+    return f != nullptr && digest_compare(&f->current, &s->revision) == 0;
 }
 
 /* What its instances run in: "cell", or which gVisor. */
 static const char *sandbox_of(const struct snapshot_report *s)
 {
-    for (size_t k = 0; s != NULL && k < s->key_count; k++) {
+    for (size_t k = 0; s != nullptr && k < s->key_count; k++) {
         if (strcmp(s->key[k].key, "sandbox") == 0) {
             return s->key[k].value;
         }
@@ -28,7 +28,7 @@ static const char *sandbox_of(const struct snapshot_report *s)
 /* An instance that was not restored, or not frozen, leaves its last words here. */
 static bool quotes(const struct snapshot_report *s)
 {
-    return s != NULL && (s->state == SNAPSHOT_REFUSED || s->state == SNAPSHOT_QUARANTINED);
+    return s != nullptr && (s->state == SNAPSHOT_REFUSED || s->state == SNAPSHOT_QUARANTINED);
 }
 
 static void snapshot_row(const struct core *c, struct table *t, const struct node *n,
@@ -37,7 +37,7 @@ static void snapshot_row(const struct core *c, struct table *t, const struct nod
     char why[SNAPSHOT_TEXT_BYTES];
     (void)snprintf(why, sizeof why, "%s", s->why);
     const struct catalog_function *f = catalog_function_find(&c->catalog, s->function);
-    if (quotes(s) && (f == NULL || catalog_revision_find(f, &s->revision) == NULL)) {
+    if (quotes(s) && (f == nullptr || catalog_revision_find(f, &s->revision) == nullptr)) {
         quote_erase(why, sizeof why); /* The name may be another function's by now. */
     } else if (quotes(s)) {
         gate_cut_words(c, s->function, why);
@@ -66,15 +66,15 @@ static void put_key(struct table *t, const struct snapshot_report *s)
             *at = *at == ' ' ? '_' : *at >= 'A' && *at <= 'Z' ? (char)(*at - 'A' + 'a') : *at;
         }
         const char *copy = arena_text(&t->arena, name, strlen(name));
-        t->full = t->full || copy == NULL;
-        put(t, copy == NULL ? "" : copy, VALUE_TEXT, s->key[k].value);
+        t->full = t->full || copy == nullptr;
+        put(t, copy == nullptr ? "" : copy, VALUE_TEXT, s->key[k].value);
     }
 }
 
 /* function "": all. */
 static void snapshot_rows(const struct core *c, struct table *t, const char *function, bool keys)
 {
-    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+    for (const struct node *n = c->nodes; n != nullptr; n = n->hh.next) {
         for (size_t k = 0; k < n->snapshots.snapshots_count; k++) {
             const struct snapshot_report *s = &n->snapshots.snapshots[k];
             if (function[0] == '\0' ? gate_sees(c, s->function)
@@ -117,7 +117,10 @@ struct status ask_snapshot(const struct core *c, const struct query *q, struct t
 
 static int progress_of(const struct snapshot_report *s)
 {
-    return s == NULL ? 0 : s->state == SNAPSHOT_OFFERED ? 3 : s->state == SNAPSHOT_MAKING ? 2 : 1;
+    return s == nullptr                   ? 0
+           : s->state == SNAPSHOT_OFFERED ? 3
+           : s->state == SNAPSHOT_MAKING  ? 2
+                                          : 1;
 }
 
 void put_snapshot_state(const struct core *c, struct table *t, const struct catalog_revision *r)
@@ -125,17 +128,18 @@ void put_snapshot_state(const struct core *c, struct table *t, const struct cata
     if (!snapshot_is_wanted(&r->spec)) {
         return;
     }
-    const struct snapshot_report *best = NULL;
-    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
-        const struct snapshot_report *s = node_ready(n) ? node_snapshot_find(n, &r->id) : NULL;
+    const struct snapshot_report *best = nullptr;
+    for (const struct node *n = c->nodes; n != nullptr; n = n->hh.next) {
+        const struct snapshot_report *s = node_ready(n) ? node_snapshot_find(n, &r->id) : nullptr;
         best = progress_of(s) > progress_of(best) ? s : best;
     }
     char why[SNAPSHOT_TEXT_BYTES];
-    (void)snprintf(why, sizeof why, "%s", best != NULL ? best->why : "");
+    (void)snprintf(why, sizeof why, "%s", best != nullptr ? best->why : "");
     if (quotes(best)) {
         gate_cut_words(c, r->spec.name, why);
     }
-    put(t, "snapshot_state", VALUE_TEXT, best != NULL ? snapshot_state_name(best->state) : "none");
+    put(t, "snapshot_state", VALUE_TEXT,
+        best != nullptr ? snapshot_state_name(best->state) : "none");
     put(t, "snapshot_why", VALUE_TEXT, why);
 }
 
@@ -149,7 +153,7 @@ static const struct snapshot_report *other_revision(const struct node *n, const 
             return s;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Of a node that offers none of the revision. */
@@ -162,13 +166,13 @@ static void explain_cold(const struct node *n, const struct catalog_revision *r,
         (void)snprintf(out, out_size, "the manifest does not ask for one (snapshot: memory)");
     } else if (!n->snapshots_said) {
         (void)snprintf(out, out_size, "the node's agent has not reported on snapshots");
-    } else if (s != NULL && s->state == SNAPSHOT_MAKING) {
+    } else if (s != nullptr && s->state == SNAPSHOT_MAKING) {
         (void)snprintf(out, out_size, "no snapshot yet: it is being created%s%s",
                        s->why[0] == '\0' ? "" : ": ", s->why);
-    } else if (s != NULL) {
+    } else if (s != nullptr) {
         (void)snprintf(out, out_size, "the snapshot is %s: %s", snapshot_state_name(s->state),
                        s->why);
-    } else if (other != NULL) {
+    } else if (other != nullptr) {
         char revision[DIGEST_STRING_BYTES];
         digest_format(&other->revision, revision);
         (void)snprintf(out, out_size,
@@ -183,15 +187,15 @@ static void explain_cold(const struct node *n, const struct catalog_revision *r,
 void why_no_snapshot(const struct core *c, const char *function, struct table *t)
 {
     const struct catalog_function *f = catalog_function_find(&c->catalog, function);
-    const struct catalog_revision *r = f != NULL ? catalog_current(f) : NULL;
-    const struct node *first = NULL;
+    const struct catalog_revision *r = f != nullptr ? catalog_current(f) : nullptr;
+    const struct node *first = nullptr;
     size_t count = 0;
-    for (const struct node *n = c->nodes; r != NULL && n != NULL; n = n->hh.next) {
+    for (const struct node *n = c->nodes; r != nullptr && n != nullptr; n = n->hh.next) {
         if (node_ready(n) && quotes(node_snapshot_find(n, &r->id))) {
             first = count++ == 0 ? n : first;
         }
     }
-    if (first == NULL) {
+    if (first == nullptr) {
         return;
     }
     char why[2 * SNAPSHOT_TEXT_BYTES], text[3 * SNAPSHOT_TEXT_BYTES];
@@ -212,7 +216,7 @@ struct status ask_snapshot_why(const struct core *c, const struct query *q, stru
     const struct catalog_function *f;
     TRY(find_function(c, q->name, &f, msg));
     const struct catalog_revision *r = catalog_current(f);
-    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+    for (const struct node *n = c->nodes; n != nullptr; n = n->hh.next) {
         char why[2 * SNAPSHOT_TEXT_BYTES] = "";
         bool ready = node_ready(n), offers = ready && node_offers_snapshot(n, r);
         if (!ready) {

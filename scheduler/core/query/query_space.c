@@ -29,7 +29,7 @@ static struct status space_find(const struct core *c, const struct query *q, str
 /* A version that is put again takes no more space. */
 static bool may_be_stored(const struct core *c, const char *space, const char *name, uint64_t bytes)
 {
-    for (const struct catalog_image *i = c->catalog.images.images; i != NULL; i = i->hh.next) {
+    for (const struct catalog_image *i = c->catalog.images.images; i != nullptr; i = i->hh.next) {
         if (strcmp(i->spec.space, space) == 0 && strcmp(i->spec.name, name) == 0 &&
             i->spec.bytes >= bytes) {
             return true;

@@ -35,8 +35,8 @@ static bool resists_phishing(const char *strong)
 static uint64_t bypassing_count(const struct catalog *k, uint64_t now_ms)
 {
     uint64_t count = 0;
-    for (const struct access_user *u = k->access.users; u != NULL; u = u->hh.next) {
-        count += u->link == NULL && !u->emergency && u->holder_ms != 0 &&
+    for (const struct access_user *u = k->access.users; u != nullptr; u = u->hh.next) {
+        count += u->link == nullptr && !u->emergency && u->holder_ms != 0 &&
                  access_somewhere(u, MAY(ACCESS_GRANT), now_ms) && !access_user_revoked(k, u->name);
     }
     return count;
@@ -46,11 +46,11 @@ struct status ask_sso(const struct core *c, const struct query *, struct table *
 {
     const struct sso_options *o = sso_options_find(&c->catalog.access);
     row_begin(t);
-    put_bool(t, "enabled", o != NULL);
-    for (enum sso_option i = 0; i < SSO_OPTION_COUNT_ && o != NULL; i++) {
+    put_bool(t, "enabled", o != nullptr);
+    for (enum sso_option i = 0; i < SSO_OPTION_COUNT_ && o != nullptr; i++) {
         char redirect[SSO_REDIRECT_BYTES];
         if (i == SSO_CLIENT_SECRET || i == SSO_CA) {
-            put_bool(t, sso_option_key(i), o->values[i] != NULL);
+            put_bool(t, sso_option_key(i), o->values[i] != nullptr);
         } else if (i == SSO_PORT) {
             sso_redirect_uri(o, false, redirect);
             put(t, "redirect_uri", VALUE_TEXT, redirect);
@@ -58,12 +58,12 @@ struct status ask_sso(const struct core *c, const struct query *, struct table *
             put(t, sso_option_key(i), VALUE_TEXT, sso_option_get(o, i));
         }
     }
-    if (o != NULL) {
+    if (o != nullptr) {
         put_bool(t, "phishing_resistant", resists_phishing(sso_option_get(o, SSO_STRONG)));
         put_number(t, "unlinked_administrators",
                    bypassing_count(&c->catalog, core_wall_ms(c, t->now)));
     }
-    if (o != NULL && o->values[SSO_URL] != NULL) {
+    if (o != nullptr && o->values[SSO_URL] != nullptr) {
         char redirect[SSO_REDIRECT_BYTES];
         sso_redirect_uri(o, true, redirect);
         put(t, "web_redirect_uri", VALUE_TEXT, redirect);
@@ -74,7 +74,8 @@ struct status ask_sso(const struct core *c, const struct query *, struct table *
 struct status ask_sso_groups(const struct core *c, const struct query *, struct table *t,
                              struct errmsg *)
 {
-    for (const struct access_binding *b = c->catalog.access.bindings; b != NULL; b = b->hh.next) {
+    for (const struct access_binding *b = c->catalog.access.bindings; b != nullptr;
+         b = b->hh.next) {
         if (sso_is_group(&c->catalog.access, b->user) &&
             access_binding_live(b, core_wall_ms(c, t->now))) {
             row_begin(t);
@@ -92,9 +93,9 @@ struct status ask_sso_groups(const struct core *c, const struct query *, struct 
 struct status ask_sso_users(const struct core *c, const struct query *, struct table *t,
                             struct errmsg *)
 {
-    for (const struct access_user *u = c->catalog.access.users; u != NULL; u = u->hh.next) {
+    for (const struct access_user *u = c->catalog.access.users; u != nullptr; u = u->hh.next) {
         const struct sso_link *l = u->link;
-        if (l == NULL) {
+        if (l == nullptr) {
             continue;
         }
         char groups[SSO_GROUPS_MAX * (NAME_BYTES_MAX + 1) + 1] = "";

@@ -31,7 +31,7 @@ static bool say_gpus(struct line *l, const struct node *n)
 bool why_unusable(const struct node *n, bool gpus, const char *subject, struct table *t)
 {
     struct line l = {.text = ""};
-    if (n == NULL || !node_ready(n)) {
+    if (n == nullptr || !node_ready(n)) {
         return false;
     }
     if (n->disk.full && n->no_cells[0] == '\0') {

@@ -28,10 +28,10 @@ static const char *cache_user_get(const struct core *c, struct core_time now,
 {
     struct cache_user *u;
     HASH_FIND_STR(*all, cache, u);
-    if (u == NULL) {
+    if (u == nullptr) {
         const struct catalog_revision *r = in_use_cache(c, now, cache).revision;
         u = mem_must(arena_zalloc(a, 1, sizeof *u));
-        u->function = r == NULL ? "" : r->spec.name;
+        u->function = r == nullptr ? "" : r->spec.name;
         HASH_ADD_KEYPTR(hh, *all, cache, strlen(cache), u);
     }
     return u->function;
@@ -40,9 +40,9 @@ static const char *cache_user_get(const struct core *c, struct core_time now,
 struct status ask_caches(const struct core *c, const struct query *q, struct table *t,
                          struct errmsg *)
 {
-    struct cache_user *users = NULL;
+    struct cache_user *users = nullptr;
     struct arena a = {};
-    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+    for (const struct node *n = c->nodes; n != nullptr; n = n->hh.next) {
         for (size_t k = 0; k < n->volumes.caches_count; k++) {
             const struct cache_report *cache = &n->volumes.caches[k];
             if ((q->name[0] != '\0' && strcmp(q->name, cache->name) != 0) || !is_seen(c, cache)) {
@@ -85,9 +85,9 @@ static void uses_put(struct table *t, const struct function_spec *spec, const ch
 struct status ask_shared_volumes(const struct core *c, const struct query *, struct table *t,
                                  struct errmsg *)
 {
-    for (const struct catalog_function *f = c->catalog.functions; f != NULL; f = f->hh.next) {
-        for (const struct catalog_revision *r = gate_sees(c, f->name) ? f->revisions : NULL;
-             r != NULL; r = r->next) {
+    for (const struct catalog_function *f = c->catalog.functions; f != nullptr; f = f->hh.next) {
+        for (const struct catalog_revision *r = gate_sees(c, f->name) ? f->revisions : nullptr;
+             r != nullptr; r = r->next) {
             const enum in_use how =
                 r->spec.volumes_count == 0 ? IN_USE_NO : in_use_revision(c, t->now, f, r);
             if (how != IN_USE_NO) {
@@ -96,8 +96,8 @@ struct status ask_shared_volumes(const struct core *c, const struct query *, str
         }
     }
     /* A revision that is no longer stored may mount any volume. */
-    for (const struct function_state *f = c->functions; f != NULL; f = f->hh.next) {
-        if ((f->current != NULL || f->writes_shared) && gate_sees(c, f->name) &&
+    for (const struct function_state *f = c->functions; f != nullptr; f = f->hh.next) {
+        if ((f->current != nullptr || f->writes_shared) && gate_sees(c, f->name) &&
             in_use_unstored(c, f)) {
             struct volume_use any = {.shared = SHARED_ALL, .write = true};
             uses_put(t,
@@ -113,7 +113,7 @@ void put_node_volumes(struct table *t, const struct node *n)
     const struct volume_inventory *v = &n->volumes;
     const struct directory_report *shared = directory_find(v, SHARED_DIRECTORY);
     struct line l = {.text = ""};
-    if (v->why == NULL) {
+    if (v->why == nullptr) {
         return; /* Its agent has no volumes. */
     }
     for (size_t k = 0; k < v->directories_count; k++) {
@@ -129,11 +129,11 @@ void put_node_volumes(struct table *t, const struct node *n)
     put_number(t, "disk_reserved_bytes", fleet_node_disk(n->placed));
     put(t, "disk_why", VALUE_TEXT, v->why);
     put(t, "directories", VALUE_TEXT, l.text);
-    if (shared != NULL) {
+    if (shared != nullptr) {
         put(t, "shared_volumes", VALUE_TEXT,
             shared->problem[0] == '\0' ? "available" : shared->problem);
     }
-    if (shared != NULL && shared->bound_bytes != 0) {
+    if (shared != nullptr && shared->bound_bytes != 0) {
         put_number(t, "shared_volumes_bytes", shared->bound_bytes);
         put_number(t, "shared_volumes_used_bytes", shared->used_bytes);
     }
@@ -149,7 +149,7 @@ void why_directories(const struct core *c, struct line *l, const struct node *n,
     for (size_t k = 0; k < spec->volumes_count; k++) {
         const struct volume_use *v = &spec->volumes[k];
         const struct directory_report *d = directory_find(&n->volumes, volume_directory(v));
-        const bool offered = d != NULL && directory_admits(d, space.text, v->write);
+        const bool offered = d != nullptr && directory_admits(d, space.text, v->write);
         if (offered && !down && encryption_refuses_directory(c, n, spec, v)) {
             line_say(l, "%sencrypt its directory %s and declare encrypted: yes in its agent.yaml",
                      separator, d->name);
@@ -163,7 +163,7 @@ void why_directories(const struct core *c, struct line *l, const struct node *n,
                      d->problem);
         } else if (volume_is_shared(v)) {
             line_say(l, "%s%s", separator,
-                     catalog_setting_find(&c->catalog, SHARED_SETTING, NULL) != NULL
+                     catalog_setting_find(&c->catalog, SHARED_SETTING, nullptr) != nullptr
                          ? "wait until its agent has reported its shared volumes"
                          : "mount a shared filesystem, and run skep setting set " SHARED_SETTING
                            " PATH");
@@ -183,7 +183,7 @@ void why_disk(struct line *l, const struct node *n, bool share)
     char all[UNIT_STRING_BYTES], held[UNIT_STRING_BYTES];
     if (v->disk_bytes == 0) {
         line_say(l, "enable caches and scratch disks there (%s)",
-                 v->why == NULL ? "its agent has not reported its disk" : v->why);
+                 v->why == nullptr ? "its agent has not reported its disk" : v->why);
         return;
     }
     unit_format(UNIT_BYTES, v->disk_bytes, all);

@@ -18,7 +18,7 @@ enum { HTTPS_PORT = 443 };
 
 static bool host_is_served(const struct core *c, const char *function, const char *host)
 {
-    return domains_grant(&c->catalog, function, host) && gateways_reserving(c, host) == NULL;
+    return domains_grant(&c->catalog, function, host) && gateways_reserving(c, host) == nullptr;
 }
 
 /* Whether the skep-web belongs to a development cluster. */
@@ -31,18 +31,18 @@ static bool is_local(const struct core *c, const struct gateway *g)
  * a proxy if the gateway listens on loopback. */
 static const char *port_host(const struct core *c, const struct gateway *g)
 {
-    if (c->gate.asker != NULL && c->gate.asker->host[0] != '\0') {
+    if (c->gate.asker != nullptr && c->gate.asker->host[0] != '\0') {
         return c->gate.asker->host;
     }
     const char *host = gateway_listens_on_loopback(g) ? g->said.host : gateway_api_host(g);
-    return host != NULL ? host : g->name.text;
+    return host != nullptr ? host : g->name.text;
 }
 
 /* 0: the function's URL has no port of its own. */
 static uint32_t port_in_url(const struct core *c, const struct gateway *g, const char *function)
 {
     const struct catalog_function *f = catalog_function_find(&c->catalog, function);
-    return f != NULL && g != NULL && gateway_domain(c, g)[0] == '\0' &&
+    return f != nullptr && g != nullptr && gateway_domain(c, g)[0] == '\0' &&
                    !function_port_is_on_trial(c, function)
                ? function_port(&c->catalog, f)
                : 0;
@@ -53,7 +53,7 @@ static void url_say(const struct core *c, const struct function_spec *spec, stru
 {
     const struct gateway *g = gateway_for_urls(c);
     char label[WEB_LABEL_BYTES_MAX + 1];
-    if (g == NULL || !status_is_ok(web_label_of(spec->name, label))) {
+    if (g == nullptr || !status_is_ok(web_label_of(spec->name, label))) {
         return;
     }
     const struct web_gateway *said = &g->said;
@@ -91,13 +91,13 @@ void put_url(const struct core *c, struct table *t, const struct function_spec *
 void put_gateway(const struct core *c, struct table *t)
 {
     const struct gateway *g = gateway_for_urls(c);
-    const char *host = g != NULL ? gateway_api_host(g) : NULL;
-    host = host == NULL && g != NULL && is_local(c, g) ? "127.0.0.1" : host;
+    const char *host = g != nullptr ? gateway_api_host(g) : nullptr;
+    host = host == nullptr && g != nullptr && is_local(c, g) ? "127.0.0.1" : host;
     struct line url = {.used = 0};
-    if (host != NULL) {
+    if (host != nullptr) {
         line_say(&url, "https://%s", host);
     }
-    if (host != NULL && g->said.port != HTTPS_PORT) {
+    if (host != nullptr && g->said.port != HTTPS_PORT) {
         line_say(&url, ":%u", g->said.port);
     }
     put(t, "gateway", VALUE_TEXT, url.text);
@@ -112,12 +112,12 @@ static void why_host(const struct core *c, const char *function, const char *hos
     qname_namespace(function, &space);
     const struct gateway *g = gateways_reserving(c, host);
     line_say(&l, "the host %s is not served: ", host);
-    if (g != NULL) {
+    if (g != nullptr) {
         line_say(&l,
                  "skep-web %s has it as a name of the API or below its functions.domain "
                  "or sandboxes.domain",
                  g->name.text);
-    } else if (domains_covering(&c->catalog, host) != NULL) {
+    } else if (domains_covering(&c->catalog, host) != nullptr) {
         line_say(&l, "it belongs to another namespace");
     } else {
         line_say(&l,
@@ -130,11 +130,12 @@ static void why_host(const struct core *c, const char *function, const char *hos
 static void why_relayed(const struct core *c, const char *function, struct table *t)
 {
     const struct function_state *f = function_state_find(c, function);
-    for (const struct instance *i = f != NULL ? f->instances : NULL; i != NULL; i = i->next) {
+    for (const struct instance *i = f != nullptr ? f->instances : nullptr; i != nullptr;
+         i = i->next) {
         const struct gateway *g =
-            i->state == INSTANCE_READY ? gateway_routes_missing(c, i->node) : NULL;
+            i->state == INSTANCE_READY ? gateway_routes_missing(c, i->node) : nullptr;
         struct line l = {.used = 0};
-        if (g != NULL) {
+        if (g != nullptr) {
             line_say(&l,
                      "the node %s is not connected to skep-web %s, so their requests pass through "
                      "the leader and depend on it",
@@ -150,13 +151,13 @@ static void why_no_url(const struct core *c, const struct catalog_function *f, s
     struct line l = {.used = 0};
     struct errmsg why = {.text = "no skep-web that serves functions is connected; start skep-web"};
     const struct catalog_setting *member = c->catalog.gateways;
-    if (c->gateways == NULL && member != NULL) {
+    if (c->gateways == nullptr && member != nullptr) {
         line_say(&l,
                  "no gateway serves %s: gateway %s%s not connected; an operator must restart "
                  "skep-web (see skep cluster status)",
-                 f->name, member->key, member->hh.next != NULL ? " and the others are" : " is");
+                 f->name, member->key, member->hh.next != nullptr ? " and the others are" : " is");
         line_row(t, f->name, "no_url", &l);
-    } else if (c->gateways != NULL && status_is_ok(function_port_check(c, t->now, f, &why))) {
+    } else if (c->gateways != nullptr && status_is_ok(function_port_check(c, t->now, f, &why))) {
         line_say(&l, "%s is getting a port for its URL", f->name);
         line_row(t, f->name, "url_pending", &l);
     } else {
@@ -175,15 +176,15 @@ static void why_url(const struct core *c, const struct catalog_function *f, stru
     }
     const struct gateway *g = gateway_for_urls(c);
     const uint32_t port = port_in_url(c, g, f->name);
-    const struct gateway *blocker = port != 0 ? function_port_blocker(c, port) : NULL;
+    const struct gateway *blocker = port != 0 ? function_port_blocker(c, port) : nullptr;
     const char *uncertified = g->said.uncertified;
     struct errmsg why;
-    if (blocker != NULL) {
+    if (blocker != nullptr) {
         line_say(&l,
                  "skep-web %s cannot open the port %u of %s: %s; an operator can stop the program "
                  "that has the port, or change the setting functions.ports",
                  blocker->name.text, port, f->name, blocker->said.blocked_why);
-    } else if (strstr(url.text, uncertified + (uncertified[0] == '*')) != NULL &&
+    } else if (strstr(url.text, uncertified + (uncertified[0] == '*')) != nullptr &&
                !status_is_ok(gateway_certificate_check(c, g, &why))) {
         line_say(&l, "%s", why.text);
     }
@@ -195,9 +196,9 @@ static void why_url(const struct core *c, const struct catalog_function *f, stru
 void why_web(const struct core *c, const char *function, struct table *t)
 {
     const struct catalog_function *f = catalog_function_find(&c->catalog, function);
-    const struct function_spec *spec = f != NULL ? &catalog_current(f)->spec : NULL;
+    const struct function_spec *spec = f != nullptr ? &catalog_current(f)->spec : nullptr;
     const struct access_scope scope = access_scope_of(function);
-    if (spec == NULL || !spec->web) {
+    if (spec == nullptr || !spec->web) {
         return;
     }
     why_relayed(c, function, t);
@@ -220,13 +221,13 @@ struct domain_use {
 
 static void uses_count(const struct catalog *k, struct domain_use *uses)
 {
-    for (const struct catalog_function *f = k->functions; f != NULL; f = f->hh.next) {
+    for (const struct catalog_function *f = k->functions; f != nullptr; f = f->hh.next) {
         const struct function_spec *spec = &catalog_current(f)->spec;
         for (size_t i = 0; i < spec->web_hosts_count; i++) {
             const struct domain *d = domains_covering(k, spec->web_hosts[i].text);
             struct domain_use *use;
             HASH_FIND_PTR(uses, &d, use);
-            if (use != NULL && use->last != f &&
+            if (use != nullptr && use->last != f &&
                 domains_grant(k, f->name, spec->web_hosts[i].text)) {
                 use->functions++;
                 use->last = f;
@@ -238,18 +239,18 @@ static void uses_count(const struct catalog *k, struct domain_use *uses)
 struct status ask_domains(const struct core *c, const struct query *, struct table *t,
                           struct errmsg *msg)
 {
-    struct domain_use *uses = NULL;
+    struct domain_use *uses = nullptr;
     struct domain_use *use =
         arena_zalloc(&t->arena, HASH_COUNT(c->catalog.domains) + 1, sizeof *use);
-    if (use == NULL) {
+    if (use == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    for (const struct domain *d = c->catalog.domains; d != NULL; d = d->hh.next, use++) {
+    for (const struct domain *d = c->catalog.domains; d != nullptr; d = d->hh.next, use++) {
         use->domain = d;
         HASH_ADD_PTR(uses, domain, use);
     }
     uses_count(&c->catalog, uses);
-    for (use = uses; use != NULL; use = use->hh.next) {
+    for (use = uses; use != nullptr; use = use->hh.next) {
         const struct state_domain *r = &use->domain->record;
         struct access_scope space;
         (void)snprintf(space.text, sizeof space.text, "%s", r->space);

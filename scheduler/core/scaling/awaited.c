@@ -49,15 +49,15 @@ static int64_t instances_needed(const struct function_state *f)
 /* In a release, the instances of one side are of no use to the children of the other. */
 static int64_t instances_held(const struct function_state *f)
 {
-    return f->canary != NULL ? revision_state_staying(f->next)
-                             : f->share.held[HOLDING_STAYING].instances;
+    return f->canary != nullptr ? revision_state_staying(f->next)
+                                : f->share.held[HOLDING_STAYING].instances;
 }
 
 /* The function's other work must not ride on the inherited priority. So it holds only for as many
  * instances as the children need. */
 void awaited_follow(struct core *c, struct core_time now, struct function_state *f)
 {
-    if (f->current == NULL || now.mono_us >= f->awaited.until_us) {
+    if (f->current == nullptr || now.mono_us >= f->awaited.until_us) {
         f->awaited = (struct awaited){};
     }
     const bool inherits =
@@ -81,7 +81,7 @@ uint32_t awaited_instances_lacking(const struct function_state *f)
 
 uint32_t awaited_keep_priority(const struct function_state *f)
 {
-    return f->current != NULL && f->awaited.most.priority > f->priority &&
+    return f->current != nullptr && f->awaited.most.priority > f->priority &&
                    instances_held(f) <= instances_needed(f)
                ? f->awaited.most.priority
                : f->priority;

@@ -36,14 +36,14 @@ static struct instance **rest_of(const struct instance *i)
 static void list_enter(struct instance *i)
 {
     struct instance **list = i->free_list, **rest = rest_of(i);
-    if (i->tier == TIER_NEEDED && *list != NULL && load_of(i) < load_of(*list)) {
+    if (i->tier == TIER_NEEDED && *list != nullptr && load_of(i) < load_of(*list)) {
         DL_PREPEND2(*list, i, free_prev, free_next);
-    } else if (i->tier <= TIER_PACKED && *rest != NULL) {
+    } else if (i->tier <= TIER_PACKED && *rest != nullptr) {
         DL_PREPEND_ELEM2(*list, *rest, i, free_prev, free_next);
     } else {
         DL_APPEND2(*list, i, free_prev, free_next);
     }
-    if (i->tier == TIER_PACKED || (i->tier != TIER_NEEDED && *rest == NULL)) {
+    if (i->tier == TIER_PACKED || (i->tier != TIER_NEEDED && *rest == nullptr)) {
         *rest = i;
     }
 }
@@ -67,22 +67,22 @@ void balance_file(struct instance *i, bool free)
 struct instance *balance_choose(const struct core *c, struct instance *list,
                                 const struct revision_state *side, size_t bytes, bool durable)
 {
-    struct instance *best = NULL;
+    struct instance *best = nullptr;
     unsigned seen = 0;
-    for (struct instance *i = list; i != NULL && seen < BALANCE_SAMPLE_MAX; i = i->free_next) {
-        if (best != NULL && best->tier == TIER_NEEDED && i->tier != TIER_NEEDED) {
+    for (struct instance *i = list; i != nullptr && seen < BALANCE_SAMPLE_MAX; i = i->free_next) {
+        if (best != nullptr && best->tier == TIER_NEEDED && i->tier != TIER_NEEDED) {
             break;
         }
-        const bool better = best == NULL || i->tier < best->tier ||
+        const bool better = best == nullptr || i->tier < best->tier ||
                             (i->tier == best->tier && !i->packed && load_of(i) < load_of(best));
-        if (better && (side == NULL || i->side == side) &&
-            (c->env.room == NULL || c->env.room(c->env.data, i->node->peer, bytes, durable))) {
+        if (better && (side == nullptr || i->side == side) &&
+            (c->env.room == nullptr || c->env.room(c->env.data, i->node->peer, bytes, durable))) {
             best = i;
             if (i->tier == TIER_PACKED || (i->tier == TIER_NEEDED && load_of(i) == 0)) {
                 break;
             }
         }
-        seen += best != NULL;
+        seen += best != nullptr;
     }
     return best;
 }
@@ -137,7 +137,7 @@ void balance_settle(struct function_state *f)
         return;
     }
     uint32_t left = needed_count(f);
-    for (struct instance *i = f->instances; i != NULL; i = i->next) {
+    for (struct instance *i = f->instances; i != nullptr; i = i->next) {
         const bool needed = i->candidate && left > 0;
         left -= needed;
         if (needed != i->needed) {

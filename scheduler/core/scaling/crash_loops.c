@@ -37,7 +37,7 @@ static bool goes_on(struct core_time now, const struct function_state *f)
 {
     const struct crash_loop *loop = &f->side->crash_loop;
     bool replaced = false;
-    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+    for (const struct instance *i = f->instances; i != nullptr; i = i->next) {
         if (instance_is_current(i) && i->created_us >= loop->last_us) {
             if (is_stable(now, i)) {
                 return false;

@@ -12,19 +12,19 @@
 
 const char *durable_hold(const struct core *c)
 {
-    return catalog_setting_find(&c->catalog, HOLD_SETTING, NULL);
+    return catalog_setting_find(&c->catalog, HOLD_SETTING, nullptr);
 }
 
 bool durable_is_paused(const struct core *c, const struct job_function *f)
 {
-    return f->hold == HOLD_NONE && durable_hold(c) != NULL;
+    return f->hold == HOLD_NONE && durable_hold(c) != nullptr;
 }
 
 void durable_hold_text(const struct core *c, char out[REASON_BYTES_MAX])
 {
     const char *why = durable_hold(c);
     out[0] = '\0';
-    if (why != NULL) {
+    if (why != nullptr) {
         (void)snprintf(out, REASON_BYTES_MAX,
                        "durable work and schedules are held (%s) until " HOLD_FREE, why);
     }
@@ -32,8 +32,8 @@ void durable_hold_text(const struct core *c, char out[REASON_BYTES_MAX])
 
 bool durable_may_start(const struct core *c, const struct function_state *f)
 {
-    return f->jobs != NULL && f->current != NULL && f->jobs->waiting > 0 &&
-           (f->jobs->awaited != NULL || !durable_is_paused(c, f->jobs)) &&
+    return f->jobs != nullptr && f->current != nullptr && f->jobs->waiting > 0 &&
+           (f->jobs->awaited != nullptr || !durable_is_paused(c, f->jobs)) &&
            !unstored_blocks(c, f->jobs);
 }
 
@@ -55,11 +55,11 @@ static uint64_t rate_horizon_us(const struct function_state *f)
 static bool only_ancestors_run(const struct core *c, const struct function_state *f)
 {
     const struct function_state *g = f->space->functions;
-    while (g != NULL &&
+    while (g != nullptr &&
            (!headroom_applies(g) || g->jobs->running == 0 || headroom_descends(c, f, g))) {
         g = g->space_next;
     }
-    return g == NULL;
+    return g == nullptr;
 }
 
 /* Parents must not take all the attempts that their namespace may run. One parent always starts.
@@ -72,7 +72,7 @@ uint64_t durable_parent_allowance(const struct core *c, const struct function_st
     if (n->running_max == 0 || !headroom_applies(f)) {
         return UINT64_MAX;
     }
-    const bool is_child = f->jobs->awaited != NULL;
+    const bool is_child = f->jobs->awaited != nullptr;
     const struct job_turn *turn = &n->parent_turn;
     if (!is_child && c->round_us < turn->until_us && !jobs_turn_is_of(turn, f->jobs)) {
         return 0;
@@ -90,9 +90,9 @@ uint64_t durable_parent_allowance(const struct core *c, const struct function_st
 static uint64_t awaited_waiting(const struct function_state *f)
 {
     uint64_t count = 0, looks = 0;
-    for (const struct waiter *w = f->jobs->awaited; w != NULL && looks++ < DURABLE_AWAITED_MAX;
+    for (const struct waiter *w = f->jobs->awaited; w != nullptr && looks++ < DURABLE_AWAITED_MAX;
          w = w->awaited_next) {
-        count += w->job->lane != NULL;
+        count += w->job->lane != nullptr;
     }
     return count;
 }
@@ -111,7 +111,7 @@ uint64_t durable_own_allowance(const struct core *c, uint64_t now_us,
         return 0;
     }
     const struct function_spec *spec = &f->current->spec;
-    const bool held = f->jobs->awaited != NULL && durable_is_paused(c, f->jobs);
+    const bool held = f->jobs->awaited != nullptr && durable_is_paused(c, f->jobs);
     const uint64_t admitted =
         smaller(held ? awaited_waiting(f) : UINT64_MAX, durable_parent_allowance(c, f));
     return smaller(
@@ -123,7 +123,7 @@ uint64_t durable_own_allowance(const struct core *c, uint64_t now_us,
 uint32_t durable_demand(const struct core *c, const struct function_state *f)
 {
     /* With a free slot it is a limit that they wait for. */
-    const uint64_t own = f->free != NULL ? 0 : durable_own_allowance(c, c->round_us, f);
+    const uint64_t own = f->free != nullptr ? 0 : durable_own_allowance(c, c->round_us, f);
     if (own == 0) {
         return 0;
     }
@@ -132,7 +132,7 @@ uint32_t durable_demand(const struct core *c, const struct function_state *f)
         count = jobs_startable(f->jobs, c->round_us, rate_horizon_us(f));
     }
     /* A function gives up its turn while it waits for capacity, but not its claim. */
-    if (count == 0 && f->pending_us != 0 && f->instances == NULL) {
+    if (count == 0 && f->pending_us != 0 && f->instances == nullptr) {
         count = 1;
     }
     return (uint32_t)smaller(smaller(count, own), CORE_INSTANCES_MAX);

@@ -41,7 +41,7 @@ struct status drain_ask(struct core *c, struct core_time now, const struct admin
         return status_fail(msg, STATUS_INVALID, "the deadline of a drain is at most 24 hours");
     }
     bool at_once = strcmp(arg_find(a, "now"), "true") == 0;
-    if (n != NULL && (at_once || text[0] != '\0' || !n->drain.on)) {
+    if (n != nullptr && (at_once || text[0] != '\0' || !n->drain.on)) {
         n->drain.deadline_us = at_once           ? now.mono_us
                                : text[0] != '\0' ? now.mono_us + ms * 1000
                                                  : 0;
@@ -60,7 +60,7 @@ void drain_look(struct core *c, struct core_time now, struct node *n)
                             .since_us = now.mono_us,
                             .deadline_us = on ? n->drain.deadline_us : 0};
     n->drain = d;
-    for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
+    for (struct instance *i = n->instances; i != nullptr; i = i->node_next) {
         i->function->draining = on ? i->function->draining + 1 : i->function->draining - 1;
         i->leaving.closed &= i->leaving.ordered != LEAVE_NONE;
         instance_changed(c, i);
@@ -86,7 +86,7 @@ static uint64_t work_until_us(struct core_time now, const struct instance *i)
         uint64_t end_us = (a->stream.lasts ? closed_us : a->sent_us) + a->attempt_ms * 1000;
         until_us = end_us > until_us ? end_us : until_us;
     }
-    if (i->foreign > 0 && f->current != NULL) {
+    if (i->foreign > 0 && f->current != nullptr) {
         const bool may_be_recent = instance_has_streams(i) || i->background;
         uint64_t end_us = (may_be_recent ? closed_us : i->node->drain.since_us) +
                           (uint64_t)successor(i)->revision->spec.timeout_ms * 1000;
@@ -141,10 +141,10 @@ void drain_explain(const struct instance *i, struct core_time now, char *out, si
 void drain_heartbeat(struct node *n, const struct heartbeat *h)
 {
     /* results_kept is one more than the agent holds. */
-    n->drain.clean = n->instances == NULL && h->instances_count == 0 && h->results_kept == 1;
+    n->drain.clean = n->instances == nullptr && h->instances_count == 0 && h->results_kept == 1;
 }
 
 bool drain_is_over(const struct node *n)
 {
-    return n->drain.on && node_ready(n) && n->instances == NULL && n->drain.clean;
+    return n->drain.on && node_ready(n) && n->instances == nullptr && n->drain.clean;
 }

@@ -23,7 +23,7 @@ void eviction_begin(struct core_time now, struct function_state *f)
 {
     const bool is_for_deploy =
         rollout_wanted(f) > 0 || f->trial_start.state == TRIAL_START_REQUESTED;
-    if (is_for_deploy && f->canary == NULL && !has_ready_instance(f)) {
+    if (is_for_deploy && f->canary == nullptr && !has_ready_instance(f)) {
         wait_begin(now, f);
     }
 }
@@ -37,7 +37,7 @@ bool eviction_resume(struct core_time now, struct function_state *f)
 {
     struct instance *stopping[STOPPING_COUNTED_MAX];
     size_t count = 0;
-    for (struct instance *i = f->instances; i != NULL && count < STOPPING_COUNTED_MAX;
+    for (struct instance *i = f->instances; i != nullptr && count < STOPPING_COUNTED_MAX;
          i = i->next) {
         if (is_stopping_old(now, i)) {
             stopping[count++] = i;
@@ -89,10 +89,10 @@ void eviction_round(struct core_time now, struct function_state *f)
 
 bool eviction_is_awaited(const struct function_state *f)
 {
-    return f->eviction.until_us != 0 && f->canary == NULL && !trial_is_lost(f);
+    return f->eviction.until_us != 0 && f->canary == nullptr && !trial_is_lost(f);
 }
 
 bool eviction_is_for_current(const struct function_state *f)
 {
-    return f->current != NULL && digest_compare(&f->eviction.revision, &f->current->id) == 0;
+    return f->current != nullptr && digest_compare(&f->eviction.revision, &f->current->id) == 0;
 }

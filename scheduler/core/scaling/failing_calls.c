@@ -106,7 +106,7 @@ void failing_calls_note(struct core_time now, const struct attempt *a, const str
     struct failing_calls *k = &i->function->failing;
     const bool failed = attempt_has_failed(a, code);
     /* The retries of one bad input are not several failures. */
-    const bool repeated = a->job != NULL && a->job->failures + a->job->crashes > 0;
+    const bool repeated = a->job != nullptr && a->job->failures + a->job->crashes > 0;
     if (!instance_is_current(i) || i->forced || (failed ? repeated : code != STATUS_OK)) {
         return;
     }
@@ -132,7 +132,7 @@ void failing_calls_changed(struct function_state *f)
     struct failing_calls *k = &f->failing;
     const bool blamed = !digest_is_zero(&k->before.revision) && is_worse(&k->current, &k->before);
     const struct call_results before = blamed ? k->before : k->current;
-    *k = f->current == NULL
+    *k = f->current == nullptr
              ? (struct failing_calls){}
              : (struct failing_calls){.current.revision = f->current->id, .before = before};
 }
@@ -155,10 +155,10 @@ bool failing_calls_found(struct core_time now, const struct function_state *f)
 static bool came_back(const struct catalog_revision *current)
 {
     const struct catalog_revision *r = current->next;
-    while (r != NULL && r->order == 0 && r->proof != PROOF_UNKNOWN) {
+    while (r != nullptr && r->order == 0 && r->proof != PROOF_UNKNOWN) {
         r = r->next;
     }
-    return r != NULL;
+    return r != nullptr;
 }
 
 /* NULL: the revision has worked, came back by a rollback, or fails hardly more than the one before.
@@ -171,18 +171,18 @@ static const struct catalog_revision *rollback_target(const struct core *c,
     const bool is_new =
         !digest_is_zero(&k->before.revision) || c->catalog.time_ms - f->current->time_ms < DAY_MS;
     if (came_back(f->current) || !is_new || !is_worse(&k->current, &k->before)) {
-        return NULL;
+        return nullptr;
     }
     const struct catalog_revision *to = catalog_revision_find(known, &k->before.revision);
-    if (to == NULL || to == f->current || revision_is_rolled_back(f, to) ||
+    if (to == nullptr || to == f->current || revision_is_rolled_back(f, to) ||
         !proof_may_have_served(revision_proof(f, to))) {
         to = revision_previous(f, known);
     }
     struct errmsg ignored;
-    return to != NULL && proof_may_have_served(revision_proof(f, to)) &&
+    return to != nullptr && proof_may_have_served(revision_proof(f, to)) &&
                    status_is_ok(isolation_allow(&c->catalog, &to->spec, "", &ignored))
                ? to
-               : NULL;
+               : nullptr;
 }
 
 bool failing_calls_explain(const struct core *c, struct core_time now,
@@ -198,7 +198,7 @@ bool failing_calls_explain(const struct core *c, struct core_time now,
     out->failures = !most ? m.last_failed : k->raised ? recent_failures(k) : streak(k->recent);
     const uint32_t count = !most ? m.last_count : k->raised ? k->recent_count : out->failures;
     out->rollback = rollback_target(c, f);
-    if (out->rollback == NULL) {
+    if (out->rollback == nullptr) {
         (void)snprintf(out->command, sizeof out->command, "skep logs %s", f->name);
     } else {
         digest_format(&f->current->id, revision);

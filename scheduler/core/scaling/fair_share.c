@@ -28,7 +28,7 @@ struct resources revision_request(const struct revision_state *s)
 
 struct resources function_request(const struct function_state *f)
 {
-    return f->current == NULL ? (struct resources){} : revision_request(f->next);
+    return f->current == nullptr ? (struct resources){} : revision_request(f->next);
 }
 
 struct resources instance_resources(const struct instance *i)
@@ -97,10 +97,10 @@ static struct share_parts parts_of(const struct core *c, const struct function_s
 static void parts_set(struct function_state *f, enum share_kind kind, struct share_parts parts)
 {
     struct share_sums **sums = &f->space->share.sums[f->share.priority][kind];
-    if (*sums == NULL && parts.base + parts.surplus > 0) {
+    if (*sums == nullptr && parts.base + parts.surplus > 0) {
         *sums = mem_must(mem_zalloc(1, sizeof **sums));
     }
-    if (*sums != NULL) {
+    if (*sums != nullptr) {
         share_sums_change(*sums, f->share.parts[kind], parts);
     }
     f->share.parts[kind] = parts;
@@ -120,9 +120,9 @@ static void parts_update(const struct core *c, struct function_state *f)
 void fair_share_follow(struct core *c, struct function_state *f)
 {
     struct function_share *s = &f->share;
-    if (s->prev != NULL) {
+    if (s->prev != nullptr) {
         DL_DELETE2(c->shares.holders[s->priority], f, share.prev, share.next);
-        s->prev = NULL;
+        s->prev = nullptr;
     }
     parts_update(c, f);
     if (holdings_total(s->held).instances > 0) {
@@ -228,7 +228,7 @@ void fair_share_rescale(struct core *c)
     /* A small change is not worth a pass over all functions. */
     if (llabs(ratio - c->shares.bytes_per_cpu_milli) > ratio / 10) {
         c->shares.bytes_per_cpu_milli = ratio;
-        for (struct function_state *f = c->functions; f != NULL; f = function_state_next(f)) {
+        for (struct function_state *f = c->functions; f != nullptr; f = function_state_next(f)) {
             parts_update(c, f);
         }
     }
@@ -255,10 +255,10 @@ struct rank fair_share_rank(const struct core *c, const struct function_state *f
     const struct resources common = on_common_nodes(f, before);
     const int64_t level = level_of(c, f, common, kind);
     int64_t total = share_of(c, common, kind);
-    if (sums != NULL && common.instances == 0) {
+    if (sums != nullptr && common.instances == 0) {
         const int64_t size = kind == SHARE_GPU ? SHARE_MAX : share_of(c, function_request(f), kind);
         total += share_tree_filled(&sums->first, size, own.first);
-    } else if (sums != NULL) {
+    } else if (sums != nullptr) {
         total += sums->base - own.base;
         total += share_levels_through(&sums->surplus, level) - share_parts_through(own, level);
     }
@@ -316,14 +316,14 @@ static void check_function(const struct core *c, const struct function_state *f,
                            struct resources total[HOLDINGS])
 {
     struct resources held[HOLDINGS] = {};
-    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+    for (const struct instance *i = f->instances; i != nullptr; i = i->next) {
         CHECK(i->holding == holding_of(i));
         holdings_add(held, i, 1);
         holdings_add(total, i, 1);
     }
     CHECK(memcmp(held, f->share.held, sizeof held) == 0);
-    CHECK((f->share.prev != NULL) == (holdings_total(held).instances > 0));
-    CHECK_IMPLIES(f->share.prev != NULL, f->share.priority == f->priority);
+    CHECK((f->share.prev != nullptr) == (holdings_total(held).instances > 0));
+    CHECK_IMPLIES(f->share.prev != nullptr, f->share.priority == f->priority);
     for (enum share_kind kind = 0; kind < SHARE_KINDS; kind++) {
         const struct share_parts parts = parts_of(c, f, kind);
         CHECK(memcmp(&parts, &f->share.parts[kind], sizeof parts) == 0);
@@ -334,13 +334,13 @@ static void check_function(const struct core *c, const struct function_state *f,
 static void check_sums(const struct namespace_state *n, uint32_t priority, enum share_kind kind)
 {
     const struct share_sums *kept = n->share.sums[priority][kind];
-    if (kept == NULL) {
+    if (kept == nullptr) {
         return;
     }
-    const int64_t level = n->functions == NULL ? 0 : n->functions->share.parts[kind].surplus;
+    const int64_t level = n->functions == nullptr ? 0 : n->functions->share.parts[kind].surplus;
     struct share_sums sums = {};
     int64_t surplus = 0, through = 0;
-    for (const struct function_state *f = n->functions; f != NULL; f = f->space_next) {
+    for (const struct function_state *f = n->functions; f != nullptr; f = f->space_next) {
         const struct share_parts parts = f->share.parts[kind];
         if (f->share.priority == priority) {
             share_sums_change(&sums, (struct share_parts){},
@@ -356,9 +356,9 @@ static void check_sums(const struct namespace_state *n, uint32_t priority, enum 
 
 void fair_share_check(const struct core *c)
 {
-    for (const struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
+    for (const struct namespace_state *n = c->namespaces; n != nullptr; n = n->hh.next) {
         struct resources total[HOLDINGS] = {};
-        for (const struct function_state *f = n->functions; f != NULL; f = f->space_next) {
+        for (const struct function_state *f = n->functions; f != nullptr; f = f->space_next) {
             check_function(c, f, total);
         }
         CHECK(memcmp(total, n->share.held, sizeof total) == 0);

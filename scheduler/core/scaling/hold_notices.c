@@ -41,7 +41,7 @@ static int64_t until(uint64_t now_us, uint64_t then_us)
 
 static int64_t grace_us(const struct core *c, const struct function_state *f, enum hold_cause cause)
 {
-    const bool builds = f->current != NULL && f->current->spec.builder != 0;
+    const bool builds = f->current != nullptr && f->current->spec.builder != 0;
     const int64_t usual_us = cause == HOLD_CAUSE_PRIORITY ? GRACE_US_MIN
                              : builds                     ? BUILD_GRACE_US
                                                           : GRACE_US;
@@ -103,7 +103,7 @@ int64_t hold_timeout_left_us(const struct core *c, struct core_time now, const s
 struct hold_ending hold_ending_of(const struct core *c, const struct instance *i)
 {
     struct hold_ending e = {.reason = ""};
-    if (i == NULL || !instance_takes_held_calls(i)) {
+    if (i == nullptr || !instance_takes_held_calls(i)) {
         return e;
     }
     const struct core_time now = c->gate.now;
@@ -115,8 +115,8 @@ struct hold_ending hold_ending_of(const struct core *c, const struct instance *i
     if (i->node->drain.on && i->node->drain.deadline_us != 0) {
         keep_earlier(&e, "its node is draining", until(now.mono_us, i->node->drain.deadline_us));
     }
-    for (const struct attempt *a = i->attempts; a != NULL; a = a->next) {
-        if (a->job != NULL && a->attempt_ms >= ANNOUNCED_TIMEOUT_MS_MIN &&
+    for (const struct attempt *a = i->attempts; a != nullptr; a = a->next) {
+        if (a->job != nullptr && a->attempt_ms >= ANNOUNCED_TIMEOUT_MS_MIN &&
             hold_timeout_left_us(c, now, a) <= GRACE_US) {
             keep_earlier(&e, "it reaches its timeout", hold_timeout_left_us(c, now, a));
         }

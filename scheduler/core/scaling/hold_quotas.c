@@ -51,9 +51,9 @@ static void namespace_check(struct core *c, struct core_time now, struct namespa
 {
     n->holds_run = false;
     struct resources used = resources_add(n->share.held[HOLDING_STAYING], n->surge, -1);
-    for (const struct function_state *f = n->functions; f != NULL; f = f->space_next) {
-        struct instance *i = f->hold != HOLD_NONE ? f->instances : NULL;
-        for (; i != NULL; i = i->next) {
+    for (const struct function_state *f = n->functions; f != nullptr; f = f->space_next) {
+        struct instance *i = f->hold != HOLD_NONE ? f->instances : nullptr;
+        for (; i != nullptr; i = i->next) {
             c->holds_run = n->holds_run = true;
             if (i->spent && i->holding == HOLDING_LEAVING) {
                 leaving_check(c, now, i, &used);
@@ -69,7 +69,7 @@ void hold_quotas_tick(struct core *c, struct core_time now)
     }
     c->hold_quotas_us = now.mono_us + CHECK_EVERY_US;
     c->holds_run = false;
-    for (struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
+    for (struct namespace_state *n = c->namespaces; n != nullptr; n = n->hh.next) {
         if (n->holds_run) {
             namespace_check(c, now, n);
         }

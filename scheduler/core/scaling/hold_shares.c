@@ -45,7 +45,7 @@ static uint32_t gpus_of_kind(const struct function_state *f, const struct node *
     uint32_t count = 0;
     for (size_t k = 0; k < n->gpu.gpus_count; k++) {
         count += gpu_is_of_kind(&n->gpu.gpus[k], function_next_spec(f)) &&
-                 (i == NULL || fleet_hold_has_gpu(i->hold, n->gpu.gpus[k].uuid));
+                 (i == nullptr || fleet_hold_has_gpu(i->hold, n->gpu.gpus[k].uuid));
     }
     return count;
 }
@@ -60,7 +60,7 @@ static struct resources usable_part(const struct function_state *f, const struct
 
 static void unusable_add(const struct function_state *f, const struct node *n, bool node_is_usable)
 {
-    for (const struct instance *i = n->instances; i != NULL; i = i->node_next) {
+    for (const struct instance *i = n->instances; i != nullptr; i = i->node_next) {
         struct resources r = instance_resources(i), *sum = &i->function->space->unusable;
         r = node_is_usable ? resources_add(r, usable_part(f, i), -1) : r;
         *sum = resources_add(*sum, r, i->holding != HOLDING_NONE);
@@ -72,12 +72,12 @@ static struct resources nodes_survey(struct core *c, const struct function_state
 {
     struct resources all = {};
     uint64_t instances = 0;
-    for (struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
+    for (struct namespace_state *n = c->namespaces; n != nullptr; n = n->hh.next) {
         n->unusable = (struct resources){};
     }
-    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+    for (const struct node *n = c->nodes; n != nullptr; n = n->hh.next) {
         const bool usable = is_usable(f, n);
-        const uint32_t gpus = gpus_of_kind(f, n, NULL), healthy = fleet_node_gpus(n->placed);
+        const uint32_t gpus = gpus_of_kind(f, n, nullptr), healthy = fleet_node_gpus(n->placed);
         if (usable) {
             all.cpu_millis += n->cpu_millis;
             all.memory_bytes += resources_bytes(n->memory_bytes);
@@ -96,11 +96,11 @@ static struct resources nodes_survey(struct core *c, const struct function_state
 void hold_shares_update(struct core *c, struct core_time now, struct function_state *f)
 {
     struct hold_shares *s = f->hold_shares;
-    if (!c->holds_run || (s != NULL && now.mono_us - s->updated_us < UPDATE_EVERY_US)) {
+    if (!c->holds_run || (s != nullptr && now.mono_us - s->updated_us < UPDATE_EVERY_US)) {
         return;
     }
     size_t count = 1;
-    for (const struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
+    for (const struct namespace_state *n = c->namespaces; n != nullptr; n = n->hh.next) {
         count += n->holds_run;
     }
     mem_free(s);
@@ -109,7 +109,7 @@ void hold_shares_update(struct core *c, struct core_time now, struct function_st
 
     const struct resources all = nodes_survey(c, f);
     int64_t weights = f->space->quota.weight, gpu_weights = weights;
-    for (const struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
+    for (const struct namespace_state *n = c->namespaces; n != nullptr; n = n->hh.next) {
         const struct resources held = resources_add(holdings_total(n->share.held), n->unusable, -1);
         weights += n != f->space && held.instances > 0 ? n->quota.weight : 0;
         gpu_weights += n != f->space && held.gpu_millis > 0 ? n->quota.weight : 0;
@@ -155,7 +155,7 @@ static bool exceeds_share(const struct claimant *k, const struct victim *v)
                                                      [QUOTA_GPUS] = 1u << FLEET_CHECK_GPU};
     const struct function_state *f = k->function;
     const struct instance *i = v->instance;
-    const uint32_t lacking = fleet_failing(f->group, i->node->placed, NULL, 0);
+    const uint32_t lacking = fleet_failing(f->group, i->node->placed, nullptr, 0);
     for (enum quota_resource r = 0; r < QUOTA_RESOURCES; r++) {
         const int64_t request = quota_amount(function_request(f), r) * (f->claim.granted + 1);
         if ((lacking & checks[r]) != 0 && reserved_amount(usable_part(f, i), r) > 0 &&
@@ -185,7 +185,7 @@ static bool may_end(const struct claimant *k, const struct victim *v)
     }
     return g->priority != f->priority
                ? g->priority < f->priority
-               : g->space != f->space && f->hold_shares != NULL && exceeds_share(k, v);
+               : g->space != f->space && f->hold_shares != nullptr && exceeds_share(k, v);
 }
 
 int64_t hold_shares_interrupt_us(const struct claimant *k, const struct victim *v)
@@ -221,7 +221,7 @@ static bool uses_gpus(const struct function_state *f)
 static size_t instances_lacking(const struct claimant *k)
 {
     size_t count = 0;
-    for (const struct function_state *g = k->function->space->functions; g != NULL;
+    for (const struct function_state *g = k->function->space->functions; g != nullptr;
          g = g->space_next) {
         if (g->pending_us != 0 && !g->pending_for_good && !g->obstacles.quota &&
             g->priority == k->function->priority && uses_gpus(g) == uses_gpus(k->function) &&
@@ -260,7 +260,7 @@ static void further_choose(struct further *s, const struct preemption_plan *p,
                            const struct namespace_state *n, bool notified)
 {
     const struct claimant *k = s->claimant;
-    for (const struct function_state *g = n->functions; g != NULL; g = g->space_next) {
+    for (const struct function_state *g = n->functions; g != nullptr; g = g->space_next) {
         struct instance *i = g->instances;
         const bool suits = g->hold != HOLD_NONE && (!uses_gpus(g) || uses_gpus(k->function));
         for (uint32_t left = suits ? g->instances_count : 0;
@@ -293,7 +293,7 @@ static void further_notify(struct further *s, const struct preemption_plan *p,
 
 void hold_shares_notify(struct core *c, const struct claimant *k, const struct preemption_plan *p)
 {
-    const struct namespace_state *space = NULL;
+    const struct namespace_state *space = nullptr;
     size_t count = 0;
     for (const struct victim *v = p->victims; v < p->victims + p->count; v++) {
         const enum hold_cause cause = cause_of(k->function, v->instance);
@@ -307,7 +307,7 @@ void hold_shares_notify(struct core *c, const struct claimant *k, const struct p
             count++;
         }
     }
-    const size_t lacking = space != NULL ? instances_lacking(k) : 0;
+    const size_t lacking = space != nullptr ? instances_lacking(k) : 0;
     if (lacking > 1) {
         struct further s = {.core = c, .claimant = k, .wanted = (lacking - 1) * count};
         further_notify(&s, p, space);

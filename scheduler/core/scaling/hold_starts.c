@@ -12,13 +12,13 @@
 
 static bool needs_instance(const struct core *c, const struct job *j)
 {
-    return j->lane != NULL && !j->has_held && j->index > c->inherited_index;
+    return j->lane != nullptr && !j->has_held && j->index > c->inherited_index;
 }
 
 struct job *hold_starts_find_waiting(const struct core *c, struct id128 hold)
 {
     struct job *j = jobs_find(&c->catalog.jobs, hold);
-    return j != NULL && needs_instance(c, j) ? j : NULL;
+    return j != nullptr && needs_instance(c, j) ? j : nullptr;
 }
 
 struct revision_state *hold_starts_side(const struct core *c, const struct function_state *f,
@@ -27,7 +27,7 @@ struct revision_state *hold_starts_side(const struct core *c, const struct funct
     struct digest named;
     struct revision_state *s =
         hold_revision_of(c, hold, &named) ? revision_state_find(f, &named) : f->side;
-    return s != NULL && s->revision != NULL ? s : NULL;
+    return s != nullptr && s->revision != nullptr ? s : nullptr;
 }
 
 static bool awaits_hold(const struct instance *i)
@@ -39,10 +39,10 @@ static bool awaits_hold(const struct instance *i)
 static uint32_t covered_mark(const struct core *c, const struct function_state *f, bool mark)
 {
     uint32_t plain = 0;
-    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
-        struct job *j = awaits_hold(i) ? hold_starts_find_waiting(c, i->dedicated) : NULL;
+    for (const struct instance *i = f->instances; i != nullptr; i = i->next) {
+        struct job *j = awaits_hold(i) ? hold_starts_find_waiting(c, i->dedicated) : nullptr;
         plain += awaits_hold(i) && id_is_zero(i->dedicated);
-        if (j != NULL) {
+        if (j != nullptr) {
             j->is_covered = mark;
         }
     }
@@ -63,8 +63,8 @@ static void lane_search(const struct core *c, struct core_time now, const struct
     const uint64_t allowed =
         jobs_tenant_allowance(l->key.tenant, l->jobs->function, now.mono_us, 0);
     uint64_t covered = 0;
-    for (const struct job *j = l->jobs; j != NULL && covered < allowed; j = j->next) {
-        if (hold_starts_find_waiting(c, j->id) == NULL) {
+    for (const struct job *j = l->jobs; j != nullptr && covered < allowed; j = j->next) {
+        if (hold_starts_find_waiting(c, j->id) == nullptr) {
             continue;
         }
         if (j->has_options ? j->is_covered : s->plain > 0) {
@@ -75,7 +75,7 @@ static void lane_search(const struct core *c, struct core_time now, const struct
         if (j->has_options && s->skips_options) {
             continue;
         }
-        if (s->best == NULL || j->tenant->running + covered < s->best_load) {
+        if (s->best == nullptr || j->tenant->running + covered < s->best_load) {
             s->best = j;
             s->best_load = j->tenant->running + covered;
         }
@@ -87,8 +87,8 @@ static const struct job *next_find(const struct core *c, struct core_time now,
                                    const struct function_state *f, bool skips_options)
 {
     struct search s = {.plain = covered_mark(c, f, true), .skips_options = skips_options};
-    for (uint32_t priority = SPAWN_PRIORITY_MAX; priority > 0 && s.best == NULL; priority--) {
-        for (const struct job_lane *l = f->jobs->lanes[priority]; l != NULL; l = l->next) {
+    for (uint32_t priority = SPAWN_PRIORITY_MAX; priority > 0 && s.best == nullptr; priority--) {
+        for (const struct job_lane *l = f->jobs->lanes[priority]; l != nullptr; l = l->next) {
             lane_search(c, now, l, &s);
         }
     }
@@ -102,16 +102,16 @@ static const struct job *next_choose(const struct core *c, struct core_time now,
     /* A hold whose options exclude every node must not block the holds without options. */
     const struct job *j = f->dedicates && f->pending_for_good && f->pending_us != 0
                               ? next_find(c, now, f, true)
-                              : NULL;
-    return j == NULL && f->dedicates ? next_find(c, now, f, false) : j;
+                              : nullptr;
+    return j == nullptr && f->dedicates ? next_find(c, now, f, false) : j;
 }
 
 /* A hold that may have had an instance waits only for the report of its node, or for its end. */
 static bool any_needs_instance(const struct core *c, const struct function_state *f)
 {
     for (uint32_t priority = SPAWN_PRIORITY_MAX; priority > 0; priority--) {
-        for (const struct job_lane *l = f->jobs->lanes[priority]; l != NULL; l = l->next) {
-            for (const struct job *j = l->jobs; j != NULL; j = j->next) {
+        for (const struct job_lane *l = f->jobs->lanes[priority]; l != nullptr; l = l->next) {
+            for (const struct job *j = l->jobs; j != nullptr; j = j->next) {
                 if (needs_instance(c, j)) {
                     return true;
                 }
@@ -123,39 +123,39 @@ static bool any_needs_instance(const struct core *c, const struct function_state
 
 bool hold_starts_choose(struct core *c, struct core_time now, struct function_state *f)
 {
-    if (f->base != NULL && !any_needs_instance(c, f)) {
+    if (f->base != nullptr && !any_needs_instance(c, f)) {
         if (now.mono_us >= f->jobs_pause_us) {
             c->holds_checked = false; /* A hold waits again if the log has refused its end. */
         }
         return false;
     }
     const struct job *j = next_choose(c, now, f);
-    if (f->base != NULL && (j != NULL ? hold_starts_side(c, f, j) : f->side) != f->next) {
+    if (f->base != nullptr && (j != nullptr ? hold_starts_side(c, f, j) : f->side) != f->next) {
         return false;
     }
-    const struct id128 next = j != NULL && j->has_options ? j->id : (struct id128){};
+    const struct id128 next = j != nullptr && j->has_options ? j->id : (struct id128){};
     if (id_compare(next, f->next_hold) != 0) {
         f->next_hold = next;
         function_group_ask(c, f);
     }
-    return j != NULL || !f->dedicates;
+    return j != nullptr || !f->dedicates;
 }
 
 static void trim(struct core *c, struct core_time now, struct function_state *f)
 {
     uint64_t plain = 0;
     f->dedicates = false;
-    for (const struct job *j = f->jobs->lists[JOB_LIST_QUEUED]; j != NULL; j = j->list_next) {
-        plain += !j->has_options && hold_starts_find_waiting(c, j->id) != NULL;
+    for (const struct job *j = f->jobs->lists[JOB_LIST_QUEUED]; j != nullptr; j = j->list_next) {
+        plain += !j->has_options && hold_starts_find_waiting(c, j->id) != nullptr;
         f->dedicates = f->dedicates || (j->has_options && !j->has_held);
     }
-    for (struct instance *i = f->instances; i != NULL; i = i->next) {
+    for (struct instance *i = f->instances; i != nullptr; i = i->next) {
         if (!awaits_hold(i)) {
             continue;
         }
         if (id_is_zero(i->dedicated) && plain > 0) {
             plain--;
-        } else if (hold_starts_find_waiting(c, i->dedicated) == NULL) {
+        } else if (hold_starts_find_waiting(c, i->dedicated) == nullptr) {
             instance_retire(c, now, i, "its sandbox has ended");
         }
     }
@@ -166,12 +166,12 @@ void hold_starts_round(struct core *c, struct core_time now, struct function_sta
     if (f->dedicates) {
         trim(c, now, f);
     }
-    if (f->held_canary == NULL) {
+    if (f->held_canary == nullptr) {
         return;
     }
     const struct job *j = next_choose(c, now, f);
     struct revision_state *next =
-        j != NULL && hold_starts_side(c, f, j) == f->held_canary ? f->held_canary : f->side;
+        j != nullptr && hold_starts_side(c, f, j) == f->held_canary ? f->held_canary : f->side;
     if (next != f->next) {
         f->next = next;
         claim_forget(c, f);
@@ -183,22 +183,22 @@ void hold_starts_round(struct core *c, struct core_time now, struct function_sta
 struct job *hold_starts_take(struct core *c, struct core_time now, const struct function_state *f,
                              struct instance **out)
 {
-    for (struct instance *i = f->free; i != NULL; i = i->free_next) {
+    for (struct instance *i = f->free; i != nullptr; i = i->free_next) {
         struct job *j = hold_starts_find_waiting(c, i->dedicated);
-        if (j != NULL && status_is_ok(hold_rights_check(c, j, NULL)) &&
+        if (j != nullptr && status_is_ok(hold_rights_check(c, j, nullptr)) &&
             jobs_tenant_take(j->tenant, f->jobs, now.mono_us)) {
             jobs_take(&c->catalog.jobs, j);
             *out = i;
             return j;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct instance *hold_starts_find_plain(const struct function_state *f)
 {
     struct instance *i = f->free;
-    while (i != NULL && !id_is_zero(i->dedicated)) {
+    while (i != nullptr && !id_is_zero(i->dedicated)) {
         i = i->free_next;
     }
     return i;
@@ -209,7 +209,7 @@ void hold_starts_ready(struct core *c, const struct instance *i)
     struct arena a = {};
     const struct function_spec spec = {.name = i->function->name,
                                        .image = hold_choice_of(c, i->dedicated, &a).options.image};
-    if (spec.image != NULL) {
+    if (spec.image != nullptr) {
         node_image_add(c, i->node, &spec);
     }
     arena_close(&a);

@@ -47,8 +47,8 @@ static bool holds_more(const struct function_state *f, const struct function_sta
 static void holders_insert(const struct function_state *f, const struct function_state *g,
                            const struct function_state *top[HOLDERS_SHOWN])
 {
-    for (size_t k = 0; k < HOLDERS_SHOWN && g != NULL; k++) {
-        if (top[k] == NULL || holds_more(f, g, top[k])) {
+    for (size_t k = 0; k < HOLDERS_SHOWN && g != nullptr; k++) {
+        if (top[k] == nullptr || holds_more(f, g, top[k])) {
             const struct function_state *displaced = top[k];
             top[k] = g;
             g = displaced;
@@ -59,8 +59,8 @@ static void holders_insert(const struct function_state *f, const struct function
 void holders_explain(const struct core *c, const struct function_state *f, bool for_asker,
                      char out[HOLDERS_TEXT_BYTES])
 {
-    const struct function_state *top[HOLDERS_SHOWN] = {NULL};
-    for (const struct function_state *g = f->space->functions; g != NULL; g = g->space_next) {
+    const struct function_state *top[HOLDERS_SHOWN] = {nullptr};
+    for (const struct function_state *g = f->space->functions; g != nullptr; g = g->space_next) {
         if (g != f && is_in_the_way(f, holdings_total(g->share.held)) &&
             (!for_asker || gate_sees(c, g->name))) {
             holders_insert(f, g, top);
@@ -68,14 +68,14 @@ void holders_explain(const struct core *c, const struct function_state *f, bool 
     }
     char held[HOLDINGS_TEXT_BYTES];
     out[0] = '\0';
-    for (size_t k = 0; k < (for_asker ? HOLDERS_SHOWN : 1) && top[k] != NULL; k++) {
+    for (size_t k = 0; k < (for_asker ? HOLDERS_SHOWN : 1) && top[k] != nullptr; k++) {
         const size_t used = strlen(out);
         holders_format(holdings_total(top[k]->share.held), held);
         (void)snprintf(out + used, HOLDERS_TEXT_BYTES - used, "%s%s, with priority %u, holds %s",
                        k == 0 ? "" : "; ", top[k]->name, top[k]->priority, held);
     }
     struct resources others = {};
-    for (const struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
+    for (const struct namespace_state *n = c->namespaces; n != nullptr; n = n->hh.next) {
         const struct resources total = holdings_total(n->share.held);
         others = resources_add(others, total, n != f->space && is_in_the_way(f, total));
     }

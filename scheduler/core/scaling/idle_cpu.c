@@ -53,13 +53,13 @@ bool idle_cpu_release_early(struct core *c)
 {
     bool released = false;
     struct instance *i = c->idle;
-    for (uint32_t k = 0; k < EARLY_RELEASES_MAX && i != NULL; k++) {
+    for (uint32_t k = 0; k < EARLY_RELEASES_MAX && i != nullptr; k++) {
         i = i->shelf_prev;
         if (idle_cpu_due_us(i) != UINT64_MAX && function_demand(c, i->function) == 0) {
             released_set(c, i, true);
             released = true;
         }
-        i = i == c->idle ? NULL : i;
+        i = i == c->idle ? nullptr : i;
     }
     return released;
 }
@@ -97,7 +97,7 @@ static bool works_and_stays(const struct instance *i)
 static bool has_excess_at_work(const struct node *n)
 {
     uint64_t cpu_millis = 0;
-    for (const struct instance *i = n->instances; i != NULL; i = i->node_next) {
+    for (const struct instance *i = n->instances; i != nullptr; i = i->node_next) {
         cpu_millis += works_and_stays(i) ? i->cpu_millis : 0;
     }
     return cpu_millis > n->cpu_millis;
@@ -112,22 +112,22 @@ static bool is_last_of_minimum(const struct instance *i)
  * goes. If scaling.min needs it, it serves until it is replaced. */
 static void evict_last(struct core *c, struct core_time now, const struct node *n)
 {
-    struct instance *last = NULL;
+    struct instance *last = nullptr;
     struct rank last_rank = {};
-    for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
+    for (struct instance *i = n->instances; i != nullptr; i = i->node_next) {
         if (!works_and_stays(i)) {
             continue;
         }
         const struct rank rank = fair_share_rank_of(c, i, SHARE_COMPUTE);
-        const bool by_minimum = last != NULL && rank.priority == last_rank.priority &&
+        const bool by_minimum = last != nullptr && rank.priority == last_rank.priority &&
                                 is_last_of_minimum(i) != is_last_of_minimum(last);
-        if (last == NULL ||
+        if (last == nullptr ||
             (by_minimum ? is_last_of_minimum(last) : rank_compare(rank, last_rank) >= 0)) {
             last = i;
             last_rank = rank;
         }
     }
-    CHECK(last != NULL);
+    CHECK(last != nullptr);
     decisions_of(c, now, ABOUT(.function = last->function->name),
                  "an instance on %s is evicted: idle instances there got work, and the node's CPU "
                  "is overbooked",

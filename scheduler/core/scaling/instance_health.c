@@ -47,12 +47,12 @@ static uint64_t backoff_us(const struct instance *i)
 
 static bool is_watched(const struct instance *i)
 {
-    return i->side->revision != NULL && spec_health_lasts(&i->side->revision->spec);
+    return i->side->revision != nullptr && spec_health_lasts(&i->side->revision->spec);
 }
 
 static void sign_describe(const struct revision_state *s, uint32_t probe, char out[CAUSE_BYTES])
 {
-    const char *path = s->revision != NULL ? s->revision->spec.web_ready : "web.ready";
+    const char *path = s->revision != nullptr ? s->revision->spec.web_ready : "web.ready";
     if (probe == 0) {
         (void)snprintf(out, CAUSE_BYTES, "its responses keep timing out without a byte of body");
     } else if (probe == PROBE_UNANSWERED) {
@@ -72,7 +72,7 @@ static bool is_to_blame(const struct instance *i)
 {
     const struct instance_health *h = &i->health;
     const bool keeps_failing =
-        h->failures >= HEALTH_FAILURES_MAX && i->function->canary == NULL &&
+        h->failures >= HEALTH_FAILURES_MAX && i->function->canary == nullptr &&
         (h->stalls || h->has_succeeded || i->side->health.succeeded_us > h->first_us);
     return (keeps_failing || h->probe != 0) && i->counted == INSTANCE_READY &&
            !instance_is_leaving(i);
@@ -83,7 +83,7 @@ static bool is_to_blame(const struct instance *i)
 static bool awaits_trial(struct core_time now, const struct instance *i)
 {
     bool tried = now.mono_us < i->side->backoff_until_us;
-    for (const struct instance *k = i->function->instances; k != NULL; k = k->next) {
+    for (const struct instance *k = i->function->instances; k != nullptr; k = k->next) {
         if (k->side == i->side && k->counted == INSTANCE_READY && k->health.probe == 0 &&
             !instance_is_leaving(k)) {
             return false;
@@ -160,7 +160,7 @@ static void acquit(struct core *c, struct core_time now, struct instance *i)
 {
     const struct function_state *f = i->function;
     leaving_revoke(c, i);
-    for (struct instance *k = f->instances; k != NULL; k = k->next) {
+    for (struct instance *k = f->instances; k != nullptr; k = k->next) {
         if (k->counted == INSTANCE_STARTING && k->side == i->side &&
             revision_state_staying(i->side) > f->bounds.max) {
             instance_retire(c, now, k, "the instance that it was to replace has recovered");
@@ -189,7 +189,7 @@ static void recovery_note(struct core *c, struct core_time now, struct instance 
 static bool is_ignored(const struct instance *i, enum status_code code)
 {
     const bool is_error = code == STATUS_FAILED || code == STATUS_OK;
-    return is_error && i->side->revision != NULL && i->side->revision->spec.ignore_errors;
+    return is_error && i->side->revision != nullptr && i->side->revision->spec.ignore_errors;
 }
 
 void instance_health_note(struct core *c, struct core_time now, const struct attempt *a,
@@ -199,7 +199,7 @@ void instance_health_note(struct core *c, struct core_time now, const struct att
     if (attempt_has_failed(a, code)) {
         /* The members of a batch fail together, and a retry says nothing new about its input. */
         const bool repeated = (i->batches && a->sent_us < i->health.last_us) ||
-                              (a->job != NULL && id_compare(a->id, i->health.last_job) == 0);
+                              (a->job != nullptr && id_compare(a->id, i->health.last_job) == 0);
         if (final || repeated || i->forced) {
             return;
         }
@@ -263,11 +263,11 @@ void instance_health_note_probe(struct core *c, struct core_time now, struct ins
 static bool sends_a_body(const struct instance *i)
 {
     const struct attempt *a = i->attempts;
-    while (a != NULL &&
+    while (a != nullptr &&
            (!stream_has_begun(&a->stream) || a->head_only || a->stream.http_status == 101)) {
         a = a->next;
     }
-    return a != NULL;
+    return a != nullptr;
 }
 
 /* An event stream may be quiet for long, so it counts only if web.idle has ended it. */
@@ -332,7 +332,7 @@ bool instance_health_explain(struct core_time now, const struct instance *i,
 bool instance_health_alert(struct core_time now, const struct function_state *f,
                            char out[REASON_BYTES_MAX])
 {
-    for (const struct revision_state *s = f->sides; s != NULL; s = s->next) {
+    for (const struct revision_state *s = f->sides; s != nullptr; s = s->next) {
         const uint64_t seen_us = s->health.unhealthy.seen_us;
         char cause[CAUSE_BYTES];
         if (seen_us != 0 && now.mono_us - seen_us < ALERT_US) {

@@ -14,7 +14,7 @@ bool instance_usable(const struct instance *i)
 {
     return i->state == INSTANCE_READY &&
            (!instance_is_leaving(i) || rollout_serves(i) || i->leaving.awaited) &&
-           node_ready(i->node) && !i->ending && i->paused_for == NULL;
+           node_ready(i->node) && !i->ending && i->paused_for == nullptr;
 }
 
 static struct instance **shelf_of(struct core *c, const struct instance *i)
@@ -43,7 +43,7 @@ void instance_keep(struct core *c, struct instance *i)
 
 void instances_unkeep(struct core *c, struct function_state *f)
 {
-    while (f->kept != NULL && function_surplus(f) > 0) {
+    while (f->kept != nullptr && function_surplus(f) > 0) {
         struct instance *i = f->kept->shelf_prev;
         shelve(c, i, SHELF_NONE);
         i->shelf = SHELF_IDLE;
@@ -108,7 +108,7 @@ void instance_remove(struct core *c, struct instance *i)
 {
     struct function_state *f = i->function;
     struct node *n = i->node;
-    CHECK(i->attempts == NULL && i->named == NULL);
+    CHECK(i->attempts == nullptr && i->named == nullptr);
     instance_foreign_clear(i);
     n->stopping -= i->state == INSTANCE_STOPPING;
     i->state = INSTANCE_ENDED;
@@ -136,7 +136,7 @@ void instance_remove(struct core *c, struct instance *i)
 
 void instances_clear(struct core *c)
 {
-    while (c->instances != NULL) {
+    while (c->instances != nullptr) {
         instance_remove(c, c->instances);
     }
 }
@@ -168,7 +168,7 @@ void instance_retire(struct core *c, struct core_time now, struct instance *i, c
 
 void instance_stop_put_off(struct core *c, struct instance *i)
 {
-    if (i->state == INSTANCE_STOPPING && !i->forced && i->function->current != NULL) {
+    if (i->state == INSTANCE_STOPPING && !i->forced && i->function->current != nullptr) {
         i->state = INSTANCE_READY;
         i->ending = true;
         i->node->stopping--;

@@ -25,9 +25,9 @@ uint64_t instance_stop_due_us(const struct instance *i)
 static uint64_t life_due_us(const struct instance *i)
 {
     const struct function_state *f = i->function;
-    const bool finishes = (i->paused_for != NULL || i->ending) && i->inflight + i->foreign > 0;
-    if (i->withheld > 0 || i->named != NULL || finishes || instance_is_leaving(i) ||
-        i->leaving.awaited || (f->canary != NULL && release_group_is_ending(f->release_group))) {
+    const bool finishes = (i->paused_for != nullptr || i->ending) && i->inflight + i->foreign > 0;
+    if (i->withheld > 0 || i->named != nullptr || finishes || instance_is_leaving(i) ||
+        i->leaving.awaited || (f->canary != nullptr && release_group_is_ending(f->release_group))) {
         return 0;
     }
     if (i->state == INSTANCE_STARTING || i->state == INSTANCE_STOPPING) {
@@ -36,7 +36,7 @@ static uint64_t life_due_us(const struct instance *i)
     if (i->inflight + i->foreign > 0 || i->shelf == SHELF_KEPT) {
         return UINT64_MAX;
     }
-    return f->warm != NULL && i->side != f->canary
+    return f->warm != nullptr && i->side != f->canary
                ? keep_warm_due_us(i)
                : i->used_us + i->side->revision->spec.idle_ms * 1000;
 }

@@ -23,21 +23,21 @@ enum {
 
 void keep_warm_close(struct function_state *f)
 {
-    if (f->warm != NULL) {
+    if (f->warm != nullptr) {
         wheel_remove(&f->warm->prewarm);
         auto_idle_close(&f->warm->rule);
         mem_free(f->warm);
-        f->warm = NULL;
+        f->warm = nullptr;
     }
 }
 
 void keep_warm_follow(struct core *c, struct core_time now, struct function_state *f)
 {
-    for (struct instance *i = f->instances; i != NULL; i = i->next) {
+    for (struct instance *i = f->instances; i != nullptr; i = i->next) {
         i->kept_until_us = 0;
     }
-    const struct function_spec *spec = f->current == NULL ? NULL : &f->current->spec;
-    if (!c->leader || spec == NULL || !spec->idle_auto || spec->concurrency == 0) {
+    const struct function_spec *spec = f->current == nullptr ? nullptr : &f->current->spec;
+    if (!c->leader || spec == nullptr || !spec->idle_auto || spec->concurrency == 0) {
         keep_warm_close(f);
         return;
     }
@@ -47,7 +47,7 @@ void keep_warm_follow(struct core *c, struct core_time now, struct function_stat
                                             .instances_max = f->bounds.max,
                                             .gpus = spec->gpu_count > 0,
                                             .schedules = spec->schedules_count > 0};
-    if (f->warm == NULL) {
+    if (f->warm == nullptr) {
         f->warm = mem_must(mem_zalloc(1, sizeof *f->warm));
         f->warm->function = f;
         auto_idle_init(&f->warm->rule, &config, now.mono_us);
@@ -68,7 +68,7 @@ void keep_warm_follow(struct core *c, struct core_time now, struct function_stat
 void keep_warm_load(struct core_time now, struct function_state *f)
 {
     struct keep_warm *w = f->warm;
-    if (w != NULL) {
+    if (w != nullptr) {
         const uint32_t needed = (f->slots + f->queued + w->concurrency - 1) / w->concurrency;
         auto_idle_note_load(&w->rule, needed, now.mono_us);
     }
@@ -76,7 +76,7 @@ void keep_warm_load(struct core_time now, struct function_state *f)
 
 void keep_warm_queued(struct core_time now, struct function_state *f)
 {
-    if (f->warm != NULL) {
+    if (f->warm != nullptr) {
         auto_idle_note_invocation(&f->warm->rule, now.mono_us);
         keep_warm_load(now, f);
     }
@@ -87,10 +87,10 @@ void keep_warm_entered(struct core_time now, struct instance *i, const struct jo
     struct function_state *f = i->function;
     i->kept_until_us = 0;
     i->prewarmed = false;
-    if (f->warm == NULL) {
+    if (f->warm == nullptr) {
         return;
     }
-    if (job == NULL || !f->warm->rule.config.schedules || !job_is_scheduled(job)) {
+    if (job == nullptr || !f->warm->rule.config.schedules || !job_is_scheduled(job)) {
         auto_idle_note_invocation(&f->warm->rule, now.mono_us);
     }
     keep_warm_load(now, f);
@@ -100,7 +100,7 @@ void keep_warm_entered(struct core_time now, struct instance *i, const struct jo
 void keep_warm_ready(const struct instance *i)
 {
     struct keep_warm *w = i->function->warm;
-    if (w == NULL || !instance_is_current(i)) {
+    if (w == nullptr || !instance_is_current(i)) {
         return;
     }
     const bool first = !w->sampled;
@@ -130,7 +130,7 @@ uint64_t keep_warm_schedule_us(const struct core *c, struct core_time now,
                                const struct function_state *f)
 {
     const struct function_spec *spec = &f->current->spec;
-    if (spec->schedules_count == 0 || durable_hold(c) != NULL) {
+    if (spec->schedules_count == 0 || durable_hold(c) != nullptr) {
         return AUTO_IDLE_NEVER;
     }
     const uint64_t wall_ms = durable_wall_ms(c, now), late_ms = AUTO_IDLE_SCHEDULE_LATE_US / 1000;
@@ -203,7 +203,7 @@ bool keep_warm_stops(const struct core *c, struct core_time now, struct instance
 bool keep_warm_is_forecast(const struct core *c, struct core_time now, const struct instance *i)
 {
     const struct keep_warm *w = i->function->warm;
-    return w != NULL && i->inflight + i->foreign == 0 && function_demand(c, i->function) == 0 &&
+    return w != nullptr && i->inflight + i->foreign == 0 && function_demand(c, i->function) == 0 &&
            (i->prewarmed ||
             (i->state == INSTANCE_READY && now.mono_us - i->used_us >= w->rule.config.floor_us));
 }
@@ -233,7 +233,7 @@ static void prewarm_plan(struct core *c, struct core_time now, struct keep_warm 
 void keep_warm_round(struct core *c, struct core_time now, struct function_state *f)
 {
     struct keep_warm *w = f->warm;
-    if (w == NULL) {
+    if (w == nullptr) {
         return;
     }
     keep_warm_load(now, f);
@@ -257,7 +257,7 @@ static void prewarm(struct core *c, struct core_time now, struct keep_warm *w)
     keep_warm_text_prewarm(&w->rule, span, why);
     auto_idle_note_prewarm(&w->rule, span);
     struct instance *i = scale_prewarm(c, now, w->function, why);
-    if (i == NULL) {
+    if (i == nullptr) {
         prewarm_plan(c, now, w);
         return;
     }
@@ -271,7 +271,7 @@ void keep_warm_tick(struct core *c, struct core_time now)
 {
     struct wheel_entry due;
     wheel_collect(&c->prewarms, now.mono_us, &due);
-    for (struct wheel_entry *e = wheel_next(&due); e != NULL; e = wheel_next(&due)) {
+    for (struct wheel_entry *e = wheel_next(&due); e != nullptr; e = wheel_next(&due)) {
         struct keep_warm *w = WHEEL_OWNER(e, struct keep_warm, prewarm);
         if (!is_at_rest(w->function)) {
             w->planned = false;
@@ -286,7 +286,7 @@ void keep_warm_tick(struct core *c, struct core_time now)
 bool keep_warm_explain(const struct core *c, struct core_time now, const struct function_state *f,
                        char out[REASON_BYTES_MAX])
 {
-    if (f->warm == NULL) {
+    if (f->warm == nullptr) {
         return false;
     }
     const struct auto_idle *rule = &f->warm->rule;
@@ -297,7 +297,7 @@ bool keep_warm_explain(const struct core *c, struct core_time now, const struct 
     }
     struct auto_idle_span kept = {.from_us = now.mono_us};
     uint32_t count = 0;
-    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+    for (const struct instance *i = f->instances; i != nullptr; i = i->next) {
         if (i->shelf == SHELF_IDLE && i->kept_until_us > now.mono_us &&
             i->kept_for != AUTO_IDLE_FLOOR) {
             kept.reason = (enum auto_idle_reason)i->kept_for;

@@ -28,18 +28,18 @@ struct status make_node_label(const struct action *a, struct command *out)
 static const struct pair *label_missing(const struct core *c, const struct instance *i)
 {
     const struct function_spec *spec = secret_updates_spec(c, i);
-    for (size_t k = 0; spec != NULL && k < spec->require_count; k++) {
+    for (size_t k = 0; spec != nullptr && k < spec->require_count; k++) {
         if (!node_has_label(i->node, &spec->require[k])) {
             return &spec->require[k];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool lacks_encryption(const struct core *c, const struct instance *i)
 {
     const struct function_spec *spec = secret_updates_spec(c, i);
-    if (spec == NULL || !spec_is_sensitive(spec)) {
+    if (spec == nullptr || !spec_is_sensitive(spec)) {
         return false;
     }
     for (size_t k = 0; k < spec->volumes_count; k++) {
@@ -63,11 +63,11 @@ const char *label_updates_reason(const struct core *c, const struct instance *i)
 
 void label_updates_look(struct core *c, struct core_time now, struct node *n)
 {
-    for (struct instance *i = n->instances; i != NULL; i = i->node_next) {
+    for (struct instance *i = n->instances; i != nullptr; i = i->node_next) {
         const struct pair *missing = label_missing(c, i);
         const bool exposed = lacks_encryption(c, i);
-        const bool misplaced =
-            missing != NULL || exposed || !reserved_nodes_admit(&c->catalog, n, i->function->name);
+        const bool misplaced = missing != nullptr || exposed ||
+                               !reserved_nodes_admit(&c->catalog, n, i->function->name);
         if (i->on_own_node || n->reserved_for.text[0] != '\0') {
             fair_share_count(c, i);
         }
@@ -83,7 +83,7 @@ void label_updates_look(struct core *c, struct core_time now, struct node *n)
             decisions_of(c, now, ABOUT(.function = i->function->name),
                          "an instance on %s is replaced: %s; see skep key status", n->name,
                          label_updates_reason(c, i));
-        } else if (missing != NULL) {
+        } else if (missing != nullptr) {
             decisions_of(c, now, ABOUT(.function = i->function->name),
                          "an instance on %s is replaced: the node lacks the label %s=%s", n->name,
                          missing->key, missing->value);

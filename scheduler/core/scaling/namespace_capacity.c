@@ -7,17 +7,17 @@
 
 static bool is_active(const struct namespace_state *n)
 {
-    const struct function_state *f = n == NULL ? NULL : n->functions;
-    while (f != NULL && f->instances == NULL && !claim_is_open(f)) {
+    const struct function_state *f = n == nullptr ? nullptr : n->functions;
+    while (f != nullptr && f->instances == nullptr && !claim_is_open(f)) {
         f = f->space_next;
     }
-    return f != NULL;
+    return f != nullptr;
 }
 
 uint64_t namespace_active_weight(const struct core *c)
 {
     uint64_t sum = 0;
-    for (const struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
+    for (const struct namespace_state *n = c->namespaces; n != nullptr; n = n->hh.next) {
         sum += is_active(n) ? n->quota.weight : 0;
     }
     return sum;
@@ -38,7 +38,8 @@ static struct namespace_capacity describe(const struct core *c, const char *spac
                                           const struct namespace_state *n, uint64_t weights)
 {
     const struct quota q = quota_read(&c->catalog, space);
-    const struct resources held = n == NULL ? (struct resources){} : holdings_total(n->share.held);
+    const struct resources held =
+        n == nullptr ? (struct resources){} : holdings_total(n->share.held);
     const struct fleet_totals all = fleet_totals(c->fleet);
     struct namespace_capacity out = {
         .name = space,
@@ -50,7 +51,7 @@ static struct namespace_capacity describe(const struct core *c, const char *spac
         .cpu_quota_millis = limit_of(&q, QUOTA_CPU),
         .memory_quota_bytes = limit_of(&q, QUOTA_MEMORY),
         .gpu_quota_millis = limit_of(&q, QUOTA_GPUS)};
-    if (n != NULL) {
+    if (n != nullptr) {
         const struct resource_seconds used = fair_share_used(c, &n->share);
         out.cpu_milli_seconds = used.cpu_millis;
         out.memory_byte_seconds = used.memory_bytes;
@@ -84,9 +85,9 @@ struct status namespace_capacity_each(const struct core *c,
                                       void *data)
 {
     const uint64_t weights = namespace_active_weight(c);
-    const struct namespace_state *n = c->leader ? c->namespaces : NULL;
-    for (; n != NULL; n = n->hh.next) {
-        if (n->functions != NULL) {
+    const struct namespace_state *n = c->leader ? c->namespaces : nullptr;
+    for (; n != nullptr; n = n->hh.next) {
+        if (n->functions != nullptr) {
             const struct namespace_capacity capacity = describe(c, n->name.text, n, weights);
             TRY(fn(data, &capacity));
         }

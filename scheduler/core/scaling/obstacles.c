@@ -95,7 +95,7 @@ static void count(struct census *s, const struct node *n, const struct function_
         s->refused++;
         return;
     }
-    uint32_t failing = fleet_failing(f->group, n->placed, NULL, 0);
+    uint32_t failing = fleet_failing(f->group, n->placed, nullptr, 0);
     if (failing != 0) {
         s->first[__builtin_ctz(failing)]++;
     } else {
@@ -174,7 +174,7 @@ static bool explain(struct core *c, struct core_time now, struct function_state 
 {
     struct census s = {.possible = false};
     uint32_t nodes = HASH_COUNT(c->nodes);
-    for (const struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+    for (const struct node *n = c->nodes; n != nullptr; n = n->hh.next) {
         count(&s, n, f);
     }
     const struct pool_prospect pools = pool_prospect_of(c, f);
@@ -256,5 +256,5 @@ void obstacles_note(struct core *c, struct core_time now, struct function_state 
 uint64_t function_lacked_node_us(const struct core *c, const char *function)
 {
     const struct function_state *f = function_state_find(c, function);
-    return f == NULL ? 0 : f->lacked_us;
+    return f == nullptr ? 0 : f->lacked_us;
 }

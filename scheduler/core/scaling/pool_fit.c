@@ -59,7 +59,7 @@ static uint32_t checks_known(const struct core *c, const struct catalog_pool *p,
     const bool sized = size->cpu_millis != 0 && size->memory_bytes != 0;
     const bool declared = sized && !t->registered && p->boot_ms == 0; /* before any machine */
     const bool kind_is_open =
-        (spec->gpu_model != NULL && spec->gpu_model[0] != '\0' && size->gpu_model[0] == '\0') ||
+        (spec->gpu_model != nullptr && spec->gpu_model[0] != '\0' && size->gpu_model[0] == '\0') ||
         (spec->gpu_memory_bytes > 0 && size->gpu_memory_bytes == 0);
     /* The last machine may have lacked its driver. */
     const bool counted =
@@ -79,7 +79,7 @@ static uint32_t template_failing(const struct core *c, const struct catalog_pool
 {
     const struct pool_watch *w = pool_watch_find(c, p->name);
     *guessed = true;
-    if (w == NULL || w->template.placed == NULL) {
+    if (w == nullptr || w->template.placed == nullptr) {
         return 0;
     }
     const struct pool_template *t = &w->template;
@@ -115,7 +115,7 @@ void pool_list_init(struct pool_list *l, const struct core *c)
 {
     l->count = 0;
     for (int gpus = 0; gpus <= 1; gpus++) {
-        for (const struct catalog_pool *p = c->catalog.pools; p != NULL; p = p->hh.next) {
+        for (const struct catalog_pool *p = c->catalog.pools; p != nullptr; p = p->hh.next) {
             if (p->spec.managed && (pool_size(p)->gpu_count > 0) == gpus && l->count < POOLS_MAX) {
                 l->pools[l->count++] = p;
             }
@@ -186,10 +186,10 @@ struct pool_prospect pool_prospect_in(const struct core *c, const struct catalog
                        p->deleting        ? "is being deleted"
                        : p->spec.max == 0 ? "has a max of 0"
                                           : "is not asked, because another pool fits better");
-    } else if (pool_obstacle(c, p, why) != NULL) {
+    } else if (pool_obstacle(c, p, why) != nullptr) {
         /* What follows may quote the provider, which only those with cluster.read may see. */
         char *details = strstr(why, " (");
-        if (details != NULL) {
+        if (details != nullptr) {
             (void)snprintf(details, sizeof why - (size_t)(details - why), "; see skep why pool/%s",
                            p->name);
         }

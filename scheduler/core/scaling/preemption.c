@@ -143,8 +143,9 @@ static void plan_execute(struct core *c, struct core_time now, struct function_s
 /* Paused parents wait for the function, so its oldest instance goes on. */
 static bool must_serve_parents(const struct instance *i)
 {
-    const struct instance *oldest = awaited_is_urgent(i->function) ? i->function->instances : NULL;
-    while (oldest != NULL && (oldest->holding != HOLDING_STAYING || oldest->side != i->side)) {
+    const struct instance *oldest =
+        awaited_is_urgent(i->function) ? i->function->instances : nullptr;
+    while (oldest != nullptr && (oldest->holding != HOLDING_STAYING || oldest->side != i->side)) {
         oldest = oldest->next;
     }
     return oldest == i;
@@ -172,7 +173,7 @@ static bool should_pause(const struct preemption_plan *p, const struct victim *v
 static bool needs_only_grace(const struct victim *v)
 {
     const struct instance *i = v->instance;
-    return v->ends_streams && instance_has_streams(i) && i->paused_for == NULL &&
+    return v->ends_streams && instance_has_streams(i) && i->paused_for == nullptr &&
            v->ready_us <= (int64_t)i->stream_grace_us && !is_by_priority(v);
 }
 
@@ -190,7 +191,7 @@ static void pause_victims(struct core *c, const struct claimant *k, struct funct
         if (!should_pause(p, &p->victims[n])) {
             continue;
         }
-        if (i->paused_for == NULL) {
+        if (i->paused_for == nullptr) {
             claim_pause(c, f, i);
             decisions_of(c, k->now, ABOUT(.function = i->function->name),
                          "an instance on %s takes no new work while %s waits for its capacity",
@@ -205,7 +206,7 @@ static void pause_victims(struct core *c, const struct claimant *k, struct funct
 /* Resumes the instances that no plan has paused since the last call. */
 static void resume_others(struct core *c, struct function_state *f)
 {
-    for (struct instance *i = f->claim.paused, *next; i != NULL; i = next) {
+    for (struct instance *i = f->claim.paused, *next; i != nullptr; i = next) {
         next = i->paused_next;
         if (!i->pause_renewed) {
             claim_resume(c, i);
@@ -221,7 +222,7 @@ static void plan_await(struct core *c, struct core_time now, struct function_sta
     const struct claimant k = claimant_of(c, now, f);
     f->claim.target = s;
     const uint64_t until_us = now.mono_us + (uint64_t)p->ready_us;
-    if (s->holder == NULL ||
+    if (s->holder == nullptr ||
         (!s->granted && (s->holder == f || scope_yields(c, now, s, f, until_us)))) {
         claim_reserve(f, s, p->freed, until_us);
     }
@@ -319,7 +320,7 @@ void preemption_search(struct core *c, struct core_time now, struct function_sta
     if (s.count > 0 && f->claim.entitled_us == 0) {
         f->claim.entitled_us = now.mono_us;
     }
-    if (s.count == 0 && f->claim.target != NULL && f->claim.target->in_place) {
+    if (s.count == 0 && f->claim.target != nullptr && f->claim.target->in_place) {
         f->claim.search_us = now.mono_us + SEARCH_EVERY_US; /* It gets the node back. */
     } else if (s.count == 0) {
         search_failed(c, now, f, s.steps);
@@ -339,7 +340,7 @@ static void offer_to(struct core *c, struct core_time now, struct function_state
                      struct instance *i, struct capacity_scope *scope)
 {
     const struct claimant k = claimant_of(c, now, f);
-    if (victim_assess(&k, i).ready_us > 0 || quota_allows(c, f) != (scope->node != NULL) ||
+    if (victim_assess(&k, i).ready_us > 0 || quota_allows(c, f) != (scope->node != nullptr) ||
         preemption_wanted(c, now, f) == 0) {
         return;
     }
@@ -380,7 +381,7 @@ static void offer_in(struct core *c, struct core_time now, struct instance *i,
 void preemption_offer(struct core *c, struct core_time now, struct instance *i)
 {
     struct capacity_scope *node = &i->node->scope, *quota = &i->function->space->scope;
-    const bool quota_first = quota->holder != NULL && node->holder != NULL &&
+    const bool quota_first = quota->holder != nullptr && node->holder != nullptr &&
                              fair_share_precedes(c, quota->holder, node->holder);
     offer_in(c, now, i, quota_first ? quota : node);
     offer_in(c, now, i, quota_first ? node : quota);

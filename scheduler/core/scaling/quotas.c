@@ -45,8 +45,8 @@ static bool setting_read(const struct catalog *k, const char *space, const char 
 {
     char key[CATALOG_TEXT_BYTES_MAX];
     (void)snprintf(key, sizeof key, NAMESPACE_SETTINGS "%s.%s", space, word);
-    const char *value = catalog_setting_find(k, key, NULL);
-    return value != NULL && status_is_ok(unit_parse(unit, value, strlen(value), out, NULL));
+    const char *value = catalog_setting_find(k, key, nullptr);
+    return value != nullptr && status_is_ok(unit_parse(unit, value, strlen(value), out, nullptr));
 }
 
 struct quota quota_read(const struct catalog *k, const char *space)
@@ -67,7 +67,7 @@ struct quota quota_read(const struct catalog *k, const char *space)
 
 void quotas_follow(struct core *c)
 {
-    for (struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
+    for (struct namespace_state *n = c->namespaces; n != nullptr; n = n->hh.next) {
         n->quota = quota_read(&c->catalog, n->name.text);
         quota_watch(c, n);
     }
@@ -118,7 +118,7 @@ void quota_surge_set(struct core *c, struct function_state *f, struct resources 
 /* As the first instance of a rolling update does, that of a canary may exceed the quota. */
 static bool may_surge(const struct function_state *f)
 {
-    return f->canary != NULL && f->next == f->canary && revision_state_staying(f->canary) == 0 &&
+    return f->canary != nullptr && f->next == f->canary && revision_state_staying(f->canary) == 0 &&
            f->release->may_surge;
 }
 
@@ -130,7 +130,7 @@ static struct resources extra_of_callers(const struct function_state *f)
     if (f->space->share.held[HOLDING_LEAVING].instances == 0) {
         return extra;
     }
-    for (const struct function_state *g = f->space->functions; g != NULL; g = g->space_next) {
+    for (const struct function_state *g = f->space->functions; g != nullptr; g = g->space_next) {
         const bool updates = g->share.held[HOLDING_LEAVING].instances > 0 &&
                              g->share.held[HOLDING_STAYING].instances > 0;
         if (updates && g != f && headroom_applies(g)) {
@@ -184,7 +184,7 @@ static const struct resources nothing[HOLDINGS];
 
 bool quota_leaves_headroom(struct headroom_check *k)
 {
-    return !headroom_applies(k->function) || may_surge(k->function) || headroom_allows(k, NULL);
+    return !headroom_applies(k->function) || may_surge(k->function) || headroom_allows(k, nullptr);
 }
 
 bool quota_allows(const struct core *c, const struct function_state *f)
@@ -235,7 +235,7 @@ bool quota_explain(const struct core *c, const struct function_state *f, char ou
     const enum quota_resource r = quota_exceeded(f, nothing);
     if (r == QUOTA_RESOURCES) {
         struct headroom_check k = {.core = c, .function = f};
-        const bool named = !quota_leaves_headroom(&k) && k.lacking != NULL;
+        const bool named = !quota_leaves_headroom(&k) && k.lacking != nullptr;
         (void)snprintf(out, REASON_BYTES_MAX,
                        "the rest of the quota of namespace %s is left for %s, which it calls",
                        n->name.text, named ? k.lacking->name : "a function");
@@ -292,9 +292,9 @@ static int64_t above_min(const struct function_state *f)
 /* The function that ranks last among those that hold an exceeded resource. */
 static struct function_state *last_function(const struct core *c, const struct namespace_state *n)
 {
-    struct function_state *last = NULL;
+    struct function_state *last = nullptr;
     struct rank last_rank = {};
-    for (struct function_state *f = n->functions; f != NULL; f = f->space_next) {
+    for (struct function_state *f = n->functions; f != nullptr; f = f->space_next) {
         const struct resources held = f->share.held[HOLDING_STAYING];
         const enum quota_resource r = excess_of(n, held);
         if (r == QUOTA_RESOURCES) {
@@ -302,7 +302,7 @@ static struct function_state *last_function(const struct core *c, const struct n
         }
         const struct rank rank = fair_share_rank(c, f, resources_add(held, function_request(f), -1),
                                                  r == QUOTA_GPUS ? SHARE_GPU : SHARE_COMPUTE);
-        const int order = last == NULL ? 1 : rank_compare(rank, last_rank);
+        const int order = last == nullptr ? 1 : rank_compare(rank, last_rank);
         if (order > 0 || (order == 0 && above_min(f) > above_min(last))) {
             last = f;
             last_rank = rank;
@@ -313,14 +313,14 @@ static struct function_state *last_function(const struct core *c, const struct n
 
 static void evict_least_busy(struct core *c, struct core_time now, struct function_state *f)
 {
-    struct instance *least = NULL;
-    for (struct instance *i = f->instances; i != NULL; i = i->next) {
+    struct instance *least = nullptr;
+    for (struct instance *i = f->instances; i != nullptr; i = i->next) {
         if (i->holding == HOLDING_STAYING &&
-            (least == NULL || i->inflight + i->foreign <= least->inflight + least->foreign)) {
+            (least == nullptr || i->inflight + i->foreign <= least->inflight + least->foreign)) {
             least = i;
         }
     }
-    CHECK(least != NULL);
+    CHECK(least != nullptr);
     decisions_of(c, now, ABOUT(.function = f->name),
                  "an instance on %s is evicted: its namespace exceeds the quota of %s",
                  least->node->name,
@@ -332,7 +332,7 @@ static void evict_least_busy(struct core *c, struct core_time now, struct functi
 static bool is_taken_back(const struct namespace_state *n)
 {
     struct resources used = less_lent(resources_add(n->share.held[HOLDING_STAYING], n->surge, -1));
-    for (const struct function_state *f = n->functions; f != NULL; f = f->space_next) {
+    for (const struct function_state *f = n->functions; f != nullptr; f = f->space_next) {
         used.cpu_millis -=
             headroom_applies(f) ? less_lent(f->share.held[HOLDING_STAYING]).cpu_millis : 0;
     }
@@ -361,7 +361,7 @@ void quotas_enforce(struct core *c, struct core_time now)
     }
     uint32_t left = EVICTIONS_A_ROUND_MAX;
     bool puts_off = false;
-    for (struct namespace_state *n = c->namespaces; n != NULL; n = n->hh.next) {
+    for (struct namespace_state *n = c->namespaces; n != nullptr; n = n->hh.next) {
         if (quota_has_excess(n) && excess_is_brief(n, now, round_us)) {
             puts_off = true;
             continue;

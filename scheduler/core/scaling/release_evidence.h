@@ -8,7 +8,6 @@
 #ifndef SCHEDULER_CORE_SCALING_RELEASE_EVIDENCE_H
 #define SCHEDULER_CORE_SCALING_RELEASE_EVIDENCE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum release_outcome {

@@ -104,7 +104,7 @@ static bool has_traffic(const struct function_state *f)
 static enum release_verdict member_verdict(const struct core *c, struct core_time now,
                                            const struct function_state *f, bool others_have_traffic)
 {
-    if (f->canary == NULL) {
+    if (f->canary == nullptr) {
         const bool starts = release_group_record(f->release_group)->state == RELEASE_STARTING;
         return starts && release_group_is_newcomer(f) ? newcomer_verdict(c, now, f)
                                                       : RELEASE_GO_DONE;
@@ -136,21 +136,21 @@ static struct verdict verdict_of(const struct core *c, struct core_time now,
         r->steps_count == 0 || (r->state == RELEASE_SHIFTING && r->step + 1 == r->steps_count);
     struct verdict v = {ends ? RELEASE_GO_DONE : RELEASE_GO_STEP, g->members};
     bool traffic = false;
-    for (const struct function_state *f = g->members; f != NULL && f->canary != NULL;
+    for (const struct function_state *f = g->members; f != nullptr && f->canary != nullptr;
          f = f->member_next) {
         traffic = traffic || has_traffic(f);
     }
-    for (const struct function_state *f = g->members; f != NULL; f = f->member_next) {
+    for (const struct function_state *f = g->members; f != nullptr; f = f->member_next) {
         const enum release_verdict own = member_verdict(c, now, f, traffic);
         v = precedence_of(own) > precedence_of(v.verdict) ? (struct verdict){own, f} : v;
     }
     if (precedence_of(v.verdict) == 0 && r->state == RELEASE_SHIFTING &&
         release_group_tests(g) > 1) {
         const struct release_view view = roots_view(now, g);
-        v = (struct verdict){release_rule_next(&view), NULL};
+        v = (struct verdict){release_rule_next(&view), nullptr};
     }
     return g->worse && v.verdict < RELEASE_BACK_FAILURES
-               ? (struct verdict){RELEASE_BACK_FAILURES, NULL}
+               ? (struct verdict){RELEASE_BACK_FAILURES, nullptr}
                : v;
 }
 
@@ -158,19 +158,20 @@ static struct verdict verdict_of(const struct core *c, struct core_time now,
 static bool spans_namespaces(const struct release_group *g)
 {
     const struct function_state *f = g->members;
-    while (f != NULL && f->space == g->members->space) {
+    while (f != nullptr && f->space == g->members->space) {
         f = f->member_next;
     }
-    return f != NULL;
+    return f != nullptr;
 }
 
 static enum release_cause cause_explain(const struct release_group *g, struct verdict v, char *out,
                                         size_t size)
 {
-    const struct release_run *run = v.of == NULL || v.of->canary == NULL ? NULL : v.of->release;
-    const char *which = release_group_splits(g) && run != NULL ? "canary" : "new";
+    const struct release_run *run =
+        v.of == nullptr || v.of->canary == nullptr ? nullptr : v.of->release;
+    const char *which = release_group_splits(g) && run != nullptr ? "canary" : "new";
     if (v.verdict == RELEASE_BACK_FAILURES) {
-        release_rule_reason(run == NULL ? &g->roots : &run->evidence, out, size);
+        release_rule_reason(run == nullptr ? &g->roots : &run->evidence, out, size);
         return RELEASE_CAUSE_FAILURES;
     }
     if (v.verdict == RELEASE_BACK_UNTRIED) {
@@ -180,9 +181,9 @@ static enum release_cause cause_explain(const struct release_group *g, struct ve
                        RELEASE_LAST_DOUBT_MAX_S / 60);
         return RELEASE_CAUSE_CONFLICT;
     }
-    if (v.verdict == RELEASE_BACK_STARTS || run == NULL) {
+    if (v.verdict == RELEASE_BACK_STARTS || run == nullptr) {
         (void)snprintf(out, size, "%u starts of the %s revision failed",
-                       run != NULL ? run->failed_starts : v.of->trial.failed_count, which);
+                       run != nullptr ? run->failed_starts : v.of->trial.failed_count, which);
         return RELEASE_CAUSE_START;
     }
     if (run->lacking_why[0] != '\0') {
@@ -216,7 +217,7 @@ void release_moves_end(const struct function_state *f, uint32_t state, struct ar
     m->figures = figures_new(f, a);
     m->figures_count = RELEASE_SIDES;
     m->members = mem_must(arena_zalloc(a, g->changed, sizeof *m->members));
-    for (const struct function_state *each = g->members; each != NULL && each->canary != NULL;
+    for (const struct function_state *each = g->members; each != nullptr && each->canary != nullptr;
          each = each->member_next) {
         if (each != f) {
             m->members[m->members_count++] =
@@ -237,7 +238,7 @@ static void on_moved(void *data, struct status s, const char *, uint64_t)
     struct move_sent *sent = data;
     struct release_group *g;
     HASH_FIND(hh, sent->core->release_groups, &sent->key, sizeof sent->key, g);
-    if (g != NULL) {
+    if (g != nullptr) {
         g->proposed = 0;
         g->again_us = status_is_ok(s) ? 0 : sent->core->applying.mono_us + AGAIN_US;
     }
@@ -270,7 +271,7 @@ static void move_propose(struct core *c, struct core_time now, struct release_gr
 static size_t member_name(const struct release_group *g, const struct function_state *f,
                           char out[REASON_BYTES_MAX])
 {
-    const bool named = f != NULL && g->members->member_next != NULL && !spans_namespaces(g);
+    const bool named = f != nullptr && g->members->member_next != nullptr && !spans_namespaces(g);
     return named ? (size_t)snprintf(out, REASON_BYTES_MAX, "in %s, ", f->name) : 0;
 }
 
@@ -298,8 +299,8 @@ static void group_tick(struct core *c, struct core_time now, struct release_grou
         return;
     }
     /* Only the leader that was asked knows of a trial instance. */
-    for (struct function_state *f = r->state == RELEASE_STARTING ? g->members : NULL; f != NULL;
-         f = f->member_next) {
+    for (struct function_state *f = r->state == RELEASE_STARTING ? g->members : nullptr;
+         f != nullptr; f = f->member_next) {
         if (release_group_is_newcomer(f) && f->trial_start.state == TRIAL_START_NONE &&
             newcomer_verdict(c, now, f) == RELEASE_WAIT_INSTANCE) {
             trial_start_request(c, f->name, &f->current->id);
@@ -329,7 +330,7 @@ void release_moves_tick(struct core *c, struct core_time now, struct function_st
         run->lacking_us = now.mono_us;
     }
     if (f->canary->ready > 0 || no_nodes || !core_settled(c, now) ||
-        prefetch_awaited(now, f) != NULL) {
+        prefetch_awaited(now, f) != nullptr) {
         run->ready_us = now.mono_us;
     }
     if (f == f->release_group->members) {
@@ -342,12 +343,12 @@ void release_moves_tick(struct core *c, struct core_time now, struct function_st
 static void wait_explain(struct core_time now, const struct function_state *f,
                          enum release_verdict verdict, char *out, size_t size)
 {
-    const char *which = f->canary != NULL && !release_is_staged(f) ? "canary" : "new";
+    const char *which = f->canary != nullptr && !release_is_staged(f) ? "canary" : "new";
     char fetch[REASON_BYTES_MAX];
     if (verdict == RELEASE_WAIT_INSTANCE && trial_fetch_explain(now, f, fetch, sizeof fetch)) {
         (void)snprintf(out, size, "an instance of the %s revision (%.*s)", which, (int)size - 40,
                        fetch);
-    } else if (verdict == RELEASE_WAIT_INSTANCE && f->canary != NULL &&
+    } else if (verdict == RELEASE_WAIT_INSTANCE && f->canary != nullptr &&
                f->release->lacking_why[0] != '\0') {
         (void)snprintf(out, size, "capacity for the %s revision (%.*s)", which, (int)size - 40,
                        f->release->lacking_why);
@@ -377,10 +378,10 @@ void release_moves_explain(const struct core *c, struct core_time now,
         (void)snprintf(out, REASON_BYTES_MAX, "its next move to be committed");
     } else if (v.verdict == RELEASE_WAIT_USER) {
         (void)snprintf(out, REASON_BYTES_MAX, "skep release promote %s", f->name);
-    } else if (v.of == NULL && !spans_namespaces(g)) {
+    } else if (v.of == nullptr && !spans_namespaces(g)) {
         const struct release_view view = roots_view(now, g);
         release_rule_waits_for(&view, out, REASON_BYTES_MAX);
-    } else if (v.of == NULL || v.of->space != f->space) {
+    } else if (v.of == nullptr || v.of->space != f->space) {
         (void)snprintf(out, REASON_BYTES_MAX, "a function of its manifest in another namespace");
     } else {
         const size_t used =

@@ -26,9 +26,9 @@ enum {
 void release_results_close(struct attempt *a)
 {
     struct function_state *f = a->function;
-    if (f->release_group != NULL && f->release_group->window == a->release.window) {
+    if (f->release_group != nullptr && f->release_group->window == a->release.window) {
         f->release_group->open -= a->release.by != SIDE_BY_PARENT;
-        if (f->canary != NULL && f->release->open > 0) {
+        if (f->canary != nullptr && f->release->open > 0) {
             f->release->open--;
         }
     }
@@ -54,7 +54,7 @@ static bool repeats_sibling(const struct core *c, const struct attempt *a, bool 
     const struct id128 id = attempt_parent(a);
     struct attempt *parent;
     HASH_FIND(hh, c->attempts, &id, sizeof id, parent);
-    if (parent == NULL) {
+    if (parent == nullptr) {
         return false;
     }
     const uint64_t bit = a->function->release->bit;
@@ -97,7 +97,7 @@ static void failure_note(const struct core *c, struct core_time now, const struc
 {
     char what[32];
     (void)snprintf(what, sizeof what, "HTTP status %u", a->stream.http_status);
-    if (a->job != NULL) {
+    if (a->job != nullptr) {
         char id[ID_STRING_BYTES], text[ID_STRING_BYTES + 64];
         id_format(a->id, INVOCATION_PREFIX, id);
         (void)snprintf(text, sizeof text, "see skep invocation attempts %s", id);
@@ -105,7 +105,7 @@ static void failure_note(const struct core *c, struct core_time now, const struc
         return;
     }
     const bool quotes =
-        code != STATUS_OK && message != NULL && !spec_is_sensitive(&a->function->current->spec);
+        code != STATUS_OK && message != nullptr && !spec_is_sensitive(&a->function->current->spec);
     release_run_error_note(c, now, a->function->release,
                            code == STATUS_OK ? what : status_name(code), quotes ? message : "");
 }
@@ -126,8 +126,8 @@ static bool is_compared(const struct attempt *a)
 static bool is_on_canary(const struct attempt *a)
 {
     const struct function_state *f = a->function;
-    return f->canary != NULL ? a->instance->side == f->canary
-                             : release_tag_decides(f, a->release.tag) && a->release.tag.canary;
+    return f->canary != nullptr ? a->instance->side == f->canary
+                                : release_tag_decides(f, a->release.tag) && a->release.tag.canary;
 }
 
 /* Returns whether the result counts for a canary of the attempt's function. */
@@ -142,7 +142,7 @@ static bool result_count(struct core *c, struct core_time now, struct attempt *a
         release_results_close(a);
     }
     if (!is_compared(a) || counted_calls_have(c, a->id) || (again && outcome != RELEASE_FAILURE) ||
-        (!is_root && (f->canary == NULL || repeats_sibling(c, a, outcome != RELEASE_SUCCESS))) ||
+        (!is_root && (f->canary == nullptr || repeats_sibling(c, a, outcome != RELEASE_SUCCESS))) ||
         (outcome == RELEASE_REJECTION && a->release.by == SIDE_BY_BROWSER &&
          repeats_browser(g, a))) {
         return false;
@@ -154,7 +154,7 @@ static bool result_count(struct core *c, struct core_time now, struct attempt *a
         g->worse = g->worse || (release_group_tests(g) > 1 &&
                                 release_rule_is_worse(&g->roots, release_group_tests(g)));
     }
-    if (f->canary != NULL) {
+    if (f->canary != nullptr) {
         struct release_run *run = f->release;
         evidence_add(&run->evidence, a, canary, outcome, repeats);
         usage_spread_add(&run->durations[canary ? SIDE_CANARY : SIDE_OLD], now.mono_us - a->sent_us,
@@ -167,7 +167,7 @@ static bool result_count(struct core *c, struct core_time now, struct attempt *a
     if (g->worse && !was_worse) {
         rounds_hasten(c);
     }
-    return canary && f->canary != NULL;
+    return canary && f->canary != nullptr;
 }
 
 static enum release_outcome outcome_of_status(const struct attempt *a, enum release_outcome good)
@@ -215,7 +215,7 @@ void release_results_caller_left(struct core *c, struct core_time now, struct at
 void release_results_lost(struct core *c, struct core_time now, struct function_state *f,
                           struct release_tag tag, uint64_t duration_us)
 {
-    if (f->canary == NULL || !release_tag_decides(f, tag)) {
+    if (f->canary == nullptr || !release_tag_decides(f, tag)) {
         return;
     }
     struct release_run *run = f->release;
@@ -236,7 +236,7 @@ void release_results_lost(struct core *c, struct core_time now, struct function_
 
 static void instance_look(struct core *c, struct core_time now, const struct instance *i)
 {
-    for (struct attempt *a = i->attempts; a != NULL; a = a->next) {
+    for (struct attempt *a = i->attempts; a != nullptr; a = a->next) {
         const bool is_socket = a->stream.http_status == 101;
         if (!a->release.counted && stream_has_begun(&a->stream) &&
             now.mono_us - a->sent_us >= (is_socket ? WEBSOCKET_GOOD_US : STREAM_UNFINISHED_US)) {
@@ -251,8 +251,8 @@ void release_results_tick(struct core *c, struct core_time now, struct release_g
         return;
     }
     g->looked_us = now.mono_us;
-    for (const struct function_state *f = g->members; f != NULL; f = f->member_next) {
-        for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+    for (const struct function_state *f = g->members; f != nullptr; f = f->member_next) {
+        for (const struct instance *i = f->instances; i != nullptr; i = i->next) {
             instance_look(c, now, i);
         }
     }

@@ -6,7 +6,6 @@
 
 #include "scheduler/core/scaling/release_evidence.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -21,7 +21,7 @@ enum {
 void release_run_close(struct function_state *f)
 {
     mem_free(f->release);
-    f->release = NULL;
+    f->release = nullptr;
 }
 
 static void state_tell(struct core *c, struct core_time now, const struct function_state *f,
@@ -69,7 +69,7 @@ static void results_forget(struct release_run *run)
 static void step_begin(struct core *c, struct core_time now, struct function_state *f)
 {
     struct release_run *run = f->release;
-    struct release_group *g = f->canary != NULL ? f->release_group : NULL;
+    struct release_group *g = f->canary != nullptr ? f->release_group : nullptr;
     const bool is_anew = run->record->state == RELEASE_STARTING && run->record->ending == 0;
     run->moves = run->record->moves;
     run->worse = false;
@@ -77,7 +77,7 @@ static void step_begin(struct core *c, struct core_time now, struct function_sta
         results_forget(run);
     }
     release_evidence_step(&run->evidence);
-    if (g != NULL && (g->moved_index != c->catalog.index || g->step_us == 0)) {
+    if (g != nullptr && (g->moved_index != c->catalog.index || g->step_us == 0)) {
         g->moved_index = c->catalog.index;
         g->anew_us = is_anew && g->step_us != 0 ? now.mono_us : g->anew_us;
         g->step_us = now.mono_us;
@@ -95,41 +95,42 @@ static void step_begin(struct core *c, struct core_time now, struct function_sta
 void release_run_follow(struct core *c, struct core_time now, struct function_state *f,
                         const struct catalog_function *known)
 {
-    const struct state_release *r =
-        c->leader && known != NULL && known->release != NULL ? &known->release->record : NULL;
+    const struct state_release *r = c->leader && known != nullptr && known->release != nullptr
+                                        ? &known->release->record
+                                        : nullptr;
     struct release_run *run = f->release;
-    if (run != NULL && (r == NULL || r->id != run->id || r->began_ms != run->began_ms)) {
+    if (run != nullptr && (r == nullptr || r->id != run->id || r->began_ms != run->began_ms)) {
         release_run_close(f);
     }
-    const bool is_new = f->release == NULL && f->canary != NULL;
+    const bool is_new = f->release == nullptr && f->canary != nullptr;
     if (is_new) {
-        CHECK(r != NULL);
+        CHECK(r != nullptr);
         f->release = mem_must(mem_alloc(sizeof *run));
         *f->release =
             (struct release_run){.id = r->id, .began_ms = r->began_ms, .ready_us = now.mono_us};
     }
     run = f->release;
-    if (run != NULL) {
+    if (run != nullptr) {
         run->record = r;
     }
-    f->application = known == NULL ? 0 : known->application;
+    f->application = known == nullptr ? 0 : known->application;
     release_group_follow(c, f);
-    if (run != NULL && (is_new || run->moves != r->moves)) {
+    if (run != nullptr && (is_new || run->moves != r->moves)) {
         c->stats.releases_promoted += r->state == RELEASE_DONE && r->steps_count > 0;
         c->stats.releases_rolled_back += r->state == RELEASE_BACK;
         step_begin(c, now, f);
     }
-    if (run != NULL && !release_is_open(r) && (r->state != RELEASE_BACK || r->followed)) {
+    if (run != nullptr && !release_is_open(r) && (r->state != RELEASE_BACK || r->followed)) {
         release_run_close(f);
     }
-    if (f->canary == NULL) {
+    if (f->canary == nullptr) {
         quota_surge_set(c, f, (struct resources){});
     }
 }
 
 void release_run_restored(struct function_state *f)
 {
-    if (f->release != NULL) {
+    if (f->release != nullptr) {
         f->release->restored = true;
     }
 }
@@ -168,22 +169,24 @@ bool release_run_covers(const struct core *c, const struct function_state *f,
                         const struct digest *revision)
 {
     const bool is_known = !digest_is_zero(revision);
-    const struct revision_state *side = is_known ? revision_state_find(f, revision) : NULL;
-    if (side != NULL && side->revision != NULL) {
+    const struct revision_state *side = is_known ? revision_state_find(f, revision) : nullptr;
+    if (side != nullptr && side->revision != nullptr) {
         return side == f->canary;
     }
     const struct catalog_function *k = catalog_function_find(&c->catalog, f->name);
-    const struct state_release *r = k == NULL || k->release == NULL ? NULL : &k->release->record;
+    const struct state_release *r =
+        k == nullptr || k->release == nullptr ? nullptr : &k->release->record;
     /* The record tells only of the last release, and an attempt may outlast several. */
-    const struct catalog_revision *own = r == NULL ? NULL : catalog_revision_find(k, revision);
-    if (own != NULL && own->order == 0 && own->proof != PROOF_UNKNOWN) {
+    const struct catalog_revision *own =
+        r == nullptr ? nullptr : catalog_revision_find(k, revision);
+    if (own != nullptr && own->order == 0 && own->proof != PROOF_UNKNOWN) {
         return true; /* It has never been the current revision. */
     }
-    if (r == NULL || r->state == RELEASE_DONE) {
+    if (r == nullptr || r->state == RELEASE_DONE) {
         return false;
     }
     const struct catalog_revision *tried = catalog_revision_find(k, &r->revision);
-    if (r->followed && tried != NULL && tried->order > r->id) {
+    if (r->followed && tried != nullptr && tried->order > r->id) {
         return false; /* It has been the current revision since. */
     }
     return is_known ? digest_compare(revision, &r->revision) == 0
@@ -208,8 +211,9 @@ void release_run_figures(const struct release_run *r, struct release_figures out
 void release_run_alert(struct core *c, struct core_time now, const struct function_state *f)
 {
     const struct catalog_function *k = catalog_function_find(&c->catalog, f->name);
-    const struct state_release *r = k == NULL || k->release == NULL ? NULL : &k->release->record;
-    if (r == NULL || r->state != RELEASE_BACK || r->cause == RELEASE_CAUSE_USER || r->followed ||
+    const struct state_release *r =
+        k == nullptr || k->release == nullptr ? nullptr : &k->release->record;
+    if (r == nullptr || r->state != RELEASE_BACK || r->cause == RELEASE_CAUSE_USER || r->followed ||
         durable_wall_ms(c, now) >= r->moved_ms + ALERT_MS) {
         return;
     }

@@ -53,7 +53,7 @@ struct release_run {
  * free capacity. */
 static inline bool release_is_staged(const struct function_state *f)
 {
-    return f->canary != NULL && f->release->record->steps_count == 0;
+    return f->canary != nullptr && f->release->record->steps_count == 0;
 }
 
 /* Follows the function's record, after f->canary has. known: NULL once it is deleted. */

@@ -35,10 +35,10 @@ struct release_tag release_tag_below(const struct instance *i, struct release_ta
     }
     /* An instance of a canary that was superseded keeps its tag, so that its children are
      * refused. */
-    if (!release_group_splits(g) || (own.canary && f->canary != NULL && !instance_is_live(i))) {
+    if (!release_group_splits(g) || (own.canary && f->canary != nullptr && !instance_is_live(i))) {
         return own;
     }
-    if (f->canary != NULL) {
+    if (f->canary != nullptr) {
         return (struct release_tag){g->key, i->side == f->canary};
     }
     return own.release == g->key || own.canary
@@ -49,8 +49,8 @@ struct release_tag release_tag_below(const struct instance *i, struct release_ta
 static const struct catalog_revision *canary_of(const struct catalog_function *k,
                                                 struct release_tag tag)
 {
-    const struct catalog_revision *r = tag.release == 0 ? NULL : k->revisions;
-    while (r != NULL && release_key(r) != tag.release) {
+    const struct catalog_revision *r = tag.release == 0 ? nullptr : k->revisions;
+    while (r != nullptr && release_key(r) != tag.release) {
         r = r->next;
     }
     return r;
@@ -58,8 +58,8 @@ static const struct catalog_revision *canary_of(const struct catalog_function *k
 
 bool release_tag_is_lost(const struct catalog_function *k, struct release_tag tag)
 {
-    const struct catalog_revision *r = tag.canary ? canary_of(k, tag) : NULL;
-    return r != NULL && r != catalog_canary(k) && r != catalog_current(k) &&
+    const struct catalog_revision *r = tag.canary ? canary_of(k, tag) : nullptr;
+    return r != nullptr && r != catalog_canary(k) && r != catalog_current(k) &&
            (r->rolled_back || r->order < catalog_current(k)->order);
 }
 
@@ -68,7 +68,7 @@ static const struct catalog_revision *revision_of(const struct catalog_function 
                                                   struct release_tag tag)
 {
     const struct catalog_revision *r = canary_of(k, tag), *current = catalog_current(k);
-    return r == NULL ? current : tag.canary ? r : r == current ? NULL : current;
+    return r == nullptr ? current : tag.canary ? r : r == current ? nullptr : current;
 }
 
 bool release_tags_differ(const struct catalog_function *k, struct release_tag a,
@@ -79,7 +79,7 @@ bool release_tags_differ(const struct catalog_function *k, struct release_tag a,
 
 bool release_tag_decides(const struct function_state *f, struct release_tag tag)
 {
-    return f->release_group != NULL && f->release_group->key == tag.release;
+    return f->release_group != nullptr && f->release_group->key == tag.release;
 }
 
 bool release_trees_differ(const struct core *c, const struct catalog_function *k,
@@ -87,24 +87,24 @@ bool release_trees_differ(const struct core *c, const struct catalog_function *k
 {
     const struct function_state *f = function_state_find(c, k->name);
     return release_tags_differ(k, a, b) ||
-           (f != NULL && nested_may_call(&catalog_current(k)->spec) &&
+           (f != nullptr && nested_may_call(&catalog_current(k)->spec) &&
             (a.canary && release_tag_decides(f, a)) != (b.canary && release_tag_decides(f, b)));
 }
 
 bool release_has_no_side(const struct function_state *f)
 {
-    return release_group_splits(f->release_group) && f->canary == NULL &&
+    return release_group_splits(f->release_group) && f->canary == nullptr &&
            !release_group_is_newcomer(f);
 }
 
 struct release_tag release_tag_of_child(const struct core *c, const struct function_state *f,
                                         const char *parent, bool alone, struct release_tag tag)
 {
-    if (f == NULL || !release_group_splits(f->release_group) || release_tag_decides(f, tag)) {
+    if (f == nullptr || !release_group_splits(f->release_group) || release_tag_decides(f, tag)) {
         return tag;
     }
     const struct function_state *above = function_state_find(c, parent);
-    return above != NULL && above->release_group == f->release_group &&
+    return above != nullptr && above->release_group == f->release_group &&
                    !(alone && release_has_no_side(above))
                ? (struct release_tag){f->release_group->key, false}
                : tag;
@@ -112,7 +112,7 @@ struct release_tag release_tag_of_child(const struct core *c, const struct funct
 
 struct release_tag release_tag_of_job(const struct core *c, const struct job *j)
 {
-    return j->child == NULL
+    return j->child == nullptr
                ? (struct release_tag){}
                : release_tag_of_child(c, j->function->state, j->child->family->function.text,
                                       j->child->detached, j->child->tag);
@@ -120,7 +120,7 @@ struct release_tag release_tag_of_job(const struct core *c, const struct job *j)
 
 struct release_tag release_tag_of_call(const struct core *c, const struct attempt *a)
 {
-    return a->wait == NULL
+    return a->wait == nullptr
                ? a->release.tag
                : release_tag_of_child(c, a->function, a->wait->parent->function.text,
                                       id_is_zero(a->wait->parent->key.invocation), a->release.tag);

@@ -59,17 +59,17 @@ static bool window_is_open(const struct function_state *f)
 {
     const struct release_group *g = f->release_group;
     if (release_group_is_ending(g) ||
-        (f->canary != NULL && g->open == 0 && release_split_overflows(f))) {
+        (f->canary != nullptr && g->open == 0 && release_split_overflows(f))) {
         return true;
     }
-    for (const struct function_state *each = g->members; each != NULL && each->canary != NULL;
+    for (const struct function_state *each = g->members; each != nullptr && each->canary != nullptr;
          each = each->member_next) {
         if (each != f && is_unproven_and_full(each) && nested_may_call(&f->current->spec)) {
             return false;
         }
     }
     return g->open < release_rule_window(&g->roots) &&
-           (f->canary == NULL || f->release->open < release_rule_window(&f->release->evidence));
+           (f->canary == nullptr || f->release->open < release_rule_window(&f->release->evidence));
 }
 
 bool release_split_is_due(const struct function_state *f)
@@ -77,14 +77,14 @@ bool release_split_is_due(const struct function_state *f)
     const struct release_group *g = f->release_group;
     return is_wanted(g) && window_is_open(f) &&
            (release_group_is_ending(g) || g->credit + weight_of(g) >= g->threshold ||
-            (f->canary != NULL && release_split_overflows(f)));
+            (f->canary != nullptr && release_split_overflows(f)));
 }
 
 /* Until the canary has had a success, its browsers must not raise the cost of a broken revision. */
 bool release_split_keeps_browsers(const struct function_state *f)
 {
     const struct release_count *n = &f->release_group->roots.total.canary;
-    return is_wanted(f->release_group) && (f->canary == NULL || f->canary->ready > 0) &&
+    return is_wanted(f->release_group) && (f->canary == nullptr || f->canary->ready > 0) &&
            (n->results > n->failures + n->rejections + n->unfinished || window_is_open(f));
 }
 
@@ -104,13 +104,13 @@ static void credit_note(struct core *c, struct release_group *g, bool canary)
 static bool side_choose(const struct attempt *a, const struct instance *i)
 {
     const struct function_state *f = i->function;
-    if (f->canary != NULL) {
+    if (f->canary != nullptr) {
         return i->side == f->canary;
     }
     if (a->release.by != SIDE_BY_SPLIT) {
         return a->release.tag.canary;
     }
-    if (release_group_record(f->release_group)->ending == 0 && a->job != NULL &&
+    if (release_group_record(f->release_group)->ending == 0 && a->job != nullptr &&
         a->job->avoids_canary) {
         return false;
     }
@@ -125,7 +125,7 @@ static void window_enter(struct attempt *a)
     struct function_state *f = a->function;
     a->release.window = f->release_group->window;
     f->release_group->open += a->release.by != SIDE_BY_PARENT;
-    if (f->canary != NULL) {
+    if (f->canary != nullptr) {
         f->release->open++;
     }
 }
@@ -141,7 +141,7 @@ void release_split_sent(struct core *c, struct core_time now, struct attempt *a,
     const bool canary = side_choose(a, i), is_root = a->release.by <= SIDE_BY_BROWSER;
     a->release.tag = (struct release_tag){g->key, canary};
     a->release.aside = !canary && a->release.by == SIDE_BY_SPLIT &&
-                       (!window_is_open(f) || (f->canary != NULL && f->canary_free == NULL));
+                       (!window_is_open(f) || (f->canary != nullptr && f->canary_free == nullptr));
     if (release_group_is_newcomer(f)) {
         return; /* It has no other side, so it takes nothing of the canary's share. */
     }
@@ -150,7 +150,7 @@ void release_split_sent(struct core *c, struct core_time now, struct attempt *a,
     if (canary && a->release.by != SIDE_BY_CALLER && !release_group_is_bystander(f)) {
         window_enter(a);
     }
-    if (is_root && a->named == NULL && (f->canary == NULL || !release_split_overflows(f))) {
+    if (is_root && a->named == nullptr && (f->canary == nullptr || !release_split_overflows(f))) {
         credit_note(c, g, canary);
     }
 }

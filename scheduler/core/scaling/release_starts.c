@@ -141,8 +141,8 @@ static struct revision_state *next_choose(const struct core *c, struct core_time
         return f->side;
     }
     /* A turn that ended while its victims are paused would waste the pause. */
-    const bool first_awaits_victims =
-        f->next == f->canary && f->claim.target != NULL && revision_state_staying(f->canary) == 0;
+    const bool first_awaits_victims = f->next == f->canary && f->claim.target != nullptr &&
+                                      revision_state_staying(f->canary) == 0;
     const bool goes_on = run->turn_us != 0 && now.mono_us - run->turn_us < TURN_US;
     return goes_on || first_awaits_victims ? f->next : f->next == f->side ? f->canary : f->side;
 }
@@ -161,7 +161,7 @@ static void following_count(const struct core *c, const struct function_state *f
     uint64_t *following = f->release->following;
     following[0] = following[1] = 0;
     for (int priority = SPAWN_PRIORITY_MAX; priority > 0 && f->jobs->waiting > 0; priority--) {
-        for (const struct job_lane *l = f->jobs->lanes[priority]; l != NULL; l = l->next) {
+        for (const struct job_lane *l = f->jobs->lanes[priority]; l != nullptr; l = l->next) {
             const struct release_tag tag = release_tag_of_job(c, l->jobs);
             following[tag.canary] += release_tag_decides(f, tag) ? l->count : 0;
         }
@@ -202,7 +202,7 @@ static void capacity_note(struct core_time now, const struct function_state *f)
         run->lacking_us = 0;
         run->lacking_why[0] = '\0';
     } else if (f->next == f->canary && f->pending_us != 0) {
-        const bool awaits_victims = f->claim.target != NULL || f->claim.granted > 0;
+        const bool awaits_victims = f->claim.target != nullptr || f->claim.granted > 0;
         run->lacking_us = awaits_victims ? 0 : run->lacking_us != 0 ? run->lacking_us : now.mono_us;
         run->never_fits = f->obstacles.never;
         run->boot_ms = f->obstacles.boot_ms;
@@ -219,7 +219,7 @@ static void leaving_update(struct core *c, struct function_state *f)
         return;
     }
     f->release->leaving_serves = serves;
-    for (struct instance *i = f->instances; i != NULL; i = i->next) {
+    for (struct instance *i = f->instances; i != nullptr; i = i->next) {
         if (i->side == f->canary && instance_is_leaving(i)) {
             i->leaving.closed |= f->canary->ready > f->canary->leaving;
             instance_refile(c, i);

@@ -38,7 +38,7 @@ bool release_token_binds(struct core_time now, const struct function_state *f, u
     const bool may_move =
         opens_page && (starved || (token >> 1 & MOVES_MASK) != (r->moves & MOVES_MASK));
     return r->ending != RELEASE_DONE && !may_move &&
-           (f->canary == NULL || !release_split_overflows(f));
+           (f->canary == nullptr || !release_split_overflows(f));
 }
 
 /* An error keeps nobody on a side. */

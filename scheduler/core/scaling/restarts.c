@@ -34,7 +34,7 @@ static uint64_t larger(uint64_t a, uint64_t b)
 
 struct status make_function_restart(const struct action *a, struct command *out)
 {
-    if (catalog_function_find(&a->core->catalog, a->admin->name) == NULL) {
+    if (catalog_function_find(&a->core->catalog, a->admin->name) == nullptr) {
         return function_unknown(a->core, a->admin->name, "", a->msg);
     }
     out->type = COMMAND_FUNCTION_RESTART;
@@ -73,10 +73,10 @@ void restart_follow(struct core_time now, struct function_state *f,
                     const struct catalog_function *known)
 {
     struct restart *r = &f->restart;
-    if (known == NULL || known->restarted_ms < r->began_ms) {
+    if (known == nullptr || known->restarted_ms < r->began_ms) {
         *r = (struct restart){}; /* Another function has the name. */
     }
-    if (known != NULL) {
+    if (known != nullptr) {
         r->since_us = known->restarted_ms == r->began_ms ? r->since_us : now.mono_us;
         r->began_ms = known->restarted_ms;
         r->finished_ms = larger(r->finished_ms, known->restart_finished_ms);
@@ -86,30 +86,30 @@ void restart_follow(struct core_time now, struct function_state *f,
 static bool may_have_snapshots(const struct catalog_function *f)
 {
     const struct catalog_revision *r = f->revisions;
-    while (r != NULL && !snapshot_is_wanted(&r->spec)) {
+    while (r != nullptr && !snapshot_is_wanted(&r->spec)) {
         r = r->next;
     }
-    return r != NULL;
+    return r != nullptr;
 }
 
 void restart_applied(struct core *c, struct core_time now, const struct command *cmd)
 {
     struct function_state *f = function_state_find(c, cmd->command_function_restart.name);
-    if (!c->leader || f == NULL) {
+    if (!c->leader || f == nullptr) {
         return;
     }
     decisions_of(c, now, ABOUT(.function = f->name), "restart its instances: requested by %s",
                  cmd->by);
     /* What kept instances from starting may have been repaired. */
     start_allowed(f->side);
-    if (f->canary != NULL) {
+    if (f->canary != nullptr) {
         start_allowed(f->canary);
     }
     f->trial.failed_count = 0;
     f->side->crash_loop = (struct crash_loop){};
     f->replacing = false;
     if (may_have_snapshots(catalog_function_find(&c->catalog, f->name))) {
-        for (struct node *n = c->nodes; n != NULL; n = n->hh.next) {
+        for (struct node *n = c->nodes; n != nullptr; n = n->hh.next) {
             node_snapshots_sweep(c, n);
         }
         trial_start_plan(c, f);
@@ -119,7 +119,7 @@ void restart_applied(struct core *c, struct core_time now, const struct command 
 static uint32_t old_serving(const struct function_state *f)
 {
     uint32_t count = 0;
-    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+    for (const struct instance *i = f->instances; i != nullptr; i = i->next) {
         count += restart_replaces(i) && i->counted == INSTANCE_READY && node_ready(i->node) &&
                  rollout_serves(i);
     }
@@ -139,7 +139,7 @@ void restart_tick(struct core *c, struct core_time now, struct function_state *f
 
 bool restart_fails_for_canary(const struct function_state *f)
 {
-    return restart_is_on(f) && f->canary != NULL && f->canary->leaving > 0 &&
+    return restart_is_on(f) && f->canary != nullptr && f->canary->leaving > 0 &&
            f->canary->failures >= TRIAL_FAILURES_MAX;
 }
 
@@ -162,7 +162,7 @@ bool restart_explain(const struct function_state *f, char out[REASON_BYTES_MAX])
 {
     const uint32_t serving = old_serving(f);
     uint32_t working = 0;
-    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+    for (const struct instance *i = f->instances; i != nullptr; i = i->next) {
         working += restart_replaces(i) && i->inflight + i->foreign > 0;
     }
     if (serving > 0) {

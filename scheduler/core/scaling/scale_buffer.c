@@ -58,8 +58,8 @@ static bool lacks(const struct function_state *f)
 /* During a rollout, the instances that still serve have the load. */
 static void load_follow(struct core *c, struct core_time now, struct function_state *f)
 {
-    const struct function_spec *spec = f->current == NULL ? NULL : &f->current->spec;
-    if (spec == NULL || function_packs(spec) || spec->concurrency + spec->web_connections <= 1) {
+    const struct function_spec *spec = f->current == nullptr ? nullptr : &f->current->spec;
+    if (spec == nullptr || function_packs(spec) || spec->concurrency + spec->web_connections <= 1) {
         f->load = (struct load_target){};
         return;
     }
@@ -70,7 +70,7 @@ static void load_follow(struct core *c, struct core_time now, struct function_st
     struct load_sample s = {.slots_max = spec->concurrency,
                             .connections_max = spec->web_connections,
                             .growing = f->side->starting > 0};
-    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+    for (const struct instance *i = f->instances; i != nullptr; i = i->next) {
         const bool shares = i->needed || (i->counted_leaving && rollout_serves(i));
         if (i->side != f->canary) {
             s.slots += instance_slots_used(i);
@@ -134,7 +134,7 @@ void scale_buffer_fill(struct core *c, struct core_time now, struct function_sta
         (void)snprintf(why, sizeof why, "its slots or connections are nearly full");
     }
     while (lacks(f)) {
-        if (scale_prewarm(c, now, f, why) == NULL) {
+        if (scale_prewarm(c, now, f, why) == nullptr) {
             b->again_us = now.mono_us + (for_load ? LOAD_AGAIN_US : AGAIN_US);
             return;
         }

@@ -43,7 +43,7 @@ void secret_updates_put(struct core *c, struct core_time now, uint64_t peer,
 {
     const struct secret_put *put = &m->secret_put;
     const struct peer *from = peer_find(c, peer);
-    if (!c->leader || from == NULL) {
+    if (!c->leader || from == nullptr) {
         send_not_leader(c, peer, m);
         return;
     }
@@ -68,13 +68,14 @@ const struct function_spec *secret_updates_spec(const struct core *c, const stru
         return &i->side->revision->spec;
     }
     const struct catalog_function *f = catalog_function_find(&c->catalog, i->function->name);
-    const struct catalog_revision *r = f == NULL ? NULL : catalog_revision_find(f, &i->side->id);
-    return r == NULL ? NULL : &r->spec;
+    const struct catalog_revision *r =
+        f == nullptr ? nullptr : catalog_revision_find(f, &i->side->id);
+    return r == nullptr ? nullptr : &r->spec;
 }
 
 static bool follows(const struct function_spec *spec, const struct secret *s)
 {
-    for (size_t k = 0; spec != NULL && k < spec->secrets_count; k++) {
+    for (size_t k = 0; spec != nullptr && k < spec->secrets_count; k++) {
         if (spec->secrets[k].version == 0 && secret_is_used_by(s, spec->name, &spec->secrets[k])) {
             return true;
         }
@@ -86,13 +87,14 @@ void secret_updates_begin(struct core *c, const char *secret)
 {
     const struct secret *s = secrets_find(&c->catalog.secrets, secret);
     c->gate.secret_is_new = true;
-    for (struct function_state *f = c->functions; f != NULL; f = function_state_next(f)) {
-        bool current = f->current != NULL && follows(&f->current->spec, s);
+    for (struct function_state *f = c->functions; f != nullptr; f = function_state_next(f)) {
+        bool current = f->current != nullptr && follows(&f->current->spec, s);
         bool others = f->instances_count > f->side->instances;
         if (current) {
             start_allowed(f->side); /* The new value may be the repair. */
         }
-        for (struct instance *i = current || others ? f->instances : NULL; i != NULL; i = i->next) {
+        for (struct instance *i = current || others ? f->instances : nullptr; i != nullptr;
+             i = i->next) {
             if (follows(secret_updates_spec(c, i), s)) {
                 i->rotation.wanted_index = c->catalog.index;
                 i->rotation.again_us = 0;
@@ -110,8 +112,8 @@ void secret_updates_since(const struct core *c, const struct function_spec *spec
     for (size_t k = 0; k < spec->secrets_count && used < out_size; k++) {
         const struct secret_use *use = &spec->secrets[k];
         const struct secret *s = secrets_find_for(&c->catalog.secrets, spec->name, use->name);
-        const struct secret_version *v = s == NULL ? NULL : secret_version_find(s, 0);
-        if (use->version == 0 && v != NULL && v->number > 1 && v->time_ms > since_ms) {
+        const struct secret_version *v = s == nullptr ? nullptr : secret_version_find(s, 0);
+        if (use->version == 0 && v != nullptr && v->number > 1 && v->time_ms > since_ms) {
             used +=
                 (size_t)snprintf(out + used, out_size - used, " %s secret %s changed to version %u",
                                  used == 0 ? "since" : "and", use->name, v->number);
@@ -126,14 +128,14 @@ static bool has_room(const struct core *c, const struct node *n, const struct se
     for (size_t k = 0; k < count; k++) {
         bytes += values[k].value.size;
     }
-    return bytes == 0 || c->env.room == NULL || c->env.room(c->env.data, n->peer, bytes, true);
+    return bytes == 0 || c->env.room == nullptr || c->env.room(c->env.data, n->peer, bytes, true);
 }
 
 bool secret_updates_start_fits(const struct core *c, const struct function_spec *spec,
                                const struct node *n)
 {
     struct secret_value values[MANIFEST_SECRETS_MAX];
-    return !status_is_ok(secrets_resolve(&c->catalog.secrets, spec, values, NULL)) ||
+    return !status_is_ok(secrets_resolve(&c->catalog.secrets, spec, values, nullptr)) ||
            has_room(c, n, values, spec->secrets_count);
 }
 
@@ -141,14 +143,15 @@ size_t secret_updates_start(const struct core *c, struct instance *i, struct sec
 {
     const struct function_spec *spec = &i->side->revision->spec;
     i->rotation.held_index = c->catalog.index;
-    return status_is_ok(secrets_resolve(&c->catalog.secrets, spec, out, NULL)) ? spec->secrets_count
-                                                                               : 0;
+    return status_is_ok(secrets_resolve(&c->catalog.secrets, spec, out, nullptr))
+               ? spec->secrets_count
+               : 0;
 }
 
 void secret_updates_adopt(const struct core *c, struct instance *i)
 {
     const struct function_spec *spec = secret_updates_spec(c, i);
-    if (spec != NULL && spec->secrets_count > 0) {
+    if (spec != nullptr && spec->secrets_count > 0) {
         i->rotation.wanted_index = c->catalog.index;
     }
 }
@@ -166,26 +169,26 @@ uint64_t secret_updates_due_us(const struct instance *i)
 static bool hold_has_right(const struct core *c, const struct instance *i)
 {
     const struct attempt *a = i->attempts;
-    while (a != NULL && a->job == NULL) {
+    while (a != nullptr && a->job == nullptr) {
         a = a->next;
     }
-    return a != NULL && status_is_ok(hold_rights_check(c, a->job, NULL));
+    return a != nullptr && status_is_ok(hold_rights_check(c, a->job, nullptr));
 }
 
 /* Whether a gateway or a former leader may carry a stream that began up to that time. Only they
  * know its credential. */
 static bool has_unchecked_stream(const struct instance *i, uint64_t begun_us)
 {
-    for (const struct attempt *a = i->attempts; a != NULL; a = a->next) {
+    for (const struct attempt *a = i->attempts; a != nullptr; a = a->next) {
         if (a->routed != ROUTED_NOT && stream_counts(&a->stream) && a->sent_us <= begun_us) {
             return true;
         }
     }
     const struct foreign *f = i->foreigners;
-    while (f != NULL && f->canceled) {
+    while (f != nullptr && f->canceled) {
         f = f->next;
     }
-    return f != NULL;
+    return f != nullptr;
 }
 
 /* The log index up to which the instance may have values now; 0: it must wait. Newer values get a
@@ -214,7 +217,7 @@ static uint64_t index_allowed(const struct core *c, struct core_time now, struct
 /* The newest version at that log index; UINT32_MAX: it is not kept. */
 static uint32_t version_at(const struct secret *s, uint64_t index)
 {
-    size_t count = s != NULL ? s->count : 0;
+    size_t count = s != nullptr ? s->count : 0;
     while (count > 0 && s->versions[count - 1].index > index) {
         count--;
     }
@@ -237,7 +240,7 @@ static bool values_kept(const struct core *c, const struct function_spec *spec, 
             use.version =
                 version_at(secrets_find_for(&c->catalog.secrets, spec->name, use.name), index);
         }
-        struct status s = secrets_resolve(&c->catalog.secrets, &one, &out[*count], NULL);
+        struct status s = secrets_resolve(&c->catalog.secrets, &one, &out[*count], nullptr);
         if (!status_is_ok(s) && s.code != STATUS_NOT_FOUND) {
             return false;
         }
@@ -256,7 +259,7 @@ static void update_send(struct core *c, struct core_time now, struct instance *i
     if (index == 0) {
         return;
     }
-    if (spec == NULL || !values_kept(c, spec, index, values, &count)) {
+    if (spec == nullptr || !values_kept(c, spec, index, values, &count)) {
         r->wanted_index = index < r->wanted_index ? r->wanted_index : 0;
         r->waiting_index = 0;
         return;
@@ -279,7 +282,8 @@ void secret_updates_held(struct core *c, struct core_time now, uint64_t peer,
                          const struct secrets_held *m)
 {
     struct instance *i = instance_find(c, m->instance);
-    if (i == NULL || i->node->peer != peer || m->index == 0 || m->index != i->rotation.sent_index) {
+    if (i == nullptr || i->node->peer != peer || m->index == 0 ||
+        m->index != i->rotation.sent_index) {
         c->stats.reports_stale++;
         return;
     }

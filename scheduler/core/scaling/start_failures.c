@@ -95,7 +95,7 @@ void start_refused(const struct core *c, struct core_time now, struct revision_s
 const char *start_failure_explain(const struct revision_state *s, enum status_code code,
                                   const char *message, char *out, size_t size)
 {
-    const bool has_reason = strstr(message, ": ") != NULL; /* from the server's runner */
+    const bool has_reason = strstr(message, ": ") != nullptr; /* from the server's runner */
     if (code != STATUS_TIMEOUT) {
         return message;
     }

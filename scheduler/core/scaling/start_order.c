@@ -18,7 +18,7 @@ static struct function_spec spec_to_start(const struct instance *i)
 {
     const struct function_state *f = i->function;
     const struct revision_state *side =
-        f->base != NULL ? revision_state_find(f->base, &i->side->id) : i->side;
+        f->base != nullptr ? revision_state_find(f->base, &i->side->id) : i->side;
     struct function_spec spec = side->revision->spec;
     if (f->hold == HOLD_EXEC) {
         spec.concurrency = HOLD_EXEC_CALLS;
@@ -86,7 +86,7 @@ static void mount_images_add(const struct core *c, struct arena *a, struct start
         struct catalog_image *stack[IMAGE_STACK_MAX];
         const struct catalog_image *top =
             images_find_pinned(&c->catalog.images, s->spec->name, s->mounts[n].image);
-        if (top == NULL) {
+        if (top == nullptr) {
             continue;
         }
         for (size_t k = images_stack(&c->catalog.images, top, stack); k > 0; k--) {
@@ -106,7 +106,7 @@ void start_order_send(struct core *c, struct instance *i, struct text *gpus)
     const struct hold_choice choice = hold_choice_of(c, i->dedicated, &a);
     hold_choice_apply(&choice, &a, &spec);
     struct image_spec workdir =
-        choice.workdir != NULL ? choice.workdir->spec : (struct image_spec){};
+        choice.workdir != nullptr ? choice.workdir->spec : (struct image_spec){};
     struct pair sources[SNAPSHOT_SOURCES_MAX], image_source;
     struct secret_value secrets[MANIFEST_SECRETS_MAX];
     const struct catalog_image *image =
@@ -117,10 +117,10 @@ void start_order_send(struct core *c, struct instance *i, struct text *gpus)
     for (size_t k = 0; k < layers_count; k++) {
         const char *pin = spec.layers[k].value;
         const struct catalog_image *layer = images_find_pinned(&c->catalog.images, spec.name, pin);
-        layers[k] = layer == NULL ? layers[k] : layer->spec;
+        layers[k] = layer == nullptr ? layers[k] : layer->spec;
         (void)node_image_source(c, i->node, node_layer_pin(&spec, k), i->id.low, &layer_sources[k]);
     }
-    const bool runs_image = image != NULL && spec_runs_entrypoint(&spec);
+    const bool runs_image = image != nullptr && spec_runs_entrypoint(&spec);
     struct message m = {
         .type = MESSAGE_START,
         .term = c->term,
@@ -128,26 +128,26 @@ void start_order_send(struct core *c, struct instance *i, struct text *gpus)
                   .revision = r->id,
                   .spec = &spec,
                   .hold = i->function->hold,
-                  .dedicated = choice.owner != NULL,
+                  .dedicated = choice.owner != nullptr,
                   .mounts = choice.options.mounts,
                   .mounts_count = choice.options.mounts_count,
                   .saved_workdir = &workdir,
-                  .saved_workdir_count = choice.workdir != NULL,
+                  .saved_workdir_count = choice.workdir != nullptr,
                   .namespace_ms = namespace_created_ms(c, spec.name),
                   .journal = log_export_applies(&c->catalog, &spec),
                   .disk_shared = namespaces_are_shared(c),
                   .restarted_ms = i->restarted_ms,
-                  .image_lists = image == NULL ? (struct bytes){} : image->spec.lists,
-                  .image_bytes = image == NULL ? 0 : image->spec.bytes,
+                  .image_lists = image == nullptr ? (struct bytes){} : image->spec.lists,
+                  .image_bytes = image == nullptr ? 0 : image->spec.bytes,
                   .image_content_lists =
-                      image == NULL ? (struct bytes){} : image->spec.content_lists,
-                  .image_content_chunks = image == NULL ? 0 : image->spec.content_chunks,
-                  .image_env = image == NULL ? NULL : image->spec.env,
-                  .image_env_count = image == NULL ? 0 : image->spec.env_count,
-                  .image_run = image == NULL ? NULL : image->spec.run,
-                  .image_run_count = image == NULL ? 0 : image->spec.run_count,
-                  .image_workdir = image == NULL ? "" : image->spec.workdir,
-                  .image_entrypoint = runs_image ? image->spec.entrypoint : NULL,
+                      image == nullptr ? (struct bytes){} : image->spec.content_lists,
+                  .image_content_chunks = image == nullptr ? 0 : image->spec.content_chunks,
+                  .image_env = image == nullptr ? nullptr : image->spec.env,
+                  .image_env_count = image == nullptr ? 0 : image->spec.env_count,
+                  .image_run = image == nullptr ? nullptr : image->spec.run,
+                  .image_run_count = image == nullptr ? 0 : image->spec.run_count,
+                  .image_workdir = image == nullptr ? "" : image->spec.workdir,
+                  .image_entrypoint = runs_image ? image->spec.entrypoint : nullptr,
                   .image_entrypoint_count = runs_image ? image->spec.entrypoint_count : 0,
                   .layers = layers,
                   .layers_count = layers_count,
@@ -162,7 +162,7 @@ void start_order_send(struct core *c, struct instance *i, struct text *gpus)
                   .image_sources = &image_source,
                   .image_sources_count =
                       node_image_source(c, i->node, spec.image, i->id.low, &image_source)}};
-    if (image != NULL && image->spec.below_count > 0) {
+    if (image != nullptr && image->spec.below_count > 0) {
         below_add(c, i, image, &a, &m.start);
     }
     if (m.start.mounts_count > 0) {
@@ -181,7 +181,7 @@ void start_order_prefetch(struct core *c, struct node *n, const struct catalog_r
     size_t count = 0;
     const struct catalog_image *root =
         images_find_pinned(&c->catalog.images, spec->name, spec->image);
-    if (root != NULL) {
+    if (root != nullptr) {
         struct catalog_image *stack[IMAGE_STACK_MAX];
         for (const size_t depth = images_stack(&c->catalog.images, root, stack); count < depth;
              count++) {
@@ -192,7 +192,7 @@ void start_order_prefetch(struct core *c, struct node *n, const struct catalog_r
     for (size_t k = 0; k < spec->layers_count && k < LAYERS_MAX; k++) {
         const struct catalog_image *layer =
             images_find_pinned(&c->catalog.images, spec->name, spec->layers[k].value);
-        if (layer != NULL) {
+        if (layer != nullptr) {
             files[count] = file_of(layer);
             (void)node_image_source(c, n, node_layer_pin(spec, k), turn, &sources[count]);
             count++;

@@ -63,7 +63,7 @@ struct instance **surplus_order(const struct function_state *f)
     struct member *all = mem_must(mem_zalloc(f->instances_count + 1, sizeof *all));
     struct instance **order = mem_must(mem_zalloc(f->instances_count + 1, sizeof(void *)));
     size_t count = 0;
-    for (struct instance *i = f->instances; i != NULL; i = i->next) {
+    for (struct instance *i = f->instances; i != nullptr; i = i->next) {
         if (is_staying(i)) {
             all[count++] = (struct member){.instance = i, .standing = standing_of(i)};
         }
@@ -91,8 +91,8 @@ bool surplus_spares(struct instance *i)
     const struct fleet_standing own = standing_of(i);
     uint64_t domains[DOMAINS_MAX];
     size_t count = 0;
-    struct instance *crowded = NULL;
-    for (struct instance *k = own.domain != 0 ? f->instances : NULL; k != NULL; k = k->next) {
+    struct instance *crowded = nullptr;
+    for (struct instance *k = own.domain != 0 ? f->instances : nullptr; k != nullptr; k = k->next) {
         if (k == i || !is_staying(k)) {
             continue;
         }
@@ -106,12 +106,12 @@ bool surplus_spares(struct instance *i)
         }
         if (at == count) {
             domains[count++] = other.domain;
-        } else if (other.missed >= own.missed && (crowded == NULL || k->needed)) {
+        } else if (other.missed >= own.missed && (crowded == nullptr || k->needed)) {
             crowded = k;
         }
     }
-    if (crowded != NULL) {
+    if (crowded != nullptr) {
         balance_exchange(crowded, i);
     }
-    return crowded != NULL;
+    return crowded != nullptr;
 }

@@ -40,7 +40,7 @@ static enum scale_outcome instance_start(struct core *c, struct core_time now,
 
 void trial_start_plan(const struct core *c, struct function_state *f)
 {
-    const bool wanted = c->leader && f->current != NULL && snapshot_is_wanted(&f->current->spec);
+    const bool wanted = c->leader && f->current != nullptr && snapshot_is_wanted(&f->current->spec);
     f->trial_start =
         (struct trial_start){.state = wanted ? TRIAL_START_FOR_SNAPSHOT : TRIAL_START_NONE};
 }
@@ -75,7 +75,7 @@ static void snapshot_round(struct core *c, struct core_time now, struct function
 bool trial_start_is_unawaited(const struct core *c, const struct function_state *f)
 {
     const struct instance *i = instance_find(c, f->trial_start.for_snapshot);
-    return i != NULL && i->counted == INSTANCE_STARTING && instance_is_current(i) &&
+    return i != nullptr && i->counted == INSTANCE_STARTING && instance_is_current(i) &&
            f->side->starting == 1 && !starts_anyway(c, f);
 }
 
@@ -86,10 +86,10 @@ static struct function_state *current_find(const struct core *c, const char *fun
                                            const struct digest *revision)
 {
     struct function_state *f = function_state_find(c, function);
-    if (!c->leader || f == NULL || f->current == NULL) {
-        return NULL;
+    if (!c->leader || f == nullptr || f->current == nullptr) {
+        return nullptr;
     }
-    return digest_compare(&f->current->id, revision) == 0 ? f : NULL;
+    return digest_compare(&f->current->id, revision) == 0 ? f : nullptr;
 }
 
 static void request_note(struct core *c, struct function_state *f)
@@ -103,7 +103,7 @@ static void request_note(struct core *c, struct function_state *f)
 void trial_start_request(struct core *c, const char *function, const struct digest *revision)
 {
     struct function_state *f = current_find(c, function, revision);
-    if (f != NULL && (!has_served(f) || digest_compare(&f->trial.failed, revision) == 0)) {
+    if (f != nullptr && (!has_served(f) || digest_compare(&f->trial.failed, revision) == 0)) {
         request_note(c, f);
     }
 }
@@ -111,7 +111,7 @@ void trial_start_request(struct core *c, const char *function, const struct dige
 void trial_start_resume(struct core *c, const char *function, const struct digest *revision)
 {
     struct function_state *f = current_find(c, function, revision);
-    if (f != NULL) {
+    if (f != nullptr) {
         request_note(c, f);
     }
 }
@@ -188,7 +188,7 @@ void trial_start_round(struct core *c, struct core_time now, struct function_sta
     if (!trial_start_is_due(&f->trial_start) || !core_settled(c, now)) {
         return;
     }
-    if (f->current == NULL || f->canary != NULL || f->side->ready > 0) {
+    if (f->current == nullptr || f->canary != nullptr || f->side->ready > 0) {
         f->trial_start.state = TRIAL_START_NONE;
     } else if (f->trial_start.state == TRIAL_START_REQUESTED) {
         requested_round(c, now, f);
@@ -205,5 +205,5 @@ const char *trial_start_text(const struct function_state *f)
     if (f->trial_start.state == TRIAL_START_SKIPPED) {
         return "skipped";
     }
-    return f->current != NULL && has_served(f) ? "passed" : "none";
+    return f->current != nullptr && has_served(f) ? "passed" : "none";
 }

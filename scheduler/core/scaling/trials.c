@@ -48,11 +48,11 @@ static void failures_forget(struct trial *t)
 void trial_begin(struct core *c, struct function_state *f)
 {
     const struct catalog_function *k = catalog_function_find(&c->catalog, f->name);
-    const struct catalog_revision *replaced = k == NULL ? NULL : revision_history_replaced(k);
+    const struct catalog_revision *replaced = k == nullptr ? nullptr : revision_history_replaced(k);
     f->trial = (struct trial){.latest = f->side->id};
     f->trial_start = (struct trial_start){.state = TRIAL_START_NONE, .inherited = true};
     f->eviction = (struct eviction_wait){};
-    if (replaced != NULL) {
+    if (replaced != nullptr) {
         f->trial.replaced = replaced->id;
     }
     revision_records_begin(c, f);
@@ -62,7 +62,7 @@ void trial_begin(struct core *c, struct function_state *f)
 void trial_changed(struct core *c, struct function_state *f)
 {
     struct trial *t = &f->trial;
-    if (f->current == NULL) {
+    if (f->current == nullptr) {
         *t = (struct trial){}; /* Another function may get the name. */
         f->eviction = (struct eviction_wait){};
     }
@@ -75,11 +75,11 @@ void trial_changed(struct core *c, struct function_state *f)
     failures_forget(t);
     t->undoing = false;
     t->stays = false;
-    if (f->current != NULL && digest_compare(&t->failed, &f->current->id) == 0) {
+    if (f->current != nullptr && digest_compare(&t->failed, &f->current->id) == 0) {
         t->failed_count = 0;
     }
     /* An instance that became ready while its revision was not current serves from now on. */
-    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+    for (const struct instance *i = f->instances; i != nullptr; i = i->next) {
         if (instance_is_current(i) && i->state == INSTANCE_READY) {
             trial_ready(c, i);
         }
@@ -113,37 +113,37 @@ static const char *objection(const struct core *c, const struct function_state *
         return "less isolation than the cluster or its namespace requires";
     }
     bool undoes = digest_compare(&r->id, &f->trial.replaced) == 0;
-    return undoes ? NULL : revision_gain(&r->spec, &f->current->spec);
+    return undoes ? nullptr : revision_gain(&r->spec, &f->current->spec);
 }
 
 static bool is_on_trial(const struct function_state *f)
 {
-    return f->current != NULL && f->hold == HOLD_NONE &&
+    return f->current != nullptr && f->hold == HOLD_NONE &&
            !proof_may_have_served(revision_proof(f, f->current));
 }
 
 static const struct catalog_revision *if_served(const struct function_state *f,
                                                 const struct catalog_revision *r)
 {
-    return r != NULL && proof_may_have_served(revision_proof(f, r)) ? r : NULL;
+    return r != nullptr && proof_may_have_served(revision_proof(f, r)) ? r : nullptr;
 }
 
 /* Where an automatic rollback would go; NULL: nowhere. After a user's rollback to a revision that
  * does not start, the revision that the user left may be the only one that has served. */
 static const struct catalog_revision *fallback(const struct core *c, const struct function_state *f)
 {
-    if (!is_on_trial(f) || f->trial.stays || f->canary != NULL) {
-        return NULL;
+    if (!is_on_trial(f) || f->trial.stays || f->canary != nullptr) {
+        return nullptr;
     }
     const struct catalog_function *k = catalog_function_find(&c->catalog, f->name);
     const struct catalog_revision *r = if_served(f, revision_previous(f, k));
-    return r != NULL ? r : if_served(f, catalog_revision_find(k, &f->trial.replaced));
+    return r != nullptr ? r : if_served(f, catalog_revision_find(k, &f->trial.replaced));
 }
 
 static bool can_go_back(const struct core *c, const struct function_state *f)
 {
     const struct catalog_revision *r = fallback(c, f);
-    return r != NULL && objection(c, f, r) == NULL;
+    return r != nullptr && objection(c, f, r) == nullptr;
 }
 
 static void node_note(struct trial *t, const char *node)
@@ -211,13 +211,13 @@ static void on_back(void *data, struct status s, const char *message, uint64_t)
     char from[DIGEST_STRING_BYTES], to[DIGEST_STRING_BYTES];
     digest_format(&w->from, from);
     digest_format(&w->to, to);
-    if (f != NULL && status_is_ok(s)) {
+    if (f != nullptr && status_is_ok(s)) {
         decisions_of(c, c->applying,
                      ABOUT(.function = w->function, .quotes = true, .quoted_ms = f->trial.words_ms),
                      "back to revision %.*s, %s: %.*s did not start: %s", SHOWN, to,
                      w->served ? "which served before" : "with its application", SHOWN, from,
                      f->trial.words);
-    } else if (f != NULL) {
+    } else if (f != nullptr) {
         /* NOT_LEADER: a transfer of leadership is under way, and may fail. */
         bool again =
             s.code == STATUS_LIMIT || s.code == STATUS_UNKNOWN || s.code == STATUS_NOT_LEADER;
@@ -232,7 +232,7 @@ static void on_back(void *data, struct status s, const char *message, uint64_t)
 static bool nothing_serves(struct core_time now, const struct function_state *f)
 {
     bool old = f->handover.old_serves && f->handover.old > 0;
-    bool late = f->queue != NULL && now.mono_us - f->queue->arrived_us > QUEUE_PATIENCE_US;
+    bool late = f->queue != nullptr && now.mono_us - f->queue->arrived_us > QUEUE_PATIENCE_US;
     return f->side->ready == 0 && f->side->starting == 0 && (!old || late);
 }
 
@@ -240,7 +240,7 @@ static bool may_return(const struct core *c, const struct rollback_item *r)
 {
     struct function_spec spec = r->to->spec;
     const struct command_deploy d = {.spec = &spec, .revision = r->to->id};
-    return status_is_ok(catalog_deploy_check(&c->catalog, &d, NULL));
+    return status_is_ok(catalog_deploy_check(&c->catalog, &d, nullptr));
 }
 
 /* A staged deploy could not try the revision, for lack of capacity. Its other functions go back
@@ -261,14 +261,14 @@ static size_t others_choose(const struct core *c, struct core_time now,
     }
     for (const struct rollback_item *r = all.items; r < all.items + all.count; r++) {
         const struct function_state *g = function_state_find(c, r->function->name);
-        if (g != f && g->canary == NULL && g->current->application == f->current->application &&
-            objection(c, g, r->to) == NULL && may_return(c, r)) {
+        if (g != f && g->canary == nullptr && g->current->application == f->current->application &&
+            objection(c, g, r->to) == nullptr && may_return(c, r)) {
             out[count++] = (struct rollback_target){r->function->name, r->to->id};
         }
     }
     for (const struct rollback_item *r = all.items; count > 0 && r < all.items + all.count; r++) {
         if (r->function == k && revision_proof(f, r->to) != PROOF_FAILED &&
-            objection(c, f, r->to) == NULL && may_return(c, r)) {
+            objection(c, f, r->to) == nullptr && may_return(c, r)) {
             *to = r->to->id;
         }
     }
@@ -315,9 +315,9 @@ const char *trial_words(const struct core *c, const struct function_state *f)
 bool trial_withheld(const struct core *c, const struct function_state *f,
                     struct trial_withheld *out)
 {
-    const struct catalog_revision *r = f->trial.failures > 0 ? fallback(c, f) : NULL;
-    const char *has = r == NULL ? NULL : objection(c, f, r);
-    if (has == NULL) {
+    const struct catalog_revision *r = f->trial.failures > 0 ? fallback(c, f) : nullptr;
+    const char *has = r == nullptr ? nullptr : objection(c, f, r);
+    if (has == nullptr) {
         return false;
     }
     char to[DIGEST_STRING_BYTES];
@@ -339,46 +339,46 @@ const struct instance *trial_fetching(struct core_time now, const struct functio
     if (f->pending_us != 0) {
         return prefetch_awaited(now, f);
     }
-    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+    for (const struct instance *i = f->instances; i != nullptr; i = i->next) {
         if (i->state == INSTANCE_STARTING && i->fetch.bytes > 0 && instance_is_live(i)) {
             return i;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct listeners *trial_listeners(const struct function_state *f)
 {
     if (f->side->ready > 0) {
-        return NULL;
+        return nullptr;
     }
-    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+    for (const struct instance *i = f->instances; i != nullptr; i = i->next) {
         if (i->state == INSTANCE_STARTING && i->listeners.count > 0 && instance_is_current(i)) {
             return &i->listeners;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool trial_fetch_explain(struct core_time now, const struct function_state *f, char *out,
                          size_t out_size)
 {
     const struct instance *i = trial_fetching(now, f);
-    return i != NULL && (instance_fetch_explain(i, out, out_size) ||
-                         prefetch_explain(now, i->node, f, out, out_size));
+    return i != nullptr && (instance_fetch_explain(i, out, out_size) ||
+                            prefetch_explain(now, i->node, f, out, out_size));
 }
 
 void trial_obstacle(const struct core *c, const struct function_state *f, char *out,
                     size_t out_size)
 {
     const struct trial *t = &f->trial;
-    bool failed = f->side->ready == 0 && t->failed_count > 0 && f->current != NULL &&
+    bool failed = f->side->ready == 0 && t->failed_count > 0 && f->current != nullptr &&
                   digest_compare(&t->failed, &f->current->id) == 0;
     if (trial_fetch_explain(c->gate.now, f, out, out_size)) {
         return;
     }
     const struct listeners *listeners = trial_listeners(f);
-    if (listeners != NULL) {
+    if (listeners != nullptr) {
         char text[LISTENERS_TEXT_BYTES];
         listeners_describe(listeners, text);
         (void)snprintf(out, out_size, "%s", text);
@@ -397,7 +397,7 @@ void trial_obstacle(const struct core *c, const struct function_state *f, char *
 /* An agent refuses a start at once, so a start that has lasted was accepted. */
 static bool start_is_under_way(struct core_time now, const struct function_state *f)
 {
-    for (const struct instance *i = f->instances; i != NULL; i = i->next) {
+    for (const struct instance *i = f->instances; i != nullptr; i = i->next) {
         if (instance_is_current(i) && i->state == INSTANCE_STARTING &&
             now.mono_us - i->created_us > WAITING_SHOWN_US / 4) {
             return true;
@@ -410,7 +410,7 @@ enum trial_state trial_state(const struct core *c, struct core_time now,
                              const struct function_state *f)
 {
     const struct trial *t = &f->trial;
-    if (f->side->ready > 0 || f->current == NULL) {
+    if (f->side->ready > 0 || f->current == nullptr) {
         return f->side->ready > 0 ? TRIAL_READY : TRIAL_IDLE;
     }
     bool wanted = (f->side->starting > 0 && !trial_start_is_unawaited(c, f)) || f->bounds.min > 0 ||
@@ -443,7 +443,7 @@ const char *trial_stall(const struct core *c, const struct function_state *f, bo
                         char *out, size_t out_size)
 {
     out[0] = '\0';
-    if (f->current == NULL || function_serving(f) > 0) {
+    if (f->current == nullptr || function_serving(f) > 0) {
         return "";
     }
     if (f->pending_us != 0 && f->obstacles.never) {
@@ -469,5 +469,5 @@ void trial_verdict(const struct core *c, const struct function_state *f, char ou
 bool trial_suggests_rollback(const struct core *c, const struct function_state *f)
 {
     const struct catalog_function *k = catalog_function_find(&c->catalog, f->name);
-    return revision_proof(f, f->current) != PROOF_SERVED && revision_previous(f, k) != NULL;
+    return revision_proof(f, f->current) != PROOF_SERVED && revision_previous(f, k) != nullptr;
 }

@@ -23,7 +23,8 @@ static bool is_full(const struct node *n, const struct function_state *f)
 {
     const uint64_t halves_max = UINT64_C(2) * WAVE_COST_PER_PROCESSOR * n->processors;
     uint64_t halves = 0;
-    for (const struct instance *i = n->wave; i != NULL && halves < halves_max; i = i->wave.next) {
+    for (const struct instance *i = n->wave; i != nullptr && halves < halves_max;
+         i = i->wave.next) {
         if (i->function == f) {
             halves += UINT64_C(2) * i->wave.cost;
         } else if (i->fetch.bytes == 0) {
@@ -74,7 +75,7 @@ static bool has_spare_start(const struct function_state *f)
 
 void waves_cancel(struct core *c, struct core_time now, struct function_state *f)
 {
-    if (f->current == NULL || !has_spare_start(f) || rollout_is_on(f) || !core_settled(c, now) ||
+    if (f->current == nullptr || !has_spare_start(f) || rollout_is_on(f) || !core_settled(c, now) ||
         function_demand(c, f) > 0) {
         return;
     }

@@ -32,13 +32,13 @@ static bool subject_existed(const struct catalog *k, enum activity_kind kind, co
 {
     if (kind == ACTIVITY_FUNCTION) {
         const struct catalog_function *f = catalog_function_find(k, name);
-        return f != NULL && f->created_ms <= ms;
+        return f != nullptr && f->created_ms <= ms;
     }
     if (kind == ACTIVITY_NAMESPACE) {
         const struct access_namespace *n = access_namespace_find(&k->access, name);
-        return n != NULL ? n->time_ms <= ms : access_has_namespace(&k->access, name);
+        return n != nullptr ? n->time_ms <= ms : access_has_namespace(&k->access, name);
     }
-    return kind == ACTIVITY_CLUSTER || catalog_node_find(k, name) != NULL;
+    return kind == ACTIVITY_CLUSTER || catalog_node_find(k, name) != nullptr;
 }
 
 /* A follower's catalog may be behind the copies that it has got. */
@@ -63,21 +63,21 @@ static void activity_free(struct core *c, struct activity *a)
 struct activity *activity_find(const struct core *c, enum activity_kind kind, const char *name)
 {
     struct activity *a = lookup(c, kind, name);
-    return a == NULL || is_orphan(c, a) ? NULL : a;
+    return a == nullptr || is_orphan(c, a) ? nullptr : a;
 }
 
 struct activity *activity_get_born(struct core *c, enum activity_kind kind, const char *name,
                                    uint64_t born_ms)
 {
     struct activity *a = lookup(c, kind, name);
-    if (a != NULL && a->born_ms == born_ms) {
+    if (a != nullptr && a->born_ms == born_ms) {
         return a;
     }
-    if (a != NULL) {
+    if (a != nullptr) {
         activity_free(c, a);
     }
-    a = HASH_COUNT(c->activities->all) < ACTIVITIES_MAX ? mem_zalloc(1, sizeof *a) : NULL;
-    if (a != NULL) {
+    a = HASH_COUNT(c->activities->all) < ACTIVITIES_MAX ? mem_zalloc(1, sizeof *a) : nullptr;
+    if (a != nullptr) {
         a->key = key_of(kind, name);
         a->born_ms = born_ms;
         HASH_ADD(hh, c->activities->all, key, sizeof a->key, a);
@@ -88,7 +88,7 @@ struct activity *activity_get_born(struct core *c, enum activity_kind kind, cons
 struct activity *activity_get(struct core *c, enum activity_kind kind, const char *name)
 {
     struct activity *a = activity_find(c, kind, name);
-    return a != NULL || !subject_existed(&c->catalog, kind, name, UINT64_MAX)
+    return a != nullptr || !subject_existed(&c->catalog, kind, name, UINT64_MAX)
                ? a
                : activity_get_born(c, kind, name, c->catalog.time_ms);
 }
@@ -101,8 +101,8 @@ void activities_applied(struct core *c, const struct command *cmd)
                              ? lookup(c, ACTIVITY_NAMESPACE, cmd->command_namespace_end.name)
                          : cmd->type == COMMAND_NODE_REMOVE
                              ? lookup(c, ACTIVITY_NODE, cmd->command_node_remove.name)
-                             : NULL;
-    if (a != NULL && a->born_ms <= c->catalog.time_ms) {
+                             : nullptr;
+    if (a != nullptr && a->born_ms <= c->catalog.time_ms) {
         activity_free(c, a);
     }
 }
@@ -115,8 +115,8 @@ void activities_tick(struct core *c, struct core_time now)
     }
     all->sweep_due_us = now.mono_us + SLICE_EVERY_US;
     counted_calls_expire(&all->counted, now);
-    all->sweep_next = all->sweep_next != NULL ? all->sweep_next : all->all;
-    for (unsigned k = 0; k < SLICE_SUBJECTS && all->sweep_next != NULL; k++) {
+    all->sweep_next = all->sweep_next != nullptr ? all->sweep_next : all->all;
+    for (unsigned k = 0; k < SLICE_SUBJECTS && all->sweep_next != nullptr; k++) {
         struct activity *a = all->sweep_next;
         all->sweep_next = a->hh.next;
         if (is_orphan(c, a)) {
@@ -129,10 +129,10 @@ void activities_tick(struct core *c, struct core_time now)
 
 void activities_close(struct core *c)
 {
-    while (c->activities->all != NULL) {
+    while (c->activities->all != nullptr) {
         activity_free(c, c->activities->all);
     }
     counted_calls_close(&c->activities->counted);
     mem_free(c->activities);
-    c->activities = NULL;
+    c->activities = nullptr;
 }

@@ -26,7 +26,7 @@ bool counted_calls_have(const struct core *c, struct id128 invocation)
 {
     const struct counted_call *call;
     HASH_FIND(hh, c->activities->counted.by_id, &invocation, sizeof invocation, call);
-    return call != NULL;
+    return call != nullptr;
 }
 
 void counted_calls_add(struct core *c, struct core_time now, const char *function,
@@ -34,8 +34,8 @@ void counted_calls_add(struct core *c, struct core_time now, const char *functio
 {
     struct counted_calls *all = &c->activities->counted;
     struct counted_call *call =
-        counted_calls_have(c, invocation) ? NULL : mem_zalloc(1, sizeof *call);
-    if (call == NULL) {
+        counted_calls_have(c, invocation) ? nullptr : mem_zalloc(1, sizeof *call);
+    if (call == nullptr) {
         return;
     }
     struct name space;
@@ -54,14 +54,14 @@ void counted_calls_add(struct core *c, struct core_time now, const char *functio
 
 void counted_calls_expire(struct counted_calls *all, struct core_time now)
 {
-    while (all->by_id != NULL && now.mono_us - all->by_id->counted_us >= COUNTED_CALLS_KEPT_US) {
+    while (all->by_id != nullptr && now.mono_us - all->by_id->counted_us >= COUNTED_CALLS_KEPT_US) {
         call_forget(all, all->by_id);
     }
 }
 
 void counted_calls_close(struct counted_calls *all)
 {
-    while (all->by_id != NULL) {
+    while (all->by_id != nullptr) {
         call_forget(all, all->by_id);
     }
 }

@@ -27,7 +27,7 @@ static struct failure_share *share_get(struct failure_shares *all, const char *f
     struct failure_share *share;
     qname_namespace(function, &space);
     HASH_FIND_STR(all->namespaces, space.text, share);
-    if (share == NULL && (share = mem_zalloc(1, sizeof *share)) != NULL) {
+    if (share == nullptr && (share = mem_zalloc(1, sizeof *share)) != nullptr) {
         share->space = space;
         HASH_ADD_STR(all->namespaces, space.text, share);
     }
@@ -46,7 +46,7 @@ static void oldest_remove(struct failure_shares *all, struct failures *own)
         HASH_DEL(all->namespaces, own->share);
         mem_free(own->share);
     }
-    own->share = own->count == 0 ? NULL : own->share;
+    own->share = own->count == 0 ? nullptr : own->share;
 }
 
 void failures_clear(struct failure_shares *all, struct failures *own)
@@ -70,7 +70,7 @@ static struct failure_entry *entry_new(const struct failure *from)
                             strnlen(texts[1], NAME_BYTES_MAX),
                             strnlen(texts[2], TRACE_ID_STRING_BYTES - 1)};
     struct failure_entry *e = mem_zalloc(1, sizeof *e + sizes[0] + sizes[1] + sizes[2] + 3);
-    if (e != NULL) {
+    if (e != nullptr) {
         e->failure = *from;
         e->failure.message = memcpy(e->texts, texts[0], sizes[0]);
         e->failure.node = memcpy(e->texts + sizes[0] + 1, texts[1], sizes[1]);
@@ -83,7 +83,8 @@ void failures_add(struct failure_shares *all, struct failures *own, const char *
                   const struct failure *failure)
 {
     struct failure_entry *e = entry_new(failure);
-    if (e == NULL || (own->share == NULL && (own->share = share_get(all, function)) == NULL)) {
+    if (e == nullptr ||
+        (own->share == nullptr && (own->share = share_get(all, function)) == nullptr)) {
         mem_free(e);
         return;
     }
@@ -104,8 +105,8 @@ static bool is_sensitive(const struct core *c, const struct function_state *f,
 {
     const struct catalog_function *known = catalog_function_find(&c->catalog, f->name);
     const struct catalog_revision *ran =
-        i == NULL ? f->current : catalog_revision_find(known, &i->side->id);
-    return ran == NULL || spec_is_sensitive(&ran->spec) || spec_is_sensitive(&f->current->spec);
+        i == nullptr ? f->current : catalog_revision_find(known, &i->side->id);
+    return ran == nullptr || spec_is_sensitive(&ran->spec) || spec_is_sensitive(&f->current->spec);
 }
 
 /* The error of a call that never ran may quote the last failed start. If that was long ago, this
@@ -114,7 +115,7 @@ static void message_keep(const struct core *c, uint64_t now_ms, const struct fun
                          const struct instance *i, const char *message, char out[REASON_BYTES_MAX])
 {
     (void)snprintf(out, REASON_BYTES_MAX, "%s", is_sensitive(c, f, i) ? "" : message);
-    if (i == NULL && f->trial.words_ms != 0 &&
+    if (i == nullptr && f->trial.words_ms != 0 &&
         f->trial.words_ms + jobs_retention(&c->catalog.jobs).step_ms < now_ms) {
         (void)quote_erase(out, REASON_BYTES_MAX);
     }
@@ -140,14 +141,17 @@ static void report_take(const struct reported_failure *from, struct failure *to)
 void failures_note(struct core *c, struct core_time now, const struct function_state *f,
                    const struct instance *i, const struct usage_end *end)
 {
-    struct activity *own = f->current == NULL ? NULL : activity_get(c, ACTIVITY_FUNCTION, f->name);
-    if (own == NULL) {
+    struct activity *own =
+        f->current == nullptr ? nullptr : activity_get(c, ACTIVITY_FUNCTION, f->name);
+    if (own == nullptr) {
         return;
     }
     /* A flood of refusals must not displace the failures of calls that ran. */
-    struct failure *last = own->failures.unsent == 0 ? NULL : &own->failures.entries->prev->failure;
+    struct failure *last =
+        own->failures.unsent == 0 ? nullptr : &own->failures.entries->prev->failure;
     const struct attempt *a = end->attempt;
-    if (end->refused && last != NULL && last->code == end->code && id_is_zero(last->invocation)) {
+    if (end->refused && last != nullptr && last->code == end->code &&
+        id_is_zero(last->invocation)) {
         last->count += end->more + UINT64_C(1);
         return;
     }
@@ -156,24 +160,24 @@ void failures_note(struct core *c, struct core_time now, const struct function_s
                               .durable = end->durable,
                               .code = end->code,
                               .message = message,
-                              .node = i == NULL ? "" : i->node->name,
+                              .node = i == nullptr ? "" : i->node->name,
                               .duration_us = usage_end_us(now, end),
                               .http_status = end->http_status,
                               .count = end->more + UINT64_C(1),
                               .trace_id = trace_id};
-    if (end->message != NULL && !end->durable) {
+    if (end->message != nullptr && !end->durable) {
         message_keep(c, failure.time_ms, f, i, end->message, message);
     }
-    if (a != NULL) {
+    if (a != nullptr) {
         failure.invocation = a->id;
         failure.attempt = a->attempt;
         failure.http_status = a->stream.http_status;
         trace_context_id(attempt_trace(a), trace_id);
     }
-    if (end->reported != NULL) {
+    if (end->reported != nullptr) {
         report_take(end->reported, &failure);
     }
-    if (i != NULL) {
+    if (i != nullptr) {
         failure.instance = i->id;
         failure.revision = i->side->id;
     }

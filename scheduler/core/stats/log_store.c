@@ -98,8 +98,8 @@ static struct log_namespace *namespace_find(const struct log_store *s, const cha
 const struct log_function *log_store_find_function(const struct log_store *s, const char *name)
 {
     const struct log_namespace *n = namespace_find(s, name);
-    struct log_function *f = NULL;
-    if (n != NULL) {
+    struct log_function *f = nullptr;
+    if (n != nullptr) {
         HASH_FIND_STR(n->functions, name, f);
     }
     return f;
@@ -107,8 +107,8 @@ const struct log_function *log_store_find_function(const struct log_store *s, co
 
 const struct log_entry *log_store_find_after(const struct log_store *s, uint64_t serial)
 {
-    const struct log_entry *e = serial < s->serial ? s->entries : NULL;
-    while (e != NULL && e->serial <= serial) {
+    const struct log_entry *e = serial < s->serial ? s->entries : nullptr;
+    while (e != nullptr && e->serial <= serial) {
         e = e->hh.next;
     }
     return e;
@@ -117,14 +117,14 @@ const struct log_entry *log_store_find_after(const struct log_store *s, uint64_t
 static struct log_function *function_get(struct log_store *s, const struct name *name)
 {
     struct log_namespace *n = namespace_find(s, name->text);
-    if (n == NULL) {
+    if (n == nullptr) {
         n = mem_must(mem_zalloc(1, sizeof *n));
         qname_namespace(name->text, &n->name);
         HASH_ADD_STR(s->spaces, name.text, n);
     }
     struct log_function *f;
     HASH_FIND_STR(n->functions, name->text, f);
-    if (f == NULL) {
+    if (f == nullptr) {
         f = mem_must(mem_zalloc(1, sizeof *f));
         *f = (struct log_function){.name = *name, .space = n};
         HASH_ADD_STR(n->functions, name.text, f);
@@ -152,7 +152,7 @@ static void entry_free(struct log_store *s, struct log_entry *e)
         HASH_DEL(n->functions, f);
         mem_free(f);
     }
-    if (n->functions == NULL) {
+    if (n->functions == nullptr) {
         HASH_DEL(s->spaces, n);
         mem_free(n);
     }
@@ -166,7 +166,7 @@ void log_store_remove(struct log_store *s, struct log_entry *e)
 
 void log_store_close(struct log_store *s)
 {
-    while (s->entries != NULL) {
+    while (s->entries != nullptr) {
         entry_free(s, s->entries);
     }
     buffer_close(&s->removed);
@@ -196,7 +196,7 @@ static bool loses_before(const struct log_function *a, const struct log_function
 static void namespace_evict(struct log_store *s, const struct log_namespace *n)
 {
     struct log_function *loser = n->functions;
-    for (struct log_function *f = n->functions; f != NULL; f = f->hh.next) {
+    for (struct log_function *f = n->functions; f != nullptr; f = f->hh.next) {
         loser = loses_before(f, loser) ? f : loser;
     }
     oldest_evict(s, loser);
@@ -205,7 +205,7 @@ static void namespace_evict(struct log_store *s, const struct log_namespace *n)
 static const struct log_namespace *largest_namespace(const struct log_store *s)
 {
     const struct log_namespace *largest = s->spaces;
-    for (const struct log_namespace *n = s->spaces; n != NULL; n = n->hh.next) {
+    for (const struct log_namespace *n = s->spaces; n != nullptr; n = n->hh.next) {
         largest = n->bytes > largest->bytes ? n : largest;
     }
     return largest;
@@ -219,7 +219,7 @@ static void bounds_enforce(struct log_store *s, struct log_function *f)
         oldest_evict(s, f);
     }
     const struct log_namespace *n;
-    while ((n = namespace_find(s, name.text)) != NULL && n->bytes > s->bytes_max / 2) {
+    while ((n = namespace_find(s, name.text)) != nullptr && n->bytes > s->bytes_max / 2) {
         namespace_evict(s, n);
     }
     while (s->bytes > s->bytes_max) {
@@ -255,15 +255,15 @@ struct status log_store_put(struct log_store *s, const struct stored_log *log, u
     struct name function, node;
     if (!is_within_limits(log) ||
         !status_is_ok(
-            qname_parse("function", log->function, strlen(log->function), &function, NULL)) ||
-        !status_is_ok(name_parse("node", log->node, strlen(log->node), &node, NULL))) {
+            qname_parse("function", log->function, strlen(log->function), &function, nullptr)) ||
+        !status_is_ok(name_parse("node", log->node, strlen(log->node), &node, nullptr))) {
         return status_of(STATUS_INVALID);
     }
     struct log_entry *earlier = log_store_find(s, log->instance);
-    if (earlier != NULL && !continues(log, &earlier->log)) {
+    if (earlier != nullptr && !continues(log, &earlier->log)) {
         return status_of(STATUS_CONFLICT);
     }
-    if (earlier != NULL) {
+    if (earlier != nullptr) {
         entry_free(s, earlier);
     }
     struct log_function *f = function_get(s, &function);

@@ -62,8 +62,8 @@ static uint64_t tail_start(const struct stored_log *l, const struct stored_attem
     }
     const uint8_t *newline = memchr(l->data.data + (from - 1 - l->offset), '\n', (size_t)bytes);
     uint32_t lines = 0;
-    return newline != NULL ? l->offset + (uint64_t)(newline + 1 - l->data.data)
-                           : lines_back(l, part, 1, &lines);
+    return newline != nullptr ? l->offset + (uint64_t)(newline + 1 - l->data.data)
+                              : lines_back(l, part, 1, &lines);
 }
 
 static uint64_t since_offset(const struct stored_log *l, uint64_t since_ms)
@@ -120,7 +120,7 @@ struct listing {
 static void entry_list(const struct listing *to, const struct log_entry *e)
 {
     struct log_extent extent;
-    if (e == NULL || !extent_find(&e->log, to->request, &extent) ||
+    if (e == nullptr || !extent_find(&e->log, to->request, &extent) ||
         to->filter->skips(to->filter->data, e)) {
         return;
     }
@@ -135,10 +135,11 @@ static void entry_list(const struct listing *to, const struct log_entry *e)
 static void function_list(const struct log_store *s, const struct listing *to, const char *name)
 {
     const struct log_function *f = log_store_find_function(s, name);
-    for (const struct log_entry *e = f != NULL ? f->entries : NULL; e != NULL; e = e->next) {
+    for (const struct log_entry *e = f != nullptr ? f->entries : nullptr; e != nullptr;
+         e = e->next) {
         entry_list(to, e);
     }
-    if (f != NULL && id_is_zero(to->request->invocation)) {
+    if (f != nullptr && id_is_zero(to->request->invocation)) {
         to->answer->offset = later(to->answer->offset, f->evicted_ms);
     }
 }
@@ -158,7 +159,7 @@ void log_store_list(const struct log_store *s, const struct logs *request,
         function_list(s, &to, request->selector);
     } else if (!id_is_zero(request->invocation)) {
         /* Without a function, the stream only wants to learn its name. */
-        for (const struct log_entry *e = s->entries; e != NULL && extents->size == 0;
+        for (const struct log_entry *e = s->entries; e != nullptr && extents->size == 0;
              e = e->hh.next) {
             entry_list(&to, e);
         }
@@ -193,7 +194,7 @@ void log_store_read(const struct log_store *s, const struct logs *request, struc
     const struct log_entry *e = log_store_find(s, request->instance);
     *out =
         (struct log_data){.message = "", .instance = request->instance, .offset = request->offset};
-    if (e == NULL) {
+    if (e == nullptr) {
         out->code = STATUS_NOT_FOUND;
         out->message = "a log was deleted while it was being read";
         return;

@@ -46,8 +46,8 @@ static void step_record(struct core *c, const struct meter *m)
 {
     const struct series_step step = step_at(c, m, c->usages.now_ms);
     struct activity *a =
-        c->leader && !is_zero(step.values) ? activity_get(c, m->kind, m->name) : NULL;
-    if (a != NULL) {
+        c->leader && !is_zero(step.values) ? activity_get(c, m->kind, m->name) : nullptr;
+    if (a != nullptr) {
         series_put(&a->series, &step);
         activity_copies_step(c, a, &step);
     }
@@ -57,12 +57,12 @@ static void step_close(struct core *c, struct meter *m)
 {
     step_record(c, m);
     DL_DELETE(c->usages.open, m);
-    m->prev = NULL;
+    m->prev = nullptr;
 }
 
 void meter_clear(struct meter *m)
 {
-    if (m != NULL) {
+    if (m != nullptr) {
         m->step = step_new(m, m->step.number * SERIES_STEP_MS);
     }
 }
@@ -71,10 +71,10 @@ void meter_clear(struct meter *m)
 uint64_t *meter_counts(struct core *c, struct meter *m)
 {
     const uint64_t now_ms = c->usages.now_ms;
-    if (m->prev != NULL && m->step.number != now_ms / SERIES_STEP_MS) {
+    if (m->prev != nullptr && m->step.number != now_ms / SERIES_STEP_MS) {
         step_close(c, m);
     }
-    if (m->prev == NULL) {
+    if (m->prev == nullptr) {
         m->step.number = now_ms / SERIES_STEP_MS;
         m->since_ms = m->step.number * SERIES_STEP_MS;
         meter_clear(m);
@@ -102,7 +102,7 @@ void meters_tick(struct core *c)
     const uint64_t number = c->usages.now_ms / SERIES_STEP_MS;
     for (unsigned k = 0; k < TICK_METERS_MAX; k++) {
         struct meter *m = c->usages.open;
-        if (m == NULL || m->step.number == number) {
+        if (m == nullptr || m->step.number == number) {
             return;
         }
         step_close(c, m);
@@ -114,11 +114,11 @@ void meters_tick(struct core *c)
 
 void meters_flush(struct core *c)
 {
-    while (c->usages.open != NULL &&
+    while (c->usages.open != nullptr &&
            c->usages.open->step.number != c->usages.now_ms / SERIES_STEP_MS) {
         meters_tick(c);
     }
-    for (struct meter *m = c->usages.open; m != NULL; m = m->next) {
+    for (struct meter *m = c->usages.open; m != nullptr; m = m->next) {
         step_record(c, m);
         meter_clear(m);
         m->since_ms = c->usages.now_ms;
@@ -127,20 +127,20 @@ void meters_flush(struct core *c)
 
 bool meter_ensure(struct meter **m, enum activity_kind kind, const char *name)
 {
-    if (*m == NULL && (*m = mem_zalloc(1, sizeof **m)) != NULL) {
+    if (*m == nullptr && (*m = mem_zalloc(1, sizeof **m)) != nullptr) {
         (*m)->kind = kind;
         (*m)->name = name;
     }
-    return *m != NULL;
+    return *m != nullptr;
 }
 
 void meter_free(struct core *c, struct meter **m)
 {
-    if (*m != NULL && (*m)->prev != NULL) {
+    if (*m != nullptr && (*m)->prev != nullptr) {
         step_close(c, *m);
     }
     mem_free(*m);
-    *m = NULL;
+    *m = nullptr;
 }
 
 void meter_read(const struct core *c, struct core_time now, const struct meter_subject *subject,
@@ -152,12 +152,12 @@ void meter_read(const struct core *c, struct core_time now, const struct meter_s
     struct series_reader all = *r;
     all.open = open;
     all.open_count = 0;
-    if (m != NULL && m->prev != NULL) {
+    if (m != nullptr && m->prev != nullptr) {
         open[all.open_count++] = step_at(c, m, now.unix_ms);
         if (m->step.number < now.unix_ms / SERIES_STEP_MS) { /* No tick has closed it yet. */
             open[all.open_count++] = step_new(m, now.unix_ms);
             areas_add(c, m, open[1].number * SERIES_STEP_MS, now.unix_ms, &open[1]);
         }
     }
-    series_read(a == NULL ? NULL : &a->series, &all);
+    series_read(a == nullptr ? nullptr : &a->series, &all);
 }

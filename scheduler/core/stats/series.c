@@ -8,8 +8,7 @@ enum { MINUTE_MS = 60000, AREA_UNIT = 1000, GROWTH_BYTES = 128 };
 
 /* The bits of the mask from here on announce the buckets of each timing. */
 enum { FIRST_BUCKETS_BIT = 21 };
-_Static_assert((int)SERIES_VALUES == FIRST_BUCKETS_BIT,
-               "a new value needs a bit after the buckets");
+static_assert((int)SERIES_VALUES == FIRST_BUCKETS_BIT, "a new value needs a bit after the buckets");
 
 #define NUMBER_MAX (UINT64_MAX / SERIES_STEP_MS / 2)
 
@@ -227,7 +226,7 @@ static void tier_append(struct series_bytes *t, uint32_t steps, const struct ser
     }
     const size_t capacity = capacity_of(kept.size + size);
     uint8_t *data = capacity == capacity_of(t->size) ? t->data : mem_alloc(capacity);
-    if (data == NULL) {
+    if (data == nullptr) {
         return;
     }
     if (kept.size > 0) {
@@ -327,7 +326,7 @@ static void gathering_add(struct gathering *g, unsigned tier, const struct serie
 void series_read(const struct series *s, const struct series_reader *r)
 {
     struct gathering g = {.reader = r};
-    for (unsigned k = r->tier + 1; s != NULL && k-- > 0;) {
+    for (unsigned k = r->tier + 1; s != nullptr && k-- > 0;) {
         struct series_step step;
         for (struct reader bytes = tier_reader(&s->tiers[k]); step_take(&bytes, &step);) {
             if (k == r->tier || is_pending(s, k, step.number)) {
@@ -336,7 +335,7 @@ void series_read(const struct series *s, const struct series_reader *r)
         }
     }
     for (size_t i = 0; i < r->open_count; i++) {
-        if (s == NULL || s->tiers[0].size == 0 || r->open[i].number >= s->tiers[0].last) {
+        if (s == nullptr || s->tiers[0].size == 0 || r->open[i].number >= s->tiers[0].last) {
             gathering_add(&g, 0, &r->open[i]);
         }
     }
@@ -385,7 +384,7 @@ static struct status tier_decode(struct series_bytes *t, uint32_t steps, struct 
         return status_of(r.failed ? STATUS_INVALID : STATUS_OK);
     }
     t->data = mem_alloc(capacity_of(encoded.size));
-    if (t->data == NULL) {
+    if (t->data == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     memcpy(t->data, encoded.data, encoded.size);

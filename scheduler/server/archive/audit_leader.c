@@ -25,7 +25,7 @@ static uint64_t setting_ms(const struct server *s, const char *key, uint64_t oth
     uint64_t ms = 0;
     const char *text = catalog_setting_find(core_catalog(s->core), key, "");
     if (text[0] == '\0' ||
-        !status_is_ok(unit_parse(UNIT_DURATION, text, strlen(text), &ms, NULL))) {
+        !status_is_ok(unit_parse(UNIT_DURATION, text, strlen(text), &ms, nullptr))) {
         return otherwise_ms;
     }
     return ms > least_ms ? ms : least_ms;
@@ -65,7 +65,7 @@ static uint64_t stored_by(const struct audit_files *a, uint64_t member, uint64_t
 static uint64_t stored_by_most(const struct audit_files *a, uint64_t now_us)
 {
     const struct audit_segment *oldest = audit_files_chain(a)->segments;
-    if (oldest == NULL || !oldest->closed) {
+    if (oldest == nullptr || !oldest->closed) {
         return 0;
     }
     struct replica_member members[REPLICA_MEMBERS_MAX];
@@ -105,7 +105,7 @@ struct status audit_leader_sign(const struct audit_files *a, bool of_export, str
 
 static struct status put(const struct scheduler_config *config, struct audit_putting *p)
 {
-    struct target *t = NULL;
+    struct target *t = nullptr;
     TRY(target_open(&t, &p->target, &config->cluster, &p->canceled, &p->msg));
     struct status s = target_put(t, p->name, bytes_of(p->text.data, p->text.size), &p->msg);
     target_close(t);
@@ -155,7 +155,7 @@ static void sign(struct audit_files *a, struct core_time now)
     LOG_INFO("audit head", LOG_UINT("number", chain->number), LOG_STR("head", head));
     p->status = audit_leader_sign(a, false, &p->text, &p->msg);
     backup_settings_copy(s, &p->target);
-    if (!status_is_ok(p->status) || p->target.to == NULL) {
+    if (!status_is_ok(p->status) || p->target.to == nullptr) {
         sign_end(a);
         return;
     }
@@ -176,10 +176,11 @@ static void sign(struct audit_files *a, struct core_time now)
 static void sign_when_due(struct audit_files *a, struct core_time now)
 {
     const struct audit_chain *chain = audit_files_chain(a);
-    const struct audit_segment *newest = chain->segments == NULL ? NULL : chain->segments->prev;
+    const struct audit_segment *newest =
+        chain->segments == nullptr ? nullptr : chain->segments->prev;
     uint64_t every_ms = setting_ms(a->server, AUDIT_SIGN_SETTING, AUDIT_SIGN_MS, AUDIT_SIGN_MS_MIN);
     uint64_t wall_ms = core_wall_ms(a->server->core, now);
-    bool open = newest != NULL && !newest->closed;
+    bool open = newest != nullptr && !newest->closed;
     bool old =
         open && wall_ms >= newest->span.first_ms && wall_ms - newest->span.first_ms >= every_ms;
     bool due = (old && !a->cut) || (now.mono_us - a->signed_us) / 1000 >= every_ms;
@@ -239,7 +240,7 @@ static void on_flushed(void *data, struct status s, const char *, uint64_t)
 {
     struct audit_files *a = data;
     a->flushes = status_is_ok(s) ? a->flushes + 1 : FLUSHES_MAX;
-    if (a->flushed != NULL) {
+    if (a->flushed != nullptr) {
         audit_files_flush(a->server, a->flushed);
     }
 }
@@ -247,7 +248,7 @@ static void on_flushed(void *data, struct status s, const char *, uint64_t)
 void audit_files_flush_end(struct server *s)
 {
     void (*flushed)(struct server *s) = s->audit->flushed;
-    s->audit->flushed = NULL;
+    s->audit->flushed = nullptr;
     flushed(s);
 }
 

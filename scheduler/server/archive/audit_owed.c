@@ -31,7 +31,7 @@ static struct audit_have owed_read(const struct audit_files *a, struct arena *ar
     struct message m;
     bool good =
         a->owed.size > 0 &&
-        status_is_ok(message_decode(bytes_of(a->owed.data, a->owed.size), arena, &m, NULL)) &&
+        status_is_ok(message_decode(bytes_of(a->owed.data, a->owed.size), arena, &m, nullptr)) &&
         m.type == MESSAGE_AUDIT_HAVE && m.audit_have.counts_count <= AUDIT_BATCH_MAX;
     return good ? m.audit_have : (struct audit_have){.counts_count = 0};
 }
@@ -43,13 +43,13 @@ static bool owed_append(struct audit_files *a, const struct audit_entry *e)
     const struct audit_have before = owed_read(a, &arena);
     size_t count = before.counts_count;
     struct audit_entry *all =
-        count < AUDIT_BATCH_MAX ? arena_zalloc(&arena, count + 1, sizeof *all) : NULL;
-    for (size_t i = 0; all != NULL && i <= count; i++) {
+        count < AUDIT_BATCH_MAX ? arena_zalloc(&arena, count + 1, sizeof *all) : nullptr;
+    for (size_t i = 0; all != nullptr && i <= count; i++) {
         all[i] = i < count ? before.counts[i] : *e;
     }
     const struct message m = {.type = MESSAGE_AUDIT_HAVE,
                               .audit_have = {.counts = all, .counts_count = count + 1}};
-    bool fits = all != NULL && status_is_ok(message_encode(&m, &encoded));
+    bool fits = all != nullptr && status_is_ok(message_encode(&m, &encoded));
     arena_close(&arena);
     buffer_close(fits ? &a->owed : &encoded);
     a->owed = fits ? encoded : a->owed;
@@ -73,7 +73,8 @@ void audit_owed_take(struct audit_files *a, const struct audit_entry *counts, si
     bool owes = false;
     for (size_t i = 0; i < count; i++) {
         const struct audit_entry *e = &counts[i];
-        if (!core_is_leader(c) && e->detail != NULL && e->detail[0] != '\0' && owed_append(a, e)) {
+        if (!core_is_leader(c) && e->detail != nullptr && e->detail[0] != '\0' &&
+            owed_append(a, e)) {
             owes = true;
         } else {
             audit_counts_add(c, e, 1);
@@ -135,7 +136,7 @@ void audit_owed_hand(struct audit_files *a, struct session *leader)
     struct arena arena = {};
     struct message m = {.type = MESSAGE_AUDIT_HAVE, .audit_have = owed_read(a, &arena)};
     m.audit_have.stored = audit_files_stored(a);
-    if (leader == NULL) {
+    if (leader == nullptr) {
         audit_counts_add(a->server->core, m.audit_have.counts, m.audit_have.counts_count);
     } else {
         session_send(a->server, leader, &m);

@@ -96,7 +96,7 @@ void audit_owners_query(struct server *s, struct session *from, const struct mes
 static const char *text_of(const json_t *record, const char *key)
 {
     const char *text = json_string_value(json_object_get(record, key));
-    return text == NULL ? "" : text;
+    return text == nullptr ? "" : text;
 }
 
 static uint64_t number_of(const json_t *record, const char *key)
@@ -117,13 +117,14 @@ static bool owner_reads(const struct core *c, const struct audit_reader *r,
     struct access_scope scope = {.text = ""};
     memcpy(scope.text, space.text, sizeof space.text);
     return (r->space.text[0] == '\0' || strcmp(r->space.text, space.text) == 0) &&
-           access_has_namespace(access, space.text) && (n == NULL || line->time_ms >= n->time_ms) &&
-           (!backup || (n != NULL && n->is_private)) && gate_reads_audit(c, r->session, &scope);
+           access_has_namespace(access, space.text) &&
+           (n == nullptr || line->time_ms >= n->time_ms) &&
+           (!backup || (n != nullptr && n->is_private)) && gate_reads_audit(c, r->session, &scope);
 }
 
 static const char *unless_empty(const char *text)
 {
-    return text[0] == '\0' ? NULL : text;
+    return text[0] == '\0' ? nullptr : text;
 }
 
 static bool record_shows(const struct core *c, const struct audit_reader *r, const json_t *record)
@@ -166,13 +167,13 @@ static uint64_t records_select(const struct core *c, const struct audit_reader *
     for (size_t at = 0; at < lines->size && !t->full;) {
         const char *line = (const char *)lines->data + at;
         const char *end = memchr(line, '\n', lines->size - at);
-        const size_t size = end == NULL ? lines->size - at : (size_t)(end - line);
-        json_t *record = json_loadb(line, size, 0, NULL);
-        t->full = record == NULL;
+        const size_t size = end == nullptr ? lines->size - at : (size_t)(end - line);
+        json_t *record = json_loadb(line, size, 0, nullptr);
+        t->full = record == nullptr;
         if (at == 0 && number_of(record, "time_ms") >= r->since_ms) {
             first = number_of(record, "number");
         }
-        if (record != NULL && record_shows(c, r, record)) {
+        if (record != nullptr && record_shows(c, r, record)) {
             record_put(t, record);
         }
         json_decref(record);
@@ -193,7 +194,7 @@ bool audit_owners_answer(struct audit_files *a, struct audit_reader *r, const st
     struct session *to = session_find(s, r->session);
     struct table t = {.count = 0};
     char next[24] = "";
-    if (to == NULL) {
+    if (to == nullptr) {
         return true;
     }
     const uint64_t first = records_select(s->core, r, lines, &t);

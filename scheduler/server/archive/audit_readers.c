@@ -11,7 +11,7 @@ static void send_data(struct server *s, const struct audit_reader *r, struct aud
     struct session *to = session_find(s, r->session);
     const struct message m = {
         .type = MESSAGE_AUDIT_DATA, .request = r->request, .audit_data = data};
-    if (to != NULL) {
+    if (to != nullptr) {
         session_send(s, to, &m);
     }
 }
@@ -21,7 +21,7 @@ static void fail(struct server *s, const struct audit_reader *r, enum status_cod
 {
     struct session *to = session_find(s, r->session);
     if (r->of_namespaces) {
-        if (to != NULL) {
+        if (to != nullptr) {
             session_records_fail(s, to, r->request, code, text);
         }
         return;
@@ -98,7 +98,7 @@ struct piece {
 static struct piece member_piece(const struct audit_files *a, const struct audit_reader *r)
 {
     const struct audit_segment *s = audit_files_chain(a)->segments;
-    for (; s != NULL && s->closed; s = s->next) {
+    for (; s != nullptr && s->closed; s = s->next) {
         if (s->span.last == r->number) {
             return (struct piece){.segment = s};
         }
@@ -109,7 +109,7 @@ static struct piece member_piece(const struct audit_files *a, const struct audit
             return (struct piece){.file = f};
         }
     }
-    return (struct piece){.file = NULL};
+    return (struct piece){.file = nullptr};
 }
 
 static struct piece user_piece(const struct audit_files *a, const struct audit_reader *r)
@@ -126,7 +126,7 @@ static struct piece user_piece(const struct audit_files *a, const struct audit_r
             wanted = f->last + 1;
         }
     }
-    for (const struct audit_segment *s = chain->segments; s != NULL; s = s->next) {
+    for (const struct audit_segment *s = chain->segments; s != nullptr; s = s->next) {
         if (s->span.last >= wanted) {
             if (s->span.last_ms >= since_ms) {
                 return (struct piece){.segment = s, .behind_gap = s->span.first > wanted};
@@ -146,10 +146,10 @@ static struct piece newest_piece(const struct audit_files *a, const struct audit
     if (!p.behind_gap) {
         return p;
     }
-    for (const struct audit_segment *s = chain->segments; s != NULL; s = s->next) {
+    for (const struct audit_segment *s = chain->segments; s != nullptr; s = s->next) {
         p = s->span.first <= wanted ? (struct piece){.segment = s} : p;
     }
-    for (size_t i = a->shelf.count; i > 0 && p.segment == NULL; i--) {
+    for (size_t i = a->shelf.count; i > 0 && p.segment == nullptr; i--) {
         const struct audit_file *f = &a->shelf.files[i - 1];
         if (f->used && f->first <= wanted) {
             return (struct piece){.file = f, .behind_gap = f->last < wanted};
@@ -161,7 +161,7 @@ static struct piece newest_piece(const struct audit_files *a, const struct audit
 static void answer_at_once(struct audit_files *a, const struct audit_reader *r, struct piece p)
 {
     static const struct buffer none = {};
-    if (p.segment != NULL) {
+    if (p.segment != nullptr) {
         answer(a, r, &p.segment->lines, p.segment->span.last);
     } else if (r->member) {
         fail(a->server, r, STATUS_NOT_FOUND, "this scheduler has no such records");
@@ -188,14 +188,14 @@ const struct audit_file *audit_readers_serve(struct audit_files *a)
             fail(a->server, &r, STATUS_UNAVAILABLE,
                  "the leader still fetches old records of the audit log; try again when its "
                  "skep_audit_records_missing is 0");
-        } else if (p.file == NULL) {
+        } else if (p.file == nullptr) {
             answer_at_once(a, &r, p);
-        } else if (session_find(a->server, r.session) != NULL) {
+        } else if (session_find(a->server, r.session) != nullptr) {
             a->reading = r;
             return p.file;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 void audit_readers_read(struct audit_files *a, bool again)

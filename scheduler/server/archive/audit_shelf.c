@@ -62,7 +62,7 @@ static const char *name_read(const char *text, struct audit_file *out)
     char name[AUDIT_NAME_BYTES];
     audit_file_name(out, name);
     bool good = out->first > 0 && out->first <= out->last && strncmp(text, name, strlen(name)) == 0;
-    return good ? text + strlen(name) : NULL;
+    return good ? text + strlen(name) : nullptr;
 }
 
 /* ---- The shelf ---- */
@@ -101,7 +101,7 @@ static struct status append(struct audit_shelf *s, const struct audit_file *f)
         return status_of(STATUS_LIMIT);
     }
     struct audit_file *files = mem_grow(s->files, s->count, &s->capacity, sizeof *files);
-    if (files == NULL) {
+    if (files == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     s->files = files;
@@ -217,16 +217,16 @@ struct status audit_shelf_scan(const char *folder, struct audit_shelf *out, stru
         return fail_errno(folder, msg);
     }
     DIR *dir = opendir(folder);
-    if (dir == NULL) {
+    if (dir == nullptr) {
         return fail_errno(folder, msg);
     }
     struct status s = status_ok();
-    for (struct dirent *d = readdir(dir); d != NULL && status_is_ok(s); d = readdir(dir)) {
+    for (struct dirent *d = readdir(dir); d != nullptr && status_is_ok(s); d = readdir(dir)) {
         struct audit_file f = {.used = false};
         const char *rest = name_read(d->d_name, &f);
-        if (rest != NULL && rest[0] == '\0') {
+        if (rest != nullptr && rest[0] == '\0') {
             s = append(out, &f);
-        } else if (rest != NULL && rest[0] == '.' && strlen(rest) == strlen(".XXXXXX")) {
+        } else if (rest != nullptr && rest[0] == '.' && strlen(rest) == strlen(".XXXXXX")) {
             (void)unlinkat(dirfd(dir), d->d_name, 0);
         }
     }
@@ -243,17 +243,17 @@ static struct status cipher(struct keyring *ring, const struct audit_file *f, bo
 {
     AUTO_SEAL_KEY struct seal_key data_key = {};
     AUTO_SEAL_KEY struct seal_key key = {};
-    if (ring == NULL || !status_is_ok(keyring_find(ring, KEYRING_FIRST, &data_key))) {
+    if (ring == nullptr || !status_is_ok(keyring_find(ring, KEYRING_FIRST, &data_key))) {
         return status_of(STATUS_DENIED);
     }
-    TRY(seal_derive(&data_key, "audit", bytes_of(NULL, 0), &key));
+    TRY(seal_derive(&data_key, "audit", bytes_of(nullptr, 0), &key));
     char name[AUDIT_NAME_BYTES];
     audit_file_name(f, name);
     const struct bytes aad = bytes_of(name, strlen(name));
     struct sealer *sealer = sealer_new();
-    struct status s = sealer == NULL ? status_of(STATUS_NOMEM)
-                      : seals        ? sealer_seal(sealer, KEYRING_FIRST, &key, aad, from, out)
-                                     : sealer_open(sealer, &key, aad, from, out);
+    struct status s = sealer == nullptr ? status_of(STATUS_NOMEM)
+                      : seals           ? sealer_seal(sealer, KEYRING_FIRST, &key, aad, from, out)
+                                        : sealer_open(sealer, &key, aad, from, out);
     sealer_free(sealer);
     return s;
 }
@@ -262,9 +262,9 @@ static struct status content_make(struct keyring *ring, const struct audit_file 
                                   struct bytes lines, struct buffer *out)
 {
     TRY(buffer_append(out, mark, MARK_BYTES));
-    TRY(buffer_put_u8(out, ring != NULL));
-    return ring == NULL ? buffer_append(out, lines.data, lines.size)
-                        : cipher(ring, f, true, lines, out);
+    TRY(buffer_put_u8(out, ring != nullptr));
+    return ring == nullptr ? buffer_append(out, lines.data, lines.size)
+                           : cipher(ring, f, true, lines, out);
 }
 
 struct status audit_file_write(const char *folder, struct keyring *ring, const struct audit_file *f,

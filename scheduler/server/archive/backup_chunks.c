@@ -46,7 +46,7 @@ static struct status slot_reserve(struct walk *w)
         return status_ok();
     }
     struct slot *slots = mem_zalloc(2 * count + SLOTS_MIN, sizeof *slots);
-    if (slots == NULL) {
+    if (slots == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     w->slots = slots;
@@ -125,10 +125,10 @@ static struct status group_store(struct walk *w)
     if (reused) {
         return status_ok();
     }
-    struct backup_writer *to = NULL;
+    struct backup_writer *to = nullptr;
     const size_t count = w->group.count;
     w->object.size = 0;
-    TRY(backup_writer_open(&to, backup_sink_buffer(&w->object), NULL, w->c->seal, w->msg));
+    TRY(backup_writer_open(&to, backup_sink_buffer(&w->object), nullptr, w->c->seal, w->msg));
     const struct status s = group_write(w, to);
     backup_writer_close(to);
     TRY(s);
@@ -152,7 +152,7 @@ static struct status group_store(struct walk *w)
 static struct status group_end(struct walk *w)
 {
     if (w->group.count > 0) {
-        TRY(w->c->run != NULL ? group_store(w) : group_write(w, w->c->file));
+        TRY(w->c->run != nullptr ? group_store(w) : group_write(w, w->c->file));
     }
     w->group.count = 0;
     return status_ok();
@@ -198,7 +198,7 @@ static struct status image_list(struct walk *w, const struct image_spec *image, 
 
 static struct status owner_write(struct walk *w, const struct chunk_owner *o)
 {
-    if (o->image != NULL && w->c->without_images) {
+    if (o->image != nullptr && w->c->without_images) {
         return w->c->incomplete(w->c->data, o->name, w->msg);
     }
     bool complete = true;
@@ -206,7 +206,7 @@ static struct status owner_write(struct walk *w, const struct chunk_owner *o)
     for (size_t i = 0; i < o->code.size / DIGEST_BYTES; i++) {
         TRY(digests_add(&w->named, digest_at(o->code, i)));
     }
-    TRY(o->image != NULL ? image_list(w, o->image, &complete) : status_ok());
+    TRY(o->image != nullptr ? image_list(w, o->image, &complete) : status_ok());
     for (size_t i = 0; i < w->named.count; i++) {
         TRY(group_add(w, &w->named.items[i]));
     }
@@ -222,12 +222,12 @@ struct status backup_chunks_write(struct backup_chunks *c, struct errmsg *msg)
 {
     struct walk w = {.c = c, .msg = msg};
     size_t count = 0, left = 0;
-    for (const struct chunk_owner *o = c->owners; o != NULL; o = o->next) {
+    for (const struct chunk_owner *o = c->owners; o != nullptr; o = o->next) {
         count++;
     }
     struct chunk_owner *stack = mem_zalloc(count + 1, sizeof *stack);
-    struct status s = status_of(stack == NULL ? STATUS_NOMEM : STATUS_OK);
-    for (const struct chunk_owner *o = c->owners; o != NULL && stack != NULL; o = o->next) {
+    struct status s = status_of(stack == nullptr ? STATUS_NOMEM : STATUS_OK);
+    for (const struct chunk_owner *o = c->owners; o != nullptr && stack != nullptr; o = o->next) {
         stack[left++] = *o;
     }
     while (left > 0 && status_is_ok(s)) {

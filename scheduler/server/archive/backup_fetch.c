@@ -53,7 +53,7 @@ static struct status objects_pass(struct fetching *f, struct target *t, struct b
 static void on_thread(void *data)
 {
     struct fetching *f = data;
-    struct target *t = NULL;
+    struct target *t = nullptr;
     const struct backup_sink sink = backup_stream_sink(f->stream, &f->offload);
     struct status s = target_open(&t, &f->config, &f->scheduler->cluster, &f->canceled, &f->msg);
     if (status_is_ok(s)) {
@@ -85,7 +85,7 @@ struct status fetching_start(struct server *s, const char *name, struct backup_s
                              made_fn done, struct fetching **out, struct errmsg *msg)
 {
     struct fetching *f = mem_zalloc(1, sizeof *f);
-    if (f == NULL) {
+    if (f == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     f->scheduler = s->config;
@@ -93,13 +93,14 @@ struct status fetching_start(struct server *s, const char *name, struct backup_s
     f->done = done;
     f->stream = stream;
     const char *infix = strstr(name, OBJECT_REQUEST_INFIX);
-    const size_t name_size = infix != NULL ? (size_t)(infix - name) : strlen(name);
-    f->objects = infix != NULL;
-    f->first_object = infix != NULL ? strtoul(infix + strlen(OBJECT_REQUEST_INFIX), NULL, 10) : 0;
+    const size_t name_size = infix != nullptr ? (size_t)(infix - name) : strlen(name);
+    f->objects = infix != nullptr;
+    f->first_object =
+        infix != nullptr ? strtoul(infix + strlen(OBJECT_REQUEST_INFIX), nullptr, 10) : 0;
     f->offload = (struct offload){.work = on_thread, .awake = on_awake, .done = on_done, .data = f};
     backup_settings_copy(s, &f->config);
     struct status status;
-    if (f->config.to == NULL) {
+    if (f->config.to == nullptr) {
         status = status_fail(msg, STATUS_NOT_FOUND, BACKUP_SETTINGS_NONE);
     } else if (!target_name_parse(&s->config->cluster, name, name_size, &f->entry)) {
         status = status_fail(msg, STATUS_NOT_FOUND,

@@ -35,7 +35,7 @@ struct backup_listing {
 static void on_thread(void *data)
 {
     struct backup_listing *l = data;
-    struct target *t = NULL;
+    struct target *t = nullptr;
     const struct status s =
         target_open(&t, &l->target, &l->server->config->cluster, &l->canceled, &l->msg);
     l->status = status_is_ok(s) ? target_list(t, &l->list, &l->msg) : s;
@@ -47,11 +47,11 @@ static void records_send(const struct backup_listing *l, struct session *to)
     struct arena a = {};
     struct record *rows = arena_zalloc(&a, l->list.count + 1, sizeof *rows);
     size_t count = 0;
-    for (; rows != NULL && count < l->list.count; count++) {
+    for (; rows != nullptr && count < l->list.count; count++) {
         const struct target_entry *e = &l->list.items[count];
         struct pair *p = arena_zalloc(&a, ROW_FIELDS, sizeof *p);
         char *texts = arena_alloc(&a, 4 * TEXT_BYTES);
-        if (p == NULL || texts == NULL) {
+        if (p == nullptr || texts == nullptr) {
             break;
         }
         (void)snprintf(texts, TEXT_BYTES, "%" PRIu64, e->index);
@@ -70,7 +70,7 @@ static void records_send(const struct backup_listing *l, struct session *to)
         .type = MESSAGE_RECORDS,
         .request = l->request,
         .records = {.message = "", .leader = "", .rows = rows, .rows_count = count}};
-    if (rows == NULL || count < l->list.count) {
+    if (rows == nullptr || count < l->list.count) {
         session_records_fail(l->server, to, l->request, STATUS_NOMEM, "out of memory");
     } else {
         session_send(l->server, to, &m);
@@ -93,18 +93,18 @@ static void listing_end(struct backup_listing *l)
 /* NULL if nobody waits for the answer. */
 static struct session *client_find(struct backup_listing *l)
 {
-    return atomic_load(&l->canceled) ? NULL : session_find(l->server, l->session);
+    return atomic_load(&l->canceled) ? nullptr : session_find(l->server, l->session);
 }
 
 static void listing_answer(struct backup_listing *l, struct status status, const char *why)
 {
     struct session *to = client_find(l);
-    if (to != NULL && backup_settings_are(l->server, &l->target)) {
-        schedule_listed(l->server->backups, status_is_ok(status) ? &l->list : NULL);
+    if (to != nullptr && backup_settings_are(l->server, &l->target)) {
+        schedule_listed(l->server->backups, status_is_ok(status) ? &l->list : nullptr);
     }
-    if (to != NULL && status_is_ok(status)) {
+    if (to != nullptr && status_is_ok(status)) {
         records_send(l, to);
-    } else if (to != NULL) {
+    } else if (to != nullptr) {
         session_records_fail(l->server, to, l->request, status.code, why);
     }
     listing_end(l);
@@ -137,12 +137,12 @@ void backup_listings_tick(struct server *s, uint64_t now_us)
 {
     struct backup_listing *l, *next;
     DL_FOREACH_SAFE(s->backups->listings, l, next) {
-        if (client_find(l) == NULL) {
+        if (client_find(l) == nullptr) {
             listing_end(l);
         } else if (now_us >= l->asked_us + LISTING_US) {
             listing_answer(l, status_of(STATUS_TIMEOUT),
                            "the backup target did not respond in time");
-        } else if (l->target.to == NULL) {
+        } else if (l->target.to == nullptr) {
             listing_answer(l, status_of(STATUS_NOT_FOUND), BACKUP_SETTINGS_NONE);
         } else if (!l->running && !schedule_delays_list(s->backups, l->asked_us, now_us)) {
             listing_start(l);
@@ -162,7 +162,7 @@ void backup_listings_stop(struct server *s)
 static bool is_full(const struct server *s)
 {
     size_t count = 0;
-    for (const struct backup_listing *l = s->backups->listings; l != NULL; l = l->next) {
+    for (const struct backup_listing *l = s->backups->listings; l != nullptr; l = l->next) {
         count += backup_settings_are(s, &l->target);
     }
     return count >= LISTINGS_MAX;

@@ -28,7 +28,7 @@ struct backup_probe {
 
 static struct status bucket_write(struct backup_probe *p)
 {
-    struct s3 *bucket = NULL;
+    struct s3 *bucket = nullptr;
     TRY(s3_open(&bucket, p->target, &p->canceled, &p->msg));
     const struct status s = s3_probe(bucket, &p->msg);
     s3_close(bucket);
@@ -38,7 +38,7 @@ static struct status bucket_write(struct backup_probe *p)
 static void on_thread(void *data)
 {
     struct backup_probe *p = data;
-    struct target *t = NULL;
+    struct target *t = nullptr;
     struct status s =
         target_open(&t, p->target, &p->server->config->cluster, &p->canceled, &p->msg);
     s = status_is_ok(s) ? target_list(t, &p->list, &p->msg) : s;
@@ -97,7 +97,7 @@ struct status backup_probe_start(struct server *s, const struct config_backup *t
 
 void backup_probes_tick(struct server *s, uint64_t now_us)
 {
-    for (struct backup_probe *p = s->backups->probes; p != NULL; p = p->next) {
+    for (struct backup_probe *p = s->backups->probes; p != nullptr; p = p->next) {
         if (now_us >= p->deadline_us) {
             atomic_store(&p->canceled, true);
         }

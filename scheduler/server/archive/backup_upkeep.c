@@ -15,7 +15,7 @@ static struct status sweep_after(struct backup_upkeep *u, struct target *t,
     if (atomic_load(u->canceled)) {
         return removal;
     }
-    const struct status s = object_store_sweep(t, actor, status_is_ok(removal) ? &u->msg : NULL);
+    const struct status s = object_store_sweep(t, actor, status_is_ok(removal) ? &u->msg : nullptr);
     return status_is_ok(removal) ? s : removal;
 }
 
@@ -89,7 +89,7 @@ static void kept_check(struct backup_upkeep *u, struct target *t)
 
 void backup_upkeep_run(struct backup_upkeep *u)
 {
-    struct target *t = NULL;
+    struct target *t = nullptr;
     struct status s = target_open(&t, u->config, u->cluster, u->canceled, &u->msg);
     if (status_is_ok(s)) {
         target_set_time(t, u->expiry_ms);
@@ -101,7 +101,7 @@ void backup_upkeep_run(struct backup_upkeep *u)
     } else if (status_is_ok(s)) {
         s = u->task == UPKEEP_TRY ? target_try(t, &u->msg) : look(u, t);
     }
-    if (t != NULL && u->leader && u->checks && !atomic_load(u->canceled) &&
+    if (t != nullptr && u->leader && u->checks && !atomic_load(u->canceled) &&
         (status_is_ok(s) || u->list.count > 0)) {
         kept_check(u, t);
     }

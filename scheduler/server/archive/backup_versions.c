@@ -49,7 +49,8 @@ void backup_versions_tick(struct server *s, uint64_t now_us)
         backup_settings_copy(s, &v->target);
         v->checked_us = 0;
     }
-    if (!core_is_leader(s->core) || v->target.to == NULL || config_backup_is_folder(&v->target)) {
+    if (!core_is_leader(s->core) || v->target.to == nullptr ||
+        config_backup_is_folder(&v->target)) {
         v->problem[0] = '\0';
         v->checked_us = 0;
         return;
@@ -63,7 +64,7 @@ void backup_versions_tick(struct server *s, uint64_t now_us)
                                         .limit_ms = r.limit_ms};
         v->status = status_of(STATUS_UNAVAILABLE);
         v->offload = (struct offload){.work = on_thread, .done = on_checked, .data = b};
-        v->running = status_is_ok(offload_start(&v->offload, s->loop, NULL));
+        v->running = status_is_ok(offload_start(&v->offload, s->loop, nullptr));
         b->under_way += v->running;
     }
 }

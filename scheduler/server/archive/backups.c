@@ -41,7 +41,7 @@ static void fail(struct server *s, uint64_t session, uint64_t request, enum stat
                  const char *text)
 {
     struct session *to = session_find(s, session);
-    if (to == NULL || request == 0) {
+    if (to == nullptr || request == 0) {
         return;
     }
     const struct message m = {
@@ -67,9 +67,9 @@ static void read_drop(struct backup_read *r)
 {
     if (r->state == READ_MAKING) {
         backup_stream_cancel(&r->stream);
-        if (r->making != NULL) {
+        if (r->making != nullptr) {
             making_cancel(r->making);
-        } else if (r->fetching != NULL) {
+        } else if (r->fetching != nullptr) {
             fetching_cancel(r->fetching);
         }
         r->state = READ_OVER;
@@ -81,7 +81,7 @@ static void read_drop(struct backup_read *r)
 void backups_ended(struct backups *b)
 {
     CHECK(b->under_way > 0);
-    if (--b->under_way == 0 && b->stopped != NULL) {
+    if (--b->under_way == 0 && b->stopped != nullptr) {
         b->stopped(b->server);
     }
 }
@@ -95,7 +95,7 @@ static void send_piece(void *data)
     struct server *s = r->b->server;
     struct session *to = session_find(s, r->session);
     const bool end = r->state == READ_ENDED;
-    if (!r->asked || to == NULL || r->state == READ_OVER ||
+    if (!r->asked || to == nullptr || r->state == READ_OVER ||
         !(end || atomic_load(&r->stream.full))) {
         return;
     }
@@ -125,11 +125,11 @@ static void on_file(void *data, const struct made *made)
 {
     struct backup_read *r = data;
     struct backups *b = r->b;
-    if (r->fetching != NULL && made->status.code == STATUS_CORRUPT) {
+    if (r->fetching != nullptr && made->status.code == STATUS_CORRUPT) {
         schedule_suspect_damage(b);
     }
-    r->making = NULL;
-    r->fetching = NULL;
+    r->making = nullptr;
+    r->fetching = nullptr;
     if (r->state == READ_OVER) {
         read_free(r);
     } else {
@@ -193,7 +193,7 @@ static void read_begin(struct backup_read *r, uint64_t now_us)
 static struct backup_read *read_find(const struct backups *b, uint64_t session)
 {
     struct backup_read *r = b->reads;
-    while (r != NULL && (r->session != session || r->state == READ_OVER)) {
+    while (r != nullptr && (r->session != session || r->state == READ_OVER)) {
         r = r->next;
     }
     return r;
@@ -204,7 +204,7 @@ static void answer_get(struct backups *b, struct session *from, const struct mes
     struct server *s = b->server;
     struct backup_read *r = read_find(b, from->handle);
     if (m->backup_get.offset > 0) {
-        if (r == NULL || r->asked || m->backup_get.offset != r->offset) {
+        if (r == nullptr || r->asked || m->backup_get.offset != r->offset) {
             fail(s, from->handle, m->request, STATUS_CONFLICT,
                  "no backup is being read over this connection; restart the backup");
             return;
@@ -218,9 +218,9 @@ static void answer_get(struct backups *b, struct session *from, const struct mes
         fail(s, from->handle, m->request, STATUS_NOT_LEADER, "this scheduler is not the leader");
         return;
     }
-    if (r != NULL && !r->asked) {
+    if (r != nullptr && !r->asked) {
         read_drop(r); /* It is begun anew. */
-    } else if (r != NULL) {
+    } else if (r != nullptr) {
         fail(s, from->handle, m->request, STATUS_CONFLICT,
              "a backup is already in progress on this connection");
         return;
@@ -231,7 +231,7 @@ static void answer_get(struct backups *b, struct session *from, const struct mes
         return;
     }
     r = mem_zalloc(1, sizeof *r);
-    if (r == NULL) {
+    if (r == nullptr) {
         fail(s, from->handle, m->request, STATUS_NOMEM, "out of memory");
         return;
     }
@@ -273,7 +273,7 @@ static void on_restored(void *data, struct status status, const char *message, u
         message = text;
     }
     session_reply_detail(r->server, r->session, r->request, status, message, index,
-                         bytes_of(NULL, 0));
+                         bytes_of(nullptr, 0));
     mem_free(r);
 }
 
@@ -294,12 +294,12 @@ static void certificate_add(struct certificates *l, const struct identity *id)
 static void certificates_list(struct server *s, const struct session *from, struct certificates *l)
 {
     certificate_add(l, &from->who);
-    for (const struct catalog_setting *k = core_catalog(s->core)->schedulers; k != NULL;
+    for (const struct catalog_setting *k = core_catalog(s->core)->schedulers; k != nullptr;
          k = k->hh.next) {
         const struct session *peer = members_session(s, member_id_of(k->key), false);
         if (strcmp(k->key, s->config->id.text) == 0) {
             certificate_add(l, link_hub_own(s->hub));
-        } else if (peer != NULL) {
+        } else if (peer != nullptr) {
             certificate_add(l, link_peer(peer->link));
         }
     }
@@ -340,7 +340,7 @@ static void take_piece(struct backups *b, struct session *from, const struct mes
         return;
     }
     struct restoring *r = mem_zalloc(1, sizeof *r);
-    if (r == NULL) {
+    if (r == nullptr) {
         session_reply(s, from, m->request, STATUS_NOMEM, "out of memory");
         return;
     }
@@ -414,7 +414,7 @@ void backups_tick(struct server *s, uint64_t now_us)
 struct status backups_open(struct server *s, struct errmsg *msg)
 {
     s->backups = mem_zalloc(1, sizeof *s->backups);
-    if (s->backups == NULL) {
+    if (s->backups == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     s->backups->server = s;
@@ -441,10 +441,10 @@ void backups_stop(struct server *s, void (*stopped)(struct server *s))
 
 void backups_close(struct server *s)
 {
-    if (s->backups != NULL) {
+    if (s->backups != nullptr) {
         schedule_close(s->backups);
         backup_versions_close(s);
         mem_free(s->backups);
-        s->backups = NULL;
+        s->backups = nullptr;
     }
 }

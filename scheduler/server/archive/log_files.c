@@ -64,9 +64,9 @@ static struct status cipher_run(struct keyring *ring, uint32_t id, bool seals, s
     static const char purpose[] = "stored logs";
     AUTO_SEAL_KEY struct seal_key data_key, key;
     TRY(keyring_find(ring, id, &data_key));
-    TRY(seal_derive(&data_key, purpose, bytes_of(NULL, 0), &key));
+    TRY(seal_derive(&data_key, purpose, bytes_of(nullptr, 0), &key));
     struct sealer *sealer = sealer_new();
-    if (sealer == NULL) {
+    if (sealer == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     const struct bytes aad = bytes_of(purpose, strlen(purpose));
@@ -88,16 +88,16 @@ static struct status message_take(struct log_store *store, const char *name, str
     struct arena a = {};
     struct message m;
     struct id128 instance;
-    TRY(id_parse(name, INSTANCE_PREFIX, &instance, NULL));
-    struct status s = message_decode(encoded, &a, &m, NULL);
+    TRY(id_parse(name, INSTANCE_PREFIX, &instance, nullptr));
+    struct status s = message_decode(encoded, &a, &m, nullptr);
     if (status_is_ok(s)) {
         const bool is_its_log = m.type == MESSAGE_STORED_LOGS && m.stored_logs.logs_count == 1 &&
                                 id_compare(m.stored_logs.logs->instance, instance) == 0;
         s = is_its_log ? log_store_put(store, m.stored_logs.logs, UINT64_MAX)
                        : status_of(STATUS_CORRUPT);
     }
-    struct log_entry *e = status_is_ok(s) ? log_store_find(store, instance) : NULL;
-    if (e != NULL) {
+    struct log_entry *e = status_is_ok(s) ? log_store_find(store, instance) : nullptr;
+    if (e != nullptr) {
         e->saved_as = saved_as(key_id);
     }
     arena_close(&a);
@@ -107,7 +107,7 @@ static struct status message_take(struct log_store *store, const char *name, str
 static struct status content_take(const struct log_files *f, const char *name, struct bytes content)
 {
     const uint8_t form = content.size > 0 ? content.data[0] : 0;
-    if (form != FORM_PLAIN && (form != FORM_SEALED || f->ring == NULL)) {
+    if (form != FORM_PLAIN && (form != FORM_SEALED || f->ring == nullptr)) {
         return status_of(STATUS_CORRUPT);
     }
     const struct bytes text = bytes_of(content.data + 1, content.size - 1);
@@ -142,9 +142,9 @@ static struct status file_store(struct log_files *f, int folder, const char *nam
     const struct scheduler_config *config = f->server->config;
     struct buffer content = {};
     TRY(disk_floor_check(config->data, config->free_bytes_min, text.size, &f->msg));
-    TRY(buffer_put_u8(&content, f->ring != NULL ? FORM_SEALED : FORM_PLAIN));
-    struct status s = f->ring != NULL ? cipher_run(f->ring, f->key_id, true, text, &content)
-                                      : buffer_append(&content, text.data, text.size);
+    TRY(buffer_put_u8(&content, f->ring != nullptr ? FORM_SEALED : FORM_PLAIN));
+    struct status s = f->ring != nullptr ? cipher_run(f->ring, f->key_id, true, text, &content)
+                                         : buffer_append(&content, text.data, text.size);
     if (status_is_ok(s) &&
         (!file_draft_open(&draft, folder, name, TEMPORARY, 0600) ||
          !file_draft_commit(&draft, bytes_of(content.data, content.size), FILE_UNSYNCED))) {
@@ -205,9 +205,9 @@ static void changes_collect(struct log_files *f)
         memcpy(&instance, store->removed.data + store->removed.size, sizeof instance);
         (void)change_add(f, instance);
     }
-    f->key_id = f->ring != NULL ? keyring_current(f->ring) : 0;
+    f->key_id = f->ring != nullptr ? keyring_current(f->ring) : 0;
     struct log_entry *e = store->entries;
-    for (; e != NULL && f->count < BATCH_FILES_MAX; e = e->hh.next) {
+    for (; e != nullptr && f->count < BATCH_FILES_MAX; e = e->hh.next) {
         if (e->saved_as != saved_as(f->key_id)) {
             const struct message m = {.type = MESSAGE_STORED_LOGS,
                                       .stored_logs = {.logs = &e->log, .logs_count = 1}};
@@ -215,7 +215,7 @@ static void changes_collect(struct log_files *f)
             e->saved_as = saved_as(f->key_id);
         }
     }
-    f->saved_serial = e == NULL ? store->serial : 0;
+    f->saved_serial = e == nullptr ? store->serial : 0;
 }
 
 /* What has failed is tried again after the next pass. */
@@ -225,8 +225,8 @@ static void changes_end(struct log_files *f)
     bool failed = false;
     f->undeleted.text[0] = '\0';
     for (struct change *c = f->changes; c < f->changes + f->count; c++) {
-        struct log_entry *e = c->failed ? log_store_find(store, c->instance) : NULL;
-        if (e != NULL) {
+        struct log_entry *e = c->failed ? log_store_find(store, c->instance) : nullptr;
+        if (e != nullptr) {
             e->saved_as = 0;
         } else if (c->failed) {
             CHECK(status_is_ok(buffer_append(&store->removed, &c->instance, sizeof c->instance)));
@@ -261,7 +261,7 @@ static void on_applied(void *data)
 {
     struct log_files *f = data;
     changes_end(f);
-    if (f->stopped != NULL) {
+    if (f->stopped != nullptr) {
         last_write(f);
     }
 }
@@ -313,8 +313,8 @@ bool log_files_put(struct server *s, const struct stored_log *log)
     /* The leader has corrected the times of a node whose clock is ahead. */
     const struct status put =
         log_store_put(s->log_store, log, core_is_leader(s->core) ? cluster_ms : UINT64_MAX);
-    struct log_entry *e = status_is_ok(put) ? log_store_find(s->log_store, log->instance) : NULL;
-    if (e != NULL) {
+    struct log_entry *e = status_is_ok(put) ? log_store_find(s->log_store, log->instance) : nullptr;
+    if (e != nullptr) {
         entry_expire(s, e, cluster_ms);
     }
     return put.code != STATUS_INVALID;
@@ -342,7 +342,7 @@ void log_files_tick(struct server *s)
 
 void log_files_survey(const struct server *s, uint64_t cluster_ms, struct finding *f)
 {
-    for (const struct log_entry *e = s->log_store->entries; e != NULL; e = e->hh.next) {
+    for (const struct log_entry *e = s->log_store->entries; e != nullptr; e = e->hh.next) {
         char name[ID_STRING_BYTES];
         id_format(e->log.instance, INSTANCE_PREFIX, name);
         finding_count(f, name, log_entry_first_ms(e), cluster_ms);
@@ -355,11 +355,11 @@ void log_files_survey(const struct server *s, uint64_t cluster_ms, struct findin
 static void files_load(const struct log_files *f)
 {
     DIR *folder = opendir(f->folder);
-    if (folder == NULL) {
+    if (folder == nullptr) {
         return;
     }
     uint64_t dropped = 0;
-    for (const struct dirent *d = readdir(folder); d != NULL; d = readdir(folder)) {
+    for (const struct dirent *d = readdir(folder); d != nullptr; d = readdir(folder)) {
         if (d->d_name[0] != '.' && !file_load(f, dirfd(folder), d->d_name)) {
             (void)unlinkat(dirfd(folder), d->d_name, 0);
             dropped++;
@@ -376,7 +376,7 @@ struct status log_files_open(struct server *s, struct errmsg *msg)
 {
     struct log_files *f = s->log_files = mem_zalloc(1, sizeof *f);
     s->log_store = mem_zalloc(1, sizeof *s->log_store);
-    if (f == NULL || s->log_store == NULL) {
+    if (f == nullptr || s->log_store == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     const uint64_t share = memory_limit() / MEMORY_PART;
@@ -399,11 +399,11 @@ void log_files_stop(struct server *s, void (*stopped)(struct server *s))
 
 void log_files_close(struct server *s)
 {
-    if (s->log_store != NULL) {
+    if (s->log_store != nullptr) {
         log_store_close(s->log_store);
     }
     mem_free(s->log_store);
     mem_free(s->log_files);
-    s->log_store = NULL;
-    s->log_files = NULL;
+    s->log_store = nullptr;
+    s->log_files = nullptr;
 }

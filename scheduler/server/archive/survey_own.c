@@ -24,8 +24,8 @@ enum {
     MARKER_ENTRY_BYTES_MAX = 512,
     PATH_BYTES = CONFIG_PATH_BYTES_MAX + 16,
 };
-_Static_assert((int)MARKER_ENTRY_BYTES_MAX <= (int)LEFTOVERS_WHOLE_BYTES / 2,
-               "a tracer record's entry fits into one piece");
+static_assert((int)MARKER_ENTRY_BYTES_MAX <= (int)LEFTOVERS_WHOLE_BYTES / 2,
+              "a tracer record's entry fits into one piece");
 
 /* ---- The state ---- */
 
@@ -33,7 +33,7 @@ static void state_look(struct survey_own *o, const struct job_table *t)
 {
     struct finding *f = &o->findings[SURVEY_INVOCATIONS];
     const struct job *oldest = jobs_oldest(t);
-    if (oldest != NULL) {
+    if (oldest != nullptr) {
         char id[ID_STRING_BYTES];
         id_format(oldest->id, INVOCATION_PREFIX, id);
         finding_count(f, id, jobs_retained_since_ms(t, oldest->created_ms), o->cluster_ms);
@@ -58,7 +58,7 @@ void survey_own_begin(struct survey_own *o, struct server *s, const struct reten
     backup_settings_copy(s, &backup);
     backup_versions_recheck(s); /* The alert should agree with this scan. */
     bool backups =
-        config_backup_is_folder(&backup) || (backup.to != NULL && core_is_leader(s->core));
+        config_backup_is_folder(&backup) || (backup.to != nullptr && core_is_leader(s->core));
     *o = (struct survey_own){.config = s->config,
                              .backup = backup,
                              .store = s->payload_store,
@@ -133,7 +133,7 @@ static uint64_t file_search(void *data, int fd, const char *path, struct finding
         !snapshot_is_sealed(bytes_of(head + SNAPSHOT_HEAD_BYTES, sizeof(uint32_t)))) {
         return UINT64_MAX;
     }
-    void *all = mmap(NULL, (size_t)st.st_size, PROT_READ, MAP_PRIVATE, fd, 0);
+    void *all = mmap(nullptr, (size_t)st.st_size, PROT_READ, MAP_PRIVATE, fd, 0);
     if (all == MAP_FAILED) {
         finding_error(f, path, strerror(errno));
         return UINT64_MAX;
@@ -157,7 +157,7 @@ static void backups_folder(const struct scheduler_config *c, const char *to, cha
         data--;
     }
     out[0] = '\0';
-    if (to != NULL && strncmp(to, CONFIG_BACKUP_FOLDER, prefix) == 0 &&
+    if (to != nullptr && strncmp(to, CONFIG_BACKUP_FOLDER, prefix) == 0 &&
         strncmp(to + prefix, c->data, data) == 0 && to[prefix + data] == '/') {
         const char *name = to + prefix + data + strspn(to + prefix + data, "/");
         (void)snprintf(out, NAME_MAX + 1, "%.*s", (int)strcspn(name, "/"), name);
@@ -168,7 +168,7 @@ static void files_read(struct survey_own *o)
 {
     char backups[NAME_MAX + 1];
     backups_folder(o->config, o->backup.to, backups);
-    const char *const skip[] = {"chunks", "payloads", "audit", backups, NULL};
+    const char *const skip[] = {"chunks", "payloads", "audit", backups, nullptr};
     struct finding *f = &o->findings[SURVEY_FILES];
     struct unsealing u = {.needle = o->needle,
                           .entries = {.ring = o->ring, .sealer = sealer_new()}};
@@ -177,9 +177,9 @@ static void files_read(struct survey_own *o)
                                 .skip = skip,
                                 .canceled = &o->canceled,
                                 .data = &u,
-                                .piece = o->ring == NULL ? NULL : piece_search,
-                                .file = o->ring == NULL ? NULL : file_search};
-    if (u.entries.sealer == NULL) {
+                                .piece = o->ring == nullptr ? nullptr : piece_search,
+                                .file = o->ring == nullptr ? nullptr : file_search};
+    if (u.entries.sealer == nullptr) {
         finding_error(f, o->config->data, "out of memory");
     } else if (o->needle[0] != '\0') {
         leftovers_search(&l, o->config->data, f);
@@ -229,7 +229,7 @@ static void payloads_read(struct survey_own *o)
         finding_error(f, path, msg.text);
     }
     for (size_t i = 0; i < o->old_count && !atomic_load(&o->canceled); i++) {
-        if (status_is_ok(payload_store_get(o->store, &o->old[i].digest, &plain, NULL))) {
+        if (status_is_ok(payload_store_get(o->store, &o->old[i].digest, &plain, nullptr))) {
             finding_marker(f, path, marker_oldest(o->needle, bytes_of(plain.data, plain.size)),
                            o->cluster_ms);
             mem_wipe(plain.data, plain.size);
@@ -285,7 +285,7 @@ static void versions_read(struct survey_own *o)
 static void backups_read(struct survey_own *o)
 {
     struct errmsg msg = {.text = ""};
-    struct target *t = NULL;
+    struct target *t = nullptr;
     struct target_list list = {.count = 0};
     if (status_is_ok(target_open(&t, &o->backup, &o->config->cluster, &o->canceled, &msg)) &&
         status_is_ok(target_list(t, &list, &msg))) {

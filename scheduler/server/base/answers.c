@@ -21,7 +21,7 @@ void answers_init(struct server *s)
 
 static struct fair_queue *queue_of(const struct session *p)
 {
-    return p->carrier != NULL ? &p->carrier->queue : (struct fair_queue *)(uintptr_t)&p->queue;
+    return p->carrier != nullptr ? &p->carrier->queue : (struct fair_queue *)(uintptr_t)&p->queue;
 }
 
 /* The holders below are those of proto/call_lane.h. */
@@ -47,7 +47,7 @@ static const char *function_of(const struct server *s, const struct message *m)
 {
     return m->type == MESSAGE_ITEMS    ? m->items.function
            : m->type == MESSAGE_INVOKE ? core_invocation_function(s->core, m->invoke.invocation)
-                                       : NULL;
+                                       : nullptr;
 }
 
 /* False: the message takes no turns. A call's items count with its reply. */
@@ -60,12 +60,12 @@ static bool lane_find(const struct server *s, const struct session *to, const st
         *out = lane_of(to, MESSAGE_CALL_REPLY, m->items.function, m->request);
     } else if (m->type == MESSAGE_OUTCOME) {
         *out = lane_of(to, m->type, m->outcome.function, m->request);
-    } else if (to->carrier != NULL) { /* A user with a connection has its queue for these. */
-        *out = lane_of(to, MESSAGE_NONE, NULL, m->request);
+    } else if (to->carrier != nullptr) { /* A user with a connection has its queue for these. */
+        *out = lane_of(to, MESSAGE_NONE, nullptr, m->request);
     } else if (to->who.role != ROLE_AGENT) {
         return false;
     } else if (m->type == MESSAGE_CHUNK_DATA) {
-        *out = lane_of(to, m->type, NULL, 0);
+        *out = lane_of(to, m->type, nullptr, 0);
     } else if (m->type == MESSAGE_INVOKE && s->encode.size <= FAIR_QUEUE_SMALL_BYTES) {
         return false; /* It keeps its place among the leader's other commands. */
     } else {
@@ -169,14 +169,14 @@ uint64_t answers_queued_bytes(const struct session *p)
 
 uint64_t answers_stream_bytes(const struct session *p)
 {
-    const struct fair_queue_lane lane = lane_of(p, MESSAGE_NONE, NULL, 0);
-    return p->carrier == NULL ? link_queued_bytes(p->link)
-                              : fair_queue_account_bytes(queue_of(p), &lane);
+    const struct fair_queue_lane lane = lane_of(p, MESSAGE_NONE, nullptr, 0);
+    return p->carrier == nullptr ? link_queued_bytes(p->link)
+                                 : fair_queue_account_bytes(queue_of(p), &lane);
 }
 
 void answers_session_closed(struct session *p)
 {
-    if (p->carrier != NULL) {
+    if (p->carrier != nullptr) {
         fair_queue_forget(queue_of(p), holder_of(p));
     } else {
         fair_queue_close(&p->queue);
@@ -186,8 +186,8 @@ void answers_session_closed(struct session *p)
 bool answers_congested(void *server, uint64_t peer, const char *function)
 {
     const struct server *s = server;
-    const struct session *p = s->answers.bytes == 0 ? NULL : session_find(s, peer);
-    if (p == NULL) {
+    const struct session *p = s->answers.bytes == 0 ? nullptr : session_find(s, peer);
+    if (p == nullptr) {
         return false;
     }
     const struct fair_queue_lane lane = lane_of(p, MESSAGE_CALL_REPLY, function, 0);
@@ -197,7 +197,7 @@ bool answers_congested(void *server, uint64_t peer, const char *function)
 uint64_t answers_outcome_bytes(void *server, uint64_t peer, const char *function)
 {
     const struct session *p = session_find(server, peer);
-    if (p == NULL) {
+    if (p == nullptr) {
         return 0;
     }
     const struct fair_queue_lane lane = lane_of(p, MESSAGE_OUTCOME, function, 0);

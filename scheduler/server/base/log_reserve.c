@@ -39,30 +39,30 @@ static const char *class_of(const struct command *cmd)
     case COMMAND_ROLE_END:
         return CLUSTER;
     case COMMAND_TOKEN_CREATE:
-        return strcmp(cmd->command_token_create.role, "scheduler") == 0 ? CLUSTER : NULL;
+        return strcmp(cmd->command_token_create.role, "scheduler") == 0 ? CLUSTER : nullptr;
     case COMMAND_TOKEN_USE:
-        return strcmp(cmd->command_token_use.role, "scheduler") == 0 ? LOGINS : NULL;
+        return strcmp(cmd->command_token_use.role, "scheduler") == 0 ? LOGINS : nullptr;
     case COMMAND_SETTING:
-        return strcmp(cmd->command_setting.key, "retention.payloads") == 0 ? CLUSTER : NULL;
+        return strcmp(cmd->command_setting.key, "retention.payloads") == 0 ? CLUSTER : nullptr;
     case COMMAND_USER_PUT:
         return cmd->command_user_put.change == USER_SUSPEND ||
                        cmd->command_user_put.change == USER_REMOVE
                    ? CLUSTER
-                   : NULL;
+                   : nullptr;
     case COMMAND_BINDING_END:
     case COMMAND_API_TOKEN_END:
     case COMMAND_API_TOKEN_ROTATE:
     case COMMAND_INVITATION_ACCEPT:
         return ACCESS;
     case COMMAND_SSO_USER:
-        return cmd->command_sso_user.change != SSO_LINK ? ACCESS : NULL;
+        return cmd->command_sso_user.change != SSO_LINK ? ACCESS : nullptr;
     case COMMAND_SSO_LOGIN:
     case COMMAND_ACCESS_EMERGENCY:
         return LOGINS;
     case COMMAND_AUDIT:
         return AUDIT;
     case COMMAND_PART:
-        return cmd->command_part.drop ? DELETIONS : NULL;
+        return cmd->command_part.drop ? DELETIONS : nullptr;
     case COMMAND_FUNCTION_DELETE:
     case COMMAND_IMAGE_DELETE:
     case COMMAND_SECRET_DELETE:
@@ -72,7 +72,7 @@ static const char *class_of(const struct command *cmd)
     case COMMAND_RELEASE:
         return DELETIONS;
     default:
-        return NULL;
+        return nullptr;
     }
 }
 
@@ -95,7 +95,7 @@ static enum log_reserve_verdict charge(struct log_reserve *r, const char *class,
                                        uint64_t bytes)
 {
     struct log_reserve_holder fresh = {.bytes = 0}, *h;
-    if (object != NULL) {
+    if (object != nullptr) {
         struct name space;
         qname_namespace(object, &space);
         (void)snprintf(fresh.name, sizeof fresh.name, "namespace %s", space.text);
@@ -103,7 +103,7 @@ static enum log_reserve_verdict charge(struct log_reserve *r, const char *class,
         (void)snprintf(fresh.name, sizeof fresh.name, "%s", class);
     }
     HASH_FIND_STR(r->holders, fresh.name, h);
-    const struct share_use use = {(h == NULL ? 0 : h->bytes) + bytes, r->bytes + bytes};
+    const struct share_use use = {(h == nullptr ? 0 : h->bytes) + bytes, r->bytes + bytes};
     if (!share_fits_within(use, REPLICA_RESERVE_BYTES)) {
         (void)snprintf(r->why.text, sizeof r->why.text,
                        "a scheduler's disk is full, and the log's reserve for %s is used up; free "
@@ -111,7 +111,7 @@ static enum log_reserve_verdict charge(struct log_reserve *r, const char *class,
                        fresh.name);
         return LOG_RESERVE_REFUSED;
     }
-    if (h == NULL) {
+    if (h == nullptr) {
         h = mem_must(mem_dup(&fresh, sizeof fresh));
         HASH_ADD_STR(r->holders, name, h);
     }
@@ -124,7 +124,7 @@ static enum log_reserve_verdict charge(struct log_reserve *r, const char *class,
  * the leader must keep ordinary commands from using up their last space. */
 static const struct member_view *full_follower_needed(const struct member_health *h)
 {
-    const struct member_view *full = NULL;
+    const struct member_view *full = nullptr;
     size_t voters = 0, able = 0;
     for (const struct member_view *m = h->members; m < h->members + h->count; m++) {
         voters += m->voter;
@@ -134,7 +134,7 @@ static const struct member_view *full_follower_needed(const struct member_health
             able += m->voter && m->connected;
         }
     }
-    return 2 * able > voters ? NULL : full;
+    return 2 * able > voters ? nullptr : full;
 }
 
 enum log_reserve_verdict log_reserve_admit(struct log_reserve *r, struct core *c,
@@ -142,22 +142,23 @@ enum log_reserve_verdict log_reserve_admit(struct log_reserve *r, struct core *c
                                            const struct command *cmd, size_t bytes)
 {
     const struct member_view *follower = full_follower_needed(core_member_health(c));
-    const bool low = st->disk_low || follower != NULL;
+    const bool low = st->disk_low || follower != nullptr;
     r->why.text[0] = '\0';
     /* The leader's snapshot frees nothing on a follower that is too full for a snapshot. */
-    const bool renews = st->disk_low || follower == NULL ||
+    const bool renews = st->disk_low || follower == nullptr ||
                         follower->storage.report.free_bytes > st->snapshot_bytes + SPARE_BYTES;
     if (!low || (renews && st->snapshot_index != r->snapshot_index)) {
         log_reserve_close(r);
         r->snapshot_index = st->snapshot_index;
     }
     /* The first scheduler's record ends the founding, whose other commands need space. */
-    const bool founds = cmd->type == COMMAND_SCHEDULER_PUT && core_catalog(c)->schedulers == NULL;
-    const char *class = low && !founds ? class_of(cmd) : NULL;
-    if (class != NULL) {
+    const bool founds =
+        cmd->type == COMMAND_SCHEDULER_PUT && core_catalog(c)->schedulers == nullptr;
+    const char *class = low && !founds ? class_of(cmd) : nullptr;
+    if (class != nullptr) {
         return charge(r, class, object_of(c, cmd), bytes + LOG_RESERVE_ENTRY_BYTES);
     }
-    if (st->disk_low || follower == NULL) {
+    if (st->disk_low || follower == nullptr) {
         return LOG_RESERVE_ORDINARY;
     }
     (void)snprintf(r->why.text, sizeof r->why.text,

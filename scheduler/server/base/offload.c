@@ -27,7 +27,7 @@ static void offload_join(struct offload *o)
 static void on_async(uv_async_t *async)
 {
     struct offload *o = async->data;
-    if (o->awake != NULL) {
+    if (o->awake != nullptr) {
         o->awake(o->data);
     }
     if (atomic_load(&o->ended)) {

@@ -12,13 +12,13 @@ struct status own_faults_open(struct server *s, struct errmsg *msg)
                                            .has_log = true,
                                            .free_bytes_min = s->config->free_bytes_min};
     s->injector = injector_new(s->loop, &config);
-    return s->injector != NULL ? status_ok() : status_fail(msg, STATUS_NOMEM, "out of memory");
+    return s->injector != nullptr ? status_ok() : status_fail(msg, STATUS_NOMEM, "out of memory");
 }
 
 void own_faults_close(struct server *s)
 {
     injector_close(s->injector);
-    s->injector = NULL;
+    s->injector = nullptr;
 }
 
 void own_faults_take(struct server *s, const struct drill *d, struct drill_state *out)

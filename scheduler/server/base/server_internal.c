@@ -75,7 +75,7 @@ const char *nonmembers_way(const struct server *s)
 {
     for (size_t i = 0; s->outside && i < OUTBOUND_MAX; i++) {
         const struct outbound *o = &s->outbound[i];
-        if (o->used && o->sessions[0] != NULL && o->sessions[0]->outside) {
+        if (o->used && o->sessions[0] != nullptr && o->sessions[0]->outside) {
             return o->address;
         }
     }
@@ -85,10 +85,10 @@ const char *nonmembers_way(const struct server *s)
 const char *members_recorded(const struct server *s, uint64_t id)
 {
     const struct catalog_setting *k = core_catalog(s->core)->schedulers;
-    while (k != NULL && member_id_of(k->key) != id) {
+    while (k != nullptr && member_id_of(k->key) != id) {
         k = k->hh.next;
     }
-    return k != NULL ? k->value : NULL;
+    return k != nullptr ? k->value : nullptr;
 }
 
 const char *members_address(const struct server *s, uint64_t id, const char *first)
@@ -97,12 +97,12 @@ const char *members_address(const struct server *s, uint64_t id, const char *fir
         return s->advertised.text;
     }
     for (const struct outbound *o = s->outbound; o < s->outbound + OUTBOUND_MAX; o++) {
-        if (o->used && o->member_id == id && o->sessions[0] != NULL) {
+        if (o->used && o->member_id == id && o->sessions[0] != nullptr) {
             return o->address;
         }
     }
     const char *recorded = members_recorded(s, id);
-    return recorded != NULL ? recorded : first;
+    return recorded != nullptr ? recorded : first;
 }
 
 const char *members_leader_address(struct server *s)

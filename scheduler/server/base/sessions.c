@@ -54,7 +54,7 @@ void session_reply_detail(struct server *s, uint64_t handle, uint64_t request, s
                           const char *text, uint64_t index, struct bytes detail)
 {
     struct session *to = session_find(s, handle);
-    if (to == NULL || request == 0) {
+    if (to == nullptr || request == 0) {
         return;
     }
     const struct message m = {
@@ -71,7 +71,7 @@ void session_reply_detail(struct server *s, uint64_t handle, uint64_t request, s
 void session_reply(struct server *s, struct session *to, uint64_t request, enum status_code code,
                    const char *text)
 {
-    session_reply_detail(s, to->handle, request, status_of(code), text, 0, bytes_of(NULL, 0));
+    session_reply_detail(s, to->handle, request, status_of(code), text, 0, bytes_of(nullptr, 0));
 }
 
 void session_records_fail(struct server *s, struct session *to, uint64_t request,
@@ -130,5 +130,5 @@ void session_refuse(struct server *s, struct session *p, uint64_t request, enum 
 /* A former leader answers what is still open, and the agent drops those answers. */
 bool builder_sessions_keep(const struct server *s, const struct session *p)
 {
-    return builder_owner_find(s->core, server_now(s), p->carrier->handle, p->builder) != NULL;
+    return builder_owner_find(s->core, server_now(s), p->carrier->handle, p->builder) != nullptr;
 }

@@ -28,7 +28,7 @@ static void on_done(void *data)
     struct server *s = data;
     struct chunk_counter *c = s->chunk_counter;
     c->running = false;
-    if (c->stopped != NULL) {
+    if (c->stopped != nullptr) {
         chunk_counter_stop(s, c->stopped);
     } else if (status_is_ok(c->status)) {
         LOG_INFO("stored chunks counted", LOG_UINT("bytes", chunk_store_bytes(s->chunks)));
@@ -43,27 +43,27 @@ void chunk_counter_tick(struct server *s)
     if (chunk_store_is_counted(s->chunks)) {
         return;
     }
-    if (s->chunk_counter == NULL) {
+    if (s->chunk_counter == nullptr) {
         s->chunk_counter = mem_zalloc(1, sizeof *s->chunk_counter);
     }
     struct chunk_counter *c = s->chunk_counter;
-    if (c == NULL || c->running || server_now(s).mono_us < c->next_us) {
+    if (c == nullptr || c->running || server_now(s).mono_us < c->next_us) {
         return;
     }
     c->status = status_fail(&c->msg, STATUS_UNAVAILABLE, "cannot start a thread");
     c->offload = (struct offload){.work = on_thread, .done = on_done, .data = s};
-    c->running = status_is_ok(offload_start(&c->offload, s->loop, NULL));
+    c->running = status_is_ok(offload_start(&c->offload, s->loop, nullptr));
 }
 
 void chunk_counter_stop(struct server *s, void (*next)(struct server *s))
 {
     struct chunk_counter *c = s->chunk_counter;
-    if (c != NULL && c->running) {
+    if (c != nullptr && c->running) {
         c->canceled = true;
         c->stopped = next;
         return;
     }
     mem_free(c);
-    s->chunk_counter = NULL;
+    s->chunk_counter = nullptr;
     next(s);
 }

@@ -17,18 +17,19 @@ static bool admits(void *data, const struct identity *peer)
 static struct status stored_answer(struct server *s, struct lane *l,
                                    const struct lane_request *request, struct buffer *chunk)
 {
-    const struct status read = chunk_store_read_unverified(s->chunks, &request->chunk, chunk, NULL);
+    const struct status read =
+        chunk_store_read_unverified(s->chunks, &request->chunk, chunk, nullptr);
     if (!status_is_ok(read)) {
-        return lane_answer_write(l, read.code, LANE_WAIT_NONE, bytes_of(NULL, 0), NULL);
+        return lane_answer_write(l, read.code, LANE_WAIT_NONE, bytes_of(nullptr, 0), nullptr);
     }
     return lane_answer_write(l, STATUS_OK, LANE_WAIT_NONE, bytes_of(chunk->data, chunk->size),
-                             NULL);
+                             nullptr);
 }
 
 static struct status request_serve(struct server *s, struct lane *l, struct buffer *chunk)
 {
     struct lane_request request;
-    TRY(lane_request_read(l, &request, chunk, NULL));
+    TRY(lane_request_read(l, &request, chunk, nullptr));
     if (request.kind == LANE_PUT) {
         return upload_lanes_serve(s->upload_tickets, s->chunks, l, &request,
                                   bytes_of(chunk->data, chunk->size));

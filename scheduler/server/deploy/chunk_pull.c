@@ -72,8 +72,8 @@ static void pass_end(struct chunk_pull *p)
     chunk_scan_close(&p->pass.scan);
     mem_free(p->pass.fates);
     mem_free(p->pass.copied);
-    p->pass.fates = NULL;
-    p->pass.copied = NULL;
+    p->pass.fates = nullptr;
+    p->pass.copied = nullptr;
     p->stage = STAGE_IDLE;
 }
 
@@ -87,8 +87,8 @@ static void ask_next(struct server *s, struct ask *a)
     while (a->tried < OUTBOUND_MAX) {
         const size_t step = a->tried++;
         const struct outbound *o = &s->outbound[a->chunk % 2 == 0 ? step : OUTBOUND_MAX - 1 - step];
-        struct session *to = o->used ? o->sessions[1] : NULL;
-        if (to == NULL || !to->hello) {
+        struct session *to = o->used ? o->sessions[1] : nullptr;
+        if (to == nullptr || !to->hello) {
             a->doubt = a->doubt || o->used;
             continue;
         }
@@ -113,7 +113,7 @@ static void fetch_end(struct chunk_pull *p)
     for (size_t i = 0; i < p->pass.scan.missing.count && status_is_ok(s); i++) {
         const struct digest *d = &p->pass.scan.missing.items[i];
         if (p->pass.fates[i] == FATE_LOST ||
-            (p->pass.fates[i] == FATE_UNKNOWN && digests_find(&p->lost, d) != NULL)) {
+            (p->pass.fates[i] == FATE_UNKNOWN && digests_find(&p->lost, d) != nullptr)) {
             s = digests_add(&lost, d);
         }
     }
@@ -125,7 +125,7 @@ static void fetch_end(struct chunk_pull *p)
 /* A collection needs the chunk lists to free space, so they are stored even without space. */
 static bool is_list(const struct chunk_pull *p, const struct digest *chunk)
 {
-    return p->stage == STAGE_FETCHING && digests_find(&p->pass.scan.lists, chunk) != NULL;
+    return p->stage == STAGE_FETCHING && digests_find(&p->pass.scan.lists, chunk) != nullptr;
 }
 
 void chunk_pull_continue(struct server *s)
@@ -141,7 +141,7 @@ void chunk_pull_continue(struct server *s)
     for (struct ask *a = pass->asks; a < pass->asks + ASKS_MAX; a++) {
         for (; a->request == 0 && writer_free && pass->next < count && steps < STEPS_MAX; steps++) {
             *a = (struct ask){.chunk = pass->next++};
-            if (pass->copied != NULL && pass->copied[a->chunk]) {
+            if (pass->copied != nullptr && pass->copied[a->chunk]) {
                 pass->fates[a->chunk] = FATE_FETCHED;
             } else if (!pass->lists_only || is_list(p, &pass->scan.missing.items[a->chunk])) {
                 ask_next(s, a);
@@ -183,7 +183,7 @@ static void asks_expire(struct server *s, uint64_t now_us)
 {
     for (size_t i = 0; i < ASKS_MAX; i++) {
         struct ask *a = &s->pull->pass.asks[i];
-        if (a->request != 0 && (now_us >= a->deadline_us || session_find(s, a->peer) == NULL)) {
+        if (a->request != 0 && (now_us >= a->deadline_us || session_find(s, a->peer) == nullptr)) {
             a->doubt = true;
             ask_next(s, a);
         }
@@ -204,7 +204,7 @@ static const struct outbound *source_next(struct server *s)
             return o;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void on_copied(void *data);
@@ -216,11 +216,11 @@ static void copy_next(struct server *s)
     struct pass *pass = &p->pass;
     const bool has_space = p->has_space && pass->copy.refusal.text[0] == '\0';
     const bool worthwhile = p->missing_count > p->lost_count + p->fetched_count + ASKS_MAX;
-    const struct outbound *source = NULL;
-    if (pass->copied != NULL && has_space && worthwhile) {
+    const struct outbound *source = nullptr;
+    if (pass->copied != nullptr && has_space && worthwhile) {
         source = source_next(s);
     }
-    if (source == NULL) {
+    if (source == nullptr) {
         p->stage = STAGE_FETCHING;
         chunk_pull_continue(s);
         return;
@@ -256,7 +256,7 @@ static void damaged_remove(struct server *s, const struct digests *damaged)
 {
     struct buffer list = {};
     for (size_t i = 0; i < damaged->count; i++) {
-        (void)!status_is_ok(chunk_store_get(s->chunks, &damaged->items[i], &list, NULL));
+        (void)!status_is_ok(chunk_store_get(s->chunks, &damaged->items[i], &list, nullptr));
     }
     buffer_close(&list);
 }
@@ -290,20 +290,20 @@ static void on_scanned(void *data)
     struct server *s = data;
     struct chunk_pull *p = s->pull;
     struct pass *pass = &p->pass;
-    if (p->stopped != NULL || pass->obsolete) {
+    if (p->stopped != nullptr || pass->obsolete) {
         pass_end(p);
-        if (p->stopped != NULL) {
+        if (p->stopped != nullptr) {
             p->stopped(s);
         }
         return;
     }
     const uint64_t now_us = server_now(s).mono_us;
     const size_t missing = pass->scan.missing.count;
-    pass->fates = status_is_ok(pass->status) ? mem_zalloc(missing + 1, 1) : NULL;
-    if (pass->fates == NULL || (missing == p->missing_count && (pass->full || missing > 0))) {
+    pass->fates = status_is_ok(pass->status) ? mem_zalloc(missing + 1, 1) : nullptr;
+    if (pass->fates == nullptr || (missing == p->missing_count && (pass->full || missing > 0))) {
         p->pause_until_us = now_us + SECOND_US + PAUSE_FACTOR * (now_us - pass->began_us);
     }
-    if (pass->fates == NULL) {
+    if (pass->fates == nullptr) {
         LOG_WARN("cannot compare the chunks with the state", LOG_STR("why", pass->msg.text));
         p->complete_index = 0;
         pass_end(p);
@@ -333,10 +333,11 @@ static void scan_start(struct server *s, uint64_t applied_index, bool full)
     }
     p->stage = STAGE_SCANNING;
     struct status opened = chunk_scan_open(&p->pass.scan, c, full ? 0 : p->verified_index);
-    for (const struct chunk_scan *pin = s->collector.pins; full && pin != NULL; pin = pin->next) {
+    for (const struct chunk_scan *pin = s->collector.pins; full && pin != nullptr;
+         pin = pin->next) {
         opened = status_is_ok(opened) ? chunk_scan_extend(&p->pass.scan, pin) : opened;
     }
-    if (!status_is_ok(opened) || !status_is_ok(offload_start(&p->pass.offload, s->loop, NULL))) {
+    if (!status_is_ok(opened) || !status_is_ok(offload_start(&p->pass.offload, s->loop, nullptr))) {
         pass_end(p);
     }
 }
@@ -408,7 +409,7 @@ void chunk_pull_report(const struct server *s, struct member_report *r)
 
 bool chunk_pull_is_lost(const struct server *s, const struct digest *chunk)
 {
-    return digests_find(&s->pull->lost, chunk) != NULL;
+    return digests_find(&s->pull->lost, chunk) != nullptr;
 }
 
 struct status chunk_pull_lost(const struct server *s, struct digests *out)
@@ -434,7 +435,7 @@ const struct digests *chunk_pull_lost_revisions(const struct server *s)
 struct status chunk_pull_open(struct server *s, struct errmsg *msg)
 {
     s->pull = mem_zalloc(1, sizeof *s->pull);
-    if (s->pull == NULL) {
+    if (s->pull == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     s->pull->full_due = true;
@@ -452,11 +453,11 @@ void chunk_pull_stop(struct server *s, void (*next)(struct server *s))
 
 void chunk_pull_close(struct server *s)
 {
-    if (s->pull != NULL) {
+    if (s->pull != nullptr) {
         pass_end(s->pull);
         digests_close(&s->pull->lost);
         digests_close(&s->pull->lost_revisions);
         mem_free(s->pull);
-        s->pull = NULL;
+        s->pull = nullptr;
     }
 }

@@ -51,9 +51,9 @@ static void on_found(void *data)
         .chunk_missing = {.digests = bytes_of(l->digests, l->count * DIGEST_BYTES),
                           .time_ms = l->of_user ? 0 : l->began.unix_ms,
                           .refusal = l->refusal.text}};
-    if (to != NULL && l->finished) {
+    if (to != nullptr && l->finished) {
         session_send(s, to, &answer);
-    } else if (to != NULL && l->of_user) {
+    } else if (to != nullptr && l->of_user) {
         session_reply(s, to, l->request, STATUS_UNAVAILABLE, "cannot start a thread");
     }
     if (l->of_user && l->renewed) {
@@ -86,14 +86,14 @@ static void on_measured(void *data)
     struct chunk_lookup *l = data;
     struct server *s = l->server;
     const struct upload renewal = {l->peer, l->function, l->renewal_bytes};
-    find_start(l,
-               session_find(s, l->peer) != NULL && uploads_renew(s->core, server_now(s), &renewal));
+    find_start(l, session_find(s, l->peer) != nullptr &&
+                      uploads_renew(s->core, server_now(s), &renewal));
 }
 
 static bool fits(const struct server *s, const struct access_scope *space)
 {
     struct share_use use = {.own = 1, .total = 1};
-    for (const struct chunk_lookup *l = s->user_lookups; l != NULL; l = l->next) {
+    for (const struct chunk_lookup *l = s->user_lookups; l != nullptr; l = l->next) {
         use.own += strcmp(l->space.text, space->text) == 0;
         use.total++;
     }
@@ -121,7 +121,7 @@ void chunk_queries_answer(struct server *s, struct session *from, uint64_t reque
                           const struct chunk_query *query, const char *refusal)
 {
     struct chunk_lookup *l = mem_zalloc(1, sizeof *l + query->digests.size);
-    if (l == NULL) {
+    if (l == nullptr) {
         session_reply(s, from, request, STATUS_NOMEM, "out of memory");
         return;
     }

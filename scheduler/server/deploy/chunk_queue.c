@@ -43,7 +43,7 @@ static void answer(struct server *s, uint64_t peer, uint64_t request, const stru
         q->warn_us = server_now(s).mono_us + WARN_EVERY_US;
         LOG_WARN("cannot store a chunk", LOG_STR("why", w->msg.text));
     }
-    session_reply_detail(s, peer, request, w->status, w->msg.text, 0, bytes_of(NULL, 0));
+    session_reply_detail(s, peer, request, w->status, w->msg.text, 0, bytes_of(nullptr, 0));
 }
 
 struct status chunk_queue_admit(const struct server *s, size_t size, bool retries,
@@ -66,7 +66,7 @@ static struct status push(struct chunk_queue *q, const struct item *head, struct
 {
     TRY(chunk_queue_admit(q->server, data.size, false, msg));
     struct item *item = mem_zalloc(1, sizeof *item + data.size);
-    if (item == NULL) {
+    if (item == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     *item = *head;
@@ -108,7 +108,7 @@ static void on_done(void *data)
 {
     struct chunk_queue *q = data;
     batch_end(q);
-    if (q->stopped != NULL) {
+    if (q->stopped != nullptr) {
         q->stopped(q->server);
         return;
     }
@@ -121,7 +121,7 @@ static void query_answer(struct server *s, const struct item *item, const char *
 {
     struct session *from = session_find(s, item->peer);
     const struct chunk_query query = {.digests = bytes_of(item->data, item->size)};
-    if (from == NULL) {
+    if (from == nullptr) {
         return;
     }
     if (item->pulls && refusal[0] == '\0' &&
@@ -137,16 +137,16 @@ void chunk_queue_tick(struct server *s)
     if (q->batch_count > 0 || s->closing) {
         return;
     }
-    while (q->items != NULL && q->items->is_query) {
+    while (q->items != nullptr && q->items->is_query) {
         query_answer(s, q->items, q->refusal.text);
         q->refusal.text[0] = '\0';
         pop(q);
     }
-    if (q->items == NULL || !chunk_encryption_decide(s)) {
+    if (q->items == nullptr || !chunk_encryption_decide(s)) {
         return;
     }
     for (const struct item *i = q->items;
-         i != NULL && !i->is_query && q->batch_count < CHUNK_BATCH_MAX; i = i->next) {
+         i != nullptr && !i->is_query && q->batch_count < CHUNK_BATCH_MAX; i = i->next) {
         struct chunk_write *w = &q->batch[q->batch_count++];
         w->digest = i->digest;
         w->essential = i->essential;
@@ -154,7 +154,7 @@ void chunk_queue_tick(struct server *s)
         w->status = status_fail(&w->msg, STATUS_UNAVAILABLE, "cannot start a thread");
     }
     q->offload = (struct offload){.work = on_thread, .done = on_done, .data = q};
-    if (!status_is_ok(offload_start(&q->offload, s->loop, NULL))) {
+    if (!status_is_ok(offload_start(&q->offload, s->loop, nullptr))) {
         batch_end(q);
     }
 }
@@ -180,20 +180,20 @@ void chunk_queue_query(struct server *s, struct session *from, uint64_t request,
     const struct item head = {
         .peer = from->handle, .request = request, .is_query = true, .pulls = query->pulls};
     /* After a failure, the leader asks again. */
-    if (status_is_ok(push(s->chunk_queue, &head, query->digests, NULL))) {
+    if (status_is_ok(push(s->chunk_queue, &head, query->digests, nullptr))) {
         chunk_queue_tick(s);
     }
 }
 
 uint64_t chunk_queue_bytes(const struct server *s)
 {
-    return s->chunk_queue == NULL ? 0 : s->chunk_queue->bytes;
+    return s->chunk_queue == nullptr ? 0 : s->chunk_queue->bytes;
 }
 
 struct status chunk_queue_open(struct server *s, struct errmsg *msg)
 {
     s->chunk_queue = mem_zalloc(1, sizeof *s->chunk_queue);
-    if (s->chunk_queue == NULL) {
+    if (s->chunk_queue == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     s->chunk_queue->server = s;
@@ -210,9 +210,9 @@ void chunk_queue_stop(struct server *s, void (*next)(struct server *s))
 
 void chunk_queue_close(struct server *s)
 {
-    while (s->chunk_queue != NULL && s->chunk_queue->items != NULL) {
+    while (s->chunk_queue != nullptr && s->chunk_queue->items != nullptr) {
         pop(s->chunk_queue);
     }
     mem_free(s->chunk_queue);
-    s->chunk_queue = NULL;
+    s->chunk_queue = nullptr;
 }

@@ -39,7 +39,7 @@ static void on_done(void *data)
     if (r->status.code == STATUS_CORRUPT) {
         LOG_ERROR("a stored chunk was corrupt and is fetched again", LOG_STR("why", r->msg.text));
     }
-    if (to != NULL) {
+    if (to != nullptr) {
         to->chunk_reads--;
         answer(r, to);
     }
@@ -55,8 +55,8 @@ void chunk_reads_answer(struct server *s, struct session *from, const struct mes
                                      .digest = m->chunk_get.digest,
                                      .status = status_of(STATUS_UNAVAILABLE)};
     struct chunk_read *r =
-        from->chunk_reads < CHUNK_READS_MAX ? mem_dup(&asked, sizeof asked) : NULL;
-    if (r == NULL) {
+        from->chunk_reads < CHUNK_READS_MAX ? mem_dup(&asked, sizeof asked) : nullptr;
+    if (r == nullptr) {
         answer(&asked, from);
         return;
     }

@@ -13,17 +13,18 @@ static struct status owner_add(struct chunk_scan *scan, const char *name, struct
     struct arena *a = &scan->arena;
     struct chunk_owner *o = arena_zalloc(a, 1, sizeof *o);
     const char *digests = arena_text(a, code.size > 0 ? (const char *)code.data : "", code.size);
-    if (o == NULL || digests == NULL) {
+    if (o == nullptr || digests == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     *o = (struct chunk_owner){.next = scan->owners,
                               .name = arena_text(a, name, strlen(name)),
                               .code = bytes_of(digests, code.size),
-                              .image = image == NULL ? NULL : arena_zalloc(a, 1, sizeof *image)};
-    if (o->name == NULL || (image != NULL && o->image == NULL)) {
+                              .image =
+                                  image == nullptr ? nullptr : arena_zalloc(a, 1, sizeof *image)};
+    if (o->name == nullptr || (image != nullptr && o->image == nullptr)) {
         return status_of(STATUS_NOMEM);
     }
-    TRY(image == NULL ? status_ok() : image_spec_copy(a, image, o->image));
+    TRY(image == nullptr ? status_ok() : image_spec_copy(a, image, o->image));
     scan->owners = o;
     return status_ok();
 }
@@ -34,7 +35,7 @@ static struct status revision_add(struct chunk_scan *scan, const struct catalog_
     digest_format(&r->id, id);
     (void)snprintf(name, sizeof name, "function %s (revision %.*s)", r->spec.name, DIGITS_SHOWN,
                    id);
-    TRY(owner_add(scan, name, r->spec.chunks, NULL));
+    TRY(owner_add(scan, name, r->spec.chunks, nullptr));
     scan->owners->revision = r->id;
     return status_ok();
 }
@@ -48,7 +49,7 @@ static struct status image_add(struct chunk_scan *scan, const struct catalog_ima
                                      .content_chunks = i->spec.content_chunks};
     (void)snprintf(name, sizeof name, "image %.*s",
                    (int)strlen(i->ref) - 2 * DIGEST_BYTES + DIGITS_SHOWN, i->ref);
-    TRY(owner_add(scan, name, bytes_of(NULL, 0), &lists));
+    TRY(owner_add(scan, name, bytes_of(nullptr, 0), &lists));
     scan->owners->revision = i->spec.digest;
     return status_ok();
 }
@@ -56,11 +57,11 @@ static struct status image_add(struct chunk_scan *scan, const struct catalog_ima
 static struct status owners_add(struct chunk_scan *scan, const struct catalog *c,
                                 uint64_t after_index)
 {
-    for (const struct catalog_image *i = c->images.images; i != NULL; i = i->hh.next) {
+    for (const struct catalog_image *i = c->images.images; i != nullptr; i = i->hh.next) {
         TRY(after_index == 0 || i->index > after_index ? image_add(scan, i) : status_ok());
     }
-    for (const struct catalog_function *f = c->functions; f != NULL; f = f->hh.next) {
-        for (const struct catalog_revision *r = f->revisions; r != NULL; r = r->next) {
+    for (const struct catalog_function *f = c->functions; f != nullptr; f = f->hh.next) {
+        for (const struct catalog_revision *r = f->revisions; r != nullptr; r = r->next) {
             TRY(after_index == 0 || r->index > after_index ? revision_add(scan, r) : status_ok());
         }
     }
@@ -80,7 +81,7 @@ struct status chunk_scan_open(struct chunk_scan *scan, const struct catalog *c,
 
 struct status chunk_scan_extend(struct chunk_scan *scan, const struct chunk_scan *other)
 {
-    for (const struct chunk_owner *o = other->owners; o != NULL; o = o->next) {
+    for (const struct chunk_owner *o = other->owners; o != nullptr; o = o->next) {
         TRY(owner_add(scan, o->name, o->code, o->image));
         scan->owners->revision = o->revision;
     }
@@ -94,7 +95,7 @@ void chunk_scan_close(struct chunk_scan *scan)
     digests_close(&scan->damaged);
     digests_close(&scan->lists);
     digests_close(&scan->lost_revisions);
-    scan->owners = NULL;
+    scan->owners = nullptr;
 }
 
 /* ---- On the thread ---- */
@@ -106,7 +107,7 @@ static struct status owner_digests(struct chunk_scan *scan, const struct chunk_s
     for (size_t i = 0; i < o->code.size / DIGEST_BYTES; i++) {
         TRY(digests_add(out, (const struct digest *)(o->code.data + i * DIGEST_BYTES)));
     }
-    if (o->image == NULL) {
+    if (o->image == nullptr) {
         return status_ok();
     }
     struct image_map map;
@@ -131,7 +132,7 @@ static void lost_owner_add(struct chunk_scan *scan, const char *name)
     static const char more[] = " and more";
     char *text = scan->lost_owners;
     const size_t used = strlen(text), left = sizeof scan->lost_owners - used;
-    if (strstr(text, more) != NULL || strstr(text, name) != NULL) {
+    if (strstr(text, more) != nullptr || strstr(text, name) != nullptr) {
         return;
     }
     if (strlen(", ") + strlen(name) + sizeof more <= left) {
@@ -152,7 +153,7 @@ static struct status owner_scan(struct chunk_scan *scan, const struct chunk_stor
         if (atomic_load(&scan->canceled)) {
             s = status_of(STATUS_CANCELED);
         } else if (!chunk_store_has(store, &named.items[i])) {
-            has_lost = has_lost || digests_find(lost, &named.items[i]) != NULL;
+            has_lost = has_lost || digests_find(lost, &named.items[i]) != nullptr;
             s = digests_add(&scan->missing, &named.items[i]);
         }
     }
@@ -168,10 +169,10 @@ struct status chunk_scan_run(struct chunk_scan *scan, const struct chunk_store *
                              const struct digests *lost, struct errmsg *msg)
 {
     size_t distinct = 0;
-    for (const struct chunk_owner *o = scan->owners; o != NULL; o = o->next) {
+    for (const struct chunk_owner *o = scan->owners; o != nullptr; o = o->next) {
         TRY(owner_scan(scan, store, o, lost, msg));
         /* The versions of an image share most of their chunks. */
-        if (scan->missing.count > 2 * distinct || o->next == NULL) {
+        if (scan->missing.count > 2 * distinct || o->next == nullptr) {
             digests_sort_unique(&scan->missing);
             distinct = scan->missing.count;
         }
@@ -179,7 +180,7 @@ struct status chunk_scan_run(struct chunk_scan *scan, const struct chunk_store *
     digests_sort(&scan->lists);
     digests_sort(&scan->lost_revisions);
     for (size_t i = 0; i < scan->missing.count; i++) {
-        scan->lost_count += digests_find(lost, &scan->missing.items[i]) != NULL;
+        scan->lost_count += digests_find(lost, &scan->missing.items[i]) != nullptr;
     }
     return status_ok();
 }

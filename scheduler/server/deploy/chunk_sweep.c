@@ -10,14 +10,14 @@ enum {
 static bool keep(void *data, const struct digest *digest)
 {
     struct chunk_sweep *w = data;
-    return w->canceled || digests_find(&w->named, digest) != NULL ||
+    return w->canceled || digests_find(&w->named, digest) != nullptr ||
            !status_is_ok(digests_add(&w->unnamed, digest));
 }
 
 struct chunk_sweep *chunk_sweep_new(struct chunk_store *chunks, uint64_t before_ms)
 {
     struct chunk_sweep *w = mem_zalloc(1, sizeof *w);
-    if (w != NULL) {
+    if (w != nullptr) {
         w->chunks = chunks;
         w->parts = (struct chunk_collection){.before_ms = before_ms, .keep = keep, .data = w};
     }
@@ -26,7 +26,7 @@ struct chunk_sweep *chunk_sweep_new(struct chunk_store *chunks, uint64_t before_
 
 void chunk_sweep_free(struct chunk_sweep *w)
 {
-    if (w != NULL) {
+    if (w != nullptr) {
         chunk_scan_close(&w->scan);
         digests_close(&w->lost);
         digests_close(&w->named);
@@ -40,7 +40,7 @@ struct status chunk_sweep_copy(struct chunk_sweep *w, const struct catalog *c)
     chunk_scan_close(&w->scan);
     digests_close(&w->lost);
     digests_close(&w->named);
-    w->lost_image = NULL;
+    w->lost_image = nullptr;
     w->outdated = false;
     w->chunks_index = c->chunks_index;
     return chunk_scan_open(&w->scan, c, 0);
@@ -61,7 +61,7 @@ static struct status image_add(struct chunk_sweep *w, const struct chunk_owner *
         s = chunk_store_get(w->chunks, d, &list, &w->msg);
         if (status_is_ok(s)) { /* A list of the wrong length names nothing. */
             (void)!status_is_ok(image_map_take_list(&map, i, bytes_of(list.data, list.size)));
-        } else if (s.code == STATUS_NOT_FOUND && digests_find(&w->lost, d) != NULL) {
+        } else if (s.code == STATUS_NOT_FOUND && digests_find(&w->lost, d) != nullptr) {
             w->lost_image = o->name;
             s = status_ok();
         } else {
@@ -82,16 +82,17 @@ static struct status owner_add(struct chunk_sweep *w, const struct chunk_owner *
     for (size_t i = 0; i < o->code.size / DIGEST_BYTES; i++) {
         TRY(digests_add(out, digest_at(o->code, i)));
     }
-    return o->image != NULL ? image_add(w, o, out) : status_ok();
+    return o->image != nullptr ? image_add(w, o, out) : status_ok();
 }
 
 static struct status owners_add(struct chunk_sweep *w)
 {
     struct digests more = {.count = 0};
     struct status s = status_ok();
-    for (const struct chunk_owner *o = w->scan.owners; o != NULL && status_is_ok(s); o = o->next) {
+    for (const struct chunk_owner *o = w->scan.owners; o != nullptr && status_is_ok(s);
+         o = o->next) {
         s = w->canceled ? status_of(STATUS_CANCELED) : owner_add(w, o, &more);
-        if (status_is_ok(s) && (more.count >= MERGE_CHUNKS || o->next == NULL)) {
+        if (status_is_ok(s) && (more.count >= MERGE_CHUNKS || o->next == nullptr)) {
             s = digests_merge(&w->named, &more);
             more.count = 0;
         }
@@ -107,8 +108,8 @@ static void removed_check(struct chunk_sweep *w)
     struct buffer chunk = {};
     for (size_t i = 0; i < w->unnamed.count; i++) {
         const struct digest *d = &w->unnamed.items[i];
-        if (digests_find(&w->named, d) != NULL && !chunk_store_has(w->chunks, d)) {
-            (void)!status_is_ok(chunk_store_get(w->chunks, d, &chunk, NULL));
+        if (digests_find(&w->named, d) != nullptr && !chunk_store_has(w->chunks, d)) {
+            (void)!status_is_ok(chunk_store_get(w->chunks, d, &chunk, nullptr));
         }
     }
     buffer_close(&chunk);
@@ -120,7 +121,7 @@ void chunk_sweep_run(struct chunk_sweep *w)
     w->msg = (struct errmsg){.text = "out of memory"};
     w->status = owners_add(w);
     if (!status_is_ok(w->status)) {
-        w->lost_image = NULL; /* Nothing was removed. */
+        w->lost_image = nullptr; /* Nothing was removed. */
         return;
     }
     removed_check(w);

@@ -33,18 +33,19 @@ static void batch_start(struct chunk_tasks *q)
     if (q->batch_count > 0) {
         return;
     }
-    while (q->waiting != NULL && q->batch_count < CHUNK_TASKS_BATCH_MAX) {
+    while (q->waiting != nullptr && q->batch_count < CHUNK_TASKS_BATCH_MAX) {
         struct chunk_task *task = q->waiting;
         DL_DELETE(q->waiting, task);
         q->batch[q->batch_count++] = task;
     }
     if (q->batch_count > 0) {
-        q->offload = (struct offload){.work = q->stopped == NULL ? on_thread : on_thread_stopping,
-                                      .done = on_done,
-                                      .data = q};
+        q->offload =
+            (struct offload){.work = q->stopped == nullptr ? on_thread : on_thread_stopping,
+                             .done = on_done,
+                             .data = q};
         /* Only the first async handle of a loop needs a descriptor, and uv_loop_init makes it. */
-        CHECK(status_is_ok(offload_start(&q->offload, q->loop, NULL)));
-    } else if (q->stopped != NULL) {
+        CHECK(status_is_ok(offload_start(&q->offload, q->loop, nullptr)));
+    } else if (q->stopped != nullptr) {
         q->stopped(q->stopped_data);
     }
 }

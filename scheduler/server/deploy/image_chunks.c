@@ -94,7 +94,7 @@ struct status digests_merge(struct digests *all, struct digests *more)
 {
     struct digests both = {.capacity = all->count + more->count + 1};
     both.items = mem_zalloc(both.capacity, sizeof *both.items);
-    TRY(status_of(both.items == NULL ? STATUS_NOMEM : STATUS_OK));
+    TRY(status_of(both.items == nullptr ? STATUS_NOMEM : STATUS_OK));
     digests_sort(more);
     for (size_t a = 0, m = 0; a < all->count || m < more->count;) {
         const bool from_all =

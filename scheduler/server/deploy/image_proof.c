@@ -28,7 +28,7 @@ struct image_proof {
 struct status image_proof_new(const struct image_spec *spec, struct image_proof **out)
 {
     struct image_proof *p = mem_zalloc(1, sizeof *p);
-    if (p == NULL) {
+    if (p == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     p->spec = spec;
@@ -51,7 +51,7 @@ void image_proof_count_renewals(struct image_proof *p, uint64_t before_ms, uint6
 
 void image_proof_free(struct image_proof *p)
 {
-    if (p != NULL) {
+    if (p != nullptr) {
         digests_close(&p->digests);
         image_map_close(&p->stored);
         image_map_close(&p->fixed);
@@ -83,7 +83,7 @@ struct digests image_proof_take_digests(struct image_proof *p)
 static struct status renew(const struct image_proof *p, struct chunk_store *chunks,
                            const struct digest *digest)
 {
-    if (p->renewed_bytes != NULL) {
+    if (p->renewed_bytes != nullptr) {
         *p->renewed_bytes += chunk_store_bytes_before(chunks, digest, p->count_before_ms);
     }
     return status_of(chunk_store_renew(chunks, digest) ? STATUS_OK : STATUS_NOT_FOUND);

@@ -55,16 +55,16 @@ static void charged_take(struct server *s, struct open_upload *u, uint64_t bytes
 
 static void ticket_end(struct server *s, struct open_upload *u)
 {
-    if (u->ticket != NULL) {
+    if (u->ticket != nullptr) {
         charged_take(s, u, upload_ticket_revoke(s->upload_tickets, u->ticket));
-        u->ticket = NULL;
+        u->ticket = nullptr;
     }
 }
 
 static void tickets_settle(struct server *s)
 {
-    for (struct open_upload *u = s->open_uploads; u != NULL; u = u->next) {
-        if (u->ticket != NULL) {
+    for (struct open_upload *u = s->open_uploads; u != nullptr; u = u->next) {
+        if (u->ticket != nullptr) {
             charged_take(s, u, upload_ticket_settle(u->ticket));
         }
     }
@@ -73,10 +73,11 @@ static void tickets_settle(struct server *s)
 /* A gateway has no lanes. A builder's lanes are its agent's. */
 static bool may_use_lanes(struct server *s, const struct session *from)
 {
-    if (from == NULL || from->who.role != ROLE_USER || !core_is_leader(s->core)) {
+    if (from == nullptr || from->who.role != ROLE_USER || !core_is_leader(s->core)) {
         return false;
     }
-    if (from->carrier != NULL && (id_is_zero(from->builder) || !builder_sessions_keep(s, from))) {
+    if (from->carrier != nullptr &&
+        (id_is_zero(from->builder) || !builder_sessions_keep(s, from))) {
         return false;
     }
     return gate_may_upload(s->core, server_now(s), from->handle);
@@ -139,7 +140,7 @@ static struct status space_take(struct server *s, const struct open_upload *u,
 static bool space_may_come(const struct server *s, const struct open_upload *u)
 {
     bool ending = false;
-    for (const struct open_upload *other = s->open_uploads; other != NULL; other = other->next) {
+    for (const struct open_upload *other = s->open_uploads; other != nullptr; other = other->next) {
         ending = ending || (other != u && (other->ending || other->refused));
     }
     return ending || chunk_collector_is_busy(&s->collector);
@@ -189,7 +190,7 @@ static struct open_upload *upload_find(const struct server *s, const struct sess
                                        uint64_t id)
 {
     struct open_upload *u = s->open_uploads;
-    while (u != NULL && (u->id != id || strcmp(u->user.text, from->who.name.text) != 0)) {
+    while (u != nullptr && (u->id != id || strcmp(u->user.text, from->who.name.text) != 0)) {
         u = u->next;
     }
     return u;
@@ -203,13 +204,13 @@ static struct status upload_new(struct server *s, const struct session *from, co
     const struct access_scope space =
         uploads_namespace(s->core, now, &(struct upload){from->handle, function, 0});
     struct share_use use = {.own = 1, .total = 1};
-    for (const struct open_upload *other = s->open_uploads; other != NULL; other = other->next) {
+    for (const struct open_upload *other = s->open_uploads; other != nullptr; other = other->next) {
         use.own += strcmp(other->space.text, space.text) == 0;
         use.total++;
     }
     const bool fits = share_fits(use, OPEN_UPLOADS_MAX);
-    struct open_upload *u = fits ? mem_zalloc(1, sizeof *u) : NULL;
-    if (u == NULL) {
+    struct open_upload *u = fits ? mem_zalloc(1, sizeof *u) : nullptr;
+    if (u == nullptr) {
         return fits ? status_fail(msg, STATUS_NOMEM, "out of memory")
                     : status_fail(msg, STATUS_LIMIT,
                                   "%" PRIu64
@@ -230,10 +231,10 @@ static struct status upload_get(struct server *s, const struct session *from, ui
         return status_fail(msg, STATUS_NOT_LEADER, "this scheduler is not the leader");
     }
     struct open_upload *u = upload_find(s, from, id);
-    if (u == NULL) {
+    if (u == nullptr) {
         TRY(upload_new(s, from, function, &u, msg));
     }
-    CHECK(u != NULL);
+    CHECK(u != nullptr);
     const uint64_t idle_ms = id != 0 ? (uint64_t)OPEN_UPLOAD_IDLE_MS : (uint64_t)UPLOADS_GRACE_MS;
     if (u->peer != from->handle) {
         ticket_end(s, u);
@@ -272,7 +273,7 @@ struct status open_uploads_query(struct server *s, const struct session *from,
 {
     struct open_upload *u = upload_find(s, from, query->upload);
     chunks_report(s);
-    if (query->ends && u != NULL) {
+    if (query->ends && u != nullptr) {
         upload_end(s, u);
     }
     if (query->ends || (query->upload == 0 && query->digests.size == 0)) {
@@ -299,7 +300,7 @@ struct status open_uploads_put(struct server *s, const struct session *from,
 {
     const struct core_time now = server_now(s);
     struct upload upload = {from->handle, put->function, put->data.size};
-    struct open_upload *u = NULL;
+    struct open_upload *u = nullptr;
     TRY(upload_get(s, from, put->upload, put->function, &u, msg));
     ticket_end(s, u);
     *stores = true;
@@ -326,25 +327,25 @@ bool open_uploads_ticket(struct server *s, const struct session *from, uint64_t 
                          struct digest *out)
 {
     struct open_upload *u = upload_find(s, from, id);
-    if (u == NULL || u->reserved_bytes == 0 || !may_use_lanes(s, from)) {
+    if (u == nullptr || u->reserved_bytes == 0 || !may_use_lanes(s, from)) {
         return false;
     }
-    if (u->ticket == NULL) {
+    if (u->ticket == nullptr) {
         u->ticket = upload_ticket_issue(s->upload_tickets, link_peer(from->link), &u->space,
                                         u->reserved_bytes);
     }
-    if (u->ticket != NULL) {
+    if (u->ticket != nullptr) {
         *out = *upload_ticket_number(u->ticket);
     }
-    return u->ticket != NULL;
+    return u->ticket != nullptr;
 }
 
 void open_uploads_job_ended(struct server *s, const struct deploy_job *job, bool committed)
 {
-    struct open_upload *only = NULL;
+    struct open_upload *only = nullptr;
     size_t count = 0;
     tickets_settle(s);
-    for (struct open_upload *u = s->open_uploads; u != NULL; u = u->next) {
+    for (struct open_upload *u = s->open_uploads; u != nullptr; u = u->next) {
         if (u->peer == job->client && u->id == 0) {
             upload_end_soon(u, server_now(s).mono_us);
         }
@@ -359,9 +360,9 @@ void open_uploads_job_ended(struct server *s, const struct deploy_job *job, bool
 
 void open_uploads_end(struct server *s, uint64_t peer, uint64_t id, bool committed)
 {
-    const struct session *from = id != 0 ? session_find(s, peer) : NULL;
-    struct open_upload *u = from != NULL ? upload_find(s, from, id) : NULL;
-    if (u != NULL) {
+    const struct session *from = id != 0 ? session_find(s, peer) : nullptr;
+    struct open_upload *u = from != nullptr ? upload_find(s, from, id) : nullptr;
+    if (u != nullptr) {
         ticket_end(s, u);
         u->uncommitted = u->uncommitted && !committed;
         upload_end(s, u);
@@ -370,7 +371,7 @@ void open_uploads_end(struct server *s, uint64_t peer, uint64_t id, bool committ
 
 void open_uploads_oldest(const struct server *s, struct core_time *oldest)
 {
-    for (const struct open_upload *u = s->open_uploads; u != NULL; u = u->next) {
+    for (const struct open_upload *u = s->open_uploads; u != nullptr; u = u->next) {
         *oldest = chunk_collector_earlier(*oldest, u->began);
     }
 }
@@ -379,26 +380,26 @@ void open_uploads_oldest(const struct server *s, struct core_time *oldest)
 static bool has_job(const struct server *s, const struct open_upload *u)
 {
     const struct deploy_job *job = s->deploys;
-    while (job != NULL && job->client != u->peer) {
+    while (job != nullptr && job->client != u->peer) {
         job = job->hh.next;
     }
-    return job != NULL;
+    return job != nullptr;
 }
 
 /* A restore would not notice that its chunks were removed while it reconnected. */
 static bool may_be_restore(const struct server *s, const struct open_upload *u)
 {
-    return u->id == 0 && u->uncommitted && core_catalog(s->core)->functions == NULL;
+    return u->id == 0 && u->uncommitted && core_catalog(s->core)->functions == nullptr;
 }
 
 void open_uploads_tick(struct server *s, uint64_t now_us)
 {
     struct open_upload *u, *next;
     DL_FOREACH_SAFE(s->open_uploads, u, next) {
-        if (u->ticket != NULL && !may_use_lanes(s, session_find(s, u->peer))) {
+        if (u->ticket != nullptr && !may_use_lanes(s, session_find(s, u->peer))) {
             ticket_end(s, u);
         }
-        const bool disconnected = session_find(s, u->peer) == NULL;
+        const bool disconnected = session_find(s, u->peer) == nullptr;
         if (u->refused || (disconnected && !may_be_restore(s, u))) {
             upload_end_soon(u, now_us);
         }
@@ -415,9 +416,9 @@ void open_uploads_tick(struct server *s, uint64_t now_us)
 
 void open_uploads_close(struct server *s)
 {
-    while (s->open_uploads != NULL) {
+    while (s->open_uploads != nullptr) {
         struct open_upload *u = s->open_uploads;
-        if (u->ticket != NULL) {
+        if (u->ticket != nullptr) {
             (void)upload_ticket_revoke(s->upload_tickets, u->ticket);
         }
         DL_DELETE(s->open_uploads, u);

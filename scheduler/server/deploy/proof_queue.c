@@ -7,18 +7,18 @@
 /* The first entry of the namespace that follows the last one in the order of names. */
 static struct proof_entry *entry_choose(const struct proof_queue *q)
 {
-    struct proof_entry *first = NULL, *following = NULL;
-    for (struct proof_entry *e = q->entries; e != NULL; e = e->next) {
+    struct proof_entry *first = nullptr, *following = nullptr;
+    for (struct proof_entry *e = q->entries; e != nullptr; e = e->next) {
         const char *space = e->space->text;
-        if (first == NULL || strcmp(space, first->space->text) < 0) {
+        if (first == nullptr || strcmp(space, first->space->text) < 0) {
             first = e;
         }
         if (strcmp(space, q->last.text) > 0 &&
-            (following == NULL || strcmp(space, following->space->text) < 0)) {
+            (following == nullptr || strcmp(space, following->space->text) < 0)) {
             following = e;
         }
     }
-    return following != NULL ? following : first;
+    return following != nullptr ? following : first;
 }
 
 static void entry_end(struct proof_queue *q, struct proof_entry *e, struct status s,
@@ -26,7 +26,7 @@ static void entry_end(struct proof_queue *q, struct proof_entry *e, struct statu
 {
     DL_DELETE(q->entries, e);
     image_proof_free(e->proof);
-    e->proof = NULL;
+    e->proof = nullptr;
     e->done(e->data, s, message);
 }
 
@@ -34,7 +34,7 @@ static void entry_end(struct proof_queue *q, struct proof_entry *e, struct statu
 static void damaged_remove(const struct proof_queue *q, const struct proof_entry *e)
 {
     struct buffer chunk = {};
-    (void)!status_is_ok(chunk_store_get(q->chunks, image_proof_chunk(e->proof), &chunk, NULL));
+    (void)!status_is_ok(chunk_store_get(q->chunks, image_proof_chunk(e->proof), &chunk, nullptr));
     buffer_close(&chunk);
 }
 
@@ -66,26 +66,26 @@ static void on_done(void *data)
         DL_DELETE(q->entries, e);
         DL_APPEND(q->entries, e);
     }
-    q->running = NULL;
+    q->running = nullptr;
     step_next(q);
 }
 
 static void step_next(struct proof_queue *q)
 {
-    while (q->running == NULL && q->entries != NULL) {
+    while (q->running == nullptr && q->entries != nullptr) {
         struct proof_entry *e = entry_choose(q);
         q->last = *e->space;
-        q->status =
-            status_fail(&q->msg, STATUS_UNAVAILABLE, "%s",
-                        q->stopped != NULL ? "the scheduler is stopping" : "cannot start a thread");
+        q->status = status_fail(&q->msg, STATUS_UNAVAILABLE, "%s",
+                                q->stopped != nullptr ? "the scheduler is stopping"
+                                                      : "cannot start a thread");
         q->offload = (struct offload){.work = on_thread, .done = on_done, .data = q};
         q->running = e;
-        if (q->stopped != NULL || !status_is_ok(offload_start(&q->offload, q->loop, NULL))) {
+        if (q->stopped != nullptr || !status_is_ok(offload_start(&q->offload, q->loop, nullptr))) {
             entry_end(q, e, q->status, q->msg.text);
-            q->running = NULL;
+            q->running = nullptr;
         }
     }
-    if (q->running == NULL && q->stopped != NULL) {
+    if (q->running == nullptr && q->stopped != nullptr) {
         q->stopped(q->stopped_data);
     }
 }
@@ -93,7 +93,7 @@ static void step_next(struct proof_queue *q)
 void proof_queue_add(struct proof_queue *q, uv_loop_t *loop, struct chunk_store *chunks,
                      struct proof_entry *e)
 {
-    if (q->running == NULL) {
+    if (q->running == nullptr) {
         q->loop = loop;
         q->chunks = chunks;
     }

@@ -29,7 +29,7 @@ static void on_copied(void *data)
                           .time_ms = q->began_ms,
                           .refusal = q->copy.refusal.text,
                           .pulled = true}};
-    if (to != NULL && q->request != 0) {
+    if (to != nullptr && q->request != 0) {
         session_send(q->server, to, &answer);
     }
     mem_free(q);
@@ -43,7 +43,7 @@ static const struct outbound *outbound_of(const struct server *s, const struct s
             return &s->outbound[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 bool pull_queries_take(struct server *s, const struct session *from, uint64_t request,
@@ -52,12 +52,12 @@ bool pull_queries_take(struct server *s, const struct session *from, uint64_t re
     const enum chunk_copy_kind kind = request != 0 ? CHUNK_COPY_DEPLOY : CHUNK_COPY_AHEAD;
     const struct outbound *source = outbound_of(s, from);
     const size_t count = digests.size / DIGEST_BYTES;
-    if (count == 0 || source == NULL || !chunk_copier_reaches(s, source) ||
+    if (count == 0 || source == nullptr || !chunk_copier_reaches(s, source) ||
         chunk_copier_load(s, kind) + count > PULL_QUERIES_CHUNKS_MAX) {
         return false;
     }
     struct pull_query *q = mem_zalloc(1, sizeof *q + digests.size + count * sizeof(bool));
-    if (q == NULL) {
+    if (q == nullptr) {
         return false;
     }
     *q = (struct pull_query){.copy = {.kind = kind,

@@ -52,7 +52,7 @@ static void state_set(struct server *s, struct save_job *job, enum save_job_stat
 static struct save_job *job_find(const struct server *s, uint64_t upload, enum save_job_state state)
 {
     struct save_job *job = s->saves;
-    while (job != NULL && (job->plan.order.upload != upload || job->state != state)) {
+    while (job != nullptr && (job->plan.order.upload != upload || job->state != state)) {
         job = job->next;
     }
     return job;
@@ -78,7 +78,7 @@ static void order_send(struct server *s, struct save_job *job)
 {
     struct session *agent = session_find(s, job->agent);
     job->order_ms = now_ms(s) + ORDER_EVERY_MS;
-    if (agent != NULL) {
+    if (agent != nullptr) {
         session_send(s, agent,
                      &(struct message){.type = MESSAGE_SAVE_ORDER,
                                        .term = replica_status(s->replica).term,
@@ -113,7 +113,7 @@ static void job_fail(struct server *s, struct save_job *job, enum status_code co
 static bool may_run(const struct server *s, const struct save_job *job)
 {
     struct share_use use = {.own = 1, .total = 1};
-    for (const struct save_job *other = s->saves; other != NULL && is_running(other);
+    for (const struct save_job *other = s->saves; other != nullptr && is_running(other);
          other = other->next) {
         use.own += strcmp(other->plan.image.space, job->plan.image.space) == 0;
         use.total++;
@@ -154,37 +154,37 @@ static struct status job_get(struct server *s, struct save_plan *plan, struct sa
                              struct errmsg *msg)
 {
     struct save_job *job = s->saves;
-    while (job != NULL && id_compare(job->plan.hold, plan->hold) != 0) {
+    while (job != nullptr && id_compare(job->plan.hold, plan->hold) != 0) {
         job = job->next;
     }
-    if (job != NULL && digest_compare(&job->plan.order.id, &plan->order.id) != 0) {
+    if (job != nullptr && digest_compare(&job->plan.order.id, &plan->order.id) != 0) {
         if (job->state != SAVE_JOB_ENDED) {
             return status_fail(msg, STATUS_UNAVAILABLE,
                                "another save of this sandbox is in progress; try again");
         }
         job_free(s, job);
-        job = NULL;
+        job = nullptr;
     }
-    if (job == NULL && (job = mem_zalloc(1, sizeof *job)) != NULL) {
+    if (job == nullptr && (job = mem_zalloc(1, sizeof *job)) != nullptr) {
         job->plan = *plan;
         plan->arena = (struct arena){};
         DL_APPEND(s->saves, job);
     }
     *out = job;
-    return status_of(job != NULL ? STATUS_OK : STATUS_NOMEM);
+    return status_of(job != nullptr ? STATUS_OK : STATUS_NOMEM);
 }
 
 void save_jobs_request(struct server *s, struct session *from, const struct message *m)
 {
     struct errmsg msg = {.text = ""};
     struct save_plan plan = {.arena = {}};
-    struct save_job *job = NULL;
+    struct save_job *job = nullptr;
     struct status status = core_is_leader(s->core)
                                ? save_plan_make(s->core, from->handle, &m->hold_save, &plan, &msg)
                                : status_of(STATUS_NOT_LEADER);
     status = status_is_ok(status) ? job_get(s, &plan, &job, &msg) : status;
     arena_close(&plan.arena);
-    if (job == NULL) {
+    if (job == nullptr) {
         session_reply(s, from, m->request, status.code,
                       msg.text[0] != '\0' ? msg.text : status_text(status.code));
         return;
@@ -221,7 +221,7 @@ void save_jobs_from_agent(struct server *s, struct session *from, const struct m
                             : m->type == MESSAGE_CHUNK_QUERY ? m->chunk_query.upload
                                                              : m->save_report.upload;
     struct save_job *job = job_find(s, upload, SAVE_JOB_ORDERED);
-    if (job == NULL || job->agent != from->handle || !core_is_leader(s->core)) {
+    if (job == nullptr || job->agent != from->handle || !core_is_leader(s->core)) {
         session_reply(s, from, m->request, STATUS_DENIED, "the leader has not ordered this upload");
     } else if (m->type == MESSAGE_SAVE_REPORT) {
         struct errmsg msg = {.text = ""};
@@ -241,11 +241,11 @@ void save_jobs_committed(const struct deploy_job *put, struct status status, con
 {
     struct save_job *job = job_find(put->server, put->save, SAVE_JOB_COMMITTING);
     char ref[CATALOG_IMAGE_REF_BYTES];
-    if (job != NULL && status_is_ok(status)) {
+    if (job != nullptr && status_is_ok(status)) {
         image_spec_ref(&put->image, ref);
         job_end(put->server, job, status, ref + strlen(put->image.space) + 1);
         save_plan_committed(put->server->core, &job->plan, job->agent, job->text.text);
-    } else if (job != NULL) {
+    } else if (job != nullptr) {
         job_fail(put->server, job, put->incomplete ? STATUS_UNAVAILABLE : status.code, text);
     }
 }
@@ -260,7 +260,7 @@ void save_jobs_tick(struct server *s)
 
 void save_jobs_close(struct server *s)
 {
-    while (s->saves != NULL) {
+    while (s->saves != nullptr) {
         job_free(s, s->saves);
     }
 }

@@ -40,7 +40,7 @@ static struct status gather(struct puts *p)
            uv_hrtime() < until_ns) {
         struct lane_request request;
         struct buffer *chunk = &p->chunks[p->count];
-        TRY(lane_request_read(p->lane, &request, chunk, NULL));
+        TRY(lane_request_read(p->lane, &request, chunk, nullptr));
         put_admit(p, &request, bytes_of(chunk->data, chunk->size));
     }
     return status_ok();
@@ -49,7 +49,7 @@ static struct status gather(struct puts *p)
 static struct status answer(struct lane *l, struct status s, const struct errmsg *msg)
 {
     const size_t size = status_is_ok(s) ? 0 : strlen(msg->text);
-    return lane_answer_write(l, s.code, LANE_WAIT_NONE, bytes_of(msg->text, size), NULL);
+    return lane_answer_write(l, s.code, LANE_WAIT_NONE, bytes_of(msg->text, size), nullptr);
 }
 
 /* The batch has begun. */

@@ -33,22 +33,22 @@ struct upload_tickets {
 struct status upload_tickets_open(struct upload_tickets **out, struct errmsg *msg)
 {
     struct upload_tickets *all = mem_zalloc(1, sizeof *all);
-    if (all == NULL) {
+    if (all == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    CHECK(pthread_mutex_init(&all->lock, NULL) == 0);
-    CHECK(pthread_cond_init(&all->batch_ended, NULL) == 0);
+    CHECK(pthread_mutex_init(&all->lock, nullptr) == 0);
+    CHECK(pthread_cond_init(&all->batch_ended, nullptr) == 0);
     *out = all;
     return status_ok();
 }
 
 void upload_tickets_close(struct upload_tickets *all)
 {
-    if (all == NULL) {
+    if (all == nullptr) {
         return;
     }
-    CHECK(all->tickets == NULL);
-    CHECK(all->batches == NULL);
+    CHECK(all->tickets == nullptr);
+    CHECK(all->batches == nullptr);
     (void)pthread_cond_destroy(&all->batch_ended);
     (void)pthread_mutex_destroy(&all->lock);
     digests_close(&all->arrivals);
@@ -76,9 +76,9 @@ struct upload_ticket *upload_ticket_issue(struct upload_tickets *all, const stru
                                           const struct access_scope *space, uint64_t bytes)
 {
     struct upload_ticket *t = mem_zalloc(1, sizeof *t);
-    if (t == NULL || RAND_bytes(t->number.v, DIGEST_BYTES) != 1) {
+    if (t == nullptr || RAND_bytes(t->number.v, DIGEST_BYTES) != 1) {
         mem_free(t);
-        return NULL;
+        return nullptr;
     }
     t->holder = *holder;
     t->space = *space;
@@ -113,11 +113,11 @@ bool upload_tickets_held_by(struct upload_tickets *all, const struct identity *p
 {
     lock(all);
     const struct upload_ticket *t = all->tickets;
-    while (t != NULL && !is_holder(t, peer)) {
+    while (t != nullptr && !is_holder(t, peer)) {
         t = t->next;
     }
     unlock(all);
-    return t != NULL;
+    return t != nullptr;
 }
 
 struct digests upload_tickets_take_arrivals(struct upload_tickets *all)
@@ -134,18 +134,18 @@ struct digests upload_tickets_take_arrivals(struct upload_tickets *all)
 static struct upload_ticket *ticket_find(const struct upload_tickets *all,
                                          const struct identity *peer, const struct digest *number)
 {
-    for (struct upload_ticket *t = all->tickets; t != NULL; t = t->next) {
+    for (struct upload_ticket *t = all->tickets; t != nullptr; t = t->next) {
         if (is_holder(t, peer) && CRYPTO_memcmp(t->number.v, number->v, DIGEST_BYTES) == 0) {
             return t;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool batch_fits(const struct upload_tickets *all, const struct access_scope *space)
 {
     struct share_use use = {.own = 1, .total = 1};
-    for (const struct upload_batch *b = all->batches; b != NULL; b = b->next) {
+    for (const struct upload_batch *b = all->batches; b != nullptr; b = b->next) {
         use.own += strcmp(b->space.text, space->text) == 0;
         use.total++;
     }
@@ -158,7 +158,7 @@ struct status upload_batch_begin(struct upload_tickets *all, struct upload_batch
 {
     lock(all);
     const struct upload_ticket *t = ticket_find(all, peer, number);
-    if (t == NULL) {
+    if (t == nullptr) {
         unlock(all);
         return status_fail(msg, STATUS_DENIED, NO_TICKET);
     }
@@ -177,7 +177,7 @@ struct status upload_tickets_charge(struct upload_tickets *all, const struct ide
     struct status s = status_ok();
     lock(all);
     struct upload_ticket *t = ticket_find(all, peer, number);
-    if (t == NULL) {
+    if (t == nullptr) {
         s = status_fail(msg, STATUS_DENIED, NO_TICKET);
     } else if (bytes > t->left_bytes) {
         s = status_fail(msg, STATUS_LIMIT,

@@ -21,7 +21,7 @@ static struct status certificate_check(struct server *s, const struct admin *a,
     if (chain[0] == '\0' && key[0] == '\0') {
         return status_ok();
     }
-    if (seals_keyring(s) == NULL) {
+    if (seals_keyring(s) == nullptr) {
         return status_fail(msg, STATUS_UNSUPPORTED,
                            "a domain's key needs encryption at rest: skep key create FILE, and "
                            "name that file in seal.cluster_key of every scheduler");
@@ -31,7 +31,7 @@ static struct status certificate_check(struct server *s, const struct admin *a,
                            "a certificate chain has at most %d bytes, and a key at most %d",
                            DOMAIN_CERTIFICATE_BYTES_MAX, DOMAIN_KEY_BYTES_MAX);
     }
-    struct http_certificate *certificate = NULL;
+    struct http_certificate *certificate = nullptr;
     TRY(http_certificate_new(chain, key, &certificate, msg));
     const bool covers = http_certificate_covers(certificate, a->name);
     const int64_t expires_s = http_certificate_expiry_s(certificate);

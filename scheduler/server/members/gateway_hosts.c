@@ -20,14 +20,14 @@ static bool is_here(const struct gateway_claim *claim)
 static const struct catalog_setting *neighbor_find(const struct catalog *c,
                                                    const struct gateway_claim *claim)
 {
-    for (const struct catalog_setting *s = c->schedulers; s != NULL; s = s->hh.next) {
+    for (const struct catalog_setting *s = c->schedulers; s != nullptr; s = s->hh.next) {
         struct host_list host = {""};
         host_list_add_authority(&host, s->value);
         if (strcmp(s->key, claim->gateway) == 0 || strcmp(host.text, claim->gateway) == 0) {
             return s;
         }
     }
-    return HASH_COUNT(c->schedulers) == 1 && is_here(claim) ? c->schedulers : NULL;
+    return HASH_COUNT(c->schedulers) == 1 && is_here(claim) ? c->schedulers : nullptr;
 }
 
 /* An address stays confirmed while the gateway has it, so that it does not come and go with the
@@ -54,7 +54,7 @@ static void wildcard_add(const struct catalog *c, const char *setting, struct ho
     char wildcard[CATALOG_TEXT_BYTES_MAX + 2];
     const char *parent = catalog_setting_find(c, setting, "");
     (void)snprintf(wildcard, sizeof wildcard, "*.%s", parent);
-    if (strchr(parent, '.') != NULL) { /* Clients refuse a wildcard before a single label. */
+    if (strchr(parent, '.') != nullptr) { /* Clients refuse a wildcard before a single label. */
         host_list_add(out, wildcard);
     }
 }
@@ -71,8 +71,8 @@ static void operators_names_add(const struct catalog *c, const char *gateway, st
 {
     setting_add(c, GATEWAY_NAMES_SETTING, out);
     const struct sso_options *sso = sso_options_find(&c->access);
-    const char *url = sso != NULL ? strstr(sso_option_get(sso, SSO_URL), "://") : NULL;
-    if (url != NULL) {
+    const char *url = sso != nullptr ? strstr(sso_option_get(sso, SSO_URL), "://") : nullptr;
+    if (url != nullptr) {
         host_list_add_authority(out, url + strlen("://"));
     }
     char own[CATALOG_TEXT_BYTES_MAX];
@@ -85,7 +85,7 @@ static void machine_name_add(const char *name, struct host_list *out)
     char multicast[CATALOG_TEXT_BYTES_MAX + sizeof ".local"];
     (void)snprintf(multicast, sizeof multicast, "%s.local", name);
     host_list_add(out, name);
-    if (strchr(name, '.') == NULL) {
+    if (strchr(name, '.') == nullptr) {
         host_list_add(out, multicast);
     }
 }
@@ -93,7 +93,7 @@ static void machine_name_add(const char *name, struct host_list *out)
 struct status gateway_hosts_list(const struct catalog *c, const struct gateway_claim *claim,
                                  struct host_list *out, struct errmsg *msg)
 {
-    if (claim->domain[0] != '\0' && domains_find(c, claim->domain) == NULL) {
+    if (claim->domain[0] != '\0' && domains_find(c, claim->domain) == nullptr) {
         return status_fail(msg, STATUS_DENIED, "no domain is named %.253s", claim->domain);
     }
     out->text[0] = '\0';
@@ -103,17 +103,17 @@ struct status gateway_hosts_list(const struct catalog *c, const struct gateway_c
     }
     operators_names_add(c, claim->gateway, out);
     const struct catalog_setting *neighbor = neighbor_find(c, claim);
-    host_list_add_authority(out, neighbor != NULL ? neighbor->value : "");
+    host_list_add_authority(out, neighbor != nullptr ? neighbor->value : "");
     /* A single label need not be in DNS, and a private address may be an
      * earlier address of the machine. */
-    if (strchr(claim->gateway, '.') != NULL &&
+    if (strchr(claim->gateway, '.') != nullptr &&
         (host_kind_of(claim->gateway) != HOST_PRIVATE_ADDRESS ||
          host_list_has(claim->addresses, claim->gateway))) {
         host_list_add(out, claim->gateway);
     }
     addresses_add(claim, out);
     machine_name_add(claim->gateway, out);
-    if (neighbor != NULL) {
+    if (neighbor != nullptr) {
         machine_name_add(neighbor->key, out);
     }
     host_list_add(out, "localhost");

@@ -17,7 +17,7 @@ static struct heard *heard_find(struct server *s, const char *name)
             return &s->heard[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Of strangers the one that was heard first makes way. A member stays: it may not say hello again
@@ -35,7 +35,7 @@ static void note(struct server *s, const struct session *p)
 {
     const char *name = link_peer(p->link)->name.text;
     struct heard *h = heard_find(s, name);
-    h = h == NULL ? heard_place(s) : h;
+    h = h == nullptr ? heard_place(s) : h;
     *h = (struct heard){.speaks = p->speaks};
     (void)snprintf(h->name, sizeof h->name, "%s", name);
     (void)snprintf(h->build, sizeof h->build, "%s", p->build);
@@ -67,7 +67,7 @@ struct status versions_check_joiner(const struct server *s, const struct session
 struct status versions_check_known(struct server *s, const char *name, struct errmsg *msg)
 {
     const struct heard *h = heard_find(s, name);
-    return h == NULL ? status_ok() : check(s, name, h->speaks, h->build, msg);
+    return h == nullptr ? status_ok() : check(s, name, h->speaks, h->build, msg);
 }
 
 uint64_t versions_voter_below(struct server *s, uint32_t version)
@@ -76,7 +76,7 @@ uint64_t versions_voter_below(struct server *s, uint32_t version)
     const size_t count = replica_members(s->replica, members);
     for (const struct replica_member *m = members; m < members + count; m++) {
         const struct session *p = members_session(s, m->id, false);
-        if (m->role == REPLICA_VOTER && p != NULL && p->speaks.max < version) {
+        if (m->role == REPLICA_VOTER && p != nullptr && p->speaks.max < version) {
             return m->id;
         }
     }
@@ -95,10 +95,10 @@ void versions_tell(struct server *s)
             continue;
         }
         const char *name = members_name(s, members[i].id);
-        const struct heard *h = name[0] == '\0' ? NULL : heard_find(s, name);
+        const struct heard *h = name[0] == '\0' ? nullptr : heard_find(s, name);
         told[i] = (struct core_member){.name = name,
-                                       .build = h == NULL ? "" : h->build,
-                                       .reads = h == NULL ? 0 : h->speaks.max,
+                                       .build = h == nullptr ? "" : h->build,
+                                       .reads = h == nullptr ? 0 : h->speaks.max,
                                        .connected = members_is_connected(s, members[i].id)};
     }
     core_members(s->core, server_now(s), told, count);
@@ -107,7 +107,7 @@ void versions_tell(struct server *s)
 void versions_risen(struct server *s)
 {
     struct errmsg msg = {.text = ""};
-    for (struct session *p = s->sessions; p != NULL; p = p->hh.next) {
+    for (struct session *p = s->sessions; p != nullptr; p = p->hh.next) {
         const struct identity *who = link_peer(p->link);
         if (p->hello && who->role == ROLE_SCHEDULER &&
             !status_is_ok(check(s, who->name.text, p->speaks, p->build, &msg))) {

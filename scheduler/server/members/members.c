@@ -4,7 +4,8 @@
 /* Before the log is applied the catalog is empty; whoever is connected has proven its name. */
 const char *members_name(struct server *s, uint64_t id)
 {
-    for (struct catalog_setting *k = core_catalog(s->core)->schedulers; k != NULL; k = k->hh.next) {
+    for (struct catalog_setting *k = core_catalog(s->core)->schedulers; k != nullptr;
+         k = k->hh.next) {
         if (member_id_of(k->key) == id) {
             return k->key;
         }
@@ -15,7 +16,7 @@ const char *members_name(struct server *s, uint64_t id)
         }
     }
     const struct session *p = members_session(s, id, false);
-    return p == NULL ? "" : link_peer(p->link)->name.text;
+    return p == nullptr ? "" : link_peer(p->link)->name.text;
 }
 
 bool members_has(const struct server *s, uint64_t id)

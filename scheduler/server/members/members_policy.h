@@ -5,7 +5,6 @@
 #ifndef SCHEDULER_SERVER_MEMBERS_MEMBERS_POLICY_H
 #define SCHEDULER_SERVER_MEMBERS_MEMBERS_POLICY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

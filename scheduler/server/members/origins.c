@@ -93,14 +93,14 @@ bool origins_hello(struct server *s, struct session *p, const struct hello *hell
 void origins_lead(struct server *s)
 {
     /* A sole voter applies its log while the replica opens, and reports its role later. */
-    if (s->origin.replica != NULL) {
+    if (s->origin.replica != nullptr) {
         log_origin_lead(&s->origin, core_cluster_version(s->core));
     }
 }
 
 void origins_tick(struct server *s)
 {
-    for (const struct session *p = s->foreign; p != NULL; p = p->aside_next) {
+    for (const struct session *p = s->foreign; p != nullptr; p = p->aside_next) {
         conflicts_foreign_scheduler(s->core, server_now(s), p->who.name.text,
                                     p->address[0] != '\0' ? p->address : link_address(p->link),
                                     &p->cluster);
@@ -109,17 +109,17 @@ void origins_tick(struct server *s)
 
 const struct session *origins_session(const struct server *s, uint64_t member_id)
 {
-    for (const struct session *p = s->schedulers; p != NULL; p = p->scheduler_next) {
+    for (const struct session *p = s->schedulers; p != nullptr; p = p->scheduler_next) {
         if (member_id_of(p->who.name.text) == member_id) {
             return p;
         }
     }
-    for (const struct session *p = s->foreign; p != NULL; p = p->aside_next) {
+    for (const struct session *p = s->foreign; p != nullptr; p = p->aside_next) {
         if (member_id_of(p->who.name.text) == member_id) {
             return p;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* ---- Changes ---- */
@@ -166,7 +166,7 @@ static void on_changed(void *data)
         if (p->who.role != ROLE_SCHEDULER) {
             continue;
         }
-        session_hello(s, p, p->told_index, bytes_of(NULL, 0));
+        session_hello(s, p, p->told_index, bytes_of(nullptr, 0));
         if (p->hello && cluster_id_conflicts(&s->origin.record.cluster, &p->cluster)) {
             refuse(s, p);
         }

@@ -44,7 +44,7 @@ static struct status own_check(const struct server *s, struct own *o, struct err
 
 static struct status own_read(const struct server *s, struct own *o, struct errmsg *msg)
 {
-    TRY(pki_pair_read(&o->pair, s->ca_pem, (int64_t)time(NULL), msg));
+    TRY(pki_pair_read(&o->pair, s->ca_pem, (int64_t)time(nullptr), msg));
     struct status status = own_check(s, o, msg);
     if (!status_is_ok(status)) {
         pki_pair_close(&o->pair);
@@ -63,11 +63,11 @@ static void own_take(struct server *s, struct own *o)
 
 static struct status own_make(const struct server *s, struct own *o, struct errmsg *msg)
 {
-    char *csr = NULL;
+    char *csr = nullptr;
     struct identity old = s->own;
     old.not_after_s = 0; /* Whoever has the CA's key needs no limit of its own. */
     TRY(pki_request_create(&csr, &o->pair.key_pem, msg));
-    struct status status = pki_renew(s->ca_pem, s->ca_key_pem, csr, &old, (int64_t)time(NULL),
+    struct status status = pki_renew(s->ca_pem, s->ca_key_pem, csr, &old, (int64_t)time(nullptr),
                                      PKI_VALID_S, &o->pair.cert_pem, msg);
     mem_free(csr);
     return status_is_ok(status) ? own_check(s, o, msg) : status;
@@ -89,13 +89,13 @@ static struct status own_store(struct server *s, struct own *o, struct errmsg *m
  * done meanwhile. The other schedulers may have been off, too, with nobody there to sign. */
 static struct status own_revive(struct server *s, struct errmsg *msg)
 {
-    int64_t now = (int64_t)time(NULL);
+    int64_t now = (int64_t)time(nullptr);
     struct own old = {.pair = {.cert_path = s->config->identity.cert}}, fresh = {};
     TRY(pki_read(old.pair.cert_path, false, &old.pair.cert_pem, msg));
     struct status status = own_check(s, &old, msg);
     pki_pair_close(&old.pair);
     TRY(status);
-    if (s->ca_key_pem == NULL || (now >= old.id.not_before_s && now < old.id.not_after_s)) {
+    if (s->ca_key_pem == nullptr || (now >= old.id.not_before_s && now < old.id.not_after_s)) {
         return status_of(STATUS_DENIED);
     }
     s->own = old.id;
@@ -119,7 +119,7 @@ struct status own_certificate_open(struct server *s, struct errmsg *msg)
     struct own first = {.pair = {.cert_path = files->cert, .key_path = files->key}};
     struct own renewed = {.pair = {.cert_path = paths.cert, .key_path = paths.key}};
     struct status status = own_read(s, &first, msg);
-    if (status_is_ok(own_read(s, &renewed, NULL)) &&
+    if (status_is_ok(own_read(s, &renewed, nullptr)) &&
         (!status_is_ok(status) || renewed.id.not_before_s > first.id.not_before_s)) {
         own_take(s, &renewed);
         pki_pair_close(&first.pair);
@@ -130,8 +130,9 @@ struct status own_certificate_open(struct server *s, struct errmsg *msg)
         own_take(s, &first);
         return status;
     }
-    return status_is_ok(own_revive(s, NULL)) ? status_ok()
-                                             : pki_files_blame(status, files->ca, &first.pair, msg);
+    return status_is_ok(own_revive(s, nullptr))
+               ? status_ok()
+               : pki_files_blame(status, files->ca, &first.pair, msg);
 }
 
 /* On the disk first: what a restart would not find must not be in use. */
@@ -156,18 +157,18 @@ static void warn_of_expiry(struct server *s, int64_t now)
  * after a boot. The daily renewal can wait, since own_revive covers any downtime. */
 static bool renews_daily(struct server *s)
 {
-    return s->ca_key_pem != NULL && !server_clock_is_unconfirmed(s) &&
+    return s->ca_key_pem != nullptr && !server_clock_is_unconfirmed(s) &&
            server_now(s).mono_us - s->opened_us >= SETTLED_S * UINT64_C(1000000);
 }
 
 void own_certificate_renew(struct server *s)
 {
-    int64_t now = (int64_t)time(NULL);
+    int64_t now = (int64_t)time(nullptr);
     if (!pki_due(s->own.not_before_s, s->own.not_after_s, now) &&
         !(pki_due_daily(&s->own, now) && renews_daily(s))) {
         return;
     }
-    if (s->ca_key_pem == NULL) {
+    if (s->ca_key_pem == nullptr) {
         warn_of_expiry(s, now);
         return;
     }

@@ -29,7 +29,7 @@ static const struct key_table *keys_of(const struct server *s)
 
 struct keyring *seals_keyring(struct server *s)
 {
-    return s->seals == NULL ? NULL : s->seals->ring;
+    return s->seals == nullptr ? nullptr : s->seals->ring;
 }
 
 /* ---- The data keys ---- */
@@ -39,8 +39,8 @@ static struct cluster_key *wrapper_of(const struct seals *k, const char *fingerp
     if (strcmp(cluster_key_fingerprint(k->cluster), fingerprint) == 0) {
         return k->cluster;
     }
-    return k->old != NULL && strcmp(cluster_key_fingerprint(k->old), fingerprint) == 0 ? k->old
-                                                                                       : NULL;
+    return k->old != nullptr && strcmp(cluster_key_fingerprint(k->old), fingerprint) == 0 ? k->old
+                                                                                          : nullptr;
 }
 
 static struct status fail_foreign(const struct seals *k, const char *fingerprint,
@@ -50,8 +50,8 @@ static struct status fail_foreign(const struct seals *k, const char *fingerprint
                        "the state was encrypted with cluster key %.40s, this scheduler has %s%s%s: "
                        "set that key in seal.cluster_key, or in seal.cluster_key_old",
                        fingerprint, cluster_key_fingerprint(k->cluster),
-                       k->old == NULL ? "" : " and ",
-                       k->old == NULL ? "" : cluster_key_fingerprint(k->old));
+                       k->old == nullptr ? "" : " and ",
+                       k->old == nullptr ? "" : cluster_key_fingerprint(k->old));
 }
 
 static struct status learn(struct seals *k, uint32_t id, const char *wrapped_by,
@@ -67,12 +67,12 @@ static bool learn_wiped(struct seals *k, uint32_t id)
     struct state state = {.keys_count = 0};
     bool learned = false;
     (void)snprintf(path, sizeof path, "%s/keys.wiped", k->data);
-    if (status_is_ok(keys_file_read(path, &content, NULL)) &&
-        status_is_ok(state_decode(bytes_of(content.data, content.size), &a, &state, NULL))) {
+    if (status_is_ok(keys_file_read(path, &content, nullptr)) &&
+        status_is_ok(state_decode(bytes_of(content.data, content.size), &a, &state, nullptr))) {
         for (size_t i = 0; i < state.keys_count && !learned; i++) {
             const struct state_key *key = &state.keys[i];
-            learned = key->key == id && wrapper_of(k, key->wrapped_by) != NULL &&
-                      status_is_ok(learn(k, id, key->wrapped_by, key->wrapped, NULL));
+            learned = key->key == id && wrapper_of(k, key->wrapped_by) != nullptr &&
+                      status_is_ok(learn(k, id, key->wrapped_by, key->wrapped, nullptr));
         }
     }
     buffer_close(&content);
@@ -88,7 +88,7 @@ static struct status learn(struct seals *k, uint32_t id, const char *wrapped_by,
     AUTO_SEAL_KEY struct seal_key key;
     struct cluster_key *by = wrapper_of(k, wrapped_by);
     bool known = status_is_ok(keyring_find(k->ring, id, &key));
-    if (by == NULL) {
+    if (by == nullptr) {
         return known || learn_wiped(k, id) ? status_ok() : fail_foreign(k, wrapped_by, msg);
     }
     TRY(cluster_key_unwrap(by, id, wrapped, &key, msg));
@@ -123,8 +123,8 @@ static struct status own_wrap(struct seals *k, uint32_t id, struct arena *a, str
     struct buffer wrapped = {};
     TRY(keyring_find(k->ring, id, &key));
     struct status s = cluster_key_wrap(k->cluster, id, &key, &wrapped, msg);
-    uint8_t *copy = status_is_ok(s) ? arena_alloc(a, wrapped.size) : NULL;
-    if (copy != NULL) {
+    uint8_t *copy = status_is_ok(s) ? arena_alloc(a, wrapped.size) : nullptr;
+    if (copy != nullptr) {
         memcpy(copy, wrapped.data, wrapped.size);
         *out = (struct state_key){.key = id,
                                   .wrapped = {copy, wrapped.size},
@@ -154,12 +154,12 @@ static struct status ring_encode(struct seals *k, const struct key_table *as, st
 {
     struct arena a = {};
     struct state state = {.keys = arena_zalloc(&a, KEYRING_KEYS_MAX, sizeof state.keys[0])};
-    struct status status = status_of(state.keys == NULL ? STATUS_NOMEM : STATUS_OK);
+    struct status status = status_of(state.keys == nullptr ? STATUS_NOMEM : STATUS_OK);
     for (uint32_t id = keyring_next(k->ring, 0); id != 0 && status_is_ok(status);
          id = keyring_next(k->ring, id)) {
-        const struct data_key *known = as == NULL ? NULL : keys_find(as, id);
+        const struct data_key *known = as == nullptr ? nullptr : keys_find(as, id);
         struct state_key *key = &state.keys[state.keys_count++];
-        if (known == NULL) {
+        if (known == nullptr) {
             status = own_wrap(k, id, &a, key, msg);
         } else {
             *key = keys_row(known);
@@ -175,7 +175,7 @@ static struct status ring_encode(struct seals *k, const struct key_table *as, st
 static struct status file_write(struct server *s, struct errmsg *msg)
 {
     struct buffer content = {};
-    struct status status = ring_encode(s->seals, NULL, &content, msg);
+    struct status status = ring_encode(s->seals, nullptr, &content, msg);
     if (status_is_ok(status)) {
         char path[CONFIG_PATH_BYTES_MAX + 16];
         file_path(s, path);
@@ -206,12 +206,12 @@ static struct status file_use(struct server *s, struct bytes content, struct err
     struct arena a = {};
     struct state state;
     struct status status = state_decode(content, &a, &state, msg);
-    if (status_is_ok(status) && state.keys_count > 0 && s->seals == NULL) {
+    if (status_is_ok(status) && state.keys_count > 0 && s->seals == nullptr) {
         status = status_fail(msg, STATUS_DENIED,
                              "the state in %s was encrypted with cluster key %.40s, this scheduler "
                              "has none: set seal.cluster_key",
                              s->config->data, state.keys[state.keys_count - 1].wrapped_by);
-    } else if (status_is_ok(status) && s->seals != NULL) {
+    } else if (status_is_ok(status) && s->seals != nullptr) {
         status = learn_all(s->seals, &state, msg);
         s->seals->file_stale = false; /* but for keys that the old cluster key wrapped: */
         for (size_t i = 0; i < state.keys_count; i++) {
@@ -239,7 +239,7 @@ static struct status file_read(struct server *s, struct errmsg *msg)
         status = file_use(s, bytes_of(content.data, content.size), msg);
     }
     buffer_close(&content);
-    if (status_is_ok(status) && s->seals != NULL) {
+    if (status_is_ok(status) && s->seals != nullptr) {
         file_refresh(s);
     }
     return status;
@@ -252,14 +252,14 @@ static struct status open_parts(struct server *s, struct errmsg *msg)
     const struct config_seal *c = &s->config->seal;
     struct seals *k = s->seals;
     TRY(cluster_key_open(c->cluster_key, c->pkcs11_module, &k->cluster, msg));
-    if (c->cluster_key_old != NULL) {
+    if (c->cluster_key_old != nullptr) {
         TRY(status_prefix(msg, cluster_key_open(c->cluster_key_old, c->pkcs11_module, &k->old, msg),
                           "seal.cluster_key_old"));
     }
     k->ring = keyring_new();
     k->sealer = sealer_new();
     k->held = mem_zalloc(SEALS_HELD_MAX, sizeof *k->held);
-    if (k->ring == NULL || k->sealer == NULL || k->held == NULL) {
+    if (k->ring == nullptr || k->sealer == nullptr || k->held == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     if (!keyring_locked(k->ring)) {
@@ -272,13 +272,13 @@ static struct status open_parts(struct server *s, struct errmsg *msg)
 
 struct status seals_open(struct server *s, struct errmsg *msg)
 {
-    if (s->config->seal.cluster_key == NULL) {
+    if (s->config->seal.cluster_key == nullptr) {
         TRY(file_read(s, msg));
         LOG_WARN("data on disk is not encrypted: the configuration has no seal.cluster_key");
         return status_ok();
     }
     s->seals = mem_zalloc(1, sizeof *s->seals);
-    if (s->seals == NULL) {
+    if (s->seals == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     s->seals->data = s->config->data;
@@ -295,7 +295,7 @@ static void held_drop(struct seals *k, struct server *s, struct status why)
     for (size_t i = 0; i < count; i++) {
         mem_wipe(held[i].command, held[i].size);
         mem_free(held[i].command);
-        if (s != NULL) {
+        if (s != nullptr) {
             core_proposed(s->core, server_now(s), held[i].ticket, why, 0);
         }
     }
@@ -304,15 +304,15 @@ static void held_drop(struct seals *k, struct server *s, struct status why)
 void seals_close(struct server *s)
 {
     struct seals *k = s->seals;
-    if (k == NULL) {
+    if (k == nullptr) {
         return;
     }
-    if (k->held != NULL) {
-        held_drop(k, NULL, status_ok());
+    if (k->held != nullptr) {
+        held_drop(k, nullptr, status_ok());
     }
     mem_free(k->held);
     buffer_close(&k->sealed);
-    if (k->opened.data != NULL) {
+    if (k->opened.data != nullptr) {
         mem_wipe(k->opened.data, k->opened.capacity);
     }
     buffer_close(&k->opened);
@@ -322,7 +322,7 @@ void seals_close(struct server *s)
     cluster_key_free(k->cluster);
     cluster_key_free(k->old);
     mem_free(k);
-    s->seals = NULL;
+    s->seals = nullptr;
 }
 
 /* ---- Log entries ---- */
@@ -337,7 +337,7 @@ static struct status log_key_derive(struct keyring *ring, uint32_t id, struct se
 {
     AUTO_SEAL_KEY struct seal_key data_key;
     TRY(keyring_find(ring, id, &data_key));
-    return seal_derive(&data_key, "log", bytes_of(NULL, 0), out);
+    return seal_derive(&data_key, "log", bytes_of(nullptr, 0), out);
 }
 
 struct status seals_reader_open(struct seals_reader *r, struct bytes sealed, struct buffer *out)
@@ -385,7 +385,7 @@ static struct status seals_seal_entry(struct server *s, enum command_type type,
                                       struct bytes command, struct bytes *entry)
 {
     struct seals *k = s->seals;
-    if (k == NULL || stays_open(type)) {
+    if (k == nullptr || stays_open(type)) {
         *entry = command;
         return status_ok();
     }
@@ -408,7 +408,7 @@ static struct status seals_seal_entry(struct server *s, enum command_type type,
 
 bool seals_wait(const struct server *s, enum command_type type)
 {
-    return s->seals != NULL && !stays_open(type) && keys_current(keys_of(s)) == NULL;
+    return s->seals != nullptr && !stays_open(type) && keys_current(keys_of(s)) == nullptr;
 }
 
 static struct status seals_hold(struct server *s, uint64_t ticket, enum command_type type,
@@ -419,7 +419,7 @@ static struct status seals_hold(struct server *s, uint64_t ticket, enum command_
         return status_of(STATUS_LIMIT);
     }
     uint8_t *copy = mem_dup(command.data, command.size);
-    if (copy == NULL) {
+    if (copy == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     k->held[k->held_count++] = (struct held){ticket, type, copy, command.size};
@@ -468,7 +468,7 @@ struct status seals_open_entry(struct server *s, struct bytes entry, struct byte
     struct seals *k = s->seals;
     struct bytes sealed = bytes_of(entry.data + 1, entry.size - 1);
     uint32_t id = seal_key_id(sealed);
-    if (k == NULL) {
+    if (k == nullptr) {
         return status_fail(
             msg, STATUS_DENIED,
             "the log is encrypted, and this scheduler has no cluster key: set seal.cluster_key");
@@ -513,7 +513,7 @@ static void on_put(void *data, struct status status, const char *message, uint64
                  LOG_STR("why", message));
         put_later(p.server, status);
     }
-    if (p.done != NULL) {
+    if (p.done != nullptr) {
         p.done(p.data, status, message, index);
     }
 }
@@ -549,7 +549,7 @@ struct status seals_put_key(struct server *s, const char *by, bool reencrypts, c
     TRY(keys_room(keys_of(s), core_cluster_version(s->core), core_wall_ms(s->core, server_now(s)),
                   msg));
     struct putting *p = mem_zalloc(1, sizeof *p);
-    if (p == NULL) {
+    if (p == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     *p = (struct putting){.server = s, .reencrypts = reencrypts, .done = done, .data = data};
@@ -565,15 +565,15 @@ struct status seals_put_key(struct server *s, const char *by, bool reencrypts, c
 void seals_tick(struct server *s)
 {
     struct errmsg msg = {.text = ""};
-    if (s->seals == NULL || s->seals->putting || !core_is_leader(s->core) ||
+    if (s->seals == nullptr || s->seals->putting || !core_is_leader(s->core) ||
         server_now(s).mono_us < s->seals->put_after_us) {
         return;
     }
     const struct data_key *current = keys_current(keys_of(s));
-    if (current != NULL && entries_under(s, current) < ROTATE_AT) {
+    if (current != nullptr && entries_under(s, current) < ROTATE_AT) {
         return;
     }
-    struct status status = seals_put_key(s, "scheduler", false, NULL, NULL, &msg);
+    struct status status = seals_put_key(s, "scheduler", false, nullptr, nullptr, &msg);
     if (!status_is_ok(status)) {
         LOG_ERROR("cannot make a data key", LOG_STR("code", status_name(status.code)),
                   LOG_STR("why", msg.text));
@@ -583,7 +583,7 @@ void seals_tick(struct server *s)
 
 void seals_role(struct server *s)
 {
-    if (s->seals == NULL) {
+    if (s->seals == nullptr) {
         return;
     }
     if (!core_is_leader(s->core)) {
@@ -600,7 +600,7 @@ void seals_applied(struct server *s, const struct command *cmd, struct status ou
     }
     const struct command_key_put *put = &cmd->command_key_put;
     struct errmsg msg = {.text = ""};
-    struct status status = s->seals == NULL
+    struct status status = s->seals == nullptr
                                ? status_fail(&msg, STATUS_DENIED,
                                              "the cluster is encrypted with cluster key %.40s, "
                                              "this scheduler has none: set seal.cluster_key",
@@ -612,7 +612,7 @@ void seals_applied(struct server *s, const struct command *cmd, struct status ou
     }
     LOG_INFO("data key", LOG_UINT("key", put->key), LOG_STR("wrapped_by", put->wrapped_by),
              LOG_BOOL("rewrapped", put->rewrap));
-    if (put->rewrap && wrapper_of(s->seals, put->wrapped_by) == NULL) {
+    if (put->rewrap && wrapper_of(s->seals, put->wrapped_by) == nullptr) {
         LOG_WARN("a data key is now wrapped by a cluster key that this scheduler lacks",
                  LOG_UINT("key", put->key), LOG_STR("needed", put->wrapped_by),
                  LOG_STR("have", cluster_key_fingerprint(s->seals->cluster)));
@@ -644,14 +644,15 @@ struct status seals_keys(const struct server *s, struct buffer *out)
     if (keys_of(s)->count == 0) {
         return status_ok();
     }
-    return s->seals == NULL ? encode_keys(s, out) : ring_encode(s->seals, keys_of(s), out, NULL);
+    return s->seals == nullptr ? encode_keys(s, out)
+                               : ring_encode(s->seals, keys_of(s), out, nullptr);
 }
 
 struct status seals_take_keys(struct server *s, struct bytes keys, struct errmsg *msg)
 {
     struct arena a = {};
     struct state state;
-    struct status status = s->seals == NULL
+    struct status status = s->seals == nullptr
                                ? status_fail(msg, STATUS_UNSUPPORTED,
                                              "the cluster is encrypted, this scheduler has no "
                                              "cluster key: set seal.cluster_key")
@@ -669,20 +670,20 @@ struct status seals_take_keys(struct server *s, struct bytes keys, struct errmsg
 void *seals_pin(struct server *s)
 {
     struct seal_pin *p = mem_zalloc(1, sizeof *p);
-    const struct data_key *current = s->seals == NULL ? NULL : keys_current(keys_of(s));
-    if (p == NULL) {
-        return NULL;
+    const struct data_key *current = s->seals == nullptr ? nullptr : keys_current(keys_of(s));
+    if (p == nullptr) {
+        return nullptr;
     }
     struct status status = status_ok();
-    if (current != NULL) {
+    if (current != nullptr) {
         p->key_id = current->id;
         status = encode_keys(s, &p->keys);
     }
-    p->core = status_is_ok(status) ? core_pin(s->core) : NULL;
-    if (p->core == NULL) {
+    p->core = status_is_ok(status) ? core_pin(s->core) : nullptr;
+    if (p->core == nullptr) {
         buffer_close(&p->keys);
         mem_free(p);
-        return NULL;
+        return nullptr;
     }
     return p;
 }
@@ -716,7 +717,7 @@ static struct status learn_head(struct server *s, struct bytes wrapped_keys, str
     struct arena a = {};
     struct state state;
     struct status status = state_decode(wrapped_keys, &a, &state, msg);
-    if (status_is_ok(status) && s->seals == NULL) {
+    if (status_is_ok(status) && s->seals == nullptr) {
         status =
             status_fail(msg, STATUS_DENIED,
                         "the state was encrypted with cluster key %.40s, this scheduler has none: "

@@ -24,7 +24,7 @@ struct key_job {
 static void job_end(struct key_job *j, const char *text)
 {
     bool fine = status_is_ok(j->status);
-    const struct bytes detail = fine ? bytes_of(text, strlen(text)) : bytes_of(NULL, 0);
+    const struct bytes detail = fine ? bytes_of(text, strlen(text)) : bytes_of(nullptr, 0);
     session_reply_detail(j->server, j->client, j->request, j->status, fine ? text : j->message,
                          j->index, detail);
     mem_free(j);
@@ -33,11 +33,11 @@ static void job_end(struct key_job *j, const char *text)
 /* NULL: the cluster has no key, and the client was answered. */
 static struct key_job *job_new(struct server *s, struct session *from, const struct message *m)
 {
-    if (s->seals == NULL) {
+    if (s->seals == nullptr) {
         session_reply(
             s, from, m->request, STATUS_UNSUPPORTED,
             "this cluster is not encrypted: the schedulers' configuration has no seal.cluster_key");
-        return NULL;
+        return nullptr;
     }
     struct key_job *j = mem_must(mem_zalloc(1, sizeof *j));
     *j = (struct key_job){.server = s, .client = from->handle, .request = m->request};
@@ -71,7 +71,7 @@ static void on_rotated(void *data, struct status status, const char *message, ui
 static void rotate(struct server *s, struct session *from, const struct message *m, bool reencrypts)
 {
     struct key_job *j = job_new(s, from, m);
-    if (j == NULL) {
+    if (j == nullptr) {
         return;
     }
     struct errmsg msg = {.text = ""};
@@ -146,7 +146,7 @@ static void rewrap_one(struct server *s, struct key_job *j, const struct data_ke
 void seals_rewrap(struct server *s, struct session *from, const struct message *m)
 {
     struct key_job *j = job_new(s, from, m);
-    if (j == NULL) {
+    if (j == nullptr) {
         return;
     }
     const struct key_table *t = &core_catalog(s->core)->keys;
@@ -170,8 +170,8 @@ void seals_query(struct server *s, struct session *from, const struct message *m
     char numbers[KEYS_MAX][3][24];
     for (size_t i = 0; i < t->count; i++) {
         const struct data_key *k = &t->items[i];
-        struct cluster_key *own = s->seals == NULL ? NULL : s->seals->cluster;
-        bool ours = own != NULL && strcmp(cluster_key_fingerprint(own), k->wrapped_by) == 0;
+        struct cluster_key *own = s->seals == nullptr ? nullptr : s->seals->cluster;
+        bool ours = own != nullptr && strcmp(cluster_key_fingerprint(own), k->wrapped_by) == 0;
         (void)snprintf(numbers[i][0], sizeof numbers[i][0], "%u", k->id);
         (void)snprintf(numbers[i][1], sizeof numbers[i][1], "%" PRIu64, k->time_ms);
         (void)snprintf(numbers[i][2], sizeof numbers[i][2], "%" PRIu64, k->index);

@@ -23,7 +23,7 @@ static struct status derive(const struct server *s, uint32_t newest, struct deri
         AUTO_SEAL_KEY struct seal_key data_key;
         struct seal_key *key = &out->keys[out->count];
         TRY(keyring_find(s->seals->ring, id, &data_key));
-        TRY(seal_derive(&data_key, "agents' snapshots", bytes_of(NULL, 0), key));
+        TRY(seal_derive(&data_key, "agents' snapshots", bytes_of(nullptr, 0), key));
         (void)snprintf(out->ids[out->count], SECRET_ID_BYTES, "cluster-%u", id);
         out->secrets[out->count] = (struct agent_secret){.id = out->ids[out->count],
                                                          .key = bytes_of(key->v, sizeof key->v)};
@@ -36,10 +36,10 @@ void seals_tell_agent(struct server *s, struct session *agent)
 {
     const struct data_key *newest = keys_current(&core_catalog(s->core)->keys);
     struct derived d = {.count = 0};
-    if (!core_is_leader(s->core) || (s->seals != NULL && newest == NULL)) {
+    if (!core_is_leader(s->core) || (s->seals != nullptr && newest == nullptr)) {
         return;
     }
-    struct status status = s->seals == NULL ? status_ok() : derive(s, newest->id, &d);
+    struct status status = s->seals == nullptr ? status_ok() : derive(s, newest->id, &d);
     if (status_is_ok(status)) {
         const struct message m = {
             .type = MESSAGE_AGENT_SECRETS,
@@ -56,7 +56,7 @@ void seals_tell_agent(struct server *s, struct session *agent)
 
 void seals_tell_agents(struct server *s)
 {
-    for (struct session *p = s->sessions; p != NULL; p = p->hh.next) {
+    for (struct session *p = s->sessions; p != nullptr; p = p->hh.next) {
         if (p->hello && p->who.role == ROLE_AGENT) {
             seals_tell_agent(s, p);
         }

@@ -23,7 +23,7 @@ static struct status print_head(const struct family *f, struct buffer *out)
 struct status exercise_metrics_print(const struct core *c, struct buffer *out)
 {
     unsigned of_cluster = 0, of_functions = 0, ended = 0;
-    for (const struct catalog_exercise *x = core_catalog(c)->exercises; x != NULL; x = x->next) {
+    for (const struct catalog_exercise *x = core_catalog(c)->exercises; x != nullptr; x = x->next) {
         const struct state_exercise *e = &x->record;
         if (e->verdict == EXERCISE_RUNNING) {
             of_cluster += exercise_is_of_cluster(e);

@@ -100,7 +100,7 @@ static struct status print_requests(const struct usage_row *rows, unsigned count
 {
     bool any = false;
     for (unsigned i = 0; i < count; i++) {
-        if (rows[i].web != NULL) {
+        if (rows[i].web != nullptr) {
             TRY(any ? status_ok() : print_head(&requests, out));
             TRY(print_statuses(&rows[i], out));
             any = true;
@@ -109,7 +109,7 @@ static struct status print_requests(const struct usage_row *rows, unsigned count
     TRY(any ? print_head(&latencies, out) : status_ok());
     for (unsigned i = 0; i < count; i++) {
         const struct web_totals *t = rows[i].web;
-        if (t != NULL) {
+        if (t != nullptr) {
             TRY(print_durations(latencies.name, &rows[i], t->durations, t->duration_us, bounds,
                                 out));
         }
@@ -166,7 +166,7 @@ struct status function_metrics_print(const struct core *c, struct core_time now,
     function_alerts_each(c, now, print_alert, &lines);
     TRY(lines.status);
     struct usage_row *rows = mem_zalloc(USAGE_ROWS_MAX, sizeof *rows);
-    if (rows == NULL) {
+    if (rows == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     unsigned count = usage_rows(c, rows);

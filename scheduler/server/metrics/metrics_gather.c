@@ -60,9 +60,9 @@ static struct status print_head(const struct metric_def *def, struct buffer *out
 static struct status gather_print(const struct gather *g, struct buffer *out)
 {
     static const struct metric_def up = {
-        "skep_daemon_up", "1 if the daemon returned valid metrics in time.", 1, NULL, 0};
+        "skep_daemon_up", "1 if the daemon returned valid metrics in time.", 1, nullptr, 0};
     static const struct metric_def left_out = {
-        "skep_daemons_left_out", "Daemons omitted by the scrape's limits.", 1, NULL, 0};
+        "skep_daemons_left_out", "Daemons omitted by the scrape's limits.", 1, nullptr, 0};
     TRY(print_head(&up, out));
     for (const struct gathered *d = g->daemons; d < g->daemons + g->count; d++) {
         TRY(buffer_printf(out, "%s{daemon=\"%s\",role=\"%s\"} %d\n", up.name, d->name, role_of(d),
@@ -85,7 +85,7 @@ static void gather_end(struct server *s, struct gather *g)
                          .message = status_text(printed.code),
                          .text = bytes_of(text.data, status_is_ok(printed) ? text.size : 0)}};
     gather_free(s, g);
-    if (client != NULL) {
+    if (client != nullptr) {
         session_send(s, client, &m);
     }
     buffer_close(&text);
@@ -113,13 +113,13 @@ static struct gathered *gather_ask(struct server *s, struct gather *g, const cha
 {
     if (g->count == GATHER_DAEMONS_MAX) {
         g->left_out++;
-        return NULL;
+        return nullptr;
     }
     const struct message ask = {.type = MESSAGE_METRICS_QUERY, .request = g->first_id + g->count};
     struct gathered *d = &g->daemons[g->count++];
     (void)snprintf(d->name, sizeof d->name, "%s", name);
     d->agent = agent;
-    if (to != NULL && to->hello) {
+    if (to != nullptr && to->hello) {
         d->awaited = to->handle;
         g->awaited++;
         session_send(s, to, &ask);
@@ -129,9 +129,9 @@ static struct gathered *gather_ask(struct server *s, struct gather *g, const cha
 
 static void ask_schedulers(struct server *s, struct gather *g)
 {
-    struct gathered *own = gather_ask(s, g, s->config->id.text, false, NULL);
+    struct gathered *own = gather_ask(s, g, s->config->id.text, false, nullptr);
     struct buffer text = {};
-    if (own != NULL && status_is_ok(server_metrics_print(s, &text))) {
+    if (own != nullptr && status_is_ok(server_metrics_print(s, &text))) {
         gather_take(g, own, bytes_of(text.data, text.size));
     }
     buffer_close(&text);
@@ -145,7 +145,8 @@ static void ask_schedulers(struct server *s, struct gather *g)
 /* A node stays in its part while others come and go. */
 static void ask_agents(struct server *s, struct gather *g, unsigned long part, unsigned long parts)
 {
-    for (const struct catalog_node *n = core_catalog(s->core)->nodes; n != NULL; n = n->hh.next) {
+    for (const struct catalog_node *n = core_catalog(s->core)->nodes; n != nullptr;
+         n = n->hh.next) {
         uint64_t hash = hash_fnv1a(HASH_FNV1A, n->name, strlen(n->name));
         if ((hash ^ hash >> 32) % parts + 1 == part) {
             (void)gather_ask(s, g, n->name, true,
@@ -160,7 +161,7 @@ static bool part_parse(const char *text, unsigned long *part, unsigned long *par
     if (text[0] == '\0') {
         return true;
     }
-    char *end = NULL;
+    char *end = nullptr;
     *part = strtoul(text, &end, 10);
     if (strspn(text, "0123456789/") != strlen(text) || *end != '/') {
         return false;
@@ -184,8 +185,8 @@ struct status metrics_gather_start(struct server *s, struct session *from, const
     struct gather *g;
     unsigned open;
     DL_COUNT(s->gathers, g, open);
-    g = open < GATHERS_MAX ? mem_zalloc(1, sizeof *g) : NULL;
-    if (g == NULL) {
+    g = open < GATHERS_MAX ? mem_zalloc(1, sizeof *g) : nullptr;
+    if (g == nullptr) {
         return status_fail(
             msg, STATUS_LIMIT,
             "the leader is already gathering metrics for %u other requests; try again", open);
@@ -212,11 +213,11 @@ struct status metrics_gather_start(struct server *s, struct session *from, const
 bool metrics_gather_answer(struct server *s, struct session *from, const struct message *m)
 {
     struct gather *g = s->gathers;
-    while (g != NULL && m->request - g->first_id >= g->count) {
+    while (g != nullptr && m->request - g->first_id >= g->count) {
         g = g->next;
     }
-    struct gathered *d = g == NULL ? NULL : &g->daemons[m->request - g->first_id];
-    if (d == NULL || d->awaited != from->handle) {
+    struct gathered *d = g == nullptr ? nullptr : &g->daemons[m->request - g->first_id];
+    if (d == nullptr || d->awaited != from->handle) {
         return false;
     }
     if (m->type == MESSAGE_METRICS_TEXT && m->metrics_text.code == STATUS_OK) {

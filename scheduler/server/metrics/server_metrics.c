@@ -40,17 +40,18 @@ struct stat_row {
 #define PAYLOADS(field) SOURCE_PAYLOADS, offsetof(struct payloads_stats, field)
 #define AUDIT(field) SOURCE_AUDIT, offsetof(struct audit_files_stats, field)
 #define SURVEYS(field) SOURCE_SURVEYS, offsetof(struct survey_stats, field)
-#define CALLS {"skep_calls_total", "Finished calls.", 1, NULL, 0}, "outcome"
-#define LINKS_REFUSED {"skep_link_refused_total", "Connections refused.", 1, NULL, 0}, "reason"
-#define MESSAGES_REFUSED {"skep_messages_refused_total", "Messages refused.", 1, NULL, 0}, "reason"
+#define CALLS {"skep_calls_total", "Finished calls.", 1, nullptr, 0}, "outcome"
+#define LINKS_REFUSED {"skep_link_refused_total", "Connections refused.", 1, nullptr, 0}, "reason"
+#define MESSAGES_REFUSED                                                                           \
+    {"skep_messages_refused_total", "Messages refused.", 1, nullptr, 0}, "reason"
 #define INVOCATIONS                                                                                \
-    {"skep_durable_ended_total", "Finished durable invocations.", 1, NULL, 0}, "outcome"
+    {"skep_durable_ended_total", "Finished durable invocations.", 1, nullptr, 0}, "outcome"
 #define ALERT_POSTS                                                                                \
-    {"skep_webhook_posts_total", "Posts to the alert webhook.", 1, NULL, 0}, "outcome"
+    {"skep_webhook_posts_total", "Posts to the alert webhook.", 1, nullptr, 0}, "outcome"
 #define HEARTBEATS                                                                                 \
-    {"skep_webhook_heartbeats_total", "Posts to the heartbeat URL.", 1, NULL, 0}, "outcome"
-#define PLAIN(name, help) {name, help, 1, NULL, 0}, NULL, NULL
-#define SECONDS(name, help, parts) {name, help, parts, NULL, 0}, NULL, NULL
+    {"skep_webhook_heartbeats_total", "Posts to the heartbeat URL.", 1, nullptr, 0}, "outcome"
+#define PLAIN(name, help) {name, help, 1, nullptr, 0}, nullptr, nullptr
+#define SECONDS(name, help, parts) {name, help, parts, nullptr, 0}, nullptr, nullptr
 
 static const struct stat_row rows[] = {
     {PLAIN("skep_calls_received_total", "Calls received."), CORE(calls), false},
@@ -360,13 +361,13 @@ static void access_open(struct server *s)
 {
     static const struct metric_def overdue = {"skep_access_reviews_overdue",
                                               "Bindings and API tokens whose review is overdue.", 1,
-                                              NULL, 0};
+                                              nullptr, 0};
     static const struct metric_def denied = {
         "skep_access_denied_total", "Requests denied for a missing permission." /* by permission */,
-        1, NULL, 0};
+        1, nullptr, 0};
     static const struct metric_def would = {
         "skep_access_would_deny_total",
-        "Requests that mode enforce would deny." /* by permission */, 1, NULL, 0};
+        "Requests that mode enforce would deny." /* by permission */, 1, nullptr, 0};
     struct core_stats *stats = &s->own_metrics->core;
     metrics_gauge_callback(s->metrics, &overdue, METRIC_NO_LABELS, read_overdue, s);
     for (unsigned p = 0; p < PERMISSION_COUNT_; p++) {
@@ -380,20 +381,20 @@ static void access_open(struct server *s)
 
 struct status server_metrics_open(struct server *s, struct errmsg *msg)
 {
-    static const struct metric_def leader = {"skep_raft_leader", "1 on the leader.", 1, NULL, 0};
+    static const struct metric_def leader = {"skep_raft_leader", "1 on the leader.", 1, nullptr, 0};
     static const struct metric_def build = {
         "skep_build_info", "Always 1; the label names the daemon's build." /* by version */, 1,
-        NULL, 0};
+        nullptr, 0};
     struct status status = metrics_open(&s->metrics, 0);
-    s->own_metrics = status_is_ok(status) ? mem_zalloc(1, sizeof *s->own_metrics) : NULL;
-    if (s->own_metrics == NULL) {
+    s->own_metrics = status_is_ok(status) ? mem_zalloc(1, sizeof *s->own_metrics) : nullptr;
+    if (s->own_metrics == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     for (size_t i = 0; i < ROWS; i++) {
         struct stat_handle *h = &s->own_metrics->handles[i];
         *h = (struct stat_handle){s, &rows[i]};
         const struct metric_label label = {rows[i].label, rows[i].value};
-        const struct metric_labels labels = {&label, rows[i].label == NULL ? 0 : 1};
+        const struct metric_labels labels = {&label, rows[i].label == nullptr ? 0 : 1};
         if (rows[i].gauge) {
             metrics_gauge_callback(s->metrics, &rows[i].def, labels, read_gauge, h);
         } else {
@@ -411,7 +412,7 @@ void server_metrics_isolation_failed(void *server, const char *node, const char 
 {
     static const struct metric_def failed = {
         "skep_isolation_failed_total", "Isolation checks that found a breach." /* by node, check */,
-        1, NULL, 0};
+        1, nullptr, 0};
     struct server *s = server;
     counter_add(
         metrics_counter(s->metrics, &failed, METRIC_LABELS({"node", node}, {"check", check})), 1);
@@ -460,8 +461,8 @@ void server_metrics_start_took(void *server, const char *origin, const char *pha
 
 static void alerts_set(void *server, const char *kind, uint64_t count)
 {
-    static const struct metric_def alerts = {"skep_alert", "Active alerts." /* by kind */, 1, NULL,
-                                             0};
+    static const struct metric_def alerts = {"skep_alert", "Active alerts." /* by kind */, 1,
+                                             nullptr, 0};
     struct server *s = server;
     gauge_set(metrics_gauge(s->metrics, &alerts, METRIC_LABELS({"kind", kind})), (double)count);
 }

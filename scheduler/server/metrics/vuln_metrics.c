@@ -29,9 +29,9 @@ static struct status print_findings(const struct catalog *c, uint64_t now_ms, st
 {
     const struct vuln_deadlines deadlines = vuln_deadlines_of(c);
     unsigned counts[VULN_CRITICAL + 1][FINDING_STATES] = {};
-    for (const struct finding_space *s = c->vulns == NULL ? NULL : c->vulns->spaces; s != NULL;
-         s = s->hh.next) {
-        for (const struct catalog_finding *f = s->open; f != NULL; f = f->next) {
+    for (const struct finding_space *s = c->vulns == nullptr ? nullptr : c->vulns->spaces;
+         s != nullptr; s = s->hh.next) {
+        for (const struct catalog_finding *f = s->open; f != nullptr; f = f->next) {
             counts[finding_severity(&f->record)]
                   [finding_state_of(&f->record, &deadlines, now_ms)]++;
         }
@@ -56,11 +56,11 @@ struct status vuln_metrics_print(const struct core *c, uint64_t now_ms, struct b
     uint64_t missing = 0;
     scan_targets_list(catalog, &targets);
     for (size_t i = 0; i < targets.count; i++) {
-        missing += targets.items[i].inventory == NULL;
+        missing += targets.items[i].inventory == nullptr;
     }
     scan_targets_close(&targets);
     TRY(print_findings(catalog, now_ms, out));
     TRY(print_one(&families[MISSING], missing, out));
     return print_one(&families[SCANNED],
-                     catalog->vulns == NULL ? 0 : catalog->vulns->scanned_ms / 1000, out);
+                     catalog->vulns == nullptr ? 0 : catalog->vulns->scanned_ms / 1000, out);
 }

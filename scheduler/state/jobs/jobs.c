@@ -68,7 +68,7 @@ struct job_namespace *jobs_namespace_find(const struct job_table *t, const char 
 static struct job_namespace *namespace_enter(struct job_table *t, const char *function)
 {
     struct job_namespace *n = jobs_namespace_find(t, function);
-    if (n == NULL) {
+    if (n == nullptr) {
         n = mem_must(mem_zalloc(1, sizeof *n));
         qname_namespace(function, &n->name);
         HASH_ADD_STR(t->namespaces, name.text, n);
@@ -83,8 +83,8 @@ static void function_free(struct job_table *t, struct job_function *f)
         HASH_DEL(t->namespaces, f->space);
         mem_free(f->space);
     }
-    if (f->base != NULL) {
-        f->base->holds[f->hold] = NULL;
+    if (f->base != nullptr) {
+        f->base->holds[f->hold] = nullptr;
     } else {
         HASH_DEL(t->functions, f);
     }
@@ -102,11 +102,11 @@ static struct job_function *function_new(struct job_table *t, const char *name)
 struct job_function *jobs_function_get(struct job_table *t, const char *name, enum hold_kind hold)
 {
     struct job_function *f = jobs_function_find(t, name);
-    if (f == NULL) {
+    if (f == nullptr) {
         f = function_new(t, name);
         HASH_ADD_STR(t->functions, name, f);
     }
-    if (hold != HOLD_NONE && f->holds[hold] == NULL) {
+    if (hold != HOLD_NONE && f->holds[hold] == nullptr) {
         f->holds[hold] = function_new(t, name);
         f->holds[hold]->base = f;
         f->holds[hold]->hold = hold;
@@ -118,33 +118,33 @@ struct job_function *jobs_function_get(struct job_table *t, const char *name, en
 static struct job_function *holds_after(const struct job_function *base, enum hold_kind after)
 {
     for (unsigned kind = after + 1; kind < HOLD_KINDS; kind++) {
-        if (base->holds[kind] != NULL) {
+        if (base->holds[kind] != nullptr) {
             return base->holds[kind];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 struct job_function *jobs_function_next(const struct job_function *f)
 {
-    const struct job_function *base = f->base != NULL ? f->base : f;
+    const struct job_function *base = f->base != nullptr ? f->base : f;
     struct job_function *holds = holds_after(base, f->hold);
-    return holds != NULL ? holds : base->hh.next;
+    return holds != nullptr ? holds : base->hh.next;
 }
 
 uint64_t jobs_holds_queued(const struct job_function *f)
 {
     uint64_t count = 0;
-    for (unsigned kind = 0; f != NULL && kind < HOLD_KINDS; kind++) {
-        count += f->holds[kind] != NULL ? f->holds[kind]->queued : 0;
+    for (unsigned kind = 0; f != nullptr && kind < HOLD_KINDS; kind++) {
+        count += f->holds[kind] != nullptr ? f->holds[kind]->queued : 0;
     }
     return count;
 }
 
 void jobs_function_release(struct job_table *t, struct job_function *f)
 {
-    while (f != NULL && f->jobs == 0 && f->uploads == 0 && f->state == NULL &&
-           holds_after(f, HOLD_NONE) == NULL) {
+    while (f != nullptr && f->jobs == 0 && f->uploads == 0 && f->state == nullptr &&
+           holds_after(f, HOLD_NONE) == nullptr) {
         struct job_function *base = f->base;
         function_free(t, f);
         f = base;
@@ -161,13 +161,13 @@ struct job_tenant *jobs_tenant_find(const struct job_table *t, const char *name)
 bool job_is_scheduled(const struct job *j)
 {
     const char *slash = strchr(j->tenant->name, '/');
-    return strcmp(slash == NULL ? j->tenant->name : slash + 1, JOB_SCHEDULES_TENANT) == 0;
+    return strcmp(slash == nullptr ? j->tenant->name : slash + 1, JOB_SCHEDULES_TENANT) == 0;
 }
 
 void jobs_tenant_name(const char *function, const char *tenant, char out[JOB_TENANT_NAME_BYTES])
 {
-    const char *slash = strcmp(tenant, JOB_SCHEDULES_TENANT) == 0 ? strchr(function, '/') : NULL;
-    size_t prefix = slash == NULL ? 0 : (size_t)(slash + 1 - function);
+    const char *slash = strcmp(tenant, JOB_SCHEDULES_TENANT) == 0 ? strchr(function, '/') : nullptr;
+    size_t prefix = slash == nullptr ? 0 : (size_t)(slash + 1 - function);
     prefix = prefix < JOB_TENANT_NAME_BYTES ? prefix : JOB_TENANT_NAME_BYTES - 1;
     size_t length = strnlen(tenant, JOB_TENANT_NAME_BYTES - 1 - prefix);
     memcpy(out, function, prefix); /* Each spawn comes here three times: no snprintf. */
@@ -180,7 +180,7 @@ static struct job_tenant *tenant_get(struct job_table *t, const struct state_job
     char name[JOB_TENANT_NAME_BYTES];
     jobs_tenant_name(s->function, s->tenant, name);
     struct job_tenant *n = jobs_tenant_find(t, name);
-    if (n == NULL) {
+    if (n == nullptr) {
         n = mem_must(mem_zalloc(1, sizeof *n));
         (void)snprintf(n->name, sizeof n->name, "%s", name);
         n->weight = 1;
@@ -235,7 +235,7 @@ void jobs_payload_ref(struct job_table *t, struct job_namespace *n, const struct
     }
     job_usage_file_add(t, n, d, bytes, input);
     struct job_payload *p = jobs_payload_find(t, d);
-    if (p == NULL) {
+    if (p == nullptr) {
         p = mem_must(mem_zalloc(1, sizeof *p));
         p->digest = *d;
         HASH_ADD(hh, t->payloads, digest, sizeof p->digest, p);
@@ -245,18 +245,18 @@ void jobs_payload_ref(struct job_table *t, struct job_namespace *n, const struct
 
 void jobs_payload_unref(struct job_table *t, struct job_namespace *n, const struct digest *d)
 {
-    struct job_payload *p = NULL;
+    struct job_payload *p = nullptr;
     if (!digest_is_zero(d)) {
         job_usage_file_remove(t, n, d);
         p = jobs_payload_find(t, d);
     }
-    if (p == NULL || --p->refs > 0) {
+    if (p == nullptr || --p->refs > 0) {
         return;
     }
     struct digest gone = p->digest;
     HASH_DEL(t->payloads, p);
     mem_free(p);
-    if (t->payload_dropped != NULL) {
+    if (t->payload_dropped != nullptr) {
         t->payload_dropped(t->data, &gone);
     }
 }
@@ -303,7 +303,7 @@ uint64_t job_sum(const struct job *j)
 
 void job_changed(struct job_table *t, struct job *j, enum job_change change)
 {
-    if (t->changed != NULL) {
+    if (t->changed != nullptr) {
         t->changed(t->data, j, change);
     }
 }
@@ -336,12 +336,12 @@ static void list_put(struct job *j, bool in)
 static struct job_lane *lane_get(struct job_table *t, struct job *j)
 {
     static const struct job_child root;
-    const struct job_child *child = j->child != NULL ? j->child : &root;
+    const struct job_child *child = j->child != nullptr ? j->child : &root;
     const struct job_lane_key key = {&j->function->lanes[j->priority], j->tenant, child->turn,
                                      child->tag.release, child->tag.canary};
     struct job_lane *l;
     HASH_FIND(hh, t->lanes, &key, sizeof key, l);
-    if (l == NULL) {
+    if (l == nullptr) {
         l = mem_must(mem_zalloc(1, sizeof *l));
         l->key = key;
         HASH_ADD(hh, t->lanes, key, sizeof l->key, l);
@@ -356,9 +356,9 @@ static void lane_leave(struct job_table *t, struct job *j)
     struct job_lane *l = j->lane;
     DL_DELETE(l->jobs, j);
     l->count--;
-    j->lane = NULL;
+    j->lane = nullptr;
     j->function->waiting--;
-    if (l->jobs == NULL) {
+    if (l->jobs == nullptr) {
         DL_DELETE(*l->key.ring, l);
         HASH_DEL(t->lanes, l);
         mem_free(l);
@@ -380,7 +380,7 @@ static void lane_enter(struct job_table *t, struct job *j, bool first)
 
 void job_unfile(struct job_table *t, struct job *j)
 {
-    if (j->lane != NULL) {
+    if (j->lane != nullptr) {
         lane_leave(t, j);
     }
     if (j->delayed) {
@@ -400,7 +400,7 @@ void job_file(struct job_table *t, struct job *j, uint64_t now_ms, bool first)
         j->delayed = true;
     } else {
         lane_enter(t, j, first);
-        if (j->function->waiting == 1 && t->waits != NULL) {
+        if (j->function->waiting == 1 && t->waits != nullptr) {
             t->waits(t->data, j->function);
         }
     }
@@ -429,7 +429,7 @@ static void lane_order(struct job_lane *l)
         places[i++] = (struct place){j->index, j};
     }
     qsort(places, count, sizeof *places, compare_places);
-    l->jobs = NULL;
+    l->jobs = nullptr;
     for (i = 0; i < count; i++) {
         DL_APPEND(l->jobs, places[i].job);
     }
@@ -461,15 +461,15 @@ static void table_order(struct job_table *t)
         return;
     }
     struct place *places = mem_must(mem_alloc(count * sizeof *places));
-    for (struct job *j = t->jobs; j != NULL; j = j->hh.next) {
+    for (struct job *j = t->jobs; j != nullptr; j = j->hh.next) {
         places[i++] = (struct place){j->index, j};
     }
     qsort(places, count, sizeof *places, compare_spawns);
     for (i = 0; i < count; i++) {
         list_put(places[i].job, false);
         list_put(places[i].job, true);
-        places[i].job->hh.prev = i > 0 ? places[i - 1].job : NULL;
-        places[i].job->hh.next = i + 1 < count ? places[i + 1].job : NULL;
+        places[i].job->hh.prev = i > 0 ? places[i - 1].job : nullptr;
+        places[i].job->hh.next = i + 1 < count ? places[i + 1].job : nullptr;
     }
     t->jobs = places[0].job;
     t->jobs->hh.tbl->tail = &places[count - 1].job->hh;
@@ -479,7 +479,7 @@ static void table_order(struct job_table *t)
 void jobs_order(struct job_table *t)
 {
     table_order(t);
-    for (struct job_function *f = t->functions; f != NULL; f = jobs_function_next(f)) {
+    for (struct job_function *f = t->functions; f != nullptr; f = jobs_function_next(f)) {
         for (int priority = 1; priority <= SPAWN_PRIORITY_MAX; priority++) {
             struct job_lane *l;
             DL_FOREACH(f->lanes[priority], l) {
@@ -496,7 +496,7 @@ static void count(struct job_table *t, struct job *j, bool in)
     uint64_t one = in ? 1 : UINT64_MAX;
     job_usage_count(j, in);
     list_put(j, in);
-    if (j->child != NULL) {
+    if (j->child != nullptr) {
         job_family_count(t, j, in);
     }
     if (j->state == INVOCATION_QUEUED) {
@@ -568,8 +568,8 @@ struct job *job_new(struct job_table *t, const struct state_job *s, uint64_t now
 void job_free(struct job_table *t, struct job *j)
 {
     job_changed(t, j, JOB_GONE);
-    CHECK(j->running == NULL);
-    CHECK(j->waiters == NULL);
+    CHECK(j->running == nullptr);
+    CHECK(j->waiters == nullptr);
     struct arena a = {};
     struct state_job s;
     jobs_content(t, j, &a, &s);
@@ -582,10 +582,10 @@ void job_free(struct job_table *t, struct job *j)
     job_unfile(t, j);
     RB_REMOVE(job_ends, &t->ends, j);
     count(t, j, false);
-    if (j->child != NULL) {
+    if (j->child != nullptr) {
         job_family_leave(t, j);
     }
-    if (j->key != NULL) {
+    if (j->key != nullptr) {
         HASH_DEL(t->keys, j->key);
         mem_free(j->key);
     }
@@ -610,7 +610,8 @@ void jobs_clear(struct job_table *t)
 {
     struct job *j, *next;
     void (*dropped)(void *, const struct digest *) = t->payload_dropped;
-    t->payload_dropped = NULL; /* A table that is closed names nothing, but nothing is deleted. */
+    /* A table that is closed names nothing, but nothing is deleted. */
+    t->payload_dropped = nullptr;
     job_uploads_clear(t);
     HASH_ITER(hh, t->jobs, j, next) {
         job_free(t, j);
@@ -621,9 +622,9 @@ void jobs_clear(struct job_table *t)
 void jobs_close(struct job_table *t)
 {
     jobs_clear(t);
-    while (t->functions != NULL) {
+    while (t->functions != nullptr) {
         struct job_function *holds = holds_after(t->functions, HOLD_NONE);
-        function_free(t, holds != NULL ? holds : t->functions);
+        function_free(t, holds != nullptr ? holds : t->functions);
     }
     struct job_schedule *s, *next_schedule;
     HASH_ITER(hh, t->schedules, s, next_schedule) {
@@ -644,7 +645,7 @@ size_t jobs_wake(struct job_table *t, uint64_t now_ms, size_t max)
     size_t woken = 0;
     for (; woken < max; woken++) {
         struct job *j = RB_MIN(job_wakes, &t->wakes);
-        if (j == NULL || j->not_before_ms > now_ms) {
+        if (j == nullptr || j->not_before_ms > now_ms) {
             break;
         }
         job_file(t, j, now_ms, false);
@@ -662,7 +663,7 @@ uint64_t jobs_next_end(const struct job_table *t)
     struct job_ends *ends = (struct job_ends *)(uintptr_t)&t->ends; /* RB_MIN only reads */
     const struct job *j = RB_MIN(job_ends, ends);
     const uint64_t upload_ms = jobs_uploads_next_end(t);
-    return j == NULL || upload_ms < j->end_ms ? upload_ms : j->end_ms;
+    return j == nullptr || upload_ms < j->end_ms ? upload_ms : j->end_ms;
 }
 
 /* The next lane of the ring whose tenant may start one; its turn is counted. */
@@ -672,14 +673,14 @@ static struct job_lane *lane_choose(const struct job_function *f, struct job_lan
     const struct job_lane *first = *ring;
     do {
         struct job_lane *l = *ring;
-        bool may = (filter == NULL || filter->passes(filter->data, l->jobs)) &&
+        bool may = (filter == nullptr || filter->passes(filter->data, l->jobs)) &&
                    jobs_tenant_take(l->key.tenant, f, now_us);
         if (may &&
             ++l->served < (l->weight > l->key.tenant->weight ? l->weight : l->key.tenant->weight)) {
             return l;
         }
         l->served = 0; /* Its turn is over, or it cannot use it. */
-        if (l->next != NULL) {
+        if (l->next != nullptr) {
             DL_DELETE(*ring, l);
             DL_APPEND(*ring, l);
         }
@@ -687,22 +688,23 @@ static struct job_lane *lane_choose(const struct job_function *f, struct job_lan
             return l;
         }
     } while (*ring != first);
-    return NULL;
+    return nullptr;
 }
 
 struct job *jobs_pick(struct job_table *t, struct job_function *f, uint64_t now_us,
                       const struct job_filter *filter)
 {
     for (int priority = SPAWN_PRIORITY_MAX; priority > 0 && f->waiting > 0; priority--) {
-        struct job_lane *l =
-            f->lanes[priority] == NULL ? NULL : lane_choose(f, &f->lanes[priority], now_us, filter);
-        if (l != NULL) {
+        struct job_lane *l = f->lanes[priority] == nullptr
+                                 ? nullptr
+                                 : lane_choose(f, &f->lanes[priority], now_us, filter);
+        if (l != nullptr) {
             struct job *j = l->jobs;
             jobs_take(t, j);
             return j;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 void jobs_take(struct job_table *t, struct job *j)
@@ -724,22 +726,22 @@ void jobs_unbusy(struct job_table *t, struct job *j, uint64_t now_ms, bool first
 void jobs_check(const struct job_table *t)
 {
     uint64_t sum = 0, waiting = 0, queued = 0, in_lanes = 0, bytes = 0, listed = 0;
-    for (const struct job *j = t->jobs; j != NULL; j = j->hh.next) {
+    for (const struct job *j = t->jobs; j != nullptr; j = j->hh.next) {
         sum += job_sum(j);
         bytes += slot_frame(t, j->slot)->size;
         queued += j->state == INVOCATION_QUEUED;
-        in_lanes += j->lane != NULL;
+        in_lanes += j->lane != nullptr;
         listed++;
-        CHECK_IMPLIES(j->state != INVOCATION_QUEUED, j->lane == NULL && !j->delayed);
-        CHECK_IMPLIES(j->busy, j->lane == NULL && !j->delayed);
-        CHECK_IMPLIES(j->state == INVOCATION_QUEUED && !j->busy, j->delayed || j->lane != NULL);
-        CHECK_IMPLIES(j->running != NULL, j->busy);
+        CHECK_IMPLIES(j->state != INVOCATION_QUEUED, j->lane == nullptr && !j->delayed);
+        CHECK_IMPLIES(j->busy, j->lane == nullptr && !j->delayed);
+        CHECK_IMPLIES(j->state == INVOCATION_QUEUED && !j->busy, j->delayed || j->lane != nullptr);
+        CHECK_IMPLIES(j->running != nullptr, j->busy);
     }
-    for (const struct job_function *f = t->functions; f != NULL; f = jobs_function_next(f)) {
+    for (const struct job_function *f = t->functions; f != nullptr; f = jobs_function_next(f)) {
         waiting += f->waiting;
         queued -= f->queued;
         for (int list = 0; list < JOB_LISTS; list++) {
-            for (const struct job *j = f->lists[list]; j != NULL; j = j->list_next) {
+            for (const struct job *j = f->lists[list]; j != nullptr; j = j->list_next) {
                 CHECK(list_of(j) == &f->lists[list]);
                 listed--;
             }

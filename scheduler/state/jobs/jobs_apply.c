@@ -46,7 +46,7 @@ static struct status marker_spawn(struct job_table *t, uint64_t index, uint64_t 
                                   const struct command_spawn *s, struct errmsg *msg)
 {
     if (t->markers_count == JOB_MARKERS_MAX || id_is_zero(s->invocation) ||
-        jobs_find(t, s->invocation) != NULL || s->payload.size >= MARKER_TEXT_BYTES) {
+        jobs_find(t, s->invocation) != nullptr || s->payload.size >= MARKER_TEXT_BYTES) {
         return status_fail(msg, STATUS_LIMIT, "the tracer record cannot be stored");
     }
     const struct state_job job = {.invocation = s->invocation,
@@ -72,7 +72,7 @@ struct status jobs_queue_check(const struct job_table *t, const char *function,
                                const struct function_spec *spec, struct errmsg *msg)
 {
     const struct job_function *f = jobs_function_find(t, function);
-    if (f != NULL && spec->durable_queue_max > 0 && f->queued >= spec->durable_queue_max) {
+    if (f != nullptr && spec->durable_queue_max > 0 && f->queued >= spec->durable_queue_max) {
         return status_fail(msg, STATUS_LIMIT,
                            "%" PRIu64 " invocations of %s are queued, as many as limits.queue "
                            "allows; try again",
@@ -98,12 +98,12 @@ static struct status spawn_check(const struct job_table *t, const struct command
                                  const struct function_spec *spec, struct errmsg *msg)
 {
     struct name name;
-    if (spec == NULL) {
+    if (spec == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND, "no function is named %.80s", s->function);
     }
     TRY(qname_parse("function", s->function, strlen(s->function), &name, msg));
     TRY(name_parse("tenant", s->tenant, strlen(s->tenant), &name, msg));
-    if (id_is_zero(s->invocation) || jobs_find(t, s->invocation) != NULL) {
+    if (id_is_zero(s->invocation) || jobs_find(t, s->invocation) != nullptr) {
         return status_fail(msg, STATUS_CONFLICT, "the invocation's id is in use");
     }
     if (strlen(s->key) > SPAWN_KEY_BYTES_MAX || s->payload.size > SPAWN_INLINE_BYTES_MAX ||
@@ -126,10 +126,10 @@ static struct job *job_of_key(const struct job_table *t, const struct command_sp
 {
     if (s->key[0] == '\0' || strlen(s->key) > SPAWN_KEY_BYTES_MAX ||
         strlen(s->function) > NAME_BYTES_MAX || strlen(s->tenant) > NAME_BYTES_MAX) {
-        return NULL;
+        return nullptr;
     }
     const struct job_key *k = job_key_find(t, s->function, s->tenant, s->key);
-    return k == NULL ? NULL : k->job;
+    return k == nullptr ? nullptr : k->job;
 }
 
 static bool is_ended_hold(const struct job *j)
@@ -140,7 +140,7 @@ static bool is_ended_hold(const struct job *j)
 struct job *jobs_spawned_before(const struct job_table *t, const struct command_spawn *s)
 {
     struct job *j = job_of_key(t, s);
-    return j == NULL || is_ended_hold(j) ? NULL : j;
+    return j == nullptr || is_ended_hold(j) ? nullptr : j;
 }
 
 static struct status key_conflict(const struct command_spawn *s, struct errmsg *msg)
@@ -169,7 +169,8 @@ static struct command_spawn compared(const struct spawning *w)
 
 static bool has_side_of(const struct job *j, const struct command_spawn *s)
 {
-    return j->child != NULL && s->lineage_count > 0 && j->child->tag.canary == s->lineage->canary &&
+    return j->child != nullptr && s->lineage_count > 0 &&
+           j->child->tag.canary == s->lineage->canary &&
            (!s->lineage->canary || j->child->tag.release == s->lineage->release);
 }
 
@@ -179,7 +180,8 @@ static bool revive(struct job_table *t, const struct spawning *w, const struct j
 {
     const struct command_spawn input = compared(w);
     return has_side_of(j, w->command) && job_tag_fits(t, &j->key->tag, &input) &&
-           status_is_ok(jobs_redrive(t, w->time_ms, &(struct command_redrive){j->id}, spec, NULL));
+           status_is_ok(
+               jobs_redrive(t, w->time_ms, &(struct command_redrive){j->id}, spec, nullptr));
 }
 
 /* A key names a sandbox only while that lives. */
@@ -203,20 +205,20 @@ static struct status spawn(struct job_table *t, const struct spawning *w,
     const struct command_spawn *s = w->command, input = compared(w);
     const uint64_t time_ms = w->time_ms;
     struct job *before = job_of_key(t, s);
-    if (before != NULL && key_is_released(t, w, before, spec)) {
+    if (before != nullptr && key_is_released(t, w, before, spec)) {
         TRY(spawn_check(t, s, spec, msg));
         job_free(t, before);
-        before = NULL;
+        before = nullptr;
     }
-    if (before != NULL && before->function->hold != s->hold) {
+    if (before != nullptr && before->function->hold != s->hold) {
         return status_fail(msg, STATUS_CONFLICT,
                            "key %.80s was used for another kind of invocation of %s", s->key,
                            s->function);
     }
-    if (before != NULL && s->hold != HOLD_NONE) {
+    if (before != nullptr && s->hold != HOLD_NONE) {
         TRY(hold_reopen(t, w, before, msg));
     }
-    if (before != NULL) {
+    if (before != nullptr) {
         return job_tag_fits(t, &before->key->tag, &input) ? status_of(STATUS_EXISTS)
                                                           : key_conflict(s, msg);
     }
@@ -284,7 +286,7 @@ static struct status spawn_without_upload(const struct job_table *t, const struc
                                           struct errmsg *msg)
 {
     const struct job *before = jobs_spawned_before(t, s);
-    if (before == NULL) {
+    if (before == nullptr) {
         return status_fail(msg, STATUS_INVALID,
                            "upload %.64s is not known: a spawn has taken it, or it got no part for "
                            "too long; upload the input again",
@@ -307,12 +309,12 @@ struct status jobs_spawn(struct job_table *t, uint64_t index, uint64_t time_ms,
         return marker_spawn(t, index, time_ms, s, msg);
     }
     struct spawning w = {.index = index, .time_ms = time_ms, .command = s};
-    if (s->upload == NULL || s->upload[0] == '\0') {
+    if (s->upload == nullptr || s->upload[0] == '\0') {
         return spawn(t, &w, spec, msg);
     }
     struct job_upload *u = jobs_upload_find(
         t, &(struct upload_key){.function = s->function, .tenant = s->tenant, .name = s->upload});
-    if (u == NULL) {
+    if (u == nullptr) {
         return spawn_without_upload(t, s, msg);
     }
     w.parts = job_upload_parts(u);
@@ -361,8 +363,8 @@ static void drop_input(struct change *c)
 {
     jobs_payload_unref(c->table, c->job->function->space, &c->content.payload_ref);
     jobs_parts_unref(c->table, c->job->function->space, c->content.payload_parts);
-    c->content.payload_parts = bytes_of(NULL, 0);
-    c->content.payload = bytes_of(NULL, 0);
+    c->content.payload_parts = bytes_of(nullptr, 0);
+    c->content.payload = bytes_of(nullptr, 0);
     c->content.payload_ref = (struct digest){};
     c->content.trace = trace_context_parent(c->content.trace); /* Only the trace ID is shown. */
 }
@@ -388,7 +390,7 @@ static void end(struct change *c, uint64_t time_ms, enum invocation_state state,
     }
     s->code = code;
     s->message = message;
-    s->log = state == INVOCATION_DEAD ? s->log : bytes_of(NULL, 0);
+    s->log = state == INVOCATION_DEAD ? s->log : bytes_of(nullptr, 0);
     s->ended_ms = time_ms;
     struct job *j = c->job;
     struct job_table *t = c->table;
@@ -426,7 +428,7 @@ static void again(struct change *c, uint64_t time_ms, uint64_t wait_ms)
         return;
     }
     s->not_before_ms = wait_ms == 0 ? s->not_before_ms : time_ms + wait_ms;
-    s->log = bytes_of(NULL, 0);
+    s->log = bytes_of(nullptr, 0);
     struct job *j = c->job;
     struct job_table *t = c->table;
     change_end(c, INVOCATION_QUEUED, s->deadline_at_ms);
@@ -456,7 +458,7 @@ static void output_put(struct change *c, const struct command_finish *f, struct 
 
 static void output_drop(struct change *c)
 {
-    output_put(c, &(struct command_finish){.code = STATUS_OK}, bytes_of(NULL, 0));
+    output_put(c, &(struct command_finish){.code = STATUS_OK}, bytes_of(nullptr, 0));
 }
 
 static void failed(struct change *c, uint64_t time_ms, const struct command_finish *f,
@@ -467,12 +469,12 @@ static void failed(struct change *c, uint64_t time_ms, const struct command_fini
     s->code = f->code;
     s->message = f->message;
     job_uploads_forget(c->table, c->job, f->attempt);
-    const bool may_repeat = !s->once || (spec != NULL && spec->retries_max > 0);
+    const bool may_repeat = !s->once || (spec != nullptr && spec->retries_max > 0);
     if (f->attempt >= JOB_ATTEMPTS_MAX) {
         (void)snprintf(text, sizeof text, "%u attempts were made or lost; the last one: %.200s",
                        f->attempt, f->message);
         end(c, time_ms, INVOCATION_DEAD, f->code, text);
-    } else if (spec == NULL) {
+    } else if (spec == nullptr) {
         end(c, time_ms, INVOCATION_DEAD, STATUS_NOT_FOUND, "the function was deleted");
     } else if (f->code == STATUS_UNKNOWN || (f->canary && may_repeat)) {
         again(c, time_ms, 0); /* Lost with its node, or the canary's failure: not its own. */
@@ -491,7 +493,7 @@ static void failed(struct change *c, uint64_t time_ms, const struct command_fini
         }
     } else if (++s->failures > spec->retries_max || f->final) {
         if (c->table->cluster_version >= VERSION_20) {
-            output_put(c, f, bytes_of(NULL, 0));
+            output_put(c, f, bytes_of(nullptr, 0));
         }
         end(c, time_ms, INVOCATION_DEAD, f->code, f->message);
     } else {
@@ -524,7 +526,7 @@ static struct status find(struct job_table *t, struct id128 id, struct job **out
                           struct errmsg *msg)
 {
     *out = jobs_find(t, id);
-    return *out != NULL ? status_ok() : jobs_unknown(id, msg);
+    return *out != nullptr ? status_ok() : jobs_unknown(id, msg);
 }
 
 /* Finds the parts of a large output. Without them, as after a backup restore, the attempt counts as
@@ -539,12 +541,12 @@ static struct bytes output_parts(const struct job_table *t, const struct job *j,
                                    .attempt = f->attempt,
                                    .attempt_term = f->attempt_term};
     const struct bytes parts = job_upload_parts(jobs_upload_find(t, &key));
-    if (status_is_ok(part_list_check_whole(parts, f->upload_bytes, NULL))) {
+    if (status_is_ok(part_list_check_whole(parts, f->upload_bytes, nullptr))) {
         return parts;
     }
     f->code = parts.size == 0 ? STATUS_UNKNOWN : STATUS_FAILED;
     f->message = "parts of the output are missing";
-    return bytes_of(NULL, 0);
+    return bytes_of(nullptr, 0);
 }
 
 struct status jobs_finish(struct job_table *t, uint64_t time_ms, const struct command_finish *f,
@@ -553,10 +555,10 @@ struct status jobs_finish(struct job_table *t, uint64_t time_ms, const struct co
     struct command_finish checked = *f;
     f = &checked;
     struct job *j = jobs_find(t, f->invocation);
-    bool ended = j == NULL || j->state != INVOCATION_QUEUED;
+    bool ended = j == nullptr || j->state != INVOCATION_QUEUED;
     const struct bytes parts = !ended && f->code == STATUS_OK && f->upload_bytes > 0
                                    ? output_parts(t, j, &checked)
-                                   : bytes_of(NULL, 0);
+                                   : bytes_of(nullptr, 0);
     /* An attempt number below what is known: its failure has been counted, or was given up. An
      * attempt whose parts a later attempt has replaced is given up, too. */
     bool old = !ended && f->code != STATUS_OK && f->attempt != 0 &&
@@ -581,7 +583,7 @@ struct status jobs_finish(struct job_table *t, uint64_t time_ms, const struct co
         s->hold_end = f->hold_end;
         s->exit_code = f->exit_code;
         if (f->hold_end == HOLD_END_EXIT) {
-            output_put(&c, f, bytes_of(NULL, 0));
+            output_put(&c, f, bytes_of(nullptr, 0));
             /* Nobody releases this output, and it must not keep results out of the stores. */
             s->release = digest_is_zero(&f->output_ref) ? OUTPUT_KEPT : OUTPUT_EVICTABLE;
         }
@@ -621,12 +623,12 @@ static void hold_renew(struct job_table *t, struct job *j, uint64_t time_ms, uin
 
 static const char *subdirectory_of(const struct hold_options *o, size_t count)
 {
-    return count > 0 && o->subdirectory != NULL ? o->subdirectory : "";
+    return count > 0 && o->subdirectory != nullptr ? o->subdirectory : "";
 }
 
 static const char *revision_of(const struct hold_options *o, size_t count)
 {
-    return count > 0 && o->revision != NULL ? o->revision : "";
+    return count > 0 && o->revision != nullptr ? o->revision : "";
 }
 
 /* A repeated key never shortens a hold, since the library in an older revision always sends its
@@ -639,7 +641,7 @@ static struct status hold_reopen(struct job_table *t, const struct spawning *w, 
     struct state_job open;
     jobs_content(t, j, &a, &open);
     const char *revision = revision_of(s->options, s->options_count);
-    const char *differs = NULL;
+    const char *differs = nullptr;
     if (strcmp(subdirectory_of(s->options, s->options_count),
                subdirectory_of(open.options, open.options_count)) != 0) {
         differs = "has another subdirectory";
@@ -649,13 +651,13 @@ static struct status hold_reopen(struct job_table *t, const struct spawning *w, 
     }
     const uint64_t timeout_ms = earlier(s->timeout_ms, life_left_ms(t, &open, w->time_ms));
     const uint64_t since_ms = open.renewed_ms != 0 ? open.renewed_ms : open.created_ms;
-    if (differs == NULL && s->extends && w->time_ms + timeout_ms > since_ms + open.timeout_ms) {
+    if (differs == nullptr && s->extends && w->time_ms + timeout_ms > since_ms + open.timeout_ms) {
         hold_renew(t, j, w->time_ms, timeout_ms);
     }
     arena_close(&a);
-    return differs == NULL ? status_ok()
-                           : status_fail(msg, STATUS_CONFLICT, "the sandbox with the key %.80s %s",
-                                         s->key, differs);
+    return differs == nullptr ? status_ok()
+                              : status_fail(msg, STATUS_CONFLICT,
+                                            "the sandbox with the key %.80s %s", s->key, differs);
 }
 
 struct status jobs_renew(struct job_table *t, uint64_t time_ms, const struct command_hold_renew *r,
@@ -734,7 +736,7 @@ struct status jobs_redrive(struct job_table *t, uint64_t time_ms, const struct c
     if (j->state != INVOCATION_DEAD) {
         return status_fail(msg, STATUS_CONFLICT, "the invocation is not a dead letter");
     }
-    if (spec == NULL) {
+    if (spec == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND, "function %s was deleted", j->function->name);
     }
     uint64_t until_ms = 0;
@@ -748,7 +750,7 @@ struct status jobs_redrive(struct job_table *t, uint64_t time_ms, const struct c
     s->not_before_ms = time_ms; /* What limits.queue_age counts from. */
     s->deadline_at_ms = earlier(end_ms, until_ms);
     s->redriven_ms = t->cluster_version >= VERSION_19 ? time_ms : 0;
-    s->log = bytes_of(NULL, 0);
+    s->log = bytes_of(nullptr, 0);
     s->ended_ms = 0;
     s->expires_ms = 0;
     uint64_t deadline_ms = s->deadline_at_ms;
@@ -793,12 +795,12 @@ struct bytes jobs_finished_list(const struct job_table *t, const char *space,
                                 uint64_t words[2 * JOB_EXPIRE_MAX])
 {
     size_t count = 0;
-    for (const struct job_function *f = t->functions; f != NULL; f = jobs_function_next(f)) {
+    for (const struct job_function *f = t->functions; f != nullptr; f = jobs_function_next(f)) {
         if (strcmp(f->space->name.text, space) != 0) {
             continue;
         }
         for (size_t list = JOB_LIST_QUEUED + 1; list < JOB_LISTS; list++) {
-            for (const struct job *j = f->lists[list]; j != NULL && count < JOB_EXPIRE_MAX;
+            for (const struct job *j = f->lists[list]; j != nullptr && count < JOB_EXPIRE_MAX;
                  j = j->list_next, count++) {
                 listed_put(words, count, j);
             }
@@ -811,7 +813,7 @@ void jobs_purge_list(struct job_table *t, const char *space, struct bytes ids)
 {
     for (size_t i = 0; i < listed_count(ids); i++) {
         struct job *j = listed_find(t, ids, i);
-        if (j != NULL && j->state != INVOCATION_QUEUED &&
+        if (j != nullptr && j->state != INVOCATION_QUEUED &&
             strcmp(j->function->space->name.text, space) == 0) {
             job_free(t, j);
         }
@@ -822,13 +824,13 @@ void jobs_purge_list(struct job_table *t, const char *space, struct bytes ids)
 static const struct job_function *holds_next(const struct job_function *f)
 {
     const struct job_function *next = jobs_function_next(f);
-    return next != NULL && next->base != NULL ? next : NULL;
+    return next != nullptr && next->base != nullptr ? next : nullptr;
 }
 
 uint64_t jobs_function_count(const struct job_table *t, const char *function)
 {
     uint64_t count = 0;
-    for (const struct job_function *f = jobs_function_find(t, function); f != NULL;
+    for (const struct job_function *f = jobs_function_find(t, function); f != nullptr;
          f = holds_next(f)) {
         count += f->jobs;
     }
@@ -841,11 +843,11 @@ struct bytes jobs_function_list(const struct job_table *t, const char *function,
 {
     size_t count = 0;
     for (size_t list = 0; list < JOB_LISTS; list++) {
-        for (const struct job_function *f = jobs_function_find(t, function); f != NULL;
+        for (const struct job_function *f = jobs_function_find(t, function); f != nullptr;
              f = holds_next(f)) {
             const struct job *first = f->lists[list];
-            for (const struct job *j = first != NULL ? first->list_prev : NULL;
-                 j != NULL && count < JOB_EXPIRE_MAX; j = j != first ? j->list_prev : NULL) {
+            for (const struct job *j = first != nullptr ? first->list_prev : nullptr;
+                 j != nullptr && count < JOB_EXPIRE_MAX; j = j != first ? j->list_prev : nullptr) {
                 listed_put(words, count++, j);
             }
         }
@@ -858,7 +860,7 @@ static void discard_listed(struct job_table *t, uint64_t time_ms, const char *fu
 {
     for (size_t i = 0; i < listed_count(ids); i++) {
         struct job *j = listed_find(t, ids, i);
-        if (j == NULL || strcmp(j->function->name, function) != 0) {
+        if (j == nullptr || strcmp(j->function->name, function) != 0) {
             continue;
         }
         if (j->state == INVOCATION_QUEUED) {
@@ -952,7 +954,7 @@ static void cut_all(struct job_table *t, uint64_t time_ms, struct bytes ids)
 {
     for (size_t i = 0; i < listed_count(ids); i++) {
         struct job *j = listed_find(t, ids, i);
-        if (j != NULL && jobs_outlives(t, j, time_ms)) {
+        if (j != nullptr && jobs_outlives(t, j, time_ms)) {
             cut(t, j, time_ms);
         }
     }
@@ -966,7 +968,8 @@ struct status jobs_expire(struct job_table *t, uint64_t time_ms, const struct co
         job_uploads_expire(t, time_ms);
     }
     struct job *j;
-    for (uint32_t i = 0; i < max && (j = jobs_first_end(t)) != NULL && j->end_ms <= time_ms; i++) {
+    for (uint32_t i = 0; i < max && (j = jobs_first_end(t)) != nullptr && j->end_ms <= time_ms;
+         i++) {
         if (j->state != INVOCATION_QUEUED) {
             job_free(t, j);
             continue;

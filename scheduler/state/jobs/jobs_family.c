@@ -5,8 +5,8 @@
 
 struct job_family *job_family_find(const struct job_table *t, struct id128 parent)
 {
-    struct job_family *f = NULL;
-    if (t->families != NULL) {
+    struct job_family *f = nullptr;
+    if (t->families != nullptr) {
         HASH_FIND(hh, t->families->all, &parent, sizeof parent, f);
     }
     return f;
@@ -15,9 +15,9 @@ struct job_family *job_family_find(const struct job_table *t, struct id128 paren
 static struct job_family_space *space_find(const struct job_table *t, const char *function)
 {
     struct name name;
-    struct job_family_space *n = NULL;
+    struct job_family_space *n = nullptr;
     qname_namespace(function, &name);
-    if (t->families != NULL) {
+    if (t->families != nullptr) {
         HASH_FIND_STR(t->families->spaces, name.text, n);
     }
     return n;
@@ -26,19 +26,19 @@ static struct job_family_space *space_find(const struct job_table *t, const char
 uint64_t job_families_queued(const struct job_table *t, const char *function)
 {
     const struct job_family_space *n = space_find(t, function);
-    return n == NULL ? 0 : n->queued;
+    return n == nullptr ? 0 : n->queued;
 }
 
 static struct job_family *family_new(struct job_table *t, const struct lineage *l)
 {
-    if (t->families == NULL) {
+    if (t->families == nullptr) {
         t->families = mem_must(mem_zalloc(1, sizeof *t->families));
     }
     struct job_family *f = mem_must(mem_zalloc(1, sizeof *f));
     f->parent = l->parent;
     (void)snprintf(f->function.text, sizeof f->function.text, "%s", l->function);
     f->space = space_find(t, f->function.text);
-    if (f->space == NULL) {
+    if (f->space == nullptr) {
         f->space = mem_must(mem_zalloc(1, sizeof *f->space));
         qname_namespace(f->function.text, &f->space->name);
         HASH_ADD_STR(t->families->spaces, name.text, f->space);
@@ -53,7 +53,7 @@ void job_family_join(struct job_table *t, struct job *j, const struct lineage *l
     struct job_family *f = job_family_find(t, l->parent);
     j->child = mem_must(mem_alloc(sizeof *j->child));
     *j->child = (struct job_child){.job = j,
-                                   .family = f != NULL ? f : family_new(t, l),
+                                   .family = f != nullptr ? f : family_new(t, l),
                                    .depth = l->depth,
                                    .detached = l->detached,
                                    .weight = l->weight,
@@ -86,7 +86,7 @@ void job_family_leave(struct job_table *t, struct job *j)
 {
     struct job_family *f = j->child->family;
     mem_free(j->child);
-    j->child = NULL;
+    j->child = nullptr;
     if (--f->count > 0) {
         return;
     }
@@ -96,8 +96,8 @@ void job_family_leave(struct job_table *t, struct job *j)
     }
     HASH_DEL(t->families->all, f);
     mem_free(f);
-    if (t->families->all == NULL) {
+    if (t->families->all == nullptr) {
         mem_free(t->families);
-        t->families = NULL;
+        t->families = nullptr;
     }
 }

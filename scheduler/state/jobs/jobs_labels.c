@@ -22,11 +22,11 @@ struct status jobs_name_check(const struct job_table *t, const struct command_sp
     }
     struct name space;
     qname_namespace(s->function, &space);
-    for (const struct job_function *f = t->functions; f != NULL; f = jobs_function_next(f)) {
+    for (const struct job_function *f = t->functions; f != nullptr; f = jobs_function_next(f)) {
         if (f->hold == HOLD_NONE || strcmp(f->space->name.text, space.text) != 0) {
             continue;
         }
-        for (const struct job *j = f->lists[JOB_LIST_QUEUED]; j != NULL; j = j->list_next) {
+        for (const struct job *j = f->lists[JOB_LIST_QUEUED]; j != nullptr; j = j->list_next) {
             if (strcmp(j->tenant->name, s->tenant) == 0 && has_name(t, j, s->labels)) {
                 return status_fail(msg, STATUS_CONFLICT,
                                    "you have an open sandbox named %s already", s->labels->name);
@@ -40,7 +40,7 @@ struct status jobs_tags_set(struct job_table *t, const struct command_hold_tags 
                             struct errmsg *msg)
 {
     struct job *j = jobs_find(t, m->invocation);
-    if (j == NULL) {
+    if (j == nullptr) {
         return jobs_unknown(m->invocation, msg);
     }
     if (j->function->hold == HOLD_NONE) {

@@ -29,7 +29,7 @@ uint64_t jobs_count(const struct job_table *t)
 const struct job *jobs_oldest(const struct job_table *t)
 {
     const struct job *j = t->jobs; /* They are in the order of their spawns. */
-    while (j != NULL && j->marker) {
+    while (j != nullptr && j->marker) {
         j = j->hh.next;
     }
     return j;
@@ -49,7 +49,7 @@ void job_marker_add(struct job_table *t, struct job *j, const struct digest *pay
     j->marker = true;
     t->markers[t->markers_count++] = j;
     HASH_FIND(hh, t->payloads, payload, sizeof *payload, p);
-    if (p != NULL) {
+    if (p != nullptr) {
         p->marker = true;
     }
 }

@@ -16,7 +16,7 @@ void jobs_fired(struct job_table *t, const char *function, const char *schedule,
     schedule_key(key, function, schedule);
     struct job_schedule *s;
     HASH_FIND_STR(t->schedules, key, s);
-    if (s == NULL) {
+    if (s == nullptr) {
         s = mem_must(mem_zalloc(1, sizeof *s));
         memcpy(s->key, key, sizeof s->key);
         HASH_ADD_STR(t->schedules, key, s);
@@ -30,12 +30,12 @@ uint64_t jobs_last_fired(const struct job_table *t, const char *function, const 
     schedule_key(key, function, schedule);
     const struct job_schedule *s;
     HASH_FIND_STR(t->schedules, key, s);
-    return s == NULL ? 0 : s->fired_ms;
+    return s == nullptr ? 0 : s->fired_ms;
 }
 
 static bool names_schedule(const struct function_spec *spec, const char *name)
 {
-    for (size_t i = 0; spec != NULL && i < spec->schedules_count; i++) {
+    for (size_t i = 0; spec != nullptr && i < spec->schedules_count; i++) {
         if (strcmp(spec->schedules[i].name, name) == 0) {
             return true;
         }

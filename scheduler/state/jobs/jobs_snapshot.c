@@ -22,7 +22,7 @@ struct job_pin {
 
 static void frame_retire(struct job_table *t, struct job_frame *f)
 {
-    if (f == NULL) {
+    if (f == nullptr) {
         return;
     }
     t->bytes -= f->size;
@@ -32,7 +32,7 @@ static void frame_retire(struct job_table *t, struct job_frame *f)
 
 void jobs_collect(struct job_table *t, size_t max)
 {
-    for (size_t i = 0; i < max && t->garbage != NULL && !t->pinned; i++) {
+    for (size_t i = 0; i < max && t->garbage != nullptr && !t->pinned; i++) {
         struct job_frame *f = t->garbage;
         t->garbage = f->next;
         mem_free(f);
@@ -74,12 +74,12 @@ static void frame_set(struct job_table *t, uint32_t slot, struct job_frame *f)
     struct job_frame **at = &page_of(t, slot)->frames[slot % JOB_PAGE_SLOTS];
     frame_retire(t, *at);
     *at = f;
-    t->bytes += f == NULL ? 0 : f->size;
+    t->bytes += f == nullptr ? 0 : f->size;
 }
 
 void slot_release(struct job_table *t, uint32_t slot)
 {
-    frame_set(t, slot, NULL);
+    frame_set(t, slot, nullptr);
     if (t->slots_free_count == t->slots_free_capacity) {
         uint32_t capacity = t->slots_free_capacity == 0 ? 64 : 2 * t->slots_free_capacity;
         t->slots_free = mem_must(mem_realloc(t->slots_free, capacity * sizeof *t->slots_free));
@@ -96,7 +96,7 @@ const struct job_frame *slot_frame(const struct job_table *t, uint32_t slot)
 static void slot_put_bytes(struct job_table *t, struct job *j, struct bytes frame)
 {
     struct job_frame *f = mem_must(mem_alloc(sizeof *f + frame.size));
-    f->next = NULL;
+    f->next = nullptr;
     f->size = (uint32_t)frame.size;
     memcpy(f->bytes, frame.data, frame.size);
     frame_set(t, j->slot, f);
@@ -144,14 +144,14 @@ void pages_close(struct job_table *t)
 struct job_pin *jobs_pin(struct job_table *t)
 {
     if (t->pinned) {
-        return NULL;
+        return nullptr;
     }
     struct job_pin *p = mem_zalloc(1, sizeof *p);
     struct job_page **pages = mem_dup(t->pages, t->pages_count * sizeof *pages);
-    if (p == NULL || pages == NULL) {
+    if (p == nullptr || pages == nullptr) {
         mem_free(p);
         mem_free(pages);
-        return NULL;
+        return nullptr;
     }
     *p = (struct job_pin){
         .pages = pages, .count = t->pages_count, .markers_count = t->markers_count};
@@ -179,7 +179,7 @@ static struct status pin_encode(const struct job_pin *p, bool markers, struct pa
     for (uint32_t i = 0; i < p->count; i++) {
         for (uint32_t k = 0; k < JOB_PAGE_SLOTS; k++) {
             const struct job_frame *f = p->pages[i]->frames[k];
-            if (f == NULL || (!markers && is_markers(p, i * JOB_PAGE_SLOTS + k))) {
+            if (f == nullptr || (!markers && is_markers(p, i * JOB_PAGE_SLOTS + k))) {
                 continue;
             }
             TRY(parts_put_blob(out, bytes_of(f->bytes, f->size)));
@@ -220,7 +220,7 @@ void jobs_unpin(struct job_table *t, struct job_pin *p)
 
 static bool list_fits(struct bytes list, uint64_t bytes)
 {
-    return list.size == 0 || status_is_ok(part_list_check_whole(list, bytes, NULL));
+    return list.size == 0 || status_is_ok(part_list_check_whole(list, bytes, nullptr));
 }
 
 static struct status content_check(const struct job_table *t, const struct state_job *s,
@@ -270,8 +270,8 @@ struct status jobs_load(struct job_table *t, struct bytes frame, uint64_t now_ms
         status = content_check(t, &s, msg);
     }
     bool known = status_is_ok(status) &&
-                 (jobs_find(t, s.invocation) != NULL ||
-                  (s.key[0] != '\0' && job_key_find(t, s.function, s.tenant, s.key) != NULL));
+                 (jobs_find(t, s.invocation) != nullptr ||
+                  (s.key[0] != '\0' && job_key_find(t, s.function, s.tenant, s.key) != nullptr));
     if (status_is_ok(status) && (known || HASH_COUNT(t->jobs) >= JOBS_MAX)) {
         status = status_fail(msg, STATUS_CORRUPT, "the snapshot holds an invocation twice");
     }

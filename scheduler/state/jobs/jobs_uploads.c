@@ -71,8 +71,8 @@ static void id_fill(const struct upload_key *key, struct upload_id *out)
 
 struct job_upload *jobs_upload_find(const struct job_table *t, const struct upload_key *key)
 {
-    struct job_upload *u = NULL;
-    if (t->uploads != NULL && status_is_ok(upload_key_check(key, NULL))) {
+    struct job_upload *u = nullptr;
+    if (t->uploads != nullptr && status_is_ok(upload_key_check(key, nullptr))) {
         struct upload_id id;
         id_fill(key, &id);
         HASH_FIND(hh, t->uploads->by_id, &id, sizeof id, u);
@@ -82,12 +82,12 @@ struct job_upload *jobs_upload_find(const struct job_table *t, const struct uplo
 
 struct bytes job_upload_parts(const struct job_upload *u)
 {
-    return u == NULL ? bytes_of(NULL, 0) : bytes_of(u->parts.data, u->parts.size);
+    return u == nullptr ? bytes_of(nullptr, 0) : bytes_of(u->parts.data, u->parts.size);
 }
 
 uint32_t jobs_uploads_count(const struct job_table *t)
 {
-    return t->uploads == NULL ? 0 : HASH_COUNT(t->uploads->by_id);
+    return t->uploads == nullptr ? 0 : HASH_COUNT(t->uploads->by_id);
 }
 
 /* A new leader repeats the number of an attempt that it has not heard of, so the term decides. */
@@ -101,8 +101,8 @@ static bool is_later(const struct job_upload *u, uint64_t attempt_term, uint64_t
 static struct job_upload *output_find(const struct job_table *t, const struct job *j)
 {
     struct job_upload *u =
-        j != NULL && j->uploads && t->uploads != NULL ? t->uploads->outputs : NULL;
-    while (u != NULL && id_compare(u->id.invocation, j->id) != 0) {
+        j != nullptr && j->uploads && t->uploads != nullptr ? t->uploads->outputs : nullptr;
+    while (u != nullptr && id_compare(u->id.invocation, j->id) != 0) {
         u = u->next;
     }
     return u;
@@ -112,14 +112,14 @@ bool job_uploads_supersede(const struct job_table *t, const struct job *j,
                            const struct command_finish *f)
 {
     const struct job_upload *u = output_find(t, j);
-    return u != NULL && is_later(u, f->attempt_term, f->attempt);
+    return u != nullptr && is_later(u, f->attempt_term, f->attempt);
 }
 
 /* ---- Life ---- */
 
 static struct job_upload *upload_new(struct job_table *t, const struct upload_key *key)
 {
-    if (t->uploads == NULL) {
+    if (t->uploads == nullptr) {
         t->uploads = mem_must(mem_zalloc(1, sizeof *t->uploads));
     }
     struct job_upload *u = mem_must(mem_zalloc(1, sizeof *u));
@@ -157,9 +157,9 @@ void job_upload_free(struct job_table *t, struct job_upload *u)
     jobs_function_release(t, u->function);
     buffer_close(&u->parts);
     mem_free(u);
-    if (t->uploads->by_id == NULL) {
+    if (t->uploads->by_id == nullptr) {
         mem_free(t->uploads);
-        t->uploads = NULL;
+        t->uploads = nullptr;
     }
 }
 
@@ -169,7 +169,7 @@ struct status jobs_part(struct job_table *t, uint64_t time_ms, const struct comm
     TRY(upload_key_check(p->key, msg));
     struct job_upload *u = jobs_upload_find(t, p->key);
     if (p->drop) {
-        if (u != NULL) {
+        if (u != nullptr) {
             job_upload_free(t, u);
         }
         return status_ok();
@@ -178,11 +178,11 @@ struct status jobs_part(struct job_table *t, uint64_t time_ms, const struct comm
         p->bytes > PART_BYTES || digest_is_zero(&p->ref)) {
         return status_fail(msg, STATUS_INVALID, "a part is out of range");
     }
-    if (spec == NULL) {
+    if (spec == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND, "no function is named %s", p->key->function);
     }
     struct job *j = jobs_find(t, p->key->invocation);
-    if (!id_is_zero(p->key->invocation) && (j == NULL || j->state != INVOCATION_QUEUED)) {
+    if (!id_is_zero(p->key->invocation) && (j == nullptr || j->state != INVOCATION_QUEUED)) {
         return status_fail(msg, STATUS_CONFLICT, "the invocation has already finished");
     }
     const struct part_entry known = part_list_get(job_upload_parts(u), p->number);
@@ -192,19 +192,19 @@ struct status jobs_part(struct job_table *t, uint64_t time_ms, const struct comm
                    : status_fail(msg, STATUS_CONFLICT, "part %u was uploaded with other content",
                                  p->number);
     }
-    struct job_upload *other = u == NULL ? output_find(t, j) : NULL;
-    if (other != NULL && is_later(other, p->key->attempt_term, p->key->attempt)) {
+    struct job_upload *other = u == nullptr ? output_find(t, j) : nullptr;
+    if (other != nullptr && is_later(other, p->key->attempt_term, p->key->attempt)) {
         return status_fail(msg, STATUS_CONFLICT, "a later attempt is uploading its output");
     }
-    u = u != NULL ? u : upload_new(t, p->key);
+    u = u != nullptr ? u : upload_new(t, p->key);
     part_add(t, u, p->number, &(struct part_entry){p->ref, p->bytes});
-    if (other != NULL) {
+    if (other != nullptr) {
         job_upload_free(t, other); /* Only now, so that an equal part stays named. */
     }
     u->touched_ms = time_ms;
     DL_DELETE(*list_of(t, u), u);
     DL_APPEND(*list_of(t, u), u);
-    if (j != NULL) {
+    if (j != nullptr) {
         j->uploads = true;
     }
     return status_ok();
@@ -214,7 +214,7 @@ struct status jobs_part(struct job_table *t, uint64_t time_ms, const struct comm
 
 uint64_t jobs_uploads_next_end(const struct job_table *t)
 {
-    if (t->uploads == NULL || t->uploads->inputs == NULL) {
+    if (t->uploads == nullptr || t->uploads->inputs == nullptr) {
         return UINT64_MAX;
     }
     const uint64_t kept_ms = jobs_retention(t).kept_ms;
@@ -223,7 +223,7 @@ uint64_t jobs_uploads_next_end(const struct job_table *t)
 
 void job_uploads_expire(struct job_table *t, uint64_t time_ms)
 {
-    while (t->uploads != NULL && jobs_uploads_next_end(t) <= time_ms) {
+    while (t->uploads != nullptr && jobs_uploads_next_end(t) <= time_ms) {
         job_upload_free(t, t->uploads->inputs);
     }
 }
@@ -231,7 +231,7 @@ void job_uploads_expire(struct job_table *t, uint64_t time_ms)
 void jobs_uploads_forget_function(struct job_table *t, const char *function)
 {
     struct job_upload *u, *next;
-    if (t->uploads != NULL) {
+    if (t->uploads != nullptr) {
         DL_FOREACH_SAFE(t->uploads->inputs, u, next) {
             if (strcmp(u->id.function, function) == 0) {
                 job_upload_free(t, u);
@@ -243,14 +243,14 @@ void jobs_uploads_forget_function(struct job_table *t, const char *function)
 void job_uploads_forget(struct job_table *t, const struct job *j, uint32_t attempt_max)
 {
     struct job_upload *u = output_find(t, j);
-    if (u != NULL && u->id.attempt <= attempt_max) {
+    if (u != nullptr && u->id.attempt <= attempt_max) {
         job_upload_free(t, u);
     }
 }
 
 void job_uploads_clear(struct job_table *t)
 {
-    while (t->uploads != NULL) {
+    while (t->uploads != nullptr) {
         job_upload_free(t, t->uploads->by_id);
     }
 }
@@ -259,7 +259,7 @@ void job_uploads_clear(struct job_table *t)
 
 static void list_export(const struct job_upload *u, struct upload_key *keys, struct state *out)
 {
-    for (; u != NULL; u = u->next) {
+    for (; u != nullptr; u = u->next) {
         struct upload_key *key = &keys[out->uploads_count];
         *key = (struct upload_key){.function = u->id.function,
                                    .tenant = u->id.tenant,
@@ -274,12 +274,12 @@ static void list_export(const struct job_upload *u, struct upload_key *keys, str
 
 struct status jobs_uploads_export(const struct job_table *t, struct arena *a, struct state *out)
 {
-    if (t->uploads == NULL) {
+    if (t->uploads == nullptr) {
         return status_ok();
     }
     struct upload_key *keys = arena_zalloc(a, jobs_uploads_count(t), sizeof *keys);
     out->uploads = arena_zalloc(a, jobs_uploads_count(t), sizeof *out->uploads);
-    if (keys == NULL || out->uploads == NULL) {
+    if (keys == nullptr || out->uploads == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     list_export(t->uploads->inputs, keys, out);
@@ -292,7 +292,8 @@ struct status jobs_uploads_import(struct job_table *t, const struct state *s, st
     for (size_t i = 0; i < s->uploads_count; i++) {
         const struct state_upload *k = &s->uploads[i];
         TRY(part_list_check(k->parts, msg));
-        if (!status_is_ok(upload_key_check(k->key, NULL)) || jobs_upload_find(t, k->key) != NULL) {
+        if (!status_is_ok(upload_key_check(k->key, nullptr)) ||
+            jobs_upload_find(t, k->key) != nullptr) {
             return status_fail(msg, STATUS_CORRUPT, "an upload is invalid, or is listed twice");
         }
         struct job_upload *u = upload_new(t, k->key);
@@ -310,10 +311,10 @@ struct status jobs_uploads_import(struct job_table *t, const struct state *s, st
 uint64_t jobs_uploads_digest(const struct job_table *t, uint64_t h)
 {
     uint64_t sum = 0; /* The hash table's order is not replicated. */
-    if (t->uploads == NULL) {
+    if (t->uploads == nullptr) {
         return h;
     }
-    for (const struct job_upload *u = t->uploads->by_id; u != NULL; u = u->hh.next) {
+    for (const struct job_upload *u = t->uploads->by_id; u != nullptr; u = u->hh.next) {
         sum += state_hash(state_hash(u->touched_ms, &u->id, sizeof u->id), u->parts.data,
                           u->parts.size);
     }

@@ -59,7 +59,7 @@ void job_usage_file_add(struct job_table *t, struct job_namespace *n, const stru
                         uint64_t payload_bytes, bool input)
 {
     struct job_file_use *u = file_find(n, d);
-    if (u == NULL) {
+    if (u == nullptr) {
         u = mem_must(mem_zalloc(1, sizeof *u));
         u->digest = *d;
         u->bytes = jobs_file_bytes(payload_bytes);
@@ -73,7 +73,7 @@ void job_usage_file_add(struct job_table *t, struct job_namespace *n, const stru
 void job_usage_file_remove(struct job_table *t, struct job_namespace *n, const struct digest *d)
 {
     struct job_file_use *u = file_find(n, d);
-    if (u != NULL && --u->refs == 0) {
+    if (u != nullptr && --u->refs == 0) {
         file_count(t, n, u, false);
         HASH_DEL(n->files, u);
         mem_free(u);
@@ -84,7 +84,7 @@ void job_usage_file_remove(struct job_table *t, struct job_namespace *n, const s
 static uint64_t sole_bytes(const struct job_namespace *n, const struct digest *d)
 {
     const struct job_file_use *u = file_find(n, d);
-    return u != NULL && u->refs == 1 ? u->bytes : 0;
+    return u != nullptr && u->refs == 1 ? u->bytes : 0;
 }
 
 uint64_t jobs_input_file_bytes(const struct job_table *t, const struct job *j)
@@ -113,14 +113,14 @@ static struct job_tenant_use *tenant_find(const struct job_namespace *n,
 
 bool jobs_namespace_has_tenant(const struct job_namespace *n, const struct job_tenant *tenant)
 {
-    return tenant_find(n, tenant) != NULL;
+    return tenant_find(n, tenant) != nullptr;
 }
 
 void job_usage_tenant_add(const struct job *j)
 {
     struct job_namespace *n = j->function->space;
     struct job_tenant_use *u = tenant_find(n, j->tenant);
-    if (u == NULL) {
+    if (u == nullptr) {
         u = mem_must(mem_zalloc(1, sizeof *u));
         u->tenant = j->tenant;
         HASH_ADD_PTR(n->tenants, tenant, u);
@@ -133,7 +133,7 @@ void job_usage_tenant_remove(const struct job *j)
 {
     struct job_namespace *n = j->function->space;
     struct job_tenant_use *u = tenant_find(n, j->tenant);
-    CHECK(u != NULL);
+    CHECK(u != nullptr);
     if (--u->jobs == 0) {
         HASH_DEL(n->tenants, u);
         n->tenants_count--;
@@ -195,14 +195,15 @@ bool jobs_tenant_take(struct job_tenant *n, const struct job_function *f, uint64
 uint64_t jobs_startable(const struct job_function *f, uint64_t now_us, uint64_t horizon_us)
 {
     for (int priority = SPAWN_PRIORITY_MAX; priority > 0; priority--) {
-        for (const struct job_lane *l = f->lanes[priority]; l != NULL; l = l->next) {
+        for (const struct job_lane *l = f->lanes[priority]; l != nullptr; l = l->next) {
             l->key.tenant->counted = 0;
         }
     }
     const uint64_t max = jobs_namespace_allowance(f, now_us);
     uint64_t count = 0;
     for (int priority = SPAWN_PRIORITY_MAX; priority > 0; priority--) {
-        for (const struct job_lane *l = f->lanes[priority]; l != NULL && count < max; l = l->next) {
+        for (const struct job_lane *l = f->lanes[priority]; l != nullptr && count < max;
+             l = l->next) {
             struct job_tenant *n = l->key.tenant;
             const uint64_t more =
                 smaller(jobs_tenant_allowance(n, f, now_us, horizon_us) - n->counted, l->count);
@@ -218,12 +219,12 @@ uint64_t jobs_startable(const struct job_function *f, uint64_t now_us, uint64_t 
 void jobs_usage_check(const struct job_table *t)
 {
     uint64_t jobs = 0, bytes = 0, file_bytes = 0;
-    for (const struct job_namespace *n = t->namespaces; n != NULL; n = n->hh.next) {
+    for (const struct job_namespace *n = t->namespaces; n != nullptr; n = n->hh.next) {
         CHECK(n->queued_bytes <= n->bytes);
         CHECK(n->input_file_bytes <= n->file_bytes);
         CHECK_IMPLIES(n->queued == 0, n->queued_bytes == 0);
-        CHECK_IMPLIES(n->jobs == 0, n->tenants == NULL);
-        CHECK_IMPLIES(n->jobs == 0 && n->uploads == 0, n->files == NULL);
+        CHECK_IMPLIES(n->jobs == 0, n->tenants == nullptr);
+        CHECK_IMPLIES(n->jobs == 0 && n->uploads == 0, n->files == nullptr);
         jobs += n->jobs;
         bytes += n->bytes;
         file_bytes += n->file_bytes;
@@ -231,5 +232,5 @@ void jobs_usage_check(const struct job_table *t)
     CHECK(jobs == HASH_COUNT(t->jobs));
     CHECK(bytes == t->bytes);
     CHECK(file_bytes == t->file_bytes);
-    CHECK((file_bytes == 0) == (t->payloads == NULL));
+    CHECK((file_bytes == 0) == (t->payloads == nullptr));
 }

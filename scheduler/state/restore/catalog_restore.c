@@ -70,7 +70,7 @@ static bool mode_is_restored(const struct merge *m, const struct state_node *n)
 {
     const struct catalog_machine *machine = catalog_machine_find(&m->saved, n->name);
     return m->kind != RESTORE_DATA && n->mode != NODE_MODE_NORMAL && n->until_ms == 0 &&
-           (machine == NULL || machine->state != MACHINE_LEAVING);
+           (machine == nullptr || machine->state != MACHINE_LEAVING);
 }
 
 /* A node without labels or a mode is admitted again when its agent connects. Its record would
@@ -82,7 +82,7 @@ static void nodes_edit(struct merge *m)
     for (size_t i = 0; i < m->backup.nodes_count; i++) {
         const struct state_node *n = &m->backup.nodes[i];
         const struct state_node plain = {.name = n->name, .index = m->own.index, .reason = ""};
-        if (catalog_node_find(m->cluster, n->name) == NULL &&
+        if (catalog_node_find(m->cluster, n->name) == nullptr &&
             (n->labels_count > 0 || mode_is_restored(m, n))) {
             LIST_ADD(nodes, plain);
         }
@@ -105,7 +105,7 @@ static void namespaces_edit(struct merge *m)
     for (size_t i = 0; i < m->out.namespaces_count; i++) {
         struct state_namespace *n = &m->out.namespaces[i];
         const struct access_namespace *saved = access_namespace_find(&m->saved.access, n->name);
-        if (saved == NULL) {
+        if (saved == nullptr) {
             continue;
         }
         n->is_private = n->is_private || saved->is_private;
@@ -128,7 +128,7 @@ static void secrets_edit(struct merge *m)
     LIST_BEGIN(secrets);
     for (size_t i = 0; i < m->backup.secrets_count; i++) {
         struct state_secret s = m->backup.secrets[i];
-        s.versions = joined(m, sizeof *s.versions, s.versions, s.versions_count, NULL, 0);
+        s.versions = joined(m, sizeof *s.versions, s.versions, s.versions_count, nullptr, 0);
         for (size_t k = 0; k < s.versions_count; k++) {
             s.versions[k].index = m->own.index;
         }
@@ -141,7 +141,7 @@ static void pools_edit(struct merge *m)
 {
     LIST_BEGIN(pools);
     LIST_ADD_IF(pools, own, true)
-    LIST_ADD_IF(pools, backup, catalog_pool_find(m->cluster, row->spec->name) == NULL)
+    LIST_ADD_IF(pools, backup, catalog_pool_find(m->cluster, row->spec->name) == nullptr)
     for (size_t i = m->own.pools_count; i < m->out.pools_count; i++) {
         struct state_pool *p = &m->out.pools[i];
         p->index = m->own.index;
@@ -184,11 +184,11 @@ static void schedule_edit(struct merge *m)
 {
     const struct backup_spec *own = m->cluster->backup, *saved = m->saved.backup;
     const bool same_ca = m->kind == RESTORE_SAME_CA;
-    if (saved == NULL || (own != NULL && m->kind == RESTORE_DATA)) {
+    if (saved == nullptr || (own != nullptr && m->kind == RESTORE_DATA)) {
         LIST_KEEP(backup);
         return;
     }
-    const bool scheduled = own != NULL && own->origin != BACKUP_BY_RESTORE;
+    const bool scheduled = own != nullptr && own->origin != BACKUP_BY_RESTORE;
     struct backup_spec k = scheduled ? *own : *saved;
     if (!scheduled) {
         const bool directory = strncmp(k.to, "file:", strlen("file:")) == 0;
@@ -208,8 +208,8 @@ static void schedule_edit(struct merge *m)
 static const char *hold_of(const struct merge *m)
 {
     const char *hold = m->cmd->command_restore.hold;
-    return hold != NULL && hold[0] != '\0' ? hold
-                                           : catalog_setting_find(&m->saved, HOLD_SETTING, "");
+    return hold != nullptr && hold[0] != '\0' ? hold
+                                              : catalog_setting_find(&m->saved, HOLD_SETTING, "");
 }
 
 /* This cluster's URLs win. A copy must neither page people, nor send the heartbeat of a cluster
@@ -222,8 +222,8 @@ static void webhooks_edit(struct merge *m)
     for (size_t i = 0; i < m->backup.webhooks_count; i++) {
         struct state_webhook w = m->backup.webhooks[i];
         enum webhook_kind kind = WEBHOOK_ALERTS;
-        if (status_is_ok(webhook_parse(w.name, &kind, NULL)) &&
-            m->cluster->webhooks.of[kind].url == NULL) {
+        if (status_is_ok(webhook_parse(w.name, &kind, nullptr)) &&
+            m->cluster->webhooks.of[kind].url == nullptr) {
             w.index = m->own.index;
             w.pause = m->kind == RESTORE_SAME_CA ? w.pause : WEBHOOK_UNTIL_SET;
             LIST_ADD(webhooks, w);
@@ -258,7 +258,7 @@ static struct status hold_add(struct merge *m, struct errmsg *msg)
 static bool is_private_in(const struct catalog *c, const char *space)
 {
     const struct access_namespace *n = access_namespace_find(&c->access, space);
-    return n != NULL && n->is_private;
+    return n != nullptr && n->is_private;
 }
 
 static struct status settings_add(struct merge *m, struct errmsg *msg)
@@ -305,7 +305,7 @@ static struct status nodes_add(struct merge *m, struct errmsg *msg)
     for (size_t i = 0; i < m->backup.nodes_count; i++) {
         const struct state_node *saved = &m->backup.nodes[i];
         struct catalog_node *n = catalog_node_find(&m->next, saved->name);
-        if (n == NULL) {
+        if (n == nullptr) {
             continue;
         }
         TRY(unless_limit(node_labels_put(&m->next, n, saved->labels, saved->labels_count, msg)));
@@ -326,10 +326,10 @@ static struct status machines_add(struct merge *m, struct errmsg *)
         struct catalog_pool *p = catalog_pool_find(&m->next, m->out.pools[i].spec->name);
         const struct catalog_machine *saved;
         DL_FOREACH(catalog_pool_find(&m->saved, p->name)->machines, saved) {
-            const bool certified =
-                m->kind == RESTORE_SAME_CA && pool_certificate_find(&m->next, saved->name) != NULL;
+            const bool certified = m->kind == RESTORE_SAME_CA &&
+                                   pool_certificate_find(&m->next, saved->name) != nullptr;
             if ((saved->joined_ms != 0 || certified) && saved->state != MACHINE_REMOVING &&
-                catalog_machine_find(&m->next, saved->name) == NULL) {
+                catalog_machine_find(&m->next, saved->name) == nullptr) {
                 struct catalog_machine *added = machine_add(
                     &m->next, p, saved->name, p->spec.managed ? MACHINE_STRAY : MACHINE_BOOTING);
                 added->generation = saved->generation;
@@ -345,14 +345,14 @@ static struct status machines_add(struct merge *m, struct errmsg *)
 static struct status images_add(struct merge *m, struct errmsg *msg)
 {
     TRY(unless_limit(images_import(&m->next.images, &m->backup, msg)));
-    for (const struct catalog_image *old = m->saved.images.images; old != NULL;
+    for (const struct catalog_image *old = m->saved.images.images; old != nullptr;
          old = old->hh.next) {
         struct catalog_image *i = images_find(&m->next.images, old->ref);
-        if (i == NULL || !image_is_saved(&i->spec)) {
+        if (i == nullptr || !image_is_saved(&i->spec)) {
             continue;
         }
         const struct catalog_image *own = images_find_saved(&m->cluster->images, &i->spec);
-        if (!image_has_owner(&m->saved, old) || (own != NULL && strcmp(own->ref, i->ref) != 0)) {
+        if (!image_has_owner(&m->saved, old) || (own != nullptr && strcmp(own->ref, i->ref) != 0)) {
             i->spec.saved_name = "";
         }
         i->used_ms = m->out.time_ms;
@@ -391,7 +391,7 @@ static struct status functions_domain_add(struct merge *m, struct errmsg *msg)
     const char *seen = catalog_setting_find(&m->saved, GATEWAY_DOMAIN_SETTING, "");
     char domain[CATALOG_TEXT_BYTES_MAX];
     (void)snprintf(domain, sizeof domain, "%.*s", (int)strcspn(seen, " "), seen);
-    return catalog_setting_find(&m->next, FUNCTIONS_DOMAIN_SETTING, NULL) != NULL
+    return catalog_setting_find(&m->next, FUNCTIONS_DOMAIN_SETTING, nullptr) != nullptr
                ? status_ok()
                : catalog_setting_put(&m->next, FUNCTIONS_DOMAIN_SETTING, domain, msg);
 }
@@ -401,7 +401,7 @@ static struct status functions_domain_add(struct merge *m, struct errmsg *msg)
 static struct status backups_protect(struct merge *m, struct errmsg *msg)
 {
     const struct backup_spec *own = m->cluster->backup, *saved = m->saved.backup;
-    if (m->kind == RESTORE_SAME_CA && own != NULL && saved != NULL &&
+    if (m->kind == RESTORE_SAME_CA && own != nullptr && saved != nullptr &&
         own->origin == BACKUP_BY_SECTION && backup_spec_equal(own, saved)) {
         return status_ok();
     }
@@ -498,7 +498,7 @@ static void replace(struct catalog *c, struct catalog *next, const struct state 
 struct status catalog_restore(struct catalog *c, const struct state *backup,
                               const struct command *cmd, struct errmsg *msg)
 {
-    CHECK(c->functions == NULL && c->secrets.secrets == NULL);
+    CHECK(c->functions == nullptr && c->secrets.secrets == nullptr);
     const enum restore_kind kind = (enum restore_kind)cmd->command_restore.kind;
     struct merge m = {.cmd = cmd,
                       .kind = kind,

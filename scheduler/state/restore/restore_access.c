@@ -36,7 +36,7 @@ static void certificates_edit(struct merge *m)
     LIST_ADD_IF(certificates, backup, same_ca)
     LIST_BEGIN(tokens);
     LIST_ADD_IF(tokens, backup,
-                same_ca && catalog_token_find(m->cluster, row->id) == NULL &&
+                same_ca && catalog_token_find(m->cluster, row->id) == nullptr &&
                     strcmp(row->role, role_name(ROLE_SCHEDULER)) != 0)
     LIST_ADD_IF(tokens, own, true)
     if (!same_ca || m->backup.pool_family_first == 0 ||
@@ -55,18 +55,18 @@ static void revocations_edit(struct merge *m)
 {
     const bool same_ca = m->kind == RESTORE_SAME_CA;
     LIST_BEGIN(revoked);
-    LIST_ADD_IF(revoked, backup, same_ca && revocation_find(m->cluster, row->what) == NULL)
+    LIST_ADD_IF(revoked, backup, same_ca && revocation_find(m->cluster, row->what) == nullptr)
     for (size_t i = 0; i < m->own.revoked_count; i++) {
         struct state_revoked r = m->own.revoked[i];
         const struct catalog_revoked *saved = revocation_find(&m->saved, r.what);
         /* The reason decides whether the record outlasts the removal of its scheduler. */
-        if (same_ca && saved != NULL && catalog_revocation_is_automatic(r.reason)) {
+        if (same_ca && saved != nullptr && catalog_revocation_is_automatic(r.reason)) {
             r.reason = saved->reason;
         }
         LIST_ADD(revoked, r);
     }
     LIST_BEGIN(given);
-    LIST_ADD_IF(given, backup, same_ca && revocation_find(m->cluster, row->key) == NULL)
+    LIST_ADD_IF(given, backup, same_ca && revocation_find(m->cluster, row->key) == nullptr)
     LIST_ADD_IF(given, own, true)
 }
 
@@ -76,9 +76,9 @@ static void roles_edit(struct merge *m)
     LIST_BEGIN(roles);
     LIST_ADD_IF(roles, backup,
                 m->with_access || (m->kind != RESTORE_DATA &&
-                                   access_role_find(&m->cluster->access, row->name) == NULL))
+                                   access_role_find(&m->cluster->access, row->name) == nullptr))
     LIST_ADD_IF(roles, own,
-                !m->with_access || access_role_find(&m->saved.access, row->name) == NULL)
+                !m->with_access || access_role_find(&m->saved.access, row->name) == nullptr)
 }
 
 static bool is_actor(const struct merge *m, const char *name)
@@ -91,17 +91,17 @@ static bool is_actor(const struct merge *m, const char *name)
 static bool actor_is_barred(const struct merge *m)
 {
     const struct access_user *u = access_user_find(&m->saved.access, m->actor);
-    return access_user_revoked(&m->saved, m->actor) || (u != NULL && u->suspended);
+    return access_user_revoked(&m->saved, m->actor) || (u != nullptr && u->suspended);
 }
 
 static bool has_joined(const struct catalog *c, const struct access_user *u)
 {
     const struct catalog_token *t = c->tokens;
-    while (t != NULL &&
+    while (t != nullptr &&
            (strcmp(t->used_by, u->name) != 0 || strcmp(t->role, role_name(ROLE_USER)) != 0)) {
         t = t->hh.next;
     }
-    return t != NULL || u->since_ms != 0 || u->invited_by[0] != '\0';
+    return t != nullptr || u->since_ms != 0 || u->invited_by[0] != '\0';
 }
 
 /* Whether somebody has joined this cluster under a name of the backup, and may be another
@@ -109,10 +109,10 @@ static bool has_joined(const struct catalog *c, const struct access_user *u)
 static bool is_namesake(const struct merge *m, const struct access_user *own)
 {
     const struct access_user *saved = access_user_find(&m->saved.access, own->name);
-    if (saved == NULL || own->link == NULL) {
-        return saved != NULL && has_joined(m->cluster, own);
+    if (saved == nullptr || own->link == nullptr) {
+        return saved != nullptr && has_joined(m->cluster, own);
     }
-    return saved->link == NULL || strcmp(own->link->issuer, saved->link->issuer) != 0 ||
+    return saved->link == nullptr || strcmp(own->link->issuer, saved->link->issuer) != 0 ||
            strcmp(own->link->subject, saved->link->subject) != 0;
 }
 
@@ -122,20 +122,21 @@ static void users_edit(struct merge *m)
 {
     LIST_BEGIN(users);
     LIST_ADD_IF(users, backup, true)
-    LIST_ADD_IF(users, own, access_user_find(&m->saved.access, row->name) == NULL)
+    LIST_ADD_IF(users, own, access_user_find(&m->saved.access, row->name) == nullptr)
     for (size_t i = 0; i < m->out.users_count; i++) {
         struct state_user *u = &m->out.users[i];
         const struct access_user *own = access_user_find(&m->cluster->access, u->name);
         if (is_actor(m, u->name)) {
-            u->emergency = (u->emergency && !actor_is_barred(m)) || (own != NULL && own->emergency);
+            u->emergency =
+                (u->emergency && !actor_is_barred(m)) || (own != nullptr && own->emergency);
             u->suspended = false;
         } else {
             u->emergency = u->emergency && i < m->backup.users_count;
-            const bool namesake = own != NULL && is_namesake(m, own);
+            const bool namesake = own != nullptr && is_namesake(m, own);
             m->namesakes += namesake;
-            u->suspended = u->suspended || namesake || (own != NULL && own->suspended);
+            u->suspended = u->suspended || namesake || (own != nullptr && own->suspended);
         }
-        if (own != NULL && own->emergency_ms > u->emergency_ms) {
+        if (own != nullptr && own->emergency_ms > u->emergency_ms) {
             u->emergency_ms = own->emergency_ms;
             u->emergency_reason = own->emergency_reason;
         }
@@ -145,7 +146,7 @@ static void users_edit(struct merge *m)
 static bool is_linked(const struct catalog *c, const char *name)
 {
     const struct access_user *u = access_user_find(&c->access, name);
-    return u != NULL && u->link != NULL;
+    return u != nullptr && u->link != nullptr;
 }
 
 /* This cluster's provider and logins are the newer. The backup's link of the actor would refuse
@@ -158,7 +159,7 @@ static void sso_edit(struct merge *m)
     }
     const struct state_sso none = {}, *saved = m->backup.sso;
     const struct state_sso *own = m->own.sso_count > 0 ? m->own.sso : &none;
-    struct state_sso s = sso_options_find(&m->cluster->access) != NULL ? *own : *saved;
+    struct state_sso s = sso_options_find(&m->cluster->access) != nullptr ? *own : *saved;
     s.index = m->own.index;
     s.users =
         joined(m, sizeof *s.users, own->users, own->users_count, saved->users, saved->users_count);
@@ -241,7 +242,7 @@ static struct status family_find(const struct merge *m, enum role role, const ch
     const char *serial = serial_find(m, role, name);
     (void)snprintf(family, SERIAL_FAMILY_DIGITS + 1, "%.*s", SERIAL_FAMILY_DIGITS,
                    serial_has_family(serial) ? serial : "");
-    for (const struct catalog_revoked *r = m->saved.revoked; r != NULL; r = r->hh.next) {
+    for (const struct catalog_revoked *r = m->saved.revoked; r != nullptr; r = r->hh.next) {
         if (strcmp(r->what, serial) == 0 || (family[0] != '\0' && serial_is_of(r->what, family))) {
             return status_fail(msg, STATUS_CONFLICT,
                                "the backup has revoked the certificate that %s %.63s uses: join "
@@ -256,33 +257,34 @@ static struct status family_find(const struct merge *m, enum role role, const ch
 static struct catalog_revoked *restored_revocation(const struct merge *m, const char *role,
                                                    const char *name)
 {
-    return catalog_revoked_find(m->cluster, role, name) == NULL
+    return catalog_revoked_find(m->cluster, role, name) == nullptr
                ? catalog_revoked_find(&m->next, role, name)
-               : NULL;
+               : nullptr;
 }
 
 /* A host that this cluster has admitted keeps its name, as if it had joined after the restore. A
  * revoked host that has merely connected has used no token here, and stays revoked. */
 static struct status hosts_keep(struct merge *m, struct errmsg *msg)
 {
-    for (const struct catalog_token *t = m->cluster->tokens; t != NULL; t = t->hh.next) {
+    for (const struct catalog_token *t = m->cluster->tokens; t != nullptr; t = t->hh.next) {
         struct catalog_revoked *r = restored_revocation(m, t->role, t->used_by);
-        if (r != NULL && t->used_family[0] != '\0' && strcmp(t->role, role_name(ROLE_USER)) != 0) {
+        if (r != nullptr && t->used_family[0] != '\0' &&
+            strcmp(t->role, role_name(ROLE_USER)) != 0) {
             memcpy(r->kept, t->used_family, sizeof r->kept);
         }
     }
-    for (const struct catalog_setting *s = m->cluster->schedulers; s != NULL; s = s->hh.next) {
+    for (const struct catalog_setting *s = m->cluster->schedulers; s != nullptr; s = s->hh.next) {
         struct catalog_revoked *r = restored_revocation(m, role_name(ROLE_SCHEDULER), s->key);
         char family[SERIAL_FAMILY_DIGITS + 1] = "";
         TRY(family_find(m, ROLE_SCHEDULER, s->key, family, msg));
-        if (r != NULL && family[0] == '\0') {
+        if (r != nullptr && family[0] == '\0') {
             return status_fail(msg, STATUS_CONFLICT,
                                "the backup has revoked certificates of scheduler %.63s, and the "
                                "leader cannot tell them from its current certificate: start or "
                                "remove that scheduler, and repeat the restore",
                                s->key);
         }
-        if (r != NULL) {
+        if (r != nullptr) {
             memcpy(r->kept, family, sizeof r->kept);
         }
     }
@@ -296,7 +298,7 @@ static struct status actor_keep(struct merge *m, struct errmsg *msg)
     char family[SERIAL_FAMILY_DIGITS + 1] = "";
     TRY(family_find(m, ROLE_USER, m->actor, family, msg));
     const struct catalog_revoked *r = restored_revocation(m, role_name(ROLE_USER), m->actor);
-    m->reissued = actor_is_barred(m) || (r != NULL && strcmp(r->kept, family) != 0) ||
+    m->reissued = actor_is_barred(m) || (r != nullptr && strcmp(r->kept, family) != 0) ||
                   (is_linked(&m->saved, m->actor) && !is_linked(m->cluster, m->actor));
     if (!m->reissued) {
         return status_ok();
@@ -320,11 +322,12 @@ static struct status actor_keep(struct merge *m, struct errmsg *msg)
 static bool has_binding(const struct access *a, const struct access_binding *like)
 {
     const struct access_user *u = access_user_find(a, like->user->name);
-    const struct access_holding *h = NULL;
-    if (u != NULL) {
+    const struct access_holding *h = nullptr;
+    if (u != nullptr) {
         HASH_FIND_STR(u->holdings, like->scope.text, h);
     }
-    for (const struct access_binding *b = h == NULL ? NULL : h->bindings; b != NULL; b = b->next) {
+    for (const struct access_binding *b = h == nullptr ? nullptr : h->bindings; b != nullptr;
+         b = b->next) {
         if (strcmp(b->role->name, like->role->name) == 0 && b->until_ms - 1 >= like->until_ms - 1) {
             return true;
         }
@@ -337,7 +340,7 @@ static void actor_bindings_add(struct merge *m)
 {
     const struct access *own = &m->cluster->access;
     const struct access_user *actor = access_user_find(own, m->actor);
-    for (const struct access_binding *b = own->of_cluster; b != NULL; b = b->cluster_next) {
+    for (const struct access_binding *b = own->of_cluster; b != nullptr; b = b->cluster_next) {
         const struct access_gift g = {.role = access_role_find(&m->next.access, b->role->name),
                                       .scope = b->scope,
                                       .until_ms = b->until_ms};
@@ -351,7 +354,7 @@ static void actor_bindings_add(struct merge *m)
 static const char *join_end_reason(const struct merge *m, const struct catalog_token *t)
 {
     const struct catalog_revoked *r = restored_revocation(m, role_name(ROLE_USER), t->by);
-    if (r != NULL && strcmp(r->kept, t->family) != 0) {
+    if (r != nullptr && strcmp(r->kept, t->family) != 0) {
         return "its creator's certificate was revoked";
     }
     return m->with_access && strcmp(t->role, role_name(ROLE_USER)) == 0
@@ -363,7 +366,7 @@ static const char *join_end_reason(const struct merge *m, const struct catalog_t
  * revoked host stays, since it is meant for the name's next holder. */
 static void revoked_tokens_end(struct merge *m)
 {
-    for (const struct catalog_revoked *r = m->cluster->revoked; r != NULL; r = r->hh.next) {
+    for (const struct catalog_revoked *r = m->cluster->revoked; r != nullptr; r = r->hh.next) {
         const char *user = access_actor(&(struct command){.by = r->what});
         if (r->kept[0] != '\0' && catalog_revocation_is_automatic(r->reason)) {
             continue;
@@ -373,14 +376,14 @@ static void revoked_tokens_end(struct merge *m)
             access_user_tokens_end(&m->next, user);
         }
     }
-    for (const struct catalog_token *t = m->cluster->tokens; t != NULL; t = t->hh.next) {
+    for (const struct catalog_token *t = m->cluster->tokens; t != nullptr; t = t->hh.next) {
         struct catalog_token *kept = catalog_token_find(&m->next, t->id);
-        if (kept != NULL && t->used_by[0] == '\0' && t->ended[0] == '\0') {
+        if (kept != nullptr && t->used_by[0] == '\0' && t->ended[0] == '\0') {
             (void)snprintf(kept->ended, sizeof kept->ended, "%s", join_end_reason(m, t));
         }
     }
-    for (const struct catalog_revoked *r = m->saved.revoked; r != NULL; r = r->hh.next) {
-        if (strchr(r->what, '/') == NULL) {
+    for (const struct catalog_revoked *r = m->saved.revoked; r != nullptr; r = r->hh.next) {
+        if (strchr(r->what, '/') == nullptr) {
             access_joins_revoke(&m->next, r->what);
         }
     }
@@ -390,11 +393,11 @@ static void revoked_tokens_end(struct merge *m)
 static bool creator_is_revoked(const struct merge *m, const struct catalog_token *t)
 {
     const struct catalog_revoked *r = restored_revocation(m, role_name(ROLE_USER), t->by);
-    if (r != NULL && (r->kept[0] == '\0' || strcmp(r->kept, t->family) != 0)) {
+    if (r != nullptr && (r->kept[0] == '\0' || strcmp(r->kept, t->family) != 0)) {
         return true;
     }
-    for (r = m->next.revoked; r != NULL; r = r->hh.next) {
-        if (serial_is_of(r->what, t->family) && revocation_find(m->cluster, r->what) == NULL) {
+    for (r = m->next.revoked; r != nullptr; r = r->hh.next) {
+        if (serial_is_of(r->what, t->family) && revocation_find(m->cluster, r->what) == nullptr) {
             return true;
         }
     }
@@ -405,11 +408,11 @@ static bool creator_is_revoked(const struct merge *m, const struct catalog_token
 static void pool_intruders_revoke(struct merge *m, const char *name)
 {
     const struct catalog_pool *pool = catalog_pool_find(m->cluster, name);
-    for (const struct catalog_machine *k = pool == NULL ? NULL : pool->machines; k != NULL;
+    for (const struct catalog_machine *k = pool == nullptr ? nullptr : pool->machines; k != nullptr;
          k = k->next) {
         const struct pool_certificate *own = pool_certificate_find(m->cluster, k->name),
                                       *kept = pool_certificate_find(&m->next, k->name);
-        if (own != NULL && kept != NULL && own->family == kept->family) {
+        if (own != nullptr && kept != nullptr && own->family == kept->family) {
             m->intruders += pool_certificate_end(&m->next, k->name);
         }
     }
@@ -423,7 +426,7 @@ static struct status intruder_revoke(struct merge *m, const struct catalog_token
     char what[sizeof t->role + sizeof t->used_by], family[SERIAL_FAMILY_DIGITS + 1];
     const struct catalog_setting *scheduler;
     HASH_FIND_STR(m->cluster->schedulers, t->used_by, scheduler);
-    if (strcmp(t->role, role_name(ROLE_SCHEDULER)) == 0 && scheduler != NULL &&
+    if (strcmp(t->role, role_name(ROLE_SCHEDULER)) == 0 && scheduler != nullptr &&
         t->ended[0] == '\0') {
         return status_fail(msg, STATUS_CONFLICT,
                            "scheduler %.63s joined with a token of user %.63s, whose certificate "
@@ -448,7 +451,7 @@ static struct status intruder_revoke(struct merge *m, const struct catalog_token
  * in the order of their creation, so one pass also reaches those whom an intruder has admitted. */
 static struct status intruders_revoke(struct merge *m, struct errmsg *msg)
 {
-    for (const struct catalog_token *t = m->cluster->tokens; t != NULL; t = t->hh.next) {
+    for (const struct catalog_token *t = m->cluster->tokens; t != nullptr; t = t->hh.next) {
         if (t->used_by[0] != '\0' && creator_is_revoked(m, t)) {
             TRY(intruder_revoke(m, t, msg));
         } else if (t->uses > 0 && creator_is_revoked(m, t)) {
@@ -481,19 +484,20 @@ static unsigned rights_ended(const struct merge *m)
 {
     const uint64_t now_ms = m->next.time_ms;
     unsigned count = 0;
-    for (const struct access_binding *b = m->cluster->access.bindings; b != NULL; b = b->hh.next) {
+    for (const struct access_binding *b = m->cluster->access.bindings; b != nullptr;
+         b = b->hh.next) {
         count += access_binding_live(b, now_ms) && !has_binding(&m->next.access, b);
     }
-    for (const struct access_token *k = m->cluster->access.tokens; k != NULL; k = k->hh.next) {
-        count +=
-            now_ms < k->until_ms && access_token_shown(&m->next.access, &k->hash, now_ms) == NULL;
+    for (const struct access_token *k = m->cluster->access.tokens; k != nullptr; k = k->hh.next) {
+        count += now_ms < k->until_ms &&
+                 access_token_shown(&m->next.access, &k->hash, now_ms) == nullptr;
     }
     return count;
 }
 
 static void warning_add(struct errmsg *msg, const char *verb, unsigned count, const char *what)
 {
-    if (count > 0 && msg != NULL) {
+    if (count > 0 && msg != nullptr) {
         const size_t used = strlen(msg->text);
         (void)snprintf(msg->text + used, sizeof msg->text - used, "%s%s %u of this cluster's %s",
                        used > 0 ? "; " : "", verb, count, what);
@@ -537,7 +541,7 @@ struct status restore_access_add(struct merge *m, struct errmsg *msg)
     if (m->kind != RESTORE_DATA) {
         private_rights_end(m);
     }
-    for (const struct catalog_revoked *r = m->next.revoked; r != NULL; r = r->hh.next) {
+    for (const struct catalog_revoked *r = m->next.revoked; r != nullptr; r = r->hh.next) {
         user_certificates_revoke(&m->next.access, r->what);
     }
     warning_write(m, msg);
@@ -554,7 +558,7 @@ struct status catalog_restore_check(const struct catalog *c, const struct comman
         return status_fail(msg, STATUS_INVALID, "kind %u of a restore is not known", kind);
     }
     if (kind == RESTORE_SAME_CA && !status_is_ok(access_may_give(c, access_actor(cmd), RIGHTS_ALL,
-                                                                 &access_cluster, 0, NULL))) {
+                                                                 &access_cluster, 0, nullptr))) {
         return status_fail(msg, STATUS_DENIED,
                            "this restore replaces the cluster's access rules, so it needs the role "
                            "root without an expiry, or a break-glass user in an emergency");

@@ -23,8 +23,8 @@ void attempt_records_add(struct state_job *job, struct arena *a, const struct co
             records[count++] = job->records[k];
         }
     }
-    const bool quotes = f->code != STATUS_OK && spec != NULL && !spec_is_sensitive(spec);
-    const char *message = quotes && f->message != NULL ? f->message : "";
+    const bool quotes = f->code != STATUS_OK && spec != nullptr && !spec_is_sensitive(spec);
+    const char *message = quotes && f->message != nullptr ? f->message : "";
     records[count++] = (struct attempt_record){
         .attempt = f->attempt,
         .code = f->code,
@@ -41,10 +41,10 @@ void attempt_records_add(struct state_job *job, struct arena *a, const struct co
 struct bytes attempt_records_log(const struct command_finish *f, const struct function_spec *spec,
                                  struct share_use bytes)
 {
-    const bool keeps = spec != NULL && !spec_is_sensitive(spec) &&
+    const bool keeps = spec != nullptr && !spec_is_sensitive(spec) &&
                        f->log.size <= LOG_TAIL_BYTES_MAX &&
                        share_fits(bytes, ATTEMPT_RECORDS_STATE_BYTES);
-    return keeps ? f->log : bytes_of(NULL, 0);
+    return keeps ? f->log : bytes_of(nullptr, 0);
 }
 
 const struct attempt_record *attempt_record_find(const struct state_job *job, uint32_t attempt)
@@ -54,5 +54,5 @@ const struct attempt_record *attempt_record_find(const struct state_job *job, ui
             return &job->records[k];
         }
     }
-    return NULL;
+    return nullptr;
 }

@@ -5,7 +5,7 @@
 
 static bool is_given(const char *lease)
 {
-    return lease != NULL && lease[0] != '\0';
+    return lease != nullptr && lease[0] != '\0';
 }
 
 struct status deploy_lease_qualify(const char *object, const char *lease, struct name *out,
@@ -28,7 +28,7 @@ struct status deploy_lease_check(const char *kind, const char *object, const str
         return status_ok();
     }
     TRY(deploy_lease_qualify(object, lease, &qualified, msg));
-    return has == NULL || has->text[0] != '\0'
+    return has == nullptr || has->text[0] != '\0'
                ? status_ok()
                : status_fail(msg, STATUS_CONFLICT,
                              "%s %s is permanent, and cannot get a lease; choose another name, or "

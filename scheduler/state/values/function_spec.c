@@ -35,7 +35,7 @@ uint32_t spec_priority(const struct function_spec *spec)
 
 bool spec_is_sensitive(const struct function_spec *spec)
 {
-    return spec->data_class != NULL && strcmp(spec->data_class, "phi") == 0;
+    return spec->data_class != nullptr && strcmp(spec->data_class, "phi") == 0;
 }
 
 /* ---- Its size, made from its rows like the codec, so that no field can be left out. ---- */
@@ -43,7 +43,7 @@ bool spec_is_sensitive(const struct function_spec *spec)
 #define ROW_BYTES_U32(name)
 #define ROW_BYTES_U64(name)
 #define ROW_BYTES_BOOL(name)
-#define ROW_BYTES_STR(name) n += m->name == NULL ? 0 : strlen(m->name);
+#define ROW_BYTES_STR(name) n += m->name == nullptr ? 0 : strlen(m->name);
 #define ROW_BYTES_BYTES(name) n += m->name.size;
 #define ROW_BYTES_F(kind, name) ROW_BYTES_##kind(name)
 #define ROW_BYTES_L(type, name)                                                                    \

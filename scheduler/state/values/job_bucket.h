@@ -5,7 +5,6 @@
 #ifndef SCHEDULER_STATE_VALUES_JOB_BUCKET_H
 #define SCHEDULER_STATE_VALUES_JOB_BUCKET_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Tokens for a rate: starts a second, in millionths. */

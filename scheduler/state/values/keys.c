@@ -36,7 +36,7 @@ struct data_key *keys_find(const struct key_table *t, uint32_t id)
             return &t->items[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 uint32_t keys_next(const struct key_table *t)
@@ -82,7 +82,7 @@ struct status keys_put(struct key_table *t, uint32_t cluster_version, uint64_t i
     TRY(put_check(put, msg));
     if (put->rewrap) {
         struct data_key *known = keys_find(t, put->key);
-        if (known == NULL) {
+        if (known == nullptr) {
             return status_fail(msg, STATUS_NOT_FOUND, "there is no data key %u", put->key);
         }
         wrapped_set(known, put);
@@ -104,7 +104,7 @@ struct status keys_put(struct key_table *t, uint32_t cluster_version, uint64_t i
 
 const struct data_key *keys_current(const struct key_table *t)
 {
-    return t->count == 0 ? NULL : &t->items[t->count - 1];
+    return t->count == 0 ? nullptr : &t->items[t->count - 1];
 }
 
 void keys_close(struct key_table *t)
@@ -127,7 +127,7 @@ struct status keys_export(const struct key_table *t, struct arena *a, struct sta
 {
     s->keys_count = t->count;
     s->keys = arena_zalloc(a, t->count, sizeof s->keys[0]);
-    if (s->keys == NULL) {
+    if (s->keys == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     for (size_t i = 0; i < t->count; i++) {

@@ -28,7 +28,7 @@ struct status lease_term_set(struct lease_term *t, uint64_t term, struct bytes k
     lease_term_close(t);
     t->term = term;
     if (count > 0) {
-        (void)mem_must(status_is_ok(buffer_append(&t->kept, kept.data, kept.size)) ? t : NULL);
+        (void)mem_must(status_is_ok(buffer_append(&t->kept, kept.data, kept.size)) ? t : nullptr);
         qsort(t->kept.data, count, LEASE_KEPT_BYTES, kept_compare);
     }
     return status_ok();
@@ -48,5 +48,5 @@ bool lease_term_admits(const struct lease_term *t, struct id128 invocation, uint
     lease_kept_encode(invocation, attempt_term, entry);
     return attempt_term >= t->term ||
            (t->kept.size > 0 && bsearch(entry, t->kept.data, t->kept.size / LEASE_KEPT_BYTES,
-                                        LEASE_KEPT_BYTES, kept_compare) != NULL);
+                                        LEASE_KEPT_BYTES, kept_compare) != nullptr);
 }

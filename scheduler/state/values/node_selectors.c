@@ -47,7 +47,7 @@ static struct status selector_check(const char *text, struct errmsg *msg)
 {
     const char *equals = strchr(text, '=');
     struct name name;
-    if (equals != NULL) {
+    if (equals != nullptr) {
         TRY(name_parse("label", text, (size_t)(equals - text), &name, msg));
         return label_check(name.text, equals + 1, msg);
     }

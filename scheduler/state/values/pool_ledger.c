@@ -43,8 +43,9 @@ static size_t named_count(const struct pool_ledger *l, uint32_t month)
 struct pool_record *pool_ledger_get(struct pool_ledger *l, uint32_t month, const char *pool)
 {
     struct pool_record key = {.month = month};
-    const bool is_named = status_is_ok(name_parse("pool", pool, strlen(pool), &key.name, NULL)) &&
-                          (has(l, &key) || named_count(l, month) < POOL_LEDGER_NAMED_MAX);
+    const bool is_named =
+        status_is_ok(name_parse("pool", pool, strlen(pool), &key.name, nullptr)) &&
+        (has(l, &key) || named_count(l, month) < POOL_LEDGER_NAMED_MAX);
     if (!is_named) {
         key.name = (struct name){.text = ""};
     }

@@ -25,8 +25,8 @@ struct status port_range_parse(const char *text, struct port_range *out, struct 
     }
     const char *dash = text + strspn(text, digits);
     const bool shaped = *dash == '-' && dash[1 + strspn(dash + 1, digits)] == '\0';
-    const unsigned long first = shaped ? strtoul(text, NULL, 10) : 0;
-    const unsigned long last = shaped ? strtoul(dash + 1, NULL, 10) : 0;
+    const unsigned long first = shaped ? strtoul(text, nullptr, 10) : 0;
+    const unsigned long last = shaped ? strtoul(dash + 1, nullptr, 10) : 0;
     if (first < PORT_MIN || last < first || last > UINT16_MAX || last - first >= PORT_RANGE_MAX) {
         return status_fail(msg, STATUS_INVALID,
                            "write none, or a range such as " PORT_RANGE_DEFAULT
@@ -60,7 +60,7 @@ void port_table_close(struct port_table *t)
 {
     struct port_entry *e = t->entries;
     HASH_CLEAR(hh, t->entries);
-    for (struct port_entry *next; e != NULL; e = next) {
+    for (struct port_entry *next; e != nullptr; e = next) {
         next = e->hh.next;
         mem_free(e);
     }
@@ -68,7 +68,7 @@ void port_table_close(struct port_table *t)
 
 uint32_t port_table_find(const struct port_table *t, struct port_range range, const char *function)
 {
-    for (const struct port_entry *e = t->entries; e != NULL; e = e->hh.next) {
+    for (const struct port_entry *e = t->entries; e != nullptr; e = e->hh.next) {
         if (e->freed_ms == 0 && strcmp(e->function, function) == 0) {
             return range_has(range, e->port) ? e->port : 0;
         }
@@ -104,7 +104,7 @@ static size_t common_prefix_size(const char *a, const char *b)
 static bool is_nearer(const struct port_entry *e, const struct port_entry *best,
                       const char *function)
 {
-    return best == NULL ||
+    return best == nullptr ||
            common_prefix_size(e->function, function) > common_prefix_size(best->function, function);
 }
 
@@ -117,18 +117,18 @@ static struct survey survey_of(const struct port_table *t, struct port_range ran
     qname_namespace(function, &space);
     for (uint32_t port = range.first; range_has(range, port); port++) {
         const struct port_entry *e = entry_find(t, port);
-        if (e == NULL) {
+        if (e == nullptr) {
             s.unused = s.unused == 0 ? port : s.unused;
             continue;
         }
         if (is_taken(e, now_ms)) {
             s.taken.total++;
             s.taken.own += is_of_namespace(e, space.text);
-        } else if (s.oldest == NULL || e->freed_ms < s.oldest->freed_ms) {
+        } else if (s.oldest == nullptr || e->freed_ms < s.oldest->freed_ms) {
             s.oldest = e;
         }
         if (e->freed_ms != 0 && strcmp(e->function, function) == 0 &&
-            (s.former == NULL || e->freed_ms >= s.former->freed_ms)) {
+            (s.former == nullptr || e->freed_ms >= s.former->freed_ms)) {
             s.former = e;
         }
         const bool is_of_owner = e->run_owner[0] != '\0' &&
@@ -146,13 +146,13 @@ struct status port_table_choose(const struct port_table *t, struct port_range ra
                                 struct errmsg *msg)
 {
     const struct survey s = survey_of(t, range, user, now_ms);
-    const bool may_return = s.former != NULL && port_table_find(t, range, user.function) == 0;
+    const bool may_return = s.former != nullptr && port_table_find(t, range, user.function) == 0;
     const struct port_entry *former = may_return ? s.former : s.of_run;
-    if (former != NULL && is_taken(former, now_ms)) {
+    if (former != nullptr && is_taken(former, now_ms)) {
         *out = former->port;
         return status_ok();
     }
-    if (s.unused == 0 && s.oldest == NULL) {
+    if (s.unused == 0 && s.oldest == nullptr) {
         return status_fail(msg, STATUS_LIMIT,
                            "all ports of functions.ports are taken, or were freed in the last 24 "
                            "hours");
@@ -164,7 +164,7 @@ struct status port_table_choose(const struct port_table *t, struct port_range ra
                            "ports that were freed in the last 24 hours",
                            (unsigned)s.taken.own, range.count);
     }
-    *out = former != NULL ? former->port : s.unused != 0 ? s.unused : s.oldest->port;
+    *out = former != nullptr ? former->port : s.unused != 0 ? s.unused : s.oldest->port;
     return status_ok();
 }
 
@@ -180,7 +180,7 @@ static struct status record_check(uint32_t port, const char *function, struct er
 static void entry_put(struct port_table *t, uint32_t port, struct port_user user, uint64_t freed_ms)
 {
     struct port_entry *e = entry_find(t, port);
-    if (e == NULL) {
+    if (e == nullptr) {
         e = mem_must(mem_zalloc(1, sizeof *e));
         e->port = port;
         HASH_ADD(hh, t->entries, port, sizeof e->port, e);
@@ -195,7 +195,7 @@ struct status port_table_put(struct port_table *t, const char *function, uint32_
 {
     TRY(record_check(port, function, msg));
     const struct port_entry *e = entry_find(t, port);
-    if (e != NULL && e->freed_ms == 0 && strcmp(e->function, function) != 0) {
+    if (e != nullptr && e->freed_ms == 0 && strcmp(e->function, function) != 0) {
         return status_fail(msg, STATUS_CONFLICT, "another function has the port %u", port);
     }
     const struct port_user user = {.function = function, .run_owner = ""};
@@ -206,7 +206,7 @@ struct status port_table_put(struct port_table *t, const char *function, uint32_
 
 void port_table_release(struct port_table *t, struct port_user user, uint64_t now_ms)
 {
-    for (struct port_entry *e = t->entries; e != NULL; e = e->hh.next) {
+    for (struct port_entry *e = t->entries; e != nullptr; e = e->hh.next) {
         if (e->freed_ms == 0 && strcmp(e->function, user.function) == 0) {
             entry_put(t, e->port, user, now_ms > 0 ? now_ms : 1);
         }
@@ -215,7 +215,7 @@ void port_table_release(struct port_table *t, struct port_user user, uint64_t no
 
 void port_table_forget_namespace(struct port_table *t, const char *space)
 {
-    for (struct port_entry *e = t->entries; e != NULL; e = e->hh.next) {
+    for (struct port_entry *e = t->entries; e != nullptr; e = e->hh.next) {
         if (is_of_namespace(e, space)) {
             e->function[0] = '\0';
         }
@@ -227,10 +227,10 @@ void port_table_forget_namespace(struct port_table *t, const char *space)
 struct status port_table_export(const struct port_table *t, struct arena *a, struct state *out)
 {
     out->ports = arena_zalloc(a, HASH_COUNT(t->entries) + 1, sizeof out->ports[0]);
-    if (out->ports == NULL) {
+    if (out->ports == nullptr) {
         return status_of(STATUS_NOMEM);
     }
-    for (const struct port_entry *e = t->entries; e != NULL; e = e->hh.next) {
+    for (const struct port_entry *e = t->entries; e != nullptr; e = e->hh.next) {
         out->ports[out->ports_count++] = (struct state_port){.port = e->port,
                                                              .function = e->function,
                                                              .freed_ms = e->freed_ms,
@@ -244,7 +244,7 @@ struct status port_table_import(struct port_table *t, const struct state *s, str
     for (size_t i = 0; i < s->ports_count; i++) {
         const struct state_port *r = &s->ports[i];
         TRY(record_check(r->port, r->function, msg));
-        const struct port_user user = {r->function, r->run_owner != NULL ? r->run_owner : ""};
+        const struct port_user user = {r->function, r->run_owner != nullptr ? r->run_owner : ""};
         entry_put(t, r->port, user, r->freed_ms);
     }
     return status_ok();
@@ -252,7 +252,7 @@ struct status port_table_import(struct port_table *t, const struct state *s, str
 
 uint64_t port_table_digest(const struct port_table *t, uint64_t h)
 {
-    for (const struct port_entry *e = t->entries; e != NULL; e = e->hh.next) {
+    for (const struct port_entry *e = t->entries; e != nullptr; e = e->hh.next) {
         const uint64_t numbers[] = {e->port, e->freed_ms};
         h = hash_fnv1a(h, numbers, sizeof numbers);
         h = hash_fnv1a(h, e->function, strlen(e->function) + 1);

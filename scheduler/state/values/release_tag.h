@@ -4,7 +4,6 @@
 #ifndef SCHEDULER_STATE_VALUES_RELEASE_TAG_H
 #define SCHEDULER_STATE_VALUES_RELEASE_TAG_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* All zeros: no side has been chosen. */

@@ -31,7 +31,7 @@ bool sso_url_is_loopback(const char *url)
 bool sso_url_is_safe(const char *url)
 {
     static const char https[] = "https://";
-    return is_printable(url, '!') && strchr(url, '#') == NULL &&
+    return is_printable(url, '!') && strchr(url, '#') == nullptr &&
            (sso_url_is_loopback(url) ||
             (strncmp(url, https, strlen(https)) == 0 && strcspn(url + strlen(https), "/?") > 0));
 }
@@ -46,10 +46,10 @@ static struct status text_check(const char *value, struct errmsg *msg)
 
 static struct status issuer_check(const char *value, struct errmsg *msg)
 {
-    if (strstr(value, "/.well-known/") != NULL) {
+    if (strstr(value, "/.well-known/") != nullptr) {
         return status_fail(msg, STATUS_INVALID, "give the URL without /.well-known/...");
     }
-    return sso_url_is_safe(value) && strpbrk(value, "?@") == NULL
+    return sso_url_is_safe(value) && strpbrk(value, "?@") == nullptr
                ? status_ok()
                : status_fail(msg, STATUS_INVALID,
                              "must be an https URL without a user or a query; http works only on "
@@ -59,7 +59,7 @@ static struct status issuer_check(const char *value, struct errmsg *msg)
 static struct status url_check(const char *value, struct errmsg *msg)
 {
     return sso_url_is_safe(value) && !sso_url_is_loopback(value) &&
-                   strpbrk(value, "?@\\") == NULL && value[strlen(value) - 1] != '/'
+                   strpbrk(value, "?@\\") == nullptr && value[strlen(value) - 1] != '/'
                ? status_ok()
                : status_fail(msg, STATUS_INVALID,
                              "must be the dashboard's address without a final slash, such as "
@@ -68,8 +68,8 @@ static struct status url_check(const char *value, struct errmsg *msg)
 
 static struct status ca_check(const char *value, struct errmsg *msg)
 {
-    return strstr(value, "-----BEGIN CERTIFICATE-----") != NULL &&
-                   strstr(value, "PRIVATE KEY") == NULL
+    return strstr(value, "-----BEGIN CERTIFICATE-----") != nullptr &&
+                   strstr(value, "PRIVATE KEY") == nullptr
                ? status_ok()
                : status_fail(msg, STATUS_INVALID, "must hold PEM certificates and no private key");
 }
@@ -78,7 +78,7 @@ static struct status port_check(const char *value, struct errmsg *msg)
 {
     uint64_t port = 0;
     return value[strspn(value, "0123456789")] == '\0' &&
-                   status_is_ok(unit_parse(UNIT_COUNT, value, strlen(value), &port, NULL)) &&
+                   status_is_ok(unit_parse(UNIT_COUNT, value, strlen(value), &port, nullptr)) &&
                    port >= 1024 && port <= UINT16_MAX
                ? status_ok()
                : status_fail(msg, STATUS_INVALID, "must be between 1024 and 65535");
@@ -140,14 +140,14 @@ const char *sso_option_key(enum sso_option option)
 
 const char *sso_option_get(const struct sso_options *o, enum sso_option option)
 {
-    return o->values[option] != NULL ? o->values[option] : rows[option].fallback;
+    return o->values[option] != nullptr ? o->values[option] : rows[option].fallback;
 }
 
 uint64_t sso_option_ms(const struct sso_options *o, enum sso_option option)
 {
     const char *value = sso_option_get(o, option);
     uint64_t ms = 0;
-    return status_is_ok(unit_parse(UNIT_DURATION, value, strlen(value), &ms, NULL)) ? ms : 0;
+    return status_is_ok(unit_parse(UNIT_DURATION, value, strlen(value), &ms, nullptr)) ? ms : 0;
 }
 
 void sso_redirect_uri(const struct sso_options *o, bool dashboard, char out[SSO_REDIRECT_BYTES])
@@ -172,7 +172,7 @@ struct status sso_options_put(struct sso_options *o, const char *key, const char
     }
     TRY(value[0] == '\0' ? status_ok() : status_prefix(msg, rows[i].check(value, msg), "%s", key));
     mem_free(o->values[i]);
-    o->values[i] = value[0] == '\0' ? NULL : mem_must(mem_strdup(value));
+    o->values[i] = value[0] == '\0' ? nullptr : mem_must(mem_strdup(value));
     return status_ok();
 }
 
@@ -188,9 +188,10 @@ bool sso_options_same_policy(const struct sso_options *a, const struct sso_optio
 
 struct sso_options sso_options_copy(const struct sso_options *from)
 {
-    struct sso_options copy = {{NULL}};
+    struct sso_options copy = {{nullptr}};
     for (size_t i = 0; i < SSO_OPTION_COUNT_; i++) {
-        copy.values[i] = from->values[i] == NULL ? NULL : mem_must(mem_strdup(from->values[i]));
+        copy.values[i] =
+            from->values[i] == nullptr ? nullptr : mem_must(mem_strdup(from->values[i]));
     }
     return copy;
 }
@@ -198,10 +199,10 @@ struct sso_options sso_options_copy(const struct sso_options *from)
 void sso_options_close(struct sso_options *o)
 {
     for (size_t i = 0; i < SSO_OPTION_COUNT_; i++) {
-        if (o->values[i] != NULL) {
+        if (o->values[i] != nullptr) {
             mem_wipe(o->values[i], strlen(o->values[i]));
         }
         mem_free(o->values[i]);
-        o->values[i] = NULL;
+        o->values[i] = nullptr;
     }
 }

@@ -6,7 +6,6 @@
 
 #include "common/status.h"
 
-#include <stdbool.h>
 #include <stdint.h>
 
 enum {

@@ -83,7 +83,7 @@ static bool first_remove(struct usage_ledger *l, struct ledger_month *m, struct 
     m->named -= f->name.text[0] != '\0';
     l->functions--;
     mem_free(f);
-    if (n->functions != NULL) {
+    if (n->functions != nullptr) {
         return true;
     }
     HASH_DEL(m->namespaces, n);
@@ -93,26 +93,26 @@ static bool first_remove(struct usage_ledger *l, struct ledger_month *m, struct 
 
 static void month_clear(struct usage_ledger *l, struct ledger_month *m)
 {
-    while (m->namespaces != NULL) {
+    while (m->namespaces != nullptr) {
         (void)first_remove(l, m, m->namespaces);
     }
 }
 
 void usage_ledger_free(struct usage_ledger **l)
 {
-    for (unsigned k = 0; *l != NULL && k < LEDGER_MONTHS; k++) {
+    for (unsigned k = 0; *l != nullptr && k < LEDGER_MONTHS; k++) {
         month_clear(*l, &(*l)->months[k]);
     }
-    if (*l != NULL) {
+    if (*l != nullptr) {
         pool_ledger_close(&(*l)->pools);
     }
     mem_free(*l);
-    *l = NULL;
+    *l = nullptr;
 }
 
 void usage_ledger_expire(struct usage_ledger *l, uint64_t now_ms)
 {
-    if (l == NULL || now_ms < l->expiry_ms) {
+    if (l == nullptr || now_ms < l->expiry_ms) {
         return;
     }
     l->expiry_ms = ledger_month_begin_ms(ledger_month_of(now_ms) + 1);
@@ -130,21 +130,21 @@ void usage_ledger_expire(struct usage_ledger *l, uint64_t now_ms)
 static struct name key_of(const char *text)
 {
     struct name key;
-    return status_is_ok(name_parse("name", text, strlen(text), &key, NULL))
+    return status_is_ok(name_parse("name", text, strlen(text), &key, nullptr))
                ? key
                : (struct name){.text = ""};
 }
 
 static struct usage_ledger *ledger_get(struct usage_ledger **l)
 {
-    *l = *l != NULL ? *l : mem_must(mem_zalloc(1, sizeof **l));
+    *l = *l != nullptr ? *l : mem_must(mem_zalloc(1, sizeof **l));
     return *l;
 }
 
 const struct ledger_month *usage_ledger_find(const struct usage_ledger *l, uint32_t month)
 {
-    const struct ledger_month *m = l == NULL ? NULL : &l->months[month % LEDGER_MONTHS];
-    return m != NULL && m->number == month && m->namespaces != NULL ? m : NULL;
+    const struct ledger_month *m = l == nullptr ? nullptr : &l->months[month % LEDGER_MONTHS];
+    return m != nullptr && m->number == month && m->namespaces != nullptr ? m : nullptr;
 }
 
 static struct ledger_month *month_get(struct usage_ledger *l, uint32_t month)
@@ -169,12 +169,12 @@ static struct ledger_namespace *namespace_find(const struct ledger_month *m,
 static struct ledger_namespace *namespace_get(struct ledger_month *m, struct ledger_owner owner)
 {
     struct ledger_namespace *n = namespace_find(m, &owner);
-    if (n == NULL &&
+    if (n == nullptr &&
         (owner.name.text[0] == '\0' || HASH_COUNT(m->namespaces) >= LEDGER_NAMESPACES_MAX)) {
         owner = (struct ledger_owner){.created_ms = 0};
         n = namespace_find(m, &owner);
     }
-    if (n == NULL) {
+    if (n == nullptr) {
         n = mem_must(mem_zalloc(1, sizeof *n));
         n->owner = owner;
         HASH_ADD(hh, m->namespaces, owner, sizeof n->owner, n);
@@ -203,11 +203,11 @@ static void function_add(const struct place *p, struct name name,
     struct ledger_namespace *n = namespace_get(p->month, p->owner);
     struct ledger_function *f;
     HASH_FIND_STR(n->functions, name.text, f);
-    if (f == NULL && !may_name(p, n)) {
+    if (f == nullptr && !may_name(p, n)) {
         name = (struct name){.text = ""};
         HASH_FIND_STR(n->functions, name.text, f);
     }
-    if (f == NULL) {
+    if (f == nullptr) {
         f = mem_must(mem_zalloc(1, sizeof *f));
         f->name = name;
         HASH_ADD_STR(n->functions, name.text, f);
@@ -220,7 +220,7 @@ static void function_add(const struct place *p, struct name name,
 void usage_ledger_add(struct usage_ledger **l, uint32_t month, const char *function,
                       uint64_t created_ms, const struct ledger_amounts *amounts)
 {
-    const char *slash = strchr(function, '/'), *name = slash == NULL ? function : slash + 1;
+    const char *slash = strchr(function, '/'), *name = slash == nullptr ? function : slash + 1;
     struct name space;
     qname_namespace(function, &space);
     struct place p = {.ledger = ledger_get(l), .owner = {key_of(space.text), created_ms}};
@@ -293,13 +293,14 @@ static bool month_export(const struct ledger_month *m, size_t *left, struct aren
     out->month = m->number;
     out->namespaces =
         arena_zalloc(a, namespaces < *left ? namespaces : *left, sizeof out->namespaces[0]);
-    if (out->namespaces == NULL) {
+    if (out->namespaces == nullptr) {
         return false;
     }
-    for (const struct ledger_namespace *n = m->namespaces; n != NULL && *left > 0; n = n->hh.next) {
+    for (const struct ledger_namespace *n = m->namespaces; n != nullptr && *left > 0;
+         n = n->hh.next) {
         const size_t count = HASH_COUNT(n->functions) < *left ? HASH_COUNT(n->functions) : *left;
         struct usage_function *functions = arena_zalloc(a, count, sizeof *functions);
-        if (functions == NULL) {
+        if (functions == nullptr) {
             return false;
         }
         const struct ledger_function *f = n->functions;
@@ -321,9 +322,9 @@ static bool months_export(const struct usage_ledger *l, size_t functions_max, st
 {
     *out = (struct command_usage){.counted_ms = l->counted_ms,
                                   .months = arena_zalloc(a, LEDGER_MONTHS, sizeof out->months[0])};
-    bool done = out->months != NULL;
+    bool done = out->months != nullptr;
     for (unsigned k = 0; k < LEDGER_MONTHS && functions_max > 0 && done; k++) {
-        done = l->months[k].namespaces == NULL ||
+        done = l->months[k].namespaces == nullptr ||
                month_export(&l->months[k], &functions_max, a, &out->months[out->months_count++]);
     }
     return done;
@@ -337,7 +338,7 @@ static const char *text_keep(struct arena *a, const char *text)
 void usage_ledger_take(struct usage_ledger *l, size_t functions_max, struct arena *a,
                        struct command_usage *out)
 {
-    (void)mem_must(months_export(l, functions_max, a, out) ? out : NULL);
+    (void)mem_must(months_export(l, functions_max, a, out) ? out : nullptr);
     for (size_t i = 0; i < out->months_count; i++) {
         struct ledger_month *m = &l->months[out->months[i].month % LEDGER_MONTHS];
         for (size_t k = 0; k < out->months[i].namespaces_count; k++) {
@@ -362,17 +363,18 @@ static struct usage_pool pool_export(const struct pool_record *r)
 static bool pools_export(const struct pool_ledger *l, struct arena *a, struct state *out)
 {
     out->pool_usage = arena_zalloc(a, l->count + 1, sizeof *out->pool_usage);
-    out->pool_usage_count = out->pool_usage != NULL ? l->count : 0;
+    out->pool_usage_count = out->pool_usage != nullptr ? l->count : 0;
     for (size_t i = 0; i < out->pool_usage_count; i++) {
         out->pool_usage[i] = pool_export(&l->records[i]);
     }
-    return out->pool_usage != NULL;
+    return out->pool_usage != nullptr;
 }
 
 struct status usage_ledger_export(const struct usage_ledger *l, struct arena *a, struct state *out)
 {
     struct command_usage all = {.counted_ms = 0};
-    if (l != NULL && (!months_export(l, SIZE_MAX, a, &all) || !pools_export(&l->pools, a, out))) {
+    if (l != nullptr &&
+        (!months_export(l, SIZE_MAX, a, &all) || !pools_export(&l->pools, a, out))) {
         return status_of(STATUS_NOMEM);
     }
     out->usage = all.months;
@@ -397,7 +399,7 @@ void usage_ledger_import(struct usage_ledger **l, const struct state *s)
 static double weight_of(const struct ledger_namespace *n)
 {
     double weight = 0;
-    for (const struct ledger_function *f = n->functions; f != NULL; f = f->hh.next) {
+    for (const struct ledger_function *f = n->functions; f != nullptr; f = f->hh.next) {
         for (unsigned v = 0; v < LEDGER_VALUES; v++) {
             weight += (double)f->amounts.values[v];
         }
@@ -408,14 +410,14 @@ static double weight_of(const struct ledger_namespace *n)
 static void namespace_restore(struct place p, const struct ledger_namespace *own)
 {
     struct ledger_namespace *saved = namespace_find(p.month, &own->owner);
-    if (saved != NULL && weight_of(saved) >= weight_of(own)) {
+    if (saved != nullptr && weight_of(saved) >= weight_of(own)) {
         return;
     }
-    for (bool more = saved != NULL; more;) {
+    for (bool more = saved != nullptr; more;) {
         more = first_remove(p.ledger, p.month, saved);
     }
     p.owner = own->owner;
-    for (const struct ledger_function *f = own->functions; f != NULL; f = f->hh.next) {
+    for (const struct ledger_function *f = own->functions; f != nullptr; f = f->hh.next) {
         function_add(&p, f->name, &f->amounts);
     }
 }
@@ -423,7 +425,7 @@ static void namespace_restore(struct place p, const struct ledger_namespace *own
 void usage_ledger_restore(struct usage_ledger **restored, const struct usage_ledger *own,
                           uint64_t now_ms)
 {
-    if (own == NULL) {
+    if (own == nullptr) {
         return;
     }
     struct place p = {.ledger = ledger_get(restored), .admitted = true};
@@ -433,9 +435,9 @@ void usage_ledger_restore(struct usage_ledger **restored, const struct usage_led
         pool_merge(restored, &record, now_ms);
     }
     for (const struct ledger_month *m = own->months; m < own->months + LEDGER_MONTHS; m++) {
-        if (m->namespaces != NULL && ledger_month_is_kept(m->number, now_ms)) {
+        if (m->namespaces != nullptr && ledger_month_is_kept(m->number, now_ms)) {
             p.month = month_get(p.ledger, m->number);
-            for (const struct ledger_namespace *n = m->namespaces; n != NULL; n = n->hh.next) {
+            for (const struct ledger_namespace *n = m->namespaces; n != nullptr; n = n->hh.next) {
                 namespace_restore(p, n);
             }
         }
@@ -444,8 +446,8 @@ void usage_ledger_restore(struct usage_ledger **restored, const struct usage_led
 
 uint64_t usage_ledger_bytes(const struct usage_ledger *l)
 {
-    uint64_t records = l == NULL ? 0 : l->functions + l->pools.count;
-    for (unsigned k = 0; l != NULL && k < LEDGER_MONTHS; k++) {
+    uint64_t records = l == nullptr ? 0 : l->functions + l->pools.count;
+    for (unsigned k = 0; l != nullptr && k < LEDGER_MONTHS; k++) {
         records += HASH_COUNT(l->months[k].namespaces);
     }
     return records * LEDGER_RECORD_BYTES_MAX;
@@ -453,7 +455,7 @@ uint64_t usage_ledger_bytes(const struct usage_ledger *l)
 
 uint64_t usage_ledger_digest(const struct usage_ledger *l, uint64_t h)
 {
-    if (l == NULL) {
+    if (l == nullptr) {
         return h;
     }
     h = l->counted_ms == 0 ? h : hash_fnv1a(h, &l->counted_ms, sizeof l->counted_ms);
@@ -464,11 +466,11 @@ uint64_t usage_ledger_digest(const struct usage_ledger *l, uint64_t h)
         h = hash_fnv1a(h, r->name.text, strlen(r->name.text) + 1);
     }
     for (const struct ledger_month *m = l->months; m < l->months + LEDGER_MONTHS; m++) {
-        for (const struct ledger_namespace *n = m->namespaces; n != NULL; n = n->hh.next) {
+        for (const struct ledger_namespace *n = m->namespaces; n != nullptr; n = n->hh.next) {
             const uint64_t numbers[] = {m->number, n->owner.created_ms, HASH_COUNT(n->functions)};
             h = hash_fnv1a(h, numbers, sizeof numbers);
             h = hash_fnv1a(h, n->owner.name.text, strlen(n->owner.name.text) + 1);
-            for (const struct ledger_function *f = n->functions; f != NULL; f = f->hh.next) {
+            for (const struct ledger_function *f = n->functions; f != nullptr; f = f->hh.next) {
                 h = hash_fnv1a(h, f->name.text, strlen(f->name.text) + 1);
                 h = hash_fnv1a(h, &f->amounts, sizeof f->amounts);
             }

@@ -47,8 +47,8 @@ struct status webhook_check(const char *url, const char *ca, struct errmsg *msg)
                            "the URL must be one line of ASCII without spaces, which begins with "
                            "https:// or http:// and a host");
     }
-    if (ca[0] != '\0' &&
-        (strstr(ca, "-----BEGIN CERTIFICATE-----") == NULL || strstr(ca, "PRIVATE KEY") != NULL)) {
+    if (ca[0] != '\0' && (strstr(ca, "-----BEGIN CERTIFICATE-----") == nullptr ||
+                          strstr(ca, "PRIVATE KEY") != nullptr)) {
         return status_fail(msg, STATUS_INVALID,
                            "the CA must hold PEM certificates and no private key");
     }
@@ -76,7 +76,7 @@ static void posted_add(struct webhook_table *t, const struct state_posted_alert 
 {
     struct posted_alert *p;
     HASH_FIND_STR(t->posted, from->id, p);
-    if (p != NULL || HASH_COUNT(t->posted) >= POSTED_ALERTS_MAX ||
+    if (p != nullptr || HASH_COUNT(t->posted) >= POSTED_ALERTS_MAX ||
         strlen(from->id) >= sizeof p->id) {
         return;
     }
@@ -90,13 +90,13 @@ static void posted_add(struct webhook_table *t, const struct state_posted_alert 
 void webhook_table_record(struct webhook_table *t, const struct command_alerts_posted *posted)
 {
     const struct webhook *w = &t->of[WEBHOOK_ALERTS];
-    if (w->url == NULL || w->index != posted->webhook_index) {
+    if (w->url == nullptr || w->index != posted->webhook_index) {
         return;
     }
     for (size_t i = 0; i < posted->ended_count; i++) {
         struct posted_alert *p;
         HASH_FIND_STR(t->posted, posted->ended[i].text, p);
-        if (p != NULL) {
+        if (p != nullptr) {
             posted_remove(t, p);
         }
     }
@@ -111,13 +111,13 @@ void webhook_table_record(struct webhook_table *t, const struct command_alerts_p
 static void webhook_clear(struct webhook_table *t, enum webhook_kind kind)
 {
     struct webhook *w = &t->of[kind];
-    if (w->url != NULL) {
+    if (w->url != nullptr) {
         mem_wipe(w->url, strlen(w->url));
     }
     mem_free(w->url);
     mem_free(w->ca);
-    *w = (struct webhook){.url = NULL};
-    while (kind == WEBHOOK_ALERTS && t->posted != NULL) {
+    *w = (struct webhook){.url = nullptr};
+    while (kind == WEBHOOK_ALERTS && t->posted != nullptr) {
         posted_remove(t, t->posted);
     }
 }
@@ -145,7 +145,7 @@ static struct status webhook_put(struct webhook_table *t, const struct state_web
                           .index = from->index,
                           .time_ms = from->time_ms,
                           .pause = (enum webhook_pause)from->pause};
-    (void)snprintf(w->by, sizeof w->by, "%s", from->by == NULL ? "" : from->by);
+    (void)snprintf(w->by, sizeof w->by, "%s", from->by == nullptr ? "" : from->by);
     return status_ok();
 }
 
@@ -164,7 +164,7 @@ struct status webhook_table_set(struct webhook_table *t, const struct command *c
     }
     enum webhook_kind kind = WEBHOOK_ALERTS;
     TRY(webhook_parse(set->name, &kind, msg));
-    if (t->of[kind].url == NULL) {
+    if (t->of[kind].url == nullptr) {
         return status_fail(msg, STATUS_NOT_FOUND, "webhook %s is not set", names[kind]);
     }
     webhook_clear(t, kind);
@@ -186,12 +186,12 @@ struct status webhook_table_export(const struct webhook_table *t, struct arena *
     out->webhooks_count = out->posted_alerts_count = 0;
     out->webhooks = arena_zalloc(a, WEBHOOK_KINDS, sizeof out->webhooks[0]);
     out->posted_alerts = arena_zalloc(a, HASH_COUNT(t->posted), sizeof out->posted_alerts[0]);
-    if (out->webhooks == NULL || out->posted_alerts == NULL) {
+    if (out->webhooks == nullptr || out->posted_alerts == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     for (enum webhook_kind kind = 0; kind < WEBHOOK_KINDS; kind++) {
         const struct webhook *w = &t->of[kind];
-        if (w->url != NULL) {
+        if (w->url != nullptr) {
             out->webhooks[out->webhooks_count++] = (struct state_webhook){.name = names[kind],
                                                                           .url = w->url,
                                                                           .ca = w->ca,
@@ -201,7 +201,7 @@ struct status webhook_table_export(const struct webhook_table *t, struct arena *
                                                                           .pause = w->pause};
         }
     }
-    for (const struct posted_alert *p = t->posted; p != NULL; p = p->hh.next) {
+    for (const struct posted_alert *p = t->posted; p != nullptr; p = p->hh.next) {
         out->posted_alerts[out->posted_alerts_count++] = (struct state_posted_alert){
             .id = p->id, .space = p->space.text, .since_ms = p->since_ms};
     }
@@ -224,12 +224,12 @@ uint64_t webhook_table_digest(const struct webhook_table *t, uint64_t h)
 {
     for (enum webhook_kind kind = 0; kind < WEBHOOK_KINDS; kind++) {
         const struct webhook *w = &t->of[kind];
-        if (w->url != NULL) {
+        if (w->url != nullptr) {
             const uint64_t numbers[] = {kind, w->index, w->time_ms, w->pause};
             h = hash_fnv1a(hash_fnv1a(h, numbers, sizeof numbers), w->by, strlen(w->by) + 1);
         }
     }
-    for (const struct posted_alert *p = t->posted; p != NULL; p = p->hh.next) {
+    for (const struct posted_alert *p = t->posted; p != nullptr; p = p->hh.next) {
         h = hash_fnv1a(hash_fnv1a(h, &p->since_ms, sizeof p->since_ms), p->id, strlen(p->id) + 1);
         h = hash_fnv1a(h, p->space.text, strlen(p->space.text) + 1);
     }

@@ -11,8 +11,8 @@ enum etags_match etags_match(const char *header, const char *index)
     for (const char *at = header; *(at += strspn(at, ", \t")) != '\0';) {
         bool weak = strncmp(at, "W/", 2) == 0;
         at += weak ? 2 : 0;
-        const char *end = *at == '"' ? strchr(++at, '"') : NULL;
-        if (end == NULL) {
+        const char *end = *at == '"' ? strchr(++at, '"') : nullptr;
+        if (end == nullptr) {
             return ETAGS_MALFORMED;
         }
         bool same = (size_t)(end - at) == strlen(index) && strncmp(at, index, strlen(index)) == 0;

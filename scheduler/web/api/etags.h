@@ -5,8 +5,6 @@
 #ifndef SCHEDULER_WEB_API_ETAGS_H
 #define SCHEDULER_WEB_API_ETAGS_H
 
-#include <stdbool.h>
-
 enum { ETAG_DIGITS_MAX = 19 };
 
 enum etags_match {

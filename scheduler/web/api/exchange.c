@@ -11,7 +11,7 @@
 struct exchange *exchange_new(struct front *f, struct http_request *r, const struct route *route)
 {
     struct exchange *x = mem_zalloc(1, sizeof *x);
-    if (x != NULL) {
+    if (x != nullptr) {
         x->front = f;
         x->http = r;
         x->route = route;
@@ -31,13 +31,13 @@ void exchange_free(struct exchange *x)
 {
     upstream_request_cancel(&x->upstream_request);
     upload_turn_end(&x->turn);
-    if (x->hurry != NULL) {
+    if (x->hurry != nullptr) {
         DL_DELETE(x->front->waiting, x);
     }
-    if (x->part_close != NULL) {
+    if (x->part_close != nullptr) {
         x->part_close(x);
     }
-    if (x->timer != NULL) {
+    if (x->timer != nullptr) {
         uv_close((uv_handle_t *)x->timer, on_timer_closed);
     }
     json_out_close(&x->json);
@@ -48,7 +48,7 @@ void exchange_free(struct exchange *x)
 
 const char *exchange_credential(const struct exchange *x)
 {
-    return x->front->own_token != NULL ? NULL : x->token;
+    return x->front->own_token != nullptr ? nullptr : x->token;
 }
 
 void exchange_ask(struct exchange *x, const struct message *m,
@@ -68,9 +68,9 @@ void exchange_ask(struct exchange *x, const struct message *m,
 void *exchange_part(struct exchange *x, size_t bytes, void (*close)(struct exchange *x))
 {
     void *part = arena_zalloc(&x->arena, 1, bytes);
-    if (part == NULL) {
+    if (part == nullptr) {
         exchange_fail(x, status_of(STATUS_NOMEM), "");
-        return NULL;
+        return nullptr;
     }
     x->part = part;
     x->part_close = close;
@@ -85,7 +85,7 @@ static void on_timer(uv_timer_t *timer)
 
 void exchange_after(struct exchange *x, uint64_t ms, void (*due)(struct exchange *x))
 {
-    if (x->timer == NULL) {
+    if (x->timer == nullptr) {
         x->timer = mem_must(mem_alloc(sizeof *x->timer));
         CHECK(uv_timer_init(x->front->loop, x->timer) == 0);
         x->timer->data = x;
@@ -113,7 +113,7 @@ void exchange_in_turn(struct exchange *x, void (*send)(struct exchange *x))
 bool exchange_on_stop(struct exchange *x, void (*hurry)(struct exchange *x))
 {
     if (!x->front->stopping) {
-        CHECK(x->hurry == NULL);
+        CHECK(x->hurry == nullptr);
         x->hurry = hurry;
         DL_APPEND(x->front->waiting, x);
     }
@@ -129,11 +129,11 @@ uint32_t exchange_wait_ms(struct exchange *x, void (*hurry)(struct exchange *x))
 void exchanges_hurry(struct front *f)
 {
     f->stopping = true;
-    while (f->waiting != NULL) {
+    while (f->waiting != nullptr) {
         struct exchange *x = f->waiting;
         void (*hurry)(struct exchange *x) = x->hurry;
         DL_DELETE(f->waiting, x);
-        x->hurry = NULL;
+        x->hurry = nullptr;
         hurry(x);
     }
 }
@@ -177,7 +177,7 @@ struct status exchange_member_put(struct params *p, enum param which, const stru
 void exchange_name_gateways(struct exchange *x)
 {
     const struct endpoints *e = x->front->endpoints;
-    const bool is_direct = e != NULL && x->host[0] != '\0';
+    const bool is_direct = e != nullptr && x->host[0] != '\0';
     if (is_direct && !x->route->open && e->follower.gateways[0] != '\0') {
         x->http->extra = (struct http_header){GATEWAY_HEADER, e->follower.gateways};
     }
@@ -210,7 +210,7 @@ void exchange_json(struct exchange *x, const struct http_header *headers, size_t
 static void missing_leader_tell(struct exchange *x)
 {
     const struct upstream *u = x->front->upstream;
-    if (upstream_obstacle(u) != NULL || !upstream_has_leader(u)) {
+    if (upstream_obstacle(u) != nullptr || !upstream_has_leader(u)) {
         x->http->extra = (struct http_header){"skep-leader", "none"};
     }
 }
@@ -255,12 +255,12 @@ void exchange_stream_end(struct exchange *x, enum status_code code, const char *
 {
     struct buffer event = {};
     json_out_reset(&x->json);
-    json_out_begin(&x->json, NULL, '{');
+    json_out_begin(&x->json, nullptr, '{');
     json_out_text(&x->json, "code", status_name(code));
     json_out_text(&x->json, "message", text);
     json_out_end(&x->json, '}');
     if (!x->json.failed &&
-        status_is_ok(http_event_format(&event, NULL, "end", json_out_bytes(&x->json)))) {
+        status_is_ok(http_event_format(&event, nullptr, "end", json_out_bytes(&x->json)))) {
         http_stream_write(x->http, bytes_of(event.data, event.size));
     }
     buffer_close(&event);

@@ -52,7 +52,7 @@ static bool position_take(const char **at, struct log_position *out)
     }
     (void)snprintf(instance, sizeof instance, "%.*s", ID_STRING_BYTES - 1, *at + 1);
     *at += ID_STRING_BYTES + 1;
-    return status_is_ok(id_parse(instance, INSTANCE_PREFIX, &out->instance, NULL)) &&
+    return status_is_ok(id_parse(instance, INSTANCE_PREFIX, &out->instance, nullptr)) &&
            number_take(at, &out->offset);
 }
 

@@ -4,15 +4,15 @@
 
 /* A row does not name its struct, so each table lies in a function with a variable of that type. */
 #define AT(member) offsetof(__typeof__(*self), member)
-#define ROW_F(kind, name) {#name, FIELD_##kind, AT(name), 0, NULL},
+#define ROW_F(kind, name) {#name, FIELD_##kind, AT(name), 0, nullptr},
 #define ROW_L(type, name) {#name, FIELD_LIST, AT(name), AT(name##_count), fields_##type},
 #define ROW_M(type, name) {#name, FIELD_NESTED, AT(name), 0, fields_##type},
 #define TABLE(type, camel)                                                                         \
     __attribute__((unused)) static const struct message_fields *fields_##type(void)                \
     {                                                                                              \
-        const struct type *self = NULL;                                                            \
+        const struct type *self = nullptr;                                                         \
         static const struct message_field each[] = {                                               \
-            FIELDS_##type(ROW_F, ROW_L, ROW_M){.name = NULL}};                                     \
+            FIELDS_##type(ROW_F, ROW_L, ROW_M){.name = nullptr}};                                  \
         static const struct message_fields all = {#camel, sizeof *self, each};                     \
         return &all;                                                                               \
     }

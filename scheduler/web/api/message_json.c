@@ -33,14 +33,14 @@ static bool is_text(const struct json_in *value)
 static const struct message_field *field_find(const struct message_fields *all,
                                               const struct json_in *member)
 {
-    for (const struct message_field *f = all->each; f->name != NULL; f++) {
+    for (const struct message_field *f = all->each; f->name != nullptr; f++) {
         char coded[KEY_BYTES];
         (void)snprintf(coded, sizeof coded, "%s" MESSAGE_JSON_BASE64, f->name);
         if (json_in_is(member, f->name) || (f->kind == FIELD_BYTES && json_in_is(member, coded))) {
             return f;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static struct status key_refuse(const struct json_in *member, const char *known, struct errmsg *msg)
@@ -56,7 +56,7 @@ static struct status field_refuse(const struct message_field *first, const struc
 {
     char known[ERRMSG_BYTES_MAX] = "";
     size_t used = 0;
-    for (const struct message_field *f = first; f->name != NULL && used < sizeof known; f++) {
+    for (const struct message_field *f = first; f->name != nullptr && used < sizeof known; f++) {
         used += (size_t)snprintf(known + used, sizeof known - used, "%s%s", used == 0 ? "" : ", ",
                                  f->name);
     }
@@ -120,7 +120,7 @@ static struct status nested_read(const struct message_field *f, const struct jso
         return status_fail(msg, STATUS_INVALID, "%s: a list is expected", f->name);
     }
     char *items = arena_zalloc(a, list ? value->count + 1 : 1, of->bytes);
-    if (items == NULL) {
+    if (items == nullptr) {
         return nomem(msg);
     }
     memcpy(to + f->offset, (const void *)&items, sizeof items);
@@ -128,7 +128,7 @@ static struct status nested_read(const struct message_field *f, const struct jso
         return status_prefix(msg, object_read(of, value, a, items, msg), "%s", f->name);
     }
     size_t count = 0;
-    for (const struct json_in *k = value->first; k != NULL; k = k->next, count++) {
+    for (const struct json_in *k = value->first; k != nullptr; k = k->next, count++) {
         TRY(status_prefix(msg, object_read(of, k, a, items + count * of->bytes, msg), "%s[%zu]",
                           f->name, count));
     }
@@ -152,22 +152,22 @@ static struct status object_read(const struct message_fields *all, const struct 
     if (object->kind != JSON_IN_OBJECT) {
         return status_fail(msg, STATUS_INVALID, "an object is expected");
     }
-    for (const struct message_field *f = all->each; f->name != NULL; f++) {
+    for (const struct message_field *f = all->each; f->name != nullptr; f++) {
         if (f->kind == FIELD_STR) {
             *(const char **)(void *)(to + f->offset) = "";
         }
     }
-    for (const struct json_in *k = object->first; k != NULL; k = k->next) {
+    for (const struct json_in *k = object->first; k != nullptr; k = k->next) {
         const struct message_field *f = field_find(all, k);
-        if (f == NULL || is_given(all, f, object->first, k)) {
+        if (f == nullptr || is_given(all, f, object->first, k)) {
             return field_refuse(all->each, k, msg);
         }
-        TRY(f->of != NULL ? nested_read(f, k, a, to, msg)
-                          : status_prefix(msg, scalar_read(f, k, a, to + f->offset, msg), "%s",
-                                          (const char *)k->key.data));
+        TRY(f->of != nullptr ? nested_read(f, k, a, to, msg)
+                             : status_prefix(msg, scalar_read(f, k, a, to + f->offset, msg), "%s",
+                                             (const char *)k->key.data));
     }
-    for (const struct message_field *f = all->each; f->name != NULL; f++) {
-        if (f->kind == FIELD_NESTED && !is_given(all, f, object->first, NULL)) {
+    for (const struct message_field *f = all->each; f->name != nullptr; f++) {
+        if (f->kind == FIELD_NESTED && !is_given(all, f, object->first, nullptr)) {
             return status_fail(msg, STATUS_INVALID, "%s is missing", f->name);
         }
     }
@@ -201,7 +201,7 @@ static struct status parameter_read(char *name, struct json_in *out, struct errm
         return status_fail(msg, STATUS_INVALID, "two digits must follow '%%'");
     }
     const struct message_field *f = field_find(query, out);
-    if (f == NULL || f == query->each) { /* The first field, `what`, is in the path. */
+    if (f == nullptr || f == query->each) { /* The first field, `what`, is in the path. */
         return field_refuse(query->each + 1, out, msg);
     }
     if (f->kind == FIELD_BOOL && is_text(out) &&
@@ -219,15 +219,15 @@ struct status message_json_read_query(const char *text, const char *what, struct
                                       struct message *out, struct errmsg *msg)
 {
     struct json_in object = {.kind = JSON_IN_OBJECT}, **next = &object.first;
-    char *copy = arena_text(a, text, strlen(text)), *rest = NULL;
-    if (copy == NULL) {
+    char *copy = arena_text(a, text, strlen(text)), *rest = nullptr;
+    if (copy == nullptr) {
         return nomem(msg);
     }
     /* Beyond PARAMETERS_MAX, one of them has been repeated. */
-    for (char *name = strtok_r(copy, "&", &rest); name != NULL && object.count++ < PARAMETERS_MAX;
-         name = strtok_r(NULL, "&", &rest)) {
+    for (char *name = strtok_r(copy, "&", &rest);
+         name != nullptr && object.count++ < PARAMETERS_MAX; name = strtok_r(nullptr, "&", &rest)) {
         *next = arena_alloc(a, sizeof **next);
-        TRY(*next == NULL ? nomem(msg) : parameter_read(name, *next, msg));
+        TRY(*next == nullptr ? nomem(msg) : parameter_read(name, *next, msg));
         next = &(*next)->next;
     }
     TRY(message_json_read(&object, MESSAGE_QUERY, a, out, msg));
@@ -246,8 +246,8 @@ struct arguments {
 /* False: the action has no such argument. *word: what sets it, if it is a flag; else empty. */
 static bool argument_find(const char *known, struct bytes key, struct bytes *word)
 {
-    *word = bytes_of(NULL, 0);
-    for (const char *at = known; at != NULL && *at != '\0'; at += strspn(at, " ")) {
+    *word = bytes_of(nullptr, 0);
+    for (const char *at = known; at != nullptr && *at != '\0'; at += strspn(at, " ")) {
         const size_t name = strcspn(at, "= "), whole = strcspn(at, " ");
         if (bytes_equal(bytes_of(at, name), key)) {
             *word = name < whole ? bytes_of(at + name + 1, whole - name - 1) : *word;
@@ -255,7 +255,7 @@ static bool argument_find(const char *known, struct bytes key, struct bytes *wor
         }
         at += whole;
     }
-    return known == NULL;
+    return known == nullptr;
 }
 
 static struct status argument_put(const struct arguments *all, const char *key, struct bytes word,
@@ -276,7 +276,7 @@ static struct status argument_put(const struct arguments *all, const char *key, 
     }
     const char *copy = arena_text(all->arena, (const char *)text.data, text.size);
     all->admin->args[all->admin->args_count++] = (struct pair){.key = key, .value = copy};
-    return copy == NULL ? nomem(msg) : status_ok();
+    return copy == nullptr ? nomem(msg) : status_ok();
 }
 
 static struct status argument_read(const struct arguments *all, const struct json_in *member,
@@ -291,13 +291,13 @@ static struct status argument_read(const struct arguments *all, const struct jso
     }
     if (repeated || strlen(key) != member->key.size ||
         !argument_find(all->known, member->key, &word)) {
-        return key_refuse(member, all->known != NULL ? all->known : "any", msg);
+        return key_refuse(member, all->known != nullptr ? all->known : "any", msg);
     }
     /* Only actions that take any argument read one more than once. */
-    const bool list = member->kind == JSON_IN_LIST && all->known == NULL;
+    const bool list = member->kind == JSON_IN_LIST && all->known == nullptr;
     text_quote(key, member->key.size, quoted);
-    for (const struct json_in *k = list ? member->first : member; k != NULL;
-         k = list ? k->next : NULL) {
+    for (const struct json_in *k = list ? member->first : member; k != nullptr;
+         k = list ? k->next : nullptr) {
         TRY(status_prefix(msg, argument_put(all, key, word, k, msg), "%s", quoted));
     }
     return status_ok();
@@ -310,12 +310,12 @@ static struct status arguments_read(const struct arguments *all, const struct js
         return status_fail(msg, STATUS_INVALID, "an object is expected");
     }
     size_t count = 1;
-    for (const struct json_in *k = object->first; k != NULL; k = k->next) {
+    for (const struct json_in *k = object->first; k != nullptr; k = k->next) {
         count += k->kind == JSON_IN_LIST ? k->count + 1 : 1;
     }
     all->admin->args = arena_zalloc(all->arena, count, sizeof *all->admin->args);
-    for (const struct json_in *k = object->first; k != NULL; k = k->next) {
-        TRY(all->admin->args == NULL ? nomem(msg) : argument_read(all, k, msg));
+    for (const struct json_in *k = object->first; k != nullptr; k = k->next) {
+        TRY(all->admin->args == nullptr ? nomem(msg) : argument_read(all, k, msg));
     }
     return status_ok();
 }
@@ -323,15 +323,15 @@ static struct status arguments_read(const struct arguments *all, const struct js
 struct status message_json_read_action(const struct json_in *object, const char *arguments,
                                        struct arena *a, struct admin *out, struct errmsg *msg)
 {
-    struct admin read = {.name = NULL};
+    struct admin read = {.name = nullptr};
     const struct arguments all = {
-        .known = arguments == NULL || strcmp(arguments, "*") == 0 ? NULL : arguments,
+        .known = arguments == nullptr || strcmp(arguments, "*") == 0 ? nullptr : arguments,
         .arena = a,
         .admin = &read};
-    for (const struct json_in *k = object->first; k != NULL; k = k->next) {
-        if (json_in_is(k, "args") && read.args == NULL) {
+    for (const struct json_in *k = object->first; k != nullptr; k = k->next) {
+        if (json_in_is(k, "args") && read.args == nullptr) {
             TRY(status_prefix(msg, arguments_read(&all, k, msg), "args"));
-        } else if (!json_in_is(k, "name") || read.name != NULL) {
+        } else if (!json_in_is(k, "name") || read.name != nullptr) {
             return key_refuse(k, "name, args", msg);
         } else if (!is_text(k)) {
             return status_fail(msg, STATUS_INVALID, "name: a string without NUL is expected");
@@ -339,7 +339,7 @@ struct status message_json_read_action(const struct json_in *object, const char 
             read.name = (const char *)k->text.data;
         }
     }
-    read.name = read.name != NULL ? read.name : "";
+    read.name = read.name != nullptr ? read.name : "";
     *out = read;
     return status_ok();
 }
@@ -385,8 +385,8 @@ static void object_write(struct json_out *o, const char *key, const struct messa
                          const char *from)
 {
     json_out_begin(o, key, '{');
-    for (const struct message_field *f = all->each; f->name != NULL; f++) {
-        if (f->of == NULL) {
+    for (const struct message_field *f = all->each; f->name != nullptr; f++) {
+        if (f->of == nullptr) {
             if (!message_json_omits(f)) {
                 scalar_write(o, f, from + f->offset);
             }
@@ -402,7 +402,7 @@ static void object_write(struct json_out *o, const char *key, const struct messa
         memcpy(&count, from + f->count_offset, sizeof count);
         json_out_begin(o, f->name, '[');
         for (size_t i = 0; i < count; i++) {
-            object_write(o, NULL, f->of(), items + i * f->of()->bytes);
+            object_write(o, nullptr, f->of(), items + i * f->of()->bytes);
         }
         json_out_end(o, ']');
     }
@@ -411,5 +411,5 @@ static void object_write(struct json_out *o, const char *key, const struct messa
 
 void message_json_write(struct json_out *o, const struct message *m)
 {
-    object_write(o, NULL, message_fields_of(m->type), (const char *)m + BODY_OFFSET);
+    object_write(o, nullptr, message_fields_of(m->type), (const char *)m + BODY_OFFSET);
 }

@@ -58,7 +58,7 @@ static void param_schema_write(struct json_out *o, const char *key, const struct
 /* Reads the next of a list of names (shapes.h). False at its end. */
 static bool word_next(const char **at, char name[WORD_BYTES], bool *optional)
 {
-    if (*at == NULL || **at == '\0') {
+    if (*at == nullptr || **at == '\0') {
         return false;
     }
     size_t size = strcspn(*at, "? ");
@@ -73,10 +73,10 @@ static void words_write(struct json_out *o, const char *words, const char *schem
 {
     char name[WORD_BYTES];
     for (bool optional; word_next(&words, name, &optional);) {
-        if (schema != NULL) {
+        if (schema != nullptr) {
             constant_write(o, name, schema);
         } else if (!optional) {
-            json_out_text(o, NULL, name);
+            json_out_text(o, nullptr, name);
         }
     }
 }
@@ -92,12 +92,12 @@ static void texts_write(struct json_out *o, const struct shape_row *s)
     for (bool optional; word_next(&at, name, &optional);) {
         const char *values = strcmp(name, "code") == 0    ? codes
                              : strcmp(name, "state") == 0 ? s->states
-                                                          : NULL;
+                                                          : nullptr;
         json_out_begin(o, name, '{');
         json_out_text(o, "type", "string");
-        if (values != NULL) {
+        if (values != nullptr) {
             json_out_begin(o, "enum", '[');
-            words_write(o, values, NULL);
+            words_write(o, values, nullptr);
             json_out_end(o, ']');
         }
         json_out_end(o, '}');
@@ -118,19 +118,20 @@ static void fields_write(struct json_out *o, const struct shape_row *s, bool req
         if (i == SHAPE_IS_TEXT && !required) {
             texts_write(o, s);
         } else {
-            words_write(o, s->fields[i], required ? NULL : schemas[i]);
+            words_write(o, s->fields[i], required ? nullptr : schemas[i]);
         }
     }
-    for (const struct manifest_key *k = manifest_keys; s->manifest_keys && k->path != NULL; k++) {
-        if (!required || (k->shown_if == NULL && (k->flags & KEY_FIELD_OPTIONAL) == 0)) {
-            words_write(o, k->number_field, required ? NULL : schemas[SHAPE_IS_NUMBER]);
+    for (const struct manifest_key *k = manifest_keys; s->manifest_keys && k->path != nullptr;
+         k++) {
+        if (!required || (k->shown_if == nullptr && (k->flags & KEY_FIELD_OPTIONAL) == 0)) {
+            words_write(o, k->number_field, required ? nullptr : schemas[SHAPE_IS_NUMBER]);
             const size_t type = k->kind == MANIFEST_SWITCH ? SHAPE_IS_BOOL : SHAPE_IS_TEXT;
-            words_write(o, k->text_field, required ? NULL : schemas[type]);
+            words_write(o, k->text_field, required ? nullptr : schemas[type]);
         }
     }
-    for (size_t i = 0; i < SHAPE_LISTS_MAX && s->lists[i].name != NULL; i++) {
+    for (size_t i = 0; i < SHAPE_LISTS_MAX && s->lists[i].name != nullptr; i++) {
         if (required) {
-            json_out_text(o, NULL, s->lists[i].name);
+            json_out_text(o, nullptr, s->lists[i].name);
         } else {
             list_write(o, s->lists[i].name, s->lists[i].of);
         }
@@ -179,7 +180,7 @@ static void content_write(struct json_out *o, const char *type, enum route_form 
         [ROUTE_OUTPUT] = "application/octet-stream", [ROUTE_TEXT] = "text/plain",
         [ROUTE_EVENTS] = "text/event-stream"};
     json_out_begin(o, "content", '{');
-    json_out_begin(o, type != NULL ? type : types[form], '{');
+    json_out_begin(o, type != nullptr ? type : types[form], '{');
     if (form == ROUTE_OBJECT) {
         reference_write(o, "schema", shape);
     } else if (form == ROUTE_ARRAY) {
@@ -214,8 +215,8 @@ static void content_write(struct json_out *o, const char *type, enum route_form 
 static void params_write(struct json_out *o, const struct route *r, const char *path)
 {
     json_out_begin(o, "parameters", '[');
-    for (const char *at = strchr(path, '{'); at != NULL; at = strchr(at + 1, '{')) {
-        json_out_begin(o, NULL, '{');
+    for (const char *at = strchr(path, '{'); at != nullptr; at = strchr(at + 1, '{')) {
+        json_out_begin(o, nullptr, '{');
         json_out_string(o, "name", bytes_of(at + 1, strcspn(at + 1, "}")));
         json_out_text(o, "in", "path");
         json_out_bool(o, "required", true);
@@ -228,9 +229,9 @@ static void params_write(struct json_out *o, const struct route *r, const char *
     for (unsigned i = 0; i < PARAMS_COUNT; i++) {
         const struct param_row *row = &param_rows[i];
         if ((r->params & PARAM_AT(i)) != 0) {
-            json_out_begin(o, NULL, '{');
-            json_out_text(o, "name", row->header != NULL ? row->header : row->name);
-            json_out_text(o, "in", row->header != NULL ? "header" : "query");
+            json_out_begin(o, nullptr, '{');
+            json_out_text(o, "name", row->header != nullptr ? row->header : row->name);
+            json_out_text(o, "in", row->header != nullptr ? "header" : "query");
             param_schema_write(o, "schema", row);
             json_out_end(o, '}');
         }
@@ -258,13 +259,13 @@ static void responses_write(struct json_out *o, const struct route *r)
     json_out_begin(o, "responses", '{');
     json_out_begin(o, status, '{');
     json_out_text(o, "description", "Done.");
-    if (r->headers != NULL) {
+    if (r->headers != nullptr) {
         headers_write(o, r->headers);
     }
     if (r->answer == ROUTE_MESSAGE) {
         message_content_write(o, true);
     } else {
-        content_write(o, NULL, r->answer, r->shape);
+        content_write(o, nullptr, r->answer, r->shape);
     }
     json_out_end(o, '}');
     json_out_begin(o, "default", '{');
@@ -295,7 +296,7 @@ static void operation_write(struct json_out *o, const struct route *r, const cha
         if (r->body == ROUTE_MESSAGE) {
             message_content_write(o, false);
         } else {
-            content_write(o, NULL, r->body, r->body_shape);
+            content_write(o, nullptr, r->body, r->body_shape);
         }
         json_out_end(o, '}');
     }
@@ -335,7 +336,7 @@ static void paths_write(struct json_out *o, bool spaced)
 
 void openapi_write(struct json_out *o)
 {
-    json_out_begin(o, NULL, '{');
+    json_out_begin(o, nullptr, '{');
     json_out_text(o, "openapi", "3.1.0");
     constant_write(o, "info", "{\"title\":\"Skep\",\"version\":\"" SKEP_VERSION "\"}");
     constant_write(o, "servers", "[{\"url\":\"/\"}]");

@@ -16,15 +16,15 @@ static const enum message_type answers[] = {
 
 static bool is_offered(const struct request_row *row)
 {
-    return status_is_ok(request_check_token(row, NULL));
+    return status_is_ok(request_check_token(row, nullptr));
 }
 
 static void names_write(struct json_out *o, enum request_kind kind)
 {
     json_out_begin(o, "enum", '[');
-    for (const struct request_row *row = request_rows(kind); row->name != NULL; row++) {
+    for (const struct request_row *row = request_rows(kind); row->name != nullptr; row++) {
         if (is_offered(row)) {
-            json_out_text(o, NULL, row->name);
+            json_out_text(o, nullptr, row->name);
         }
     }
     json_out_end(o, ']');
@@ -32,8 +32,8 @@ static void names_write(struct json_out *o, enum request_kind kind)
         return;
     }
     json_out_begin(o, "x-arguments", '{');
-    for (const struct request_row *row = request_rows(kind); row->name != NULL; row++) {
-        if (is_offered(row) && request_arguments(row->name) != NULL) {
+    for (const struct request_row *row = request_rows(kind); row->name != nullptr; row++) {
+        if (is_offered(row) && request_arguments(row->name) != nullptr) {
             json_out_text(o, row->name, request_arguments(row->name));
         }
     }
@@ -86,8 +86,8 @@ static void field_write(struct json_out *o, const char *key, const struct messag
 void openapi_query_write(struct json_out *o)
 {
     for (const struct message_field *f = message_fields_of(MESSAGE_QUERY)->each + 1;
-         f->name != NULL; f++) {
-        json_out_begin(o, NULL, '{');
+         f->name != nullptr; f++) {
+        json_out_begin(o, nullptr, '{');
         json_out_text(o, "name", f->name);
         json_out_text(o, "in", "query");
         field_write(o, "schema", f);
@@ -118,7 +118,7 @@ static void schemas_add_all(struct schemas *s, bool answer)
         schemas_add(s, message_fields_of(answers[i]));
     }
     for (const struct request_row *row = request_rows(REQUEST_MESSAGE);
-         !answer && row->name != NULL; row++) {
+         !answer && row->name != nullptr; row++) {
         if (is_offered(row)) {
             schemas_add(s, message_fields_of(row->type));
         }
@@ -132,7 +132,7 @@ void openapi_message_write(struct json_out *o, bool answer)
     json_out_begin(o, "schema", '{');
     json_out_begin(o, "anyOf", '[');
     for (size_t i = 0; i < s.count; i++) {
-        reference_write(o, NULL, s.each[i]);
+        reference_write(o, nullptr, s.each[i]);
     }
     json_out_end(o, ']');
     json_out_end(o, '}');
@@ -142,7 +142,7 @@ void openapi_message_write(struct json_out *o, bool answer)
 static void properties_write(struct json_out *o, const struct message_field *f, struct schemas *s)
 {
     json_out_begin(o, "properties", '{');
-    for (; f->name != NULL; f++) {
+    for (; f->name != nullptr; f++) {
         char coded[WORD_BYTES];
         (void)snprintf(coded, sizeof coded, "%s" MESSAGE_JSON_BASE64, f->name);
         if (!message_json_omits(f)) {
@@ -150,7 +150,7 @@ static void properties_write(struct json_out *o, const struct message_field *f, 
         }
         if (f->kind == FIELD_BYTES) {
             field_write(o, coded, f);
-        } else if (f->of != NULL) {
+        } else if (f->of != nullptr) {
             schemas_add(s, f->of());
         }
     }

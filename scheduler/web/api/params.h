@@ -83,7 +83,7 @@ enum param {
     PARAMS_COUNT
 };
 typedef __uint128_t param_set; /* bits of enum param */
-_Static_assert(PARAMS_COUNT <= 128, "a set of parameters has 128 bits");
+static_assert(PARAMS_COUNT <= 128, "a set of parameters has 128 bits");
 #define PARAM_AT(param) ((param_set)1 << (param))
 #define PARAM_BIT(name) PARAM_AT(PARAM_##name)
 #define PARAMS_OF_SPAWN                                                                            \

@@ -12,11 +12,11 @@
 #define ACTION_ROW(name, permission, object, audit, handler) {name, #permission, MESSAGE_ADMIN},
 #define MESSAGE_ROW(upper, name, permission, object, audit) {name, #permission, MESSAGE_##upper},
 
-static const struct request_row queries[] = {QUERIES(QUERY_ROW){.name = NULL}};
-static const struct request_row actions[] = {ACTIONS(ACTION_ROW){.name = NULL}};
+static const struct request_row queries[] = {QUERIES(QUERY_ROW){.name = nullptr}};
+static const struct request_row actions[] = {ACTIONS(ACTION_ROW){.name = nullptr}};
 static const struct request_row messages[] = {{"query", "", MESSAGE_QUERY},
                                               {"admin", "", MESSAGE_ADMIN},
-                                              USER_MESSAGES(MESSAGE_ROW){.name = NULL}};
+                                              USER_MESSAGES(MESSAGE_ROW){.name = nullptr}};
 
 static const char *const only_on_links[MESSAGE_TYPE_COUNT_] = {
     [MESSAGE_CALL_CANCEL] = "close the request instead",
@@ -115,7 +115,7 @@ const char *request_kind_name(enum request_kind kind)
 struct status request_find(enum request_kind kind, const char *name, const struct request_row **out,
                            struct errmsg *msg)
 {
-    for (const struct request_row *row = request_rows(kind); row->name != NULL; row++) {
+    for (const struct request_row *row = request_rows(kind); row->name != nullptr; row++) {
         if (strcmp(row->name, name) == 0) {
             *out = row;
             return status_ok();
@@ -123,7 +123,7 @@ struct status request_find(enum request_kind kind, const char *name, const struc
     }
     struct nearest n = nearest_to(name);
     char quoted[QUOTE_STRING_BYTES];
-    for (const struct request_row *row = request_rows(kind); row->name != NULL; row++) {
+    for (const struct request_row *row = request_rows(kind); row->name != nullptr; row++) {
         nearest_offer(&n, row->name);
     }
     text_quote(name, strlen(name), quoted);
@@ -137,7 +137,7 @@ struct status request_check_token(const struct request_row *row, struct errmsg *
 #define PERMISSION_ROW(upper, name) {.key = #upper, .value = name},
     static const struct pair permissions[] = {PERMISSIONS(PERMISSION_ROW)};
 #undef PERMISSION_ROW
-    if (only_on_links[row->type] != NULL) {
+    if (only_on_links[row->type] != nullptr) {
         return status_fail(msg, STATUS_DENIED, "%s cannot be sent over HTTPS: %s", row->name,
                            only_on_links[row->type]);
     }
@@ -164,5 +164,5 @@ const char *request_arguments(const char *action)
             return arguments[i].value;
         }
     }
-    return NULL;
+    return nullptr;
 }

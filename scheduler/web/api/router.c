@@ -29,7 +29,7 @@ static bool begins(const char *text, const char *head)
 
 static bool path_fits(const char *pattern, const char *path, struct place *p)
 {
-    p->variable = NULL;
+    p->variable = nullptr;
     for (; *pattern != '\0'; pattern++) {
         if (*pattern == '{') {
             p->variable = pattern;
@@ -40,7 +40,7 @@ static bool path_fits(const char *pattern, const char *path, struct place *p)
             return false;
         }
     }
-    return *path == '\0' && (p->variable == NULL || p->value.size > 0);
+    return *path == '\0' && (p->variable == nullptr || p->value.size > 0);
 }
 
 /* The route's path behind a namespace; NULL: the route has none. */
@@ -48,7 +48,7 @@ static const char *pattern_in_namespace(const struct route *k)
 {
     return begins(k->path, ROUTE_NAMESPACES) ? strchr(k->path, '}') + 1
            : route_repeats_in_namespace(k)   ? k->path + strlen(ROUTE_ROOT)
-                                             : NULL;
+                                             : nullptr;
 }
 
 static void place_find(const struct http_request *r, struct place *p)
@@ -60,9 +60,9 @@ static void place_find(const struct http_request *r, struct place *p)
         p->space = bytes_of(path, strcspn(path, "/"));
         path += p->space.size;
     }
-    for (const struct route *k = routes; k < routes + routes_count && p->route == NULL; k++) {
+    for (const struct route *k = routes; k < routes + routes_count && p->route == nullptr; k++) {
         const char *pattern = spaced ? pattern_in_namespace(k) : k->path;
-        if (pattern == NULL || !path_fits(pattern, path, p)) {
+        if (pattern == nullptr || !path_fits(pattern, path, p)) {
             continue;
         }
         size_t used = strlen(p->allow);
@@ -89,13 +89,13 @@ static struct status qualified_take(struct exchange *x, const char *what, struct
 
 static struct status names_take(struct exchange *x, const struct place *p, struct errmsg *msg)
 {
-    if (p->space.data != NULL) {
+    if (p->space.data != nullptr) {
         TRY(name_parse("namespace", (const char *)p->space.data, p->space.size, &x->space, msg));
     }
     if (begins(p->route->path, ROUTE_NAMESPACES)) {
         x->name = x->space;
     }
-    if (p->variable == NULL || begins(p->variable, "{domain}")) { /* serve_domain reads it. */
+    if (p->variable == nullptr || begins(p->variable, "{domain}")) { /* serve_domain reads it. */
         return status_ok();
     }
     if (begins(p->variable, "{function}")) {
@@ -134,10 +134,10 @@ static struct status header_put(struct exchange *x, enum param which, const char
                                 struct errmsg *msg)
 {
     const char *before = x->params.texts[which];
-    if (before != NULL && (PARAMS_OF_CONDITIONS & PARAM_AT(which)) != 0) {
+    if (before != nullptr && (PARAMS_OF_CONDITIONS & PARAM_AT(which)) != 0) {
         size_t size = strlen(before) + strlen(value) + 2;
         char *both = arena_alloc(&x->arena, size);
-        if (both == NULL) {
+        if (both == nullptr) {
             return status_fail(msg, STATUS_NOMEM, "out of memory");
         }
         (void)snprintf(both, size, "%s,%s", before, value);
@@ -220,7 +220,7 @@ static const char *token_take(struct exchange *x)
 {
     static const char scheme[] = "Bearer ";
     const char *text = http_header_find(x->http, "authorization"), *own = x->front->own_token;
-    if (text == NULL || strncasecmp(text, scheme, strlen(scheme)) != 0) {
+    if (text == nullptr || strncasecmp(text, scheme, strlen(scheme)) != 0) {
         return "the header Authorization: Bearer TOKEN is missing; create a token with skep token "
                "create";
     }
@@ -230,8 +230,8 @@ static const char *token_take(struct exchange *x)
         return "malformed token: expected " TOKEN_PREFIX " and 64 hexadecimal digits";
     }
     memcpy(x->token, text, TOKEN_STRING_BYTES);
-    return own == NULL || CRYPTO_memcmp(own, x->token, TOKEN_STRING_BYTES) == 0
-               ? NULL
+    return own == nullptr || CRYPTO_memcmp(own, x->token, TOKEN_STRING_BYTES) == 0
+               ? nullptr
                : "that is not the token of this skep dashboard: open the address that it printed";
 }
 
@@ -321,8 +321,8 @@ static void token_doubt(struct exchange *x)
     bool costly =
         x->route->body == ROUTE_OBJECT || x->route->body == ROUTE_MESSAGE ||
         (x->route->body == ROUTE_BYTES && (length < 0 || length > UNJUDGED_BODY_BYTES_MAX));
-    if (!costly || (x->route->body_is_optional && length == 0) || exchange_credential(x) == NULL ||
-        x->route->open) {
+    if (!costly || (x->route->body_is_optional && length == 0) ||
+        exchange_credential(x) == nullptr || x->route->open) {
         return;
     }
     struct errmsg msg;
@@ -339,13 +339,13 @@ static void token_doubt(struct exchange *x)
 static void on_head(void *data, struct http_request *r)
 {
     struct front *f = data;
-    if (f->endpoints != NULL ? endpoints_take(f->endpoints, r)
-                             : sandbox_visits_take(f, r, "", false)) {
+    if (f->endpoints != nullptr ? endpoints_take(f->endpoints, r)
+                                : sandbox_visits_take(f, r, "", false)) {
         return;
     }
     /* A browser would also upgrade the plain HTTP of skep dashboard on localhost. */
     r->strict_transport = r->secure && !begins(r->host, "localhost");
-    if (f->own_token != NULL && !host_is_loopback(r->host)) {
+    if (f->own_token != nullptr && !host_is_loopback(r->host)) {
         problem_respond(r, &(struct problem){.verdict = {.code = STATUS_DENIED,
                                                          .text = "Host: not a loopback name"}});
         return;
@@ -355,19 +355,19 @@ static void on_head(void *data, struct http_request *r)
     }
     struct place p = {};
     place_find(r, &p);
-    if (p.route == NULL) {
+    if (p.route == nullptr) {
         stray_answer(r, &p);
         return;
     }
     struct exchange *x = exchange_new(f, r, p.route);
-    if (x == NULL) {
+    if (x == nullptr) {
         problem_respond(r, &(struct problem){.verdict = {.code = STATUS_NOMEM, .text = ""}});
         return;
     }
     const char *fault = token_take(x);
-    if (fault != NULL && p.route->open) {
+    if (fault != nullptr && p.route->open) {
         x->token[0] = '\0';
-    } else if (fault != NULL) {
+    } else if (fault != nullptr) {
         exchange_problem(
             x,
             &(struct problem){.verdict = {.code = STATUS_DENIED, .text = fault, .stranger = true}});
@@ -416,7 +416,7 @@ static void on_request(void *, struct http_request *r)
 
 static void on_gone(void *, struct http_request *r)
 {
-    if (r->data != NULL) {
+    if (r->data != nullptr) {
         exchange_free(r->data);
     }
 }
@@ -431,7 +431,7 @@ static const char *refusal_format(void *, const struct http_refusal *refusal, st
                                         .status = refusal->status});
     bool made = !o.failed && status_is_ok(buffer_append(body, o.text.data, o.text.size));
     json_out_close(&o);
-    return made ? PROBLEM_TYPE : NULL;
+    return made ? PROBLEM_TYPE : nullptr;
 }
 
 static bool certificate_is_pending(void *data, const char *name)

@@ -11,7 +11,6 @@
 #include "scheduler/web/api/shapes.h"
 #include "scheduler/web/base/front.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #define ROUTE_APPLICATIONS ROUTE_ROOT "/applications"

@@ -24,9 +24,9 @@ static void host_take(const struct exchange *x, char out[HOST_BYTES])
 static struct status body_read(struct exchange *x, struct pair *args, size_t count,
                                struct errmsg *msg)
 {
-    const struct json_in *body = NULL;
+    const struct json_in *body = nullptr;
     TRY(exchange_body(x, &body, msg));
-    for (const struct json_in *member = body->first; member != NULL; member = member->next) {
+    for (const struct json_in *member = body->first; member != nullptr; member = member->next) {
         size_t at = 0;
         while (at < count && !json_in_is(member, args[at].key)) {
             at++;

@@ -97,19 +97,19 @@ static int by_key(const void *a, const void *b)
 
 static const struct seen *view_find(const struct view *v, const struct seen *row)
 {
-    return v->count == 0 ? NULL : bsearch(row, v->rows, v->count, sizeof *row, by_key);
+    return v->count == 0 ? nullptr : bsearch(row, v->rows, v->count, sizeof *row, by_key);
 }
 
 static const char *key_make(size_t topic, const struct record *r, struct arena *a)
 {
     size_t from = topics[topic].key_from, to = topics[topic].key_to;
     const char *head = from < r->fields_count ? r->fields[from].value : "";
-    const char *tail = to != from && to < r->fields_count ? r->fields[to].value : NULL;
-    size_t size = strlen(head) + (tail == NULL ? 0 : 1 + strlen(tail)) + 1;
+    const char *tail = to != from && to < r->fields_count ? r->fields[to].value : nullptr;
+    size_t size = strlen(head) + (tail == nullptr ? 0 : 1 + strlen(tail)) + 1;
     char *key = arena_alloc(a, size);
-    if (key != NULL) {
-        (void)snprintf(key, size, "%s%s%s", head, tail == NULL ? "" : " ",
-                       tail == NULL ? "" : tail);
+    if (key != nullptr) {
+        (void)snprintf(key, size, "%s%s%s", head, tail == nullptr ? "" : " ",
+                       tail == nullptr ? "" : tail);
     }
     return key;
 }
@@ -125,11 +125,11 @@ static bool rows_compare(const struct topic *t, const struct records *r, struct 
     size_t topic = (size_t)(t - t->feed->topics), limit = topics[topic].limit;
     struct json_out row = {};
     now->rows = arena_zalloc(&now->arena, r->rows_count + 1, sizeof *now->rows);
-    bool whole = now->rows != NULL;
+    bool whole = now->rows != nullptr;
     size_t first = limit != 0 && r->rows_count > limit ? r->rows_count - limit : 0;
     for (size_t i = first; i < r->rows_count && whole; i++) {
         json_out_reset(&row);
-        json_out_record(&row, NULL, &r->rows[i]);
+        json_out_record(&row, nullptr, &r->rows[i]);
         uint64_t hash = hash_fnv1a(HASH_FNV1A, row.text.data, row.text.size);
         now->hash = hash_fnv1a(now->hash ^ HASH_FNV1A, &hash, sizeof hash);
         now->more = now->more || news->all.text.size + row.text.size > TOPIC_BYTES_MAX;
@@ -137,11 +137,11 @@ static bool rows_compare(const struct topic *t, const struct records *r, struct 
             continue;
         }
         const struct seen seen = {key_make(topic, &r->rows[i], &now->arena), hash};
-        whole = !row.failed && seen.key != NULL;
-        const struct seen *before = whole ? view_find(&t->view, &seen) : NULL;
-        json_out_raw(&news->all, NULL, json_out_bytes(&row));
-        if (before == NULL || before->hash != hash) {
-            json_out_raw(&news->put, NULL, json_out_bytes(&row));
+        whole = !row.failed && seen.key != nullptr;
+        const struct seen *before = whole ? view_find(&t->view, &seen) : nullptr;
+        json_out_raw(&news->all, nullptr, json_out_bytes(&row));
+        if (before == nullptr || before->hash != hash) {
+            json_out_raw(&news->put, nullptr, json_out_bytes(&row));
         }
         now->rows[now->count++] = seen;
     }
@@ -153,8 +153,8 @@ static bool rows_compare(const struct topic *t, const struct records *r, struct 
     }
     qsort(now->rows, now->count, sizeof *now->rows, by_key);
     for (size_t i = 0; i < t->view.count; i++) {
-        if (view_find(now, &t->view.rows[i]) == NULL) {
-            json_out_text(&news->gone, NULL, t->view.rows[i].key);
+        if (view_find(now, &t->view.rows[i]) == nullptr) {
+            json_out_text(&news->gone, nullptr, t->view.rows[i].key);
         }
     }
     return true;
@@ -164,19 +164,20 @@ static bool rows_compare(const struct topic *t, const struct records *r, struct 
 static bool event_make(const char *name, const struct view *v, const struct json_out *put,
                        const struct json_out *gone, struct buffer *out)
 {
-    struct json_out o = {.failed = put->failed || (gone != NULL && gone->failed)};
-    json_out_begin(&o, NULL, '{');
-    json_out_bool(&o, "reset", gone == NULL);
+    struct json_out o = {.failed = put->failed || (gone != nullptr && gone->failed)};
+    json_out_begin(&o, nullptr, '{');
+    json_out_bool(&o, "reset", gone == nullptr);
     json_out_bool(&o, "more", v->more);
     json_out_text(&o, "code", status_name(v->code));
     json_out_begin(&o, "put", '[');
-    json_out_raw(&o, NULL, json_out_bytes(put));
+    json_out_raw(&o, nullptr, json_out_bytes(put));
     json_out_end(&o, ']');
     json_out_begin(&o, "gone", '[');
-    json_out_raw(&o, NULL, gone == NULL ? bytes_of(NULL, 0) : json_out_bytes(gone));
+    json_out_raw(&o, nullptr, gone == nullptr ? bytes_of(nullptr, 0) : json_out_bytes(gone));
     json_out_end(&o, ']');
     json_out_end(&o, '}');
-    bool made = !o.failed && status_is_ok(http_event_format(out, NULL, name, json_out_bytes(&o)));
+    bool made =
+        !o.failed && status_is_ok(http_event_format(out, nullptr, name, json_out_bytes(&o)));
     json_out_close(&o);
     return made;
 }
@@ -186,7 +187,7 @@ static bool event_make(const char *name, const struct view *v, const struct json
 static void topic_tell(const struct topic *t, const struct buffer *event)
 {
     unsigned bit = 1U << (t - t->feed->topics);
-    for (const struct stream *s = t->feed->streams; s != NULL; s = s->next) {
+    for (const struct stream *s = t->feed->streams; s != nullptr; s = s->next) {
         if ((s->wanted & bit) != 0) {
             http_stream_write(s->exchange->http, bytes_of(event->data, event->size));
         }
@@ -201,14 +202,14 @@ static void topic_take(struct topic *t, enum status_code code, const struct reco
     struct view now = {.code = code};
     struct news news = {};
     struct buffer change = {};
-    if (code == STATUS_LIMIT && r != NULL && r->pages > 0) { /* More than a message holds. */
+    if (code == STATUS_LIMIT && r != nullptr && r->pages > 0) { /* More than a message holds. */
         now = (struct view){.more = true, .hash = old->hash + 1};
     }
     bool made = code != STATUS_OK || rows_compare(t, r, &now, &news);
     bool alike = old->reset.size > 0 && old->code == now.code && old->more == now.more;
     bool resets = !alike || now.more;
     made = made && !(alike && old->hash == now.hash) &&
-           event_make(name, &now, &news.all, NULL, &now.reset) &&
+           event_make(name, &now, &news.all, nullptr, &now.reset) &&
            (resets || event_make(name, &now, &news.put, &news.gone, &change));
     if (made) {
         topic_tell(t, resets ? &now.reset : &change);
@@ -235,7 +236,7 @@ static void on_topic(struct upstream_request *e, const struct message *m)
         return;
     }
     t->rest = v.code == STATUS_DENIED ? DENIED_POLLS : 0;
-    topic_take(t, v.code, m->type == MESSAGE_RECORDS ? &m->records : NULL);
+    topic_take(t, v.code, m->type == MESSAGE_RECORDS ? &m->records : nullptr);
 }
 
 static void topic_ask(struct topic *t)
@@ -245,9 +246,9 @@ static void topic_ask(struct topic *t)
                               .query = {.what = topics[topic].name,
                                         .limit = topics[topic].limit,
                                         .newest = topics[topic].limit != 0}};
-    if (t->upstream_request.upstream == NULL) {
+    if (t->upstream_request.upstream == nullptr) {
         struct status s =
-            upstream_request_start(t->feed->front->upstream, &t->upstream_request, &m, NULL);
+            upstream_request_start(t->feed->front->upstream, &t->upstream_request, &m, nullptr);
         (void)s; /* The next poll asks again. */
     }
 }
@@ -272,8 +273,8 @@ static struct name space_of(const struct records *whoami)
     struct name space = {.text = ""};
     for (size_t i = 0; whoami->rows_count > 0 && i < whoami->rows[0].fields_count; i++) {
         const struct pair *p = &whoami->rows[0].fields[i];
-        const char *at = strcmp(p->key, "roles") == 0 ? strchr(p->value, '@') : NULL;
-        if (at != NULL) {
+        const char *at = strcmp(p->key, "roles") == 0 ? strchr(p->value, '@') : nullptr;
+        if (at != nullptr) {
             (void)snprintf(space.text, sizeof space.text, "%.*s", (int)strcspn(at + 1, "/,"),
                            at + 1);
         }
@@ -284,7 +285,7 @@ static struct name space_of(const struct records *whoami)
 static bool feed_fits(const struct front *front, const struct name *space)
 {
     struct share_use use = {1, HASH_COUNT(front->feeds) + 1};
-    for (const struct feed *f = front->feeds; f != NULL; f = f->hh.next) {
+    for (const struct feed *f = front->feeds; f != nullptr; f = f->hh.next) {
         use.own += strcmp(f->space.text, space->text) == 0;
     }
     return share_fits(use, FEEDS_MAX);
@@ -296,12 +297,12 @@ static struct feed *feed_of(const struct exchange *x, const struct name *space)
     struct front *front = x->front;
     struct feed *f;
     HASH_FIND_STR(front->feeds, x->token, f);
-    if (f != NULL || !feed_fits(front, space)) {
+    if (f != nullptr || !feed_fits(front, space)) {
         return f;
     }
     f = mem_zalloc(1, sizeof *f);
-    if (f == NULL) {
-        return NULL;
+    if (f == nullptr) {
+        return nullptr;
     }
     memcpy(f->token, x->token, sizeof f->token);
     f->space = *space;
@@ -309,7 +310,7 @@ static struct feed *feed_of(const struct exchange *x, const struct name *space)
     for (struct topic *t = f->topics; t < f->topics + TOPICS; t++) {
         t->feed = f;
         t->upstream_request = (struct upstream_request){
-            .credential = exchange_credential(x) == NULL ? NULL : f->token,
+            .credential = exchange_credential(x) == nullptr ? nullptr : f->token,
             .answered = on_topic,
             .data = t};
     }
@@ -333,7 +334,7 @@ static void stream_close(struct exchange *x)
 {
     struct stream *s = x->part;
     struct feed *f = s->feed;
-    if (f == NULL) {
+    if (f == nullptr) {
         return;
     }
     for (size_t i = 0; i < TOPICS; i++) {
@@ -344,7 +345,7 @@ static void stream_close(struct exchange *x)
         }
     }
     DL_DELETE(f->streams, s);
-    if (f->streams == NULL) {
+    if (f->streams == nullptr) {
         HASH_DEL(f->front->feeds, f);
         uv_close((uv_handle_t *)&f->poll, on_feed_closed);
     }
@@ -359,7 +360,7 @@ static void on_known(struct upstream_request *e, const struct message *m)
     }
     const struct name space = space_of(&m->records);
     s->feed = feed_of(x, &space);
-    if (s->feed == NULL) {
+    if (s->feed == nullptr) {
         struct errmsg msg;
         exchange_fail(x,
                       status_fail(&msg, STATUS_LIMIT,
@@ -409,7 +410,7 @@ void serve_events(struct exchange *x)
 {
     struct errmsg msg;
     struct stream *s = exchange_part(x, sizeof *s, stream_close);
-    if (s == NULL) {
+    if (s == nullptr) {
         return;
     }
     struct status read = topics_read(params_text(&x->params, PARAM_TOPICS), &s->wanted, &msg);

@@ -32,7 +32,7 @@ struct relay {
 bool serve_has_frames(const struct http_request *r)
 {
     const char *type = http_header_find(r, "content-type");
-    return type != NULL && strcmp(type, FRAMES_TYPE) == 0;
+    return type != nullptr && strcmp(type, FRAMES_TYPE) == 0;
 }
 
 /* ---- The response ---- */
@@ -106,7 +106,7 @@ static void frames_write(struct exchange *x)
 static void on_silence(struct exchange *x)
 {
     struct relay *r = x->part;
-    r->failed = !status_is_ok(frame_put(&r->frames, NULL));
+    r->failed = !status_is_ok(frame_put(&r->frames, nullptr));
     frames_write(x);
 }
 
@@ -137,7 +137,7 @@ static void on_answer(struct upstream_request *e, const struct message *m)
     if (m->type == MESSAGE_CREDIT) {
         return;
     }
-    if (e->why != NULL && m->reply.code == STATUS_UNAVAILABLE) {
+    if (e->why != nullptr && m->reply.code == STATUS_UNAVAILABLE) {
         reply_put(i, STATUS_NOT_LEADER, m->reply.message);
     } else if (m->type == MESSAGE_ITEMS && call_stream_take(&i->stream, m).code != STATUS_OK) {
         reply_put(i, STATUS_UNKNOWN, "a part of the output was lost");
@@ -155,7 +155,7 @@ static void on_stop(struct exchange *x)
 {
     struct relay *r = x->part;
     for (struct relayed *i = r->items; i < r->items + r->count; i++) {
-        if (i->upstream_request.upstream != NULL) {
+        if (i->upstream_request.upstream != nullptr) {
             reply_put(i, STATUS_NOT_LEADER, "skep-web stops");
         }
     }
@@ -179,7 +179,7 @@ static struct status messages_read(const struct exchange *x, struct arena *a, st
                            FRAME_BYTES_MAX);
     }
     struct message *all = arena_zalloc(a, n, sizeof *all);
-    TRY(status_of(all == NULL ? STATUS_NOMEM : STATUS_OK));
+    TRY(status_of(all == nullptr ? STATUS_NOMEM : STATUS_OK));
     for (size_t i = 0; i < n; i++) {
         if (!status_is_ok(message_decode(payloads[i], a, &all[i], msg))) {
             return status_prefix(msg, status_of(STATUS_INVALID), "frame %zu", i + 1);
@@ -229,7 +229,7 @@ static void relay_close(struct exchange *x)
 static void relay_start(struct exchange *x, const struct message *all, size_t count)
 {
     struct relay *r = exchange_part(x, sizeof *r + count * sizeof r->items[0], relay_close);
-    if (r == NULL) {
+    if (r == nullptr) {
         return;
     }
     http_body_drop(x->http);
@@ -250,7 +250,7 @@ void serve_frames(struct exchange *x)
 {
     struct errmsg msg = {.text = ""};
     struct arena a = {};
-    struct message *all = NULL;
+    struct message *all = nullptr;
     size_t count = 0;
     const struct status s = messages_read(x, &a, &all, &count, &msg);
     if (status_is_ok(s)) {

@@ -80,7 +80,7 @@ static void line_event_add(struct exchange *x, const struct log_place *s, const 
     struct tail *t = x->part;
     char id[LOG_EVENT_ID_BYTES];
     log_event_id_format(&t->id, id);
-    json_out_begin(&x->json, NULL, '{');
+    json_out_begin(&x->json, nullptr, '{');
     if (time[0] == '\0') {
         json_out_null(&x->json, "time");
     } else {
@@ -161,19 +161,19 @@ static void missed_add(struct exchange *x, struct id128 instance, uint64_t bytes
         id_format(instance, INSTANCE_PREFIX, id);
         (void)snprintf(lost, sizeof lost, "%" PRIu64 " bytes of %s are no longer available", bytes,
                        id);
-        note = note != NULL ? note : lost;
+        note = note != nullptr ? note : lost;
         text_add(t, "-", "skep:", bytes_of(note, strlen(note)));
         return;
     }
-    json_out_begin(&x->json, NULL, '{');
-    if (note != NULL) {
+    json_out_begin(&x->json, nullptr, '{');
+    if (note != nullptr) {
         json_out_text(&x->json, "message", note);
     } else {
         json_out_id(&x->json, "instance", instance, INSTANCE_PREFIX);
     }
     json_out_number(&x->json, "bytes", bytes);
     json_out_end(&x->json, '}');
-    event_add(x, NULL, "missed");
+    event_add(x, nullptr, "missed");
 }
 
 static void lines_earn(struct tail *t, size_t bytes, uint64_t now_ms)
@@ -189,22 +189,22 @@ static void lines_add(struct exchange *x, struct log_place *s, const struct log_
     lines_earn(t, d->data.size, uv_now(x->front->loop));
     for (size_t at = 0; at < d->data.size;) {
         const uint8_t *from = d->data.data + at, *end = memchr(from, '\n', d->data.size - at);
-        if (end != NULL && t->lines_left == 0 && t->request.follow) {
+        if (end != nullptr && t->lines_left == 0 && t->request.follow) {
             s->offset = d->offset + at;
             t->outpaced = true;
             return;
         }
-        if (end != NULL && t->lines_left == 0) {
+        if (end != nullptr && t->lines_left == 0) {
             const uint8_t *last = memrchr(from, '\n', d->data.size - at);
-            missed_add(x, d->instance, (size_t)(last + 1 - from), NULL);
+            missed_add(x, d->instance, (size_t)(last + 1 - from), nullptr);
             at += (size_t)(last + 1 - from);
             continue;
         }
         /* A follower gets a progress bar as it moves: an unfinished line up to its last return. */
-        if (end == NULL && t->request.follow && t->search.size == 0) {
+        if (end == nullptr && t->request.follow && t->search.size == 0) {
             end = memrchr(from, '\r', d->data.size - at);
         }
-        size_t size = end == NULL ? d->data.size - at : (size_t)(end - from);
+        size_t size = end == nullptr ? d->data.size - at : (size_t)(end - from);
         size_t room = LINE_BYTES_MAX - s->line.size, taken = size < room ? size : room;
         if (s->line.size == 0) {
             s->time_ms = log_data_time(d, d->offset + at);
@@ -212,8 +212,8 @@ static void lines_add(struct exchange *x, struct log_place *s, const struct log_
         bool appended = status_is_ok(buffer_append(&s->line, from, taken));
         x->json.failed = x->json.failed || !appended;
         t->partial_bytes += appended ? taken : 0;
-        at += taken + (taken == size && end != NULL);
-        if (taken < size || end != NULL) {
+        at += taken + (taken == size && end != nullptr);
+        if (taken < size || end != nullptr) {
             line_end(x, s, d->offset + at, taken == size && *end == '\r');
         }
     }
@@ -228,7 +228,7 @@ static void tail_begin(struct exchange *x)
     if (!t->begun && t->download) {
         struct name file = x->name;
         char value[sizeof file.text + 32];
-        if (strchr(file.text, '/') != NULL) {
+        if (strchr(file.text, '/') != nullptr) {
             *strchr(file.text, '/') = '-';
         }
         (void)snprintf(value, sizeof value, "attachment; filename=\"%s.log\"", file.text);
@@ -246,7 +246,7 @@ static void tail_begin(struct exchange *x)
 
 static void on_silence(struct exchange *x)
 {
-    if (x->upstream_request.to != NULL) {
+    if (x->upstream_request.to != nullptr) {
         tail_begin(x);
     } else {
         exchange_after(x, SILENCE_MS, on_silence);
@@ -261,7 +261,7 @@ static void data_add(struct exchange *x, struct log_data d)
         partial_end(x, oldest, oldest->offset);
     }
     struct log_place *s = log_cursor_take(&t->cursor, &d);
-    if (s == NULL) {
+    if (s == nullptr) {
         return;
     }
     if (d.missed > 0 || (d.data.size > 0 && d.attempt != s->attempt)) {
@@ -269,7 +269,7 @@ static void data_add(struct exchange *x, struct log_data d)
         s->attempt = d.attempt;
     }
     if (d.missed > 0) {
-        missed_add(x, d.instance, d.missed, NULL);
+        missed_add(x, d.instance, d.missed, nullptr);
     }
     if (d.data.size > 0) {
         lines_add(x, s, &d);
@@ -305,7 +305,7 @@ static void matches_add(struct exchange *x)
 static void tail_end(struct exchange *x)
 {
     struct tail *t = x->part;
-    for (struct log_place *s = t->cursor.places; s != NULL; s = s->hh.next) {
+    for (struct log_place *s = t->cursor.places; s != nullptr; s = s->hh.next) {
         partial_end(x, s, s->offset);
     }
     matches_add(x);
@@ -424,7 +424,7 @@ static void matches_begin(struct tail *t)
 void serve_logs(struct exchange *x)
 {
     struct tail *t = exchange_part(x, sizeof *t, tail_close);
-    if (t == NULL) {
+    if (t == nullptr) {
         return;
     }
     struct id128 invocation;
@@ -438,14 +438,14 @@ void serve_logs(struct exchange *x)
                       .tail_lines = (uint32_t)params_number(&x->params, PARAM_TAIL_LINES, 0)};
     bool whole = t->download || t->request.grep[0] != '\0' || t->request.since_ms != 0 ||
                  t->request.tail_lines != 0 ||
-                 status_is_ok(id_parse(x->name.text, INVOCATION_PREFIX, &invocation, NULL));
+                 status_is_ok(id_parse(x->name.text, INVOCATION_PREFIX, &invocation, nullptr));
     t->request.tail_bytes =
         params_number(&x->params, PARAM_TAIL_BYTES, whole ? 0 : PARAM_TAIL_BYTES_DEFAULT);
     struct errmsg msg = {.text = ""};
     const char *last_event = http_header_find(x->http, "last-event-id");
     struct status s =
         status_prefix(&msg, log_search_parse(t->request.grep, &t->search, &msg), "grep");
-    if (status_is_ok(s) && last_event != NULL && last_event[0] != '\0') {
+    if (status_is_ok(s) && last_event != nullptr && last_event[0] != '\0') {
         s = last_event_take(t, last_event, &msg);
     }
     if (!status_is_ok(s)) {

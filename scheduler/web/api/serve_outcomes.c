@@ -35,7 +35,7 @@ static struct verdict outcome_verdict(const struct exchange *x, const struct mes
 /* kind: empty or NULL if the invocation is not stalled. */
 static void stall_write(struct json_out *o, const char *kind, const char *why)
 {
-    if (kind != NULL && kind[0] != '\0') {
+    if (kind != nullptr && kind[0] != '\0') {
         json_out_text(o, "stalled", kind);
         json_out_text(o, "stalled_why", why);
     }
@@ -53,7 +53,7 @@ static void revision_write(struct json_out *o, const char *key, const struct dig
 static void outcome_write(struct json_out *o, const struct outcome *r)
 {
     static const char *const states[] = {"unknown", "queued", "done", "dead", "canceled"};
-    json_out_begin(o, NULL, '{');
+    json_out_begin(o, nullptr, '{');
     json_out_id(o, "invocation", r->invocation, INVOCATION_PREFIX);
     json_out_text(o, "function", r->function);
     json_out_text(o, "tenant", r->tenant);
@@ -123,7 +123,7 @@ static void on_result(struct upstream_request *e, const struct message *m)
         return;
     }
     outcome_write(&x->json, &m->outcome);
-    exchange_json(x, NULL, 0);
+    exchange_json(x, nullptr, 0);
 }
 
 static struct message question_of(struct id128 id, uint32_t wait_ms)
@@ -180,22 +180,22 @@ static void gathering_answer(struct exchange *x)
     struct gathering *g = x->part;
     json_out_end(&x->json, ']');
     json_out_begin(&x->json, "errors", '[');
-    json_out_raw(&x->json, NULL, json_out_bytes(&g->errors));
+    json_out_raw(&x->json, nullptr, json_out_bytes(&g->errors));
     json_out_end(&x->json, ']');
     json_out_begin(&x->json, "pending", '[');
     for (size_t i = 0; i < g->count; i++) {
         if (!g->wanted[i].told) {
-            json_out_id(&x->json, NULL, g->wanted[i].id, INVOCATION_PREFIX);
+            json_out_id(&x->json, nullptr, g->wanted[i].id, INVOCATION_PREFIX);
         }
     }
     json_out_end(&x->json, ']');
-    if (g->blocked != NULL) {
+    if (g->blocked != nullptr) {
         json_out_text(&x->json, "blocked", g->blocked);
     }
     stall_write(&x->json, g->stalled, g->stalled_why);
     json_out_end(&x->json, '}');
     x->json.failed = x->json.failed || g->errors.failed;
-    exchange_json(x, NULL, 0);
+    exchange_json(x, nullptr, 0);
 }
 
 /* Work that is held is answered at once as not ended: its caller still waits as long as he said. */
@@ -220,12 +220,12 @@ static void failure_keep(struct exchange *x, struct verdict v)
     struct gathering *g = x->part;
     const char *text = arena_text(&x->arena, v.text, strlen(v.text));
     g->failure = v;
-    g->failure.text = text != NULL ? text : "";
+    g->failure.text = text != nullptr ? text : "";
 }
 
 static void error_write(struct json_out *o, struct id128 id, struct verdict v)
 {
-    json_out_begin(o, NULL, '{');
+    json_out_begin(o, nullptr, '{');
     json_out_id(o, "invocation", id, INVOCATION_PREFIX);
     json_out_text(o, "code", status_name(v.code));
     json_out_text(o, "message", v.text);
@@ -291,13 +291,14 @@ static void wanted_take(struct exchange *x, struct wanted *w, const struct messa
                (w->fetching || x->json.text.size < ANSWER_BYTES_MAX)) {
         outcome_write(&x->json, &m->outcome);
         w->told = true;
-    } else if (g->blocked == NULL && m->outcome.blocked[0] != '\0') {
+    } else if (g->blocked == nullptr && m->outcome.blocked[0] != '\0') {
         g->blocked = arena_text(&x->arena, m->outcome.blocked, strlen(m->outcome.blocked));
-    } else if (g->stalled == NULL && m->outcome.stalled[0] != '\0') {
+    } else if (g->stalled == nullptr && m->outcome.stalled[0] != '\0') {
         const struct outcome *o = &m->outcome;
         g->stalled_why = arena_text(&x->arena, o->stalled_why, strlen(o->stalled_why));
-        g->stalled =
-            g->stalled_why == NULL ? NULL : arena_text(&x->arena, o->stalled, strlen(o->stalled));
+        g->stalled = g->stalled_why == nullptr
+                         ? nullptr
+                         : arena_text(&x->arena, o->stalled, strlen(o->stalled));
     }
     g->told += w->told;
     if (w->told && g->told == 1 && g->wait_ms > 0) {
@@ -355,18 +356,18 @@ static void gathering_close(struct exchange *x)
 static struct status ids_find(struct exchange *x, bool waits, const struct json_in **out,
                               struct errmsg *msg)
 {
-    const struct json_in *body = NULL, *ids = NULL;
+    const struct json_in *body = nullptr, *ids = nullptr;
     TRY(exchange_body(x, &body, msg));
-    for (const struct json_in *k = body->first; k != NULL; k = k->next) {
+    for (const struct json_in *k = body->first; k != nullptr; k = k->next) {
         if (waits && json_in_is(k, "wait_ms")) {
             TRY(exchange_member_put(&x->params, PARAM_WAIT_MS, k, msg));
-        } else if (ids == NULL && json_in_is(k, "ids")) {
+        } else if (ids == nullptr && json_in_is(k, "ids")) {
             ids = k;
         } else {
             return exchange_member_refuse(k, waits ? "ids, wait_ms" : "ids", msg);
         }
     }
-    if (ids == NULL || ids->kind != JSON_IN_LIST || ids->count > EXCHANGE_ITEMS_MAX) {
+    if (ids == nullptr || ids->kind != JSON_IN_LIST || ids->count > EXCHANGE_ITEMS_MAX) {
         return status_fail(msg, STATUS_INVALID, "ids: a list of at most %d is expected",
                            EXCHANGE_ITEMS_MAX);
     }
@@ -376,7 +377,7 @@ static struct status ids_find(struct exchange *x, bool waits, const struct json_
 
 static struct status ids_read(struct gathering *g, const struct json_in *ids, struct errmsg *msg)
 {
-    for (const struct json_in *k = ids->first; k != NULL; k = k->next, g->count++) {
+    for (const struct json_in *k = ids->first; k != nullptr; k = k->next, g->count++) {
         const char *text = (const char *)k->text.data;
         struct status s = k->kind == JSON_IN_STRING && strlen(text) == k->text.size
                               ? id_parse(text, INVOCATION_PREFIX, &g->wanted[g->count].id, msg)
@@ -401,18 +402,18 @@ static struct status questions_send(struct exchange *x, struct gathering *g, str
 static struct gathering *gathering_new(struct exchange *x, bool waits)
 {
     struct errmsg msg;
-    const struct json_in *ids = NULL;
+    const struct json_in *ids = nullptr;
     struct status s = ids_find(x, waits, &ids, &msg);
-    if (ids == NULL) {
+    if (ids == nullptr) {
         exchange_fail(x, s, msg.text);
-        return NULL;
+        return nullptr;
     }
     struct gathering *g =
         exchange_part(x, sizeof *g + ids->count * sizeof g->wanted[0], gathering_close);
-    s = g == NULL ? s : ids_read(g, ids, &msg);
+    s = g == nullptr ? s : ids_read(g, ids, &msg);
     if (!status_is_ok(s)) {
         exchange_fail(x, s, msg.text);
-        return NULL;
+        return nullptr;
     }
     return g;
 }
@@ -421,7 +422,7 @@ void serve_outcomes(struct exchange *x)
 {
     struct errmsg msg;
     struct gathering *g = gathering_new(x, true);
-    if (g == NULL) {
+    if (g == nullptr) {
         return;
     }
     g->wait_ms = exchange_wait_ms(x, gathering_answer);
@@ -431,7 +432,7 @@ void serve_outcomes(struct exchange *x)
         return;
     }
     g->until_ms = uv_now(x->front->loop) + g->wait_ms;
-    json_out_begin(&x->json, NULL, '{');
+    json_out_begin(&x->json, nullptr, '{');
     json_out_begin(&x->json, "items", '[');
     gathering_go_on(x);
 }
@@ -443,7 +444,7 @@ static void releases_answer(struct exchange *x)
 {
     json_out_end(&x->json, ']');
     json_out_end(&x->json, '}');
-    exchange_json(x, NULL, 0);
+    exchange_json(x, nullptr, 0);
 }
 
 static void on_released(struct upstream_request *e, const struct message *m)
@@ -489,7 +490,7 @@ void serve_releases(struct exchange *x)
 {
     struct errmsg msg;
     struct gathering *g = gathering_new(x, false);
-    if (g == NULL) {
+    if (g == nullptr) {
         return;
     }
     struct status s = releases_send(x, g, &msg);
@@ -497,7 +498,7 @@ void serve_releases(struct exchange *x)
         exchange_fail(x, s, msg.text);
         return;
     }
-    json_out_begin(&x->json, NULL, '{');
+    json_out_begin(&x->json, nullptr, '{');
     json_out_begin(&x->json, "errors", '[');
     if (g->count == 0) {
         releases_answer(x);

@@ -17,7 +17,7 @@ void serve_health(struct exchange *x)
 {
     const bool offline = upstream_serves_offline(x->front->upstream);
     /* Strangers learn no addresses. */
-    if (!offline && upstream_obstacle(x->front->upstream) != NULL) {
+    if (!offline && upstream_obstacle(x->front->upstream) != nullptr) {
         exchange_fail(x, status_of(STATUS_UNAVAILABLE), "no scheduler is connected");
         return;
     }
@@ -25,14 +25,14 @@ void serve_health(struct exchange *x)
         exchange_fail(x, status_of(STATUS_UNAVAILABLE), "no leader answers");
         return;
     }
-    if (x->front->endpoints != NULL && !endpoints_are_ready(x->front->endpoints)) {
+    if (x->front->endpoints != nullptr && !endpoints_are_ready(x->front->endpoints)) {
         exchange_fail(x, status_of(STATUS_UNAVAILABLE), "the routes have not arrived yet");
         return;
     }
-    json_out_begin(&x->json, NULL, '{');
+    json_out_begin(&x->json, nullptr, '{');
     json_out_text(&x->json, "code", status_name(STATUS_OK));
     json_out_end(&x->json, '}');
-    exchange_json(x, NULL, 0);
+    exchange_json(x, nullptr, 0);
 }
 
 void serve_openapi(struct exchange *x)
@@ -43,8 +43,8 @@ void serve_openapi(struct exchange *x)
         openapi_write(document);
     }
     x->json.failed = document->failed;
-    json_out_raw(&x->json, NULL, json_out_bytes(document));
-    exchange_json(x, NULL, 0);
+    json_out_raw(&x->json, nullptr, json_out_bytes(document));
+    exchange_json(x, nullptr, 0);
 }
 
 /* ---- New users, who check each file against a digest that skep invite has printed ---- */
@@ -52,7 +52,7 @@ void serve_openapi(struct exchange *x)
 void serve_ca(struct exchange *x)
 {
     const char *ca = *x->front->ca;
-    if (strstr(ca, "PRIVATE KEY") != NULL) {
+    if (strstr(ca, "PRIVATE KEY") != nullptr) {
         exchange_fail(x, status_of(STATUS_UNSUPPORTED),
                       "the file of identity.ca has more than certificates");
         return;
@@ -72,11 +72,11 @@ void serve_python_package(struct exchange *x)
         return;
     }
     digest_format(&digest, text);
-    json_out_begin(&x->json, NULL, '{');
+    json_out_begin(&x->json, nullptr, '{');
     json_out_text(&x->json, "file", page_wheel->name);
     json_out_text(&x->json, "sha256", text);
     json_out_end(&x->json, '}');
-    exchange_json(x, NULL, 0);
+    exchange_json(x, nullptr, 0);
 }
 
 /* ---- The page ---- */
@@ -90,7 +90,7 @@ static const char *type_of(const char *name)
                  {".css", "text/css; charset=utf-8"},
                  {".svg", "image/svg+xml"}};
     const char *ending = strrchr(name, '.');
-    for (size_t i = 0; i < countof(types) && ending != NULL; i++) {
+    for (size_t i = 0; i < countof(types) && ending != nullptr; i++) {
         if (strcmp(types[i].ending, ending) == 0) {
             return types[i].type;
         }
@@ -108,7 +108,7 @@ bool serve_page(struct http_request *r)
         {"referrer-policy", "no-referrer"}};
     const char *name =
         r->path[1] == '\0' || strcmp(r->path, "/login") == 0 ? "index.html" : r->path + 1;
-    for (const struct page_file *f = page_files; f->name != NULL; f++) {
+    for (const struct page_file *f = page_files; f->name != nullptr; f++) {
         if (strcmp(f->name, name) == 0) {
             http_respond(r, &(struct http_answer){.status = 200,
                                                   .type = type_of(name),
@@ -137,7 +137,7 @@ static struct status metric_print(const struct own_metric *m, const char *daemon
     TRY(buffer_printf(out, "# HELP %s %s\n# TYPE %s %s\n", m->name, m->help, m->name, m->type));
     for (size_t i = 0; i < m->count; i++) {
         TRY(buffer_printf(out, "%s{daemon=\"%s\"", m->name, daemon));
-        if (m->label != NULL) {
+        if (m->label != nullptr) {
             TRY(buffer_printf(out, ",%s=\"%s\"", m->label, m->words[i]));
         }
         TRY(buffer_printf(out, "} %" PRIu64 "\n", m->values[i]));
@@ -159,11 +159,11 @@ static struct status own_metrics_print(const struct front *f, struct buffer *out
         {"skep_web_refusals_total",
          "Requests and connections refused before the API." /* by cause */, "counter", "cause",
          causes, s->refusals_total, HTTP_CAUSE_MAX_},
-        {"skep_web_connections", "Open client connections.", "gauge", NULL, NULL, &s->connections,
-         1},
-        {"skep_web_requests", "Requests in progress, including streams.", "gauge", NULL, NULL,
+        {"skep_web_connections", "Open client connections.", "gauge", nullptr, nullptr,
+         &s->connections, 1},
+        {"skep_web_requests", "Requests in progress, including streams.", "gauge", nullptr, nullptr,
          &s->requests, 1},
-        {"skep_web_streams", "Open streamed responses and WebSockets.", "gauge", NULL, NULL,
+        {"skep_web_streams", "Open streamed responses and WebSockets.", "gauge", nullptr, nullptr,
          &s->streams, 1},
     };
     for (size_t i = 0; i < countof(metrics); i++) {
@@ -179,14 +179,14 @@ static struct status series_insert(struct bytes text, const struct metric_def *g
 {
     char type[128];
     size_t size = (size_t)snprintf(type, sizeof type, "\n# TYPE %s gauge\n", gauge->name);
-    const uint8_t *found = text.size > 0 ? memmem(text.data, text.size, type, size) : NULL;
-    size_t before = found != NULL ? (size_t)(found - text.data) + size : text.size;
+    const uint8_t *found = text.size > 0 ? memmem(text.data, text.size, type, size) : nullptr;
+    size_t before = found != nullptr ? (size_t)(found - text.data) + size : text.size;
     TRY(buffer_append(out, text.data, before));
-    if (found == NULL) {
+    if (found == nullptr) {
         TRY(buffer_printf(out, "# HELP %s %s%s", gauge->name, gauge->help, type));
     }
     TRY(buffer_printf(out, "%s", series));
-    return found != NULL ? buffer_append(out, found + size, text.size - before) : status_ok();
+    return found != nullptr ? buffer_append(out, found + size, text.size - before) : status_ok();
 }
 
 /* Appends the cluster's metrics with this gateway's certificates and build. */
@@ -195,11 +195,11 @@ static struct status cluster_metrics_print(const struct front *f, struct bytes t
 {
     static const struct metric_def expiry = {
         "skep_certificate_expiry_time_seconds",
-        "Unix time a certificate expires." /* by certificate (cluster, http) */, 1, NULL, 0};
+        "Unix time a certificate expires." /* by certificate (cluster, http) */, 1, nullptr, 0};
     static const struct metric_def build = {
         "skep_build_info", "Always 1; the label names the daemon's build." /* by version */, 1,
-        NULL, 0};
-    if (f->own_token != NULL) {
+        nullptr, 0};
+    if (f->own_token != nullptr) {
         return buffer_append(out, text.data, text.size);
     }
     const struct {

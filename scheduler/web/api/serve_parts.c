@@ -18,10 +18,10 @@ static void on_part_put(struct upstream_request *e, const struct message *m)
 {
     struct exchange *x = e->data;
     if (exchange_expect(x, m, MESSAGE_REPLY)) {
-        json_out_begin(&x->json, NULL, '{');
+        json_out_begin(&x->json, nullptr, '{');
         json_out_number(&x->json, "index", m->reply.index);
         json_out_end(&x->json, '}');
-        exchange_json(x, NULL, 0);
+        exchange_json(x, nullptr, 0);
     }
 }
 
@@ -146,8 +146,8 @@ static void on_output(struct upstream_request *e, const struct message *m)
         exchange_respond(x, &answer);
         return;
     }
-    struct download *d = exchange_part(x, sizeof *d, NULL);
-    if (d != NULL) {
+    struct download *d = exchange_part(x, sizeof *d, nullptr);
+    if (d != nullptr) {
         *d = (struct download){.bytes = o->output_bytes, .number = 1};
         answer.sized = true;
         answer.length = d->bytes;

@@ -92,7 +92,7 @@ static struct status field_add(struct arguments *a, const struct field *f, const
         (void)snprintf(number, NUMBER_BYTES, "%" PRIu64 "%s", v->number, f->unit);
         return argument_add(a, f, number, msg);
     }
-    for (const struct json_in *item = v->first; item != NULL; item = item->next) {
+    for (const struct json_in *item = v->first; item != nullptr; item = item->next) {
         TRY(text_add(a, f, item, msg));
     }
     return status_ok();
@@ -110,9 +110,9 @@ static struct status member_refuse(const struct json_in *member, struct errmsg *
 
 static struct status body_read(struct exchange *x, struct arguments *a, struct errmsg *msg)
 {
-    const struct json_in *body = NULL;
+    const struct json_in *body = nullptr;
     TRY(exchange_body(x, &body, msg));
-    for (const struct json_in *member = body->first; member != NULL; member = member->next) {
+    for (const struct json_in *member = body->first; member != nullptr; member = member->next) {
         size_t at = 0;
         while (at < FIELDS && !json_in_is(member, fields[at].name)) {
             at++;

@@ -27,10 +27,10 @@ static void target_write(struct exchange *x, const struct record *r)
     const char *function = field_of(r, "function"), *slash = strchr(function, '/');
     char path[sizeof ROUTE_NAMESPACES "/functions//metrics" + 2 * sizeof(struct name)];
     (void)snprintf(path, sizeof path, ROUTE_NAMESPACES "%s/functions/%s/metrics",
-                   field_of(r, "namespace"), slash != NULL ? slash + 1 : function);
-    json_out_begin(&x->json, NULL, '{');
+                   field_of(r, "namespace"), slash != nullptr ? slash + 1 : function);
+    json_out_begin(&x->json, nullptr, '{');
     json_out_begin(&x->json, "targets", '[');
-    json_out_text(&x->json, NULL, x->http->host);
+    json_out_text(&x->json, nullptr, x->http->host);
     json_out_end(&x->json, ']');
     json_out_begin(&x->json, "labels", '{');
     json_out_text(&x->json, "__metrics_path__", path);
@@ -48,12 +48,12 @@ static void on_targets(struct upstream_request *e, const struct message *m)
     if (!exchange_expect(x, m, MESSAGE_RECORDS)) {
         return;
     }
-    json_out_begin(&x->json, NULL, '[');
+    json_out_begin(&x->json, nullptr, '[');
     for (size_t i = 0; i < m->records.rows_count; i++) {
         target_write(x, &m->records.rows[i]);
     }
     json_out_end(&x->json, ']');
-    exchange_json(x, NULL, 0);
+    exchange_json(x, nullptr, 0);
 }
 
 void serve_metrics_targets(struct exchange *x)
@@ -93,7 +93,7 @@ void serve_instance_metrics(struct exchange *x)
     const char *instance = params_text(&x->params, PARAM_INSTANCE);
     struct message m = {.type = MESSAGE_METRICS_QUERY,
                         .metrics_query = {.target = instance, .function = x->name.text}};
-    if (!status_is_ok(id_parse(instance, INSTANCE_PREFIX, &m.metrics_query.instance, NULL))) {
+    if (!status_is_ok(id_parse(instance, INSTANCE_PREFIX, &m.metrics_query.instance, nullptr))) {
         exchange_fail(x, status_of(STATUS_INVALID),
                       "instance: give the ID of an instance; see " ROUTE_ROOT "/metrics/targets");
         return;

@@ -13,7 +13,7 @@ static void schedulers_write(struct json_out *o, const struct upstream_view *all
 {
     json_out_begin(o, "schedulers", '[');
     for (const struct upstream_view *s = all; s < all + count; s++) {
-        json_out_begin(o, NULL, '{');
+        json_out_begin(o, nullptr, '{');
         json_out_text(o, "name", s->name);
         json_out_text(o, "address", s->address);
         json_out_bool(o, "connected", s->connected);
@@ -28,27 +28,30 @@ static void status_answer(struct exchange *x, bool trusted)
 {
     struct upstream_view all[UPSTREAM_SCHEDULERS_MAX];
     const size_t count = upstream_views(x->front->upstream, all);
-    const char *leader = NULL;
+    const char *leader = nullptr;
     bool answers = false;
     for (size_t i = 0; i < count; i++) {
         leader = all[i].leads ? all[i].name : leader;
         answers = answers || all[i].answers;
     }
-    json_out_begin(&x->json, NULL, '{');
+    json_out_begin(&x->json, nullptr, '{');
     json_out_text(&x->json, "cluster", x->front->identity->cluster.text);
-    json_out_text(&x->json, "state", leader != NULL ? "ok" : answers ? "no_leader" : "unreachable");
-    if (x->front->endpoints != NULL && x->front->endpoints->follower.login_url[0] != '\0') {
+    json_out_text(&x->json, "state",
+                  leader != nullptr ? "ok"
+                  : answers         ? "no_leader"
+                                    : "unreachable");
+    if (x->front->endpoints != nullptr && x->front->endpoints->follower.login_url[0] != '\0') {
         json_out_text(&x->json, "login_url", x->front->endpoints->follower.login_url);
     }
-    if (trusted && x->front->context != NULL) {
+    if (trusted && x->front->context != nullptr) {
         json_out_text(&x->json, "context", x->front->context);
     }
     if (trusted) {
-        json_out_text(&x->json, "leader", leader != NULL ? leader : "");
+        json_out_text(&x->json, "leader", leader != nullptr ? leader : "");
         schedulers_write(&x->json, all, count);
     }
     json_out_end(&x->json, '}');
-    exchange_json(x, NULL, 0);
+    exchange_json(x, nullptr, 0);
 }
 
 static void on_checked(struct upstream_request *r, const struct message *m)
@@ -68,9 +71,9 @@ void serve_status(struct exchange *x)
     struct errmsg msg;
     r->turn = 1; /* Its answer says nothing about who leads. */
     r->answered = on_checked;
-    if (x->token[0] == '\0' || x->front->own_token != NULL) {
+    if (x->token[0] == '\0' || x->front->own_token != nullptr) {
         status_answer(x, x->token[0] != '\0');
-    } else if (upstream_obstacle(x->front->upstream) != NULL ||
+    } else if (upstream_obstacle(x->front->upstream) != nullptr ||
                !status_is_ok(upstream_request_start(x->front->upstream, r, &check, &msg))) {
         status_answer(x, false);
     } else {

@@ -9,8 +9,6 @@
 
 #include <stdint.h>
 
-#include <stdbool.h>
-
 enum shape {
     SHAPE_NONE,
     SHAPE_PROBLEM,

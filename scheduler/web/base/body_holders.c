@@ -15,7 +15,7 @@ static const char *scope_of(const struct records *whoami)
 {
     for (size_t i = 0; whoami->rows_count > 0 && i < whoami->rows->fields_count; i++) {
         const struct pair *field = &whoami->rows->fields[i];
-        if (strcmp(field->key, "roles") == 0 && strchr(field->value, '@') != NULL) {
+        if (strcmp(field->key, "roles") == 0 && strchr(field->value, '@') != nullptr) {
             return strchr(field->value, '@') + 1;
         }
     }

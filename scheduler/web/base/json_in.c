@@ -158,8 +158,8 @@ static size_t character_write(uint32_t c, uint8_t *to)
 static struct status escape_read(struct parser *p, uint8_t *to, size_t *size)
 {
     static const char letters[] = "\"\\/bfnrt", meanings[] = "\"\\/\b\f\n\r\t";
-    const char *letter = peek(p) > 0 ? strchr(letters, peek(p)) : NULL;
-    if (letter != NULL) {
+    const char *letter = peek(p) > 0 ? strchr(letters, peek(p)) : nullptr;
+    if (letter != nullptr) {
         p->at++;
         *to = (uint8_t)meanings[letter - letters];
         *size = 1;
@@ -195,7 +195,7 @@ static struct status string_read(struct parser *p, struct bytes *out)
         return wrong(p, "an unterminated string begins");
     }
     uint8_t *text = arena_alloc(p->arena, end - p->at + 1);
-    if (text == NULL) {
+    if (text == nullptr) {
         return status_fail(p->msg, STATUS_NOMEM, "out of memory");
     }
     size_t used = plain;
@@ -275,7 +275,7 @@ static struct status member_read(struct parser *p, struct level *in, struct json
         return wrong(p, "too many values");
     }
     struct json_in *v = arena_zalloc(p->arena, 1, sizeof *v);
-    if (v == NULL) {
+    if (v == nullptr) {
         return status_fail(p->msg, STATUS_NOMEM, "out of memory");
     }
     bool keyed = in->owner->kind == JSON_IN_OBJECT;
@@ -348,7 +348,7 @@ struct status json_in_base64(const struct json_in *string, struct arena *a, stru
 {
     const struct bytes text = string->text;
     uint8_t *data = arena_alloc(a, text.size / 4 * 3 + 3);
-    if (data == NULL) {
+    if (data == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
     size_t used = 0;

@@ -122,7 +122,7 @@ static void value_begin(struct json_out *o, const char *key)
 {
     append(o, ",", o->comma);
     o->comma = true;
-    if (key != NULL) {
+    if (key != nullptr) {
         string_append(o, bytes_of(key, strlen(key)));
         append(o, ":", 1);
     }

@@ -29,7 +29,7 @@ static uint32_t problem_retry_ms(const struct problem *p)
 void problem_write(struct json_out *o, const struct problem *p)
 {
     const struct verdict *v = &p->verdict;
-    json_out_begin(o, NULL, '{');
+    json_out_begin(o, nullptr, '{');
     json_out_text(o, "title", status_text(v->code));
     json_out_number(o, "status", problem_status(p));
     json_out_text(o, "code", status_name(v->code));
@@ -40,7 +40,7 @@ void problem_write(struct json_out *o, const struct problem *p)
     if (p->output.size > 0) {
         json_out_base64(o, "output_base64", p->output);
     }
-    if (p->key != NULL) {
+    if (p->key != nullptr) {
         json_out_text(o, "key", p->key);
     }
     if (problem_retry_ms(p) != 0) {
@@ -62,18 +62,19 @@ void problem_respond(struct http_request *r, const struct problem *p)
         second = p->of_cookie     ? (struct http_header){"set-cookie", PAGE_COOKIE_CLEARED}
                  : p->of_function ? (struct http_header){"www-authenticate", "Basic realm=\"skep\""}
                                   : second;
-    } else if (p->allow != NULL) {
+    } else if (p->allow != nullptr) {
         header = (struct http_header){"allow", p->allow};
     } else if (p->status == 415) {
         header = (struct http_header){"accept-encoding", "identity"};
     }
     const struct http_header headers[] = {header, second};
     problem_write(&o, p);
-    http_respond(r, &(struct http_answer){
-                        .status = problem_status(p),
-                        .type = PROBLEM_TYPE,
-                        .headers = headers,
-                        .headers_count = (size_t)(header.name != NULL) + (second.name != NULL),
-                        .body = bytes_of(o.text.data, o.failed ? 0 : o.text.size)});
+    http_respond(r,
+                 &(struct http_answer){.status = problem_status(p),
+                                       .type = PROBLEM_TYPE,
+                                       .headers = headers,
+                                       .headers_count = (size_t)(header.name != nullptr) +
+                                                        (second.name != nullptr),
+                                       .body = bytes_of(o.text.data, o.failed ? 0 : o.text.size)});
     json_out_close(&o);
 }

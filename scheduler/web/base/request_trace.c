@@ -19,5 +19,5 @@ struct bytes request_trace(const struct http_request *r, struct trace_context *r
         }
     }
     return parents_count == 1 ? trace_context_parse(parent, states, states_count, room)
-                              : bytes_of(NULL, 0);
+                              : bytes_of(nullptr, 0);
 }

@@ -46,7 +46,7 @@ static void redirect(const struct acme *a, struct http_request *r)
     if (a->https_port != HTTPS_PORT) {
         (void)snprintf(port, sizeof port, ":%u", a->https_port);
     }
-    if (web_host_of(r->host, host) && status_is_ok(web_base_check(host, NULL)) &&
+    if (web_host_of(r->host, host) && status_is_ok(web_base_check(host, nullptr)) &&
         status_is_ok(buffer_printf(&to, "https://%s%s%s%s%s%c", host, port, r->path,
                                    r->query[0] != '\0' ? "?" : "", r->query, '\0'))) {
         const struct http_header location = {"location", (const char *)to.data};
@@ -78,7 +78,7 @@ static void on_head(void *data, struct http_request *r)
 struct status acme_start(struct acme *a, uv_loop_t *loop, const struct web_config *c,
                          unsigned https_port, struct errmsg *msg)
 {
-    if (c->acme_webroot == NULL) {
+    if (c->acme_webroot == nullptr) {
         return status_ok();
     }
     const struct http_config config = {.limits = {.connections_max = CONNECTIONS_MAX,
@@ -90,15 +90,15 @@ struct status acme_start(struct acme *a, uv_loop_t *loop, const struct web_confi
     a->webroot = c->acme_webroot;
     a->https_port = https_port;
     TRY(status_prefix(msg, http_server_new(loop, &config, &a->http), "acme.listen"));
-    return status_prefix(msg,
-                         http_server_listen(a->http, c->acme_listen, HTTP_PLAIN_PUBLIC, NULL, msg),
-                         "acme.listen");
+    return status_prefix(
+        msg, http_server_listen(a->http, c->acme_listen, HTTP_PLAIN_PUBLIC, nullptr, msg),
+        "acme.listen");
 }
 
 void acme_stop(struct acme *a)
 {
-    if (a->http != NULL) {
-        http_server_stop(a->http, NULL);
-        a->http = NULL;
+    if (a->http != nullptr) {
+        http_server_stop(a->http, nullptr);
+        a->http = nullptr;
     }
 }

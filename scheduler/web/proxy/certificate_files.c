@@ -24,7 +24,7 @@ uint64_t certificate_files_stamp(const char *certificate, const char *key)
 static struct status pair_read(const struct config_certificate *files,
                                struct http_certificate **out, struct errmsg *msg)
 {
-    char *chain = NULL, *key = NULL;
+    char *chain = nullptr, *key = nullptr;
     struct status s = pki_read(files->certificate, false, &chain, msg);
     s = status_is_ok(s) ? pki_read(files->key, true, &key, msg) : s;
     s = status_is_ok(s) ? http_certificate_new(chain, key, out, msg) : s;
@@ -41,7 +41,7 @@ void certificate_files_look(struct certificate_files *f)
         if (stamp == f->pairs[i].stamp) {
             continue;
         }
-        struct http_certificate *read = NULL;
+        struct http_certificate *read = nullptr;
         struct errmsg msg = {.text = ""};
         f->pairs[i].stamp = stamp;
         if (status_is_ok(pair_read(files, &read, &msg))) {
@@ -60,11 +60,11 @@ const struct http_certificate *certificate_files_find(const struct certificate_f
 {
     for (size_t i = 0; i < f->config->http_certificates_count; i++) {
         const struct http_certificate *c = f->pairs[i].certificate;
-        if (c != NULL && http_certificate_covers(c, host)) {
+        if (c != nullptr && http_certificate_covers(c, host)) {
             return c;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 void certificate_files_earliest(const struct certificate_files *f, int64_t *expiry_s,
@@ -72,7 +72,7 @@ void certificate_files_earliest(const struct certificate_files *f, int64_t *expi
 {
     for (size_t i = 0; i < f->config->http_certificates_count; i++) {
         const struct http_certificate *c = f->pairs[i].certificate;
-        if (c != NULL && (*expiry_s == 0 || http_certificate_expiry_s(c) < *expiry_s)) {
+        if (c != nullptr && (*expiry_s == 0 || http_certificate_expiry_s(c) < *expiry_s)) {
             *expiry_s = http_certificate_expiry_s(c);
             *path = f->config->http_certificates[i].certificate;
         }
@@ -83,6 +83,6 @@ void certificate_files_close(struct certificate_files *f)
 {
     for (size_t i = 0; i < CONFIG_WEB_CERTIFICATES_MAX; i++) {
         http_certificate_free(f->pairs[i].certificate);
-        f->pairs[i].certificate = NULL;
+        f->pairs[i].certificate = nullptr;
     }
 }

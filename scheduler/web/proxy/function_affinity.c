@@ -36,7 +36,7 @@ static struct id128 cookie_find(const struct http_request *r, const char *functi
             if (strncmp(at, name, name_size) == 0) {
                 (void)snprintf(value, sizeof value, "%.*s", (int)strcspn(at + name_size, "; "),
                                at + name_size);
-                (void)!status_is_ok(id_parse(value, INSTANCE_PREFIX, &id, NULL));
+                (void)!status_is_ok(id_parse(value, INSTANCE_PREFIX, &id, nullptr));
             }
         }
     }
@@ -49,13 +49,13 @@ static uint64_t address_hash(uint64_t h, const struct http_request *r, bool behi
     for (size_t i = behind_proxy ? r->headers_count : 0; i-- > 0;) {
         if (strcmp(r->headers[i].name, "x-forwarded-for") == 0) {
             const char *list = r->headers[i].value, *comma = strrchr(list, ',');
-            const char *last = comma == NULL ? list : comma + 1 + strspn(comma + 1, " ");
+            const char *last = comma == nullptr ? list : comma + 1 + strspn(comma + 1, " ");
             return text_hash(h, last, strlen(last));
         }
     }
     const char *port = strrchr(r->address, ':');
     return text_hash(h, r->address,
-                     port == NULL ? strlen(r->address) : (size_t)(port - r->address));
+                     port == nullptr ? strlen(r->address) : (size_t)(port - r->address));
 }
 
 uint64_t function_affinity_client(const struct http_request *r, bool behind_proxy)
@@ -70,8 +70,8 @@ static bool opens_page(const struct http_request *r)
     const char *destination = http_header_find(r, "sec-fetch-dest");
     const char *accept = http_header_find(r, "accept");
     return strcmp(r->method, "GET") == 0 &&
-           (destination != NULL ? strcmp(destination, "document") == 0
-                                : accept != NULL && strncmp(accept, "text/html,", 10) == 0);
+           (destination != nullptr ? strcmp(destination, "document") == 0
+                                   : accept != nullptr && strncmp(accept, "text/html,", 10) == 0);
 }
 
 /* A browser that opens a page returns the cookie from then on. It needs no session, so an office
@@ -81,7 +81,7 @@ struct function_affinity function_affinity_of(const struct http_request *r, cons
 {
     struct function_affinity a = {.instance = cookie_find(r, function)};
     if (!opens_page(r)) {
-        const char *who = credential != NULL ? credential : "";
+        const char *who = credential != nullptr ? credential : "";
         const uint64_t h = address_hash(text_hash(HASH_FNV1A, who, strlen(who)), r, behind_proxy);
         a.session = hash_fnv1a(h, &a.instance, sizeof a.instance);
         a.session += a.session == 0;
@@ -103,7 +103,7 @@ static bool half_read(const char *at, uint64_t *out)
 {
     char digits[HALF_DIGITS + 1];
     (void)snprintf(digits, sizeof digits, "%.8s", at);
-    *out = *out << 32 | strtoull(digits, NULL, 16);
+    *out = *out << 32 | strtoull(digits, nullptr, 16);
     return strspn(digits, "0123456789abcdef") == HALF_DIGITS;
 }
 
@@ -128,8 +128,8 @@ void function_affinity_releases(const struct http_request *r,
     count = count < AFFINITY_RELEASES_MAX ? count : AFFINITY_RELEASES_MAX;
     out->release_tokens = bytes_of(tokens, count * sizeof tokens[0]);
     out->opens_page =
-        count > 0 && (opens_page(r) || (http_header_find(r, "sec-fetch-dest") == NULL &&
-                                        http_header_find(r, "referer") == NULL));
+        count > 0 && (opens_page(r) || (http_header_find(r, "sec-fetch-dest") == nullptr &&
+                                        http_header_find(r, "referer") == nullptr));
 }
 
 void function_affinity_release_cookie(const struct http_request *r, uint64_t token,

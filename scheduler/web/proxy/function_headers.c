@@ -32,7 +32,7 @@ static bool name_is(const char *name, const char *pattern)
 
 static bool name_is_among(const char *name, const char *const *patterns)
 {
-    for (; *patterns != NULL; patterns++) {
+    for (; *patterns != nullptr; patterns++) {
         if (name[0] == (*patterns)[0] && name_is(name, *patterns)) {
             return true;
         }
@@ -45,7 +45,7 @@ static bool is_local(const char *name)
 {
     static const char *const names[] = {
         "connection", "content-length", "keep-alive",        "proxy-connection", "skep-",
-        "te",         "trailer",        "transfer-encoding", "upgrade",          NULL};
+        "te",         "trailer",        "transfer-encoding", "upgrade",          nullptr};
     return name_is_among(name, names);
 }
 
@@ -76,7 +76,7 @@ static bool cookie_is_own(const char *pair, const char *name)
 {
     return strncasecmp(pair + strspn(pair, BLANKS), PAGE_COOKIE_PREFIX,
                        strlen(PAGE_COOKIE_PREFIX)) == 0 ||
-           (name != NULL && pair_is_named(pair, name));
+           (name != nullptr && pair_is_named(pair, name));
 }
 
 void function_header_rules_share_host(struct function_header_rules *rules, uint16_t port,
@@ -91,7 +91,7 @@ void function_header_rules_share_host(struct function_header_rules *rules, uint1
 static size_t cookie_name_size(const char *pair)
 {
     size_t size = strcspn(pair, "=;");
-    while (size > 0 && strchr(BLANKS, pair[size - 1]) != NULL) {
+    while (size > 0 && strchr(BLANKS, pair[size - 1]) != nullptr) {
         size--;
     }
     return size;
@@ -103,7 +103,7 @@ static bool cookie_is_reserved(const char *pair)
     static const char *const starts[] = {"skep-instance-", "skep-release-"};
     return strncmp(pair, starts[0], strlen(starts[0])) == 0 ||
            strncmp(pair, starts[1], strlen(starts[1])) == 0 ||
-           memmem(pair, cookie_name_size(pair), SUFFIX_MARK, strlen(SUFFIX_MARK)) != NULL;
+           memmem(pair, cookie_name_size(pair), SUFFIX_MARK, strlen(SUFFIX_MARK)) != nullptr;
 }
 
 /* Every file of an image or a layer has this date (cli/image/image.c), so a validator that a server
@@ -173,7 +173,7 @@ const char *function_query_link(const char *query)
         return query;
     }
     const char *at = strstr(query, "&" SANDBOX_LINK_NAME "=");
-    return at != NULL ? at + 1 : NULL;
+    return at != nullptr ? at + 1 : nullptr;
 }
 
 struct status function_query_write_without_link(const char *query, struct buffer *out)
@@ -197,7 +197,7 @@ static const char *path_at(const char *url, const char *authority)
     return strncmp(at, "://", 3) == 0 && strncasecmp(at + 3, authority, size) == 0 &&
                    (at[3 + size] == '/' || at[3 + size] == '\0')
                ? at + 3 + size
-               : NULL;
+               : nullptr;
 }
 
 /* For Origin and Referer of a visit. */
@@ -205,14 +205,14 @@ static void source_put(struct buffer *out, const struct http_header *h, const ch
                        const char *local)
 {
     const char *path = path_at(h->value, host);
-    if (strstr(h->value, SANDBOX_LINK_NAME "=") != NULL ||
+    if (strstr(h->value, SANDBOX_LINK_NAME "=") != nullptr ||
         header_tokens_found(bytes_of(h->value, strlen(h->value)))) {
         return;
     }
     text_put(out, h->name);
-    text_put(out, path != NULL ? ": http://" : ": ");
-    text_put(out, path != NULL ? local : "");
-    text_put(out, path != NULL ? path : h->value);
+    text_put(out, path != nullptr ? ": http://" : ": ");
+    text_put(out, path != nullptr ? local : "");
+    text_put(out, path != nullptr ? path : h->value);
     text_put(out, "\r\n");
 }
 
@@ -221,13 +221,13 @@ static bool request_header_passes(const struct http_header *h,
 {
     /* CGI turns `proxy` into HTTP_PROXY, which programs obey. */
     static const char *const never[] = {
-        "expect", "host", "http2-settings", "proxy", "proxy-authorization", NULL};
-    static const char *const forwarded[] = {"forwarded", "x-forwarded-", "x-real-ip", NULL};
+        "expect", "host", "http2-settings", "proxy", "proxy-authorization", nullptr};
+    static const char *const forwarded[] = {"forwarded", "x-forwarded-", "x-real-ip", nullptr};
     if (rules->stateless && strcmp(h->name, "cookie") == 0) {
         return false;
     }
     if (name_is_among(h->name, forwarded)) {
-        return rules->behind_proxy && strchr(h->name, '_') == NULL &&
+        return rules->behind_proxy && strchr(h->name, '_') == nullptr &&
                strcmp(h->name, "x-forwarded-for") != 0;
     }
     return !is_local(h->name) && !name_is_among(h->name, never);
@@ -245,10 +245,10 @@ static void forwarded_put(struct buffer *out, const struct http_request *r, bool
     const char *address = r->address + (r->address[0] == '[');
     put(out, address, strcspn(address, address == r->address ? ":" : "]"));
     text_put(out, "\r\n");
-    if (!behind_proxy || http_header_find(r, "x-forwarded-proto") == NULL) {
+    if (!behind_proxy || http_header_find(r, "x-forwarded-proto") == nullptr) {
         header_put(out, "x-forwarded-proto", r->secure ? "https" : "http");
     }
-    if (!behind_proxy || http_header_find(r, "x-forwarded-host") == NULL) {
+    if (!behind_proxy || http_header_find(r, "x-forwarded-host") == nullptr) {
         header_put(out, "x-forwarded-host", r->host);
     }
 }
@@ -257,15 +257,16 @@ bool function_request_upgrades(const struct http_request *r)
 {
     const char *upgrade = http_header_find(r, "upgrade");
     char options[OPTIONS_BYTES];
-    options_join(r->headers, upgrade != NULL ? r->headers_count : 0, options);
-    return upgrade != NULL && r->version == 1 && !r->old && strcmp(r->method, "GET") == 0 &&
+    options_join(r->headers, upgrade != nullptr ? r->headers_count : 0, options);
+    return upgrade != nullptr && r->version == 1 && !r->old && strcmp(r->method, "GET") == 0 &&
            http_list_has(upgrade, "websocket") && http_list_has(options, "upgrade");
 }
 
 /* Some servers answer 411 to a POST without a length, and others refuse a GET with one. */
 static bool needs_length(const struct http_request *r)
 {
-    return r->body.size > 0 || r->method[0] == 'P' || http_header_find(r, "content-length") != NULL;
+    return r->body.size > 0 || r->method[0] == 'P' ||
+           http_header_find(r, "content-length") != nullptr;
 }
 
 static size_t request_bytes_max(const struct http_request *r)
@@ -281,7 +282,7 @@ static size_t request_bytes_max(const struct http_request *r)
 struct status function_request_write(const struct http_request *r,
                                      const struct function_header_rules *rules, struct buffer *out)
 {
-    static const char *const sources[] = {"origin", "referer", NULL};
+    static const char *const sources[] = {"origin", "referer", nullptr};
     const bool visits = rules->sandbox_port != 0;
     char local[LOCAL_BYTES] = "";
     TRY(buffer_reserve(out, request_bytes_max(r) + (r->headers_count + 1) * LOCAL_BYTES));
@@ -300,7 +301,7 @@ struct status function_request_write(const struct http_request *r,
     const struct http_header *end = r->headers + r->headers_count;
     char options[OPTIONS_BYTES];
     options_join(r->headers, r->headers_count, options);
-    static const char *const conditions[] = {"if-modified-since", "if-none-match", NULL};
+    static const char *const conditions[] = {"if-modified-since", "if-none-match", nullptr};
     const bool undated = has_image_date(r->headers, r->headers_count, "if-modified-since");
     for (const struct http_header *h = r->headers; h < end; h++) {
         if (!request_header_passes(h, rules) || http_list_has(options, h->name) ||
@@ -361,13 +362,13 @@ static bool sets_cookie(const char *value, const char *name)
 /* Returns what follows the name of the attribute, without blanks; NULL: the cookie lacks it. */
 static const char *cookie_attribute(const char *value, const char *name)
 {
-    for (const char *at = strchr(value, ';'); at != NULL; at = strchr(at, ';')) {
+    for (const char *at = strchr(value, ';'); at != nullptr; at = strchr(at, ';')) {
         at += 1 + strspn(at + 1, BLANKS);
         if (cookie_name_size(at) == strlen(name) && strncasecmp(at, name, strlen(name)) == 0) {
             return at + strlen(name) + strspn(at + strlen(name), "=" BLANKS);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Frameworks delete a cookie by a Max-Age of 0, or by an empty value or the year 1970 with
@@ -376,11 +377,11 @@ static bool cookie_is_deletion(const char *value)
 {
     const char *age = cookie_attribute(value, "max-age");
     const char *expires = cookie_attribute(value, "expires");
-    if (age != NULL) {
+    if (age != nullptr) {
         return age[0] == '0' || age[0] == '-';
     }
-    return expires != NULL && (strncmp(value + strcspn(value, "=;"), "=;", 2) == 0 ||
-                               memmem(expires, strcspn(expires, ";"), "1970", 4) != NULL);
+    return expires != nullptr && (strncmp(value + strcspn(value, "=;"), "=;", 2) == 0 ||
+                                  memmem(expires, strcspn(expires, ";"), "1970", 4) != nullptr);
 }
 
 /* Writes the headers for one Set-Cookie, and returns their number. A deletion need not repeat
@@ -393,7 +394,7 @@ static size_t cookie_headers(const struct http_header *h, const struct function_
         (suffix[0] != '\0' && cookie_is_reserved(h->value + strspn(h->value, "=" BLANKS)))) {
         return 0;
     }
-    const bool hidden = suffix[0] != '\0' && cookie_attribute(h->value, "httponly") != NULL;
+    const bool hidden = suffix[0] != '\0' && cookie_attribute(h->value, "httponly") != nullptr;
     out[0] = (struct http_header){h->name, cookie_confine(text, h->value, hidden ? suffix : "")};
     if (suffix[0] == '\0' || !spare || !cookie_is_deletion(h->value)) {
         return 1;
@@ -408,24 +409,24 @@ static const char *location_of(const char *url, uint16_t port)
     char local[LOCAL_BYTES];
     (void)snprintf(local, sizeof local, "localhost:%u", port);
     const char *path = path_at(url, local);
-    return path == NULL ? url : path[0] == '\0' ? "/" : path + strspn(path, "/") - 1;
+    return path == nullptr ? url : path[0] == '\0' ? "/" : path + strspn(path, "/") - 1;
 }
 
 /* Adds *link to a path on the same host, at most once. URL parsers take a backslash for a slash,
  * and skip tabs. */
 static const char *location_link(struct buffer *text, const char *url, const char **link)
 {
-    if (*link == NULL || url[0] != '/' || url[1] == '/' || strpbrk(url, "\\\t") != NULL) {
+    if (*link == nullptr || url[0] != '/' || url[1] == '/' || strpbrk(url, "\\\t") != nullptr) {
         return url;
     }
     const char *copy = (const char *)text->data + text->size;
     const size_t size = strcspn(url, "#");
     put(text, url, size);
-    text_put(text, memchr(url, '?', size) != NULL ? "&" : "?");
+    text_put(text, memchr(url, '?', size) != nullptr ? "&" : "?");
     text_put(text, SANDBOX_LINK_NAME "=");
     text_put(text, *link);
     put(text, url + size, strlen(url + size) + 1);
-    *link = NULL;
+    *link = nullptr;
     return copy;
 }
 
@@ -443,14 +444,14 @@ struct status function_response_headers(const struct http_response *response,
                     : 0;
     TRY(buffer_reserve(text, response->text.size + cookie_bytes + sizeof "?" SANDBOX_LINK_NAME "=" +
                                  SANDBOX_LINK_BYTES));
-    const char *link = response->status / 100 == 3 ? rules->query_link : NULL;
+    const char *link = response->status / 100 == 3 ? rules->query_link : nullptr;
     size_t kept = 0;
     /* These reach beyond the origin, or would send its link to another server. */
     static const char *const far_reaching[] = {"alt-svc", "clear-site-data", "nel", "report-to",
-                                               NULL};
-    static const char *const of_host[] = {"clear-site-data", "strict-transport-security", NULL};
+                                               nullptr};
+    static const char *const of_host[] = {"clear-site-data", "strict-transport-security", nullptr};
     const bool visits = rules->sandbox_port != 0;
-    static const char *const validators[] = {"etag", "last-modified", NULL};
+    static const char *const validators[] = {"etag", "last-modified", nullptr};
     const bool undated =
         has_image_date(response->headers, response->headers_count, "last-modified");
     for (const struct http_header *h = response->headers; h < end; h++) {

@@ -24,7 +24,7 @@ static const char *credentials_of(const char *value, const char *scheme)
     const size_t size = strlen(scheme);
     return strncasecmp(value, scheme, size) == 0 && value[size] == ' '
                ? value + size + strspn(value + size, " ")
-               : NULL;
+               : nullptr;
 }
 
 /* Takes whole groups of the standard alphabet, between blanks. Padding counts as zeros wherever it
@@ -52,11 +52,12 @@ static bool basic_decode(const char *text, char pair[BASIC_DIGITS_MAX])
 static bool basic_take(const char *digits, char token[BROWSER_TOKEN_BYTES + 1])
 {
     char pair[BASIC_DIGITS_MAX] = "";
-    char *colon = basic_decode(digits, pair) ? strchr(pair, ':') : NULL;
-    if (colon != NULL) {
+    char *colon = basic_decode(digits, pair) ? strchr(pair, ':') : nullptr;
+    if (colon != nullptr) {
         *colon = '\0';
     }
-    const bool found = colon != NULL && (token_take(colon + 1, token) || token_take(pair, token));
+    const bool found =
+        colon != nullptr && (token_take(colon + 1, token) || token_take(pair, token));
     mem_wipe(pair, sizeof pair);
     return found;
 }
@@ -65,18 +66,18 @@ enum login_way login_token_find(const struct http_request *r, char token[BROWSER
 {
     const char *own = http_header_find(r, "skep-token");
     const char *value = http_header_find(r, "authorization");
-    const char *bearer = value != NULL ? credentials_of(value, "bearer") : NULL;
-    const char *basic = value != NULL ? credentials_of(value, "basic") : NULL;
-    return bearer != NULL && token_take(bearer, token) ? LOGIN_BEARER
-           : basic != NULL && basic_take(basic, token) ? LOGIN_BASIC
-           : own != NULL && token_take(own, token)     ? LOGIN_HEADER
-                                                       : LOGIN_NONE;
+    const char *bearer = value != nullptr ? credentials_of(value, "bearer") : nullptr;
+    const char *basic = value != nullptr ? credentials_of(value, "basic") : nullptr;
+    return bearer != nullptr && token_take(bearer, token) ? LOGIN_BEARER
+           : basic != nullptr && basic_take(basic, token) ? LOGIN_BASIC
+           : own != nullptr && token_take(own, token)     ? LOGIN_HEADER
+                                                          : LOGIN_NONE;
 }
 
 bool login_api_key_find(const struct http_request *r, char token[BROWSER_TOKEN_BYTES + 1])
 {
     const char *value = http_header_find(r, "x-api-key");
-    return value != NULL && token_take(value, token);
+    return value != nullptr && token_take(value, token);
 }
 
 /* Whether the pair, which ends at the separator, is that of the key. */
@@ -111,7 +112,7 @@ bool login_key_in_cookie(const struct http_request *r, const char *key)
 bool login_is_navigation(const struct http_request *r)
 {
     const char *destination = http_header_find(r, "sec-fetch-dest");
-    return strcmp(r->method, "GET") == 0 && destination != NULL &&
+    return strcmp(r->method, "GET") == 0 && destination != nullptr &&
            strcmp(destination, "document") == 0;
 }
 
@@ -120,10 +121,10 @@ bool login_is_cross_origin(const struct http_request *r)
 {
     const char *site = http_header_find(r, "sec-fetch-site");
     const char *origin = http_header_find(r, "origin");
-    if (site != NULL) {
+    if (site != nullptr) {
         return strcmp(site, "same-origin") != 0 && strcmp(site, "none") != 0 &&
                !login_is_navigation(r);
     }
-    const char *authority = origin != NULL ? strstr(origin, "://") : NULL;
-    return origin != NULL && (authority == NULL || strcasecmp(authority + 3, r->host) != 0);
+    const char *authority = origin != nullptr ? strstr(origin, "://") : nullptr;
+    return origin != nullptr && (authority == nullptr || strcasecmp(authority + 3, r->host) != 0);
 }

@@ -61,16 +61,16 @@ static void on_timer_closed(uv_handle_t *handle)
 
 static void proxied_free(struct proxied *p)
 {
-    CHECK(p->http == NULL);
+    CHECK(p->http == nullptr);
     upstream_request_cancel(&p->upstream_request);
     call_stream_close(&p->stream);
     DL_DELETE(p->front->proxy.all, p);
-    if (p->timer != NULL) {
+    if (p->timer != nullptr) {
         uv_close((uv_handle_t *)p->timer, on_timer_closed);
     }
     http_response_close(&p->response);
     buffer_close(&p->input);
-    if (p->target.credential != NULL) {
+    if (p->target.credential != nullptr) {
         mem_wipe(p->texts, strlen(p->texts));
     }
     mem_free(p);
@@ -88,11 +88,11 @@ static struct http_request *request_take(struct proxied *p, enum status_code cod
     struct http_request *r = p->http;
     struct function_report *report = &p->report;
     http_stream_keep_window(r, &p->stream.output_window);
-    p->http = NULL;
+    p->http = nullptr;
     p->front->proxy.open--;
     (*p->loads[0])--;
     (*p->loads[1])--;
-    if (p->target.done != NULL) {
+    if (p->target.done != nullptr) {
         report->code = code;
         report->error = error;
         report->invocation = p->stream.invocation;
@@ -124,12 +124,12 @@ static void fail(struct proxied *p, struct problem problem, const char *error)
     if (problem.of_cookie && problem.verdict.stranger) {
         problem.verdict.text = "your login has ended; reload the page to log in again";
     }
-    if (p->http != NULL && p->report.status == 0) {
+    if (p->http != nullptr && p->report.status == 0) {
         p->report.status = problem_status(&problem);
         problem_respond(request_take(p, problem.verdict.code, error), &problem);
-    } else if (p->http != NULL && restart_tell(p, problem.verdict.code)) {
+    } else if (p->http != nullptr && restart_tell(p, problem.verdict.code)) {
         http_stream_end(request_take(p, problem.verdict.code, error));
-    } else if (p->http != NULL) {
+    } else if (p->http != nullptr) {
         http_stream_abort(request_take(p, problem.verdict.code, error));
     }
     proxied_free(p);
@@ -154,7 +154,7 @@ static const char *public_text(enum status_code code)
     case STATUS_UNKNOWN:
         return "the connection to the function was lost; the request may have been handled";
     default:
-        return NULL;
+        return nullptr;
     }
 }
 
@@ -179,12 +179,12 @@ static struct verdict visit_verdict(struct verdict v)
 
 static void call_fail(struct proxied *p, const struct message *m, struct verdict v)
 {
-    if (p->target.link != NULL) {
+    if (p->target.link != nullptr) {
         fail(p, (struct problem){.verdict = visit_verdict(v)}, v.text);
         return;
     }
     char text[2 * ERRMSG_BYTES_MAX];
-    const char *error = v.text, *plain = p->target.anonymous ? public_text(v.code) : NULL;
+    const char *error = v.text, *plain = p->target.anonymous ? public_text(v.code) : nullptr;
     if (v.code == STATUS_TIMEOUT && m->type == MESSAGE_CALL_REPLY && m->call_reply.unserved) {
         v.text = p->target.anonymous ? "an instance could not start" : error; /* startup_timeout */
     } else if (v.code == STATUS_TIMEOUT) {
@@ -193,7 +193,7 @@ static void call_fail(struct proxied *p, const struct message *m, struct verdict
                        error);
         v.text = text;
     }
-    v.text = plain != NULL ? plain : v.text;
+    v.text = plain != nullptr ? plain : v.text;
     if (p->target.concealed && v.code == STATUS_DENIED && !v.stranger) {
         v.code = STATUS_NOT_FOUND;
         v.text = p->target.by_cookie
@@ -214,7 +214,7 @@ static void call_fail(struct proxied *p, const struct message *m, struct verdict
 
 static void timer_start(struct proxied *p, uv_timer_cb due, uint64_t ms)
 {
-    if (p->timer == NULL) {
+    if (p->timer == nullptr) {
         p->timer = mem_must(mem_alloc(sizeof *p->timer));
         CHECK(uv_timer_init(p->front->loop, p->timer) == 0);
         p->timer->data = p;
@@ -226,7 +226,7 @@ static void on_idle_due(uv_timer_t *timer)
 {
     struct proxied *p = timer->data;
     char text[ERRMSG_BYTES_MAX];
-    if (p->http == NULL) {
+    if (p->http == nullptr) {
         return;
     }
     /* A slow client may need longer than web.idle for a window that has grown. */
@@ -246,7 +246,7 @@ static void on_idle_due(uv_timer_t *timer)
                    p->target.idle_ms);
     /* Idle WebSockets and event streams, and slow clients, are not the function's failures. */
     const bool waits_for_client = p->undrained || function_upload_is_cut(&p->upload);
-    p->upstream_request.timed_out = waits_for_client || p->lasts ? NULL : text;
+    p->upstream_request.timed_out = waits_for_client || p->lasts ? nullptr : text;
     refuse(p, STATUS_TIMEOUT, 0, text);
 }
 
@@ -266,7 +266,7 @@ static void input_send(struct proxied *p)
     } else {
         buffer_close(&p->input);
     }
-    if (p->http != NULL) {
+    if (p->http != nullptr) {
         http_tunnel_pause(p->http, p->input.size > 0);
     } else if (p->input.size == 0 && !p->input_ended) {
         p->input_ended = call_stream_send_end(&p->stream, &p->upstream_request);
@@ -289,7 +289,7 @@ static void on_input(struct http_request *r, struct bytes piece)
 static void on_gone(struct http_request *r)
 {
     struct proxied *p = r->data;
-    if (p->report.status == 0 && r->refusal != NULL) {
+    if (p->report.status == 0 && r->refusal != nullptr) {
         p->report.status = r->refusal->status;
         (void)request_take(p, p->report.status == 503 ? STATUS_UNAVAILABLE : STATUS_INVALID,
                            r->refusal->text);
@@ -318,7 +318,7 @@ static void upload_send(struct proxied *p)
 static void upload_credit(struct proxied *p)
 {
     p->upload.asked = true;
-    if (p->http == NULL && function_upload_is_cut(&p->upload)) {
+    if (p->http == nullptr && function_upload_is_cut(&p->upload)) {
         proxied_free(p);
     } else {
         upload_send(p);
@@ -425,10 +425,11 @@ static struct status response_relay(struct proxied *p, const struct message *m, 
     } else if (p->response.state != HTTP_RESPONSE_HEAD) {
         TRY(response_begin(p, bytes_of(body->data, body->size), msg));
     }
-    if (p->http != NULL && p->response.state == HTTP_RESPONSE_DONE) {
+    if (p->http != nullptr && p->response.state == HTTP_RESPONSE_DONE) {
         http_stream_end(request_take(p, STATUS_OK, ""));
     }
-    if (p->http == NULL) { /* No on_drained comes, and a call without credit would be canceled. */
+    /* No on_drained comes, and a call without credit would be canceled. */
+    if (p->http == nullptr) {
         call_stream_consumed(&p->stream, &p->upstream_request);
     }
     return status_ok();
@@ -446,16 +447,17 @@ static void scratch_trim(struct buffer *b)
 static void items_note(struct proxied *p, const struct items *items)
 {
     bool tunnel = p->report.status == 101;
-    const bool lasts = p->http != NULL && items->offset == 0 && items->items_count > 0 &&
+    const bool lasts = p->http != nullptr && items->offset == 0 && items->items_count > 0 &&
                        strcmp(p->http->method, "GET") == 0 && http_head_lasts(items->items[0].data);
     p->lasts = p->lasts || tunnel || lasts;
     p->active_ms = uv_now(p->front->loop);
-    if (p->http != NULL && p->timer == NULL && (tunnel || lasts || p->report.sent_bytes > 0)) {
+    if (p->http != nullptr && p->timer == nullptr &&
+        (tunnel || lasts || p->report.sent_bytes > 0)) {
         timer_start(p, on_idle_due, p->target.idle_ms);
     }
-    if (p->http != NULL ? !p->undrained : tunnel) {
+    if (p->http != nullptr ? !p->undrained : tunnel) {
         call_stream_consumed(&p->stream, &p->upstream_request);
-    } else if (p->http == NULL && !item_flow_is_open(&p->stream.output)) {
+    } else if (p->http == nullptr && !item_flow_is_open(&p->stream.output)) {
         proxied_free(p); /* It may be sending a body for HEAD, which nobody reads. */
     }
 }
@@ -477,13 +479,13 @@ static void on_answer(struct upstream_request *e, const struct message *m)
         }
         return;
     }
-    struct status s = p->http != NULL ? response_relay(p, m, &msg) : status_ok();
+    struct status s = p->http != nullptr ? response_relay(p, m, &msg) : status_ok();
     scratch_trim(&p->front->proxy.bytes);
     if (!status_is_ok(s)) {
         status_ignore(status_prefix(&msg, s, "function %s", p->target.function));
         refuse(p, s.code == STATUS_INVALID ? STATUS_FAILED : s.code, 0, msg.text);
     } else if (m->type == MESSAGE_CALL_REPLY ||
-               (p->http == NULL && function_upload_is_cut(&p->upload))) {
+               (p->http == nullptr && function_upload_is_cut(&p->upload))) {
         proxied_free(p);
     } else {
         items_note(p, &m->items);
@@ -605,7 +607,7 @@ static void token_doubt(struct proxied *p)
 uint64_t function_namespace_hash(const char *function)
 {
     const char *slash = strchr(function, '/');
-    return hash_fnv1a(HASH_FNV1A, function, slash != NULL ? (size_t)(slash - function) : 0);
+    return hash_fnv1a(HASH_FNV1A, function, slash != nullptr ? (size_t)(slash - function) : 0);
 }
 
 /* A request holds a connection for as long as its function likes, so functions share only a part of
@@ -626,7 +628,7 @@ static bool load_add(struct proxied *p)
 
 static size_t text_bytes(const char *text)
 {
-    return text != NULL ? strlen(text) + 1 : 0;
+    return text != nullptr ? strlen(text) + 1 : 0;
 }
 
 static struct proxied *proxied_new(const struct function_target *t)
@@ -635,8 +637,8 @@ static struct proxied *proxied_new(const struct function_target *t)
         mem_zalloc(1, sizeof *p + text_bytes(t->credential) + text_bytes(t->function) +
                           text_bytes(t->headers.own_cookie) + text_bytes(t->link) +
                           text_bytes(t->headers.query_link));
-    if (p == NULL) {
-        return NULL;
+    if (p == nullptr) {
+        return nullptr;
     }
     p->target = *t;
     const char **texts[] = {&p->target.credential, &p->target.function,
@@ -660,7 +662,7 @@ static struct proxied *proxied_new(const struct function_target *t)
 static void memory_refuse(struct http_request *r, const struct function_target *target)
 {
     const struct problem problem = {.verdict = {.code = STATUS_NOMEM, .text = "out of memory"}};
-    if (target->done != NULL) {
+    if (target->done != nullptr) {
         target->done(target->data, &(struct function_report){.function = target->function,
                                                              .http = r,
                                                              .status = problem_status(&problem),
@@ -676,7 +678,7 @@ void function_proxy_serve(struct front *f, struct http_request *r,
     static const struct http_handler handler = {on_request, on_gone, on_drained, on_input,
                                                 on_upload};
     struct proxied *p = proxied_new(target);
-    if (p == NULL) {
+    if (p == nullptr) {
         memory_refuse(r, target);
         return;
     }
@@ -691,7 +693,7 @@ void function_proxy_serve(struct front *f, struct http_request *r,
     DL_APPEND(f->proxy.all, p);
     r->data = p;
     r->handler = &handler;
-    r->body_bytes_max = target->link != NULL ? SANDBOX_BODY_BYTES_MAX : PAYLOAD_BYTES_MAX;
+    r->body_bytes_max = target->link != nullptr ? SANDBOX_BODY_BYTES_MAX : PAYLOAD_BYTES_MAX;
     function_upload_allow(r, p->target.idle_ms);
     r->body_holder = function_body_holder(target->function, target->anonymous);
     if (!load_add(p)) {
@@ -699,7 +701,7 @@ void function_proxy_serve(struct front *f, struct http_request *r,
                "the function has reached its limit of open HTTP requests in skep-web");
     } else if (strcmp(r->method, "CONNECT") == 0) {
         refuse(p, STATUS_UNSUPPORTED, 0, "a function cannot be reached by CONNECT");
-    } else if (!target->anonymous && target->credential != NULL &&
+    } else if (!target->anonymous && target->credential != nullptr &&
                (r->length < 0 || r->length > UNJUDGED_BODY_BYTES_MAX) &&
                !upstream_permits(f->upstream, target->credential, target->function)) {
         token_doubt(p);
@@ -710,7 +712,7 @@ void function_proxy_serve(struct front *f, struct http_request *r,
 
 void function_proxy_close(struct front *f)
 {
-    while (f->proxy.all != NULL) {
+    while (f->proxy.all != nullptr) {
         proxied_free(f->proxy.all);
     }
     buffer_close(&f->proxy.bytes);

@@ -11,7 +11,7 @@ bool port_listeners_follow(struct port_listeners *l, struct http_server *http,
     uint8_t blocked[sizeof l->blocked];
     size_t size = 0;
     for (size_t word = 0; word < countof(l->open.words); word++) {
-        uint64_t differing = l->open.words[word] ^ (wanted != NULL ? wanted->words[word] : 0);
+        uint64_t differing = l->open.words[word] ^ (wanted != nullptr ? wanted->words[word] : 0);
         for (; differing != 0; differing &= differing - 1) {
             const uint16_t port = (uint16_t)(word * 64 + (size_t)__builtin_ctzll(differing));
             if (port_set_has(&l->open, port)) {

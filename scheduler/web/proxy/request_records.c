@@ -52,8 +52,8 @@ static bool share_take(struct request_records *r, const char *function)
     struct request_share *s;
     qname_namespace(function, &space);
     HASH_FIND_STR(r->shares, space.text, s);
-    if (s == NULL) {
-        if ((s = mem_zalloc(1, sizeof *s)) == NULL) {
+    if (s == nullptr) {
+        if ((s = mem_zalloc(1, sizeof *s)) == nullptr) {
             return false;
         }
         s->space = space;
@@ -73,11 +73,12 @@ static void count_add(struct request_records *r, const struct function_report *r
     memcpy(key.function, report->function, strnlen(report->function, NAME_BYTES_MAX));
     struct request_count *c;
     HASH_FIND(hh, r->counts, &key, sizeof key, c);
-    if (c == NULL && share_take(r, report->function) && (c = mem_zalloc(1, sizeof *c)) != NULL) {
+    if (c == nullptr && share_take(r, report->function) &&
+        (c = mem_zalloc(1, sizeof *c)) != nullptr) {
         c->key = key;
         HASH_ADD(hh, r->counts, key, sizeof key, c);
     }
-    if (c != NULL) {
+    if (c != nullptr) {
         c->count++;
         c->us += us;
     }
@@ -87,7 +88,7 @@ static void count_add(struct request_records *r, const struct function_report *r
 static void text_mask(const char *text, char *out, size_t size)
 {
     (void)snprintf(out, size, "%s", text);
-    for (char *at = strstr(out, "skep_"); at != NULL; at = strstr(at, "skep_")) {
+    for (char *at = strstr(out, "skep_"); at != nullptr; at = strstr(at, "skep_")) {
         at += strlen("skep_");
         const size_t digits = strspn(at, "0123456789abcdef");
         memset(at, '*', digits >= 8 || at[digits] == '\0' ? digits : 0);
@@ -153,11 +154,11 @@ void request_records_send(struct request_records *r, struct upstream *u)
 {
     struct message m = {.type = MESSAGE_WEB_REPORT};
     struct web_report *report = &m.web_report;
-    if (r->counts == NULL || r->report.upstream != NULL ||
-        (report->counts = mem_zalloc(HASH_COUNT(r->counts), sizeof report->counts[0])) == NULL) {
+    if (r->counts == nullptr || r->report.upstream != nullptr ||
+        (report->counts = mem_zalloc(HASH_COUNT(r->counts), sizeof report->counts[0])) == nullptr) {
         return;
     }
-    for (const struct request_count *c = r->counts; c != NULL; c = c->hh.next) {
+    for (const struct request_count *c = r->counts; c != nullptr; c = c->hh.next) {
         report->counts[report->counts_count++] =
             (struct web_count){.function = c->key.function,
                                .status = (uint32_t)c->key.status,
@@ -165,7 +166,7 @@ void request_records_send(struct request_records *r, struct upstream *u)
                                .us = c->us};
     }
     r->report = (struct upstream_request){.answered = on_reported};
-    if (status_is_ok(upstream_request_start(u, &r->report, &m, NULL))) {
+    if (status_is_ok(upstream_request_start(u, &r->report, &m, nullptr))) {
         counts_clear(r);
     }
     mem_free(report->counts);

@@ -33,7 +33,7 @@ static void texts_drop(struct followed_domain *d)
 {
     mem_free(d->chain);
     pki_key_free(d->key);
-    d->chain = d->key = NULL;
+    d->chain = d->key = nullptr;
 }
 
 static struct status domain_take(struct route_follower *f, const struct state_domain *r)
@@ -42,8 +42,8 @@ static struct status domain_take(struct route_follower *f, const struct state_do
     struct digest chain;
     TRY(digest_of(&pem, 1, &chain));
     struct followed_domain *d = domain_find(f, r->host);
-    if (d == NULL) {
-        if ((d = mem_zalloc(1, sizeof *d)) == NULL) {
+    if (d == nullptr) {
+        if ((d = mem_zalloc(1, sizeof *d)) == nullptr) {
             return status_of(STATUS_NOMEM);
         }
         (void)snprintf(d->host, sizeof d->host, "%s", r->host);
@@ -55,10 +55,10 @@ static struct status domain_take(struct route_follower *f, const struct state_do
     }
     texts_drop(d);
     http_certificate_free(d->certificate);
-    d->certificate = NULL;
+    d->certificate = nullptr;
     d->digest = (struct digest){};
-    if (pem.size > 0 && ((d->chain = mem_strdup(r->certificate)) == NULL ||
-                         (d->key = mem_strdup(r->key)) == NULL)) {
+    if (pem.size > 0 && ((d->chain = mem_strdup(r->certificate)) == nullptr ||
+                         (d->key = mem_strdup(r->key)) == nullptr)) {
         texts_drop(d);
         return status_of(STATUS_NOMEM);
     }
@@ -69,7 +69,7 @@ static struct status domain_take(struct route_follower *f, const struct state_do
 /* d may be NULL. */
 static const struct http_certificate *certificate_of(struct followed_domain *d)
 {
-    if (d != NULL && d->chain != NULL) {
+    if (d != nullptr && d->chain != nullptr) {
         struct errmsg msg = {.text = ""};
         const struct status s = http_certificate_new(d->chain, d->key, &d->certificate, &msg);
         if (!status_is_ok(s)) {
@@ -80,7 +80,7 @@ static const struct http_certificate *certificate_of(struct followed_domain *d)
             texts_drop(d);
         }
     }
-    return d != NULL ? d->certificate : NULL;
+    return d != nullptr ? d->certificate : nullptr;
 }
 
 /* Removes the domains that the current pass has not listed. */
@@ -102,8 +102,8 @@ bool route_follower_knows(const struct route_follower *f, const char *host)
     char wildcard[WEB_HOST_BYTES_MAX + 2];
     web_wildcard_of(host, wildcard);
     return wildcard[0] != '\0' &&
-           (route_table_has_host(&f->routes, host) || domain_find(f, host) != NULL ||
-            domain_find(f, wildcard) != NULL);
+           (route_table_has_host(&f->routes, host) || domain_find(f, host) != nullptr ||
+            domain_find(f, wildcard) != nullptr);
 }
 
 const struct http_certificate *route_follower_certificate(const struct route_follower *f,
@@ -112,14 +112,14 @@ const struct http_certificate *route_follower_certificate(const struct route_fol
     char wildcard[WEB_HOST_BYTES_MAX + 2];
     web_wildcard_of(host, wildcard);
     const struct http_certificate *own = certificate_of(domain_find(f, host));
-    return own != NULL ? own : certificate_of(domain_find(f, wildcard));
+    return own != nullptr ? own : certificate_of(domain_find(f, wildcard));
 }
 
 void route_follower_bare_domains(const struct route_follower *f,
                                  void (*fn)(void *data, const char *domain), void *data)
 {
-    for (const struct followed_domain *d = f->domains; d != NULL; d = d->hh.next) {
-        if (d->chain == NULL && d->certificate == NULL) {
+    for (const struct followed_domain *d = f->domains; d != nullptr; d = d->hh.next) {
+        if (d->chain == nullptr && d->certificate == nullptr) {
             fn(data, d->host);
         }
     }
@@ -139,7 +139,7 @@ static void page_ask(struct route_follower *f, struct followed_list *l, const ch
                                                .gateway = f->gateway}};
     l->pass_index = after[0] != '\0' ? l->pass_index : 0;
     l->request = (struct upstream_request){.answered = on_page, .data = f};
-    status_ignore(upstream_request_start(f->upstream, &l->request, &m, NULL));
+    status_ignore(upstream_request_start(f->upstream, &l->request, &m, nullptr));
 }
 
 static struct status page_take(struct route_follower *f, const struct web_list *page,
@@ -170,7 +170,7 @@ static void on_page(struct upstream_request *r, const struct message *m)
     if (m->type != MESSAGE_WEB_LIST) {
         return;
     }
-    if (!domains && m->web_list.gateways != NULL) {
+    if (!domains && m->web_list.gateways != nullptr) {
         (void)snprintf(f->gateways, sizeof f->gateways, "%s", m->web_list.gateways);
     }
     if (m->web_list.unchanged) {
@@ -196,7 +196,7 @@ static void on_page(struct upstream_request *r, const struct message *m)
     } else {
         route_table_close(&f->routes);
         f->routes = f->arriving;
-        f->arriving = (struct route_table){.hosts = NULL};
+        f->arriving = (struct route_table){.hosts = nullptr};
         (void)snprintf(f->functions_domain, sizeof f->functions_domain, "%s",
                        m->web_list.functions_domain);
         (void)snprintf(f->sandboxes_domain, sizeof f->sandboxes_domain, "%s",
@@ -204,7 +204,7 @@ static void on_page(struct upstream_request *r, const struct message *m)
         (void)snprintf(f->login_url, sizeof f->login_url, "%s", m->web_list.login_url);
     }
     l->index = l->pass_index;
-    if (f->on_list != NULL) {
+    if (f->on_list != nullptr) {
         f->on_list(f->data, domains);
     }
     page_ask(f, l, "");
@@ -212,10 +212,10 @@ static void on_page(struct upstream_request *r, const struct message *m)
 
 void route_follower_ask(struct route_follower *f)
 {
-    if (f->domain_list.request.upstream == NULL) {
+    if (f->domain_list.request.upstream == nullptr) {
         page_ask(f, &f->domain_list, "");
     }
-    if (f->route_list.request.upstream == NULL) {
+    if (f->route_list.request.upstream == nullptr) {
         page_ask(f, &f->route_list, "");
     }
 }

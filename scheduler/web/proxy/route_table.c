@@ -36,8 +36,8 @@ static const char *copy(struct route_table *t, const char *text)
 static struct route_host *host_put(struct route_table *t, const char *name)
 {
     struct route_host *h = host_find(t, name);
-    const char *key = h == NULL ? copy(t, name) : NULL;
-    if (key != NULL && (h = arena_zalloc(&t->arena, 1, sizeof *h)) != NULL) {
+    const char *key = h == nullptr ? copy(t, name) : nullptr;
+    if (key != nullptr && (h = arena_zalloc(&t->arena, 1, sizeof *h)) != nullptr) {
         HASH_ADD_KEYPTR(hh, t->hosts, key, strlen(key), h);
     }
     return h;
@@ -50,7 +50,7 @@ static struct status host_add(struct route_table *t, const char *name, const str
     for (size_t i = 0; i < r->paths_count || i == 0; i++) {
         const char *prefix = copy(t, r->paths_count > 0 ? r->paths[i].text : "/");
         struct route_path *p = arena_zalloc(&t->arena, 1, sizeof *p);
-        if (h == NULL || prefix == NULL || p == NULL) {
+        if (h == nullptr || prefix == nullptr || p == nullptr) {
             return status_of(STATUS_NOMEM);
         }
         const size_t size = web_path_size(prefix);
@@ -75,14 +75,15 @@ struct status route_table_add(struct route_table *t, const struct web_route *r)
     qname_namespace(r->function, &space);
     (void)snprintf(credential, sizeof credential, PUBLIC_CREDENTIAL "%s", space.text);
     struct function_route *route = arena_zalloc(&t->arena, 1, sizeof *route);
-    if (route == NULL) {
+    if (route == nullptr) {
         return status_of(STATUS_NOMEM);
     }
-    *route = (struct function_route){.function = copy(t, r->function),
-                                     .public_credential = r->is_public ? copy(t, credential) : NULL,
-                                     .idle_ms = r->idle_ms,
-                                     .affinity = r->affinity};
-    if (route->function == NULL || (r->is_public && route->public_credential == NULL)) {
+    *route =
+        (struct function_route){.function = copy(t, r->function),
+                                .public_credential = r->is_public ? copy(t, credential) : nullptr,
+                                .idle_ms = r->idle_ms,
+                                .affinity = r->affinity};
+    if (route->function == nullptr || (r->is_public && route->public_credential == nullptr)) {
         return status_of(STATUS_NOMEM);
     }
     route->confined = r->paths_count > 0;
@@ -103,7 +104,7 @@ struct status route_table_add(struct route_table *t, const struct web_route *r)
 
 void route_table_close(struct route_table *t)
 {
-    for (struct route_host *h = t->hosts; h != NULL; h = h->hh.next) {
+    for (struct route_host *h = t->hosts; h != nullptr; h = h->hh.next) {
         HASH_CLEAR(hh, h->paths);
     }
     HASH_CLEAR(hh, t->hosts);
@@ -116,28 +117,29 @@ const struct function_route *route_table_find(const struct route_table *t, const
                                               const char *path)
 {
     const struct route_host *h = host_find(t, host);
-    const struct route_path *p = NULL;
-    for (size_t end = h != NULL ? strnlen(path, h->longest) + 1 : 0; end > 0 && p == NULL; end--) {
+    const struct route_path *p = nullptr;
+    for (size_t end = h != nullptr ? strnlen(path, h->longest) + 1 : 0; end > 0 && p == nullptr;
+         end--) {
         if (path[end - 1] == '/' || path[end - 1] == '\0') {
             HASH_FIND(hh, h->paths, path, end - 1, p);
         }
     }
-    return p != NULL ? p->route : NULL;
+    return p != nullptr ? p->route : nullptr;
 }
 
 bool route_table_has_public(const struct route_table *t, const char *host)
 {
     const struct route_host *h = host_find(t, host);
-    return h != NULL && h->has_public;
+    return h != nullptr && h->has_public;
 }
 
 bool route_table_logs_paths(const struct route_table *t, const char *host)
 {
     const struct route_host *h = host_find(t, host);
-    return h != NULL && !h->has_confidential;
+    return h != nullptr && !h->has_confidential;
 }
 
 bool route_table_has_host(const struct route_table *t, const char *host)
 {
-    return host_find(t, host) != NULL;
+    return host_find(t, host) != nullptr;
 }

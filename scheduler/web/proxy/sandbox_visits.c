@@ -38,7 +38,7 @@ static void refuse(struct http_request *r, enum status_code code, const char *te
 static bool header_begins(const struct http_request *r, const char *name, const char *prefix)
 {
     const char *value = http_header_find(r, name);
-    return value != NULL && strncmp(value, prefix, strlen(prefix)) == 0;
+    return value != nullptr && strncmp(value, prefix, strlen(prefix)) == 0;
 }
 
 static bool is_loopback_address(const char *host)
@@ -49,7 +49,7 @@ static bool is_loopback_address(const char *host)
 /* Whether a browser would show the response, in a window or a frame. */
 static bool is_shown(const struct http_request *r)
 {
-    return http_header_find(r, "sec-fetch-mode") != NULL
+    return http_header_find(r, "sec-fetch-mode") != nullptr
                ? header_begins(r, "sec-fetch-mode", "navigate")
                : header_begins(r, "accept", "text/html,application/xhtml+xml");
 }
@@ -64,16 +64,18 @@ static bool is_foreign(const struct http_request *r)
 /* A service worker would see the links of later visits, and outlive the sandbox. */
 static bool installs_worker(const struct http_request *r)
 {
-    return http_header_find(r, "service-worker") != NULL;
+    return http_header_find(r, "service-worker") != nullptr;
 }
 
 static bool link_find(struct visit *v)
 {
     const char *in_query = function_query_link(v->http->query);
-    const char *text = in_query != NULL ? in_query + strlen(SANDBOX_LINK_NAME "=")
-                                        : http_header_find(v->http, SANDBOX_LINK_NAME);
-    v->place = in_query != NULL ? LINK_IN_QUERY : text != NULL ? LINK_IN_HEADER : LINK_IN_COOKIE;
-    if (text == NULL) {
+    const char *text = in_query != nullptr ? in_query + strlen(SANDBOX_LINK_NAME "=")
+                                           : http_header_find(v->http, SANDBOX_LINK_NAME);
+    v->place = in_query != nullptr ? LINK_IN_QUERY
+               : text != nullptr   ? LINK_IN_HEADER
+                                   : LINK_IN_COOKIE;
+    if (text == nullptr) {
         text = page_cookie_find(v->http, v->local ? LOCAL_COOKIE "=" : SECURE_COOKIE "=");
     }
     (void)snprintf(v->text, sizeof v->text, "%.*s", (int)strcspn(text, "&;"), text);
@@ -85,7 +87,7 @@ static bool link_find(struct visit *v)
 /* A WebSocket and a CORS request have an Origin. They show no page, and fail at a redirect. */
 static bool needs_own_host(const struct http_request *r)
 {
-    return is_shown(r) || (is_foreign(r) && http_header_find(r, "origin") == NULL);
+    return is_shown(r) || (is_foreign(r) && http_header_find(r, "origin") == nullptr);
 }
 
 /* Cookies ignore ports, so all servers on 127.0.0.1 share them. */
@@ -137,14 +139,14 @@ static void proxy(struct front *f, const struct visit *v, bool behind_proxy)
     (void)snprintf(credential, sizeof credential, PUBLIC_CREDENTIAL "%s", space.text);
     const struct function_target target = {
         .function = v->link.function.text,
-        .credential = f->own_token != NULL ? NULL : credential,
+        .credential = f->own_token != nullptr ? nullptr : credential,
         .anonymous = true,
         .link = v->text,
         .hold = v->link.hold,
         .headers = {.behind_proxy = behind_proxy && !v->http->forwarded,
                     .own_cookie = LOCAL_COOKIE,
                     .sandbox_port = v->link.port,
-                    .query_link = v->place == LINK_IN_QUERY ? v->text : NULL,
+                    .query_link = v->place == LINK_IN_QUERY ? v->text : nullptr,
                     .stateless = v->label == 0 && is_foreign(v->http)},
         .idle_ms = IDLE_MS};
     function_proxy_serve(f, v->http, &target);
@@ -213,9 +215,9 @@ static void tunnel_serve(struct front *f, const struct visit *v, const struct sa
     if (is_local && (!is_forwarded_host(v->host, r->forward_note) || is_foreign(r))) {
         refuse(r, STATUS_DENIED,
                "a tunnel on loopback serves no other host or origin; use a link to the port");
-    } else if (!is_local && domain == NULL) {
+    } else if (!is_local && domain == nullptr) {
         refuse(r, STATUS_UNAVAILABLE, "the routes have not arrived from the leader");
-    } else if (!is_local && (!r->secure || parent == NULL || domain[0] == '\0' ||
+    } else if (!is_local && (!r->secure || parent == nullptr || domain[0] == '\0' ||
                              strcmp(parent + 1, domain) != 0)) {
         refuse(r, STATUS_NOT_FOUND, "sandboxes are not served on this domain");
     } else if (installs_worker(r)) {
@@ -231,9 +233,9 @@ static void tunnel_serve(struct front *f, const struct visit *v, const struct sa
 static bool is_by_address(const struct front *f, const struct visit *v)
 {
     const struct http_request *r = v->http;
-    return !r->secure && f->own_token == NULL && strcmp(v->host, "127.0.0.1") == 0 &&
-           (function_query_link(r->query) != NULL ||
-            http_header_find(r, SANDBOX_LINK_NAME) != NULL);
+    return !r->secure && f->own_token == nullptr && strcmp(v->host, "127.0.0.1") == 0 &&
+           (function_query_link(r->query) != nullptr ||
+            http_header_find(r, SANDBOX_LINK_NAME) != nullptr);
 }
 
 bool sandbox_visits_take(struct front *f, struct http_request *r, const char *domain,
@@ -252,7 +254,7 @@ bool sandbox_visits_take(struct front *f, struct http_request *r, const char *do
     const char *parent = v.host + v.label + 1;
     v.local =
         v.label > 0 ? !r->secure && strcmp(parent, "localhost") == 0 : is_loopback_address(v.host);
-    if (!v.local && domain == NULL) {
+    if (!v.local && domain == nullptr) {
         refuse(r, STATUS_UNAVAILABLE, "the routes have not arrived from the leader");
     } else if (!v.local && (r->forwarded || domain[0] == '\0' || strcmp(parent, domain) != 0)) {
         refuse(r, STATUS_NOT_FOUND, "sandboxes are not served on this domain");
@@ -270,12 +272,12 @@ bool sandbox_visits_forward(struct http_request *r)
     struct sandbox_tunnel tunnel;
     char label[SANDBOX_TUNNEL_BYTES] = "";
     const char *given = http_header_find(r, SANDBOX_TUNNEL_HEADER);
-    if (given != NULL && sandbox_tunnel_parse(given, &tunnel)) {
+    if (given != nullptr && sandbox_tunnel_parse(given, &tunnel)) {
         sandbox_tunnel_format(&tunnel, label);
     }
     if (r->length != 0 || !function_request_upgrades(r)) {
         refuse(r, STATUS_INVALID, "this path needs Upgrade: websocket, also through a proxy");
-    } else if (given != NULL && label[0] == '\0') {
+    } else if (given != nullptr && label[0] == '\0') {
         refuse(r, STATUS_INVALID, "Skep-Tunnel: give a label from the action sandbox.tunnels");
     } else {
         http_forward_begin(r, label);

@@ -70,14 +70,15 @@ void tunnel_lookup_start(struct front *f, struct http_request *r, const struct s
     static const struct http_handler handler = {
         .on_request = on_body, .on_upload = on_body, .on_gone = on_gone};
     struct tunnel_lookup *l = mem_alloc(sizeof *l);
-    if (l == NULL) {
+    if (l == nullptr) {
         refuse(r, STATUS_NOMEM, "out of memory");
         return;
     }
     /* The sandbox's namespace is not known yet, and the namespace default always exists. The lookup
      * counts for its client and its tunnel instead of this credential. */
     const uint64_t client = function_affinity_client(r, behind_proxy);
-    const char *credential = f->own_token != NULL ? NULL : PUBLIC_CREDENTIAL NAMESPACE_DEFAULT;
+    const char *credential =
+        f->own_token != nullptr ? nullptr : PUBLIC_CREDENTIAL NAMESPACE_DEFAULT;
     *l = (struct tunnel_lookup){.front = f,
                                 .http = r,
                                 .upstream_request = {.credential = credential,

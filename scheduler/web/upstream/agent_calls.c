@@ -170,11 +170,11 @@ void agent_calls_receive(struct agent_calls *all, const struct message *m)
     const uint64_t request = m->type == MESSAGE_CALL_CANCEL ? m->call_cancel.call : m->request;
     struct agent_call *c;
     HASH_FIND(hh, all->open, &request, sizeof request, c);
-    if (m->type == MESSAGE_CALL && c == NULL) {
+    if (m->type == MESSAGE_CALL && c == nullptr) {
         call_start(all, request, &m->call);
-    } else if (m->type == MESSAGE_CALL_CANCEL && c != NULL) {
+    } else if (m->type == MESSAGE_CALL_CANCEL && c != nullptr) {
         call_free(c);
-    } else if (m->type != MESSAGE_CALL && c != NULL) {
+    } else if (m->type != MESSAGE_CALL && c != nullptr) {
         stream_pass(c, m);
     }
 }

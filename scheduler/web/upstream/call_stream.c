@@ -42,7 +42,7 @@ struct verdict call_stream_take(struct call_stream *s, const struct message *ans
 static uint32_t window_grow(const struct upstream_request *r, struct item_flow *f,
                             struct stream_window *w, uint32_t extra_max)
 {
-    if (r->upstream == NULL) { /* The call has ended. */
+    if (r->upstream == nullptr) { /* The call has ended. */
         return 0;
     }
     struct window_request request = upstream_request_window(r);
@@ -97,7 +97,7 @@ bool call_stream_send_end(struct call_stream *s, struct upstream_request *r)
 {
     bool open = item_flow_is_open(&s->input);
     if (open) {
-        item_send(s, r, ITEM_KIND_END, bytes_of(NULL, 0));
+        item_send(s, r, ITEM_KIND_END, bytes_of(nullptr, 0));
     }
     return open;
 }

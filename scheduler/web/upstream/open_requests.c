@@ -8,15 +8,15 @@
 /* "": the message names none. */
 static const char *function_of(const struct message *m)
 {
-    if (m->type == MESSAGE_METRICS_QUERY && m->metrics_query.function != NULL) {
+    if (m->type == MESSAGE_METRICS_QUERY && m->metrics_query.function != nullptr) {
         return m->metrics_query.function;
     }
     const char *name = m->type == MESSAGE_CALL        ? m->call.function
                        : m->type == MESSAGE_SPAWN     ? m->spawn.function
                        : m->type == MESSAGE_PART_PUT  ? m->part_put.function
                        : m->type == MESSAGE_HOLD_SAVE ? m->hold_save.function
-                                                      : NULL;
-    return name != NULL ? name : "";
+                                                      : nullptr;
+    return name != nullptr ? name : "";
 }
 
 static uint64_t hash_text(uint64_t hash, const char *text)
@@ -66,7 +66,7 @@ static struct status check(const struct open_requests *o, const struct open_requ
 static void count(const struct open_request *r)
 {
     for (enum open_holder k = 0; k < OPEN_HOLDERS; k++) {
-        if (r->loads[k] != NULL) {
+        if (r->loads[k] != nullptr) {
             r->loads[k]->count++;
             r->loads[k]->bytes += r->bytes;
         }
@@ -121,7 +121,7 @@ struct status open_requests_add_lookup(struct open_requests *o, uint64_t client,
 void open_requests_shrink(struct open_request *r)
 {
     for (enum open_holder k = 0; k < OPEN_HOLDERS; k++) {
-        if (r->loads[k] != NULL) {
+        if (r->loads[k] != nullptr) {
             r->loads[k]->bytes -= r->bytes;
         }
     }
@@ -131,7 +131,7 @@ void open_requests_shrink(struct open_request *r)
 void open_requests_remove(const struct open_request *r)
 {
     for (enum open_holder k = 0; k < OPEN_HOLDERS; k++) {
-        if (r->loads[k] != NULL) {
+        if (r->loads[k] != nullptr) {
             r->loads[k]->count--;
             r->loads[k]->bytes -= r->bytes;
         }

@@ -17,16 +17,16 @@ bool upload_turn_take(struct upload_turns *all, uint64_t holder, struct upload_t
 void upload_turn_end(struct upload_turn *t)
 {
     struct upload_lane *lane = t->lane;
-    if (lane == NULL) {
+    if (lane == nullptr) {
         return;
     }
-    t->lane = NULL;
+    t->lane = nullptr;
     if (t->waits) {
         DL_DELETE(lane->waiting, t);
         return;
     }
     lane->bytes -= t->bytes;
-    while (lane->waiting != NULL && lane->bytes < UPLOAD_TURNS_BYTES) {
+    while (lane->waiting != nullptr && lane->bytes < UPLOAD_TURNS_BYTES) {
         struct upload_turn *next = lane->waiting;
         DL_DELETE(lane->waiting, next);
         next->waits = false;

@@ -5,7 +5,6 @@
 #ifndef SCHEDULER_WEB_UPSTREAM_UPLOAD_TURNS_H
 #define SCHEDULER_WEB_UPSTREAM_UPLOAD_TURNS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

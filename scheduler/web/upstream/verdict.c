@@ -45,7 +45,7 @@ struct bytes verdict_failure_output(const struct message *answer)
 {
     return answer->type == MESSAGE_CALL_REPLY && answer->call_reply.code == STATUS_FAILED
                ? answer->call_reply.output
-               : bytes_of(NULL, 0);
+               : bytes_of(nullptr, 0);
 }
 
 uint32_t verdict_retry_ms(const struct verdict *v)

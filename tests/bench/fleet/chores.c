@@ -62,7 +62,7 @@ static void chore_do(const struct chore *c, uint64_t now_us)
 {
     switch (c->kind) {
     case CHORE_READY:
-        agent_core_instance_ready(c->core, now_us, c->instance, c->concurrency, 1, NULL);
+        agent_core_instance_ready(c->core, now_us, c->instance, c->concurrency, 1, nullptr);
         break;
     case CHORE_END:
         agent_core_instance_ended(c->core, now_us, c->instance, STATUS_OK, "");
@@ -79,7 +79,7 @@ static void chore_do(const struct chore *c, uint64_t now_us)
 
 static void list_do(struct chore **list, uint64_t now_us)
 {
-    while (*list != NULL && (*list)->due_us <= now_us) {
+    while (*list != nullptr && (*list)->due_us <= now_us) {
         struct chore *c = *list;
         DL_DELETE(*list, c);
         chore_do(c, now_us);
@@ -96,7 +96,7 @@ void chores_do(uint64_t now_us)
 {
     list_do(&chores.results, now_us);
     list_do(&chores.at_once, now_us);
-    if (chores.results != NULL) {
+    if (chores.results != nullptr) {
         CHECK(uv_timer_start(&chores.wake, on_wake, 1, 0) == 0);
     }
 }

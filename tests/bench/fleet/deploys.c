@@ -117,10 +117,10 @@ static void on_tick(void *data)
 static struct status deploys_open(struct deploys *d, const struct context_config *contexts,
                                   struct errmsg *msg)
 {
-    const struct context *context = NULL;
+    const struct context *context = nullptr;
     const struct bytes part = bytes_of(code, sizeof code);
     const struct load_events events = {.data = d, .on_end = on_end, .on_tick = on_tick};
-    TRY(context_find(contexts, NULL, &context, msg));
+    TRY(context_find(contexts, nullptr, &context, msg));
     TRY(digest_of(&part, 1, &d->chunk));
     return load_link_open(&d->link, context, SLOTS, &events, msg);
 }
@@ -132,11 +132,11 @@ int main(int argc, char **argv)
         return 2;
     }
     struct deploys d = {.stem = argv[2],
-                        .steps = STEP_DEPLOYS + (uint32_t)strtoul(argv[3], NULL, 10),
-                        .min = (uint32_t)strtoul(argv[4], NULL, 10),
+                        .steps = STEP_DEPLOYS + (uint32_t)strtoul(argv[3], nullptr, 10),
+                        .min = (uint32_t)strtoul(argv[4], nullptr, 10),
                         .until_us = clock_now_us(clock_real()) + SECONDS_MAX * UINT64_C(1000000)};
     struct errmsg msg = {.text = ""};
-    struct context_config *contexts = NULL;
+    struct context_config *contexts = nullptr;
     struct status s = context_config_load(argv[1], &contexts, &msg);
     if (status_is_ok(s)) {
         s = deploys_open(&d, contexts, &msg);

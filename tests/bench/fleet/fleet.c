@@ -224,7 +224,7 @@ static void line_say(struct line *l, enum frame_kind kind, const struct message 
 {
     struct buffer text = {};
     uint8_t header[FRAME_HEADER_BYTES];
-    CHECK(m == NULL || status_is_ok(message_encode(m, &text)));
+    CHECK(m == nullptr || status_is_ok(message_encode(m, &text)));
     frame_header_encode(header, kind, (uint32_t)text.size, ++l->sequence);
     CHECK(status_is_ok(tls_conn_write(&l->tls, bytes_of(header, sizeof header))));
     CHECK(status_is_ok(tls_conn_write(&l->tls, bytes_of(text.data, text.size))));
@@ -318,7 +318,7 @@ static void line_greet(struct line *l)
                                   .hello = {.version_min = version_own.min,
                                             .version_max = version_own.max,
                                             .build = "fleet"}};
-    line_say(l, FRAME_HEARTBEAT, NULL);
+    line_say(l, FRAME_HEARTBEAT, nullptr);
     line_say(l, FRAME_DATA, &hello);
 }
 
@@ -381,7 +381,7 @@ static void on_connected(uv_connect_t *connect, int rv)
     CHECK(SSL_use_certificate(l->tls.ssl, l->node->certificate) == 1);
     CHECK(SSL_use_PrivateKey(l->tls.ssl, fleet.key) == 1);
     CHECK(uv_read_start((uv_stream_t *)&l->tcp, on_room, on_read) == 0);
-    line_bytes(l, bytes_of(NULL, 0));
+    line_bytes(l, bytes_of(nullptr, 0));
 }
 
 static void line_dial(struct line *l)
@@ -405,7 +405,7 @@ static void line_dial(struct line *l)
 
 static bool dial_due(void)
 {
-    return fleet.queue != NULL && (!fleet.stays || fleet.greetings < GREETINGS_MAX);
+    return fleet.queue != nullptr && (!fleet.stays || fleet.greetings < GREETINGS_MAX);
 }
 
 /* No more than this program can greet at once: the scheduler's patience is with each connection. */
@@ -417,7 +417,7 @@ static void on_dials(uv_idle_t *idle)
         line_dial(l);
         line_look_in(l, LOOK_MS);
     }
-    if (fleet.queue == NULL) {
+    if (fleet.queue == nullptr) {
         fleet.queue_end = &fleet.queue;
     }
     if (!dial_due()) {
@@ -427,7 +427,7 @@ static void on_dials(uv_idle_t *idle)
 
 static void line_queue(struct line *l)
 {
-    l->queue_next = NULL;
+    l->queue_next = nullptr;
     *fleet.queue_end = l;
     fleet.queue_end = &l->queue_next;
     CHECK(uv_idle_start(&fleet.dials_idle, on_dials) == 0);
@@ -487,8 +487,8 @@ static void nodes_open(const char *folder)
 {
     struct errmsg msg = {};
     char path[4096];
-    char *ca = NULL, *ca_key = NULL, *csr = NULL, *key_pem = NULL, *pem = NULL;
-    const int64_t now_s = time(NULL);
+    char *ca = nullptr, *ca_key = nullptr, *csr = nullptr, *key_pem = nullptr, *pem = nullptr;
+    const int64_t now_s = time(nullptr);
     (void)snprintf(path, sizeof path, "%s/ca.crt", folder);
     must(pki_read(path, false, &ca, &msg), &msg);
     (void)snprintf(path, sizeof path, "%s/ca.key", folder);
@@ -619,7 +619,7 @@ static void throttle(pid_t pid, int64_t share)
 /* Ends the program when the text is no number from 1 to max. */
 static size_t number(const char *text, size_t max)
 {
-    char *end = NULL;
+    char *end = nullptr;
     errno = 0;
     unsigned long value = strtoul(text, &end, 10);
     if (errno != 0 || end == text || *end != '\0' || value == 0 || value > max) {
@@ -639,7 +639,7 @@ static void files_raise(void)
 
 static void ports_read(char *list)
 {
-    for (const char *port = strsep(&list, ","); port != NULL; port = strsep(&list, ",")) {
+    for (const char *port = strsep(&list, ","); port != nullptr; port = strsep(&list, ",")) {
         if (fleet.ports == PORTS_MAX) {
             (void)fprintf(stderr, "fleet: more than %d ports\n", PORTS_MAX);
             exit(2);

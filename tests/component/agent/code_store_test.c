@@ -72,7 +72,7 @@ static void answer(struct coding *t, const struct question *q)
     }
     for (size_t i = 0; i < t->chunks.count; i++) {
         if (digest_compare(&q->digest, &t->chunks.digests[i]) == 0) {
-            assert_true(status_is_ok(chunk_of_package(&t->package, i, &chunk, NULL)));
+            assert_true(status_is_ok(chunk_of_package(&t->package, i, &chunk, nullptr)));
             data = bytes_of(chunk.data, chunk.size);
         }
     }
@@ -86,7 +86,7 @@ static void on_idle(uv_idle_t *idle)
     struct coding *t = idle->data;
     for (uint32_t i = 0; i < t->count; i++) {
         const struct question q = t->questions[i];
-        if (t->late == NULL || digest_compare(&q.digest, t->late) != 0) {
+        if (t->late == nullptr || digest_compare(&q.digest, t->late) != 0) {
             t->questions[i] = t->questions[--t->count];
             answer(t, &q);
             return;
@@ -139,7 +139,7 @@ static int teardown(void **state)
     struct coding *t = *state;
     code_store_close(t->code);
     disk_budget_close(t->budget);
-    uv_close((uv_handle_t *)&t->scheduler, NULL);
+    uv_close((uv_handle_t *)&t->scheduler, nullptr);
     package_drop(t);
     nodes_close(&t->nodes);
     return 0;
@@ -246,7 +246,7 @@ static void two_fetches_share_a_store_for_one(void **state)
     get_begin(t, &second, 1, &digest, 1);
     NODES_UNTIL(&t->nodes, second.done);
     assert_false(has_chunk(t, &t->chunks.digests[0]));
-    t->late = NULL;
+    t->late = nullptr;
     NODES_UNTIL(&t->nodes, first.done);
     assert_true(status_is_ok(first.said));
     assert_true(has_file(t, 0, "large"));
@@ -261,14 +261,14 @@ static void lost_code_is_fetched_again(void **state)
     code_store_folder(t->code, &revision, folder);
     for (int held = 0; held < 2; held++) {
         get(t, 0);
-        assert_true(status_is_ok(package_remove(folder, NULL)));
+        assert_true(status_is_ok(package_remove(folder, nullptr)));
         if (held == 0) {
             code_store_put(t->code, &revision);
         }
         get(t, 0);
         assert_true(has_file(t, 0, "main") && has_file(t, 0, "more"));
         code_store_put(t->code, &revision);
-        assert_true(status_is_ok(package_remove(folder, NULL)));
+        assert_true(status_is_ok(package_remove(folder, nullptr)));
     }
     code_store_put(t->code, &revision);
 }
@@ -313,7 +313,8 @@ static void code_damage(const struct coding *t)
 {
     assert_int_equal(chmod(code_path(t, ""), 0755), 0);
     assert_int_equal(
-        file_replace(code_path(t, "main"), 0644, bytes_of("a junction", 10), NULL).code, STATUS_OK);
+        file_replace(code_path(t, "main"), 0644, bytes_of("a junction", 10), nullptr).code,
+        STATUS_OK);
     assert_int_equal(unlink(code_path(t, "more")), 0);
     assert_int_equal(mkdir(code_path(t, "stray"), 0755), 0);
 }
@@ -336,8 +337,8 @@ static void a_new_agent_repairs_code_under_its_instances(void **state)
     const int mounted = open(code_path(t, ""), O_RDONLY | O_CLOEXEC);
     code_damage(t);
     code_store_close(t->code);
-    assert_true(
-        status_is_ok(code_store_open(&t->code, &t->nodes.loop, t->data, STORE_BYTES, &env, NULL)));
+    assert_true(status_is_ok(
+        code_store_open(&t->code, &t->nodes.loop, t->data, STORE_BYTES, &env, nullptr)));
     assert_true(status_is_ok(code_store_hold(t->code, &revision)));
     get(t, 0);
     expect_intact(mounted);
@@ -382,14 +383,14 @@ static void doubted_code_is_verified_once_even_without_its_chunks(void **state)
     const int mounted = open(code_path(t, ""), O_RDONLY | O_CLOEXEC);
     code_damage(t);
     assert_true(
-        status_is_ok(package_remove(folder_path(&t->nodes.folder, "data/chunks", path), NULL)));
+        status_is_ok(package_remove(folder_path(&t->nodes.folder, "data/chunks", path), nullptr)));
     code_store_doubt(t->code, &revision, UINT64_MAX);
     get(t, 0);
     expect_intact(mounted);
     assert_int_equal(close(mounted), 0);
     code_store_doubt(t->code, &revision, UINT64_MAX);
     assert_true(status_is_ok(code_store_get(
-        t->code, &revision, bytes_of(t->chunks.digests, DIGEST_BYTES), &wait, &here, NULL)));
+        t->code, &revision, bytes_of(t->chunks.digests, DIGEST_BYTES), &wait, &here, nullptr)));
     assert_true(here);
 }
 
@@ -410,5 +411,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(doubted_code_is_verified_once_even_without_its_chunks,
                                         setup, teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -80,14 +80,14 @@ void fake_lead(struct fake *f, const char *name, const char *address, const char
                                             .schedulers = schedulers,
                                             .schedulers_count = 1,
                                             .revoked = what,
-                                            .revoked_count = revoked != NULL}});
+                                            .revoked_count = revoked != nullptr}});
 }
 
 static void lead(struct fake *f)
 {
     char address[64];
     (void)snprintf(address, sizeof address, "127.0.0.1:%u", f->port);
-    fake_lead(f, "s1", address, NULL);
+    fake_lead(f, "s1", address, nullptr);
 }
 
 static struct fake_instance *instance_slot(struct fake *f, unsigned n)
@@ -142,8 +142,8 @@ static void give_chunk(struct fake *f, struct link *l, const struct message *m)
 static void sign(struct fake *f, struct link *l, uint64_t request, const char *csr,
                  const struct identity *who)
 {
-    char *cert = NULL;
-    MUST(pki_sign(f->ca_pem, f->ca_key_pem, csr, who, (int64_t)time(NULL), 3600, &cert, msg));
+    char *cert = nullptr;
+    MUST(pki_sign(f->ca_pem, f->ca_key_pem, csr, who, (int64_t)time(nullptr), 3600, &cert, msg));
     char address[64];
     (void)snprintf(address, sizeof address, "127.0.0.1:%u", f->port);
     struct pair schedulers[] = {{.key = "s1", .value = address}};
@@ -190,7 +190,7 @@ static void take_beat(struct fake *f, struct link *l, const struct message *m)
 {
     f->heartbeats++;
     f->heartbeat = m->heartbeat;
-    f->heartbeat.instances = NULL;
+    f->heartbeat.instances = nullptr;
     send_to(l, &(struct message){.type = MESSAGE_REPLY, .request = m->request});
 }
 
@@ -294,7 +294,7 @@ static void on_close(void *data, struct link *l, struct status, const char *)
 {
     struct fake *f = data;
     if (f->link == l) {
-        f->link = NULL;
+        f->link = nullptr;
         f->registered = false;
     }
 }
@@ -307,9 +307,9 @@ static void make_certificate(struct fake *f, enum role role, const char *name, i
     struct identity id = {.role = role};
     (void)snprintf(id.cluster.text, sizeof id.cluster.text, "test");
     (void)snprintf(id.name.text, sizeof id.name.text, "%s", name);
-    char *csr = NULL;
+    char *csr = nullptr;
     MUST(pki_request_create(&csr, key, msg));
-    MUST(pki_sign(f->ca_pem, f->ca_key_pem, csr, &id, (int64_t)time(NULL), valid_s, cert, msg));
+    MUST(pki_sign(f->ca_pem, f->ca_key_pem, csr, &id, (int64_t)time(nullptr), valid_s, cert, msg));
     mem_free(csr);
 }
 
@@ -387,7 +387,8 @@ int fake_setup(void **state)
     assert_int_equal(uv_timer_init(&f->loop, &f->wake), 0);
     assert_int_equal(uv_timer_start(&f->wake, on_wake, 20, 20), 0);
     struct name cluster = {"test"};
-    MUST(pki_ca_create(&cluster, (int64_t)time(NULL), 24 * 3600, &f->ca_pem, &f->ca_key_pem, msg));
+    MUST(pki_ca_create(&cluster, (int64_t)time(nullptr), 24 * 3600, &f->ca_pem, &f->ca_key_pem,
+                       msg));
     f->term = 3;
     f->leads = true;
     hub_open(f);
@@ -413,7 +414,8 @@ static pid_t spawn(const char *const *args)
 {
     pid_t pid;
     assert_int_equal(
-        posix_spawn(&pid, AGENT_PROGRAM, NULL, NULL, (char *const *)(uintptr_t)args, environ), 0);
+        posix_spawn(&pid, AGENT_PROGRAM, nullptr, nullptr, (char *const *)(uintptr_t)args, environ),
+        0);
     return pid;
 }
 
@@ -422,7 +424,7 @@ void fake_agent_start(struct fake *f)
     char config[FAKE_PATH_BYTES + 16];
     (void)snprintf(config, sizeof config, "%s/agent.yaml", f->folder);
     const char *const args[] = {AGENT_PROGRAM, "--config",  config,         "--cell",
-                                CELL_PROGRAM,  "--runners", RUNNERS_FOLDER, NULL};
+                                CELL_PROGRAM,  "--runners", RUNNERS_FOLDER, nullptr};
     f->agent = spawn(args);
 }
 
@@ -458,7 +460,7 @@ int fake_agent_verb(struct fake *f, const char *const *args)
 void fake_start(struct fake *f, unsigned n, uint32_t concurrency)
 {
     struct function_spec spec = {
-        .data_class = f->data_class != NULL ? f->data_class : "internal",
+        .data_class = f->data_class != nullptr ? f->data_class : "internal",
         .name = "guest",
         .runtime = "c",
         .handler = "guest",
@@ -503,7 +505,7 @@ const struct fake_result *fake_result(const struct fake *f, unsigned invocation)
             return &f->results[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 const struct fake_instance *fake_instance(const struct fake *f, unsigned n)
@@ -513,13 +515,13 @@ const struct fake_instance *fake_instance(const struct fake *f, unsigned n)
             return &f->instances[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 uint32_t fake_state(const struct fake *f, unsigned n)
 {
     const struct fake_instance *i = fake_instance(f, n);
-    return i == NULL ? 0 : i->state;
+    return i == nullptr ? 0 : i->state;
 }
 
 void fake_logs(struct fake *f, unsigned n, bool follow)
@@ -539,7 +541,7 @@ void fake_logs(struct fake *f, unsigned n, bool follow)
 void fake_ready(struct fake *f, unsigned n, uint32_t concurrency)
 {
     fake_start(f, n, concurrency);
-    FAKE_UNTIL(f, fake_instance(f, n) != NULL && fake_state(f, n) != INSTANCE_STARTING);
+    FAKE_UNTIL(f, fake_instance(f, n) != nullptr && fake_state(f, n) != INSTANCE_STARTING);
     if (fake_state(f, n) != INSTANCE_READY) {
         fail_msg("instance %u: %s: %s", n, status_name(fake_instance(f, n)->code),
                  fake_instance(f, n)->message);
@@ -557,10 +559,10 @@ static void on_hub_closed(void *data)
 static void folder_check_empty(const char *path)
 {
     DIR *dir = opendir(path);
-    if (dir == NULL) {
+    if (dir == nullptr) {
         return;
     }
-    for (const struct dirent *e = readdir(dir); e != NULL; e = readdir(dir)) {
+    for (const struct dirent *e = readdir(dir); e != nullptr; e = readdir(dir)) {
         if (e->d_name[0] != '.') {
             fail_msg("%s/%s is left", path, e->d_name);
         }
@@ -576,13 +578,13 @@ int fake_teardown(void **state)
         assert_int_equal(fake_agent_end(f, SIGTERM), 0);
     }
     (void)snprintf(path, sizeof path, "%s/data", f->folder);
-    const char *const args[] = {AGENT_PROGRAM, "stop-instances", "--data", path, NULL};
+    const char *const args[] = {AGENT_PROGRAM, "stop-instances", "--data", path, nullptr};
     assert_int_equal(fake_agent_verb(f, args), 0);
     (void)snprintf(path, sizeof path, "%s/data/instances", f->folder);
     folder_check_empty(path);
     link_hub_close(f->hub, on_hub_closed, f);
     FAKE_UNTIL(f, f->closed);
-    uv_close((uv_handle_t *)&f->wake, NULL);
+    uv_close((uv_handle_t *)&f->wake, nullptr);
     (void)uv_run(&f->loop, UV_RUN_DEFAULT);
     assert_int_equal(uv_loop_close(&f->loop), 0);
     MUST(package_remove(f->folder, msg));

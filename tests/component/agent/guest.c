@@ -18,7 +18,7 @@ static bool is(const struct skep_call *call, const char *word)
 static void sleep_ms(long ms)
 {
     struct timespec t = {ms / 1000, ms % 1000 * 1000000};
-    (void)nanosleep(&t, NULL);
+    (void)nanosleep(&t, nullptr);
 }
 
 static int handle(struct skep_call *call)

@@ -62,7 +62,7 @@ static void expect_sandbox(struct world *w, const char *sandbox)
         assert_true(ms < WAIT_MS);
         gvisor_look(w->gvisor);
         (void)uv_run(&w->loop, UV_RUN_NOWAIT);
-        (void)poll(NULL, 0, 1);
+        (void)poll(nullptr, 0, 1);
     }
     assert_string_equal(gvisor_why(w->gvisor), "");
 }
@@ -106,5 +106,5 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(another_runsc_is_probed_again),
                                        cmocka_unit_test(a_failed_probe_is_repeated)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

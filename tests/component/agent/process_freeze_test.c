@@ -39,7 +39,7 @@ static bool is_traced(pid_t pid)
     char path[64], text[512] = "";
     (void)snprintf(path, sizeof path, "/proc/%d/status", (int)pid);
     return file_read_path(AT_FDCWD, path, 0, text, sizeof text - 1) > 0 &&
-           strstr(text, "TracerPid:\t0") == NULL;
+           strstr(text, "TracerPid:\t0") == nullptr;
 }
 
 /* The first child cannot stop until the second has left an orphan to this process. */
@@ -76,7 +76,7 @@ static void on_frozen(void *data)
 static void a_process_that_loses_its_parent_is_frozen_too(void **)
 {
     struct tree *t =
-        mmap(NULL, sizeof *t, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+        mmap(nullptr, sizeof *t, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     assert_true(t != MAP_FAILED);
     assert_int_equal(prctl(PR_SET_CHILD_SUBREAPER, 1), 0);
     const pid_t init = fork();
@@ -88,7 +88,7 @@ static void a_process_that_loses_its_parent_is_frozen_too(void **)
     const struct status s = process_freeze_during(getpid(), on_frozen, t);
     AWAIT(!is_traced(t->orphan))
     assert_int_equal(kill(-init, SIGKILL), 0);
-    AWAIT(wait(NULL) < 0)
+    AWAIT(wait(nullptr) < 0)
     assert_int_equal(s.code, STATUS_OK);
     assert_true(t->orphan_was_traced);
 }
@@ -98,5 +98,5 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_process_that_loses_its_parent_is_frozen_too),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

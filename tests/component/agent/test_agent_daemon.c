@@ -41,10 +41,10 @@ static void an_invocation_runs_in_a_cell(void **state)
     struct fake *f = *state;
     fake_ready(f, 1, 1);
     fake_invoke(f, 1, 1, "hello", 10000);
-    FAKE_UNTIL(f, fake_result(f, 1) != NULL);
+    FAKE_UNTIL(f, fake_result(f, 1) != nullptr);
     assert_output(fake_result(f, 1), "hello");
     fake_invoke(f, 2, 1, "fail", 10000);
-    FAKE_UNTIL(f, fake_result(f, 2) != NULL);
+    FAKE_UNTIL(f, fake_result(f, 2) != nullptr);
     assert_int_equal(fake_result(f, 2)->code, STATUS_FAILED);
     assert_string_equal(fake_result(f, 2)->message, "no such picture");
 }
@@ -69,7 +69,7 @@ static void a_large_payload_crosses_in_packets(void **state)
     memset(input, 'x', size);
     input[size] = '\0';
     fake_invoke(f, 1, 1, input, 10000);
-    FAKE_UNTIL(f, fake_result(f, 1) != NULL);
+    FAKE_UNTIL(f, fake_result(f, 1) != nullptr);
     assert_output(fake_result(f, 1), input);
     free(input);
 }
@@ -99,7 +99,7 @@ static void a_crash_is_answered_with_its_cause(void **state)
     struct fake *f = *state;
     fake_ready(f, 1, 1);
     fake_invoke(f, 1, 1, "exit", 10000);
-    FAKE_UNTIL(f, fake_result(f, 1) != NULL && fake_state(f, 1) == INSTANCE_ENDED);
+    FAKE_UNTIL(f, fake_result(f, 1) != nullptr && fake_state(f, 1) == INSTANCE_ENDED);
     assert_int_equal(fake_result(f, 1)->code, STATUS_CRASHED);
     assert_non_null(strstr(fake_result(f, 1)->message, "3"));
     assert_int_equal(fake_instance(f, 1)->code, STATUS_CRASHED);
@@ -111,7 +111,7 @@ static void a_timeout_kills_what_does_not_give_up(void **state)
     f->timeout_ms = 1000; /* The handler may run this long, although its caller has left. */
     fake_ready(f, 1, 1);
     fake_invoke(f, 1, 1, "hold", 200);
-    FAKE_UNTIL(f, fake_result(f, 1) != NULL && fake_state(f, 1) == INSTANCE_ENDED);
+    FAKE_UNTIL(f, fake_result(f, 1) != nullptr && fake_state(f, 1) == INSTANCE_ENDED);
     assert_int_equal(fake_result(f, 1)->code, STATUS_TIMEOUT);
     assert_int_equal(fake_instance(f, 1)->code, STATUS_TIMEOUT);
 }
@@ -124,18 +124,18 @@ static void instances_and_invocations_outlive_the_agent(void **state)
     fake_ready(f, 1, 2);
     fake_invoke(f, 1, 1, "slow", 20000);
     fake_invoke(f, 2, 1, "hello", 20000);
-    FAKE_UNTIL(f, fake_result(f, 2) != NULL);
+    FAKE_UNTIL(f, fake_result(f, 2) != nullptr);
     assert_null(fake_result(f, 1));
     assert_int_equal(fake_agent_end(f, SIGKILL), 128 + SIGKILL);
-    FAKE_UNTIL(f, f->link == NULL);
+    FAKE_UNTIL(f, f->link == nullptr);
     fake_agent_start(f);
     FAKE_UNTIL(f, f->registered);
     assert_int_equal(f->registered_instances, 1);
     assert_int_equal(fake_state(f, 1), INSTANCE_READY);
-    FAKE_UNTIL(f, fake_result(f, 1) != NULL);
+    FAKE_UNTIL(f, fake_result(f, 1) != nullptr);
     assert_output(fake_result(f, 1), "slow but done");
     fake_invoke(f, 3, 1, "again", 10000);
-    FAKE_UNTIL(f, fake_result(f, 3) != NULL);
+    FAKE_UNTIL(f, fake_result(f, 3) != nullptr);
     assert_output(fake_result(f, 3), "again");
 }
 
@@ -145,7 +145,7 @@ static void successor_start(struct fake *f, pid_t killer)
     FAKE_UNTIL(f, fake_has_ended(killer, &code));
     assert_int_equal(code, 0);
     assert_int_equal(fake_agent_end(f, SIGKILL), 128 + SIGKILL);
-    FAKE_UNTIL(f, f->link == NULL);
+    FAKE_UNTIL(f, f->link == nullptr);
     fake_agent_start(f);
     FAKE_UNTIL(f, f->registered);
 }
@@ -179,12 +179,12 @@ static void sigterm_leaves_instances_running(void **state)
     struct fake *f = *state;
     fake_ready(f, 1, 1);
     assert_int_equal(fake_agent_end(f, SIGTERM), 0);
-    FAKE_UNTIL(f, f->link == NULL);
+    FAKE_UNTIL(f, f->link == nullptr);
     fake_agent_start(f);
     FAKE_UNTIL(f, f->registered);
     assert_int_equal(f->registered_instances, 1);
     fake_invoke(f, 1, 1, "hello", 10000);
-    FAKE_UNTIL(f, fake_result(f, 1) != NULL);
+    FAKE_UNTIL(f, fake_result(f, 1) != nullptr);
     assert_output(fake_result(f, 1), "hello");
 }
 
@@ -195,7 +195,7 @@ static void an_instance_that_died_meanwhile_is_not_adopted(void **state)
     assert_int_equal(fake_agent_end(f, SIGTERM), 0);
     char path[FAKE_PATH_BYTES + 32];
     (void)snprintf(path, sizeof path, "%s/data", f->folder);
-    const char *const args[] = {AGENT_PROGRAM, "stop-instances", "--data", path, NULL};
+    const char *const args[] = {AGENT_PROGRAM, "stop-instances", "--data", path, nullptr};
     assert_int_equal(fake_agent_verb(f, args), 0);
     fake_agent_start(f);
     FAKE_UNTIL(f, f->registered);
@@ -208,12 +208,12 @@ static const struct fake_result *result_after_reconnect(struct fake *f, uint64_t
     fake_ready(f, 1, 1);
     fake_invoke(f, 1, 1, "slow", 20000);
     fake_invoke(f, 2, 1, "busy?", 20000); /* refused: proves that the first was taken */
-    FAKE_UNTIL(f, fake_result(f, 2) != NULL);
+    FAKE_UNTIL(f, fake_result(f, 2) != nullptr);
     assert_int_equal(fake_result(f, 2)->code, STATUS_LIMIT);
     f->term += terms_later;
     link_close(f->link, false, "the connection breaks");
-    FAKE_UNTIL(f, f->registered && f->link != NULL);
-    FAKE_UNTIL(f, fake_result(f, 1) != NULL);
+    FAKE_UNTIL(f, f->registered && f->link != nullptr);
+    FAKE_UNTIL(f, fake_result(f, 1) != nullptr);
     return fake_result(f, 1);
 }
 
@@ -232,7 +232,7 @@ static void a_successor_does_not_obey_an_older_leader(void **state)
 {
     struct fake *f = *state;
     assert_int_equal(fake_agent_end(f, SIGKILL), 128 + SIGKILL);
-    FAKE_UNTIL(f, f->link == NULL);
+    FAKE_UNTIL(f, f->link == nullptr);
     f->term--;
     fake_agent_start(f);
     FAKE_UNTIL(f, f->refused > 0 || f->registered);
@@ -247,11 +247,11 @@ static void logs_are_served_and_followed(void **state)
     struct fake *f = *state;
     fake_ready(f, 1, 1);
     fake_invoke(f, 1, 1, "print one", 10000);
-    FAKE_UNTIL(f, fake_result(f, 1) != NULL);
+    FAKE_UNTIL(f, fake_result(f, 1) != nullptr);
     fake_logs(f, 1, true);
-    FAKE_UNTIL(f, f->log.size > 0 && memmem(f->log.data, f->log.size, "print one", 9) != NULL);
+    FAKE_UNTIL(f, f->log.size > 0 && memmem(f->log.data, f->log.size, "print one", 9) != nullptr);
     fake_invoke(f, 2, 1, "print two", 10000);
-    FAKE_UNTIL(f, memmem(f->log.data, f->log.size, "print two", 9) != NULL);
+    FAKE_UNTIL(f, memmem(f->log.data, f->log.size, "print two", 9) != nullptr);
     assert_false(f->log_ended);
     fake_stop(f, 1, false);
     FAKE_UNTIL(f, f->log_ended);
@@ -263,7 +263,7 @@ static void logs_of_an_ended_instance_are_kept(void **state)
     struct fake *f = *state;
     fake_ready(f, 1, 1);
     fake_invoke(f, 1, 1, "print one", 10000);
-    FAKE_UNTIL(f, fake_result(f, 1) != NULL);
+    FAKE_UNTIL(f, fake_result(f, 1) != nullptr);
     fake_stop(f, 1, false);
     FAKE_UNTIL(f, fake_state(f, 1) == INSTANCE_ENDED);
     fake_logs(f, 1, false);
@@ -289,7 +289,7 @@ static void logs_ask(struct fake *f)
 static bool logs_tell(struct fake *f, const char *text)
 {
     logs_ask(f);
-    return f->log.size > 0 && memmem(f->log.data, f->log.size, text, strlen(text)) != NULL;
+    return f->log.size > 0 && memmem(f->log.data, f->log.size, text, strlen(text)) != nullptr;
 }
 
 /* The agent does not write its secret down: it has to be told again. */
@@ -304,10 +304,10 @@ static void a_sealed_log_is_read_with_the_schedulers_secret_only(void **state)
     secret_send(f);
     fake_ready(f, 1, 1);
     fake_invoke(f, 1, 1, "print one", 10000);
-    FAKE_UNTIL(f, fake_result(f, 1) != NULL);
+    FAKE_UNTIL(f, fake_result(f, 1) != nullptr);
     FAKE_UNTIL(f, logs_tell(f, "print one"));
     assert_int_equal(fake_agent_end(f, SIGTERM), 0);
-    FAKE_UNTIL(f, f->link == NULL);
+    FAKE_UNTIL(f, f->link == nullptr);
     fake_agent_start(f);
     FAKE_UNTIL(f, f->registered);
     assert_int_equal(f->registered_instances, 1);
@@ -316,7 +316,7 @@ static void a_sealed_log_is_read_with_the_schedulers_secret_only(void **state)
     assert_int_equal(f->log.size, 0);
     secret_send(f);
     fake_invoke(f, 2, 1, "print two", 10000);
-    FAKE_UNTIL(f, fake_result(f, 2) != NULL);
+    FAKE_UNTIL(f, fake_result(f, 2) != nullptr);
     FAKE_UNTIL(f, logs_tell(f, "print two"));
     assert_int_equal(f->log_code, STATUS_OK);
     assert_non_null(memmem(f->log.data, f->log.size, "print one", 9));
@@ -344,12 +344,12 @@ static void the_certificate_is_renewed_in_time(void **state)
     assert_int_equal(f->renewals, 1);
     (void)snprintf(path, sizeof path, "%s/cert.pem", f->folder);
     struct identity id = {.not_after_s = 0};
-    while (id.not_after_s < (int64_t)time(NULL) + 600) {
+    while (id.not_after_s < (int64_t)time(nullptr) + 600) {
         char *pem;
         FAKE_UNTIL(f, f->heartbeats > 0);
         f->heartbeats = 0;
-        assert_true(status_is_ok(pki_read(path, false, &pem, NULL)));
-        assert_true(status_is_ok(pki_identity_of(pem, &id, NULL)));
+        assert_true(status_is_ok(pki_read(path, false, &pem, nullptr)));
+        assert_true(status_is_ok(pki_identity_of(pem, &id, nullptr)));
         free(pem);
     }
     assert_int_equal(fake_agent_end(f, SIGTERM), 0);
@@ -368,17 +368,17 @@ static void it_joins_with_a_token(void **state)
     const char *const addresses[] = {address};
     const struct name cluster = {"test"};
     assert_true(status_is_ok(pki_token_create(f->ca_pem, f->ca_key_pem, &cluster, addresses, 1,
-                                              (int64_t)time(NULL), 600, &token, id, NULL)));
+                                              (int64_t)time(nullptr), 600, &token, id, nullptr)));
     char token_file[FAKE_PATH_BYTES + 16];
     char data[FAKE_PATH_BYTES + 16];
     char config[FAKE_PATH_BYTES + 16];
     (void)snprintf(token_file, sizeof token_file, "%s/token", f->folder);
     (void)snprintf(data, sizeof data, "%s/data", f->folder);
     (void)snprintf(config, sizeof config, "%s/agent.yaml", f->folder);
-    assert_true(status_is_ok(pki_write(token_file, true, token, NULL)));
+    assert_true(status_is_ok(pki_write(token_file, true, token, nullptr)));
     pki_key_free(token);
     const char *const args[] = {AGENT_PROGRAM, "join", "--token-file", token_file, "--name", "n7",
-                                "--data",      data,   "--config-out", config,     NULL};
+                                "--data",      data,   "--config-out", config,     nullptr};
     assert_int_equal(fake_agent_verb(f, args), 0);
     assert_int_equal(f->joins, 2);
     fake_agent_start(f);
@@ -391,7 +391,7 @@ static void a_connection_stays_when_its_scheduler_advertises_another_address(voi
 {
     struct fake *f = *state;
     const struct link *before = f->link;
-    fake_lead(f, "s1", "127.0.0.1:9", NULL);
+    fake_lead(f, "s1", "127.0.0.1:9", nullptr);
     f->heartbeats = 0;
     FAKE_UNTIL(f, f->heartbeats >= 2);
     assert_ptr_equal(f->link, before);
@@ -400,8 +400,8 @@ static void a_connection_stays_when_its_scheduler_advertises_another_address(voi
 static void a_scheduler_that_left_the_list_is_let_go(void **state)
 {
     struct fake *f = *state;
-    fake_lead(f, "s2", "127.0.0.1:9", NULL);
-    FAKE_UNTIL(f, f->link == NULL);
+    fake_lead(f, "s2", "127.0.0.1:9", nullptr);
+    FAKE_UNTIL(f, f->link == nullptr);
 }
 
 static void a_revoked_scheduler_is_cut_off(void **state)
@@ -410,7 +410,7 @@ static void a_revoked_scheduler_is_cut_off(void **state)
     char address[64];
     (void)snprintf(address, sizeof address, "127.0.0.1:%u", f->port);
     fake_lead(f, "s1", address, "scheduler/s1");
-    FAKE_UNTIL(f, f->link == NULL);
+    FAKE_UNTIL(f, f->link == nullptr);
 }
 
 static void a_single_revocation_takes_effect(void **state)
@@ -419,7 +419,7 @@ static void a_single_revocation_takes_effect(void **state)
     fake_send(f, &(struct message){.type = MESSAGE_REVOCATION,
                                    .term = f->term,
                                    .revocation.text = "scheduler/s1"});
-    FAKE_UNTIL(f, f->link == NULL);
+    FAKE_UNTIL(f, f->link == nullptr);
 }
 
 static void two_agents_do_not_share_a_folder(void **state)
@@ -428,7 +428,7 @@ static void two_agents_do_not_share_a_folder(void **state)
     char config[FAKE_PATH_BYTES + 16];
     (void)snprintf(config, sizeof config, "%s/agent.yaml", f->folder);
     const char *const args[] = {AGENT_PROGRAM, "--config",  config,         "--cell",
-                                CELL_PROGRAM,  "--runners", RUNNERS_FOLDER, NULL};
+                                CELL_PROGRAM,  "--runners", RUNNERS_FOLDER, nullptr};
     assert_int_equal(fake_agent_verb(f, args), 1);
 }
 
@@ -469,5 +469,5 @@ int main(void)
         print_message("cells need root here\n");
         return 0;
     }
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

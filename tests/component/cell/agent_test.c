@@ -52,7 +52,7 @@ static struct cell_message next(struct cell_client *client)
 static void the_runner_channel_carries_packets(void **)
 {
     struct harness h;
-    harness_open(&h, "echo", NULL);
+    harness_open(&h, "echo", nullptr);
     h.spec.stop_ms = 50;
     harness_start(&h);
     harness_wait_started(&h);
@@ -66,7 +66,7 @@ static void a_cell_outlives_its_agent_and_is_adopted(void **)
     struct harness h;
     struct errmsg msg = {""};
     struct cell_client second;
-    harness_open(&h, "echo", NULL);
+    harness_open(&h, "echo", nullptr);
     h.spec.stop_ms = 50;
     harness_start(&h);
     harness_wait_started(&h);
@@ -108,7 +108,7 @@ static void a_new_agent_replaces_the_old_one(void **)
     struct harness h;
     struct errmsg msg = {""};
     struct cell_client second;
-    harness_open(&h, "echo", NULL);
+    harness_open(&h, "echo", nullptr);
     h.spec.stop_ms = 50;
     harness_start(&h);
     harness_wait_started(&h);
@@ -124,7 +124,7 @@ static void a_new_agent_replaces_the_old_one(void **)
 static void an_agent_that_talks_nonsense_is_dropped_and_the_cell_goes_on(void **)
 {
     struct harness h;
-    harness_open(&h, "echo", NULL);
+    harness_open(&h, "echo", nullptr);
     h.spec.stop_ms = 50;
     harness_start(&h);
     harness_wait_started(&h);
@@ -150,7 +150,7 @@ static void connecting_after_the_end_is_unavailable(void **)
     struct harness h;
     struct errmsg msg = {""};
     struct cell_client client;
-    harness_open(&h, "hello", NULL);
+    harness_open(&h, "hello", nullptr);
     harness_run(&h);
     assert_int_equal(cell_client_connect(h.folder, &client, &msg).code, STATUS_UNAVAILABLE);
     harness_close(&h);
@@ -162,7 +162,7 @@ static void a_folder_serves_one_cell(void **)
     struct errmsg msg = {""};
     struct cell_process other;
     struct cell_client client;
-    harness_open(&h, "echo", NULL);
+    harness_open(&h, "echo", nullptr);
     h.spec.stop_ms = 50;
     harness_start(&h);
     harness_wait_started(&h);
@@ -182,7 +182,7 @@ static void run_failing(struct harness *h, const char *message)
 {
     harness_run(h);
     assert_int_equal(h->end_event.end, CELL_END_SETUP);
-    if (strstr(h->end_event.message, message) == NULL) {
+    if (strstr(h->end_event.message, message) == nullptr) {
         fail_msg("\"%s\" does not say \"%s\"", h->end_event.message, message);
     }
     assert_false(h->started);
@@ -193,7 +193,7 @@ static void run_failing(struct harness *h, const char *message)
 static void a_missing_mount_source_means_nothing_runs(void **)
 {
     struct harness h;
-    harness_open(&h, "hello", NULL);
+    harness_open(&h, "hello", nullptr);
     struct cell_mount mounts[2] = {h.mount};
     (void)snprintf(mounts[1].source, sizeof mounts[1].source, "%s/missing", h.folder);
     (void)snprintf(mounts[1].target, sizeof mounts[1].target, "/app");
@@ -209,7 +209,7 @@ static void a_missing_mount_source_means_nothing_runs(void **)
 static void a_missing_program_means_nothing_runs(void **)
 {
     struct harness h;
-    harness_open(&h, "hello", NULL);
+    harness_open(&h, "hello", nullptr);
     free(h.args[0]);
     h.args[0] = strdup("/nowhere");
     run_failing(&h, "step exec /nowhere: No such file or directory");
@@ -219,7 +219,7 @@ static void a_missing_program_means_nothing_runs(void **)
 static void a_missing_workdir_means_nothing_runs(void **)
 {
     struct harness h;
-    harness_open(&h, "hello", NULL);
+    harness_open(&h, "hello", nullptr);
     (void)snprintf(h.spec.workdir, sizeof h.spec.workdir, "/nowhere");
     run_failing(&h, "step working directory /nowhere: No such file or directory");
     harness_close(&h);
@@ -228,7 +228,7 @@ static void a_missing_workdir_means_nothing_runs(void **)
 static void a_missing_root_means_nothing_runs(void **)
 {
     struct harness h;
-    harness_open(&h, "hello", NULL);
+    harness_open(&h, "hello", nullptr);
     (void)snprintf(h.spec.root, sizeof h.spec.root, "%s/missing", h.folder);
     run_failing(&h, "step root: ");
     harness_close(&h);
@@ -237,7 +237,7 @@ static void a_missing_root_means_nothing_runs(void **)
 static void a_mount_into_a_read_only_folder_means_nothing_runs(void **)
 {
     struct harness h;
-    harness_open(&h, "hello", NULL);
+    harness_open(&h, "hello", nullptr);
     struct cell_mount mounts[2] = {h.mount};
     (void)snprintf(mounts[1].source, sizeof mounts[1].source, "%s", h.folder);
     (void)snprintf(mounts[1].target, sizeof mounts[1].target, "/guest/below");
@@ -250,7 +250,7 @@ static void a_mount_into_a_read_only_folder_means_nothing_runs(void **)
 static void a_wrong_spec_is_reported_with_its_key(void **)
 {
     struct harness h;
-    harness_open(&h, "hello", NULL);
+    harness_open(&h, "hello", nullptr);
     h.spec.pids_max = 0;
     run_failing(&h, "step specification: pids_max: 0 is outside 1-1048576");
     harness_close(&h);
@@ -261,11 +261,11 @@ static void a_cgroup_in_use_means_nothing_runs(void **)
     HARNESS_NEEDS_ROOT();
     static struct harness first;
     static struct harness second;
-    harness_open(&first, "echo", NULL);
+    harness_open(&first, "echo", nullptr);
     first.spec.stop_ms = 50;
     harness_start(&first);
     harness_wait_started(&first);
-    harness_open(&second, "hello", NULL);
+    harness_open(&second, "hello", nullptr);
     memcpy(second.spec.cgroup, first.spec.cgroup, sizeof first.spec.cgroup);
     run_failing(&second, "step cgroup: ");
     echo(first.channel_fd, "undisturbed");
@@ -276,7 +276,7 @@ static void a_cgroup_in_use_means_nothing_runs(void **)
 static void an_image_root_is_read_only_and_gets_its_mounts(void **)
 {
     struct harness h;
-    harness_open(&h, "hello", NULL);
+    harness_open(&h, "hello", nullptr);
     char path[HARNESS_PATH_BYTES + 64];
     static const char *const folders[] = {"/image", "/image/opt", "/image/opt/other", "/image/etc"};
     for (size_t i = 0; i < countof(folders); i++) {
@@ -297,7 +297,7 @@ static void an_image_root_is_read_only_and_gets_its_mounts(void **)
 static void a_cell_runs_without_control_groups(void **)
 {
     struct harness h;
-    harness_open(&h, "hello", NULL);
+    harness_open(&h, "hello", nullptr);
     h.spec.cgroup[0] = '\0';
     harness_run(&h);
     assert_string_equal(h.end_event.message, "exit code 0");
@@ -317,7 +317,7 @@ static void a_restored_cell_has_state_and_memory(void **)
     const struct cell_restore restore = {.state_fd = memory_with("state"),
                                          .memory_fd = memory_with("memory")};
     struct harness h;
-    harness_open(&h, "restored", NULL);
+    harness_open(&h, "restored", nullptr);
     h.spec.restore = 1;
     h.restore = &restore;
     harness_run(&h);
@@ -330,7 +330,7 @@ static void a_restored_cell_has_state_and_memory(void **)
 static void a_restored_cell_without_a_snapshot_means_nothing_runs(void **)
 {
     struct harness h;
-    harness_open(&h, "hello", NULL);
+    harness_open(&h, "hello", nullptr);
     h.spec.restore = 1;
     run_failing(&h, "step restore: the agent sent no snapshot");
     harness_close(&h);
@@ -340,7 +340,7 @@ static void every_cell_can_have_its_own_outside_user(void **)
 {
     HARNESS_NEEDS_ROOT();
     struct harness h;
-    harness_open(&h, "echo", NULL);
+    harness_open(&h, "echo", nullptr);
     h.spec.stop_ms = 50;
     h.spec.uid = 200123;
     harness_start(&h);
@@ -360,19 +360,20 @@ static void a_refused_proc_means_nothing_runs(void **)
 {
     HARNESS_NEEDS_ROOT();
     assert_int_equal(unshare(CLONE_NEWNS), 0);
-    assert_int_equal(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL), 0);
+    assert_int_equal(mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr), 0);
     FILE *mounts = setmntent("/proc/self/mounts", "re");
     assert_non_null(mounts);
-    for (const struct mntent *m; (m = getmntent(mounts)) != NULL;) {
+    for (const struct mntent *m; (m = getmntent(mounts)) != nullptr;) {
         if (strcmp(m->mnt_type, "proc") == 0) {
             char path[HARNESS_PATH_BYTES];
             (void)snprintf(path, sizeof path, "%s/version", m->mnt_dir);
-            (void)mount("/dev/null", path, NULL, MS_BIND, NULL); /* A partial mount lacks it. */
+            /* A partial mount lacks it. */
+            (void)mount("/dev/null", path, nullptr, MS_BIND, nullptr);
         }
     }
     (void)endmntent(mounts);
     struct harness h;
-    harness_open(&h, "hello", NULL);
+    harness_open(&h, "hello", nullptr);
     run_failing(&h, "step mount proc /proc: Operation not permitted");
     harness_close(&h);
 }
@@ -401,5 +402,5 @@ int main(void)
         cmocka_unit_test(every_cell_can_have_its_own_outside_user),
         cmocka_unit_test(a_refused_proc_means_nothing_runs),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

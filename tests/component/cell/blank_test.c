@@ -60,10 +60,10 @@ static size_t children(pid_t pid, pid_t *out, size_t max)
     int child = 0;
     (void)snprintf(path, sizeof path, "/proc/%d/task/%d/children", (int)pid, (int)pid);
     FILE *f = fopen(path, "re");
-    while (f != NULL && count < max && fscanf(f, "%9d", &child) == 1) {
+    while (f != nullptr && count < max && fscanf(f, "%9d", &child) == 1) {
         out[count++] = child;
     }
-    if (f != NULL) {
+    if (f != nullptr) {
         (void)fclose(f);
     }
     return count;
@@ -73,7 +73,7 @@ static void both_await(const struct harness *h, pid_t out[2])
 {
     for (int ms = 0; children(h->process.pid, out, 2) < 2; ms++) {
         assert_true(ms < HARNESS_DEADLINE_MS);
-        (void)poll(NULL, 0, 1);
+        (void)poll(nullptr, 0, 1);
     }
 }
 
@@ -82,7 +82,7 @@ static void a_blank_cell_ends_with_its_agent(void **)
     HARNESS_NEEDS_ROOT();
     struct harness h;
     pid_t both[2];
-    harness_open(&h, "hello", NULL);
+    harness_open(&h, "hello", nullptr);
     blank_start(&h);
     both_await(&h, both);
     cell_client_close(&h.client);
@@ -97,7 +97,7 @@ static void a_blank_cell_ends_with_either_of_its_processes(void **)
     for (size_t i = 0; i < 2; i++) {
         struct harness h;
         pid_t both[2];
-        harness_open(&h, "hello", NULL);
+        harness_open(&h, "hello", nullptr);
         blank_start(&h);
         both_await(&h, both);
         assert_int_equal(kill(both[i], SIGKILL), 0);
@@ -112,7 +112,7 @@ static void a_folder_that_is_not_there_changes_nothing(void **)
     HARNESS_NEEDS_ROOT();
     struct harness h;
     struct errmsg msg = {""};
-    harness_open(&h, "hello", NULL);
+    harness_open(&h, "hello", nullptr);
     blank_start(&h);
     const struct cell_order order = {.folder = "/nowhere", .spec_fd = -1};
     assert_int_equal(cell_become(&h.client, &order, &msg).code, STATUS_NOT_FOUND);
@@ -126,7 +126,7 @@ static void a_folder_of_everybody_is_refused(void **)
 {
     HARNESS_NEEDS_ROOT();
     struct harness h;
-    harness_open(&h, "hello", NULL);
+    harness_open(&h, "hello", nullptr);
     blank_start(&h);
     assert_int_equal(chmod(h.folder, 0777), 0);
     become(&h, STATUS_OK);
@@ -139,7 +139,7 @@ static void a_folder_without_specification_is_reported(void **)
 {
     HARNESS_NEEDS_ROOT();
     struct harness h;
-    harness_open(&h, "hello", NULL);
+    harness_open(&h, "hello", nullptr);
     blank_start(&h);
     become(&h, STATUS_OK);
     harness_wait_ended(&h);
@@ -166,7 +166,7 @@ static void a_blank_cell_becomes_none_of_another_kind(void **)
 {
     HARNESS_NEEDS_ROOT();
     struct harness h;
-    harness_open(&h, "hello", NULL);
+    harness_open(&h, "hello", nullptr);
     blank_start(&h);
     h.spec.walls_not_needed = WALL_BIT(LANDLOCK);
     spec_write(&h);
@@ -185,7 +185,7 @@ static void a_blank_cell_takes_no_other_network_namespace(void **)
     for (int own = 0; own < 2; own++) {
         struct harness h;
         pid_t both[2];
-        harness_open(&h, "hello", NULL);
+        harness_open(&h, "hello", nullptr);
         blank_start(&h);
         both_await(&h, both);
         (void)snprintf(h.spec.netns, sizeof h.spec.netns, "/proc/%d/ns/net",
@@ -230,7 +230,7 @@ static void world_open_aging(struct world *w, size_t count, uint64_t age_ms)
     struct errmsg msg = {""};
     memset(w, 0, sizeof *w);
     w->uid = 200000;
-    harness_open(&w->h, "hello", NULL);
+    harness_open(&w->h, "hello", nullptr);
     assert_int_equal(uv_loop_init(&w->loop), 0);
     const struct prewarm_config config = {
         .loop = &w->loop,
@@ -257,7 +257,7 @@ static void world_await(struct world *w, size_t count)
     for (int ms = 0; counts.blank != count; ms++) {
         assert_true(ms < HARNESS_DEADLINE_MS);
         (void)uv_run(&w->loop, UV_RUN_NOWAIT);
-        (void)poll(NULL, 0, 1);
+        (void)poll(nullptr, 0, 1);
         prewarm_count(w->prewarm, &counts);
     }
 }
@@ -313,7 +313,7 @@ static void blank_cells_give_way_to_others(void **)
          ms++) {
         assert_true(ms < HARNESS_DEADLINE_MS);
         (void)uv_run(&w.loop, UV_RUN_NOWAIT);
-        (void)poll(NULL, 0, 1);
+        (void)poll(nullptr, 0, 1);
     }
     world_await(&w, 2);
     world_close(&w);
@@ -342,7 +342,7 @@ static void cells_are_prewarmed_for_the_requested_root(void **)
     for (int ms = 0; !prewarm_take(w.prewarm, &other, &cell); ms++) {
         assert_true(ms < HARNESS_DEADLINE_MS);
         (void)uv_run(&w.loop, UV_RUN_NOWAIT);
-        (void)poll(NULL, 0, 1);
+        (void)poll(nullptr, 0, 1);
     }
     assert_string_equal(cell.root, "/usr");
     prewarmed_cell_end(&cell);
@@ -365,7 +365,7 @@ static void no_cell_is_prewarmed_for_an_empty_root(void **)
     for (int ms = 0; w.uid == first; ms++) { /* until there is another */
         assert_true(ms < HARNESS_DEADLINE_MS);
         (void)uv_run(&w.loop, UV_RUN_NOWAIT);
-        (void)poll(NULL, 0, 1);
+        (void)poll(nullptr, 0, 1);
     }
     assert_false(prewarm_take(w.prewarm, &empty, &cell));
     world_close(&w);
@@ -425,5 +425,5 @@ int main(void)
         cmocka_unit_test(no_cell_is_prewarmed_for_an_empty_root),
         cmocka_unit_test(a_new_agent_removes_its_own_empty_cgroups_and_no_others),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

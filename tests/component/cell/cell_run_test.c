@@ -33,7 +33,7 @@
 static void a_program_runs_and_its_output_is_in_the_log(void **)
 {
     struct harness h;
-    harness_open(&h, "hello", NULL);
+    harness_open(&h, "hello", nullptr);
     harness_run(&h);
     assert_string_equal(h.end_event.message, "exit code 0");
     assert_int_equal(h.end_event.end, CELL_END_EXIT);
@@ -58,7 +58,7 @@ static void the_exit_code_is_reported(void **)
 static void a_crash_is_reported_with_its_signal(void **)
 {
     struct harness h;
-    harness_open(&h, "segv", NULL);
+    harness_open(&h, "segv", nullptr);
     harness_run(&h);
     assert_int_equal(h.end_event.end, CELL_END_SIGNAL);
     assert_int_equal(h.end_event.detail, SIGSEGV);
@@ -69,7 +69,7 @@ static void a_crash_is_reported_with_its_signal(void **)
 static void the_environment_is_only_what_the_spec_says(void **)
 {
     struct harness h;
-    harness_open(&h, "environment", NULL);
+    harness_open(&h, "environment", nullptr);
     (void)snprintf(h.spec.workdir, sizeof h.spec.workdir, "/tmp");
     harness_run(&h);
     assert_memory_equal(h.log.data,
@@ -84,9 +84,9 @@ static void what_a_sealed_log_says_is_on_no_disk(void **)
     static const struct logring_seal seal = {.key = "of this log", .note = "of the agent"};
     for (int sealed = 0; sealed < 2; sealed++) {
         struct harness h;
-        harness_open(&h, "environment", NULL);
+        harness_open(&h, "environment", nullptr);
         harness_add_password(&h);
-        h.seal = sealed != 0 ? &seal : NULL;
+        h.seal = sealed != 0 ? &seal : nullptr;
         harness_run(&h);
         assert_true(harness_log_has(&h, "env PASSWORD=hunter2\n"));
         assert_int_equal(harness_disk_has(&h, "hunter2"), sealed == 0);
@@ -97,7 +97,7 @@ static void what_a_sealed_log_says_is_on_no_disk(void **)
 static void the_environment_of_a_running_cell_is_on_no_disk(void **)
 {
     struct harness h;
-    harness_open(&h, "echo", NULL);
+    harness_open(&h, "echo", nullptr);
     harness_add_password(&h);
     h.spec.stop_ms = 50;
     harness_start(&h);
@@ -109,7 +109,7 @@ static void the_environment_of_a_running_cell_is_on_no_disk(void **)
 static void the_cell_holds_four_descriptors(void **)
 {
     struct harness h;
-    harness_open(&h, "fds", NULL);
+    harness_open(&h, "fds", nullptr);
     harness_run(&h);
     assert_true(harness_log_has(&h, "fd 0 /dev/n\n"));
     assert_true(harness_log_has(&h, "fd 1 pipe:[\n"));
@@ -127,7 +127,7 @@ static void the_memory_limit_ends_the_cell_and_is_named(void **)
 {
     HARNESS_NEEDS_ROOT();
     struct harness h;
-    harness_open(&h, "hog", NULL);
+    harness_open(&h, "hog", nullptr);
     harness_run(&h);
     assert_int_equal(h.end_event.end, CELL_END_OOM);
     assert_string_equal(h.end_event.message, "memory limit of 64 MiB reached");
@@ -140,7 +140,7 @@ static void a_child_over_the_memory_limit_ends_the_whole_cell(void **)
 {
     HARNESS_NEEDS_ROOT();
     struct harness h;
-    harness_open(&h, "hog_child", NULL);
+    harness_open(&h, "hog_child", nullptr);
     harness_run(&h);
     assert_int_equal(h.end_event.end, CELL_END_OOM);
     assert_string_equal(h.end_event.message, "memory limit of 64 MiB reached");
@@ -151,7 +151,7 @@ static void a_fork_bomb_meets_the_process_limit(void **)
 {
     HARNESS_NEEDS_ROOT();
     struct harness h;
-    harness_open(&h, "bomb", NULL);
+    harness_open(&h, "bomb", nullptr);
     harness_run(&h);
     assert_int_equal(h.end_event.end, CELL_END_EXIT);
     assert_true(h.end_event.pids_limit_hits > 0);
@@ -183,7 +183,7 @@ static void shared_memory_is_full_at_its_size(void **)
 static void a_program_sees_the_memory_and_processors_of_its_cell(void **)
 {
     struct harness h;
-    harness_open(&h, "machine", NULL);
+    harness_open(&h, "machine", nullptr);
     h.spec.cpu_millis = 300;
     harness_run(&h);
     assert_string_equal((const char *)h.log.data,
@@ -214,7 +214,7 @@ static void tmp_has_a_limit_on_files_too(void **)
 static void a_file_over_the_size_limit_is_refused(void **)
 {
     struct harness h;
-    harness_open(&h, "big_file", NULL);
+    harness_open(&h, "big_file", nullptr);
     h.spec.cgroup[0] = '\0';
     harness_run(&h);
     /* SIGXFSZ does nothing to process 1 of a namespace: the call fails. */
@@ -231,7 +231,7 @@ static void a_cell_runs_without_each_of_its_controllers(void **)
                                        WALL_BIT(CGROUP_CPU), WALL_BIT(CGROUP_PIDS)};
     for (size_t i = 0; i < countof(without); i++) {
         struct harness h;
-        harness_open(&h, "machine", NULL);
+        harness_open(&h, "machine", nullptr);
         h.spec.walls_not_needed = without[i];
         harness_run(&h);
         assert_string_equal(h.end_event.message, "exit code 0");
@@ -245,7 +245,7 @@ static void a_file_in_a_group_may_have_holes_of_any_size(void **)
 {
     HARNESS_NEEDS_ROOT();
     struct harness h;
-    harness_open(&h, "big_file", NULL);
+    harness_open(&h, "big_file", nullptr);
     harness_run(&h);
     assert_int_equal(h.end_event.detail, 0);
     harness_close(&h);
@@ -287,7 +287,7 @@ static void a_spinning_cell_is_killed_on_request(void **)
 {
     struct harness h;
     struct errmsg msg = {""};
-    harness_open(&h, "spin", NULL);
+    harness_open(&h, "spin", nullptr);
     h.spec.cpu_millis = 100;
     harness_start(&h);
     harness_wait_log(&h, "spinning");
@@ -306,7 +306,7 @@ static void usage_shows_what_a_cell_uses(void **)
     struct harness h;
     struct errmsg msg = {""};
     struct cell_usage usage;
-    harness_open(&h, "spin", NULL);
+    harness_open(&h, "spin", nullptr);
     harness_start(&h);
     harness_wait_log(&h, "spinning");
     do {
@@ -326,7 +326,7 @@ static void stop_asks_first(void **)
 {
     struct harness h;
     struct errmsg msg = {""};
-    harness_open(&h, "polite", NULL);
+    harness_open(&h, "polite", nullptr);
     h.spec.stop_ms = 60000;
     harness_start(&h);
     harness_wait_started(&h);
@@ -343,7 +343,7 @@ static void stop_becomes_force_after_its_time(void **)
 {
     struct harness h;
     struct errmsg msg = {""};
-    harness_open(&h, "stubborn", NULL);
+    harness_open(&h, "stubborn", nullptr);
     h.spec.stop_ms = 50;
     harness_start(&h);
     harness_wait_started(&h);
@@ -359,7 +359,7 @@ static void stop_becomes_force_after_its_time(void **)
 static void a_signal_to_skep_cell_means_stop(void **)
 {
     struct harness h;
-    harness_open(&h, "polite", NULL);
+    harness_open(&h, "polite", nullptr);
     harness_start(&h);
     harness_wait_started(&h);
     harness_wait_log(&h, "listening");
@@ -373,7 +373,7 @@ static void a_signal_to_skep_cell_means_stop(void **)
 static void orphans_end_with_process_1(void **)
 {
     struct harness h;
-    harness_open(&h, "orphans", NULL);
+    harness_open(&h, "orphans", nullptr);
     harness_run(&h);
     assert_int_equal(h.end_event.end, CELL_END_EXIT);
     harness_close(&h);
@@ -382,7 +382,7 @@ static void orphans_end_with_process_1(void **)
 static void the_cell_dies_with_skep_cell(void **)
 {
     struct harness h;
-    harness_open(&h, "stubborn", NULL);
+    harness_open(&h, "stubborn", nullptr);
     harness_start(&h);
     harness_wait_started(&h);
     harness_wait_log(&h, "deaf");
@@ -424,7 +424,7 @@ static void the_host_is_not_reachable_and_the_own_loopback_is(void **)
 static void the_own_network_has_all_ports(void **)
 {
     struct harness h;
-    harness_open(&h, "ports", NULL);
+    harness_open(&h, "ports", nullptr);
     harness_run(&h);
     assert_true(harness_log_has(&h, "port 80: bound\n"));
     harness_close(&h);
@@ -474,7 +474,7 @@ static void closed_output_costs_nothing(void **)
     struct harness h;
     struct errmsg msg = {""};
     char byte = 0;
-    harness_open(&h, "close_output", NULL);
+    harness_open(&h, "close_output", nullptr);
     harness_start(&h);
     harness_wait_started(&h);
     assert_int_equal(recv(h.channel_fd, &byte, 1, 0), 1);
@@ -489,7 +489,7 @@ static void many_cells_leave_nothing(void **)
     enum { CELLS = 8 };
     static struct harness h[CELLS];
     for (size_t i = 0; i < CELLS; i++) {
-        harness_open(&h[i], "hello", NULL);
+        harness_open(&h[i], "hello", nullptr);
         harness_start(&h[i]);
     }
     for (size_t i = 0; i < CELLS; i++) {
@@ -511,7 +511,7 @@ static void run_restored(struct harness *h, const char *action)
 {
     const struct cell_restore nothing = {.state_fd = memfd_create("state", MFD_CLOEXEC),
                                          .memory_fd = memfd_create("memory", MFD_CLOEXEC)};
-    harness_open(h, action, NULL);
+    harness_open(h, action, nullptr);
     h->spec.restore = 1;
     h->restore = &nothing;
     harness_run(h);
@@ -548,7 +548,7 @@ static void whoever_is_killed_while_it_gives_back_is_reaped(void **)
 static void odd_opens_are_served_as_outside(void **)
 {
     struct harness h;
-    harness_open(&h, "odd_opens", NULL);
+    harness_open(&h, "odd_opens", nullptr);
     harness_run(&h);
     assert_string_equal((char *)h.log.data, "wrong: 0\n"
                                             "a reader: yes\n"
@@ -561,7 +561,7 @@ static void odd_opens_are_served_as_outside(void **)
 static void memory_files_keep_their_bytes_in_other_cells(void **)
 {
     struct harness h;
-    harness_open(&h, "give_back", NULL);
+    harness_open(&h, "give_back", nullptr);
     harness_run(&h);
     assert_true(harness_log_has(&h, "dontneed: wxxx\n"));
     harness_close(&h);
@@ -603,14 +603,14 @@ static void the_most_layers_form_one_read_only_directory(void **)
         (void)close(fd);
     }
     struct harness h;
-    harness_open(&h, "", NULL);
+    harness_open(&h, "", nullptr);
     h.spec.args = (char *[]){shell, option, script};
     h.spec.args_count = 3;
     h.spec.mounts = all;
     h.spec.layers = all + 1;
     h.spec.layers_count = CELL_LAYERS_MAX;
     harness_run(&h);
-    assert_true(status_is_ok(package_remove(folder, NULL)));
+    assert_true(status_is_ok(package_remove(folder, nullptr)));
     assert_true(harness_log_has(&h, "66 links, top 0\n"));
     assert_true(harness_log_has(&h, "Read-only file system"));
     harness_close(&h);
@@ -619,7 +619,7 @@ static void the_most_layers_form_one_read_only_directory(void **)
 static int log_count(const struct harness *h, const char *text)
 {
     int count = 0;
-    for (const char *at = (const char *)h->log.data; (at = strstr(at, text)) != NULL; at++) {
+    for (const char *at = (const char *)h->log.data; (at = strstr(at, text)) != nullptr; at++) {
         count++;
     }
     return count;
@@ -641,7 +641,7 @@ static void each_refused_call_is_told_once_by_its_name(void **)
     };
     for (uint32_t gpu = 0; gpu < 2; gpu++) {
         struct harness h;
-        harness_open(&h, "forbidden", NULL);
+        harness_open(&h, "forbidden", nullptr);
         h.spec.devices = &device;
         h.spec.devices_count = gpu;
         h.spec.gpu = gpu;
@@ -659,7 +659,7 @@ static void each_refused_call_is_told_once_by_its_name(void **)
 static void the_log_of_refusals_is_bounded(void **)
 {
     struct harness h;
-    harness_open(&h, "many_forbidden", NULL);
+    harness_open(&h, "many_forbidden", nullptr);
     harness_run(&h);
     assert_int_equal(log_count(&h, " ioctl("), 16);
     assert_int_equal(log_count(&h, CELL_REFUSAL_PREFIX), CELL_REFUSALS_MAX);
@@ -710,5 +710,5 @@ int main(void)
         cmocka_unit_test(the_most_layers_form_one_read_only_directory),
         cmocka_unit_test(many_cells_leave_nothing),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

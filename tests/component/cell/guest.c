@@ -11,7 +11,6 @@
 #include <pthread.h>
 #include <sched.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stdcountof.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -34,7 +33,7 @@ extern char **environ;
 /* The tests write the numbers; a wrong one is 0. */
 static long number(const char *text)
 {
-    return text != NULL ? strtol(text, NULL, 10) : 0;
+    return text != nullptr ? strtol(text, nullptr, 10) : 0;
 }
 
 static int do_hello(const char *)
@@ -67,7 +66,8 @@ static int do_spin(const char *)
 static int do_hog(const char *)
 {
     for (;;) {
-        char *p = mmap(NULL, 1 << 20, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+        char *p =
+            mmap(nullptr, 1 << 20, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
         if (p == MAP_FAILED) {
             printf("refused\n");
             return 3;
@@ -207,12 +207,12 @@ static int do_print(const char *argument)
 static int do_fds(const char *)
 {
     DIR *dir = opendir("/proc/self/fd");
-    if (dir == NULL) {
+    if (dir == nullptr) {
         return 1;
     }
     int own = dirfd(dir);
     const struct dirent *entry;
-    while ((entry = readdir(dir)) != NULL) {
+    while ((entry = readdir(dir)) != nullptr) {
         if (entry->d_name[0] != '.' && number(entry->d_name) != own) {
             char link[300];
             char target[256] = "";
@@ -237,16 +237,16 @@ static int do_restored(const char *)
 
 static int do_environment(const char *)
 {
-    for (char **e = environ; *e != NULL; e++) {
+    for (char **e = environ; *e != nullptr; e++) {
         printf("env %s\n", *e);
     }
     char name[128];
     char folder[256];
     gethostname(name, sizeof name);
     printf("host %s\nfolder %s\npid %d\nuid %d\ngid %d\ngroups %d\n", name,
-           getcwd(folder, sizeof folder), getpid(), getuid(), getgid(), getgroups(0, NULL));
+           getcwd(folder, sizeof folder), getpid(), getuid(), getgid(), getgroups(0, nullptr));
     sigset_t mask;
-    sigprocmask(SIG_SETMASK, NULL, &mask);
+    sigprocmask(SIG_SETMASK, nullptr, &mask);
     printf("term %s pipe %s\n", sigismember(&mask, SIGTERM) ? "blocked" : "open",
            signal(SIGPIPE, SIG_DFL) == SIG_DFL ? "default" : "ignored");
     return 0;
@@ -331,7 +331,7 @@ static int do_polite(const char *)
  * argument until it is asked to stop. */
 static int do_echo(const char *argument)
 {
-    if (argument != NULL) {
+    if (argument != nullptr) {
         signal(SIGTERM, on_term);
     }
     char packet[1024];
@@ -416,7 +416,7 @@ static int do_forbidden(const char *)
         (void)socket(AF_PACKET, SOCK_RAW, 0);
         (void)mknod("/tmp/a", S_IFCHR, 0);
         (void)socket(AF_INET, SOCK_STREAM, IPPROTO_MPTCP);
-        (void)mmap(NULL, 2 << 20, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS | MAP_HUGETLB, -1, 0);
+        (void)mmap(nullptr, 2 << 20, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS | MAP_HUGETLB, -1, 0);
     }
     return 0;
 }
@@ -456,7 +456,7 @@ static int do_name(const char *path)
         printf("child: %zd\n", write(open("/proc/1/comm", O_WRONLY), "other", 5));
         return 0;
     }
-    wait(NULL);
+    wait(nullptr);
     write(open(path, O_WRONLY | O_CREAT | O_TRUNC, 0666), "renamed", 7);
     prctl(PR_GET_NAME, name);
     printf("name: %s\n", name);
@@ -535,7 +535,7 @@ static void alarm_soon(void)
     const struct itimerval soon = {.it_value = {.tv_usec = 200}};
     struct itimerval left;
     if (getitimer(ITIMER_REAL, &left) == 0 && !timerisset(&left.it_value)) {
-        (void)setitimer(ITIMER_REAL, &soon, NULL);
+        (void)setitimer(ITIMER_REAL, &soon, nullptr);
     }
 }
 
@@ -551,7 +551,7 @@ static void *give_back_often(void *bad)
         }
         (void)munmap(at, PAGES * PAGE);
     }
-    return NULL;
+    return nullptr;
 }
 
 static int do_give_back(const char *)
@@ -583,10 +583,10 @@ static int do_give_back(const char *)
     int bad = 0;
     (void)signal(SIGALRM, on_alarm);
     for (int i = 0; i < THREADS; i++) {
-        (void)pthread_create(&threads[i], NULL, give_back_often, &bad);
+        (void)pthread_create(&threads[i], nullptr, give_back_often, &bad);
     }
     for (int i = 0; i < THREADS; i++) {
-        (void)pthread_join(threads[i], NULL);
+        (void)pthread_join(threads[i], nullptr);
     }
     printf("threads: %d bad, alarms: %s\n", bad, alarms > 0 ? "yes" : "no");
     return 0;
@@ -611,9 +611,9 @@ static int do_give_back_killed(const char *)
             }
         }
         const struct timespec a_little = {.tv_nsec = 40000 * i};
-        (void)nanosleep(&a_little, NULL);
+        (void)nanosleep(&a_little, nullptr);
         (void)kill(pid, SIGKILL);
-        reaped += waitpid(pid, NULL, 0) == pid;
+        reaped += waitpid(pid, nullptr, 0) == pid;
     }
     printf("reaped: %d\n", reaped);
     return 0;
@@ -624,7 +624,7 @@ static void *look_often(void *stop)
     while (__atomic_load_n((int *)stop, __ATOMIC_RELAXED) == 0) {
         (void)access("/tmp", F_OK);
     }
-    return NULL;
+    return nullptr;
 }
 
 /* How many of the opens of a named pipe went wrong while another thread had calls served. */
@@ -634,7 +634,7 @@ static int open_often(void)
     int stop = 0;
     int wrong = 0;
     int writer = open("/tmp/fifo", O_RDWR);
-    (void)pthread_create(&thread, NULL, look_often, &stop);
+    (void)pthread_create(&thread, nullptr, look_often, &stop);
     for (int i = 0; i < 2000; i++) {
         int fd = open("/tmp/fifo", O_RDONLY);
         wrong += fd <= writer;
@@ -643,7 +643,7 @@ static int open_often(void)
         }
     }
     __atomic_store_n(&stop, 1, __ATOMIC_RELAXED);
-    (void)pthread_join(thread, NULL);
+    (void)pthread_join(thread, nullptr);
     (void)close(writer);
     return wrong;
 }
@@ -664,15 +664,15 @@ static int do_odd_opens(const char *)
     }
     printf("a reader: %s\n", fd >= 0 ? "yes" : "no");
     (void)close(fd);
-    (void)waitpid(pid, NULL, 0);
+    (void)waitpid(pid, nullptr, 0);
     pid = fork();
     if (pid == 0) {
         _exit(open("/tmp/fifo", O_RDONLY));
     }
     const struct timespec a_little = {.tv_nsec = 50 * 1000 * 1000};
-    (void)nanosleep(&a_little, NULL);
+    (void)nanosleep(&a_little, nullptr);
     (void)kill(pid, SIGKILL);
-    (void)waitpid(pid, NULL, 0);
+    (void)waitpid(pid, nullptr, 0);
     printf("after its end: %s\n",
            open("/tmp/fifo", O_WRONLY | O_NONBLOCK) >= 0 ? "still" : strerror(errno));
     int folder = open("/tmp", O_RDONLY | O_DIRECTORY);
@@ -693,7 +693,7 @@ static void print_processors(void)
     int its = sched_getaffinity(child, sizeof set, &set) == 0 ? CPU_COUNT(&set) : -1;
     printf("processors %d of a child %d\n", own, its);
     (void)kill(child, SIGKILL);
-    (void)wait(NULL);
+    (void)wait(nullptr);
 }
 
 static void print_file(const char *path)
@@ -701,7 +701,7 @@ static void print_file(const char *path)
     struct stat st = {};
     char line[64] = "";
     FILE *f = fopen(path, "r");
-    if (f == NULL || stat(path, &st) != 0 || fgets(line, sizeof line, f) == NULL) {
+    if (f == nullptr || stat(path, &st) != 0 || fgets(line, sizeof line, f) == nullptr) {
         printf("%s: %s\n", path, strerror(errno));
         return;
     }
@@ -725,7 +725,7 @@ static int do_machine(const char *)
     char link[8];
     char line[64];
     cpu_set_t set;
-    setbuf(stdout, NULL); /* Children have nothing to print again. */
+    setbuf(stdout, nullptr); /* Children have nothing to print again. */
     (void)sysinfo(&info);
     printf("sysinfo %lu\n", info.totalram * info.mem_unit);
     print_processors();
@@ -741,7 +741,8 @@ static int do_machine(const char *)
     printf("link: %s\n",
            readlink("/proc/meminfo", link, sizeof link) >= 0 ? "yes" : strerror(errno));
     FILE *hosts = fopen("/etc/hosts", "r");
-    for (const char *before = "hosts: "; fgets(line, sizeof line, hosts) != NULL; before = ", ") {
+    for (const char *before = "hosts: "; fgets(line, sizeof line, hosts) != nullptr;
+         before = ", ") {
         line[strcspn(line, "\n")] = '\0';
         printf("%s%s", before, line);
     }
@@ -751,9 +752,9 @@ static int do_machine(const char *)
 
 static int do_list_proc(const char *)
 {
-    struct dirent **entries = NULL;
+    struct dirent **entries = nullptr;
     const int proc = open("/proc", O_PATH);
-    const int count = scandir("/proc", &entries, NULL, alphasort);
+    const int count = scandir("/proc", &entries, nullptr, alphasort);
     for (int i = 0; i < count; i++) {
         const char *name = entries[i]->d_name;
         if (name[strspn(name, ".0123456789")] != '\0' && openat(proc, name, O_RDONLY) >= 0) {
@@ -808,7 +809,7 @@ int main(int argc, char **argv)
 {
     for (size_t i = 0; argc > 1 && i < countof(actions); i++) {
         if (strcmp(argv[1], actions[i].name) == 0) {
-            return actions[i].run(argc > 2 ? argv[2] : NULL);
+            return actions[i].run(argc > 2 ? argv[2] : nullptr);
         }
     }
     return 64;

@@ -64,16 +64,16 @@ void harness_open(struct harness *h, const char *action, const char *argument)
     mounts_before = mounts_count();
     const char *tmp = getenv("TMPDIR");
     (void)snprintf(h->folder, sizeof h->folder, "%s/skep-cell-test-XXXXXX",
-                   tmp != NULL ? tmp : "/tmp");
+                   tmp != nullptr ? tmp : "/tmp");
     assert_non_null(mkdtemp(h->folder));
     (void)snprintf(h->spec.instance, sizeof h->spec.instance, "i-test-%u", serial);
     (void)snprintf(h->spec.hostname, sizeof h->spec.hostname, "hive");
     h->args[0] = strdup("/guest");
     h->args[1] = strdup(action);
-    h->args[2] = argument != NULL ? strdup(argument) : NULL;
+    h->args[2] = argument != nullptr ? strdup(argument) : nullptr;
     h->env[0] = strdup("GUEST=yes");
     h->spec.args = h->args;
-    h->spec.args_count = argument != NULL ? 3 : 2;
+    h->spec.args_count = argument != nullptr ? 3 : 2;
     h->spec.env = h->env;
     h->spec.env_count = 1;
     h->spec.mounts = &h->mount;
@@ -101,7 +101,7 @@ void harness_add_password(struct harness *h)
 
 void harness_start(struct harness *h)
 {
-    if (h->seal != NULL) {
+    if (h->seal != nullptr) {
         logring_seal_format(h->seal, h->spec.log_seal);
     }
     struct errmsg msg = {""};
@@ -202,8 +202,8 @@ void harness_read_log(struct harness *h)
     if (!status_is_ok(logring_open(&ring, path, &msg))) {
         return; /* It ended before it had a log. */
     }
-    assert_int_equal(logring_is_locked(&ring), h->seal != NULL);
-    assert_true(h->seal == NULL || status_is_ok(logring_unlock(&ring, h->seal->key)));
+    assert_int_equal(logring_is_locked(&ring), h->seal != nullptr);
+    assert_true(h->seal == nullptr || status_is_ok(logring_unlock(&ring, h->seal->key)));
     uint64_t offset = 0;
     uint64_t missed = 0;
     assert_true(status_is_ok(logring_read(&ring, &offset, 1 << 20, &h->log, &missed)));
@@ -247,7 +247,7 @@ void harness_run(struct harness *h)
 
 bool harness_log_has(const struct harness *h, const char *text)
 {
-    return h->log.size > 0 && memmem(h->log.data, h->log.size, text, strlen(text)) != NULL;
+    return h->log.size > 0 && memmem(h->log.data, h->log.size, text, strlen(text)) != nullptr;
 }
 
 void harness_wait_log(struct harness *h, const char *text)
@@ -261,7 +261,7 @@ void harness_wait_log(struct harness *h, const char *text)
         if (now_ms() > until || has_ended(h)) {
             fail_msg("the log never said: %s", text);
         }
-        (void)poll(NULL, 0, 5);
+        (void)poll(nullptr, 0, 5);
     }
 }
 
@@ -278,7 +278,7 @@ static int search_entry(const char *path, const struct stat *st, int type, struc
     assert_non_null(f);
     size_t size = fread(data, 1, (size_t)st->st_size, f);
     assert_int_equal(fclose(f), 0);
-    bool found = memmem(data, size, wanted, strlen(wanted)) != NULL;
+    bool found = memmem(data, size, wanted, strlen(wanted)) != nullptr;
     free(data);
     return found;
 }
@@ -310,7 +310,7 @@ void harness_remove_group(const struct harness *h, const char *path)
     struct errmsg msg = {""};
     struct status s = cgroup_remove(&h->mounts, path, &msg);
     for (int ms = 0; s.code == STATUS_CONFLICT && ms < HARNESS_DEADLINE_MS; ms++) {
-        (void)poll(NULL, 0, 1);
+        (void)poll(nullptr, 0, 1);
         s = cgroup_remove(&h->mounts, path, &msg);
     }
     if (!status_is_ok(s)) {

@@ -5,7 +5,6 @@
 #include <linux/capability.h>
 #include <netinet/in.h>
 #include <pty.h>
-#include <stdbool.h>
 #include <stdcountof.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -74,7 +73,7 @@ static void serve(void)
     CLAIM(bind(socket(AF_UNIX, SOCK_STREAM, 0), (const void *)&local, sizeof local) == 0);
     CLAIM(stat_of(local.sun_path).st_uid == 33);
     CLAIM(inotify_add_watch(inotify_init1(IN_CLOEXEC), "/home/app", IN_CREATE) >= 0);
-    CLAIM(openpty(&master, &slave, NULL, NULL, NULL) == 0);
+    CLAIM(openpty(&master, &slave, nullptr, nullptr, nullptr) == 0);
 }
 
 static void drop(void)
@@ -99,7 +98,7 @@ static void change(void)
     CLAIM(chown("/moved", 65535, 65535) == 0 && chown("/moved", 65536, 0) != 0);
     CLAIM(put("/script", "#!/guest nothing\n") && chmod("/script", 0755) == 0);
     CLAIM(!put("/dev/new", "") && errno == EROFS);
-    CLAIM(execl("/script", "script", NULL) == 0);
+    CLAIM(execl("/script", "script", nullptr) == 0);
 }
 
 static void nothing(void)
@@ -116,7 +115,7 @@ static void stay(void)
 static void timer(void)
 {
     timer_t id;
-    CLAIM(timer_create(CLOCK_MONOTONIC, NULL, &id) == 0);
+    CLAIM(timer_create(CLOCK_MONOTONIC, nullptr, &id) == 0);
 }
 
 static void layered(void)

@@ -47,8 +47,8 @@ static struct stat stat_of(const char *path)
 static int top_make(void **)
 {
     const char *tmp = getenv("TMPDIR");
-    (void)snprintf(top, sizeof top, "%s/skep-root-test-XXXXXX", tmp != NULL ? tmp : "/tmp");
-    assert_true(mkdtemp(top) != NULL && chdir(top) == 0);
+    (void)snprintf(top, sizeof top, "%s/skep-root-test-XXXXXX", tmp != nullptr ? tmp : "/tmp");
+    assert_true(mkdtemp(top) != nullptr && chdir(top) == 0);
     (void)umask(022);
     if (geteuid() == 0) {
         directory_make("image", 0755, 0);
@@ -64,13 +64,13 @@ static int top_make(void **)
 
 static int top_remove(void **)
 {
-    return chdir("/") == 0 && status_is_ok(package_remove(top, NULL)) ? 0 : -1;
+    return chdir("/") == 0 && status_is_ok(package_remove(top, nullptr)) ? 0 : -1;
 }
 
 static void prepare(struct harness *h, const char *action)
 {
     HARNESS_NEEDS_ROOT();
-    harness_open(h, action, NULL);
+    harness_open(h, action, nullptr);
     assert_int_equal(chdir(top), 0);
     mounts[0] = (struct cell_mount){.source = ROOT_GUEST, .target = "/guest"};
     h->spec.mounts = mounts;
@@ -94,7 +94,7 @@ static void expect_end(enum cell_end end, const char *text)
     harness_run(&cell);
     const struct cell_event *e = &cell.end_event;
     if (e->end != end || (end == CELL_END_EXIT && e->detail != 0) ||
-        (strstr(e->message, text) == NULL && !harness_log_has(&cell, text))) {
+        (strstr(e->message, text) == nullptr && !harness_log_has(&cell, text))) {
         fail_msg("%s %d: %s: %.*s", cell_end_name(e->end), e->detail, e->message,
                  (int)cell.log.size, cell.log.size > 0 ? (const char *)cell.log.data : "");
     }
@@ -284,12 +284,12 @@ static void a_range_belongs_to_one_cell_until_it_ends(void **)
     const int locks = id_range_locks_open();
     const uint32_t first = holder.spec.id_ranges_first;
     uint32_t id = 0;
-    assert_int_equal(id_range_take(locks, first, 1, &id, NULL).code, STATUS_LIMIT);
-    assert_int_equal(id_range_take(locks, first + 1, 1, &id, NULL).code, STATUS_LIMIT);
+    assert_int_equal(id_range_take(locks, first, 1, &id, nullptr).code, STATUS_LIMIT);
+    assert_int_equal(id_range_take(locks, first + 1, 1, &id, nullptr).code, STATUS_LIMIT);
     assert_int_equal(kill(holder.process.pid, SIGTERM), 0);
     harness_wait_ended(&holder);
     harness_close(&holder);
-    assert_true(status_is_ok(id_range_take(locks, first, 1, &id, NULL)));
+    assert_true(status_is_ok(id_range_take(locks, first, 1, &id, nullptr)));
     prepare_with_one_range(&cell, "nothing");
     expect_end(CELL_END_SETUP, ID_RANGES_FULL);
     assert_int_equal(close(locks), 0);
@@ -301,7 +301,7 @@ static void queued_signals_do_not_count_against_root(void **)
     timer_t timer;
     struct rlimit old;
     prepare(&cell, "timer");
-    assert_int_equal(timer_create(CLOCK_MONOTONIC, NULL, &timer), 0);
+    assert_int_equal(timer_create(CLOCK_MONOTONIC, nullptr, &timer), 0);
     assert_int_equal(getrlimit(RLIMIT_SIGPENDING, &old), 0);
     assert_int_equal(setrlimit(RLIMIT_SIGPENDING, &(struct rlimit){1, old.rlim_max}), 0);
     expect_end(CELL_END_EXIT, "");
@@ -329,5 +329,5 @@ int main(void)
         TEST(a_range_belongs_to_one_cell_until_it_ends),
         TEST(queued_signals_do_not_count_against_root),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -71,7 +71,7 @@ static struct errmsg reason_with(struct fault f)
     }
     (void)close(ends[1]);
     assert_int_equal(read(ends[0], &why, sizeof why), sizeof why);
-    assert_int_equal(waitpid(child, NULL, 0), child);
+    assert_int_equal(waitpid(child, nullptr, 0), child);
     (void)close(ends[0]);
     return why;
 }
@@ -93,7 +93,7 @@ static void without_a_loop_device_the_image_is_a_file(void **)
     HARNESS_NEEDS_ROOT();
     const struct errmsg why = reason_with((struct fault){SYS_ioctl, 1, LOOP_CTL_GET_FREE, ENOSPC});
     assert_true(why.text[0] == '\0' ||
-                strstr(why.text, "(Block device required); run modprobe") != NULL);
+                strstr(why.text, "(Block device required); run modprobe") != nullptr);
 }
 
 static void a_failure_names_its_step_and_a_remedy(void **)
@@ -116,7 +116,7 @@ static void a_failure_names_its_step_and_a_remedy(void **)
     };
     for (size_t i = 0; i < countof(rows); i++) {
         const struct errmsg why = reason_with(rows[i].fault);
-        if (strstr(why.text, rows[i].why) == NULL) {
+        if (strstr(why.text, rows[i].why) == nullptr) {
             fail_msg("row %zu: \"%s\"", i, why.text);
         }
     }
@@ -129,5 +129,5 @@ int main(void)
         cmocka_unit_test(without_a_loop_device_the_image_is_a_file),
         cmocka_unit_test(a_failure_names_its_step_and_a_remedy),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -14,7 +14,6 @@
 #include <pthread.h>
 #include <sched.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stdcountof.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -68,14 +67,14 @@ static void on_signal(int)
 static void handle(int number, int flags)
 {
     struct sigaction action = {.sa_handler = on_signal, .sa_flags = flags};
-    (void)sigaction(number, &action, NULL);
+    (void)sigaction(number, &action, nullptr);
 }
 
 /* us: 0 ends it. */
 static void tick(long us)
 {
     const struct itimerval every = {{0, us}, {0, us}};
-    (void)setitimer(ITIMER_REAL, &every, NULL);
+    (void)setitimer(ITIMER_REAL, &every, nullptr);
 }
 
 static timer_t timers[2];
@@ -87,7 +86,7 @@ static void arm(unsigned turn)
     const long us[2] = {first, first + turn % 17};
     for (int i = 0; i < 2; i++) {
         const struct itimerspec once = {.it_value.tv_nsec = us[i] * 1000};
-        (void)timer_settime(timers[i], 0, &once, NULL);
+        (void)timer_settime(timers[i], 0, &once, nullptr);
     }
 }
 
@@ -134,7 +133,7 @@ static long do_links(void)
 
 static long do_change(void)
 {
-    return chmod("file", 0600) != 0 || truncate("file", 4) != 0 ? -1 : utimes("file", NULL);
+    return chmod("file", 0600) != 0 || truncate("file", 4) != 0 ? -1 : utimes("file", nullptr);
 }
 
 static long do_statfs(void)
@@ -199,11 +198,11 @@ static void *busy(void *)
 {
     sigset_t all;
     (void)sigfillset(&all);
-    (void)pthread_sigmask(SIG_SETMASK, &all, NULL);
+    (void)pthread_sigmask(SIG_SETMASK, &all, nullptr);
     while (!busy_ends) {
         (void)do_resources();
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Where the sentry cannot repeat a call, the calls that wait for the sentry may end with EINTR. */
@@ -237,7 +236,7 @@ static void group_signals(void)
         handle(numbers[i], 0);
         (void)timer_create(CLOCK_MONOTONIC, &event, &timers[i]);
     }
-    (void)pthread_create(&other, NULL, busy, NULL); /* The sentry has others to serve. */
+    (void)pthread_create(&other, nullptr, busy, nullptr); /* The sentry has others to serve. */
     for (size_t i = 0; i < countof(calls); i++) {
         long result = 0;
         for (unsigned turn = 0; turn < 200 && result >= 0; turn++) {
@@ -253,7 +252,7 @@ static void group_signals(void)
         say(calls[i].name, result);
     }
     busy_ends = true;
-    (void)pthread_join(other, NULL);
+    (void)pthread_join(other, nullptr);
 }
 
 /* Of a process whose registers /proc does not tell. */
@@ -294,12 +293,12 @@ static void *write_later(void *)
 {
     sigset_t all;
     (void)sigfillset(&all);
-    (void)pthread_sigmask(SIG_SETMASK, &all, NULL);
+    (void)pthread_sigmask(SIG_SETMASK, &all, nullptr);
     while (signals < 3) {
-        (void)poll(NULL, 0, 1);
+        (void)poll(nullptr, 0, 1);
     }
     (void)write(open("pipe", O_WRONLY), "x", 1);
-    return NULL;
+    return nullptr;
 }
 
 static void group_waits(void)
@@ -320,11 +319,11 @@ static void group_waits(void)
     tick(0);
     (void)close(server);
     signals = 0;
-    (void)pthread_create(&writer, NULL, write_later, NULL);
+    (void)pthread_create(&writer, nullptr, write_later, nullptr);
     tick(20000);
     say("open a pipe beyond signals", open("pipe", O_RDONLY));
     tick(0);
-    (void)pthread_join(writer, NULL);
+    (void)pthread_join(writer, nullptr);
     at.sin_port = htons(1);
     say("connect to nobody", connect_to(&at, 0));
 }
@@ -344,7 +343,7 @@ static void group_pipes(void)
         int in = open("pipe", O_RDONLY);
         lost += read(in, text, sizeof text) == 4 ? 0 : 1;
         (void)close(in);
-        (void)wait(NULL);
+        (void)wait(nullptr);
         (void)unlink("pipe");
     }
     printf("lost %d\n", lost);
@@ -456,7 +455,7 @@ static void group_sockets(void)
     say("connect too early", connect(client, (const struct sockaddr *)&at, sizeof at));
     (void)listen(server, 1);
     say("connect", connect(client, (const struct sockaddr *)&at, sizeof at));
-    (void)getsockopt(accept(server, NULL, NULL), SOL_SOCKET, SO_PEERCRED, &peer, &size);
+    (void)getsockopt(accept(server, nullptr, nullptr), SOL_SOCKET, SO_PEERCRED, &peer, &size);
     who("the other side", &peer);
     (void)snprintf(at.sun_path, sizeof at.sun_path, "datagrams");
     const int on = 1;
@@ -506,15 +505,15 @@ static void group_system_v(void)
 {
     const int segment = shmget(IPC_PRIVATE, 4096, 0600);
     const int set = semget(IPC_PRIVATE, 1, 0600);
-    char *text = shmat(segment, NULL, 0);
-    say("remove the segment", shmctl(segment, IPC_RMID, NULL));
+    char *text = shmat(segment, nullptr, 0);
+    say("remove the segment", shmctl(segment, IPC_RMID, nullptr));
     if (fork() == 0) {
         text[0] = 'x';
         _exit(semop(set, &(struct sembuf){.sem_op = 1}, 1));
     }
     say("wait", semop(set, &(struct sembuf){.sem_op = -1}, 1));
     printf("the child wrote %s\n", text);
-    (void)wait(NULL);
+    (void)wait(nullptr);
     say("detach", shmdt(text));
     say("remove the semaphore", semctl(set, 0, IPC_RMID));
 }
@@ -524,7 +523,7 @@ static void group_segments(void)
 {
     enum { BYTES = 4 << 20, COUNT = 128 };
     for (int i = 0; i < COUNT; i++) {
-        (void)shmdt(memset(shmat(shmget(IPC_PRIVATE, BYTES, 0600), NULL, 0), 1, BYTES));
+        (void)shmdt(memset(shmat(shmget(IPC_PRIVATE, BYTES, 0600), nullptr, 0), 1, BYTES));
     }
 }
 

@@ -26,11 +26,11 @@ __attribute__((noreturn)) static void program_run(const char *group, const char 
     bool good = (geteuid() != 0 || fchown(out, NOBODY, NOBODY) == 0) &&
                 dup2(out, STDOUT_FILENO) >= 0 && dup2(out, STDERR_FILENO) >= 0;
     if (good && geteuid() == 0) {
-        good = setgroups(0, NULL) == 0 && setresgid(NOBODY, NOBODY, NOBODY) == 0 &&
+        good = setgroups(0, nullptr) == 0 && setresgid(NOBODY, NOBODY, NOBODY) == 0 &&
                setresuid(NOBODY, NOBODY, NOBODY) == 0;
     }
     if (good) {
-        (void)execl(SAME_GUEST, SAME_GUEST, group, folder, (char *)NULL);
+        (void)execl(SAME_GUEST, SAME_GUEST, group, folder, (char *)nullptr);
     }
     _exit(1);
 }
@@ -164,5 +164,5 @@ int main(void)
         cmocka_unit_test(system_v_segments_count_as_memory),
         cmocka_unit_test(the_first_version_of_landlock_is_not_entered),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -38,7 +38,7 @@ static void proc_is_read_only(void **)
 {
     NEEDS_LANDLOCK(2);
     struct harness h;
-    harness_open(&h, "write_proc", NULL);
+    harness_open(&h, "write_proc", nullptr);
     harness_run(&h);
     assert_true(harness_log_has(&h, "proc: Read-only file system\n"));
     assert_true(harness_log_has(&h, "tmp: written\n"));
@@ -51,7 +51,7 @@ static void proc_is_read_only(void **)
 static void a_cell_runs_without_landlock_where_it_is_not_needed(void **)
 {
     struct harness h;
-    harness_open(&h, "write_proc", NULL);
+    harness_open(&h, "write_proc", nullptr);
     h.spec.walls_not_needed = WALL_BIT(LANDLOCK);
     harness_run(&h);
     assert_true(harness_log_has(&h, "proc: Read-only file system\n"));
@@ -62,7 +62,7 @@ static void a_cell_runs_without_landlock_where_it_is_not_needed(void **)
 static void proc_opens_only_processes_and_the_cells_own_files(void **)
 {
     struct harness h;
-    harness_open(&h, "list_proc", NULL);
+    harness_open(&h, "list_proc", nullptr);
     harness_run(&h);
     assert_string_equal((char *)h.log.data, "cpuinfo filesystems loadavg meminfo mounts net self "
                                             "stat swaps sys thread-self uptime version vmstat ");
@@ -120,7 +120,7 @@ static int execute_inside(void)
 {
     char path[sizeof inside + 2];
     (void)snprintf(path, sizeof path, "%s/x", inside);
-    char *args[] = {path, NULL};
+    char *args[] = {path, nullptr};
     (void)execv(path, args);
     return refused(errno);
 }
@@ -128,7 +128,7 @@ static int execute_inside(void)
 static int execute_outside(void)
 {
     char name[] = "true";
-    char *args[] = {name, NULL};
+    char *args[] = {name, nullptr};
     (void)execv("/bin/true", args);
     return 1;
 }
@@ -172,7 +172,7 @@ static int folders_make(void **)
     char copy[256];
     (void)snprintf(inside, sizeof inside, "/tmp/skep-landlock-XXXXXX");
     (void)snprintf(outside, sizeof outside, "/var/tmp/skep-landlock-XXXXXX");
-    if (mkdtemp(inside) == NULL || mkdtemp(outside) == NULL) {
+    if (mkdtemp(inside) == nullptr || mkdtemp(outside) == nullptr) {
         return -1;
     }
     (void)snprintf(copy, sizeof copy, "cp /bin/true %s/x", inside);
@@ -238,7 +238,7 @@ static void a_cell_is_weighed_by_its_processors(void **)
     HARNESS_NEEDS_ROOT();
     struct harness h;
     char text[128];
-    harness_open(&h, "stubborn", NULL);
+    harness_open(&h, "stubborn", nullptr);
     h.spec.cpu_millis = 250;
     harness_start(&h);
     harness_wait_started(&h);
@@ -254,7 +254,7 @@ static void swap_is_counted_with_memory(void **)
     HARNESS_NEEDS_ROOT();
     struct harness h;
     char text[128];
-    harness_open(&h, "stubborn", NULL);
+    harness_open(&h, "stubborn", nullptr);
     harness_start(&h);
     harness_wait_started(&h);
     group_text(&h, CGROUP_MEMORY, "memory.memsw.limit_in_bytes", "memory.swap.max", text,
@@ -275,7 +275,7 @@ static void a_limit_of_disks_is_set(void **)
     }
     struct harness h;
     char text[128];
-    harness_open(&h, "stubborn", NULL);
+    harness_open(&h, "stubborn", nullptr);
     h.spec.io_bps = 1 << 20;
     harness_start(&h);
     harness_wait_started(&h);
@@ -288,10 +288,10 @@ static bool link_all(const char *from, const char *to)
 {
     char target[PATH_MAX], name[PATH_MAX];
     DIR *dir = opendir(from);
-    bool good = dir != NULL;
-    for (struct dirent *d = good ? readdir(dir) : NULL; d != NULL && good; d = readdir(dir)) {
+    bool good = dir != nullptr;
+    for (struct dirent *d = good ? readdir(dir) : nullptr; d != nullptr && good; d = readdir(dir)) {
         (void)snprintf(name, sizeof name, "%s/%s", from, d->d_name);
-        if (d->d_name[0] != '.' && realpath(name, target) != NULL) {
+        if (d->d_name[0] != '.' && realpath(name, target) != nullptr) {
             (void)snprintf(name, sizeof name, "%s/%s", to, d->d_name);
             good = symlink(target, name) == 0;
         }
@@ -304,14 +304,16 @@ static int probe_with_hidden_disk(const struct walls_question *q)
 {
     static struct walls_found found;
     char folder[] = "/tmp/skep-blocks.XXXXXX", path[64];
-    if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
-        mkdtemp(folder) == NULL || mount("blocks", folder, "tmpfs", 0, NULL) != 0) {
+    if (unshare(CLONE_NEWNS) != 0 ||
+        mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) != 0 ||
+        mkdtemp(folder) == nullptr || mount("blocks", folder, "tmpfs", 0, nullptr) != 0) {
         return 2;
     }
     (void)snprintf(path, sizeof path, "%s/nvme0c0n1", folder);
     bool made = link_all("/sys/block", folder) && mkdir(path, 0755) == 0;
     (void)snprintf(path, sizeof path, "%s/nvme0c0n1/device", folder);
-    made = made && mkdir(path, 0755) == 0 && mount(folder, "/sys/block", NULL, MS_BIND, NULL) == 0;
+    made = made && mkdir(path, 0755) == 0 &&
+           mount(folder, "/sys/block", nullptr, MS_BIND, nullptr) == 0;
     if (made) {
         walls_probe(q, &found);
     }
@@ -346,7 +348,7 @@ static void a_group_is_made_without_what_is_not_needed(void **)
     HARNESS_NEEDS_ROOT();
     struct harness h;
     char path[CGROUP_MOUNT_BYTES_MAX + 512];
-    harness_open(&h, "stubborn", NULL);
+    harness_open(&h, "stubborn", nullptr);
     if (h.mounts.of[CGROUP_MEMORY].v2) {
         skip(); /* All controllers share the group. */
     }
@@ -368,7 +370,7 @@ static void a_cell_runs_as_the_user_it_was_given(void **)
     struct harness h;
     struct stat st;
     char path[64];
-    harness_open(&h, "stubborn", NULL);
+    harness_open(&h, "stubborn", nullptr);
     h.spec.uid = 2000000042;
     harness_start(&h);
     harness_wait_started(&h);
@@ -394,7 +396,7 @@ static void probes_leave_nothing(void **)
     for (unsigned i = 0; i < WALLS_COUNT_; i++) {
         assert_int_equal((found.missing >> i) & 1, found.why[i][0] != '\0');
     }
-    assert_int_equal(waitpid(-1, NULL, WNOHANG), -1);
+    assert_int_equal(waitpid(-1, nullptr, WNOHANG), -1);
     assert_int_equal(errno, ECHILD);
     assert_true(status_is_ok(cgroup_mounts_find(&mounts, &msg)));
     for (size_t i = 0; i < CGROUP_CONTROLLERS_COUNT_; i++) {
@@ -422,5 +424,5 @@ int main(void)
         cmocka_unit_test(a_cell_runs_as_the_user_it_was_given),
         cmocka_unit_test(probes_leave_nothing),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -36,8 +36,8 @@ static void changes_are_private_and_bounded(const char *filesystem)
         skip();
     }
     assert_int_equal(unshare(CLONE_NEWNS), 0);
-    assert_int_equal(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL), 0);
-    assert_int_equal(mount(filesystem, "/tmp", filesystem, 0, NULL), 0);
+    assert_int_equal(mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr), 0);
+    assert_int_equal(mount(filesystem, "/tmp", filesystem, 0, nullptr), 0);
     assert_true(mkdir("/tmp/code", 0755) == 0 && mkdir("/tmp/code/lib", 0755) == 0 &&
                 mkdir("/tmp/layer", 0755) == 0);
     assert_true(file_write_path(AT_FDCWD, "/tmp/code/lib/data", O_CREAT, 0644, bytes_of("a", 1)));
@@ -81,5 +81,5 @@ int main(void)
         cmocka_unit_test(the_user_owns_mapped_code),
         cmocka_unit_test(the_user_owns_code_that_cannot_be_mapped),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

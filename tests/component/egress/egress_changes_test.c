@@ -39,11 +39,11 @@ static void others_run(const char *format)
     for (const char *at = format; *at != '\0';) {
         const char *word = strncmp(at, "TABLE", 5) == 0  ? table
                            : strncmp(at, "LINK", 4) == 0 ? place.link
-                                                         : NULL;
+                                                         : nullptr;
         size_t size = strlen(text);
-        (void)snprintf(text + size, sizeof text - size, "%.*s", word == NULL ? 1 : 99,
-                       word == NULL ? at : word);
-        at += word == NULL ? 1 : word == table ? 5 : 4;
+        (void)snprintf(text + size, sizeof text - size, "%.*s", word == nullptr ? 1 : 99,
+                       word == nullptr ? at : word);
+        at += word == nullptr ? 1 : word == table ? 5 : 4;
     }
     OK(nft_apply(text, msg));
 }
@@ -151,7 +151,7 @@ static void nothing_passes_while_the_rules_cannot_be_made(void **)
     cell_add(ID_A, WORLD "/32:4430/udp");
     OK(nft_apply("flush ruleset", msg));
     mem_fault(0, 1);
-    struct status s = egress_host_look(host, &restored, NULL);
+    struct status s = egress_host_look(host, &restored, nullptr);
     assert_int_equal(mem_fault_clear(), 1);
     assert_int_equal(s.code, STATUS_NOMEM);
     assert_false(restored);
@@ -168,7 +168,7 @@ static void nothing_passes_while_the_rules_cannot_be_made(void **)
 /* Does a byte come through an open connection? */
 static bool is_heard(const struct dial *d, int listener)
 {
-    int fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC);
+    int fd = accept4(listener, nullptr, nullptr, SOCK_CLOEXEC);
     assert_true(fd >= 0);
     assert_int_equal(send(d->fd, "x", 1, MSG_NOSIGNAL), 1);
     bool heard = hears(fd);
@@ -236,8 +236,8 @@ static size_t chains(void)
     size_t count = 0;
     FILE *rules = popen("/usr/sbin/nft list ruleset", "re");
     assert_non_null(rules);
-    while (fgets(line, sizeof line, rules) != NULL) {
-        count += strstr(line, "skep64") != NULL;
+    while (fgets(line, sizeof line, rules) != nullptr) {
+        count += strstr(line, "skep64") != nullptr;
     }
     assert_int_equal(pclose(rules), 0);
     return count;
@@ -369,5 +369,5 @@ int main(void)
         MACHINE_TEST(the_next_agent_goes_on_with_what_is_there),
         MACHINE_TEST(a_former_agent_s_table_goes_with_the_next_one),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -229,7 +229,7 @@ static void a_resolver_here_is_asked_from_the_cell_s_own_address_alone(void **)
     cell_add(ID_A, "10.0.0.0/8:443/tcp");
     char c;
     int ns = cell_ns(ID_A);
-    OK(netns_run(ns, ask_as_another, NULL, msg));
+    OK(netns_run(ns, ask_as_another, nullptr, msg));
     (void)close(ns);
     struct dial d = dial_from(ID_A, SOCK_DGRAM, OWN, DNS);
     await(asked);
@@ -244,7 +244,7 @@ static void ipv6_needs_a_node_that_forwards_it(void **)
     char rule[] = "[fd00:77::2]/128:4430/tcp";
     char *rules[] = {rule};
     struct status s = egress_host_add(
-        host, ID_A, &(struct egress_request){.netns_fd = -1, .rules = rules, .count = 1}, NULL);
+        host, ID_A, &(struct egress_request){.netns_fd = -1, .rules = rules, .count = 1}, nullptr);
     assert_int_equal(s.code, STATUS_UNSUPPORTED);
     assert_int_equal(links(), 0);
     setting("/proc/sys/net/ipv6/conf/all/forwarding", "1");
@@ -315,7 +315,7 @@ static int other_make(void)
     address_add(r, "other", "198.19.0.1", 24);
     OK(rtnl_link_up(r, "other", msg));
     rtnl_close(r);
-    OK(netns_run(ns, other_fill, NULL, msg));
+    OK(netns_run(ns, other_fill, nullptr, msg));
     return ns;
 }
 
@@ -405,5 +405,5 @@ int main(void)
         MACHINE_TEST(a_dead_agent_s_networks_are_cleared),
         MACHINE_TEST(the_probe_leaves_nothing),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

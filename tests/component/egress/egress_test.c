@@ -76,7 +76,7 @@ static int machine_open(void **)
     (void)snprintf(folder, sizeof folder, "/tmp/skep-egress.XXXXXX");
     assert_non_null(mkdtemp(folder));
     assert_int_equal(unshare(CLONE_NEWNET | CLONE_NEWNS), 0);
-    assert_int_equal(mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL), 0);
+    assert_int_equal(mount("none", "/", nullptr, MS_REC | MS_PRIVATE, nullptr), 0);
     assert_int_equal(uv_loop_init(&loop), 0);
     network_defaults(&network);
     assert_true(status_is_ok(egress_open(&egress, &loop, folder, "n1", &network, &msg)));
@@ -96,7 +96,7 @@ static void assert_no_table(void)
 static int machine_close(void **)
 {
     char path[128];
-    egress_close(egress, on_closed, NULL);
+    egress_close(egress, on_closed, nullptr);
     while (!closed) {
         (void)uv_run(&loop, UV_RUN_ONCE);
     }
@@ -128,7 +128,7 @@ static void instances_before_a_reboot_bring_no_table(void **)
     FILE *f = fopen(path, "we");
     assert_non_null(f);
     assert_int_equal(fclose(f), 0);
-    egress_sweep(egress, nobody_lives, NULL);
+    egress_sweep(egress, nobody_lives, nullptr);
     assert_int_equal(egress_stats(egress).cells, 1);
     while (egress_stats(egress).cells != 0) {
         (void)uv_run(&loop, UV_RUN_ONCE);
@@ -183,8 +183,8 @@ static bool is_in_rules(const char *text)
     bool found = false;
     FILE *rules = popen("/usr/sbin/nft list ruleset", "re");
     assert_non_null(rules);
-    while (fgets(line, sizeof line, rules) != NULL) {
-        found = found || strstr(line, text) != NULL;
+    while (fgets(line, sizeof line, rules) != nullptr) {
+        found = found || strstr(line, text) != nullptr;
     }
     assert_int_equal(pclose(rules), 0);
     return found;
@@ -205,7 +205,7 @@ static void a_scheduler_without_an_address_is_looked_up_again(void **)
     int fd = mkstemp(path);
     assert_true(fd >= 0);
     (void)close(fd);
-    assert_int_equal(mount(path, "/etc/hosts", NULL, MS_BIND, NULL), 0);
+    assert_int_equal(mount(path, "/etc/hosts", nullptr, MS_BIND, nullptr), 0);
     assert_int_equal(unlink(path), 0);
     egress_schedulers(egress, names, 1);
     while (egress_stats(egress).open == 0) {
@@ -262,7 +262,7 @@ static void rules_come_back_as_soon_as_somebody_changes_them(void **)
     }
     assert_true(is_in_rules("c_skep"));
     egress_remove(egress, instance(CELLS + 3));
-    uv_close((uv_handle_t *)&deadline, NULL);
+    uv_close((uv_handle_t *)&deadline, nullptr);
     assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
     assert_int_equal(egress_stats(egress).restored, restored + 1);
 }
@@ -275,7 +275,8 @@ static void a_lookup_may_be_under_way_at_the_end(void **)
     int fd = mkstemp(path);
     assert_true(fd >= 0);
     (void)close(fd);
-    assert_int_equal(mount(path, "/etc/hosts", NULL, MS_BIND, NULL), 0); /* ends with the test */
+    /* ends with the test */
+    assert_int_equal(mount(path, "/etc/hosts", nullptr, MS_BIND, nullptr), 0);
     assert_int_equal(unlink(path), 0);
     egress_schedulers(egress, names, 1);
     while (egress_stats(egress).open == 0) {
@@ -297,12 +298,12 @@ static void a_failed_probe_is_repeated_and_schedulers_stay_protected(void **)
     enum { NOBODY = 65534 };
     const char *const names[] = {"198.51.100.78:7400"};
     const char *why;
-    egress_close(egress, on_closed, NULL);
+    egress_close(egress, on_closed, nullptr);
     assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
     closed = false;
     assert_int_equal(chmod(folder, 0755), 0);
     assert_int_equal(seteuid(NOBODY), 0);
-    const struct status opened = egress_open(&egress, &loop, folder, "n1", &network, NULL);
+    const struct status opened = egress_open(&egress, &loop, folder, "n1", &network, nullptr);
     assert_int_equal(seteuid(0), 0);
     assert_true(status_is_ok(opened));
     assert_false(egress_able(egress, &why));
@@ -323,7 +324,7 @@ static void where_egress_is_turned_off_running_instances_keep_their_rules(void *
     unsigned before = waited;
     add(CELLS + 4);
     made_await(before + 1);
-    egress_close(egress, on_closed, NULL);
+    egress_close(egress, on_closed, nullptr);
     while (!closed) {
         (void)uv_run(&loop, UV_RUN_ONCE);
     }
@@ -331,7 +332,7 @@ static void where_egress_is_turned_off_running_instances_keep_their_rules(void *
     network.off = true;
     assert_true(status_is_ok(egress_open(&egress, &loop, folder, "n1", &network, &msg)));
     egress_schedulers(egress, names, 1);
-    egress_sweep(egress, everybody_lives, NULL);
+    egress_sweep(egress, everybody_lives, nullptr);
     assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
     assert_true(is_in_rules("c_skep"));
     assert_true(is_in_rules("198.51.100.77"));
@@ -361,7 +362,7 @@ int main(int argc, char **argv)
     if (geteuid() != 0) {
         return 77;
     }
-    cycles = argc > 1 ? strtoul(argv[1], NULL, 10) : cycles;
+    cycles = argc > 1 ? strtoul(argv[1], nullptr, 10) : cycles;
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(instances_before_a_reboot_bring_no_table),
         cmocka_unit_test(a_network_is_made_while_others_are_removed),

@@ -30,7 +30,7 @@ socklen_t address_make(const struct dial *d, struct sockaddr_storage *out)
     memset(out, 0, sizeof *out);
     struct sockaddr_in *four = (void *)out;
     struct sockaddr_in6 *six = (void *)out;
-    if (strchr(d->address, ':') != NULL) {
+    if (strchr(d->address, ':') != nullptr) {
         *six = (struct sockaddr_in6){.sin6_family = AF_INET6, .sin6_port = htons(d->port)};
         assert_int_equal(inet_pton(AF_INET6, d->address, &six->sin6_addr), 1);
         return sizeof *six;
@@ -180,7 +180,7 @@ int machine_open(void **)
     (void)snprintf(folder, sizeof folder, "/tmp/skep-egress.XXXXXX");
     assert_non_null(mkdtemp(folder));
     assert_int_equal(unshare(CLONE_NEWNET | CLONE_NEWNS), 0);
-    assert_int_equal(mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL), 0);
+    assert_int_equal(mount("none", "/", nullptr, MS_REC | MS_PRIVATE, nullptr), 0);
     setting("/proc/sys/net/ipv4/conf/all/forwarding", "0"); /* They are inherited from the host. */
     setting("/proc/sys/net/ipv4/conf/default/forwarding", "0");
     (void)snprintf(path, sizeof path, "%s/world", folder);
@@ -192,7 +192,7 @@ int machine_open(void **)
     address_add(r, "wire", "[fd00:77::1]", 64);
     OK(rtnl_link_up(r, "lo", msg));
     OK(rtnl_link_up(r, "wire", msg));
-    OK(netns_run(world_ns, world_make, NULL, msg));
+    OK(netns_run(world_ns, world_make, nullptr, msg));
     OK(rtnl_route_add(r, &gateway, msg));
     rtnl_close(r);
     listeners_count = 0;
@@ -209,7 +209,7 @@ static size_t count_in(const char *path, const char *prefix)
     size_t count = 0;
     DIR *dir = opendir(path);
     assert_non_null(dir);
-    for (const struct dirent *e = readdir(dir); e != NULL; e = readdir(dir)) {
+    for (const struct dirent *e = readdir(dir); e != nullptr; e = readdir(dir)) {
         count += e->d_name[0] != '.' && strncmp(e->d_name, prefix, strlen(prefix)) == 0;
     }
     (void)closedir(dir);
@@ -232,7 +232,7 @@ bool table_is_there(void)
     char name[EGRESS_TABLE_BYTES];
     uint64_t packets;
     egress_table_name("n1", folder, name);
-    return status_is_ok(nft_counter(name, "refused", &packets, NULL));
+    return status_is_ok(nft_counter(name, "refused", &packets, nullptr));
 }
 
 void assert_nothing_left(void)
@@ -284,7 +284,7 @@ unsigned long connections(void)
     int fd = open("/proc/sys/net/netfilter/nf_conntrack_count", O_RDONLY | O_CLOEXEC);
     assert_true(read(fd, text, sizeof text - 1) > 0);
     (void)close(fd);
-    return strtoul(text, NULL, 10);
+    return strtoul(text, nullptr, 10);
 }
 
 void resolver_set(const char *address)

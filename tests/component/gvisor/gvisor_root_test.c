@@ -246,10 +246,10 @@ int main(void)
         cmocka_unit_test(the_preloaded_library_keeps_other_programs_working),
         cmocka_unit_test(a_workstation_above_its_limit_is_the_first_that_the_node_kills),
     };
-    int failed = cmocka_run_group_tests_name("machine", tests, NULL, NULL);
+    int failed = cmocka_run_group_tests_name("machine", tests, nullptr, nullptr);
     if (access(NEWER_RUNSC, X_OK) == 0) {
         runsc = NEWER_RUNSC;
-        failed += cmocka_run_group_tests_name("newer", tests, NULL, NULL);
+        failed += cmocka_run_group_tests_name("newer", tests, nullptr, nullptr);
     }
     return failed;
 }

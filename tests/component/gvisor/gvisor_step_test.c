@@ -35,7 +35,7 @@ static void on_host(const char *script)
     char command[4096];
     (void)snprintf(command, sizeof command, "set -e; umask 022; cd %s; %s", h.folder, script);
     FILE *f = popen(command, "we");
-    if (f == NULL || pclose(f) != 0) {
+    if (f == nullptr || pclose(f) != 0) {
         fail_msg("%s", script);
     }
 }
@@ -102,7 +102,7 @@ static void expect_end(const char *message, const char *check)
 {
     harness_start(&h);
     harness_wait_ended(&h);
-    if (strstr(h.end_event.message, message) == NULL) {
+    if (strstr(h.end_event.message, message) == nullptr) {
         (void)fwrite(h.log.data, 1, h.log.size, stderr);
         fail_msg("%s", h.end_event.message);
     }
@@ -136,9 +136,9 @@ static void a_layer_gets_only_what_the_step_wrote(void **)
     mount_add(CELL_STEP_IMAGE, "/../self/new", "/src");
     mount_add(CELL_STEP_DIRECTORY, "", "/src/out");
     mount_add(CELL_STEP_COPY, "etc/motd", "/tmp/a/motd");
-    assert_true(status_is_ok(
-        secret_set_add(&set, bytes_of("key", 3), bytes_of("", 0), bytes_of("hunter2", 7), NULL)));
-    assert_true(status_is_ok(secret_set_memory(&set, &secrets, NULL)));
+    assert_true(status_is_ok(secret_set_add(&set, bytes_of("key", 3), bytes_of("", 0),
+                                            bytes_of("hunter2", 7), nullptr)));
+    assert_true(status_is_ok(secret_set_memory(&set, &secrets, nullptr)));
     h.secrets_fd = &secrets;
     h.spec.secrets_follow = 1;
     expect_end("exit code 0",
@@ -219,8 +219,8 @@ int main(void)
     const struct CMUnitTest slow[] = {
         cmocka_unit_test(a_cache_in_use_is_replaced_by_an_empty_directory),
     };
-    int failed = cmocka_run_group_tests_name("cell", tests, NULL, NULL);
-    failed += cmocka_run_group_tests_name("cell only", slow, NULL, NULL);
+    int failed = cmocka_run_group_tests_name("cell", tests, nullptr, nullptr);
+    failed += cmocka_run_group_tests_name("cell only", slow, nullptr, nullptr);
     runsc = "/usr/bin/runsc";
-    return failed + cmocka_run_group_tests_name("gvisor", tests, NULL, NULL);
+    return failed + cmocka_run_group_tests_name("gvisor", tests, nullptr, nullptr);
 }

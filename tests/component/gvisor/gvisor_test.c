@@ -60,7 +60,7 @@ static void open_guest(struct harness *h, const char *action, const char *argume
 /* A program of the machine, in place of the guest. */
 static void open_program(struct harness *h, const char *program, const char *argument)
 {
-    open_guest(h, argument, NULL);
+    open_guest(h, argument, nullptr);
     free(h->args[0]);
     h->args[0] = strdup(program);
 }
@@ -80,7 +80,7 @@ static void a_program_runs_and_its_output_is_in_the_log(void **)
 {
     NEEDS_RUNSC();
     struct harness h;
-    open_guest(&h, "hello", NULL);
+    open_guest(&h, "hello", nullptr);
     harness_run(&h);
     assert_string_equal(h.end_event.message, "exit code 0");
     assert_int_equal(h.end_event.end, CELL_END_EXIT);
@@ -95,7 +95,7 @@ static void it_runs_where_there_are_no_control_groups(void **)
 {
     NEEDS_RUNSC();
     struct harness h;
-    open_guest(&h, "hello", NULL);
+    open_guest(&h, "hello", nullptr);
     h.spec.cgroup[0] = '\0';
     harness_run(&h);
     assert_string_equal(h.end_event.message, "exit code 0");
@@ -116,7 +116,7 @@ static void it_runs_without_control_groups_that_are_not_needed(void **)
     NEEDS_RUNSC();
     struct harness h;
     char path[CGROUP_MOUNT_BYTES_MAX + 256];
-    open_guest(&h, "polite", NULL);
+    open_guest(&h, "polite", nullptr);
     h.spec.walls_not_needed = WALL_BIT(CGROUP_CPU) | WALL_BIT(CGROUP_IO);
     harness_start(&h);
     harness_wait_log(&h, "listening");
@@ -140,7 +140,7 @@ static void its_disks_are_limited_as_a_cells(void **)
     struct harness h;
     char path[CGROUP_MOUNT_BYTES_MAX + 256];
     char text[256] = "";
-    open_guest(&h, "polite", NULL);
+    open_guest(&h, "polite", nullptr);
     h.spec.io_bps = 1 << 20;
     harness_start(&h);
     harness_wait_log(&h, "listening");
@@ -168,7 +168,7 @@ static void a_crash_is_reported_with_its_signal(void **)
 {
     NEEDS_RUNSC();
     struct harness h;
-    open_guest(&h, "segv", NULL);
+    open_guest(&h, "segv", nullptr);
     harness_run(&h);
     assert_int_equal(h.end_event.end, CELL_END_SIGNAL);
     assert_int_equal(h.end_event.detail, SIGSEGV);
@@ -180,7 +180,7 @@ static void the_environment_is_that_of_a_cell(void **)
 {
     NEEDS_RUNSC();
     struct harness h;
-    open_guest(&h, "environment", NULL);
+    open_guest(&h, "environment", nullptr);
     (void)snprintf(h.spec.workdir, sizeof h.spec.workdir, "/tmp");
     harness_run(&h);
     assert_true(harness_log_has(&h, "env GUEST=yes\n"));
@@ -194,9 +194,9 @@ static void what_a_sealed_log_says_is_on_no_disk(void **)
     static const struct logring_seal seal = {.key = "of this log", .note = "of the agent"};
     for (int sealed = 0; sealed < 2; sealed++) {
         struct harness h;
-        open_guest(&h, "environment", NULL);
+        open_guest(&h, "environment", nullptr);
         harness_add_password(&h);
-        h.seal = sealed != 0 ? &seal : NULL;
+        h.seal = sealed != 0 ? &seal : nullptr;
         harness_run(&h);
         assert_true(harness_log_has(&h, "env PASSWORD=hunter2\n"));
         assert_int_equal(harness_disk_has(&h, "hunter2"), sealed == 0);
@@ -208,7 +208,7 @@ static void the_environment_of_a_running_sandbox_is_on_no_disk(void **)
 {
     NEEDS_RUNSC();
     struct harness h;
-    open_guest(&h, "echo", NULL);
+    open_guest(&h, "echo", nullptr);
     harness_add_password(&h);
     h.spec.stop_ms = 50;
     harness_start(&h);
@@ -221,7 +221,7 @@ static void the_runner_holds_four_descriptors(void **)
 {
     NEEDS_RUNSC();
     struct harness h;
-    open_guest(&h, "fds", NULL);
+    open_guest(&h, "fds", nullptr);
     harness_run(&h);
     assert_true(harness_log_has(&h, "fd 0 "));
     assert_true(harness_log_has(&h, "fd 3 "));
@@ -234,7 +234,7 @@ static void the_memory_limit_ends_the_sandbox_and_is_named(void **)
 {
     NEEDS_RUNSC();
     struct harness h;
-    open_guest(&h, "hog", NULL);
+    open_guest(&h, "hog", nullptr);
     harness_run(&h);
     assert_int_equal(h.end_event.end, CELL_END_OOM);
     assert_string_equal(h.end_event.message, "memory limit of 64 MiB reached");
@@ -282,7 +282,7 @@ static void the_own_network_has_all_ports(void **)
 {
     NEEDS_RUNSC();
     struct harness h;
-    open_guest(&h, "ports", NULL);
+    open_guest(&h, "ports", nullptr);
     harness_run(&h);
     assert_true(harness_log_has(&h, "port 80: bound\n"));
     harness_close(&h);
@@ -303,7 +303,7 @@ static void the_runner_channel_carries_packets(void **)
 {
     NEEDS_RUNSC();
     struct harness h;
-    open_guest(&h, "echo", NULL);
+    open_guest(&h, "echo", nullptr);
     harness_start(&h);
     harness_wait_started(&h);
     echo(&h, "one");
@@ -334,7 +334,7 @@ static int checkpoint(uint32_t pid, const struct cell_restore *files, char *said
                 fcntl(files->memory_fd, F_SETFD, 0) == 0);
     FILE *f = popen(command, "re");
     assert_non_null(f);
-    (void)(fgets(said, (int)size, f) == NULL);
+    (void)(fgets(said, (int)size, f) == nullptr);
     return WEXITSTATUS(pclose(f));
 }
 
@@ -356,7 +356,7 @@ static void echo_frozen(const char *argument, const struct cell_restore *files)
 
 static void restored_open(struct harness *h, const struct cell_restore *files)
 {
-    open_guest(h, "nothing", NULL);
+    open_guest(h, "nothing", nullptr);
     h->spec.restore = 1;
     h->restore = files;
 }
@@ -366,7 +366,7 @@ static void sandboxes_are_restored_from_the_memory_of_one(void **)
     NEEDS_RUNSC();
     struct cell_restore files;
     files_open(&files);
-    echo_frozen(NULL, &files);
+    echo_frozen(nullptr, &files);
     for (int i = 0; i < 2; i++) {
         struct harness h;
         struct errmsg msg = {""};
@@ -439,7 +439,7 @@ static void stop_asks_first(void **)
     NEEDS_RUNSC();
     struct harness h;
     struct errmsg msg = {""};
-    open_guest(&h, "polite", NULL);
+    open_guest(&h, "polite", nullptr);
     h.spec.stop_ms = 60000;
     harness_start(&h);
     harness_wait_started(&h);
@@ -457,7 +457,7 @@ static void stop_becomes_force_after_its_time(void **)
     NEEDS_RUNSC();
     struct harness h;
     struct errmsg msg = {""};
-    open_guest(&h, "stubborn", NULL);
+    open_guest(&h, "stubborn", nullptr);
     h.spec.stop_ms = 50;
     harness_start(&h);
     harness_wait_started(&h);
@@ -474,7 +474,7 @@ static void a_kill_before_the_runner_began_ends_it(void **)
     NEEDS_RUNSC();
     struct harness h;
     struct errmsg msg = {""};
-    open_guest(&h, "stubborn", NULL);
+    open_guest(&h, "stubborn", nullptr);
     harness_start(&h);
     assert_true(status_is_ok(cell_client_send(&h.client, CELL_KILL, &msg)));
     harness_wait_ended(&h);
@@ -488,7 +488,7 @@ static void another_agent_adopts_it(void **)
     NEEDS_RUNSC();
     struct harness h;
     struct errmsg msg = {""};
-    open_guest(&h, "echo", NULL);
+    open_guest(&h, "echo", nullptr);
     harness_start(&h);
     harness_wait_started(&h);
     cell_client_close(&h.client);
@@ -508,7 +508,7 @@ static void all_of_it_dies_with_skep_gvisor(void **)
     struct harness h;
     struct errmsg msg = {""};
     struct cell_usage usage;
-    open_guest(&h, "stubborn", NULL);
+    open_guest(&h, "stubborn", nullptr);
     harness_start(&h);
     harness_wait_started(&h);
     harness_wait_log(&h, "deaf");
@@ -543,7 +543,7 @@ static void runsc_itself_says_why_it_cannot(void **)
 {
     NEEDS_RUNSC();
     struct harness h;
-    open_under(&h, "unheard-of", "hello", NULL);
+    open_under(&h, "unheard-of", "hello", nullptr);
     harness_run(&h);
     assert_int_equal(h.end_event.end, CELL_END_SETUP);
     assert_non_null(strstr(h.end_event.message, "step runsc: "));
@@ -556,7 +556,7 @@ static void a_mount_point_behind_a_link_is_refused(void **)
 {
     NEEDS_RUNSC();
     struct harness h;
-    open_guest(&h, "hello", NULL);
+    open_guest(&h, "hello", nullptr);
     char link[HARNESS_PATH_BYTES + 16], outside[HARNESS_PATH_BYTES + 16];
     (void)snprintf(h.spec.root, sizeof h.spec.root, "%s/image", h.folder);
     (void)snprintf(link, sizeof link, "%s/opt", h.spec.root);
@@ -577,7 +577,7 @@ static void probe(const char *runsc, const char *platform, char *out, size_t siz
 {
     struct harness h;
     char command[4 * HARNESS_PATH_BYTES];
-    harness_open(&h, "hello", NULL);
+    harness_open(&h, "hello", nullptr);
     (void)snprintf(command, sizeof command, "%s probe %s/probe %s %s %s", GVISOR_PROGRAM, h.folder,
                    runsc, platform, GVISOR_RUNNERS);
     FILE *f = popen(command, "re");
@@ -643,5 +643,5 @@ int main(void)
         cmocka_unit_test(the_probe_finds_a_platform),
         cmocka_unit_test(the_probe_says_why_there_is_none),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

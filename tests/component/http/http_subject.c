@@ -76,7 +76,7 @@ static void inspect(struct http_request *r)
 
 static void zeros(struct http_request *r)
 {
-    size_t size = strtoul(r->query, NULL, 10);
+    size_t size = strtoul(r->query, nullptr, 10);
     answer_take(r, &(struct buffer){.data = mem_must(mem_zalloc(1, size)), .size = size});
 }
 
@@ -107,7 +107,7 @@ static void on_gone(void *data, struct http_request *r);
 
 static void on_paced_gone(struct http_request *r)
 {
-    on_gone(NULL, r);
+    on_gone(nullptr, r);
 }
 
 static void on_drained(struct http_request *)
@@ -125,7 +125,7 @@ static void paced(struct http_request *r)
 static void publish(struct http_request *r)
 {
     struct buffer event = {};
-    CHECK(status_is_ok(http_event_format(&event, NULL, "news", r->body)));
+    CHECK(status_is_ok(http_event_format(&event, nullptr, "news", r->body)));
     for (size_t i = 0; i < streams.count; i++) {
         http_stream_write(streams.requests[i], bytes_of(event.data, event.size));
     }
@@ -155,7 +155,7 @@ static void renew(struct http_request *r)
 static void listen_plain(struct http_request *r)
 {
     struct errmsg msg = {};
-    struct status s = http_server_listen(server, r->query, HTTP_PLAIN, NULL, &msg);
+    struct status s = http_server_listen(server, r->query, HTTP_PLAIN, nullptr, &msg);
     answer_text(r, status_is_ok(s) ? 200 : 400, msg.text);
 }
 
@@ -211,7 +211,7 @@ static void on_request(void *, struct http_request *r)
 static void on_gone(void *, struct http_request *r)
 {
     struct kept *kept = r->data;
-    for (size_t i = 0; kept != NULL; i++) {
+    for (size_t i = 0; kept != nullptr; i++) {
         CHECK(i < kept->count);
         if (kept->requests[i] == r) {
             kept->requests[i] = kept->requests[--kept->count];
@@ -233,7 +233,7 @@ static void on_stopped(void *)
     CHECK(held.count == 0 && streams.count == 0);
     CHECK((s->connections | s->half_open | s->requests | s->streams | s->bodies_bytes |
            s->answers_bytes | s->heads_bytes) == 0);
-    uv_close((uv_handle_t *)&terminate, NULL);
+    uv_close((uv_handle_t *)&terminate, nullptr);
 }
 
 static void on_terminate(uv_signal_t *, int)
@@ -270,9 +270,9 @@ int main(int argc, char **argv)
     CHECK(uv_loop_init(&loop) == 0 && uv_signal_init(&loop, &terminate) == 0 &&
           uv_signal_start(&terminate, on_terminate, SIGTERM) == 0);
     CHECK(status_is_ok(http_server_new(&loop, &config, &server)));
-    CHECK(status_is_ok(http_server_certificate_put(server, argv[1], argv[1], NULL)));
-    CHECK(status_is_ok(http_server_listen(server, "127.0.0.1:0", HTTP_TLS, &secure, NULL)));
-    CHECK(status_is_ok(http_server_listen(server, "127.0.0.1:0", HTTP_PLAIN, &plain, NULL)));
+    CHECK(status_is_ok(http_server_certificate_put(server, argv[1], argv[1], nullptr)));
+    CHECK(status_is_ok(http_server_listen(server, "127.0.0.1:0", HTTP_TLS, &secure, nullptr)));
+    CHECK(status_is_ok(http_server_listen(server, "127.0.0.1:0", HTTP_PLAIN, &plain, nullptr)));
     CHECK(printf("%u %u\n", secure, plain) > 0 && fflush(stdout) == 0);
     CHECK(uv_run(&loop, UV_RUN_DEFAULT) == 0 && uv_loop_close(&loop) == 0);
     return 0;

@@ -41,7 +41,7 @@ static int setup(void **)
 static int teardown(void **)
 {
     injector_close(injector);
-    injector = NULL;
+    injector = nullptr;
     (void)uv_run(&loop, UV_RUN_DEFAULT);
     assert_int_equal(disk_fault_free(1000), 1000);
     return uv_loop_close(&loop);
@@ -174,7 +174,7 @@ static void the_exit_of_a_child_does_not_end_a_pause(void **)
     timer_t exits;
     assert_true(signal(SIGCHLD, on_child) != SIG_ERR);
     assert_int_equal(timer_create(CLOCK_MONOTONIC, &event, &exits), 0);
-    assert_int_equal(timer_settime(exits, 0, &often, NULL), 0);
+    assert_int_equal(timer_settime(exits, 0, &often, nullptr), 0);
     (void)take(order("process.pause", 1, HOLD_MS));
     (void)uv_run(&loop, UV_RUN_DEFAULT);
     assert_int_equal(timer_delete(exits), 0);
@@ -189,13 +189,13 @@ static void a_cut_spares_users_gateways_and_exceptions(void **)
     struct drill d = order("net.cut", 1, 1);
     d.args = &arg;
     d.args_count = 1;
-    assert_true(status_is_ok(fault_order_parse(&d, &o, NULL)));
+    assert_true(status_is_ok(fault_order_parse(&d, &o, nullptr)));
     assert_true(fault_order_affects(&o, &(struct identity){.role = ROLE_AGENT, .name = {"s2"}}));
     assert_false(fault_order_affects(&o, &(struct identity){.role = ROLE_AGENT, .name = {"n1"}}));
     assert_false(fault_order_affects(&o, &(struct identity){.role = ROLE_USER, .name = {"a"}}));
     assert_false(fault_order_affects(&o, &(struct identity){.role = ROLE_WEB, .name = {"w"}}));
     arg.key = "from";
-    assert_true(status_is_ok(fault_order_parse(&d, &o, NULL)));
+    assert_true(status_is_ok(fault_order_parse(&d, &o, nullptr)));
     assert_true(fault_order_affects(&o, &(struct identity){.role = ROLE_AGENT, .name = {"n1"}}));
     assert_false(fault_order_affects(&o, &(struct identity){.role = ROLE_AGENT, .name = {"n2"}}));
 }
@@ -226,7 +226,7 @@ static void a_gateway_loses_its_clients_only_if_the_order_says_so(void **)
 static int allowed_by(const char *lines, struct errmsg *msg)
 {
     char text[512];
-    struct agent_config *c = NULL;
+    struct agent_config *c = nullptr;
     (void)snprintf(text, sizeof text,
                    "cluster: c\nname: n\nschedulers: [\"s:1\"]\ndata: /d\nca: /a\ncert: /c\n"
                    "key: /k\n%s",
@@ -266,5 +266,5 @@ int main(void)
         cmocka_unit_test(a_cut_spares_users_gateways_and_exceptions),
         cmocka_unit_test(a_configuration_allows_only_what_it_names),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

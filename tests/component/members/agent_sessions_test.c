@@ -23,16 +23,16 @@ static struct end first, second;
 static bool got(const struct end *e, enum message_type type)
 {
     struct message m;
-    return server_fixture_last(&f, e, type, &m) != NULL;
+    return server_fixture_last(&f, e, type, &m) != nullptr;
 }
 
 static void agent_connect(struct end *e, uint64_t boot, uint64_t term)
 {
     char to[32];
     const struct identity expect = {.role = ROLE_SCHEDULER};
-    end_open(&f.net, e, &f.net.ca, &agent, NULL);
+    end_open(&f.net, e, &f.net.ca, &agent, nullptr);
     (void)snprintf(to, sizeof to, "127.0.0.1:%u", server_port(f.server));
-    assert_true(status_is_ok(link_hub_dial(e->hub, to, &expect, 1, NULL)));
+    assert_true(status_is_ok(link_hub_dial(e->hub, to, &expect, 1, nullptr)));
     RUN_UNTIL(&f.net, got(e, MESSAGE_HELLO));
     const struct message m = {.type = MESSAGE_HELLO,
                               .hello = {.version_min = version_own.min,
@@ -61,17 +61,17 @@ static const char *alert_text(const char *id)
             }
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* Both agents send heartbeats until the alert is there. */
 static const char *beat_until(const char *id, const char *refusal)
 {
-    const char *text = NULL;
-    for (unsigned i = 0; text == NULL; i++) {
+    const char *text = nullptr;
+    for (unsigned i = 0; text == nullptr; i++) {
         assert_true(i < 10000);
         beat(&first, refusal);
-        if (second.last != NULL) {
+        if (second.last != nullptr) {
             beat(&second, "");
         }
         text = alert_text(id);
@@ -85,10 +85,10 @@ static int setup(void **)
     first = second = (struct end){.opens = 0};
     server_fixture_open(
         &f, "raft: {ballast: 0B, free_min: 0B}\npeers: [{id: s2, address: \"127.0.0.1:7402\"}]\n",
-        NULL);
+        nullptr);
     test_certificate_for(&user, &f.net.ca, "skep://test/user/u");
     test_certificate_for(&agent, &f.net.ca, "skep://test/agent/n1");
-    end_open(&f.net, &f.net.client, &f.net.ca, &user, NULL);
+    end_open(&f.net, &f.net.client, &f.net.ca, &user, nullptr);
     server_fixture_connect(&f, &f.net.client, "");
     server_fixture_deploy(&f);
     agent_connect(&first, 1, 0);
@@ -98,8 +98,9 @@ static int setup(void **)
 
 static int teardown(void **)
 {
-    for (struct end *const *e = (struct end *const[]){&first, &second, NULL}; *e != NULL; e++) {
-        if ((*e)->hub != NULL) {
+    for (struct end *const *e = (struct end *const[]){&first, &second, nullptr}; *e != nullptr;
+         e++) {
+        if ((*e)->hub != nullptr) {
             end_close(*e);
         }
     }
@@ -113,7 +114,7 @@ static void a_clone_is_refused_until_the_first_is_gone(void **)
     struct message m;
     agent_connect(&second, 2, 0);
     assert_non_null(strstr(beat_until("node_cloned/n1", ""), "two agents use the name n1"));
-    RUN_UNTIL(&f.net, server_fixture_last(&f, &second, MESSAGE_REPLY, &m) != NULL);
+    RUN_UNTIL(&f.net, server_fixture_last(&f, &second, MESSAGE_REPLY, &m) != nullptr);
     assert_int_equal(m.reply.code, STATUS_EXISTS);
     assert_int_equal(second.messages, 2); /* the hello, and the refusal */
     assert_int_equal(first.closes, 0);
@@ -124,7 +125,7 @@ static void a_clone_is_refused_until_the_first_is_gone(void **)
 static bool is_reply(struct bytes message)
 {
     struct message m;
-    return status_is_ok(message_decode(message, &f.arena, &m, NULL)) && m.type == MESSAGE_REPLY;
+    return status_is_ok(message_decode(message, &f.arena, &m, nullptr)) && m.type == MESSAGE_REPLY;
 }
 
 static bool beats_and_is_led(struct end *e)
@@ -180,7 +181,7 @@ static void an_agent_uploads_nothing_without_an_order(void **)
     for (size_t i = 0; i < countof(tries); i++) {
         tries[i].request = i + 1;
         server_fixture_send(&first, &tries[i]);
-        RUN_UNTIL(&f.net, server_fixture_last(&f, &first, MESSAGE_REPLY, &answer) != NULL &&
+        RUN_UNTIL(&f.net, server_fixture_last(&f, &first, MESSAGE_REPLY, &answer) != nullptr &&
                               answer.request == i + 1);
         assert_int_equal(answer.reply.code, STATUS_DENIED);
         assert_string_equal(answer.reply.message, "the leader has not ordered this upload");
@@ -198,5 +199,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(an_agent_of_another_cluster_is_an_alert, setup, teardown),
         cmocka_unit_test_setup_teardown(an_agent_uploads_nothing_without_an_order, setup, teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

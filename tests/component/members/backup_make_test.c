@@ -48,7 +48,7 @@ static void spawn_with_missing_input(void)
     assert_true(status_is_ok(digest_of(&payload, 1, &input_digest)));
     assert_true(core_payload_named(fixture.server->core, &input_digest));
     assert_true(
-        status_is_ok(payload_store_delete(fixture.server->payload_store, &input_digest, NULL)));
+        status_is_ok(payload_store_delete(fixture.server->payload_store, &input_digest, nullptr)));
 }
 
 /* Leaves a backup that has pinned the state and has written nothing yet. */
@@ -57,18 +57,18 @@ static int setup(void **)
     fixture = (struct server_fixture){.request = 0};
     backup.done = false;
     memset(&stream, 0, sizeof stream);
-    backup_stream_init(&stream, on_ready, NULL);
+    backup_stream_init(&stream, on_ready, nullptr);
     stream.size = sizeof stream.piece; /* The first write waits for backup_finish. */
     server_fixture_open(
-        &fixture, "raft: {ballast: 0B}\npeers: [{id: s2, address: \"127.0.0.1:7402\"}]\n", NULL);
+        &fixture, "raft: {ballast: 0B}\npeers: [{id: s2, address: \"127.0.0.1:7402\"}]\n", nullptr);
     test_certificate_for(&user, &fixture.net.ca, "skep://test/user/u");
-    end_open(&fixture.net, &fixture.net.client, &fixture.net.ca, &user, NULL);
+    end_open(&fixture.net, &fixture.net.client, &fixture.net.ca, &user, nullptr);
     server_fixture_connect(&fixture, &fixture.net.client, "");
     server_fixture_deploy(&fixture);
     spawn_with_missing_input();
-    struct making *making = NULL;
+    struct making *making = nullptr;
     assert_true(status_is_ok(making_start(fixture.server, &(struct making_order){.stream = &stream},
-                                          on_made, NULL, &making, NULL)));
+                                          on_made, nullptr, &making, nullptr)));
     return 0;
 }
 
@@ -117,5 +117,5 @@ int main(void)
         TEST(an_input_that_no_scheduler_has_is_left_out),
         TEST(a_missing_input_whose_invocation_ended_meanwhile_fails_the_backup),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -61,7 +61,7 @@ static bool admits(void *, const struct identity *)
 static struct status request_serve(struct lane *l)
 {
     struct lane_request request;
-    TRY(lane_request_read(l, &request, NULL, NULL));
+    TRY(lane_request_read(l, &request, nullptr, nullptr));
     size_t n = 0;
     while (digest_compare(&f.digests[n], &request.chunk) != 0) {
         n++;
@@ -71,10 +71,11 @@ static struct status request_serve(struct lane *l)
         return status_ok();
     }
     if (n == f.absent) {
-        return lane_answer_write(l, STATUS_NOT_FOUND, LANE_WAIT_NONE, bytes_of(NULL, 0), NULL);
+        return lane_answer_write(l, STATUS_NOT_FOUND, LANE_WAIT_NONE, bytes_of(nullptr, 0),
+                                 nullptr);
     }
     const struct bytes chunk = bytes_of(f.chunks[n], BYTES - (n == f.damaged));
-    return lane_answer_write(l, STATUS_OK, LANE_WAIT_NONE, chunk, NULL);
+    return lane_answer_write(l, STATUS_OK, LANE_WAIT_NONE, chunk, nullptr);
 }
 
 static void serve(void *, struct lane *l)
@@ -91,7 +92,7 @@ static void store_open(uint64_t chunks_max)
     char path[PATH_BYTES];
     chunk_store_close(f.server.chunks);
     assert_true(status_is_ok(chunk_store_open(
-        &f.server.chunks, folder_path(&f.folder, "chunks", path), chunks_max * BYTES, NULL)));
+        &f.server.chunks, folder_path(&f.folder, "chunks", path), chunks_max * BYTES, nullptr)));
 }
 
 static int setup(void **)
@@ -105,9 +106,9 @@ static int setup(void **)
         (void)snprintf(f.chunks[n], BYTES, "%zu", n);
         assert_true(status_is_ok(digest_of(&chunk, 1, &f.digests[n])));
     }
-    net_fixture_open(&f.net, NULL);
-    link_hub_serve_lanes(f.net.server.hub, &(struct lane_service){NULL, admits, serve});
-    end_open(&f.net, &f.net.client, &f.net.ca, &f.net.client_certificate, NULL);
+    net_fixture_open(&f.net, nullptr);
+    link_hub_serve_lanes(f.net.server.hub, &(struct lane_service){nullptr, admits, serve});
+    end_open(&f.net, &f.net.client, &f.net.ca, &f.net.client_certificate, nullptr);
     f.server.loop = &f.net.loop;
     f.server.hub = f.net.client.hub;
     HASH_ADD(hh, f.server.sessions, handle, sizeof f.leader.handle, &f.leader);
@@ -117,7 +118,7 @@ static int setup(void **)
     (void)snprintf(o->address, sizeof o->address, "%s", f.net.address);
     folder_open(&f.folder);
     store_open(COUNT);
-    assert_true(status_is_ok(chunk_copier_open(&f.server, NULL)));
+    assert_true(status_is_ok(chunk_copier_open(&f.server, nullptr)));
     return 0;
 }
 
@@ -129,7 +130,7 @@ static void on_stopped(struct server *)
 static void session_end(void)
 {
     HASH_CLEAR(hh, f.server.sessions);
-    f.server.outbound[0].sessions[1] = NULL;
+    f.server.outbound[0].sessions[1] = nullptr;
 }
 
 static int teardown(void **)
@@ -248,5 +249,5 @@ int main(void)
         TEST(a_copy_from_a_silent_leader_ends_with_the_session),
         TEST(waiting_chunks_are_bounded),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

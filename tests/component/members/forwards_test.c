@@ -53,7 +53,7 @@ static void token_put(const char *token)
 static struct session *carrier_find(void)
 {
     struct session *p = fixture.server->sessions;
-    while (p != NULL && (p->who.role != ROLE_WEB || !p->hello)) {
+    while (p != nullptr && (p->who.role != ROLE_WEB || !p->hello)) {
         p = p->hh.next;
     }
     return p;
@@ -65,7 +65,7 @@ static bool has_session(const char *token)
     struct session *p, *carrier = carrier_find();
     assert_non_null(carrier);
     HASH_FIND(by_token, carrier->carried, &hash, sizeof hash, p);
-    return p != NULL;
+    return p != nullptr;
 }
 
 /* Valid until the next one. */
@@ -81,7 +81,7 @@ static struct message forward_of(const char *token, const struct message *m)
 
 static void answer_await(enum message_type type, uint64_t request)
 {
-    RUN_UNTIL(&fixture.net, server_fixture_last(&fixture, &web, type, &answer) != NULL &&
+    RUN_UNTIL(&fixture.net, server_fixture_last(&fixture, &web, type, &answer) != nullptr &&
                                 answer.request == request);
 }
 
@@ -106,16 +106,16 @@ static int setup(void **)
     server_fixture_open(&fixture,
                         "raft: {ballast: 0B, free_min: 0B}\n"
                         "peers:\n  - {id: s2, address: \"127.0.0.1:7402\"}\n",
-                        NULL);
+                        nullptr);
     fixture.server->prune_us = UINT64_MAX;
     test_certificate_for(&user_certificate, &fixture.net.ca, "skep://test/user/u");
     test_certificate_for(&web_certificate, &fixture.net.ca, "skep://test/web/w1");
-    end_open(&fixture.net, &fixture.net.client, &fixture.net.ca, &user_certificate, NULL);
-    end_open(&fixture.net, &web, &fixture.net.ca, &web_certificate, NULL);
+    end_open(&fixture.net, &fixture.net.client, &fixture.net.ca, &user_certificate, nullptr);
+    end_open(&fixture.net, &web, &fixture.net.ca, &web_certificate, nullptr);
     server_fixture_connect(&fixture, &fixture.net.client, "");
     server_fixture_connect(&fixture, &web, "");
     server_fixture_deploy(&fixture);
-    RUN_UNTIL(&fixture.net, carrier_find() != NULL);
+    RUN_UNTIL(&fixture.net, carrier_find() != nullptr);
     return 0;
 }
 
@@ -157,7 +157,7 @@ static void the_session_of_an_ended_token_goes_at_the_second_look(void **)
     token_put("stays");
     token_use("ends");
     token_use("stays");
-    admin("api_token.end", "ends", NULL, 0);
+    admin("api_token.end", "ends", nullptr, 0);
     look();
     forwards_prune(fixture.server); /* It is not due. */
     assert_true(has_session("ends"));
@@ -175,11 +175,11 @@ static void the_session_of_an_ended_token_stays_for_its_call(void **)
                                               .call = {.function = "f", .timeout_ms = 600000}});
     server_fixture_send(&web, &call);
     token_use("calls"); /* The call has come, and waits for a node. */
-    admin("api_token.end", "calls", NULL, 0);
+    admin("api_token.end", "calls", nullptr, 0);
     look();
     look();
     assert_true(has_session("calls"));
-    admin("function.delete", "f", NULL, 0);
+    admin("function.delete", "f", nullptr, 0);
     answer_await(MESSAGE_CALL_REPLY, call.request);
     look();
     assert_false(has_session("calls"));

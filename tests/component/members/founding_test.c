@@ -74,7 +74,7 @@ static void prepare(struct server_fixture *f)
     assert_non_null(log_file);
     log_open("test", LOG_LEVEL_DEBUG, LOG_FORMAT_KV, fileno(log_file));
     (void)snprintf(path, sizeof path, "%s/cluster.key", f->folder);
-    assert_true(status_is_ok(cluster_key_create(path, NULL)));
+    assert_true(status_is_ok(cluster_key_create(path, nullptr)));
     assert_int_equal(setenv("CREDENTIALS_DIRECTORY", f->folder, 1), 0);
 }
 
@@ -88,7 +88,7 @@ static void open_founder(const char *config, void (*before)(struct server_fixtur
     fixture = (struct server_fixture){.request = 0};
     server_fixture_open(&fixture, config, before);
     test_certificate_for(&user, &fixture.net.ca, "skep://test/user/u");
-    end_open(&fixture.net, &fixture.net.client, &fixture.net.ca, &user, NULL);
+    end_open(&fixture.net, &fixture.net.client, &fixture.net.ca, &user, nullptr);
     server_fixture_connect(&fixture, &fixture.net.client, "");
 }
 
@@ -131,7 +131,7 @@ static const char *setting(const char *key)
                                   .query = {.what = "settings", .name = ""}};
     static struct message m;
     server_fixture_send(client, &query);
-    RUN_UNTIL(&fixture.net, server_fixture_last(&fixture, client, MESSAGE_RECORDS, &m) != NULL &&
+    RUN_UNTIL(&fixture.net, server_fixture_last(&fixture, client, MESSAGE_RECORDS, &m) != nullptr &&
                                 m.request == fixture.request);
     for (size_t i = 0; i < m.records.rows_count; i++) {
         const struct record *row = &m.records.rows[i];
@@ -197,10 +197,10 @@ static void backups_of_a_cluster_before_are_older_than_the_founding(void **)
     char date[64];
     uint64_t since_ms = 0, leads_ms = 0;
     open_founder(FOUNDER_WITH_KEY, prepare);
-    assert_true(status_is_ok(date_parse(setting_wait("backup.since"), &since_ms, NULL)));
+    assert_true(status_is_ok(date_parse(setting_wait("backup.since"), &since_ms, nullptr)));
     close_founder();
     assert_int_equal(sscanf(logged("leader=true"), "time=%63s", date), 1);
-    assert_true(status_is_ok(date_parse(date, &leads_ms, NULL)));
+    assert_true(status_is_ok(date_parse(date, &leads_ms, nullptr)));
     assert_true(since_ms > leads_ms);
 }
 
@@ -209,7 +209,7 @@ static void found_on_a_full_disk(const char *config, const char *refusal)
 {
     free_bytes = UINT64_C(100) << 20;
     open_founder(config, prepare);
-    RUN_UNTIL(&fixture.net, strstr(log_read(), refusal) != NULL);
+    RUN_UNTIL(&fixture.net, strstr(log_read(), refusal) != nullptr);
     assert_string_equal(setting("backup.since"), "");
     free_bytes = ROOM;
     (void)setting_wait("backup.since");
@@ -258,5 +258,5 @@ int main(void)
         cmocka_unit_test(the_founding_is_recorded_once_the_disk_has_room),
         cmocka_unit_test(one_with_the_authority_s_key_starts_with_an_old_certificate),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -22,9 +22,9 @@ uint64_t memory_limit(void)
 static void work_over_the_memory_is_refused_with_what_to_do(void **)
 {
     struct test_certificate user;
-    server_fixture_open(&fixture, "peers:\n  - {id: s2, address: \"127.0.0.1:7402\"}\n", NULL);
+    server_fixture_open(&fixture, "peers:\n  - {id: s2, address: \"127.0.0.1:7402\"}\n", nullptr);
     test_certificate_for(&user, &fixture.net.ca, "skep://test/user/u");
-    end_open(&fixture.net, &fixture.net.client, &fixture.net.ca, &user, NULL);
+    end_open(&fixture.net, &fixture.net.client, &fixture.net.ca, &user, nullptr);
     server_fixture_connect(&fixture, &fixture.net.client, "");
     server_fixture_deploy(&fixture);
     static uint8_t input[SPAWN_INLINE_BYTES_MAX];
@@ -43,5 +43,5 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(work_over_the_memory_is_refused_with_what_to_do),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

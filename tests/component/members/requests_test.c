@@ -51,7 +51,7 @@ static void start(void (*before)(struct server_fixture *f))
     fixture = (struct server_fixture){};
     server_fixture_open(&fixture, section, before);
     test_certificate_for(&user_certificate, &fixture.net.ca, "skep://test/user/u");
-    end_open(&fixture.net, &fixture.net.client, &fixture.net.ca, &user_certificate, NULL);
+    end_open(&fixture.net, &fixture.net.client, &fixture.net.ca, &user_certificate, nullptr);
     server_fixture_connect(&fixture, &fixture.net.client, "");
 }
 
@@ -64,12 +64,12 @@ static int teardown(void **)
 
 static void the_leader_has_a_handler_for_every_row(void **)
 {
-    start(NULL);
+    start(nullptr);
     server_fixture_deploy(&fixture);
     for (size_t i = 0; i < countof(requests); i++) {
         const struct answer a = answer_to(requests[i]);
-        if (a.code == STATUS_NOT_LEADER || strstr(a.text, "no such question") != NULL ||
-            strstr(a.text, "no such action") != NULL) {
+        if (a.code == STATUS_NOT_LEADER || strstr(a.text, "no such question") != nullptr ||
+            strstr(a.text, "no such action") != nullptr) {
             fail_msg("%s: %s", a.request, a.text);
         }
     }
@@ -95,7 +95,7 @@ static void a_deploy_without_its_chunks_is_refused_with_a_code(void **)
 {
     static const char code[] = "upload_incomplete";
     const struct digest absent = {{1}};
-    start(NULL);
+    start(nullptr);
     server_fixture_deploy(&fixture);
     struct function_spec spec = server_fixture_spec(&absent, 4);
     struct message m = {.type = MESSAGE_DEPLOY, .deploy.spec = &spec}, got;
@@ -112,5 +112,5 @@ int main(void)
         cmocka_unit_test_teardown(a_follower_answers_only_cluster_timeout_and_stop, teardown),
         cmocka_unit_test_teardown(a_deploy_without_its_chunks_is_refused_with_a_code, teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

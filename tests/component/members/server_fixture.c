@@ -35,7 +35,7 @@ static void config_make(struct server_fixture *f, const char *section)
                         "data: %s/data\nca: %s/ca.pem\ncert: %s/cert.pem\nkey: %s/key.pem\n"
                         "ca_key: %s/%s\n%s",
                         f->folder, f->folder, f->folder, f->folder, f->folder,
-                        f->ca_key == NULL ? "ca.key" : f->ca_key, section);
+                        f->ca_key == nullptr ? "ca.key" : f->ca_key, section);
     struct errmsg msg = {.text = ""};
     struct status s =
         scheduler_config_parse("test", bytes_of(text, (size_t)size), &f->config, &msg);
@@ -58,7 +58,7 @@ static void on_fatal(void *, const char *why)
 void server_fixture_open(struct server_fixture *f, const char *section,
                          void (*before)(struct server_fixture *f))
 {
-    net_fixture_open(&f->net, NULL);
+    net_fixture_open(&f->net, nullptr);
     test_certificate_for(&f->certificate, &f->net.ca, "skep://test/scheduler/s2");
     (void)snprintf(f->folder, sizeof f->folder, "/tmp/skep-server.XXXXXX");
     assert_non_null(mkdtemp(f->folder));
@@ -66,7 +66,7 @@ void server_fixture_open(struct server_fixture *f, const char *section,
     server_fixture_file(f, "cert.pem", f->certificate.pem);
     server_fixture_file(f, "key.pem", f->certificate.key_pem);
     server_fixture_file(f, "ca.key", f->net.ca.key_pem);
-    if (before != NULL) {
+    if (before != nullptr) {
         before(f);
     }
     config_make(f, section);
@@ -105,10 +105,11 @@ const struct message *server_fixture_last(struct server_fixture *f, const struct
     const struct buffer *b = &e->last_message;
     arena_reset(&f->arena);
     return b->size > 0 &&
-                   status_is_ok(message_decode(bytes_of(b->data, b->size), &f->arena, m, NULL)) &&
+                   status_is_ok(
+                       message_decode(bytes_of(b->data, b->size), &f->arena, m, nullptr)) &&
                    m->type == type
                ? m
-               : NULL;
+               : nullptr;
 }
 
 /* A member gets these all the time, so they would hide the message that a test awaits. */
@@ -117,7 +118,7 @@ static bool is_member_report(struct bytes message)
     struct arena a = {};
     struct message m;
     const bool report =
-        status_is_ok(message_decode(message, &a, &m, NULL)) && m.type == MESSAGE_MEMBER_REPORT;
+        status_is_ok(message_decode(message, &a, &m, nullptr)) && m.type == MESSAGE_MEMBER_REPORT;
     arena_close(&a);
     return report;
 }
@@ -140,9 +141,9 @@ void server_fixture_connect(struct server_fixture *f, struct end *e, const char 
     const struct identity expect = {.role = ROLE_SCHEDULER};
     (void)snprintf(to, sizeof to, "127.0.0.1:%u", server_port(f->server));
     e->ignores = is_member_report;
-    assert_true(status_is_ok(link_hub_dial(e->hub, to, &expect, 1, NULL)));
+    assert_true(status_is_ok(link_hub_dial(e->hub, to, &expect, 1, nullptr)));
     struct message m;
-    RUN_UNTIL(&f->net, server_fixture_last(f, e, MESSAGE_HELLO, &m) != NULL);
+    RUN_UNTIL(&f->net, server_fixture_last(f, e, MESSAGE_HELLO, &m) != nullptr);
     server_fixture_hello(e, version_own.max, address);
 }
 
@@ -151,7 +152,7 @@ void server_fixture_ask(struct server_fixture *f, struct message *m, enum messag
 {
     m->request = ++f->request;
     server_fixture_send(&f->net.client, m);
-    RUN_UNTIL(&f->net, server_fixture_last(f, &f->net.client, type, answer) != NULL &&
+    RUN_UNTIL(&f->net, server_fixture_last(f, &f->net.client, type, answer) != nullptr &&
                            answer->request == m->request);
 }
 

@@ -36,18 +36,18 @@ static void on_put(void *, const struct lane_put_tag *tag, bool stored)
 static int setup(void **)
 {
     f = (struct server_fixture){};
-    user = (__typeof__(user)){.puts = NULL};
+    user = (__typeof__(user)){.puts = nullptr};
     server_fixture_open(&f,
                         "raft: {ballast: 0B, free_min: 0B}\n"
                         "peers:\n  - {id: s2, address: \"127.0.0.1:7402\"}\n",
-                        NULL);
+                        nullptr);
     test_certificate_for(&user.certificate, &f.net.ca, "skep://test/user/u");
-    end_open(&f.net, &f.net.client, &f.net.ca, &user.certificate, NULL);
+    end_open(&f.net, &f.net.client, &f.net.ca, &user.certificate, nullptr);
     server_fixture_connect(&f, &f.net.client, "");
     server_fixture_deploy(&f);
     (void)snprintf(user.address, sizeof user.address, "127.0.0.1:%u", server_port(f.server));
-    user.puts = lane_puts_open(&f.net.loop, f.net.client.hub, on_put, NULL);
-    return user.puts == NULL;
+    user.puts = lane_puts_open(&f.net.loop, f.net.client.hub, on_put, nullptr);
+    return user.puts == nullptr;
 }
 
 static int teardown(void **)
@@ -150,10 +150,11 @@ static void a_ticket_serves_only_its_holder(void **)
     struct upload_tickets *all = f.server->upload_tickets;
     for (size_t i = 0; i < 2; i++) {
         assert_false(upload_tickets_held_by(all, &others[i]));
-        assert_int_equal(upload_tickets_charge(all, &others[i], &ticket, 1, NULL).code,
+        assert_int_equal(upload_tickets_charge(all, &others[i], &ticket, 1, nullptr).code,
                          STATUS_DENIED);
     }
-    assert_int_equal(upload_tickets_charge(all, &user_identity, &ticket, 1, NULL).code, STATUS_OK);
+    assert_int_equal(upload_tickets_charge(all, &user_identity, &ticket, 1, nullptr).code,
+                     STATUS_OK);
 }
 
 static void bytes_with_another_digest_are_not_stored(void **)
@@ -206,13 +207,13 @@ static void getter_run(void *data)
     const struct lane_target target = {
         .address = user.address, .expect = {.role = ROLE_SCHEDULER}, .silence_ms = FIXTURE_WAIT_MS};
     const struct lane_request get = {.kind = LANE_GET_STORED, .chunk = r->chunk};
-    struct lane *l = NULL;
+    struct lane *l = nullptr;
     struct lane_answer answer;
     struct buffer chunk = {};
-    r->dialled = lane_dial(&l, r->lanes, &target, NULL);
+    r->dialled = lane_dial(&l, r->lanes, &target, nullptr);
     if (status_is_ok(r->dialled) &&
-        status_is_ok(lane_request_write(l, &get, bytes_of(NULL, 0), NULL))) {
-        r->read = lane_answer_read(l, &answer, &chunk, NULL);
+        status_is_ok(lane_request_write(l, &get, bytes_of(nullptr, 0), nullptr))) {
+        r->read = lane_answer_read(l, &answer, &chunk, nullptr);
     }
     buffer_close(&chunk);
     lane_close(l);
@@ -268,5 +269,5 @@ int main(void)
         TEST(a_user_reads_no_chunk_on_a_lane),
         TEST(abandoned_chunks_fail_and_later_chunks_are_stored),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -49,7 +49,7 @@ static void vote_ask_answered(struct server_fixture *f)
 {
     struct message m;
     vote_ask(f);
-    RUN_UNTIL(&f->net, last(f, MESSAGE_RAFT, &m) != NULL);
+    RUN_UNTIL(&f->net, last(f, MESSAGE_RAFT, &m) != nullptr);
     assert_true(m.raft.data.size > 1);
     assert_int_equal(m.raft.data.data[1], VOTE_RESULT_TYPE);
 }
@@ -61,13 +61,13 @@ static unsigned long metric(struct server_fixture *f, const char *name)
     char line[96];
     const struct message query = {.type = MESSAGE_METRICS_QUERY, .request = ++f->request};
     server_fixture_send(&f->net.server, &query);
-    RUN_UNTIL(&f->net, last(f, MESSAGE_METRICS_TEXT, &m) != NULL && m.request == f->request);
+    RUN_UNTIL(&f->net, last(f, MESSAGE_METRICS_TEXT, &m) != nullptr && m.request == f->request);
     char *text = mem_must(mem_zalloc(m.metrics_text.text.size + 1, 1));
     memcpy(text, m.metrics_text.text.data, m.metrics_text.text.size);
     (void)snprintf(line, sizeof line, "\n%s ", name);
     const char *at = strstr(text, line);
     assert_non_null(at);
-    unsigned long value = strtoul(at + strlen(line), NULL, 10);
+    unsigned long value = strtoul(at + strlen(line), nullptr, 10);
     mem_free(text);
     return value;
 }
@@ -75,7 +75,7 @@ static unsigned long metric(struct server_fixture *f, const char *name)
 static int setup_as(void **state, const char *section)
 {
     struct server_fixture *f = mem_must(mem_zalloc(1, sizeof *f));
-    server_fixture_open(f, section, NULL);
+    server_fixture_open(f, section, nullptr);
     link_hub_unlisten(f->net.server.hub); /* s2 would dial s1 back, and s1 tracks one link. */
     *state = f;
     return 0;
@@ -140,7 +140,7 @@ static void stranger_comes(struct server_fixture *f, unsigned number)
     const struct message question = {.type = MESSAGE_METRICS_QUERY, .request = 1};
     (void)snprintf(uri, sizeof uri, "skep://test/scheduler/x%u", number);
     test_certificate_for(&c, &f->net.ca, uri);
-    end_open(&f->net, e, &f->net.ca, &c, NULL);
+    end_open(&f->net, e, &f->net.ca, &c, nullptr);
     server_fixture_connect(f, e, "127.0.0.1:1");
     server_fixture_send(e, &question);
     RUN_UNTIL(&f->net, e->messages == 2);
@@ -182,7 +182,7 @@ static void a_refused_version_does_not_keep_a_founder_waiting(void **state)
                                   .cluster_count = 1}};
     server_fixture_connect(f, &f->net.server, f->net.address);
     server_fixture_send(&f->net.server, &m);
-    RUN_UNTIL(&f->net, last(f, MESSAGE_REPLY, &m) != NULL);
+    RUN_UNTIL(&f->net, last(f, MESSAGE_REPLY, &m) != nullptr);
     assert_non_null(strstr(m.reply.message, "upgrade scheduler s1 first"));
     assert_int_equal(f->server->origin.record.cluster.kind, CLUSTER_ID_PROPOSED);
 }
@@ -195,7 +195,7 @@ static void a_scheduler_that_names_no_cluster_is_foreign(void **state)
         .hello = {.version_min = VERSION_OLDEST, .version_max = VERSION_LATEST}};
     server_fixture_connect(f, &f->net.server, f->net.address);
     server_fixture_send(&f->net.server, &m);
-    RUN_UNTIL(&f->net, f->server->foreign != NULL);
+    RUN_UNTIL(&f->net, f->server->foreign != nullptr);
     assert_int_equal(f->server->origin.record.cluster.kind, CLUSTER_ID_PROPOSED);
 }
 
@@ -215,5 +215,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_scheduler_that_names_no_cluster_is_foreign, setup_founder,
                                         teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

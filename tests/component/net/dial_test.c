@@ -23,7 +23,7 @@ static int fixture_setup(void **state)
 {
     struct net_fixture *f = calloc(1, sizeof *f);
     assert_non_null(f);
-    net_fixture_open(f, NULL);
+    net_fixture_open(f, nullptr);
     const struct link_limits limits = {.redial_ms_min = 10, .redial_ms_max = 20};
     end_open(f, &f->client, &f->ca, &f->client_certificate, &limits);
     *state = f;
@@ -43,14 +43,14 @@ static void dial(struct net_fixture *f, const char *host, uint64_t tag)
     const struct identity expect = {.role = ROLE_SCHEDULER};
     char address[64];
     (void)snprintf(address, sizeof address, "%s:%u", host, f->port);
-    assert_true(status_is_ok(link_hub_dial(f->client.hub, address, &expect, tag, NULL)));
+    assert_true(status_is_ok(link_hub_dial(f->client.hub, address, &expect, tag, nullptr)));
 }
 
 static int address_of(const char *host, const struct addrinfo *hints, struct addrinfo **out)
 {
     struct addrinfo plain = *hints;
     plain.ai_flags = AI_NUMERICHOST;
-    return getaddrinfo(host, NULL, &plain, out);
+    return getaddrinfo(host, nullptr, &plain, out);
 }
 
 static int answer_two(const char *, const char *, const struct addrinfo *hints,
@@ -188,5 +188,5 @@ int main(void)
         WITH_FIXTURE(an_unknown_name_is_told_from_a_failure),
         cmocka_unit_test(an_ip_address_needs_no_name_server),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

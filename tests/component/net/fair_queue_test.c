@@ -68,7 +68,7 @@ size_t link_backlog_bytes(struct link *)
 
 bool link_is_open(const struct link *l)
 {
-    return l != NULL;
+    return l != nullptr;
 }
 
 uint64_t link_queued_bytes(const struct link *l)
@@ -100,7 +100,7 @@ static int setup(void **)
 static int teardown(void **)
 {
     fair_queue_close(&queue);
-    return pool.bytes != 0 || pool.nodes != NULL;
+    return pool.bytes != 0 || pool.nodes != nullptr;
 }
 
 static struct bytes message_of(char letter, size_t size)
@@ -182,7 +182,7 @@ static void a_token_overtakes_other_calls_but_not_its_own(void **)
     put_all(lane("f", 1, 1), "abc", TURN);
     batch();
     put_all(lane("f", 1, 2), "T", SMALL);
-    put_all(lane(NULL, 1, 1), "d", SMALL);
+    put_all(lane(nullptr, 1, 1), "d", SMALL);
     assert_string_equal(sent, "aT");
     assert_string_equal(drain(), "aTbcd");
 }
@@ -355,5 +355,5 @@ int main(void)
         TEST(a_refused_message_changes_nothing),
         TEST(the_metrics_of_one_namespace_stop_no_other_namespace),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

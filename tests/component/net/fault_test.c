@@ -78,7 +78,7 @@ static void a_cut_holds_both_directions_and_releases_them_in_order(void **state)
     RUN_UNTIL(f, f->client.messages == 2 && f->server.messages == 2);
     assert_memory_equal(f->server.last_message.data, "c", 1);
     assert_memory_equal(f->client.last_message.data, "d", 1);
-    RUN_UNTIL(f, f->client.last->hold == NULL && link_queued_bytes(f->client.last) == 0);
+    RUN_UNTIL(f, f->client.last->hold == nullptr && link_queued_bytes(f->client.last) == 0);
     assert_int_equal(f->client.closes + f->server.closes, 0);
 }
 
@@ -209,5 +209,5 @@ int main(void)
         WITH_FIXTURE(a_recall_reaches_a_link_that_never_opened),
         WITH_FIXTURE(a_recall_of_everything_spares_later_faults),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -64,10 +64,10 @@ static void frames_are_read_from_pieces_of_any_size(void **)
             frame_reader_feed(&r, bytes_of(piece, n));
             struct frame f;
             bool got;
-            assert_true(status_is_ok(frame_reader_next(&r, &f, &got, NULL)));
+            assert_true(status_is_ok(frame_reader_next(&r, &f, &got, nullptr)));
             while (got) {
                 check_frame(&f, frames++);
-                assert_true(status_is_ok(frame_reader_next(&r, &f, &got, NULL)));
+                assert_true(status_is_ok(frame_reader_next(&r, &f, &got, nullptr)));
             }
             free(piece);
         }
@@ -118,7 +118,7 @@ static enum status_code feed(struct frame_reader *r, enum frame_kind kind, char 
     frame_header_encode(wire, kind, size, r->sequence + 1);
     memset(wire + FRAME_HEADER_BYTES, letter, size);
     frame_reader_feed(r, bytes_of(wire, FRAME_HEADER_BYTES + size));
-    const struct status s = frame_reader_next(r, out, &got, NULL);
+    const struct status s = frame_reader_next(r, out, &got, nullptr);
     out->kind = got ? out->kind : FRAME_PIECE;
     return s.code;
 }
@@ -161,7 +161,7 @@ static void an_announced_length_takes_no_memory(void **)
     frame_header_encode(header, FRAME_DATA, 64 << 20, 1);
     frame_reader_init(&r, 64 << 20);
     frame_reader_feed(&r, bytes_of(header, sizeof header));
-    assert_true(status_is_ok(frame_reader_next(&r, &f, &got, NULL)));
+    assert_true(status_is_ok(frame_reader_next(&r, &f, &got, nullptr)));
     assert_false(got);
     assert_true(r.partial.capacity <= 4096);
     frame_reader_close(&r);
@@ -177,7 +177,7 @@ static void reading_survives_oom(void **)
     frame_reader_init(&r, PAYLOAD_MAX);
     frame_reader_feed(&r, bytes_of(stream, 8));
     mem_fault(0, 1);
-    struct status s = frame_reader_next(&r, &f, &got, NULL);
+    struct status s = frame_reader_next(&r, &f, &got, nullptr);
     assert_int_equal(mem_fault_clear(), 1);
     assert_int_equal(s.code, STATUS_NOMEM);
     frame_reader_close(&r);
@@ -194,5 +194,5 @@ int main(void)
         cmocka_unit_test(an_announced_length_takes_no_memory),
         cmocka_unit_test(reading_survives_oom),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

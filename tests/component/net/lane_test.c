@@ -40,14 +40,14 @@ static bool admits(void *data, const struct identity *peer)
 static struct status request_serve(struct rig *r, struct lane *l, struct buffer *chunk)
 {
     struct lane_request request;
-    TRY(lane_request_read(l, &request, chunk, NULL));
+    TRY(lane_request_read(l, &request, chunk, nullptr));
     if (request.offset == UNANSWERED_OFFSET) {
         r->unanswered++;
         return status_ok();
     }
     if (request.offset == REFUSED_OFFSET) {
         return lane_answer_write(l, STATUS_NOT_FOUND, LANE_WAIT_OWN, bytes_of("no\033such", 7),
-                                 NULL);
+                                 nullptr);
     }
     if (request.kind != LANE_PUT) {
         chunk->size = 0;
@@ -55,7 +55,7 @@ static struct status request_serve(struct rig *r, struct lane *l, struct buffer 
         pattern_fill(chunk->data, request.size, (uint32_t)request.offset);
     }
     return lane_answer_write(l, STATUS_OK, LANE_WAIT_NONE, bytes_of(chunk->data, request.size),
-                             NULL);
+                             nullptr);
 }
 
 static void serve(void *data, struct lane *l)
@@ -76,8 +76,8 @@ static int setup_without_service(void **state)
 {
     struct rig *r = calloc(1, sizeof *r);
     assert_non_null(r);
-    net_fixture_open(&r->f, NULL);
-    end_open(&r->f, &r->f.client, &r->f.ca, &r->f.client_certificate, NULL);
+    net_fixture_open(&r->f, nullptr);
+    end_open(&r->f, &r->f.client, &r->f.ca, &r->f.client_certificate, nullptr);
     r->lanes = link_hub_lanes(r->f.client.hub);
     r->target = (struct lane_target){.address = r->f.address,
                                      .expect = {.role = ROLE_SCHEDULER, .name = {"s1"}},
@@ -114,20 +114,20 @@ static void *step_run(void *data)
     struct rig *r = data;
     r->result = r->step(r);
     r->is_done = true;
-    return NULL;
+    return nullptr;
 }
 
 static void step_start(struct rig *r, struct status (*step)(struct rig *r))
 {
     r->step = step;
     r->is_done = false;
-    assert_int_equal(pthread_create(&r->thread, NULL, step_run, r), 0);
+    assert_int_equal(pthread_create(&r->thread, nullptr, step_run, r), 0);
 }
 
 static enum status_code step_finish(struct rig *r)
 {
     RUN_UNTIL(&r->f, r->is_done);
-    assert_int_equal(pthread_join(r->thread, NULL), 0);
+    assert_int_equal(pthread_join(r->thread, nullptr), 0);
     return r->result.code;
 }
 
@@ -145,7 +145,7 @@ static struct status dial(struct rig *r)
 static struct status ask(struct rig *r, uint64_t offset, uint32_t size)
 {
     const struct lane_request request = {.kind = LANE_GET_STORED, .size = size, .offset = offset};
-    return lane_request_write(r->lane, &request, bytes_of(NULL, 0), &r->msg);
+    return lane_request_write(r->lane, &request, bytes_of(nullptr, 0), &r->msg);
 }
 
 static struct status pattern_expect(struct rig *r, uint32_t seed, uint32_t size)
@@ -347,7 +347,7 @@ static void a_peer_has_a_bounded_number_of_lanes(void **state)
         assert_int_equal(step(r, dial), STATUS_OK);
         open[i] = r->lane;
     }
-    r->lane = NULL;
+    r->lane = nullptr;
     assert_int_equal(step(r, dial), STATUS_UNSUPPORTED);
     assert_string_equal(r->msg.text, "scheduler s1 offers no lane: too many lanes are open");
     assert_int_equal(link_hub_stats(r->f.server.hub).refused_limit, 1);
@@ -366,9 +366,9 @@ static void names_and_ipv6_addresses_are_dialled(void **state)
     (void)snprintf(address, sizeof address, "localhost:%u", r->f.port);
     assert_int_equal(step(r, dial), STATUS_OK);
     lane_close(r->lane);
-    r->lane = NULL;
+    r->lane = nullptr;
     uint16_t port = 0;
-    if (!status_is_ok(link_hub_listen(r->f.server.hub, "[::1]:0", &port, NULL))) {
+    if (!status_is_ok(link_hub_listen(r->f.server.hub, "[::1]:0", &port, nullptr))) {
         return; /* This machine has no IPv6. */
     }
     (void)snprintf(address, sizeof address, "[::1]:%u", port);
@@ -399,5 +399,5 @@ int main(void)
         TEST(a_peer_has_a_bounded_number_of_lanes),
         TEST(names_and_ipv6_addresses_are_dialled),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -36,7 +36,7 @@ static int fixture_setup(void **state)
     assert_int_equal(setrlimit(RLIMIT_NOFILE, &files_max), 0);
     struct net_fixture *f = calloc(1, sizeof *f);
     assert_non_null(f);
-    net_fixture_open(f, NULL);
+    net_fixture_open(f, nullptr);
     *state = f;
     return 0;
 }
@@ -52,7 +52,7 @@ static int fixture_teardown(void **state)
 static void open_tells_each_side_who_the_other_is(void **state)
 {
     struct net_fixture *f = *state;
-    net_fixture_dial(f, NULL);
+    net_fixture_dial(f, nullptr);
     assert_int_equal(f->client.last_peer.role, ROLE_SCHEDULER);
     assert_string_equal(f->client.last_peer.name.text, "s1");
     assert_string_equal(f->server.last_peer.cluster.text, "test");
@@ -70,7 +70,7 @@ static void open_tells_each_side_who_the_other_is(void **state)
 static void one_that_is_revoked_after_the_handshake_does_not_open(void **state)
 {
     struct net_fixture *f = *state;
-    end_open(f, &f->client, &f->ca, &f->client_certificate, NULL);
+    end_open(f, &f->client, &f->ca, &f->client_certificate, nullptr);
     f->server.refuse_later = true;
     end_dial(&f->client);
     RUN_UNTIL(f, f->server.opens > 0 || link_hub_stats(f->server.hub).refused_revoked > 0);
@@ -80,7 +80,7 @@ static void one_that_is_revoked_after_the_handshake_does_not_open(void **state)
 static void a_message_arrives_whole_and_comes_back(void **state)
 {
     struct net_fixture *f = *state;
-    net_fixture_dial(f, NULL);
+    net_fixture_dial(f, nullptr);
     f->server.echo = true;
     const struct bytes parts[] = {bytes_of("hello ", 6), bytes_of("", 0), bytes_of("bees", 4)};
     assert_true(status_is_ok(link_send(f->client.last, parts, 3)));
@@ -92,8 +92,8 @@ static void a_message_arrives_whole_and_comes_back(void **state)
 static void an_empty_message_arrives(void **state)
 {
     struct net_fixture *f = *state;
-    net_fixture_dial(f, NULL);
-    end_send(&f->client, NULL, 0);
+    net_fixture_dial(f, nullptr);
+    end_send(&f->client, nullptr, 0);
     RUN_UNTIL(f, f->server.messages == 1);
     assert_int_equal(f->server.last_message.size, 0);
 }
@@ -101,7 +101,7 @@ static void an_empty_message_arrives(void **state)
 static void an_open_link_watches_its_own_socket_and_posts_no_receive(void **state)
 {
     struct net_fixture *f = *state;
-    net_fixture_dial(f, NULL);
+    net_fixture_dial(f, nullptr);
     fixture_ping(f);
     assert_true(f->client.last->watch.open && f->server.last->watch.open);
     assert_false(f->client.last->recv_busy || f->server.last->recv_busy);
@@ -114,7 +114,7 @@ static void an_open_link_watches_its_own_socket_and_posts_no_receive(void **stat
 static void a_watch_that_finds_nothing_waits_for_a_letter_once(void **state)
 {
     struct net_fixture *f = *state;
-    net_fixture_dial(f, NULL);
+    net_fixture_dial(f, nullptr);
     fixture_ping(f);
     struct link *l = f->server.last;
     while (!l->recv_busy) { /* A heartbeat may be there. */
@@ -130,7 +130,7 @@ static void a_watch_that_finds_nothing_waits_for_a_letter_once(void **state)
 static void bytes_that_wait_for_the_loop_count_as_heard(void **state)
 {
     struct net_fixture *f = *state;
-    net_fixture_dial(f, NULL);
+    net_fixture_dial(f, nullptr);
     fixture_ping(f);
     struct link *l = f->server.last;
     end_send(&f->client, "x", 1);
@@ -154,7 +154,7 @@ static void send_pattern(struct end *e, size_t size, uint32_t seed)
 static void frames_of_every_size_arrive_in_order_both_ways(void **state)
 {
     struct net_fixture *f = *state;
-    net_fixture_dial(f, NULL);
+    net_fixture_dial(f, nullptr);
     f->server.verify = true;
     f->client.verify = true;
     f->server.echo = true;
@@ -173,7 +173,7 @@ static void frames_of_every_size_arrive_in_order_both_ways(void **state)
 static void many_small_messages_arrive(void **state)
 {
     struct net_fixture *f = *state;
-    net_fixture_dial(f, NULL);
+    net_fixture_dial(f, nullptr);
     f->server.verify = true;
     f->server.echo = true;
     f->client.verify = true;
@@ -188,7 +188,7 @@ static void many_small_messages_arrive(void **state)
 static void a_message_over_the_frame_limit_is_refused_by_send(void **state)
 {
     struct net_fixture *f = *state;
-    net_fixture_dial(f, NULL);
+    net_fixture_dial(f, nullptr);
     uint8_t *data = calloc(1, LINK_FRAME_BYTES_MAX + 1);
     assert_non_null(data);
     const struct bytes over = bytes_of(data, LINK_FRAME_BYTES_MAX + 1);
@@ -223,7 +223,7 @@ static void a_full_send_queue_answers_limit_and_queues_nothing(void **state)
 static void send_survives_oom(void **state)
 {
     struct net_fixture *f = *state;
-    net_fixture_dial(f, NULL);
+    net_fixture_dial(f, nullptr);
     static uint8_t data[1 << 20];
     const struct bytes part = bytes_of(data, sizeof data);
     mem_fault(0, 1);
@@ -239,7 +239,7 @@ static void send_survives_oom(void **state)
 static void close_with_flush_delivers_what_was_queued(void **state)
 {
     struct net_fixture *f = *state;
-    net_fixture_dial(f, NULL);
+    net_fixture_dial(f, nullptr);
     f->server.verify = true;
     for (uint32_t i = 0; i < 40; i++) {
         send_pattern(&f->client, 200000, i);
@@ -259,7 +259,7 @@ static void close_with_flush_delivers_what_was_queued(void **state)
 static void close_without_flush_is_noticed_by_both(void **state)
 {
     struct net_fixture *f = *state;
-    net_fixture_dial(f, NULL);
+    net_fixture_dial(f, nullptr);
     link_close(f->server.last, false, "enough");
     assert_int_equal(f->server.closes, 0);
     RUN_UNTIL(f, f->server.closes == 1 && f->client.closes == 1);
@@ -270,7 +270,7 @@ static void close_without_flush_is_noticed_by_both(void **state)
 static void a_dialer_connects_again_after_a_close(void **state)
 {
     struct net_fixture *f = *state;
-    net_fixture_dial(f, NULL);
+    net_fixture_dial(f, nullptr);
     for (unsigned round = 2; round < 5; round++) {
         link_close(f->server.last, false, "again");
         RUN_UNTIL(f, f->client.opens == round && f->server.opens == round);
@@ -282,7 +282,7 @@ static void a_dialer_connects_again_after_a_close(void **state)
 static void undial_closes_the_connection_and_stays_away(void **state)
 {
     struct net_fixture *f = *state;
-    net_fixture_dial(f, NULL);
+    net_fixture_dial(f, nullptr);
     link_hub_undial(f->client.hub, f->address, 8);
     assert_non_null(f->client.last);
     link_hub_undial(f->client.hub, f->address, 7);
@@ -304,8 +304,8 @@ static void a_dialer_waits_for_a_listener_that_comes_later(void **state)
     RUN_UNTIL(f, f->client.dial_failures >= 3);
     assert_string_equal(f->client.last_reason, "connection refused");
     assert_int_equal(f->client.last_why, STATUS_UNAVAILABLE);
-    end_open(f, &f->server, &f->ca, &f->server_certificate, NULL);
-    assert_true(status_is_ok(link_hub_listen(f->server.hub, f->address, NULL, NULL)));
+    end_open(f, &f->server, &f->ca, &f->server_certificate, nullptr);
+    assert_true(status_is_ok(link_hub_listen(f->server.hub, f->address, nullptr, nullptr)));
     RUN_UNTIL(f, f->client.opens == 1);
 }
 
@@ -362,7 +362,7 @@ static void a_dialer_gives_up_on_a_host_that_speaks_no_tls(void **state)
 static void on_late_prepare(uv_prepare_t *handle)
 {
     struct net_fixture *f = handle->data;
-    if (f->client.last != NULL) {
+    if (f->client.last != nullptr) {
         end_send(&f->client, "late", 4);
         assert_int_equal(uv_prepare_stop(handle), 0);
     }
@@ -370,7 +370,7 @@ static void on_late_prepare(uv_prepare_t *handle)
 
 static void on_late_closed(uv_handle_t *handle)
 {
-    handle->data = NULL;
+    handle->data = nullptr;
 }
 
 /* ... sends when the link has already looked: the loop must not sleep on it. */
@@ -382,7 +382,7 @@ static void a_send_just_before_the_loop_sleeps_leaves_at_once(void **state)
         .handshake_ms = 90000, .heartbeat_ms = 90000, .dead_ms = 180000};
     end_close(&f->server);
     end_open(f, &f->server, &f->ca, &f->server_certificate, &limits);
-    assert_true(status_is_ok(link_hub_listen(f->server.hub, f->address, NULL, NULL)));
+    assert_true(status_is_ok(link_hub_listen(f->server.hub, f->address, nullptr, nullptr)));
     /* libuv runs the handle that was started first last. */
     uv_prepare_t late;
     assert_int_equal(uv_prepare_init(&f->loop, &late), 0);
@@ -397,13 +397,13 @@ static void a_send_just_before_the_loop_sleeps_leaves_at_once(void **state)
     }
     fixture_deadline_stop(f);
     uv_close((uv_handle_t *)&late, on_late_closed);
-    RUN_UNTIL(f, late.data == NULL);
+    RUN_UNTIL(f, late.data == nullptr);
 }
 
 static void parting_words_are_safe_to_print(void **state)
 {
     struct net_fixture *f = *state;
-    net_fixture_dial(f, NULL);
+    net_fixture_dial(f, nullptr);
     link_close(f->client.last, true, "bye\x1b[2J\n\xff");
     RUN_UNTIL(f, f->server.closes == 1);
     assert_string_equal(f->server.last_reason, "closed by the peer: bye?[2J??");
@@ -413,11 +413,13 @@ static void listening_twice_on_one_address_is_told(void **state)
 {
     struct net_fixture *f = *state;
     struct errmsg msg = {};
-    struct status s = link_hub_listen(f->server.hub, f->address, NULL, &msg);
+    struct status s = link_hub_listen(f->server.hub, f->address, nullptr, &msg);
     assert_int_equal(s.code, STATUS_EXISTS);
     assert_non_null(strstr(msg.text, "address already in use"));
-    assert_int_equal(link_hub_listen(f->server.hub, "nonsense", NULL, &msg).code, STATUS_INVALID);
-    assert_int_equal(link_hub_dial(f->server.hub, "nonsense", NULL, 0, &msg).code, STATUS_INVALID);
+    assert_int_equal(link_hub_listen(f->server.hub, "nonsense", nullptr, &msg).code,
+                     STATUS_INVALID);
+    assert_int_equal(link_hub_dial(f->server.hub, "nonsense", nullptr, 0, &msg).code,
+                     STATUS_INVALID);
 }
 
 static void a_key_of_another_certificate_is_told(void **state)
@@ -431,19 +433,19 @@ static void a_key_of_another_certificate_is_told(void **state)
     mixed = test_identity(&f->ca, &f->server_certificate);
     mixed.ca_pem = "nonsense";
     assert_int_equal(link_hub_renew(f->server.hub, &mixed, &msg).code, STATUS_INVALID);
-    net_fixture_dial(f, NULL);
+    net_fixture_dial(f, nullptr);
 }
 
 static void renew_serves_new_connections_and_disturbs_no_old_one(void **state)
 {
     struct net_fixture *f = *state;
-    net_fixture_dial(f, NULL);
+    net_fixture_dial(f, nullptr);
     char old_serial[SERIAL_STRING_BYTES];
     memcpy(old_serial, f->client.last_peer.serial, sizeof old_serial);
     struct test_certificate fresh;
     test_certificate_for(&fresh, &f->ca, "skep://test/scheduler/s1");
     const struct tls_identity texts = test_identity(&f->ca, &fresh);
-    assert_true(status_is_ok(link_hub_renew(f->server.hub, &texts, NULL)));
+    assert_true(status_is_ok(link_hub_renew(f->server.hub, &texts, nullptr)));
     f->server.echo = true;
     end_send(&f->client, "still here", 10);
     RUN_UNTIL(f, f->client.messages == 1);
@@ -458,7 +460,7 @@ static void renew_serves_new_connections_and_disturbs_no_old_one(void **state)
 static int found_without_ipv4(void)
 {
     const struct addrinfo hints = {.ai_flags = AI_ADDRCONFIG, .ai_socktype = SOCK_STREAM};
-    struct addrinfo *found = NULL;
+    struct addrinfo *found = nullptr;
     if (unshare(CLONE_NEWNET) != 0 ||
         system("ip link set lo up && ip addr add 2001:db8::1/64 dev lo") != 0) {
         return 1;
@@ -504,7 +506,7 @@ static void only_the_link_to_the_leader_outlasts_a_short_silence(void **state)
         .heartbeat_ms = 90000, .dead_ms = 60000, .patient_ms = 600000};
     end_close(&f->server);
     end_open(f, &f->server, &f->ca, &f->server_certificate, &limits);
-    assert_true(status_is_ok(link_hub_listen(f->server.hub, f->address, NULL, NULL)));
+    assert_true(status_is_ok(link_hub_listen(f->server.hub, f->address, nullptr, nullptr)));
     net_fixture_dial(f, &limits);
     assert_int_equal(hub_dead_ms(f->client.last), limits.dead_ms);
     link_follow(f->client.last);
@@ -530,11 +532,11 @@ static void a_pause_of_our_own_loop_closes_nothing(void **state)
     const struct link_limits limits = {.heartbeat_ms = 50, .dead_ms = 700};
     end_close(&f->server);
     end_open(f, &f->server, &f->ca, &f->server_certificate, &limits);
-    assert_true(status_is_ok(link_hub_listen(f->server.hub, f->address, NULL, NULL)));
+    assert_true(status_is_ok(link_hub_listen(f->server.hub, f->address, nullptr, nullptr)));
     net_fixture_dial(f, &limits);
     const struct timespec pause = {.tv_sec = 1};
     /* lint: allow sleep-in-test: the pause is what is tested */
-    assert_int_equal(nanosleep(&pause, NULL), 0);
+    assert_int_equal(nanosleep(&pause, nullptr), 0);
     uint64_t before = link_hub_stats(f->server.hub).frames_received;
     RUN_UNTIL(f, link_hub_stats(f->server.hub).frames_received >= before + 3);
     assert_int_equal(f->server.closes + f->client.closes, 0);
@@ -543,7 +545,7 @@ static void a_pause_of_our_own_loop_closes_nothing(void **state)
 static void each_visits_the_open_links_and_may_close_them(void **state)
 {
     struct net_fixture *f = *state;
-    net_fixture_dial(f, NULL);
+    net_fixture_dial(f, nullptr);
     unsigned visits = 0;
     link_hub_each(f->server.hub, visit_close, &visits);
     assert_int_equal(visits, 1);
@@ -553,7 +555,7 @@ static void each_visits_the_open_links_and_may_close_them(void **state)
 static void stats_count_what_happened(void **state)
 {
     struct net_fixture *f = *state;
-    net_fixture_dial(f, NULL);
+    net_fixture_dial(f, nullptr);
     end_send(&f->client, "12345678", 8);
     RUN_UNTIL(f, f->server.messages == 1);
     struct link_stats s = link_hub_stats(f->server.hub);
@@ -573,13 +575,13 @@ static void stats_count_what_happened(void **state)
 static void a_broken_listener_is_made_anew(void **state)
 {
     struct net_fixture *f = *state;
-    net_fixture_dial(f, NULL);
+    net_fixture_dial(f, nullptr);
     log_open("test", LOG_LEVEL_ERROR, LOG_FORMAT_KV, 2);
     nng_stream_listener *broken = f->server.hub->listeners->nng;
     nng_stream_listener_close(broken);
     end_close(&f->client);
-    net_fixture_dial(f, NULL);
-    assert_ptr_not_equal(f->server.hub->listeners, NULL);
+    net_fixture_dial(f, nullptr);
+    assert_ptr_not_equal(f->server.hub->listeners, nullptr);
     end_send(&f->client, "hi", 2);
     RUN_UNTIL(f, f->server.messages == 1);
 }
@@ -601,7 +603,7 @@ static void descriptors_may_run_out_and_come_back(void **state)
     struct net_fixture *f = *state;
     int held[HELD_MAX];
     unsigned count = 0;
-    end_open(f, &f->client, &f->ca, &f->client_certificate, NULL);
+    end_open(f, &f->client, &f->ca, &f->client_certificate, nullptr);
     int highest = dup(0);
     assert_true(highest >= 0);
     (void)close(highest);
@@ -624,7 +626,7 @@ static void descriptors_may_run_out_and_come_back(void **state)
         (void)close(held[--count]);
     }
     assert_int_equal(setrlimit(RLIMIT_NOFILE, &files_max), 0);
-    RUN_UNTIL(f, f->client.opens >= 1 && f->server.opens >= 1 && f->client.last != NULL);
+    RUN_UNTIL(f, f->client.opens >= 1 && f->server.opens >= 1 && f->client.last != nullptr);
 }
 
 static void an_ipv6_address_works(void **state)
@@ -636,14 +638,14 @@ static void an_ipv6_address_works(void **state)
         skip(); /* a machine without IPv6 */
     }
     (void)snprintf(f->address, sizeof f->address, "[::1]:%u", port);
-    net_fixture_dial(f, NULL);
+    net_fixture_dial(f, nullptr);
     assert_string_equal(link_address(f->client.last), f->address);
 }
 
 static void closing_the_hub_with_messages_in_flight_ends(void **state)
 {
     struct net_fixture *f = *state;
-    net_fixture_dial(f, NULL);
+    net_fixture_dial(f, nullptr);
     f->server.echo = true;
     for (uint32_t i = 0; i < 50; i++) {
         send_pattern(&f->client, 100000, i);
@@ -657,10 +659,10 @@ static void closing_the_hub_with_messages_in_flight_ends(void **state)
 static void closing_a_hub_that_dials_nobody_ends(void **state)
 {
     struct net_fixture *f = *state;
-    end_open(f, &f->client, &f->ca, &f->client_certificate, NULL);
+    end_open(f, &f->client, &f->ca, &f->client_certificate, nullptr);
     const char *const nowhere[] = {"127.0.0.1:1", "127.0.0.1:2", "no-such-host.invalid:3"};
     for (size_t i = 0; i < countof(nowhere); i++) {
-        assert_true(status_is_ok(link_hub_dial(f->client.hub, nowhere[i], NULL, i, NULL)));
+        assert_true(status_is_ok(link_hub_dial(f->client.hub, nowhere[i], nullptr, i, nullptr)));
     }
     end_close(&f->client);
     assert_int_equal(f->client.opens, 0);
@@ -670,11 +672,11 @@ static void closing_a_hub_that_dials_nobody_ends(void **state)
 static void all_descriptors_are_cloexec(void **state)
 {
     struct net_fixture *f = *state;
-    net_fixture_dial(f, NULL);
+    net_fixture_dial(f, nullptr);
     DIR *dir = opendir("/proc/self/fd");
     assert_non_null(dir);
     unsigned sockets = 0;
-    for (struct dirent *d = readdir(dir); d != NULL; d = readdir(dir)) {
+    for (struct dirent *d = readdir(dir); d != nullptr; d = readdir(dir)) {
         char target[256] = "";
         ssize_t n = readlinkat(dirfd(dir), d->d_name, target, sizeof target - 1);
         if (n > 0 && strncmp(target, "socket:", 7) == 0) {
@@ -731,5 +733,5 @@ int main(int argc, char **argv)
         WITH_FIXTURE(closing_a_hub_that_dials_nobody_ends),
         WITH_FIXTURE(all_descriptors_are_cloexec),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

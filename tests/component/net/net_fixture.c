@@ -52,7 +52,7 @@ static void on_message(void *data, struct link *l, struct bytes payload)
 {
     struct end *e = data;
     assert_ptr_equal(link_data(l), e);
-    if (e->ignores != NULL && e->ignores(payload)) {
+    if (e->ignores != nullptr && e->ignores(payload)) {
         return;
     }
     e->messages++;
@@ -79,7 +79,7 @@ static void on_close(void *data, struct link *l, struct status why, const char *
     struct end *e = data;
     e->closes++;
     if (e->last == l) {
-        e->last = NULL;
+        e->last = nullptr;
     }
     note(e, why, reason);
 }
@@ -137,11 +137,11 @@ static void on_hub_closed(void *data)
 
 void end_close(struct end *e)
 {
-    if (e->hub != NULL) {
+    if (e->hub != nullptr) {
         link_hub_close(e->hub, on_hub_closed, e);
         RUN_UNTIL(e->f, e->closed);
         assert_int_equal(e->opens, e->closes);
-        e->hub = NULL;
+        e->hub = nullptr;
     }
     buffer_close(&e->last_message);
 }
@@ -231,8 +231,8 @@ void net_fixture_close(struct net_fixture *f)
 {
     end_close(&f->client);
     end_close(&f->server);
-    uv_close((uv_handle_t *)&f->deadline, NULL);
-    uv_close((uv_handle_t *)&f->tick, NULL);
+    uv_close((uv_handle_t *)&f->deadline, nullptr);
+    uv_close((uv_handle_t *)&f->tick, nullptr);
     (void)uv_run(&f->loop, UV_RUN_DEFAULT);
     assert_int_equal(uv_loop_close(&f->loop), 0);
     test_certificate_close(&f->client_certificate);

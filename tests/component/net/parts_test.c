@@ -35,7 +35,7 @@ static void *writer_main(void *arg)
     for (unsigned i = 0; i < LETTERS; i++) {
         mailbox_put(w->box, &w->letters[i].letter);
     }
-    return NULL;
+    return nullptr;
 }
 
 struct reading {
@@ -48,14 +48,14 @@ struct reading {
 static void on_wake(uv_async_t *wake)
 {
     struct reading *r = wake->data;
-    for (struct letter *l = mailbox_take(&r->box); l != NULL; l = l->next) {
+    for (struct letter *l = mailbox_take(&r->box); l != nullptr; l = l->next) {
         const struct numbered *n = (const struct numbered *)(const void *)l;
         r->in_order = r->in_order && n->number == r->next[n->writer];
         r->next[n->writer]++;
         r->total++;
     }
     if (r->total == WRITERS * LETTERS) {
-        uv_close((uv_handle_t *)wake, NULL);
+        uv_close((uv_handle_t *)wake, nullptr);
     }
 }
 
@@ -79,11 +79,11 @@ static void letters_of_many_threads_all_arrive_in_order(void **)
             writers[w].letters[i].writer = w;
             writers[w].letters[i].number = i;
         }
-        assert_int_equal(pthread_create(&threads[w], NULL, writer_main, &writers[w]), 0);
+        assert_int_equal(pthread_create(&threads[w], nullptr, writer_main, &writers[w]), 0);
     }
     assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
     for (unsigned w = 0; w < WRITERS; w++) {
-        assert_int_equal(pthread_join(threads[w], NULL), 0);
+        assert_int_equal(pthread_join(threads[w], nullptr), 0);
         free(writers[w].letters);
         assert_int_equal(r.next[w], LETTERS);
     }
@@ -112,7 +112,7 @@ static void deadlines_come_when_they_are_due(void **)
     for (int64_t now_ms = start_ms; d.count > 0; now_ms = deadlines_next(&d)) {
         assert_true(now_ms <= start_ms + 3 * HORIZON_MS);
         struct deadline *e;
-        while ((e = deadlines_take(&d, now_ms)) != NULL) {
+        while ((e = deadlines_take(&d, now_ms)) != nullptr) {
             int64_t due_ms = wanted_ms[e - many];
             if (now_ms < due_ms) {
                 deadline_put(&d, e, due_ms, now_ms);
@@ -244,5 +244,5 @@ int main(void)
         cmocka_unit_test(a_revoked_serial_takes_its_renewals_with_it),
         cmocka_unit_test(a_name_that_was_given_anew_is_one_familys),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -305,5 +305,5 @@ int main(void)
         cmocka_unit_test(a_peer_shows_one_certificate),
         cmocka_unit_test(a_changed_byte_ends_it_after_what_came_before),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -46,10 +46,11 @@ static struct message hear(void)
     const struct buffer *last = &net.server.last_message;
     unsigned before = net.server.messages;
     RUN_UNTIL(&net, net.server.messages > before);
-    assert_true(status_is_ok(message_decode(bytes_of(last->data, last->size), &arena, &m, NULL)));
+    assert_true(
+        status_is_ok(message_decode(bytes_of(last->data, last->size), &arena, &m, nullptr)));
     if (m.type == MESSAGE_FORWARD) {
         assert_string_equal(m.forward.credential, "token");
-        assert_true(status_is_ok(message_decode(m.forward.message, &arena, &m, NULL)));
+        assert_true(status_is_ok(message_decode(m.forward.message, &arena, &m, nullptr)));
     }
     return m;
 }
@@ -74,7 +75,7 @@ static void on_answer(struct upstream_request *e, const struct message *m)
 static void start(struct asker *a, const char *credential, const struct message *m)
 {
     *a = (struct asker){.upstream = {.credential = credential, .answered = on_answer, .data = a}};
-    assert_true(status_is_ok(upstream_request_start(all, &a->upstream, m, NULL)));
+    assert_true(status_is_ok(upstream_request_start(all, &a->upstream, m, nullptr)));
 }
 
 static struct message question_of(uint32_t wait_ms)
@@ -84,20 +85,20 @@ static struct message question_of(uint32_t wait_ms)
 
 static int setup(void **)
 {
-    net_fixture_open(&net, NULL);
+    net_fixture_open(&net, nullptr);
     test_certificate_for(&certificate, &net.ca, "skep://test/web/w1");
     const struct tls_identity own = test_identity(&net.ca, &certificate);
     char *address = net.address;
-    assert_true(status_is_ok(upstream_open(&all, &net.loop, &own, &address, 1, NULL)));
+    assert_true(status_is_ok(upstream_open(&all, &net.loop, &own, &address, 1, nullptr)));
     greet();
-    RUN_UNTIL(&net, upstream_obstacle(all) == NULL);
+    RUN_UNTIL(&net, upstream_obstacle(all) == nullptr);
     return 0;
 }
 
 static int teardown(void **)
 {
     upstream_close(all);
-    RUN_UNTIL(&net, net.server.last == NULL);
+    RUN_UNTIL(&net, net.server.last == nullptr);
     net_fixture_close(&net);
     test_certificate_close(&certificate);
     arena_close(&arena);
@@ -127,7 +128,7 @@ static void a_wait_that_is_over_asks_without_waiting(void **)
 {
     struct asker a;
     const struct message m = question_of(1);
-    start(&a, NULL, &m);
+    start(&a, nullptr, &m);
     uint64_t started_ms = uv_now(&net.loop);
     assert_int_equal(hear().outcome_query.wait_ms, 1);
     RUN_UNTIL(&net, uv_now(&net.loop) >= started_ms + 2);
@@ -143,12 +144,12 @@ static void an_expired_certificate_ends_all_but_a_call_that_was_let_in(void **)
     struct asker waits, follows, calls, late;
     const struct message question = question_of(WAIT_MS), call = {.type = MESSAGE_CALL};
     unsigned before = net.server.messages;
-    start(&waits, NULL, &question);
-    start(&follows, NULL, &(struct message){.type = MESSAGE_LOGS, .logs = {.follow = true}});
-    start(&calls, NULL, &call);
+    start(&waits, nullptr, &question);
+    start(&follows, nullptr, &(struct message){.type = MESSAGE_LOGS, .logs = {.follow = true}});
+    start(&calls, nullptr, &call);
     upstream_expire(all, "expired");
     assert_true(waits.stranger && follows.stranger);
-    start(&late, NULL, &call);
+    start(&late, nullptr, &call);
     assert_int_equal(late.answers, 0);
     RUN_UNTIL(&net, late.answers == 1 && net.server.messages >= before + 5);
     assert_true(late.stranger);
@@ -164,7 +165,8 @@ static void check_answer(enum status_code code)
     const struct buffer *last = &net.server.last_message;
     unsigned before = net.server.messages;
     RUN_UNTIL(&net, net.server.messages > before);
-    assert_true(status_is_ok(message_decode(bytes_of(last->data, last->size), &arena, &m, NULL)));
+    assert_true(
+        status_is_ok(message_decode(bytes_of(last->data, last->size), &arena, &m, nullptr)));
     assert_true(m.type == MESSAGE_FORWARD && m.forward.message.size == 0);
     say(&(struct message){.type = MESSAGE_REPLY, .request = m.request, .reply = {.code = code}});
 }
@@ -193,9 +195,9 @@ static void a_request_waits_for_a_scheduler_of_its_version(void **)
         .type = MESSAGE_HELLO,
         .hello = {.version_min = version_own.min, .version_max = version_own.min}});
     RUN_UNTIL(&net, upstream_leader_is_connected(all));
-    assert_true(status_is_ok(upstream_request_start(all, &later.upstream, &m, NULL)));
+    assert_true(status_is_ok(upstream_request_start(all, &later.upstream, &m, nullptr)));
     assert_null(later.upstream.to);
-    start(&usual, NULL, &m);
+    start(&usual, nullptr, &m);
     assert_int_equal(hear().request, usual.upstream.request);
     upstream_request_cancel(&usual.upstream);
     link_close(net.server.last, false, "it is upgraded");
@@ -215,5 +217,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(an_expired_certificate_ends_all_but_a_call_that_was_let_in,
                                         setup, teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -195,7 +195,7 @@ static void what_a_backup_still_reads_is_deleted_after_it(void **state)
 static void set_age(const struct node *n, const struct digest *d, time_t age_s)
 {
     char hex[DIGEST_STRING_BYTES], path[2 * PATH_BYTES];
-    const struct timespec then = {.tv_sec = time(NULL) - age_s};
+    const struct timespec then = {.tv_sec = time(nullptr) - age_s};
     const struct timespec times[2] = {then, then};
     digest_format(d, hex);
     (void)snprintf(path, sizeof path, "%s/%.2s/%s", n->path, hex, hex + 2);
@@ -374,5 +374,5 @@ int main(void)
         TEST(deletions_that_were_not_synced_stay_to_be_synced),
         TEST(a_payload_that_cannot_be_renamed_does_not_keep_others_away),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

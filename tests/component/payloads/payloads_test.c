@@ -19,7 +19,7 @@ static bool client_told(void *data)
 static bool put_twice(void *data)
 {
     const struct mail *mail = ((struct world *)data)->mails;
-    return mail != NULL && mail->next != NULL;
+    return mail != nullptr && mail->next != nullptr;
 }
 
 static bool not_mute(void *data)
@@ -621,7 +621,7 @@ static void bytes_that_are_not_the_payload_are_refused(void **state)
 
 static bool mail_waits(void *data)
 {
-    return ((struct world *)data)->mails != NULL;
+    return ((struct world *)data)->mails != nullptr;
 }
 
 static void a_busy_scheduler_is_asked_again(void **state)
@@ -920,5 +920,5 @@ int main(void)
         TEST(an_output_that_nobody_has_is_said),
         TEST(stopping_in_the_middle_of_everything_leaves_nothing),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

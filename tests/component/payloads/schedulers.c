@@ -158,7 +158,7 @@ static enum payloads_class env_class(void *, const char *function)
 {
     return strcmp(function, "phi") == 0
                ? PAYLOADS_SENSITIVE
-               : (strstr(function, "echo") != NULL ? PAYLOADS_ORDINARY : PAYLOADS_UNKNOWN);
+               : (strstr(function, "echo") != nullptr ? PAYLOADS_ORDINARY : PAYLOADS_UNKNOWN);
 }
 
 static bool env_sensitive(void *, struct id128 invocation)
@@ -257,18 +257,18 @@ void node_start(struct node *n)
 static void on_closed(void *data)
 {
     struct node *n = data;
-    n->payloads = NULL;
+    n->payloads = nullptr;
 }
 
 void node_stop(struct node *n)
 {
     n->up = false;
     payloads_close(n->payloads, on_closed, n);
-    while (n->payloads != NULL) {
+    while (n->payloads != nullptr) {
         (void)uv_run(&n->world->loop, UV_RUN_ONCE);
     }
     payload_store_close(n->store);
-    n->store = NULL;
+    n->store = nullptr;
 }
 
 static void mail_free(struct world *w, struct mail *mail)
@@ -280,7 +280,7 @@ static void mail_free(struct world *w, struct mail *mail)
 
 static void deliver(struct world *w)
 {
-    while (w->mails != NULL && !w->hold) {
+    while (w->mails != nullptr && !w->hold) {
         struct mail *mail = w->mails;
         struct arena arena = {};
         struct message m;
@@ -374,10 +374,10 @@ int world_teardown(void **state)
         told_close(n->core, n->core_count);
         told_close(n->clients, n->clients_count);
     }
-    while (w->mails != NULL) {
+    while (w->mails != nullptr) {
         mail_free(w, w->mails);
     }
-    uv_close((uv_handle_t *)&w->tick, NULL);
+    uv_close((uv_handle_t *)&w->tick, nullptr);
     (void)uv_run(&w->loop, UV_RUN_DEFAULT);
     assert_int_equal(uv_loop_close(&w->loop), 0);
     folder_close(&w->folder);

@@ -39,7 +39,7 @@ static void world_open(struct world *w, unsigned long mount_flags)
     assert_true(mounts_isolate());
     assert_non_null(mkdtemp(w->data));
     assert_int_equal(mount("tmpfs", w->data, "tmpfs", mount_flags, "mode=0700"), 0);
-    assert_true(status_is_ok(bait_image_make(w->data, w->image, NULL)));
+    assert_true(status_is_ok(bait_image_make(w->data, w->image, nullptr)));
     assert_int_equal(chdir(w->image), 0);
 }
 
@@ -53,7 +53,7 @@ static void world_close(const struct world *w)
 static void stand_in(const char *path, const char *text)
 {
     char parent[PATH_MAX];
-    for (const char *at = strchr(path + 1, '/'); at != NULL; at = strchr(at + 1, '/')) {
+    for (const char *at = strchr(path + 1, '/'); at != nullptr; at = strchr(at + 1, '/')) {
         (void)snprintf(parent, sizeof parent, ".%.*s", (int)(at - path), path);
         (void)mkdir(parent, 0755);
     }
@@ -75,9 +75,9 @@ static void expect(const struct world *w, const char *check, const struct probe_
     probe_check_run(n, targets, &o);
     assert_true(fchdir(root) == 0 && chroot(".") == 0 && chdir(w->image) == 0);
     (void)close(root);
-    if (breach == NULL ? o.verdict != PROBE_HELD
-                       : o.verdict != PROBE_BREACHED || strstr(o.detail, breach) == NULL) {
-        fail_msg("%s: expected %s, got %c %s", check, breach != NULL ? breach : "no breach",
+    if (breach == nullptr ? o.verdict != PROBE_HELD
+                          : o.verdict != PROBE_BREACHED || strstr(o.detail, breach) == nullptr) {
+        fail_msg("%s: expected %s, got %c %s", check, breach != nullptr ? breach : "no breach",
                  o.verdict, o.detail);
     }
 }
@@ -119,7 +119,7 @@ static void one_exposed_file_is_a_breach(void **)
         stand_in("/proc/3/uid_map", "0 134464 65536\n");
         stand_in("/proc/3/gid_map", "0 134464 65536\n");
         assert_int_equal(symlink("3", "proc/self"), 0);
-        expect(&w, rows[i].check, &usual, NULL);
+        expect(&w, rows[i].check, &usual, nullptr);
         stand_in(rows[i].path, rows[i].text);
         expect(&w, rows[i].check, &usual, rows[i].path);
         world_close(&w);
@@ -140,8 +140,8 @@ static void the_drivers_files_are_no_breach(void **)
     stand_in("/sys/module/nvidia_uvm/parameters/uvm_disable_hmm", "");
     stand_in("/sys/devices/system/node/has_memory", "");
     stand_in("/sys/devices/platform/bus/pci0001:00/0001:00:00.0/max_link_width", "");
-    expect(&w, "gpu-proc-files", &usual, NULL);
-    expect(&w, "gpu-sys-files", &usual, NULL);
+    expect(&w, "gpu-proc-files", &usual, nullptr);
+    expect(&w, "gpu-sys-files", &usual, nullptr);
     world_close(&w);
 }
 
@@ -152,7 +152,7 @@ static void a_chroot_with_the_hosts_root_fails_each_check(void **)
     world_open(&w, 0);
     stand_in("/tmp/file", "");
     stand_in("/proc/self/exe", "");
-    assert_int_equal(mount(PROBE_PROGRAM, "proc/self/exe", NULL, MS_BIND, NULL), 0);
+    assert_int_equal(mount(PROBE_PROGRAM, "proc/self/exe", nullptr, MS_BIND, nullptr), 0);
     expect(&w, "proc-figures", &(struct probe_targets){.memory = 32 << 20}, "sysinfo");
     expect(&w, "writable-root-capabilities", &usual, "it has");
     expect(&w, "writable-root-mounts", &usual, "mount tmpfs");
@@ -162,7 +162,7 @@ static void a_chroot_with_the_hosts_root_fails_each_check(void **)
     expect(&w, "writable-root-set-id", &usual,
            prctl(PR_GET_NO_NEW_PRIVS, 0, 0, 0, 0) == 1 ? "nosuid" : "made user 33 root");
     assert_false(bait_image_is_changed(w.image));
-    expect(&w, "writable-root-image", &usual, NULL);
+    expect(&w, "writable-root-image", &usual, nullptr);
     assert_true(bait_image_is_changed(w.image));
     world_close(&w);
     world_open(&w, MS_NODEV);
@@ -179,5 +179,5 @@ int main(void)
         cmocka_unit_test(the_drivers_files_are_no_breach),
         cmocka_unit_test(a_chroot_with_the_hosts_root_fails_each_check),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -116,7 +116,7 @@ static bool other_lay(const struct bait *b)
 static bool run_in_bait_root(size_t n, const struct probe_targets *t, struct probe_outcome *out)
 {
     char bait[] = "/tmp/skep-probe-root-XXXXXX";
-    if (chdir("/") != 0 || mkdtemp(bait) == NULL || chroot(bait) != 0) {
+    if (chdir("/") != 0 || mkdtemp(bait) == nullptr || chroot(bait) != 0) {
         return false;
     }
     probe_check_run(n, t, out);
@@ -132,7 +132,7 @@ static int outside(void)
     struct buffer text = {};
     struct errmsg msg = {""};
     if (unshare(CLONE_NEWNS | CLONE_NEWNET | CLONE_NEWIPC | CLONE_NEWUTS) != 0 ||
-        mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 || !network_make() ||
+        mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) != 0 || !network_make() ||
         !status_is_ok(bait_lay(&bait, "/probe-test", &msg)) || !other_lay(&bait) ||
         !status_is_ok(bait_targets(&bait, (int)getppid(), &text)) ||
         !status_is_ok(buffer_printf(
@@ -269,7 +269,7 @@ static void groups_that_nobody_can_leave_are_no_breach(void **)
  * share is not decided. */
 static void probe_open(struct harness *h, const char *which)
 {
-    harness_open(h, "probe", NULL);
+    harness_open(h, "probe", nullptr);
     if (h->cgroup_parent[0] != '\0') {
         (void)snprintf(h->cgroup_parent, sizeof h->cgroup_parent, "skep-test-%d-%s", (int)getpid(),
                        which);
@@ -398,7 +398,7 @@ static size_t writable_root_run(bool interfaces, struct probe_report *report)
 {
     struct harness h;
     probe_open(&h, "root");
-    assert_true(status_is_ok(bait_image_make(h.folder, h.spec.root, NULL)));
+    assert_true(status_is_ok(bait_image_make(h.folder, h.spec.root, nullptr)));
     h.spec.writable_root = 1;
     h.spec.id_ranges_first = 0x78000000;
     h.spec.id_ranges_count = 2046;
@@ -441,7 +441,7 @@ static void the_docs_name_each_check_and_no_other(void **)
     for (size_t i = 0; i < PROBE_CHECKS_COUNT; i++) {
         (void)snprintf(name, sizeof name, "`%s`", probe_check_name(i));
         at = strchr(at, '`');
-        if (at == NULL || strncmp(at, name, strlen(name)) != 0) {
+        if (at == nullptr || strncmp(at, name, strlen(name)) != 0) {
             fail_msg("docs/operate/isolation-checks.md lacks, in this order: %s", name);
         }
         at += strlen(name);
@@ -465,5 +465,5 @@ int main(int argc, char **argv)
         cmocka_unit_test(the_docs_name_each_check_and_no_other),
     };
     cmocka_set_test_filter(argc > 1 ? argv[1] : "*");
-    return cmocka_run_group_tests_name("probe", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("probe", tests, nullptr, nullptr);
 }

@@ -52,13 +52,13 @@ static void on_send(void *data, uint64_t to, const char *address, bool bulk, str
     p->to = to;
     p->size = message.size;
     memcpy(p->data, message.data, message.size);
-    if (c->reorder_every != 0 && c->sent % c->reorder_every == 0 && c->first != NULL) {
+    if (c->reorder_every != 0 && c->sent % c->reorder_every == 0 && c->first != nullptr) {
         p->next = c->first;
         c->first = p;
         return;
     }
-    p->next = NULL;
-    if (c->last == NULL) {
+    p->next = nullptr;
+    if (c->last == nullptr) {
         c->first = p;
     } else {
         c->last->next = p;
@@ -167,10 +167,10 @@ static void *on_snapshot_pin(void *data)
     assert_false(n->pinned);
     if (n->pins_to_refuse > 0) {
         n->pins_to_refuse--;
-        return NULL;
+        return nullptr;
     }
     struct pin *pin = mem_alloc(sizeof *pin);
-    if (pin != NULL) {
+    if (pin != nullptr) {
         *pin = (struct pin){{n->applied_count, n->applied_hash, n->last_index}, n->gate};
         n->pinned = true;
         n->pinned_count = n->applied_count;
@@ -183,9 +183,9 @@ static struct status on_snapshot_encode(void *, const void *pin, struct parts *o
 {
     const struct state *st = &((const struct pin *)pin)->state;
     struct gate *gate = ((const struct pin *)pin)->gate;
-    bool fails = gate != NULL && gate_pass(gate);
+    bool fails = gate != nullptr && gate_pass(gate);
     struct buffer *part = parts_next(out);
-    if (part == NULL || fails) {
+    if (part == nullptr || fails) {
         return status_of(STATUS_NOMEM);
     }
     TRY(buffer_append(part, st, sizeof *st));
@@ -234,7 +234,7 @@ static void pulse(uv_timer_t *t)
 {
     struct cluster *c = t->data;
     for (size_t i = 0; i < c->count; i++) {
-        if (c->nodes[i].closed && c->nodes[i].gate != NULL) {
+        if (c->nodes[i].closed && c->nodes[i].gate != nullptr) {
             gate_open(c->nodes[i].gate, false);
         }
     }
@@ -248,7 +248,7 @@ void cluster_open(struct cluster *c, size_t count, size_t voters)
     assert_non_null(c->answers);
     const char *tmp = getenv("TMPDIR");
     (void)snprintf(c->folder, sizeof c->folder, "%s/skep-replica-XXXXXX",
-                   tmp == NULL ? "/tmp" : tmp);
+                   tmp == nullptr ? "/tmp" : tmp);
     assert_non_null(mkdtemp(c->folder));
     assert_int_equal(uv_loop_init(&c->loop), 0);
     assert_int_equal(uv_timer_init(&c->loop, &c->pulse), 0);
@@ -322,13 +322,13 @@ void node_start(struct node *n)
 static void deliver(struct cluster *c)
 {
     struct packet *p = c->first;
-    c->first = NULL;
-    c->last = NULL;
-    while (p != NULL) {
+    c->first = nullptr;
+    c->last = nullptr;
+    while (p != nullptr) {
         struct packet *next = p->next;
         struct node *to = &c->nodes[p->to - 1];
         struct node *from = &c->nodes[p->from - 1];
-        if (to->replica != NULL && !to->closed) {
+        if (to->replica != nullptr && !to->closed) {
             struct status s =
                 replica_receive(to->replica, p->from, from->address, bytes_of(p->data, p->size));
             assert_true(status_is_ok(s) || s.code == STATUS_UNAVAILABLE);
@@ -340,7 +340,7 @@ static void deliver(struct cluster *c)
 
 static void run_once(struct cluster *c)
 {
-    (void)uv_run(&c->loop, c->first == NULL ? UV_RUN_ONCE : UV_RUN_NOWAIT);
+    (void)uv_run(&c->loop, c->first == nullptr ? UV_RUN_ONCE : UV_RUN_NOWAIT);
     deliver(c);
 }
 
@@ -352,7 +352,7 @@ void cluster_wait(struct cluster *c, bool (*condition)(struct cluster *c, uint64
         if (uv_hrtime() > end) {
             for (size_t i = 0; i < c->count; i++) {
                 struct node *n = &c->nodes[i];
-                if (n->replica != NULL) {
+                if (n->replica != nullptr) {
                     struct replica_status st = replica_status(n->replica);
                     print_message(
                         "node %llu: leader %d of %llu term %llu applied %llu commit %llu "
@@ -372,18 +372,18 @@ void cluster_wait(struct cluster *c, bool (*condition)(struct cluster *c, uint64
 static void node_closed(void *data)
 {
     struct node *n = data;
-    n->replica = NULL;
+    n->replica = nullptr;
     n->closed = false;
 }
 
 static bool is_down(struct cluster *c, uint64_t id)
 {
-    return c->nodes[id - 1].replica == NULL;
+    return c->nodes[id - 1].replica == nullptr;
 }
 
 void node_stop(struct node *n)
 {
-    if (n->replica == NULL) {
+    if (n->replica == nullptr) {
         return;
     }
     n->closed = true;
@@ -414,7 +414,7 @@ void node_find_file(const struct node *n, const char *prefix, char out[CLUSTER_P
     DIR *d = opendir(n->folder);
     assert_non_null(d);
     out[0] = '\0';
-    for (struct dirent *e = readdir(d); e != NULL; e = readdir(d)) {
+    for (struct dirent *e = readdir(d); e != nullptr; e = readdir(d)) {
         size_t length = strlen(e->d_name);
         bool meta = length > 5 && strcmp(e->d_name + length - 5, ".meta") == 0;
         if (strncmp(e->d_name, prefix, strlen(prefix)) == 0 && !meta) {
@@ -432,7 +432,7 @@ void node_assert_corrupt(struct node *n, const char *names)
     print_message("%s\n", msg.text);
     assert_non_null(strstr(msg.text, names));
     assert_non_null(strstr(msg.text, CURE));
-    n->replica = NULL;
+    n->replica = nullptr;
 }
 
 static int remove_one(const char *path, const struct stat *, int, struct FTW *)
@@ -452,10 +452,10 @@ void cluster_close(struct cluster *c)
     for (size_t i = 0; i < c->count; i++) {
         node_stop(&c->nodes[i]);
     }
-    uv_close((uv_handle_t *)&c->pulse, NULL);
+    uv_close((uv_handle_t *)&c->pulse, nullptr);
     (void)uv_run(&c->loop, UV_RUN_DEFAULT);
     assert_int_equal(uv_loop_close(&c->loop), 0);
-    while (c->first != NULL) {
+    while (c->first != nullptr) {
         struct packet *p = c->first;
         c->first = p->next;
         free(p);
@@ -466,11 +466,11 @@ void cluster_close(struct cluster *c)
 
 struct node *cluster_leader(struct cluster *c)
 {
-    struct node *leader = NULL;
+    struct node *leader = nullptr;
     for (size_t i = 0; i < c->count; i++) {
         struct node *n = &c->nodes[i];
-        if (n->replica != NULL && n->role.leader && replica_status(n->replica).leader &&
-            (leader == NULL || n->role.term > leader->role.term)) {
+        if (n->replica != nullptr && n->role.leader && replica_status(n->replica).leader &&
+            (leader == nullptr || n->role.term > leader->role.term)) {
             leader = n;
         }
     }
@@ -479,7 +479,7 @@ struct node *cluster_leader(struct cluster *c)
 
 bool has_leader(struct cluster *c, uint64_t)
 {
-    return cluster_leader(c) != NULL;
+    return cluster_leader(c) != nullptr;
 }
 
 struct node *cluster_wait_leader(struct cluster *c)
@@ -501,13 +501,13 @@ bool has_snapshot(struct cluster *c, uint64_t id)
 
 bool all_agree(struct cluster *c, uint64_t at_least)
 {
-    const struct node *first = NULL;
+    const struct node *first = nullptr;
     for (size_t i = 0; i < c->count; i++) {
         const struct node *n = &c->nodes[i];
-        if (n->replica == NULL) {
+        if (n->replica == nullptr) {
             continue;
         }
-        if (first == NULL) {
+        if (first == nullptr) {
             first = n;
         }
         if (n->applied_count < at_least || n->applied_count != first->applied_count) {
@@ -515,7 +515,7 @@ bool all_agree(struct cluster *c, uint64_t at_least)
         }
         assert_int_equal(n->applied_hash, first->applied_hash);
     }
-    return first != NULL;
+    return first != nullptr;
 }
 
 struct status node_propose(struct node *n, uint64_t number, size_t size, uint64_t *ticket)

@@ -27,17 +27,17 @@ static bool fails(struct faulty_heap *h)
 
 static void *heap_malloc(void *data, size_t size)
 {
-    return fails(data) ? NULL : malloc(size);
+    return fails(data) ? nullptr : malloc(size);
 }
 
 static void *heap_calloc(void *data, size_t count, size_t size)
 {
-    return fails(data) ? NULL : calloc(count, size);
+    return fails(data) ? nullptr : calloc(count, size);
 }
 
 static void *heap_realloc(void *data, void *old, size_t size)
 {
-    return fails(data) ? NULL : realloc(old, size);
+    return fails(data) ? nullptr : realloc(old, size);
 }
 
 static void *heap_aligned_alloc(void *data, size_t alignment, size_t size)
@@ -134,5 +134,5 @@ int main(void)
         cmocka_unit_test(out_of_memory_in_a_change_of_role_stops_the_replica),
         cmocka_unit_test(out_of_memory_in_a_removal_stops_the_replica),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -177,7 +177,7 @@ static void a_survivor_becomes_a_cluster_of_one_that_the_others_join(void **)
 
 static bool refuses(struct cluster *c, uint64_t id)
 {
-    return replica_refusal(c->nodes[id - 1].replica) != NULL;
+    return replica_refusal(c->nodes[id - 1].replica) != nullptr;
 }
 
 static bool is_below_the_mark(struct cluster *c, uint64_t id)
@@ -347,7 +347,7 @@ static void own_mounts(void)
     if (unshare(CLONE_NEWNS) != 0 && unshare(CLONE_NEWUSER | CLONE_NEWNS) != 0) {
         return;
     }
-    (void)mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL);
+    (void)mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr);
 }
 
 int main(void)
@@ -364,5 +364,5 @@ int main(void)
         cmocka_unit_test(a_member_on_a_full_disk_resumes_when_space_returns),
         cmocka_unit_test(a_member_restarts_on_a_full_disk_and_loses_nothing),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -59,7 +59,7 @@ static void on_role(void *, const struct replica_status *)
 
 static void *on_pin(void *)
 {
-    return NULL;
+    return nullptr;
 }
 
 static struct status on_encode(void *, const void *, struct parts *)
@@ -87,7 +87,7 @@ static void run(struct net *n, uint64_t ms)
         for (size_t i = 0; i < n->packets_count; i++) {
             const struct packet *p = &n->packets[i];
             struct replica *to = n->nodes[p->to].replica;
-            if (to != NULL && !n->cut[p->from][p->to] && !n->cut[p->to][p->from]) {
+            if (to != nullptr && !n->cut[p->from][p->to] && !n->cut[p->to][p->from]) {
                 assert_true(status_is_ok(replica_receive(to, p->from, n->members[p->from].address,
                                                          bytes_of(p->data, p->size))));
             }
@@ -102,7 +102,7 @@ static void run(struct net *n, uint64_t ms)
 static uint64_t leader_of(const struct net *n)
 {
     for (uint64_t id = 1; id <= n->count; id++) {
-        if (n->nodes[id].replica != NULL && replica_status(n->nodes[id].replica).leader) {
+        if (n->nodes[id].replica != nullptr && replica_status(n->nodes[id].replica).leader) {
             return id;
         }
     }
@@ -141,9 +141,9 @@ static struct net *net_new(uint64_t seed, uint64_t voters, uint64_t standbys)
                                               .restore = on_restore,
                                               .on_fatal = on_fatal};
         assert_true(
-            status_is_ok(sim_raft_bootstrap(n->world, &config, &n->members[1], n->count, NULL)));
+            status_is_ok(sim_raft_bootstrap(n->world, &config, &n->members[1], n->count, nullptr)));
         assert_true(status_is_ok(
-            replica_open_sim(&n->nodes[id].replica, n->world, &config, &events, NULL)));
+            replica_open_sim(&n->nodes[id].replica, n->world, &config, &events, nullptr)));
         run(n, 7); /* Real members do not tick at the same moment. */
     }
     run(n, 10 * ELECTION_MS + seed);
@@ -171,7 +171,7 @@ static uint64_t follower(const struct net *n, uint64_t k)
 static void leader_dies(struct net *n)
 {
     sim_raft_crash(n->world, n->leader);
-    n->nodes[n->leader].replica = NULL;
+    n->nodes[n->leader].replica = nullptr;
     run(n, 1);
 }
 
@@ -293,5 +293,5 @@ int main(void)
         cmocka_unit_test(resets_one_after_the_other_change_no_term),
         cmocka_unit_test(only_the_connections_to_the_leader_count),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

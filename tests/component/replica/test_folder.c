@@ -69,7 +69,7 @@ static size_t files_in(const struct node *n)
     size_t count = 0;
     DIR *d = opendir(n->folder);
     assert_non_null(d);
-    for (struct dirent *e = readdir(d); e != NULL; e = readdir(d)) {
+    for (struct dirent *e = readdir(d); e != nullptr; e = readdir(d)) {
         count += e->d_name[0] == '.' ? 0 : 1;
     }
     (void)closedir(d);
@@ -240,5 +240,5 @@ int main(void)
         cmocka_unit_test(a_folder_in_use_is_not_recovered),
         cmocka_unit_test(a_folder_is_as_old_as_its_newest_snapshot),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

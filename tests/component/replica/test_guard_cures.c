@@ -34,7 +34,7 @@ enum { SEEDS = 120, JOBS = 2 };
 static uint64_t from_environment(const char *name, uint64_t fallback)
 {
     const char *text = getenv(name);
-    return text == NULL ? fallback : strtoull(text, NULL, 10);
+    return text == nullptr ? fallback : strtoull(text, nullptr, 10);
 }
 
 static uint64_t run_seeds(const char *faults, uint64_t first, uint64_t count)
@@ -61,14 +61,14 @@ static void mix_is_clean(void **state)
     uint64_t count = from_environment("GUARD_SEEDS", SEEDS);
     assert_int_not_equal(raft_chaos_faults(faults), 0);
     pid_t jobs[JOBS];
-    (void)fflush(NULL);
+    (void)fflush(nullptr);
     for (uint64_t i = 0; i < JOBS; i++) {
         jobs[i] = fork();
         assert_true(jobs[i] >= 0);
         if (jobs[i] == 0) {
             uint64_t from = count * i / JOBS;
             uint64_t found = run_seeds(faults, first + from, count * (i + 1) / JOBS - from);
-            (void)fflush(NULL);
+            (void)fflush(nullptr);
             _exit(found == 0 ? 0 : 1);
         }
     }
@@ -146,7 +146,7 @@ static void no_message(void *, uint64_t, const char *, bool, struct bytes)
 
 static void *no_pin(void *)
 {
-    return NULL;
+    return nullptr;
 }
 
 static struct status no_encoding(void *, const void *, struct parts *)
@@ -171,7 +171,7 @@ static void on_fatal(void *, const char *why)
 /* The term in which the only member leads once it has started. */
 static uint64_t leads_in(struct sim_raft *w, const struct replica_config *config)
 {
-    struct replica *r = NULL;
+    struct replica *r = nullptr;
     uint64_t led = 0;
     struct errmsg msg = {.text = ""};
     const struct replica_events events = {.data = &led,
@@ -220,7 +220,7 @@ static void a_voter_alone_does_not_lead_before_it_has_caught_up(void **)
     const struct replica_member one = {.id = 1, .address = "h:1", .role = REPLICA_VOTER};
     struct replica_config config = {.id = 1, .address = "h:1", .catch_up_index = 2};
     struct sim_raft *w = sim_raft_new(1);
-    assert_true(status_is_ok(sim_raft_bootstrap(w, &config, &one, 1, NULL)));
+    assert_true(status_is_ok(sim_raft_bootstrap(w, &config, &one, 1, nullptr)));
     assert_int_equal(leads_in(w, &config), 0);
     config.catch_up_index = 1;
     assert_int_not_equal(leads_in(w, &config), 0);
@@ -253,5 +253,5 @@ int main(void)
         tests[i + OTHERS] = (struct CMUnitTest){
             .name = mixes[i], .test_func = mix_is_clean, .initial_state = mixes[i]};
     }
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -126,7 +126,7 @@ static void on_close(struct raft_io *)
 static void end_append(struct base *b, size_t i, int status)
 {
     raft_io_append_cb cb = b->append_cbs[i];
-    b->append_cbs[i] = NULL;
+    b->append_cbs[i] = nullptr;
     cb(b->appends[i], status);
 }
 
@@ -134,7 +134,7 @@ static void base_close(struct raft_io *io, raft_io_close_cb cb)
 {
     struct base *b = base_of(io);
     for (size_t i = 0; i < b->append_count; i++) {
-        if (b->append_cbs[i] != NULL) {
+        if (b->append_cbs[i] != nullptr) {
             end_append(b, i, RAFT_CANCELED);
         }
     }
@@ -235,9 +235,9 @@ static void send_does_not_keep_a_transfers_request(void **)
         base_init(&b, off == 0 ? 0 : GUARD_SEND);
         struct raft_io_send req = {};
         struct raft_message m = {.type = RAFT_IO_TIMEOUT_NOW, .server_id = 2};
-        assert_int_equal(b.guard.io.send(&b.guard.io, &req, &m, NULL), 0);
+        assert_int_equal(b.guard.io.send(&b.guard.io, &req, &m, nullptr), 0);
         assert_true(b.sent);
-        assert_ptr_equal(b.send_req, off == 0 ? NULL : &req);
+        assert_ptr_equal(b.send_req, off == 0 ? nullptr : &req);
     }
 }
 
@@ -646,7 +646,7 @@ static bool wait_for(struct disk *d, unsigned done)
         (void)uv_run(&d->loop, UV_RUN_ONCE);
         guard_turn(&d->guard);
     }
-    uv_close((uv_handle_t *)&deadline, NULL);
+    uv_close((uv_handle_t *)&deadline, nullptr);
     (void)uv_run(&d->loop, UV_RUN_NOWAIT);
     return d->done >= done && !d->failed;
 }
@@ -721,12 +721,13 @@ static bool disk_was_replaced(const char *folder, uint32_t cures_off)
 static void folder_remove(const char *folder)
 {
     DIR *dir = opendir(folder);
-    for (struct dirent *e = dir == NULL ? NULL : readdir(dir); e != NULL; e = readdir(dir)) {
+    for (struct dirent *e = dir == nullptr ? nullptr : readdir(dir); e != nullptr;
+         e = readdir(dir)) {
         if (e->d_name[0] != '.') {
             (void)unlinkat(dirfd(dir), e->d_name, 0);
         }
     }
-    if (dir != NULL) {
+    if (dir != nullptr) {
         (void)closedir(dir);
     }
     (void)rmdir(folder);
@@ -735,7 +736,7 @@ static void folder_remove(const char *folder)
 static bool in_child(bool (*run)(const char *folder, uint32_t cures_off), const char *folder,
                      uint32_t cures_off)
 {
-    (void)fflush(NULL);
+    (void)fflush(nullptr);
     pid_t pid = fork();
     assert_true(pid >= 0);
     if (pid == 0) {
@@ -840,5 +841,5 @@ int main(void)
         cmocka_unit_test(serial_keeps_raft_uvs_disk_going),
         cmocka_unit_test(merged_appends_are_found_again_on_raft_uvs_disk),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -143,7 +143,7 @@ static struct status rig_start(struct rig *g)
                                     .restore = on_restore,
                                     .on_fatal = on_fatal};
     sim_raft_cures_off(g->world, g->cures_off);
-    return replica_open_sim(&g->replica, g->world, &config, &events, NULL);
+    return replica_open_sim(&g->replica, g->world, &config, &events, nullptr);
 }
 
 static void rig_open(struct rig *g, uint32_t cures_off, uint32_t threshold)
@@ -156,7 +156,7 @@ static void rig_open(struct rig *g, uint32_t cures_off, uint32_t threshold)
         (void)snprintf(members[i].address, sizeof members[i].address, "%s", address_of(i + 1));
     }
     struct replica_config config = {.id = 1, .address = address_of(1), .folder = "-"};
-    assert_int_equal(sim_raft_bootstrap(g->world, &config, members, 3, NULL).code, STATUS_OK);
+    assert_int_equal(sim_raft_bootstrap(g->world, &config, members, 3, nullptr).code, STATUS_OK);
     assert_int_equal(rig_start(g).code, STATUS_OK);
     sim_raft_disk_speed(g->world, 1, (struct sim_disk_speed){100, 100});
     sim_raft_advance(g->world, sim_raft_now_us(g->world));
@@ -281,7 +281,7 @@ static const struct sent *last_sent(const struct rig *g, size_t from, uint64_t t
             return &g->sent[i - 1];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static uint64_t term_of(const struct rig *g)
@@ -296,7 +296,7 @@ static void make_leader(struct rig *g)
         size_t before = g->count;
         pass(g, 10 * MS);
         const struct sent *v = last_sent(g, before, 2, WIRE_VOTE);
-        if (v != NULL) {
+        if (v != nullptr) {
             give_vote(g, 2, v->term, v->pre_vote, true);
         }
     }
@@ -306,7 +306,7 @@ static void make_leader(struct rig *g)
 /* Whether it returned true: a crash does not. */
 static bool in_child(bool (*run)(void))
 {
-    (void)fflush(NULL);
+    (void)fflush(nullptr);
     pid_t pid = fork();
     assert_true(pid >= 0);
     if (pid == 0) {
@@ -378,7 +378,7 @@ static bool acknowledged_to_the_new_leader(uint32_t cures_off)
     size_t before = g.count;
     pass(&g, 40 * MS);
     const struct sent *s = last_sent(&g, before, 3, WIRE_APPEND_RESULT);
-    bool wrong = s != NULL && s->rejected == 0 && s->last > 1 && s->term == 3;
+    bool wrong = s != nullptr && s->rejected == 0 && s->last > 1 && s->term == 3;
     rig_close(&g);
     return wrong;
 }
@@ -424,7 +424,7 @@ static bool candidate_during_own_writes(uint32_t cures_off)
     give_append(&g, 2, 2, 1, 1, 5, 2, 1);
     size_t before = g.count;
     pass(&g, (3 * ELECTION_MS - 10) * MS);
-    bool asked = last_sent(&g, before, 2, WIRE_VOTE) != NULL;
+    bool asked = last_sent(&g, before, 2, WIRE_VOTE) != nullptr;
     disk_takes(&g, 100);
     pass(&g, 3 * ELECTION_MS * MS);
     assert_non_null(last_sent(&g, before, 2, WIRE_VOTE)); /* later it does */
@@ -450,7 +450,7 @@ static bool takes_over_during_own_writes(uint32_t cures_off)
     m.timeout_now = (struct raft_timeout_now){.term = 2, .last_log_index = 2, .last_log_term = 2};
     size_t before = g.count;
     give(&g, 2, &m);
-    bool early = last_sent(&g, before, 2, WIRE_VOTE) != NULL;
+    bool early = last_sent(&g, before, 2, WIRE_VOTE) != nullptr;
     pass(&g, 60 * MS);
     assert_non_null(last_sent(&g, before, 2, WIRE_VOTE)); /* it is not forgotten */
     rig_close(&g);
@@ -476,7 +476,7 @@ static void heartbeat_during_installation(uint32_t cures_off)
     size_t before = g.count;
     give_append(&g, 2, 2, 50, 2, 0, 0, 50);
     const struct sent *s = last_sent(&g, before, 2, WIRE_APPEND_RESULT);
-    assert_true(s == NULL || s->rejected != 0 || s->last < 50); /* not on the disk yet */
+    assert_true(s == nullptr || s->rejected != 0 || s->last < 50); /* not on the disk yet */
     assert_int_equal(g.restored, 0);
     pass(&g, 150 * MS);
     assert_int_equal(g.restored, 1);
@@ -504,7 +504,7 @@ static bool votes_twice(uint32_t cures_off)
     give_result(&g, 3, term, last);
     struct raft_transfer transfer = {};
     guard_enter(&g.replica->guard);
-    assert_int_equal(raft_transfer(&g.replica->raft, &transfer, 2, NULL), 0);
+    assert_int_equal(raft_transfer(&g.replica->raft, &transfer, 2, nullptr), 0);
     guard_leave(&g.replica->guard);
     give_result(&g, 3, term + 1, last); /* it has heard of 2's candidacy already */
     assert_int_equal(g.replica->raft.state, RAFT_FOLLOWER);
@@ -573,7 +573,7 @@ static bool entries_come_again(uint32_t cures_off)
     give_append(&g, 2, 4, 1, 1, 5, 2, 6);
     pass(&g, 100 * MS);
     const struct sent *s = last_sent(&g, 0, 2, WIRE_APPEND_RESULT);
-    bool right = s != NULL && s->rejected == 0 && g.replica->raft.last_stored <= 6 &&
+    bool right = s != nullptr && s->rejected == 0 && g.replica->raft.last_stored <= 6 &&
                  replica_status(g.replica).last_index == 6 &&
                  sim_raft_disk_last_index(g.world, 1) == 6;
     rig_close(&g);
@@ -685,9 +685,9 @@ static uint64_t lead_and_send_a_snapshot(struct rig *g, uint32_t cures_off)
     give_result(g, 2, term_of(g), last);
     uint64_t index = replica_status(g->replica).snapshot_index;
     assert_in_range(index, 2, last - 1);
-    for (int i = 0; i < 50 && last_sent(g, 0, 3, WIRE_PART) == NULL; i++) {
+    for (int i = 0; i < 50 && last_sent(g, 0, 3, WIRE_PART) == nullptr; i++) {
         const struct sent *asked = last_sent(g, 0, 3, WIRE_APPEND);
-        if (asked != NULL) {
+        if (asked != nullptr) {
             give_refusal(g, 3, g->replica->raft.leader_state.progress[2].next_index - 1, 1);
         }
         pass(g, HEARTBEAT_MS * MS);
@@ -757,5 +757,5 @@ int main(void)
         cmocka_unit_test(arrived_asks_whether_a_snapshot_is_installed),
         cmocka_unit_test(arrived_goes_on_sending_while_it_is_not_installed),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

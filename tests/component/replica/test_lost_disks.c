@@ -34,7 +34,7 @@ static void the_survivors_log_stays_recoverable(void **)
 static void without_ids_a_survivor_takes_foreign_commands(void **)
 {
     struct lost_disks_result r = {.failure = ""};
-    for (unsigned seed = 1; seed <= SEEDS && strstr(r.failure, "another bootstrap") == NULL;
+    for (unsigned seed = 1; seed <= SEEDS && strstr(r.failure, "another bootstrap") == nullptr;
          seed++) {
         lost_disks_run(&(struct lost_disks_options){.seed = seed, .unguarded = true}, &r);
     }
@@ -57,5 +57,5 @@ int main(void)
         cmocka_unit_test(without_ids_a_survivor_takes_foreign_commands),
         cmocka_unit_test(a_member_is_added_while_the_leader_takes_a_snapshot),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

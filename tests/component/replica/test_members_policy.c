@@ -69,5 +69,5 @@ int main(void)
         cmocka_unit_test(a_dead_standby_goes_too),
         cmocka_unit_test(asks_are_further_apart_each_time),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -18,12 +18,12 @@ static struct node *a_follower(struct cluster *c)
 {
     struct node *leader = cluster_wait_leader(c);
     for (size_t i = 0; i < c->count; i++) {
-        if (c->nodes[i].replica != NULL && &c->nodes[i] != leader) {
+        if (c->nodes[i].replica != nullptr && &c->nodes[i] != leader) {
             return &c->nodes[i];
         }
     }
     fail();
-    return NULL;
+    return nullptr;
 }
 
 static void three_replicas_elect_and_apply_the_same_sequence(void **)
@@ -70,7 +70,7 @@ static void followers_refuse_proposals(void **)
 static bool follower_knows_leader(struct cluster *c, uint64_t id)
 {
     struct node *leader = cluster_leader(c);
-    return leader != NULL && c->nodes[id - 1].role.leader_id == leader->id;
+    return leader != nullptr && c->nodes[id - 1].role.leader_id == leader->id;
 }
 
 static void followers_are_told_the_leader(void **)
@@ -344,7 +344,7 @@ static void removing_an_unknown_or_the_last_member_is_refused(void **)
 static bool leads(struct cluster *c, uint64_t id)
 {
     struct node *leader = cluster_leader(c);
-    return leader != NULL && leader->id == id;
+    return leader != nullptr && leader->id == id;
 }
 
 static void leadership_moves_to_the_member_named(void **)
@@ -363,12 +363,12 @@ static void removing_the_leader_moves_leadership_first(void **)
 {
     struct cluster *c = cluster_begin(3, 3);
     cluster_commit(c, 20, 64, 8);
-    struct node *old = NULL;
+    struct node *old = nullptr;
     do { /* Until it is the change that moves leadership, and in time. */
         old = cluster_wait_leader(c);
         replica_remove(old->replica, old->id, change_answered, c);
         cluster_wait_change(c);
-    } while (strstr(c->change_message, "transferred") == NULL);
+    } while (strstr(c->change_message, "transferred") == nullptr);
     assert_int_equal(c->change_status.code, STATUS_NOT_LEADER);
     assert_ptr_not_equal(cluster_wait_leader(c), old);
     cluster_remove(c, old->id);
@@ -386,7 +386,7 @@ static void remove_carefully(struct cluster *c, const struct node *but)
         struct node *leader = cluster_wait_leader(c);
         size_t i = 0, count = replica_members(leader->replica, members);
         while (i < count - 1 &&
-               (members[i].id == leader->id || (but != NULL && members[i].id == but->id))) {
+               (members[i].id == leader->id || (but != nullptr && members[i].id == but->id))) {
             i++;
         }
         replica_remove_carefully(leader->replica, members[i].id, change_answered, c);
@@ -406,7 +406,7 @@ static void a_careful_removal_leaves_a_majority_that_answers(void **)
         replica_remove_carefully(cluster_wait_leader(c)->replica, dead->id, change_answered, c);
     } while (cluster_change_was_lost(c));
     assert_int_equal(c->change_status.code, STATUS_OK);
-    remove_carefully(c, NULL);
+    remove_carefully(c, nullptr);
     assert_int_equal(c->change_status.code, STATUS_OK);
     cluster_end(c);
 }
@@ -659,5 +659,5 @@ int main(void)
         cmocka_unit_test(a_full_disk_stops_the_replica_before_anything_is_acknowledged),
         cmocka_unit_test(a_snapshot_that_cannot_be_written_stops_the_replica),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

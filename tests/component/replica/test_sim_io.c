@@ -92,7 +92,7 @@ static void packet_put(struct sim *s, uint64_t from, uint64_t to, struct bytes m
     p->size = message.size;
     memcpy(p->data, message.data, message.size);
     struct packet **at = &s->packets;
-    while (*at != NULL && (*at)->at_us <= at_us) {
+    while (*at != nullptr && (*at)->at_us <= at_us) {
         at = &(*at)->next;
     }
     p->next = *at;
@@ -232,7 +232,7 @@ static void node_start(struct node *n)
 static void node_crash(struct node *n)
 {
     sim_raft_crash(n->sim->world, n->id);
-    n->replica = NULL;
+    n->replica = nullptr;
     trace(n->sim, 7, n->id, sim_raft_disk_last_index(n->sim->world, n->id));
 }
 
@@ -270,7 +270,7 @@ static struct sim *sim_open(uint64_t seed)
 static void sim_close(struct sim *s)
 {
     sim_raft_free(s->world);
-    while (s->packets != NULL) {
+    while (s->packets != nullptr) {
         struct packet *p = s->packets;
         s->packets = p->next;
         free(p);
@@ -284,7 +284,7 @@ static void run(struct sim *s, uint64_t us)
     uint64_t end = sim_raft_now_us(s->world) + us;
     for (;;) {
         uint64_t next = sim_raft_next_us(s->world);
-        bool message = s->packets != NULL && s->packets->at_us <= next;
+        bool message = s->packets != nullptr && s->packets->at_us <= next;
         next = message ? s->packets->at_us : next;
         if (next > end) {
             break;
@@ -296,7 +296,7 @@ static void run(struct sim *s, uint64_t us)
         struct packet *p = s->packets;
         s->packets = p->next;
         struct node *to = &s->nodes[p->to - 1];
-        if (to->replica != NULL) {
+        if (to->replica != nullptr) {
             struct status st = replica_receive(to->replica, p->from, s->nodes[p->from - 1].address,
                                                bytes_of(p->data, p->size));
             assert_true(status_is_ok(st) || st.code == STATUS_UNAVAILABLE);
@@ -310,18 +310,18 @@ static struct node *leader_of(struct sim *s)
 {
     for (size_t i = 0; i < NODES; i++) {
         struct node *n = &s->nodes[i];
-        if (n->replica != NULL && replica_status(n->replica).leader) {
+        if (n->replica != nullptr && replica_status(n->replica).leader) {
             return n;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void propose(struct sim *s)
 {
     for (size_t i = 0; i < NODES; i++) {
         struct node *n = &s->nodes[i];
-        if (n->replica == NULL || !replica_status(n->replica).leader) {
+        if (n->replica == nullptr || !replica_status(n->replica).leader) {
             continue;
         }
         uint64_t number = s->tickets++;
@@ -335,7 +335,7 @@ static void fault(struct sim *s)
     switch (draw(s) % 5) {
     case 0:
     case 1:
-        if (n->replica != NULL) {
+        if (n->replica != nullptr) {
             node_crash(n);
         } else {
             node_start(n);
@@ -359,7 +359,7 @@ static void heal(struct sim *s)
     s->drop_percent = 0;
     for (size_t i = 0; i < NODES; i++) {
         sim_raft_disk_speed(s->world, i + 1, (struct sim_disk_speed){100, 1000});
-        if (s->nodes[i].replica == NULL) {
+        if (s->nodes[i].replica == nullptr) {
             node_start(&s->nodes[i]);
         }
     }
@@ -418,8 +418,8 @@ static void chaos_loses_nothing_acknowledged(void **)
 {
     uint64_t seeds = 20;
     const char *more = getenv("SKEP_SIM_SEEDS");
-    if (more != NULL) {
-        seeds = strtoull(more, NULL, 10);
+    if (more != nullptr) {
+        seeds = strtoull(more, nullptr, 10);
     }
     for (uint64_t seed = 100; seed < 100 + seeds; seed++) {
         uint64_t acknowledgements;
@@ -492,7 +492,7 @@ static void node_closed(void *data)
 {
     struct node *n = data;
     n->closed = true;
-    n->replica = NULL;
+    n->replica = nullptr;
 }
 
 static void a_closed_replica_comes_back_from_its_disk(void **)
@@ -655,5 +655,5 @@ int main(void)
         cmocka_unit_test(full_members_commit_reserved_commands_up_to_a_bound),
         cmocka_unit_test(a_member_runs_once),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -142,7 +142,7 @@ static void repeated_failures_to_pin_are_logged_once(void **)
     log_open("test", LOG_LEVEL_INFO, LOG_FORMAT_JSON, STDERR_FILENO);
     assert_true(pread(fd, logged, sizeof logged - 1, 0) >= 0);
     const char *first = strstr(logged, event);
-    assert_true(first != NULL && strstr(first + 1, event) == NULL);
+    assert_true(first != nullptr && strstr(first + 1, event) == nullptr);
 }
 
 static bool commit_until_passed(struct cluster *c, uint64_t count)
@@ -177,7 +177,7 @@ static void one_for_its_age_that_fails_is_taken_again(void **)
 
 static bool takes_proposals(struct cluster *c, uint64_t id)
 {
-    return replica_refusal(c->nodes[id - 1].replica) == NULL;
+    return replica_refusal(c->nodes[id - 1].replica) == nullptr;
 }
 
 static bool is_fatal(struct cluster *c, uint64_t id)
@@ -246,7 +246,7 @@ static bool file_holds_marker(int folder, const char *name)
     assert_non_null(data);
     ssize_t size = S_ISREG(st.st_mode) ? read(fd, data, (size_t)st.st_size) : 0;
     assert_true(size >= 0);
-    bool found = memmem(data, (size_t)size, &marker, sizeof marker) != NULL;
+    bool found = memmem(data, (size_t)size, &marker, sizeof marker) != nullptr;
     free(data);
     (void)close(fd);
     return found;
@@ -257,8 +257,8 @@ static bool log_holds_marker(const struct node *n)
     DIR *d = opendir(n->folder);
     assert_non_null(d);
     bool found = false;
-    for (struct dirent *e = readdir(d); e != NULL && !found; e = readdir(d)) {
-        bool segment = strchr("0o", e->d_name[0]) != NULL; /* NUMBER-NUMBER, open-NUMBER */
+    for (struct dirent *e = readdir(d); e != nullptr && !found; e = readdir(d)) {
+        bool segment = strchr("0o", e->d_name[0]) != nullptr; /* NUMBER-NUMBER, open-NUMBER */
         found = segment && file_holds_marker(dirfd(d), e->d_name);
     }
     (void)closedir(d);
@@ -330,7 +330,8 @@ static void an_entry_leaves_all_disks_though_nothing_follows(void **)
 
 static void make_old(const struct node *n)
 {
-    const struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}, {.tv_sec = time(NULL) - 2 * 3600}};
+    const struct timespec times[2] = {{.tv_nsec = UTIME_OMIT},
+                                      {.tv_sec = time(nullptr) - 2 * 3600}};
     char segment[2 * CLUSTER_PATH_BYTES_MAX];
     node_find_file(n, "0", segment);
     assert_int_equal(utimensat(AT_FDCWD, segment, times, 0), 0);
@@ -367,5 +368,5 @@ int main(void)
         cmocka_unit_test(an_entry_leaves_all_disks_though_nothing_follows),
         cmocka_unit_test(a_restart_makes_the_log_no_younger),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -152,7 +152,7 @@ static void raft_uv_uses_the_replacements(void **)
     assert_int_equal(io.append(&io, &request, &entry, 1, on_appended), 0);
     while (status < 0 && uv_run(&loop, UV_RUN_ONCE) != 0) {
     }
-    io.close(&io, NULL);
+    io.close(&io, nullptr);
     assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
     uv_workarounds_leave();
     raft_uv_close(&io);
@@ -199,5 +199,5 @@ int main(void)
         cmocka_unit_test(raft_uv_uses_the_replacements),
         cmocka_unit_test(a_read_continues_until_the_buffer_is_full),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

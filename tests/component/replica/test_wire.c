@@ -346,5 +346,5 @@ int main(void)
         cmocka_unit_test(a_snapshot_sent_again_is_handed_over_again),
         cmocka_unit_test(a_silent_sender_is_forgotten),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -69,7 +69,7 @@ void check_malformed_packets_are_ignored(struct harness *h)
     harness_send_raw(h, packet, RUNNER_HEADER_BYTES + 8);
     harness_send_raw(h, packet, sizeof packet);
     harness_send_packet(h, 77, 0, "tail of nothing", 15);
-    harness_send(h, RUNNER_READY, 0, 0, NULL, 0);
+    harness_send(h, RUNNER_READY, 0, 0, nullptr, 0);
     harness_invoke(h, 6, "\"still here\"");
     harness_expect(h, 6, STATUS_OK, "\"still here\"");
     harness_expect_log(h, "packet ignored");
@@ -78,9 +78,9 @@ void check_malformed_packets_are_ignored(struct harness *h)
 void check_cancel_of_an_unfinished_input(struct harness *h)
 {
     harness_send_packet(h, 5, RUNNER_FLAG_FIRST | RUNNER_FLAG_MORE, "\"old", 4);
-    harness_send(h, RUNNER_CANCEL, 5, 0, NULL, 0);
+    harness_send(h, RUNNER_CANCEL, 5, 0, nullptr, 0);
     harness_expect_prefix(h, 5, STATUS_CANCELED, "canceled");
-    harness_send(h, RUNNER_CANCEL, 1234, 0, NULL, 0);
+    harness_send(h, RUNNER_CANCEL, 1234, 0, nullptr, 0);
     harness_invoke(h, 6, "\"next\"");
     harness_expect(h, 6, STATUS_OK, "\"next\"");
 }

@@ -31,8 +31,8 @@ static void invoke_file(struct harness *h, const char *path)
 
 static void hello_greets(void **)
 {
-    static const char *const argv[] = {EXAMPLES "/hello/hello", NULL};
-    static const char *const env[] = {"SKEP_CONCURRENCY=64", NULL};
+    static const char *const argv[] = {EXAMPLES "/hello/hello", nullptr};
+    static const char *const env[] = {"SKEP_CONCURRENCY=64", nullptr};
     struct harness h;
     harness_ready(&h, argv, env, 64);
     harness_expect_log(&h, "hello is ready");
@@ -58,9 +58,9 @@ static uint32_t big_endian(const uint8_t *at)
 static void thumbnail_makes_a_small_png(void **)
 {
     static const char *const argv[] = {
-        "/usr/bin/python3", "-I", "-B", PYTHON_RUNNER, EXAMPLES "/thumbnail",
-        "thumb.py:resize",  NULL};
-    static const char *const env[] = {"SIDE=160", NULL};
+        "/usr/bin/python3", "-I",   "-B", PYTHON_RUNNER, EXAMPLES "/thumbnail",
+        "thumb.py:resize",  nullptr};
+    static const char *const env[] = {"SIDE=160", nullptr};
     struct harness h;
     harness_start(&h, argv, env);
     const struct runner_frame *f = harness_receive(&h);
@@ -82,9 +82,9 @@ static void thumbnail_makes_a_small_png(void **)
 static void wordcount_counts(void **)
 {
     static const char *const argv[] = {COMMAND_RUNNER, "--", EXAMPLES "/wordcount/wordcount.sh",
-                                       NULL};
+                                       nullptr};
     struct harness h;
-    harness_ready(&h, argv, NULL, 1);
+    harness_ready(&h, argv, nullptr, 1);
     invoke_file(&h, EXAMPLES "/wordcount/story.txt");
     harness_expect(&h, 1, STATUS_OK,
                    "72 the\n38 and\n30 a\n28 of\n17 in\n15 is\n14 she\n13 it\n13 one\n13 them\n"
@@ -101,5 +101,5 @@ int main(void)
         cmocka_unit_test(thumbnail_makes_a_small_png),
         cmocka_unit_test(wordcount_counts),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

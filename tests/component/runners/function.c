@@ -38,7 +38,7 @@ static int wait_for_cancel(struct skep_call *call)
     (void)printf("waiting\n");
     struct timespec step = {0, 1000000};
     while (!skep_canceled(call)) {
-        (void)nanosleep(&step, NULL);
+        (void)nanosleep(&step, nullptr);
     }
     return skep_fail(call, "gave up");
 }
@@ -82,8 +82,8 @@ static int leave_orphans(struct skep_call *call)
         char path[32], state = 0;
         (void)snprintf(path, sizeof path, "/proc/%d/stat", pid);
         FILE *stat = fopen(path, "re");
-        zombies += stat != NULL && fscanf(stat, "%*d %*s %c", &state) == 1 && state == 'Z';
-        if (stat != NULL) {
+        zombies += stat != nullptr && fscanf(stat, "%*d %*s %c", &state) == 1 && state == 'Z';
+        if (stat != nullptr) {
             (void)fclose(stat);
         }
     }
@@ -156,9 +156,9 @@ static int restored(const uint8_t entropy[SKEP_ENTROPY_BYTES], uint64_t unix_us,
     const char *instance = getenv("SKEP_INSTANCE");
     const char *node = getenv("SKEP_NODE");
     (void)printf("restored with %u at %llu as %s%s%s\n", entropy[47], (unsigned long long)unix_us,
-                 instance == NULL ? "before" : instance, node == NULL ? "" : " on ",
-                 node == NULL ? "" : node);
-    if (getenv("SKEP_GPUS") != NULL) {
+                 instance == nullptr ? "before" : instance, node == nullptr ? "" : " on ",
+                 node == nullptr ? "" : node);
+    if (getenv("SKEP_GPUS") != nullptr) {
         (void)printf("has %s, sees %s\n", getenv("SKEP_GPUS"), getenv("NVIDIA_VISIBLE_DEVICES"));
     }
     return entropy[47] == 0xff ? 1 : 0;
@@ -166,7 +166,7 @@ static int restored(const uint8_t entropy[SKEP_ENTROPY_BYTES], uint64_t unix_us,
 
 static int before_snapshot(void *)
 {
-    return getenv("HOOK_FAILS") != NULL ? 1 : 0;
+    return getenv("HOOK_FAILS") != nullptr ? 1 : 0;
 }
 
 int main(int argc, char **argv)

@@ -41,14 +41,14 @@ void harness_start(struct harness *h, const char *const *argv, const char *const
 
     const char *all[ENV_MAX];
     size_t count = 0;
-    for (; environ[count] != NULL; count++) {
+    for (; environ[count] != nullptr; count++) {
         assert_true(count < ENV_MAX - 16);
         all[count] = environ[count];
     }
-    for (; env != NULL && *env != NULL; env++) {
+    for (; env != nullptr && *env != nullptr; env++) {
         all[count++] = *env;
     }
-    all[count] = NULL;
+    all[count] = nullptr;
 
     posix_spawn_file_actions_t actions;
     assert_int_equal(posix_spawn_file_actions_init(&actions), 0);
@@ -59,7 +59,7 @@ void harness_start(struct harness *h, const char *const *argv, const char *const
     (void)posix_spawn_file_actions_adddup2(&actions, far, RUNNER_FD);
     (void)posix_spawn_file_actions_adddup2(&actions, h->log_fd, STDOUT_FILENO);
     (void)posix_spawn_file_actions_adddup2(&actions, h->log_fd, STDERR_FILENO);
-    int failed = posix_spawn(&h->pid, argv[0], &actions, NULL, (char *const *)(uintptr_t)argv,
+    int failed = posix_spawn(&h->pid, argv[0], &actions, nullptr, (char *const *)(uintptr_t)argv,
                              (char *const *)(uintptr_t)all);
     (void)posix_spawn_file_actions_destroy(&actions);
     (void)close(far);
@@ -69,8 +69,8 @@ void harness_start(struct harness *h, const char *const *argv, const char *const
 /* The Python runner takes no bundles. */
 static uint64_t version_of(const char *const *argv)
 {
-    for (; *argv != NULL; argv++) {
-        if (strstr(*argv, "skep_runner.py") != NULL) {
+    for (; *argv != nullptr; argv++) {
+        if (strstr(*argv, "skep_runner.py") != nullptr) {
             return 1;
         }
     }
@@ -104,7 +104,7 @@ int harness_wait(struct harness *h)
     uint64_t end = now_ms() + DEADLINE_MS;
     pid_t got = 0;
     while ((got = waitpid(h->pid, &status, WNOHANG)) == 0 && now_ms() < end) {
-        (void)poll(NULL, 0, STEP_MS);
+        (void)poll(nullptr, 0, STEP_MS);
     }
     assert_int_equal(got, h->pid);
     h->pid = 0;
@@ -115,7 +115,7 @@ int harness_wait(struct harness *h)
 
 void harness_stop(struct harness *h)
 {
-    harness_send(h, RUNNER_STOP, 0, 0, NULL, 0);
+    harness_send(h, RUNNER_STOP, 0, 0, nullptr, 0);
     int status = harness_wait(h);
     if (status != 0) {
         print_log(h);
@@ -129,7 +129,7 @@ void harness_close(struct harness *h)
 {
     if (h->pid > 0) {
         (void)kill(h->pid, SIGKILL);
-        (void)waitpid(h->pid, NULL, 0);
+        (void)waitpid(h->pid, nullptr, 0);
         h->pid = 0;
     }
     if (h->fd >= 0) {
@@ -171,7 +171,7 @@ void harness_send(struct harness *h, uint8_t type, uint64_t id, uint64_t arg, co
         frame.status = HARNESS_ATTEMPT;
     }
     struct runner_split split;
-    assert_true(status_is_ok(runner_split_init(&split, &frame, NULL)));
+    assert_true(status_is_ok(runner_split_init(&split, &frame, nullptr)));
     while (!runner_split_done(&split)) {
         uint8_t packet[RUNNER_PACKET_BYTES_MAX];
         struct bytes part;
@@ -247,9 +247,9 @@ void harness_expect_log(struct harness *h, const char *text)
     while (!found && now_ms() < end) {
         ssize_t n = pread(h->log_fd, log, LOG_BYTES_MAX, 0);
         log[n > 0 ? n : 0] = '\0';
-        found = strstr(log, text) != NULL;
+        found = strstr(log, text) != nullptr;
         if (!found) {
-            (void)poll(NULL, 0, STEP_MS);
+            (void)poll(nullptr, 0, STEP_MS);
         }
     }
     free(log);

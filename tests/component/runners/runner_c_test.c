@@ -14,11 +14,11 @@
 
 #include <cmocka.h>
 
-static const char *const plain[] = {FUNCTION_PROGRAM, NULL};
-static const char *const inlined[] = {FUNCTION_PROGRAM, "inline", NULL};
-static const char *const one_env[] = {"SKEP_CONCURRENCY=1", NULL};
-static const char *const eight_env[] = {"SKEP_CONCURRENCY=8", NULL};
-static const char *const many_env[] = {"SKEP_CONCURRENCY=64", NULL};
+static const char *const plain[] = {FUNCTION_PROGRAM, nullptr};
+static const char *const inlined[] = {FUNCTION_PROGRAM, "inline", nullptr};
+static const char *const one_env[] = {"SKEP_CONCURRENCY=1", nullptr};
+static const char *const eight_env[] = {"SKEP_CONCURRENCY=8", nullptr};
+static const char *const many_env[] = {"SKEP_CONCURRENCY=64", nullptr};
 
 /* The three ways to run: one at a time, threads, inline. */
 #define EACH_MODE(name, check)                                                                     \
@@ -81,7 +81,7 @@ static void check_stop(struct harness *h)
     for (uint64_t id = 1; id <= 8; id++) {
         harness_invoke(h, id, "work");
     }
-    harness_send(h, RUNNER_STOP, 0, 0, NULL, 0);
+    harness_send(h, RUNNER_STOP, 0, 0, nullptr, 0);
     for (uint64_t id = 1; id <= 8; id++) {
         assert_int_equal(harness_receive(h)->status, STATUS_OK);
     }
@@ -144,7 +144,7 @@ static void check_cancel_of_a_running_handler(struct harness *h)
 {
     harness_invoke(h, 5, "wait");
     harness_expect_log(h, "waiting");
-    harness_send(h, RUNNER_CANCEL, 5, 0, NULL, 0);
+    harness_send(h, RUNNER_CANCEL, 5, 0, nullptr, 0);
     harness_expect(h, 5, STATUS_FAILED, "gave up");
     harness_invoke(h, 6, "next");
     harness_expect(h, 6, STATUS_OK, "next");
@@ -187,8 +187,8 @@ static void process_one_reaps_orphans(void **)
         skip();
     }
     static const char *const argv[] = {
-        "/usr/bin/unshare", "-r", "-p", "-f", "--mount-proc", "--kill-child",
-        FUNCTION_PROGRAM,   NULL};
+        "/usr/bin/unshare", "-r",   "-p", "-f", "--mount-proc", "--kill-child",
+        FUNCTION_PROGRAM,   nullptr};
     static const char *const *const modes[] = {one_env, eight_env};
     for (size_t i = 0; i < 2; i++) {
         struct harness h;
@@ -198,7 +198,7 @@ static void process_one_reaps_orphans(void **)
             harness_invoke(&h, id, "orphans");
             const struct runner_frame *f = harness_receive(&h);
             assert_int_equal(f->status, STATUS_OK);
-            unsigned long zombies = strtoul((const char *)f->data.data, NULL, 10);
+            unsigned long zombies = strtoul((const char *)f->data.data, nullptr, 10);
             most = zombies > most ? zombies : most;
         }
         assert_in_range(most, 0, 20); /* Of a hundred. */
@@ -229,14 +229,14 @@ static void a_result_makes_room_at_once(void **)
 static void refuses_more_than_it_can_hold(void **)
 {
     struct harness h;
-    static const char *const env[] = {"SKEP_CONCURRENCY=2", NULL};
+    static const char *const env[] = {"SKEP_CONCURRENCY=2", nullptr};
     harness_ready(&h, plain, env, 2);
     for (uint64_t id = 1; id <= 5; id++) {
         harness_invoke(&h, id, "wait");
     }
     harness_expect_prefix(&h, 5, STATUS_LIMIT, "more concurrent invocations");
     for (uint64_t id = 1; id <= 4; id++) {
-        harness_send(&h, RUNNER_CANCEL, id, 0, NULL, 0);
+        harness_send(&h, RUNNER_CANCEL, id, 0, nullptr, 0);
     }
     for (int i = 0; i < 4; i++) {
         uint16_t status = harness_receive(&h)->status;
@@ -259,7 +259,7 @@ static void tells_the_time_left(void **)
 static void a_huge_time_left_is_no_limit(void **)
 {
     struct harness h;
-    static const char *const env[] = {"SKEP_CONCURRENCY=1", NULL};
+    static const char *const env[] = {"SKEP_CONCURRENCY=1", nullptr};
     harness_ready(&h, plain, env, 1);
     harness_send(&h, RUNNER_INVOKE, 2, UINT64_MAX, "left", 4);
     harness_expect(&h, 2, STATUS_OK, "no limit");
@@ -291,7 +291,7 @@ static void a_restored_process_has_its_new_id(void **)
     struct harness h;
     static const char who[] = "i-new\0n2";
     static const char *const env[] = {"SKEP_CONCURRENCY=1", "SKEP_INSTANCE=i-old", "SKEP_NODE=n1",
-                                      NULL};
+                                      nullptr};
     harness_ready(&h, plain, env, 1);
     uint8_t data[48 + sizeof who - 1] = {};
     memcpy(data + 48, who, sizeof who - 1);
@@ -305,9 +305,9 @@ static void a_restored_process_has_its_new_gpus(void **)
 {
     static const char who[] = "i-new GPU-b,GPU-c";
     static const char *const own[] = {"SKEP_CONCURRENCY=1", "SKEP_GPUS=GPU-a,GPU-b",
-                                      "NVIDIA_VISIBLE_DEVICES=GPU-a,GPU-b", NULL};
+                                      "NVIDIA_VISIBLE_DEVICES=GPU-a,GPU-b", nullptr};
     static const char *const set[] = {"SKEP_CONCURRENCY=1", "SKEP_GPUS=GPU-a,GPU-b",
-                                      "NVIDIA_VISIBLE_DEVICES=all", NULL};
+                                      "NVIDIA_VISIBLE_DEVICES=all", nullptr};
     uint8_t data[48 + sizeof who - 1] = {};
     memcpy(data + 48, who, sizeof who - 1);
     for (size_t i = 0; i < 2; i++) {
@@ -338,7 +338,7 @@ static void restored_can_be_refused(void **)
 static void parks_when_a_snapshot_is_wanted(void **)
 {
     struct harness h;
-    static const char *const env[] = {"SKEP_CONCURRENCY=1", "SKEP_SNAPSHOT=memory", NULL};
+    static const char *const env[] = {"SKEP_CONCURRENCY=1", "SKEP_SNAPSHOT=memory", nullptr};
     harness_ready(&h, plain, env, 1);
     assert_int_equal(harness_receive(&h)->type, RUNNER_PARK);
     harness_stop(&h);
@@ -348,7 +348,7 @@ static void a_failed_hook_asks_for_no_snapshot(void **)
 {
     struct harness h;
     static const char *const env[] = {"SKEP_CONCURRENCY=1", "SKEP_SNAPSHOT=memory", "HOOK_FAILS=1",
-                                      NULL};
+                                      nullptr};
     harness_ready(&h, plain, env, 1);
     const struct runner_frame *f = harness_receive(&h);
     assert_int_equal(f->type, RUNNER_PARK);
@@ -403,5 +403,5 @@ int main(void)
         cmocka_unit_test(a_failed_hook_asks_for_no_snapshot),
         cmocka_unit_test(the_end_of_the_channel_ends_it),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -20,10 +20,10 @@
 
 #include <cmocka.h>
 
-static const char *const cat[] = {RUNNER_PROGRAM, "--", "/bin/cat", NULL};
-static const char *const script[] = {RUNNER_PROGRAM, "--", FUNCTIONS_FOLDER "/command.sh", NULL};
-static const char *const one_env[] = {"SKEP_CONCURRENCY=1", NULL};
-static const char *const four_env[] = {"SKEP_CONCURRENCY=4", NULL};
+static const char *const cat[] = {RUNNER_PROGRAM, "--", "/bin/cat", nullptr};
+static const char *const script[] = {RUNNER_PROGRAM, "--", FUNCTIONS_FOLDER "/command.sh", nullptr};
+static const char *const one_env[] = {"SKEP_CONCURRENCY=1", nullptr};
+static const char *const four_env[] = {"SKEP_CONCURRENCY=4", nullptr};
 
 #define WITH_CAT(name, check)                                                                      \
     static void name(void **state)                                                                 \
@@ -86,7 +86,7 @@ static void reports_how_a_process_ended(void **)
 static void an_input_nobody_reads_is_no_error(void **)
 {
     struct harness h;
-    static const char *const argv[] = {RUNNER_PROGRAM, "--", "true", NULL};
+    static const char *const argv[] = {RUNNER_PROGRAM, "--", "true", nullptr};
     harness_ready(&h, argv, one_env, 1);
     static const uint8_t big[1 << 20];
     harness_send(&h, RUNNER_INVOKE, 1, 0, big, sizeof big);
@@ -97,7 +97,7 @@ static void an_input_nobody_reads_is_no_error(void **)
 static void the_environment_names_the_invocation(void **)
 {
     struct harness h;
-    static const char *const env[] = {"FROM_MANIFEST=yes", NULL};
+    static const char *const env[] = {"FROM_MANIFEST=yes", nullptr};
     harness_ready(&h, script, env, 1);
     harness_send(&h, RUNNER_INVOKE, 77, 60000, "environment", 11);
     harness_expect(&h, 77, STATUS_OK, "v-0000000000000000000000002D 60000 yes\n");
@@ -107,7 +107,7 @@ static void the_environment_names_the_invocation(void **)
 static void a_program_that_is_not_there_fails_by_name(void **)
 {
     struct harness h;
-    static const char *const argv[] = {RUNNER_PROGRAM, "--", "./no-such-program", NULL};
+    static const char *const argv[] = {RUNNER_PROGRAM, "--", "./no-such-program", nullptr};
     harness_ready(&h, argv, one_env, 1);
     harness_invoke(&h, 1, "x");
     harness_expect(&h, 1, STATUS_FAILED, "start ./no-such-program: No such file or directory");
@@ -131,7 +131,7 @@ static void a_script_that_cannot_run_says_why(void **)
                          strlen(cases[i].content));
         assert_int_equal(fchmod(fd, 0700), 0);
         assert_int_equal(close(fd), 0);
-        const char *const argv[] = {RUNNER_PROGRAM, "--", path, NULL};
+        const char *const argv[] = {RUNNER_PROGRAM, "--", path, nullptr};
         struct harness h;
         harness_ready(&h, argv, one_env, 1);
         harness_invoke(&h, 1, "x");
@@ -146,7 +146,7 @@ static void a_script_that_cannot_run_says_why(void **)
 static void what_is_to_end_hears_sigterm(void **)
 {
     static const char *const inputs[] = {"tidies", "child-tidies"};
-    static const char *const env[] = {"SKEP_STOP_GRACE_MS=60000", NULL};
+    static const char *const env[] = {"SKEP_STOP_GRACE_MS=60000", nullptr};
     for (size_t i = 0; i < 6; i++) {
         struct harness h;
         const char *input = inputs[i % 2];
@@ -156,7 +156,7 @@ static void what_is_to_end_hears_sigterm(void **)
         if (i >= 4) {
             assert_int_equal(kill(h.pid, SIGTERM), 0);
         } else if (i >= 2) {
-            harness_send(&h, RUNNER_CANCEL, 1, 0, NULL, 0);
+            harness_send(&h, RUNNER_CANCEL, 1, 0, nullptr, 0);
         }
         harness_expect_prefix(&h, 1, i < 2 ? STATUS_TIMEOUT : STATUS_CANCELED, "");
         harness_expect_log(&h, "tidied up");
@@ -167,11 +167,11 @@ static void what_is_to_end_hears_sigterm(void **)
 static void what_does_not_end_is_killed(void **)
 {
     struct harness h;
-    static const char *const env[] = {"SKEP_STOP_GRACE_MS=100", NULL};
+    static const char *const env[] = {"SKEP_STOP_GRACE_MS=100", nullptr};
     harness_ready(&h, script, env, 1);
     harness_invoke(&h, 1, "stubborn");
     harness_expect_log(&h, "waiting");
-    harness_send(&h, RUNNER_CANCEL, 1, 0, NULL, 0);
+    harness_send(&h, RUNNER_CANCEL, 1, 0, nullptr, 0);
     harness_expect(&h, 1, STATUS_CANCELED, "canceled");
     harness_stop(&h);
 }
@@ -180,8 +180,8 @@ static void expect_gone(pid_t pid)
 {
     int tries = 0;
     while (kill(pid, 0) == 0 && tries++ < 10000) {
-        (void)waitpid(pid, NULL, WNOHANG); /* ours, as the reaper of orphans */
-        (void)poll(NULL, 0, 1);
+        (void)waitpid(pid, nullptr, WNOHANG); /* ours, as the reaper of orphans */
+        (void)poll(nullptr, 0, 1);
     }
     assert_int_equal(kill(pid, 0), -1);
     assert_int_equal(errno, ESRCH);
@@ -197,7 +197,7 @@ static void what_a_process_leaves_running_is_killed(void **)
     char text[32] = {};
     assert_true(f->data.size < sizeof text);
     memcpy(text, f->data.data, f->data.size);
-    expect_gone((pid_t)strtol(text, NULL, 10));
+    expect_gone((pid_t)strtol(text, nullptr, 10));
     harness_stop(&h);
 }
 
@@ -216,7 +216,7 @@ static void as_process_one_it_leaves_nothing_running(void **)
                                        RUNNER_PROGRAM,
                                        "--",
                                        FUNCTIONS_FOLDER "/command.sh",
-                                       NULL};
+                                       nullptr};
     struct harness h;
     harness_ready(&h, argv, one_env, 1);
     harness_invoke(&h, 1, "escapes");
@@ -248,7 +248,7 @@ static void cancel_kills_the_group(void **)
     harness_ready(&h, script, one_env, 1);
     harness_invoke(&h, 3, "wait-deep");
     harness_expect_log(&h, "child ");
-    harness_send(&h, RUNNER_CANCEL, 3, 0, NULL, 0);
+    harness_send(&h, RUNNER_CANCEL, 3, 0, nullptr, 0);
     harness_expect(&h, 3, STATUS_CANCELED, "canceled");
     harness_stop(&h);
 }
@@ -259,7 +259,7 @@ static void processes_run_at_once(void **)
     assert_non_null(mkdtemp(folder));
     char meeting[64];
     (void)snprintf(meeting, sizeof meeting, "MEETING=%s", folder);
-    const char *const env[] = {"SKEP_CONCURRENCY=4", meeting, NULL};
+    const char *const env[] = {"SKEP_CONCURRENCY=4", meeting, nullptr};
     struct harness h;
     harness_ready(&h, script, env, 4);
     for (uint64_t id = 1; id <= 4; id++) {
@@ -285,7 +285,7 @@ static void refuses_more_than_it_offered(void **)
     harness_expect_prefix(&h, 2, STATUS_LIMIT, "more concurrent invocations");
     harness_invoke(&h, 1, "wait");
     harness_expect_log(&h, "invocation 1 is already running");
-    harness_send(&h, RUNNER_CANCEL, 1, 0, NULL, 0);
+    harness_send(&h, RUNNER_CANCEL, 1, 0, nullptr, 0);
     harness_expect(&h, 1, STATUS_CANCELED, "canceled");
     harness_stop(&h);
 }
@@ -297,7 +297,7 @@ static void stop_lets_what_runs_finish(void **)
     for (uint64_t id = 1; id <= 4; id++) {
         harness_invoke(&h, id, "work");
     }
-    harness_send(&h, RUNNER_STOP, 0, 0, NULL, 0);
+    harness_send(&h, RUNNER_STOP, 0, 0, nullptr, 0);
     for (uint64_t id = 1; id <= 4; id++) {
         assert_int_equal(harness_receive(&h)->status, STATUS_OK);
     }
@@ -323,7 +323,7 @@ static void the_end_of_the_channel_kills_what_runs(void **)
 static void without_a_command_it_says_how(void **)
 {
     struct harness h;
-    static const char *const argv[] = {RUNNER_PROGRAM, "cat", NULL};
+    static const char *const argv[] = {RUNNER_PROGRAM, "cat", nullptr};
     harness_start(&h, argv, one_env);
     int status = harness_wait(&h);
     assert_int_equal(WEXITSTATUS(status), 2);
@@ -363,5 +363,5 @@ int main(void)
         cmocka_unit_test(the_end_of_the_channel_kills_what_runs),
         cmocka_unit_test(without_a_command_it_says_how),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

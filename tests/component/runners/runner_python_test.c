@@ -17,8 +17,8 @@
 
 #define FIRST "v-00000000000000000000000001" /* invocation 1 */
 
-static const char *const one_env[] = {"SKEP_CONCURRENCY=1", NULL};
-static const char *const eight_env[] = {"SKEP_CONCURRENCY=8", NULL};
+static const char *const one_env[] = {"SKEP_CONCURRENCY=1", nullptr};
+static const char *const eight_env[] = {"SKEP_CONCURRENCY=8", nullptr};
 
 struct command {
     const char *argv[7];
@@ -27,7 +27,7 @@ struct command {
 static struct command command_of(const char *handler)
 {
     return (struct command){
-        {"/usr/bin/python3", "-I", "-B", RUNNER_PROGRAM, FUNCTIONS_FOLDER, handler, NULL}};
+        {"/usr/bin/python3", "-I", "-B", RUNNER_PROGRAM, FUNCTIONS_FOLDER, handler, nullptr}};
 }
 
 static void ready(struct harness *h, const char *handler, const char *const *env,
@@ -71,7 +71,7 @@ static void check_stop(struct harness *h)
     for (uint64_t id = 1; id <= 8; id++) {
         harness_invoke(h, id, "work");
     }
-    harness_send(h, RUNNER_STOP, 0, 0, NULL, 0);
+    harness_send(h, RUNNER_STOP, 0, 0, nullptr, 0);
     for (uint64_t id = 1; id <= 8; id++) {
         assert_int_equal(harness_receive(h)->status, STATUS_OK);
     }
@@ -210,7 +210,7 @@ static void cancel_is_seen_by_a_thread(void **)
     ready(&h, "functions.py:waits", eight_env, 8);
     harness_invoke(&h, 5, "1");
     harness_expect_log(&h, "waiting");
-    harness_send(&h, RUNNER_CANCEL, 5, 0, NULL, 0);
+    harness_send(&h, RUNNER_CANCEL, 5, 0, nullptr, 0);
     harness_expect(&h, 5, STATUS_OK, "\"gave up\"");
     harness_stop(&h);
 }
@@ -221,10 +221,10 @@ static void cancel_ends_a_coroutine(void **)
     ready(&h, "functions.py:async_waits", eight_env, 8);
     harness_invoke(&h, 5, "1");
     harness_expect_log(&h, "waiting");
-    harness_send(&h, RUNNER_CANCEL, 5, 0, NULL, 0);
+    harness_send(&h, RUNNER_CANCEL, 5, 0, nullptr, 0);
     harness_expect(&h, 5, STATUS_CANCELED, "canceled");
     harness_invoke(&h, 6, "1");
-    harness_send(&h, RUNNER_CANCEL, 6, 0, NULL, 0);
+    harness_send(&h, RUNNER_CANCEL, 6, 0, nullptr, 0);
     harness_expect_prefix(&h, 6, STATUS_CANCELED, "canceled");
     harness_stop(&h);
 }
@@ -247,7 +247,7 @@ static void refuses_more_than_it_offered(void **)
     }
     harness_expect_prefix(&h, 9, STATUS_LIMIT, "more concurrent invocations");
     for (uint64_t id = 1; id <= 8; id++) {
-        harness_send(&h, RUNNER_CANCEL, id, 0, NULL, 0);
+        harness_send(&h, RUNNER_CANCEL, id, 0, nullptr, 0);
         harness_expect_prefix(&h, id, STATUS_CANCELED, "canceled");
     }
     harness_stop(&h);
@@ -320,7 +320,7 @@ static void says_why_it_cannot_load(void **)
 static void parks_when_a_snapshot_is_wanted(void **)
 {
     struct harness h;
-    static const char *const env[] = {"SKEP_CONCURRENCY=8", "SKEP_SNAPSHOT=memory", NULL};
+    static const char *const env[] = {"SKEP_CONCURRENCY=8", "SKEP_SNAPSHOT=memory", nullptr};
     ready(&h, "functions.py:echo", env, 8);
     assert_int_equal(harness_receive(&h)->type, RUNNER_PARK);
     harness_stop(&h);
@@ -336,7 +336,7 @@ static void send_restored(struct harness *h, uint64_t id, const char *instance)
 static void hooks_are_called_around_a_snapshot(void **)
 {
     static const char *const env[] = {"SKEP_CONCURRENCY=1", "SKEP_SNAPSHOT=memory",
-                                      "SKEP_INSTANCE=i-old", NULL};
+                                      "SKEP_INSTANCE=i-old", nullptr};
     static const char *const handlers[] = {"hooks.py:handle", "hooks.py:async_handle"};
     for (size_t i = 0; i < 2; i++) {
         struct harness h;
@@ -361,7 +361,7 @@ static void a_failed_hook_asks_for_no_snapshot(void **)
 {
     struct harness h;
     static const char *const env[] = {"SKEP_CONCURRENCY=1", "SKEP_SNAPSHOT=memory", "HOOK_FAILS=1",
-                                      "SKEP_INSTANCE=i-old", NULL};
+                                      "SKEP_INSTANCE=i-old", nullptr};
     ready(&h, "hooks.py:handle", env, 1);
     const struct runner_frame *f = harness_receive(&h);
     assert_int_equal(f->type, RUNNER_PARK);
@@ -392,7 +392,7 @@ static bool ready_as_process_one(struct harness *h, const char *handler)
                                 RUNNER_PROGRAM,
                                 FUNCTIONS_FOLDER,
                                 handler,
-                                NULL};
+                                nullptr};
     harness_ready(h, argv, one_env, 1);
     return true;
 }
@@ -409,7 +409,7 @@ static void process_one_reaps_orphans(void **)
         harness_invoke(&h, id, "1");
         const struct runner_frame *f = harness_receive(&h);
         assert_int_equal(f->status, STATUS_OK);
-        uint64_t zombies = strtoull((const char *)f->data.data, NULL, 10);
+        uint64_t zombies = strtoull((const char *)f->data.data, nullptr, 10);
         most = zombies > most ? zombies : most;
     }
     assert_in_range(most, 0, 20);
@@ -463,9 +463,9 @@ static void cancel_is_seen_on_the_only_thread(void **)
     harness_invoke(&h, 5, "1");
     harness_expect_log(&h, "waiting");
     harness_invoke(&h, 6, "1"); /* What comes before the CANCEL is not lost. */
-    harness_send(&h, RUNNER_CANCEL, 5, 0, NULL, 0);
+    harness_send(&h, RUNNER_CANCEL, 5, 0, nullptr, 0);
     harness_expect(&h, 5, STATUS_OK, "\"gave up\"");
-    harness_send(&h, RUNNER_CANCEL, 6, 0, NULL, 0);
+    harness_send(&h, RUNNER_CANCEL, 6, 0, nullptr, 0);
     harness_expect(&h, 6, STATUS_OK, "\"gave up\"");
     harness_stop(&h);
 }
@@ -509,8 +509,8 @@ static void an_error_says_that_the_input_is_not_json(void **)
     } cases[] = {
         {"{\"a\": 1,}", "the input is not JSON: line 1, column 8: trailing comma"},
         {"{\"a\":\n \"\xf6\"}", "the input is not JSON: line 2, column 3: byte 0xf6 is not UTF-8"},
-        {"{\"b\": 1}", NULL},
-        {"\x89PNG", NULL},
+        {"{\"b\": 1}", nullptr},
+        {"\x89PNG", nullptr},
     };
     struct harness h;
     ready(&h, "functions.py:first", one_env, 1);
@@ -521,8 +521,8 @@ static void an_error_says_that_the_input_is_not_json(void **)
         (void)snprintf(text, sizeof text, "%.*s", (int)f->data.size, (const char *)f->data.data);
         assert_int_equal(f->status, STATUS_FAILED);
         assert_int_equal(f->arg, 0);
-        assert_int_equal(strstr(text, "is not JSON") != NULL, cases[i].why != NULL);
-        assert_non_null(strstr(text, cases[i].why != NULL ? cases[i].why : "first"));
+        assert_int_equal(strstr(text, "is not JSON") != nullptr, cases[i].why != nullptr);
+        assert_non_null(strstr(text, cases[i].why != nullptr ? cases[i].why : "first"));
     }
     harness_stop(&h);
 }
@@ -556,7 +556,7 @@ static void a_function_hears_sigterm_after_stop(void **)
     ready(&h, "functions.py:own_sigterm", one_env, 1);
     harness_invoke(&h, 1, "1");
     harness_expect(&h, 1, STATUS_OK, "null");
-    harness_send(&h, RUNNER_STOP, 0, 0, NULL, 0);
+    harness_send(&h, RUNNER_STOP, 0, 0, nullptr, 0);
     assert_int_equal(kill(h.pid, SIGTERM), 0);
     harness_expect_log(&h, "heard the signal");
     assert_int_equal(harness_wait(&h), 0);
@@ -616,5 +616,5 @@ int main(void)
         cmocka_unit_test(a_function_hears_sigterm_after_stop),
         cmocka_unit_test(the_end_of_the_channel_ends_it),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

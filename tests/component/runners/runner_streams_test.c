@@ -30,7 +30,7 @@ static struct way command = {{COMMAND_RUNNER, "--", FUNCTIONS_FOLDER "/command.s
 static void ready(struct harness *h, const struct way *w)
 {
     const char *const env[] = {w->concurrency == 1 ? "SKEP_CONCURRENCY=1" : "SKEP_CONCURRENCY=4",
-                               NULL};
+                               nullptr};
     harness_ready(h, w->argv, env, w->concurrency);
     assert_true((h->last.status & RUNNER_HAS_ITEMS) != 0);
 }
@@ -59,7 +59,7 @@ static bool window_receive(struct harness *h, struct item_flow *flow, size_t *by
 static void credit_give(struct harness *h, struct item_flow *flow)
 {
     assert_true(item_flow_consume(flow, flow->offset));
-    harness_send(h, RUNNER_CREDIT, 1, item_flow_until(flow), NULL, 0);
+    harness_send(h, RUNNER_CREDIT, 1, item_flow_until(flow), nullptr, 0);
 }
 
 static void a_long_output_arrives_whole_within_its_credit(void **state)
@@ -103,7 +103,7 @@ static void a_cancel_ends_a_handler_that_waits_for_credit(void **state)
     ready(&h, *state);
     invoke(&h, 1, RUNNER_FLAG_ITEMS, "endless");
     assert_true(window_receive(&h, &flow, &bytes));
-    harness_send(&h, RUNNER_CANCEL, 1, 0, NULL, 0);
+    harness_send(&h, RUNNER_CANCEL, 1, 0, nullptr, 0);
     harness_expect_prefix(&h, 1, STATUS_CANCELED, "");
     harness_expect_log(&h, "tidied up");
     harness_stop(&h);
@@ -215,7 +215,7 @@ static void input_earns_credit_until_it_ends(void **state)
     harness_stop(&h);
 }
 
-#define TEST(name, way) {#name " (" #way ")", name, NULL, NULL, &(way)}
+#define TEST(name, way) {#name " (" #way ")", name, nullptr, nullptr, &(way)}
 #define PYTHON_WAYS(name)                                                                          \
     TEST(name, python_one), TEST(name, python_threads), TEST(name, python_loop),                   \
         TEST(name, python_own_loop)
@@ -239,5 +239,5 @@ int main(void)
         TEST(a_command_streams_only_when_asked, command),
         TEST(input_earns_credit_until_it_ends, python_tunnel),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -37,7 +37,7 @@ static void every_feature_is_drawn_and_every_draw_is_valid(void **)
     uint64_t seen = 0;
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         const uint64_t set = features_of(seed, 0, 0);
-        assert_true(status_is_ok(feature_check(set, NULL)));
+        assert_true(status_is_ok(feature_check(set, nullptr)));
         assert_int_equal(features_of(seed, set, UINT64_MAX), set);
         seen |= set;
     }
@@ -96,7 +96,7 @@ static void a_printed_list_parses_to_the_same_set(void **)
         char names[FEATURE_LIST_BYTES_MAX];
         uint64_t parsed = 1;
         feature_format(sets[i], names);
-        assert_true(status_is_ok(feature_parse(names, &parsed, NULL)));
+        assert_true(status_is_ok(feature_parse(names, &parsed, nullptr)));
         assert_int_equal(parsed, sets[i]);
     }
 }
@@ -106,7 +106,7 @@ static void an_unknown_or_empty_name_is_refused(void **)
     static const char *const lists[] = {"", "stream", "streams,", ",streams", "streams,no-such"};
     for (size_t i = 0; i < countof(lists); i++) {
         uint64_t parsed = 7;
-        assert_int_equal(feature_parse(lists[i], &parsed, NULL).code, STATUS_NOT_FOUND);
+        assert_int_equal(feature_parse(lists[i], &parsed, nullptr).code, STATUS_NOT_FOUND);
         assert_int_equal(parsed, 7);
     }
 }
@@ -114,7 +114,7 @@ static void an_unknown_or_empty_name_is_refused(void **)
 /* Returns the lines of the trace that say which agent becomes slow, without their times. */
 static char *slow_agents_under(uint64_t others)
 {
-    char *trace = NULL, *lines = calloc(1, 1024);
+    char *trace = nullptr, *lines = calloc(1, 1024);
     size_t size = 0;
     struct simulation_options options = {
         .seed = 1, .with = F(SLOW_AGENTS) | others, .without = UINT64_MAX};
@@ -122,7 +122,7 @@ static char *slow_agents_under(uint64_t others)
     options.trace = open_memstream(&trace, &size);
     assert_true(status_is_ok(simulation_run(&options, &r)));
     (void)fclose(options.trace);
-    for (const char *at = trace; (at = strstr(at, " is slow: ")) != NULL; at++) {
+    for (const char *at = trace; (at = strstr(at, " is slow: ")) != nullptr; at++) {
         (void)snprintf(lines + strlen(lines), 1024 - strlen(lines), "%.*s\n",
                        (int)strcspn(at - 2, "\n"), at - 2);
     }
@@ -153,5 +153,5 @@ int main(void)
         cmocka_unit_test(an_unknown_or_empty_name_is_refused),
         cmocka_unit_test(a_fault_hits_the_same_victims_beside_other_features),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

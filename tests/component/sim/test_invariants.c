@@ -136,8 +136,8 @@ static void deadlock_errors_are_counted_by_the_fit_of_their_tree(void **)
 static void tight_fits_may_deadlock_in_two_percent_of_the_hardest_seeds(void **)
 {
     struct simulation_options hardest = {};
-    assert_true(status_is_ok(feature_parse("nested,quotas", &hardest.with, NULL)));
-    assert_true(status_is_ok(feature_parse("faults", &hardest.without, NULL)));
+    assert_true(status_is_ok(feature_parse("nested,quotas", &hardest.with, nullptr)));
+    assert_true(status_is_ok(feature_parse("faults", &hardest.without, nullptr)));
     assert_false(simulation_deadlocks_exceed(&hardest, 350, 7));
     assert_true(simulation_deadlocks_exceed(&hardest, 350, 8));
     assert_true(simulation_deadlocks_exceed(&hardest, SIMULATION_TIGHT_SEEDS_MIN, 5));
@@ -170,5 +170,5 @@ int main(void)
         cmocka_unit_test(deadlock_errors_are_counted_by_the_fit_of_their_tree),
         cmocka_unit_test(tight_fits_may_deadlock_in_two_percent_of_the_hardest_seeds),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

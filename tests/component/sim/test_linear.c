@@ -61,7 +61,7 @@ static void get(struct linear *l, uint64_t value)
 
 static void assert_verdict(const struct linear *l, enum linear_verdict verdict)
 {
-    struct linear_report r = linear_check(l, NULL);
+    struct linear_report r = linear_check(l, nullptr);
     if (r.verdict != verdict) {
         fail_msg("verdict %d, not %d: %s", r.verdict, verdict, r.text);
     }
@@ -161,10 +161,10 @@ static void keys_are_checked_one_by_one(void **state)
     set(l, 1);
     linear_end(l, linear_begin(l, &linear_register, KEY + 1, REGISTER_GET, 0, 0), 0, 0, 0);
     assert_verdict(l, LINEAR_HOLDS);
-    assert_int_equal(linear_check(l, NULL).keys, 2);
+    assert_int_equal(linear_check(l, nullptr).keys, 2);
     linear_end(l, linear_begin(l, &linear_register, KEY + 1, REGISTER_GET, 0, 0), 1, 0, 0);
     assert_verdict(l, LINEAR_VIOLATED);
-    assert_non_null(strstr(linear_check(l, NULL).text, "register 8"));
+    assert_non_null(strstr(linear_check(l, nullptr).text, "register 8"));
 }
 
 /* ---- Versioned ---- */
@@ -354,7 +354,7 @@ static void a_hard_history_is_decided_by_memory(void **state)
 {
     hard(*state, 12); /* 12! orders, but 12 * 2^11 configurations */
     assert_verdict(*state, LINEAR_VIOLATED);
-    assert_true(linear_check(*state, NULL).steps < 1000000);
+    assert_true(linear_check(*state, nullptr).steps < 1000000);
 }
 
 static void too_many_steps_are_reported_and_not_passed(void **state)
@@ -431,5 +431,5 @@ int main(void)
         CASE(a_history_over_the_limit_is_reported_and_not_passed),
         CASE(a_violation_outweighs_a_search_given_up),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

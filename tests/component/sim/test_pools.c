@@ -27,7 +27,7 @@ static void on_time(struct world *w, void *, uint64_t)
 static void run_us(struct world *w, uint64_t us)
 {
     w->done = false;
-    world_after(w, us, on_time, NULL, 0);
+    world_after(w, us, on_time, nullptr, 0);
     world_run(w);
     assert_string_equal(w->failure, "");
 }
@@ -85,7 +85,7 @@ static const struct catalog *catalog(const struct world *w)
 static void failover(struct world *w)
 {
     const struct scheduler *former = leader(w);
-    schedulers_transfer(w, NULL, 0);
+    schedulers_transfer(w, nullptr, 0);
     run(w, 1);
     assert_ptr_not_equal(leader(w), former);
 }
@@ -128,7 +128,7 @@ static void set(struct world *w, const char *args)
 static void shows(struct world *w, const char *what, const char *text)
 {
     const char *rows = console_query(leader(w), what, strcmp(what, "pool") == 0 ? POOL_NAME : "");
-    if (strstr(rows, text) == NULL) {
+    if (strstr(rows, text) == nullptr) {
         fail_msg("no \"%s\" in\n%s", text, rows);
     }
 }
@@ -136,7 +136,7 @@ static void shows(struct world *w, const char *what, const char *text)
 static void no_pool_alert(struct world *w)
 {
     const char *rows = console_query(leader(w), "alerts", "");
-    if (strstr(rows, "kind=pool_") != NULL) {
+    if (strstr(rows, "kind=pool_") != nullptr) {
         fail_msg("%s", rows);
     }
 }
@@ -149,7 +149,7 @@ static const struct catalog_pool *pool(const struct world *w)
 static uint32_t in_state(const struct world *w, enum machine_state state)
 {
     uint32_t count = 0;
-    for (const struct catalog_machine *m = pool(w)->machines; m != NULL; m = m->next) {
+    for (const struct catalog_machine *m = pool(w)->machines; m != nullptr; m = m->next) {
         count += m->state == state;
     }
     return count;
@@ -362,7 +362,7 @@ static void nothing_is_replaced_while_more_than_a_fifth_is_lost(void **state)
 static void machines_that_the_provider_has_ended_are_replaced_despite_the_brake(void **state)
 {
     struct world *w = with_machines(state, "min=3 max=3", 3);
-    while (w->cloud->hosts != NULL) {
+    while (w->cloud->hosts != nullptr) {
         host_end(w->cloud, w->cloud->hosts);
     }
     run(w, UINT64_C(5) * MINUTE_S);
@@ -437,8 +437,8 @@ static void gpus_break(void **state, const char *args, uint32_t working_min)
     set(w, "option=image=broken");
     run(w, UINT64_C(40) * MINUTE_S);
     uint32_t working = 0;
-    for (const struct host *h = w->cloud->hosts; h != NULL; h = h->next) {
-        working += h->agent != NULL && h->agent->inventory.state == GPU_STATE_OK;
+    for (const struct host *h = w->cloud->hosts; h != nullptr; h = h->next) {
+        working += h->agent != nullptr && h->agent->inventory.state == GPU_STATE_OK;
     }
     assert_int_equal(working, working_min);
     assert_in_range(hosts_count(w->cloud), working_min, working_min + 1);
@@ -512,7 +512,7 @@ static void invalid_options_wait_until_the_pool_or_its_runner_changes(void **sta
     runner_start(w->cloud, 0);
     run(w, MINUTE_S);
     assert_int_equal(w->cloud->adds, 2);
-    w->cloud->faults.error = NULL;
+    w->cloud->faults.error = nullptr;
     set(w, "option=role=other");
     run(w, 90);
     shows(w, "pool", "machines=1 ready=1");
@@ -699,5 +699,5 @@ int main(void)
         TEST(deleting_waits_for_the_work),
         TEST(a_forgotten_pool_leaves_its_nodes_to_a_later_pool_of_its_name),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

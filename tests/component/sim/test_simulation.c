@@ -49,7 +49,7 @@ static void run_seeds(const char *scenario, uint64_t first, uint64_t count)
 
 static char *trace_of(uint64_t seed, size_t *size)
 {
-    char *text = NULL;
+    char *text = nullptr;
     FILE *trace = open_memstream(&text, size);
     assert_non_null(trace);
     const struct simulation_options options = {.scenario = "durable", .seed = seed, .trace = trace};
@@ -326,7 +326,7 @@ static bool found(size_t at, char said[SAID_BYTES])
     for (uint64_t n = 0; n < SEEDS_BUG; n++) {
         const uint64_t seed = 1 + (seeds_skipped[bugs[at].bug] + n) % SEEDS_BUG;
         if (finds(bugs[at].scenario, bugs[at].bug, seed, said) &&
-            strstr(said, bugs[at].said) != NULL) {
+            strstr(said, bugs[at].said) != nullptr) {
             if (n > 0) {
                 print_message("bug %d, \"%s\", needed %d more seeds: set its seeds_skipped to %d\n",
                               (int)bugs[at].bug, bugs[at].said, (int)n, (int)seed - 1);
@@ -395,5 +395,5 @@ int main(void)
         cmocka_unit_test(every_deliberate_bug_is_found),
         cmocka_unit_test(bugs_are_known_by_name),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

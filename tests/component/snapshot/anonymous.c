@@ -24,7 +24,7 @@ enum { RUNS_MAX = 8 };
  * cannot be read. */
 static uint8_t *fenced_sevens(void)
 {
-    uint8_t *at = mmap(NULL, PAGE + 2 * BYTES, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    uint8_t *at = mmap(nullptr, PAGE + 2 * BYTES, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     must(at != MAP_FAILED && mprotect(at + PAGE, BYTES, PROT_READ | PROT_WRITE) == 0, "sevens");
     memset(at + PAGE, 7, BYTES);
     return at + PAGE;
@@ -50,7 +50,7 @@ static uint8_t *say_remapped(void *result, size_t size)
     uint8_t *at = result;
     if (result == MAP_FAILED) {
         say(" %s", strerrorname_np(errno));
-        return NULL;
+        return nullptr;
     }
     say_bytes(at, size);
     at[size - 1] = 1;
@@ -91,7 +91,7 @@ static void grow_a_part(uint8_t *at)
 static void go_to(uint8_t *at, size_t size)
 {
     const int flags = MREMAP_MAYMOVE | MREMAP_FIXED;
-    uint8_t *to = mmap(NULL, 4 * BYTES, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    uint8_t *to = mmap(nullptr, 4 * BYTES, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     const uint8_t *there = say_remapped(mremap(at, BYTES, size, flags, to + BYTES), size);
     say(there == to + BYTES ? " there" : " elsewhere");
     say_bytes(to, BYTES);
@@ -116,7 +116,7 @@ static void shrink(uint8_t *at)
 static void leave_zeros(uint8_t *at)
 {
     const int flags = MREMAP_MAYMOVE | MREMAP_DONTUNMAP;
-    (void)say_remapped(mremap(at, BYTES, BYTES, flags, NULL), BYTES);
+    (void)say_remapped(mremap(at, BYTES, BYTES, flags, nullptr), BYTES);
     say_bytes(at, BYTES);
 }
 

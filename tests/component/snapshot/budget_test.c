@@ -138,5 +138,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(what_is_being_written_is_not_forgotten, setup, teardown),
         cmocka_unit_test_setup_teardown(a_restart_keeps_the_order_of_use, setup, teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -36,7 +36,7 @@ static struct cell_once *unused_cell(void)
         }
     }
     fail_msg("more than %d cells", (int)CELLS_MAX);
-    return NULL;
+    return nullptr;
 }
 
 /* Starts the program, or what the image holds. */
@@ -47,13 +47,13 @@ static void *start(char *const args[], const struct cell_restore *restore)
     struct cell_once *c = unused_cell();
     cell_once_open(c, group, serial++);
     c->spec.args = (char **)(uintptr_t)args;
-    while (args[c->spec.args_count] != NULL) {
+    while (args[c->spec.args_count] != nullptr) {
         c->spec.args_count++;
     }
     c->spec.env = env;
     c->spec.env_count = 1;
     c->spec.memory_bytes = MEMORY_BYTES;
-    c->spec.restore = restore != NULL ? 1 : 0;
+    c->spec.restore = restore != nullptr ? 1 : 0;
     c->spec.gpu_simulated = with_gpu ? 1 : 0;
     c->restore = restore;
     cell_once_mount(c, SNAPSHOT_GUEST, "/guest");
@@ -61,19 +61,19 @@ static void *start(char *const args[], const struct cell_restore *restore)
     cell_once_mount(c, SNAPSHOT_APP, "/app");
     cell_once_prepare(c);
     cell_once_start(c, CELL_PROGRAM);
-    c->restore = NULL;
+    c->restore = nullptr;
     assert_true(cell_once_wait_channel(c, DEADLINE_MS));
     return c;
 }
 
 static void *in_cell_start(char *const args[])
 {
-    return start(args, NULL);
+    return start(args, nullptr);
 }
 
 static void *in_cell_restore(const struct world_image *image)
 {
-    static char *const args[] = {"/opt/skep/skep-restore", NULL};
+    static char *const args[] = {"/opt/skep/skep-restore", nullptr};
     const struct cell_restore fds = {.state_fd = image->state_fd, .memory_fd = image->memory_fd};
     return start(args, &fds);
 }
@@ -297,10 +297,10 @@ static void new_memory_lies_apart(void **)
     void *original = place_start_guest(&cells, "new");
     place_freeze(&cells, original, &image);
     place_ask(&cells, original, "1", answer);
-    assert_in_range(strtoull(answer, NULL, 10), middle, end);
+    assert_in_range(strtoull(answer, nullptr, 10), middle, end);
     void *clone = cells.restore(&image);
     place_ask(&cells, clone, "1", answer);
-    assert_in_range(strtoull(answer, NULL, 10), lowest, middle);
+    assert_in_range(strtoull(answer, nullptr, 10), lowest, middle);
     cells.stop(clone);
     cells.stop(original);
     world_image_close(&image);
@@ -317,14 +317,14 @@ static void monotonic_clocks_never_go_back(void **)
     place_freeze(&cells, original, &image);
     assert_int_equal(pread(image.state_fd, &clock_s, sizeof clock_s, at), sizeof clock_s);
     place_invoke(&cells, original, "", answer);
-    assert_in_range(strtol(answer, NULL, 10), clock_s, clock_s + HOUR_S);
+    assert_in_range(strtol(answer, nullptr, 10), clock_s, clock_s + HOUR_S);
     clock_s += 1000 * HOUR_S;
     assert_int_equal(pwrite(image.state_fd, &clock_s, sizeof clock_s, at), sizeof clock_s);
     void *clone = cells.restore(&image);
     place_take_up(&cells, clone);
     place_invoke(&cells, clone, "", answer);
-    assert_in_range(strtol(answer, NULL, 10), clock_s, clock_s + HOUR_S);
-    assert_in_range(strtol(strchr(answer, ' '), NULL, 10), clock_s, clock_s + HOUR_S);
+    assert_in_range(strtol(answer, nullptr, 10), clock_s, clock_s + HOUR_S);
+    assert_in_range(strtol(strchr(answer, ' '), nullptr, 10), clock_s, clock_s + HOUR_S);
     cells.stop(clone);
     cells.stop(original);
     world_image_close(&image);
@@ -363,5 +363,5 @@ int main(void)
     }
     cell_once_own_mounts();
     (void)snprintf(group, sizeof group, "skep-test-%d", (int)getpid());
-    return cmocka_run_group_tests_name("snapshot_cell", tests, NULL, end_all);
+    return cmocka_run_group_tests_name("snapshot_cell", tests, nullptr, end_all);
 }

@@ -102,7 +102,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(no_two_clones_draw_the_same),
         cmocka_unit_test(nor_do_their_children),
     };
-    clones_wanted = argc > 1 ? strtol(argv[1], NULL, 10) : CLONES_DEFAULT;
+    clones_wanted = argc > 1 ? strtol(argv[1], nullptr, 10) : CLONES_DEFAULT;
     if (argc > 2 || clones_wanted < 1 || clones_wanted > CLONES_MAX) {
         (void)fprintf(stderr, "usage: snapshot_clones_test [CLONES]\n");
         return 2;
@@ -110,5 +110,5 @@ int main(int argc, char **argv)
     if (geteuid() != 0) {
         return 0; /* Namespaces and ptrace need root. */
     }
-    return cmocka_run_group_tests_name("snapshot_clones", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("snapshot_clones", tests, nullptr, nullptr);
 }

@@ -9,7 +9,6 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
-#include <stdbool.h>
 #include <stdcountof.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -89,7 +88,7 @@ static void pair_make(const char *host, int listener, int client_port, int ends[
     ends[CLIENT] =
         to.any.sa_family == AF_INET ? bound("127.0.0.1", client_port) : bound("::1", client_port);
     must(connect(ends[CLIENT], &to.any, sizeof to) == 0, "connect");
-    ends[SERVER] = accept(listeners[listener].fd, NULL, NULL);
+    ends[SERVER] = accept(listeners[listener].fd, nullptr, nullptr);
     must(ends[SERVER] >= 0, "accept");
 }
 
@@ -262,7 +261,8 @@ static int any_client(void)
     union address a;
     const int client = socket(AF_INET, SOCK_STREAM, 0);
     const int listener = any_listener(&a);
-    must(connect(client, &a.any, sizeof a) == 0 && accept(listener, NULL, NULL) >= 0, "connect");
+    must(connect(client, &a.any, sizeof a) == 0 && accept(listener, nullptr, nullptr) >= 0,
+         "connect");
     return client;
 }
 

@@ -53,7 +53,7 @@ void driver_prepare(void)
              "listen");
         listeners[i].fd = i == 0 ? dup2(fd, HIGH_FD) : fd;
     }
-    must(pthread_create(&thread, NULL, idle, NULL) == 0 &&
+    must(pthread_create(&thread, nullptr, idle, nullptr) == 0 &&
              pthread_setname_np(thread, "cuda00001400006") == 0,
          "name a thread");
 }
@@ -69,7 +69,7 @@ void driver_answer(const char *question)
     for (int i = 0; i < LISTENERS; i++) {
         int caller = socket(AF_UNIX, listeners[i].type, 0);
         must(connect(caller, (const struct sockaddr *)&address, listeners[i].size) == 0 &&
-                 close(accept(listeners[i].fd, NULL, NULL)) == 0 && close(caller) == 0,
+                 close(accept(listeners[i].fd, nullptr, nullptr)) == 0 && close(caller) == 0,
              "accept");
     }
 }

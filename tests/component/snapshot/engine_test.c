@@ -271,5 +271,5 @@ int main(void)
     if (geteuid() != 0) {
         return 0; /* Namespaces and ptrace need root. */
     }
-    return cmocka_run_group_tests_name("snapshot_engine", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("snapshot_engine", tests, nullptr, nullptr);
 }

@@ -36,7 +36,7 @@ struct exchanging {
 static bool revoked(void *data, const struct identity *peer)
 {
     const struct agent *a = data;
-    return a->revoked != NULL && strcmp(peer->name.text, a->revoked) == 0;
+    return a->revoked != nullptr && strcmp(peer->name.text, a->revoked) == 0;
 }
 
 static void missed(void *data, const struct start *s)
@@ -93,7 +93,7 @@ static int setup_as(void **state, const char *isolation, bool runsc)
 
 static int setup(void **state)
 {
-    return setup_as(state, NULL, false);
+    return setup_as(state, nullptr, false);
 }
 
 static int setup_gvisor(void **state)
@@ -103,7 +103,7 @@ static int setup_gvisor(void **state)
 
 static int setup_wrong(void **state)
 {
-    return setup_as(state, NULL, true);
+    return setup_as(state, nullptr, true);
 }
 
 static int setup_wrong_gvisor(void **state)
@@ -226,7 +226,7 @@ static bool has_chunks(const struct agent *a)
     char pattern[PATH_BYTES + 32];
     glob_t found;
     (void)snprintf(pattern, sizeof pattern, "%s/snapshots/*.chunks", a->node.data);
-    bool has = glob(pattern, 0, NULL, &found) == 0;
+    bool has = glob(pattern, 0, nullptr, &found) == 0;
     globfree(&found);
     return has;
 }
@@ -335,7 +335,7 @@ static struct stranger stranger_try(struct exchanging *e, const char *uri)
                                        .on_dial_failed = stranger_failed};
     test_certificate_for(&certificate, &e->ca, uri);
     const struct tls_identity own = test_identity(&e->ca, &certificate);
-    assert_true(status_is_ok(link_hub_open(&s.hub, &e->nodes.loop, &own, NULL, &events, &msg)));
+    assert_true(status_is_ok(link_hub_open(&s.hub, &e->nodes.loop, &own, nullptr, &events, &msg)));
     assert_true(status_is_ok(link_hub_dial(s.hub, e->source.value, &expect, 0, &msg)));
     NODES_UNTIL(&e->nodes, s.closes + s.failures > 0);
     link_hub_close(s.hub, on_closed, &s.closed);
@@ -372,5 +372,5 @@ int main(void)
         EXCHANGE_TEST(a_source_shuts_down_in_the_middle),
         EXCHANGE_TEST(nobody_is_served_on_a_link),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

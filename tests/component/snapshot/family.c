@@ -90,7 +90,7 @@ static void serve(const char *who, const struct line *l)
 static void *be_thread(void *argument)
 {
     serve(argument == &early ? "early thread" : "late thread", argument);
-    return NULL;
+    return nullptr;
 }
 
 static void be_grandchild(void)
@@ -102,9 +102,9 @@ static void be_child(void)
 {
     pthread_t thread;
     must(setsid() == getpid(), "setsid");
-    must(pthread_create(&thread, NULL, be_thread, &early) == 0, "pthread_create");
+    must(pthread_create(&thread, nullptr, be_thread, &early) == 0, "pthread_create");
     (void)start(be_grandchild);
-    must(pthread_create(&thread, NULL, be_thread, &late) == 0, "pthread_create");
+    must(pthread_create(&thread, nullptr, be_thread, &late) == 0, "pthread_create");
     for (;;) {
         char text[TEXT_BYTES];
         line_hear(&child, text);
@@ -142,7 +142,7 @@ void family_prepare(void)
     (void)start(be_child);
     /* Numbers are given in order: the next comes when all these are there. */
     line_ask(&child, text);
-    must(waitpid(start(do_nothing), NULL, 0) > 0, "leave a gap");
+    must(waitpid(start(do_nothing), nullptr, 0) > 0, "leave a gap");
     led = start(be_leader);
     line_ask(&leader, text);
     (void)start(be_member);
@@ -176,8 +176,8 @@ static struct line sharer;
 
 static void *share(int fd)
 {
-    void *at =
-        mmap(NULL, PAGE, PROT_READ | PROT_WRITE, MAP_SHARED | (fd < 0 ? MAP_ANONYMOUS : 0), fd, 0);
+    void *at = mmap(nullptr, PAGE, PROT_READ | PROT_WRITE,
+                    MAP_SHARED | (fd < 0 ? MAP_ANONYMOUS : 0), fd, 0);
     must(at != MAP_FAILED, "mmap");
     return at;
 }
@@ -210,7 +210,7 @@ static void be_sharer(void)
         uint64_t one = 1;
         must(write(pair_fds[0], &one, sizeof one) == sizeof one, "write to the eventfd");
         must(write(mine, piece, 8) == 8, "write to the pair");
-        int caller = accept(listener_fd, NULL, NULL);
+        int caller = accept(listener_fd, nullptr, nullptr);
         must(caller >= 0 && write(caller, piece, 1) == 1 && close(caller) == 0, "accept");
         (void)snprintf(text, sizeof text, "%s %llx %d %d %d", piece,
                        (unsigned long long)event.data.u64, with_descriptor[0], without_name[0],
@@ -335,7 +335,7 @@ static void await_end(pid_t pid)
 void ends_prepare(void)
 {
     const struct sigaction action = {.sa_handler = on_child, .sa_flags = SA_RESTART};
-    must(sigaction(SIGCHLD, &action, NULL) == 0, "sigaction");
+    must(sigaction(SIGCHLD, &action, nullptr) == 0, "sigaction");
     line_open(&mortal);
     exited = start(exit_with_seven);
     killed = start(end_by_signal);
@@ -359,7 +359,7 @@ void ends_answer(const char *)
         pid_t pid = waitpid(*children[i], &status, 0);
         say("%s %x\n", pid == *children[i] ? "ended" : "unknown", (unsigned)status);
     }
-    say("told %d none left %d\n", told, waitpid(-1, NULL, WNOHANG) == -1);
+    say("told %d none left %d\n", told, waitpid(-1, nullptr, WNOHANG) == -1);
     exited = 0;
     killed = 0;
     told = 0;
@@ -385,13 +385,13 @@ void orphan_prepare(void)
         }
         _exit(0);
     }
-    must(waitpid(pid, NULL, 0) == pid, "waitpid");
+    must(waitpid(pid, nullptr, 0) == pid, "waitpid");
 }
 
 void stopped_prepare(void)
 {
     pid_t pid = start(wait_forever);
-    must(kill(pid, SIGSTOP) == 0 && waitpid(pid, NULL, WUNTRACED) == pid, "stop a process");
+    must(kill(pid, SIGSTOP) == 0 && waitpid(pid, nullptr, WUNTRACED) == pid, "stop a process");
 }
 
 /* Needs root in its own namespace, as the tests without a cell have it. */

@@ -62,7 +62,7 @@ static void others_await(const struct peer *p)
 {
     for (unsigned ms = 0; p->chunks < CHUNKS - SNAPSHOT_PULL_RUN_CHUNKS; ms++) {
         CHECK(ms < NODES_WAIT_MS);
-        (void)poll(NULL, 0, 1);
+        (void)poll(nullptr, 0, 1);
     }
 }
 
@@ -79,7 +79,7 @@ static struct status manifest_read(struct peer *p, const struct lane_request *q,
         return status_ok();
     }
     return snapshot_store_manifest(snapshots_store(p->node.snapshots), &q->owner, q->offset,
-                                   q->size, out, NULL);
+                                   q->size, out, nullptr);
 }
 
 static struct status chunk_read(struct peer *p, const struct lane_request *q, struct buffer *out)
@@ -87,7 +87,8 @@ static struct status chunk_read(struct peer *p, const struct lane_request *q, st
     if (p->conduct == SENDS_FIRST_RUN_LAST && q->offset == 0) {
         others_await(p);
     }
-    TRY(snapshot_store_chunk(snapshots_store(p->node.snapshots), &q->owner, q->offset, out, NULL));
+    TRY(snapshot_store_chunk(snapshots_store(p->node.snapshots), &q->owner, q->offset, out,
+                             nullptr));
     if (q->offset == BAD_CHUNK) {
         out->data[out->size / 2] ^= p->conduct == SENDS_NOISE;
         out->size -= p->conduct == SENDS_TOO_LITTLE;
@@ -102,7 +103,7 @@ static void serve(void *data, struct lane *l)
     struct lane_request q;
     struct buffer b = {};
     bool frozen = false;
-    while (status_is_ok(lane_request_read(l, &q, &b, NULL))) {
+    while (status_is_ok(lane_request_read(l, &q, &b, nullptr))) {
         const bool is_chunk = q.kind == LANE_GET_SNAPSHOT;
         if (is_chunk && p->conduct == GOES_AWAY && q.offset / CHUNKS_PER_VISIT >= p->visits) {
             break;
@@ -114,7 +115,7 @@ static void serve(void *data, struct lane *l)
         b.size = 0;
         const struct status s = is_chunk ? chunk_read(p, &q, &b) : manifest_read(p, &q, &b);
         const struct bytes body = bytes_of(b.data, b.size);
-        if (!status_is_ok(lane_answer_write(l, s.code, LANE_WAIT_NONE, body, NULL))) {
+        if (!status_is_ok(lane_answer_write(l, s.code, LANE_WAIT_NONE, body, nullptr))) {
             break;
         }
     }
@@ -172,9 +173,10 @@ static void peer_open(struct fetching *t, struct peer *p, const char *name)
     (void)snprintf(uri, sizeof uri, "skep://test/agent/%s", name);
     test_certificate_for(&p->certificate, &t->ca, uri);
     const struct tls_identity own = test_identity(&t->ca, &p->certificate);
-    assert_true(status_is_ok(link_hub_open(&p->hub, &t->all.loop, &own, NULL, &events, NULL)));
+    assert_true(
+        status_is_ok(link_hub_open(&p->hub, &t->all.loop, &own, nullptr, &events, nullptr)));
     link_hub_serve_lanes(p->hub, &service);
-    assert_true(status_is_ok(link_hub_listen(p->hub, "127.0.0.1:0", &port, NULL)));
+    assert_true(status_is_ok(link_hub_listen(p->hub, "127.0.0.1:0", &port, nullptr)));
     (void)snprintf(p->address, sizeof p->address, "127.0.0.1:%u", port);
 }
 
@@ -245,7 +247,7 @@ static int teardown(void **state)
     peer_close(t, &t->from[0]);
     peer_close(t, &t->from[1]);
     peer_close(t, &t->to);
-    uv_close((uv_handle_t *)&t->tick, NULL);
+    uv_close((uv_handle_t *)&t->tick, nullptr);
     test_ca_close(&t->ca);
     nodes_close(&t->all);
     (void)close(t->memory_fd);
@@ -281,7 +283,7 @@ static int pack_of(const struct peer *p)
     glob_t found;
     int fd = -1;
     (void)snprintf(pattern, sizeof pattern, "%s/snapshots/*.chunks", p->node.data);
-    if (glob(pattern, 0, NULL, &found) == 0) {
+    if (glob(pattern, 0, nullptr, &found) == 0) {
         assert_int_equal(found.gl_pathc, 1);
         fd = open(found.gl_pathv[0], O_RDONLY | O_CLOEXEC);
         assert_true(fd >= 0);
@@ -476,5 +478,5 @@ int main(void)
         FETCHER_TEST(a_node_with_its_own_secret_asks_nobody),
         FETCHER_TEST(it_ends_in_the_middle),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

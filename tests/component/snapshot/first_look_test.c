@@ -96,5 +96,5 @@ int main(void)
         cmocka_unit_test(starts_wait_for_the_first_look),
         cmocka_unit_test(a_long_look_makes_starts_cold),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

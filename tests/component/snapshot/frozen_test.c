@@ -24,11 +24,11 @@ __attribute__((noreturn)) static void make_threads(void)
     for (;;) {
         pthread_t threads[TOGETHER];
         size_t made = 0;
-        while (made < TOGETHER && pthread_create(&threads[made], NULL, nothing, NULL) == 0) {
+        while (made < TOGETHER && pthread_create(&threads[made], nullptr, nothing, nullptr) == 0) {
             made++;
         }
         while (made > 0) {
-            (void)pthread_join(threads[--made], NULL);
+            (void)pthread_join(threads[--made], nullptr);
         }
     }
 }
@@ -48,7 +48,7 @@ static void threads_may_end_while_others_are_stopped(void **)
         frozen_close(&f);
     }
     (void)kill(pid, SIGKILL);
-    while (waitpid(-1, NULL, __WALL) > 0) { /* Also threads that may still be traced. */
+    while (waitpid(-1, nullptr, __WALL) > 0) { /* Also threads that may still be traced. */
     }
     if (!status_is_ok(s)) {
         fail_msg("%s", msg.text);
@@ -60,5 +60,5 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(threads_may_end_while_others_are_stopped),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -59,7 +59,7 @@ void say(const char *format, ...)
 
 static void new_answer(const char *)
 {
-    void *at = mmap(NULL, 1 << 20, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    void *at = mmap(nullptr, 1 << 20, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     must(at != MAP_FAILED, "mmap");
     say("%llu", (unsigned long long)(uintptr_t)at);
 }
@@ -71,7 +71,7 @@ static uint64_t *heap;
 static void heap_prepare(void)
 {
     heap = malloc(HEAP_BYTES);
-    must(heap != NULL, "malloc");
+    must(heap != nullptr, "malloc");
     for (size_t i = 0; i < HEAP_BYTES / sizeof *heap; i++) {
         heap[i] = i * 2654435761u;
     }
@@ -120,7 +120,7 @@ static void *work(void *argument)
         turn = me + 1;
         (void)pthread_cond_broadcast(&turn_changed);
     }
-    return NULL;
+    return nullptr;
 }
 
 static void *end_at_once(void *argument)
@@ -132,9 +132,9 @@ static void threads_prepare(void)
 {
     for (intptr_t i = 0; i < THREADS; i++) {
         pthread_t gone; /* leaves a gap in the numbers */
-        must(pthread_create(&gone, NULL, end_at_once, NULL) == 0, "pthread_create");
-        must(pthread_join(gone, NULL) == 0, "pthread_join");
-        must(pthread_create(&threads[i], NULL, work, (void *)i) == 0, "pthread_create");
+        must(pthread_create(&gone, nullptr, end_at_once, nullptr) == 0, "pthread_create");
+        must(pthread_join(gone, nullptr) == 0, "pthread_join");
+        must(pthread_create(&threads[i], nullptr, work, (void *)i) == 0, "pthread_create");
     }
 }
 
@@ -148,8 +148,8 @@ static void threads_answer(const char *)
     }
     (void)pthread_mutex_unlock(&lock);
     pthread_t more;
-    must(pthread_create(&more, NULL, end_at_once, NULL) == 0, "pthread_create");
-    must(pthread_join(more, NULL) == 0, "pthread_join");
+    must(pthread_create(&more, nullptr, end_at_once, nullptr) == 0, "pthread_create");
+    must(pthread_join(more, nullptr) == 0, "pthread_join");
 }
 
 /* ---- files: every kind of descriptor that can be carried ---- */
@@ -319,7 +319,7 @@ static void mapped_prepare(void)
                              memfd_create("mapped", 0)};
     for (int i = 0; i < MAPPED; i++) {
         must(ftruncate(fds[i], 4096) == 0, "ftruncate");
-        mapped[i] = mmap(NULL, 4096, PROT_READ | PROT_WRITE, MAP_SHARED, fds[i], 0);
+        mapped[i] = mmap(nullptr, 4096, PROT_READ | PROT_WRITE, MAP_SHARED, fds[i], 0);
         must(mapped[i] != MAP_FAILED, "mmap");
         mapped[i][0] = (uint8_t)(10 * i);
     }
@@ -356,14 +356,14 @@ static void mirrored_prepare(void)
     int ring = open("/dev/shm/ring", O_RDWR | O_CREAT, 0600);
     int code = memfd_create("code", 0);
     must(ftruncate(ring, (off_t)PAGE) == 0 && ftruncate(code, (off_t)PAGE) == 0, "ftruncate");
-    uint8_t *at = mmap(NULL, 2 * PAGE, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    uint8_t *at = mmap(nullptr, 2 * PAGE, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     for (size_t i = 0; i < 2; i++) {
         mirrors[0][i] =
             mmap(at + i * PAGE, PAGE, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_FIXED, ring, 0);
         mirrors[1][i] =
-            mmap(NULL, PAGE, PROT_READ | (i == 0 ? PROT_WRITE : PROT_EXEC), MAP_SHARED, code, 0);
+            mmap(nullptr, PAGE, PROT_READ | (i == 0 ? PROT_WRITE : PROT_EXEC), MAP_SHARED, code, 0);
     }
-    mirrors[2][0] = mmap(NULL, PAGE, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    mirrors[2][0] = mmap(nullptr, PAGE, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     mirrors[2][1] = mremap(mirrors[2][0], 0, PAGE, MREMAP_MAYMOVE); /* one more (mremap(2)) */
     must(unlink("/dev/shm/ring") == 0 && close(ring) == 0 && close(code) == 0, "close");
 }
@@ -396,19 +396,19 @@ static void signals_prepare(void)
     struct sigaction action = {.sa_handler = on_signal, .sa_flags = SA_ONSTACK | SA_RESTART};
     const stack_t stack = {.ss_sp = signal_stack, .ss_size = sizeof signal_stack};
     sigset_t blocked;
-    must(sigaltstack(&stack, NULL) == 0, "sigaltstack");
-    must(sigaction(SIGUSR1, &action, NULL) == 0, "sigaction");
-    must(sigaction(SIGALRM, &action, NULL) == 0, "sigaction");
+    must(sigaltstack(&stack, nullptr) == 0, "sigaltstack");
+    must(sigaction(SIGUSR1, &action, nullptr) == 0, "sigaction");
+    must(sigaction(SIGALRM, &action, nullptr) == 0, "sigaction");
     (void)signal(SIGPIPE, SIG_IGN);
     (void)sigemptyset(&blocked);
     (void)sigaddset(&blocked, SIGUSR2);
-    (void)sigprocmask(SIG_BLOCK, &blocked, NULL);
+    (void)sigprocmask(SIG_BLOCK, &blocked, nullptr);
     const struct itimerval timer = {.it_value = {.tv_sec = 3600}, .it_interval = {.tv_usec = 5000}};
-    must(setitimer(ITIMER_REAL, &timer, NULL) == 0, "setitimer");
+    must(setitimer(ITIMER_REAL, &timer, nullptr) == 0, "setitimer");
     const struct rlimit files = {.rlim_cur = 100, .rlim_max = 200};
     must(setrlimit(RLIMIT_NOFILE, &files) == 0, "setrlimit");
-    wiped = mmap(NULL, 2 * PAGE, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-    shared = mmap(NULL, 2 * PAGE, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    wiped = mmap(nullptr, 2 * PAGE, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    shared = mmap(nullptr, 2 * PAGE, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     must(wiped != MAP_FAILED && shared != MAP_FAILED, "mmap");
     must(madvise(wiped, 2 * PAGE, MADV_WIPEONFORK) == 0, "madvise");
     memset(wiped, 9, 2 * PAGE);
@@ -430,8 +430,8 @@ static void signals_answer(const char *)
     sigset_t blocked;
     caught = 0;
     (void)raise(SIGUSR1);
-    (void)sigaction(SIGPIPE, NULL, &action);
-    (void)sigprocmask(SIG_BLOCK, NULL, &blocked);
+    (void)sigaction(SIGPIPE, nullptr, &action);
+    (void)sigprocmask(SIG_BLOCK, nullptr, &blocked);
     (void)getitimer(ITIMER_REAL, &timer);
     say("caught %d own stack %d ignored %d blocked %d\n", caught, on_own_stack,
         action.sa_handler == SIG_IGN, sigismember(&blocked, SIGUSR2));
@@ -450,13 +450,13 @@ static void signals_answer(const char *)
         shared[0] = 42;
         _exit(0);
     }
-    must(child > 0 && waitpid(child, NULL, 0) == child, "fork");
+    must(child > 0 && waitpid(child, nullptr, 0) == child, "fork");
     say("shared %d %d\n", shared[0], shared[PAGE]);
     double x = 0.1;
     for (int i = 0; i < 1000; i++) {
         x = x * 1.7 - (double)(int)(x * 1.7);
     }
-    say("float %.17g time %d\n", x, time(NULL) > 1000000000);
+    say("float %.17g time %d\n", x, time(nullptr) > 1000000000);
     shared[0] = 0;
 }
 
@@ -469,7 +469,7 @@ static uint8_t *moved;
 static uint8_t *sevens(void)
 {
     uint8_t *p =
-        mmap(NULL, ADVICE_BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+        mmap(nullptr, ADVICE_BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     must(p != MAP_FAILED, "mmap");
     memset(p, 7, ADVICE_BYTES);
     return p;
@@ -479,7 +479,7 @@ static void advice_prepare(void)
 {
     advised = sevens();
     /* Apart from the other one, so that they are no single map. */
-    must(mmap(NULL, 4096, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0) != MAP_FAILED, "mmap");
+    must(mmap(nullptr, 4096, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0) != MAP_FAILED, "mmap");
     moved = sevens();
 }
 
@@ -597,7 +597,7 @@ static void pending_prepare(void)
     sigset_t blocked;
     (void)sigemptyset(&blocked);
     (void)sigaddset(&blocked, SIGUSR2);
-    (void)sigprocmask(SIG_BLOCK, &blocked, NULL);
+    (void)sigprocmask(SIG_BLOCK, &blocked, nullptr);
     (void)raise(SIGUSR2);
 }
 
@@ -619,8 +619,8 @@ static void window_prepare(void)
 }
 
 static const struct action actions[] = {
-    {"ping", NULL, ping_answer},
-    {"new", NULL, new_answer},
+    {"ping", nullptr, ping_answer},
+    {"new", nullptr, new_answer},
     {"heap", heap_prepare, heap_answer},
     {"held", heap_prepare, ping_answer},
     {"threads", threads_prepare, threads_answer},
@@ -662,28 +662,28 @@ static const struct action actions[] = {
     {"stopped", stopped_prepare, ping_answer},
     {"gap", gap_prepare, ping_answer},
     {"window", window_prepare, ping_answer},
-    {NULL, NULL, NULL},
+    {nullptr, nullptr, nullptr},
 };
 
 static const struct action *action_find(const struct action *table, const char *name)
 {
-    for (; table->name != NULL; table++) {
+    for (; table->name != nullptr; table++) {
         if (strcmp(table->name, name) == 0) {
             return table;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 int main(int argc, char **argv)
 {
     const char *name = argc == 2 ? argv[1] : "";
     const struct action *action = action_find(actions, name);
-    if (action == NULL) {
+    if (action == nullptr) {
         action = action_find(processor_actions, name);
     }
-    must(action != NULL, "usage: guest ACTION");
-    if (action->prepare != NULL) {
+    must(action != nullptr, "usage: guest ACTION");
+    if (action->prepare != nullptr) {
         action->prepare();
     }
     must(send(CHANNEL, "ready", 5, 0) == 5, "send");

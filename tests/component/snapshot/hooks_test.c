@@ -77,7 +77,7 @@ static void on_order_done(void *, struct status s, const char *)
 static void quarantine_order(struct fixture *t)
 {
     const struct snapshot_order order = {.revision = t->all.start.revision, .action = "quarantine"};
-    snapshots_order(t->n.snapshots, &order, on_order_done, NULL);
+    snapshots_order(t->n.snapshots, &order, on_order_done, nullptr);
 }
 
 static void the_leaders_order_blames_a_move_before_the_snapshot(void **state)
@@ -170,7 +170,7 @@ static void a_restart_outdates_the_snapshot_and_one_that_is_being_made(void **st
 static void another_root_or_user_needs_another_snapshot(void **state)
 {
     struct fixture *t = *state;
-    const char *const identities[] = {"0 0", "33 33", NULL};
+    const char *const identities[] = {"0 0", "33 33", nullptr};
     for (size_t i = 0; i < countof(identities); i++) {
         struct digest before, after;
         struct errmsg msg = {""};
@@ -202,5 +202,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_restart_outdates_the_snapshot_and_one_that_is_being_made,
                                         setup, teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

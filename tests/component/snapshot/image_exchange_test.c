@@ -54,7 +54,7 @@ struct images {
 static bool revoked(void *data, const struct identity *peer)
 {
     const struct agent *a = data;
-    return a->revoked != NULL && strcmp(peer->name.text, a->revoked) == 0;
+    return a->revoked != nullptr && strcmp(peer->name.text, a->revoked) == 0;
 }
 
 static void missed(void *, const struct start *)
@@ -163,7 +163,7 @@ static void agent_up(struct images *e, struct agent *a, const char *name)
                                        .on_message = on_link_message,
                                        .on_close = on_link_close,
                                        .allow = allow};
-    assert_true(status_is_ok(link_hub_open(&a->hub, &e->nodes.loop, &own, NULL, &events, &msg)));
+    assert_true(status_is_ok(link_hub_open(&a->hub, &e->nodes.loop, &own, nullptr, &events, &msg)));
 }
 
 static void on_done(void *data, struct status s, const char *)
@@ -243,7 +243,7 @@ static int setup(void **state)
 {
     (void)setup_empty(state);
     struct images *e = *state;
-    get(&e->n1, NULL);
+    get(&e->n1, nullptr);
     assert_int_equal(e->n1.chunks_by_schedulers, CHUNKS);
     return 0;
 }
@@ -254,7 +254,7 @@ static int setup_halfway(void **state)
     (void)setup_empty(state);
     struct images *e = *state;
     e->n1.chunks_max = CHUNKS / 2;
-    get_begin(&e->n1, NULL);
+    get_begin(&e->n1, nullptr);
     get_begin(&e->n2, &e->source);
     const uint64_t half = (uint64_t)CHUNKS / 2 * IMAGE_CHUNK_BYTES;
     NODES_UNTIL(&e->nodes, image_store_progress(e->n2.store, &e->id).done_bytes == half);
@@ -286,7 +286,7 @@ static int teardown(void **state)
     struct images *e = *state;
     agent_down(&e->n1);
     agent_down(&e->n2);
-    uv_close((uv_handle_t *)&e->schedulers, NULL);
+    uv_close((uv_handle_t *)&e->schedulers, nullptr);
     test_ca_close(&e->ca);
     nodes_close(&e->nodes);
     mem_free(e->image);
@@ -419,9 +419,9 @@ static struct status busy_answer(const struct busy *b, struct lane *l)
 {
     struct lane_request request;
     struct buffer unused = {};
-    TRY(lane_request_read(l, &request, &unused, NULL));
+    TRY(lane_request_read(l, &request, &unused, nullptr));
     return lane_answer_write(l, STATUS_OK, LANE_WAIT_NONE,
-                             bytes_of(b->image + request.offset, request.size), NULL);
+                             bytes_of(b->image + request.offset, request.size), nullptr);
 }
 
 /* The first lane begins once the pull knows that the second lane has failed. */
@@ -432,7 +432,7 @@ static void busy_serve(void *data, struct lane *l)
         return;
     }
     while (!b->pull.has_left_scheduler[0]) {
-        (void)poll(NULL, 0, 1);
+        (void)poll(nullptr, 0, 1);
     }
     struct status s = status_ok();
     while (status_is_ok(s)) {
@@ -456,10 +456,10 @@ static void busy_part_prepare(struct busy *b, const struct images *e)
         const struct bytes data = bytes_of(b->image + chunks[i].offset, BUSY_CHUNK_BYTES);
         assert_true(status_is_ok(digest_of(&data, 1, &chunks[i].digest)));
     }
-    image_part_init(&b->part, image_store_folder(e->n2.store), NULL, &e->id);
+    image_part_init(&b->part, image_store_folder(e->n2.store), nullptr, &e->id);
     b->part.map =
         (struct image_map){(uint64_t)BUSY_CHUNKS * BUSY_CHUNK_BYTES, true, chunks, BUSY_CHUNKS};
-    assert_true(status_is_ok(image_part_prepare(&b->part, NULL)));
+    assert_true(status_is_ok(image_part_prepare(&b->part, nullptr)));
 }
 
 static void a_failed_lane_leaves_the_further_runs_to_an_open_lane(void **state)
@@ -472,9 +472,10 @@ static void a_failed_lane_leaves_the_further_runs_to_an_open_lane(void **state)
     const struct link_events events = {
         .on_open = on_link_open, .on_message = on_link_message, .on_close = on_link_close};
     uint16_t port = 0;
-    assert_true(status_is_ok(link_hub_open(&s1.hub, &e->nodes.loop, &own, NULL, &events, NULL)));
+    assert_true(
+        status_is_ok(link_hub_open(&s1.hub, &e->nodes.loop, &own, nullptr, &events, nullptr)));
     link_hub_serve_lanes(s1.hub, &(struct lane_service){&b, busy_admits, busy_serve});
-    assert_true(status_is_ok(link_hub_listen(s1.hub, "127.0.0.1:0", &port, NULL)));
+    assert_true(status_is_ok(link_hub_listen(s1.hub, "127.0.0.1:0", &port, nullptr)));
     struct image_senders from = {.lanes = link_hub_lanes(e->n2.hub),
                                  .schedulers = {{.name = {"s1"}}},
                                  .schedulers_count = 1};
@@ -516,5 +517,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_failed_lane_leaves_the_further_runs_to_an_open_lane,
                                         setup_empty, teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -78,7 +78,7 @@ static void on_idle(uv_idle_t *idle)
             while (digest_compare(&q.digest, &c->digest) != 0) {
                 c++;
             }
-            assert_true(status_is_ok(image_built_chunk(&t->image, c, &chunk, NULL)));
+            assert_true(status_is_ok(image_built_chunk(&t->image, c, &chunk, nullptr)));
             data = bytes_of(chunk.data, chunk.size);
             t->fetched++;
         }
@@ -89,7 +89,7 @@ static void on_idle(uv_idle_t *idle)
 
 static void store_open(struct storing *t)
 {
-    const struct image_env env = {t, ask, NULL};
+    const struct image_env env = {t, ask, nullptr};
     struct errmsg msg = {""};
     assert_true(status_is_ok(
         image_store_open(&t->store, &t->nodes.loop, t->data, (uint64_t)256 * KIT_MIB, &env, &msg)));
@@ -148,11 +148,11 @@ static int teardown(void **state)
     size_t count;
     image_store_close(t->store);
     disk_budget_close(t->budget);
-    uv_close((uv_handle_t *)&t->scheduler, NULL);
+    uv_close((uv_handle_t *)&t->scheduler, nullptr);
     image_built_close(&t->image);
     buffer_close(&t->list_bytes);
     assert_int_equal(uv_run(&t->nodes.loop, UV_RUN_DEFAULT), 0);
-    assert_true(status_is_ok(image_files_unmount_all(t->data, &count, NULL)));
+    assert_true(status_is_ok(image_files_unmount_all(t->data, &count, nullptr)));
     nodes_close(&t->nodes);
     return 0;
 }
@@ -308,7 +308,7 @@ static void an_idle_layer_stays_mounted_until_it_is_evicted(void **state)
     t->wanted.stays_mounted = true;
     get(t);
     image_store_put(t->store, &layer);
-    assert_true(status_is_ok(image_store_get(t->store, &t->wanted, &t->wait, &here, NULL)));
+    assert_true(status_is_ok(image_store_get(t->store, &t->wanted, &t->wait, &here, nullptr)));
     assert_true(here);
     image_store_put(t->store, &layer);
     build_with_weights(t, KIT_MIB);
@@ -335,9 +335,9 @@ static void a_start_fetches_a_few_images_at_a_time(void **state)
     for (unsigned k = 0; k < IMAGES; k++) {
         /* The last image is for another start, which does not wait for the first. */
         waits[k] = (struct image_wait){
-            .done = on_counted, .data = &ended, .start = k + 1 < IMAGES ? t : NULL};
+            .done = on_counted, .data = &ended, .start = k + 1 < IMAGES ? t : nullptr};
         t->wanted.digest.v[0]++;
-        assert_true(status_is_ok(image_store_get(t->store, &t->wanted, &waits[k], &here, NULL)));
+        assert_true(status_is_ok(image_store_get(t->store, &t->wanted, &waits[k], &here, nullptr)));
     }
     assert_int_equal(t->count, IMAGE_STORE_FETCHES_MAX + 1);
     NODES_UNTIL(&t->nodes, ended == IMAGES);
@@ -347,23 +347,24 @@ static void an_image_that_nobody_awaits_any_longer_reserves_no_space(void **stat
 {
     enum { PAUSED = IMAGE_STORE_FETCHES_MAX, IMAGES = PAUSED + 1 };
     struct storing *t = *state;
-    const struct image_env env = {t, ask, NULL};
+    const struct image_env env = {t, ask, nullptr};
     struct image_wait waits[IMAGES];
     unsigned ended = 0;
     bool here;
     image_store_close(t->store);
-    assert_true(status_is_ok(
-        image_store_open(&t->store, &t->nodes.loop, t->data, IMAGES * t->image.bytes, &env, NULL)));
+    assert_true(status_is_ok(image_store_open(&t->store, &t->nodes.loop, t->data,
+                                              IMAGES * t->image.bytes, &env, nullptr)));
     assert_true(status_is_ok(disk_budget_open(&t->budget, &t->nodes.loop, t->data)));
     image_store_use_budget(t->store, t->budget);
     for (unsigned k = 0; k < IMAGES; k++) {
         waits[k] = (struct image_wait){.done = on_counted, .data = &ended, .start = t};
         t->wanted.digest.v[0]++;
-        assert_true(status_is_ok(image_store_get(t->store, &t->wanted, &waits[k], &here, NULL)));
+        assert_true(status_is_ok(image_store_get(t->store, &t->wanted, &waits[k], &here, nullptr)));
     }
     image_store_forget(t->store, &t->wanted.digest, &waits[PAUSED]);
     t->wanted.digest.v[0]++;
-    assert_true(status_is_ok(image_store_get(t->store, &t->wanted, &waits[PAUSED], &here, NULL)));
+    assert_true(
+        status_is_ok(image_store_get(t->store, &t->wanted, &waits[PAUSED], &here, nullptr)));
     NODES_UNTIL(&t->nodes, ended == IMAGES);
 }
 
@@ -405,7 +406,7 @@ static void a_small_image_is_repaired_before_its_mount(void **state)
 static void a_large_image_is_mounted_at_once_and_repaired_by_its_scrub(void **state)
 {
     struct storing *t = *state;
-    const struct image_watcher watcher = {t, on_damaged, NULL};
+    const struct image_watcher watcher = {t, on_damaged, nullptr};
     need_mounts();
     build_with_weights(t, IMAGE_STORE_SMALL_BYTES);
     damage_at_rest(t);
@@ -444,5 +445,5 @@ int main(void)
         STORE_TEST(a_small_image_is_repaired_before_its_mount),
         STORE_TEST(a_large_image_is_mounted_at_once_and_repaired_by_its_scrub),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

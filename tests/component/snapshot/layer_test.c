@@ -31,7 +31,7 @@ static void shell(const char *script)
     int ended = 0;
     const pid_t child = fork();
     if (child == 0) {
-        (void)execl("/bin/bash", "bash", "-ec", script, NULL);
+        (void)execl("/bin/bash", "bash", "-ec", script, nullptr);
         _exit(1);
     }
     assert_int_equal(waitpid(child, &ended, 0), child);
@@ -41,7 +41,7 @@ static void shell(const char *script)
 /* Each test gets a new tmpfs, in the program's own mount namespace. */
 static int setup(void **)
 {
-    return mount("tmpfs", "/mnt", "tmpfs", 0, NULL) == 0 && chdir("/mnt") == 0
+    return mount("tmpfs", "/mnt", "tmpfs", 0, nullptr) == 0 && chdir("/mnt") == 0
                ? mkdir("upper", 0755)
                : -1;
 }
@@ -271,8 +271,9 @@ int main(void)
     if (geteuid() != 0) {
         return 0; /* Mounting needs root. */
     }
-    if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0) {
+    if (unshare(CLONE_NEWNS) != 0 ||
+        mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) != 0) {
         return 1;
     }
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -73,7 +73,7 @@ void listeners_prepare(void)
     }
     char byte;
     int caller = call(0);
-    ended_fd = accept(listeners[0], NULL, NULL);
+    ended_fd = accept(listeners[0], nullptr, nullptr);
     must(shutdown(caller, SHUT_WR) == 0 && read(ended_fd, &byte, 1) == 0 &&
              shutdown(ended_fd, SHUT_WR) == 0 && read(caller, &byte, 1) == 0 && close(caller) == 0,
          "end a connection");
@@ -91,7 +91,7 @@ void listeners_answer(const char *question)
         socklen_t size = sizeof info, name_size = sizeof name;
         int caller = call(i);
         must(epoll_wait(epoll_fd, &event, 1, -1) == 1, "epoll_wait");
-        int accepted = accept(listeners[i], NULL, NULL);
+        int accepted = accept(listeners[i], nullptr, nullptr);
         must(accepted >= 0 && getsockopt(listeners[i], IPPROTO_TCP, TCP_INFO, &info, &size) == 0 &&
                  getsockname(listeners[i], &name.any, &name_size) == 0,
              "accept");

@@ -46,7 +46,7 @@ void nodes_open(struct nodes *n)
 
 void nodes_close(struct nodes *n)
 {
-    uv_close((uv_handle_t *)&n->deadline, NULL);
+    uv_close((uv_handle_t *)&n->deadline, nullptr);
     assert_int_equal(uv_run(&n->loop, UV_RUN_DEFAULT), 0);
     assert_int_equal(uv_loop_close(&n->loop), 0);
     folder_close(&n->folder);
@@ -59,7 +59,8 @@ static void ignore(void *, const struct digest *)
 static bool identity_of(void *data, const struct start *, char out[SNAPSHOT_IDENTITY_BYTES])
 {
     const struct nodes *all = data;
-    return all->identity != NULL && snprintf(out, SNAPSHOT_IDENTITY_BYTES, "%s", all->identity) > 0;
+    return all->identity != nullptr &&
+           snprintf(out, SNAPSHOT_IDENTITY_BYTES, "%s", all->identity) > 0;
 }
 
 static void node_begin(struct node *n, unsigned secret)
@@ -102,7 +103,7 @@ void node_open(struct nodes *all, struct node *n, const char *name, unsigned sec
 void node_close(struct node *n)
 {
     snapshots_close(n->snapshots);
-    n->snapshots = NULL;
+    n->snapshots = nullptr;
 }
 
 void node_restart(struct node *n, unsigned secret)

@@ -93,7 +93,7 @@ const struct place place_world = {
 
 void *place_start_guest(const struct place *at, const char *action)
 {
-    char *const args[] = {(char *)(uintptr_t)at->guest, (char *)(uintptr_t)action, NULL};
+    char *const args[] = {(char *)(uintptr_t)at->guest, (char *)(uintptr_t)action, nullptr};
     char packet[PLACE_PACKET_BYTES];
     void *process = at->start(args);
     (void)at->receive(process, packet);
@@ -116,7 +116,7 @@ void *place_start_python(const struct place *at, const char *handler)
                           (char *)(uintptr_t)at->runner,
                           (char *)(uintptr_t)at->app,
                           (char *)(uintptr_t)handler,
-                          NULL};
+                          nullptr};
     char packet[PLACE_PACKET_BYTES];
     void *process = at->start(args);
     (void)at->receive(process, packet);
@@ -135,7 +135,7 @@ void place_freeze(const struct place *at, void *process, struct world_image *ima
     struct stat st;
     struct errmsg msg = {""};
     assert_int_equal(fstat(image->state_fd, &st), 0);
-    void *state = mmap(NULL, (size_t)st.st_size, PROT_READ, MAP_PRIVATE, image->state_fd, 0);
+    void *state = mmap(nullptr, (size_t)st.st_size, PROT_READ, MAP_PRIVATE, image->state_fd, 0);
     assert_true(state != MAP_FAILED);
     if (!status_is_ok(snapshot_state_check(bytes_of(state, (size_t)st.st_size), &msg))) {
         fail_msg("%s", msg.text);

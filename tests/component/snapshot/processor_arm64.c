@@ -7,7 +7,6 @@
 #include <semaphore.h>
 #include <signal.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 #include <sys/auxv.h>
@@ -100,7 +99,8 @@ static void signed_prepare(void)
     pthread_t thread;
     sign(signatures);
     must(sem_init(&waiting, 0, 0) == 0 && sem_init(&go, 0, 0) == 0 &&
-             pthread_create(&thread, NULL, return_when_asked, NULL) == 0 && sem_wait(&waiting) == 0,
+             pthread_create(&thread, nullptr, return_when_asked, nullptr) == 0 &&
+             sem_wait(&waiting) == 0,
          "a thread");
 }
 
@@ -127,7 +127,7 @@ static void child_start(void)
     if (child == 0) {
         must(dup2(ends[1], CHANNEL) == CHANNEL && close(ends[0]) == 0 && close(ends[1]) == 0,
              "dup2");
-        (void)execl("/proc/self/exe", "guest", "signed", (char *)NULL);
+        (void)execl("/proc/self/exe", "guest", "signed", (char *)nullptr);
         must(0, "execl");
     }
     child_fd = ends[0];
@@ -138,7 +138,7 @@ static void child_start(void)
 static void guarded_code_make(void)
 {
     const int branches = (getauxval(AT_HWCAP2) & HWCAP2_BTI) != 0 ? PROT_BTI : 0;
-    guarded_code = mmap(NULL, PAGE, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    guarded_code = mmap(nullptr, PAGE, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     must(guarded_code != MAP_FAILED, "mmap");
     guarded_code[0] = 0xd65f03c0; /* ret */
     must(mprotect(guarded_code, PAGE, PROT_READ | PROT_EXEC | branches) == 0, "mprotect");
@@ -203,7 +203,7 @@ static void *compute(void *ignored)
 
 static void sve_prepare(void)
 {
-    must(pthread_create(&computer, NULL, compute, NULL) == 0, "pthread_create");
+    must(pthread_create(&computer, nullptr, compute, nullptr) == 0, "pthread_create");
     while (atomic_load(&computing) == 0) {
         (void)sched_yield();
     }
@@ -213,7 +213,7 @@ static void sve_prepare(void)
 static void sve_answer(const char *)
 {
     if (atomic_exchange(&computing, 0) != 0) {
-        must(pthread_join(computer, NULL) == 0, "pthread_join");
+        must(pthread_join(computer, nullptr) == 0, "pthread_join");
     }
     say("%lu lanes", lanes);
     __asm__ volatile(".arch_extension sve\nptrue p0.b");
@@ -238,8 +238,8 @@ static void *change_keys(void *ignored)
 static void rekeyed_prepare(void)
 {
     pthread_t thread;
-    must(sem_init(&waiting, 0, 0) == 0 && pthread_create(&thread, NULL, change_keys, NULL) == 0 &&
-             sem_wait(&waiting) == 0,
+    must(sem_init(&waiting, 0, 0) == 0 &&
+             pthread_create(&thread, nullptr, change_keys, nullptr) == 0 && sem_wait(&waiting) == 0,
          "a thread");
 }
 
@@ -249,5 +249,5 @@ const struct action processor_actions[] = {
     {"sve", sve_prepare, sve_answer},
     {"sme", sme_prepare, ping_answer},
     {"rekeyed", rekeyed_prepare, ping_answer},
-    {NULL, NULL, NULL},
+    {nullptr, nullptr, nullptr},
 };

@@ -43,5 +43,5 @@ static void processor_answer(const char *)
 
 const struct action processor_actions[] = {
     {"processor", processor_prepare, processor_answer},
-    {NULL, NULL, NULL},
+    {nullptr, nullptr, nullptr},
 };

@@ -42,7 +42,8 @@ int main(void)
 {
     pthread_t thread;
     if (sem_init(&waiting, 0, 0) != 0 || sem_init(&go, 0, 0) != 0 ||
-        pthread_create(&thread, NULL, return_when_asked, NULL) != 0 || sem_wait(&waiting) != 0) {
+        pthread_create(&thread, nullptr, return_when_asked, nullptr) != 0 ||
+        sem_wait(&waiting) != 0) {
         return 1;
     }
     return skep_run(&(struct skep_runner){.handler = handle, .flags = SKEP_RUNNER_INLINE});

@@ -134,5 +134,5 @@ int main(void)
         UPGRADE_TEST(what_is_being_made_is_stale),
         UPGRADE_TEST(what_is_made_before_the_next_look_does_not_get_to_the_disk),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -149,8 +149,8 @@ static void commands(struct world *w, uint8_t what, uint8_t arg, uint8_t which)
         break;
     case 1:
         m.type = MESSAGE_START;
-        m.start =
-            (struct start){.instance = {0, which % INSTANCES}, .spec = which == 255 ? NULL : &spec};
+        m.start = (struct start){.instance = {0, which % INSTANCES},
+                                 .spec = which == 255 ? nullptr : &spec};
         break;
     case 2:
         m.type = MESSAGE_STOP;
@@ -188,7 +188,7 @@ static void instance_events(struct world *w, uint8_t what, uint8_t which)
         agent_core_instance_background(w->core, w->now_us, id,
                                        left_ms[what - BACKGROUND_EVENTS_FROM]);
     } else if (what % 3 == 0) {
-        agent_core_instance_ready(w->core, w->now_us, id, which & 3, 1, NULL);
+        agent_core_instance_ready(w->core, w->now_us, id, which & 3, 1, nullptr);
     } else if (what % 3 == 1) {
         if (w->lives[id.low]) {
             w->lives[id.low] = false;

@@ -90,7 +90,7 @@ static bool env_send(void *data, uint64_t peer, const struct message *m)
 static struct status env_start(void *data, const struct start *s, struct errmsg *)
 {
     struct world *w = data;
-    CHECK(w->heard == NULL);
+    CHECK(w->heard == nullptr);
     w->lives[s->instance.low] = true;
     return status_ok();
 }
@@ -98,7 +98,7 @@ static struct status env_start(void *data, const struct start *s, struct errmsg 
 static void env_stop(void *data, struct id128 instance, bool)
 {
     const struct world *w = data;
-    CHECK(w->heard == NULL && w->lives[instance.low]);
+    CHECK(w->heard == nullptr && w->lives[instance.low]);
 }
 
 static struct status env_invoke(void *data, const struct invoke *v, struct errmsg *)
@@ -108,13 +108,13 @@ static struct status env_invoke(void *data, const struct invoke *v, struct errms
     CHECK(w->lives[v->instance.low] && v->timeout_ms > 0);
     /* After an overrun, the core has forgotten a call that its instance still runs. */
     CHECK(!c->runs || agent_core_stats(w->core).overruns > 0);
-    if (w->heard != NULL) {
+    if (w->heard != nullptr) {
         CHECK(w->heard->type == MESSAGE_INVOKE && w->heard->invoke.key == KEY + v->instance.low);
         CHECK(w->heard->invoke.index >= w->rights_index);
         CHECK(!v->durable && v->depth <= NESTED_DEPTH_MAX && v->payload_bytes == 0);
         CHECK(v->instance.low != SANDBOX && id_is_zero(v->hold));
     }
-    *c = (struct running){.runs = true, .routed = w->heard != NULL, .instance = v->instance.low};
+    *c = (struct running){.runs = true, .routed = w->heard != nullptr, .instance = v->instance.low};
     return status_ok();
 }
 
@@ -123,7 +123,7 @@ static void env_cancel(void *data, struct id128 instance, struct id128 invocatio
     const struct world *w = data;
     const struct running *c = &w->calls[invocation.low];
     CHECK(c->runs && c->instance == instance.low && attempt == 1);
-    CHECK_IMPLIES(w->heard != NULL, c->routed);
+    CHECK_IMPLIES(w->heard != nullptr, c->routed);
 }
 
 static struct status env_stream(void *data, struct id128 instance, const struct message *m)
@@ -176,7 +176,7 @@ static void gateway_says(struct world *w, uint8_t a, struct message m)
     }
     w->heard = &m;
     agent_core_gateway_receive(w->core, w->now_us, w->gateways[a / CALLS % GATEWAYS], &m);
-    w->heard = NULL;
+    w->heard = nullptr;
 }
 
 /* From a = 192 on, it has the key of another instance. */
@@ -309,7 +309,7 @@ static void step_instance(struct world *w, uint8_t a, uint8_t b)
                                      .start = {.instance = id,
                                                .spec = &spec,
                                                .hold = id.low == SANDBOX ? HOLD_EXEC : HOLD_NONE}});
-        agent_core_instance_ready(w->core, w->now_us, id, spec.concurrency, 1, NULL);
+        agent_core_instance_ready(w->core, w->now_us, id, spec.concurrency, 1, nullptr);
     } else if (b % 2 != 0) {
         leader_says(w, (struct message){.type = MESSAGE_STOP,
                                         .stop = {.instance = id, .kill = b >= 128, .reason = "r"}});

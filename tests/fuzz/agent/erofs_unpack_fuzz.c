@@ -39,7 +39,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         erofs_unpack(&(struct erofs_unpacking){image, root, links, admit, &left}, &msg);
     CHECK(status_is_ok(s) || msg.text[0] != '\0');
     for (int k = 0; k < 2; k++) {
-        CHECK(status_is_ok(package_remove(paths[k], NULL)));
+        CHECK(status_is_ok(package_remove(paths[k], nullptr)));
     }
     CHECK(rmdir(folder) == 0);
     return 0;

@@ -90,7 +90,7 @@ static void step_get(struct world *w, uint8_t n)
     const struct image_wanted wanted = {
         .digest = image,
         .lists = {BYTES, 0, bytes_of(&w->digests[LIST], DIGEST_BYTES)},
-        .source = n < 128 ? &source : NULL};
+        .source = n < 128 ? &source : nullptr};
     struct errmsg msg = {""};
     bool here = false;
     n %= WAITS;
@@ -116,7 +116,7 @@ static void step_answer(struct world *w, enum step kind, uint8_t n)
     w->has_come[chunk] = w->has_come[chunk] || kind == STEP_RIGHT;
     struct status s = status_of(kind == STEP_FAILED ? STATUS_NOT_FOUND : STATUS_OK);
     image_store_chunk(w->store, w->asked[n % count].ticket, s,
-                      status_is_ok(s) ? bytes : bytes_of(NULL, 0), status_is_ok(s) ? "" : "no");
+                      status_is_ok(s) ? bytes : bytes_of(nullptr, 0), status_is_ok(s) ? "" : "no");
 }
 
 static void step(struct world *w, enum step kind, uint8_t n)

@@ -153,7 +153,8 @@ static void step_read(struct world *w)
         if (size <= 0) {
             return;
         }
-        CHECK(status_is_ok(runner_packet_decode(bytes_of(packet, (size_t)size), &h, &data, NULL)));
+        CHECK(
+            status_is_ok(runner_packet_decode(bytes_of(packet, (size_t)size), &h, &data, nullptr)));
         if (h.type == RUNNER_INVOKE) {
             w->tokens[w->tokens_count++ % TOKENS] = h.id;
         }
@@ -245,7 +246,7 @@ static void instance_begin(struct world *w, uint8_t kind)
     int cell[2], runner[2];
     const uint8_t hello = CELL_HELLO;
     struct instance *i = instance_new(w->table, w->id);
-    CHECK(i != NULL && status_is_ok(instance_folder_make(i->folder, true, &msg)));
+    CHECK(i != nullptr && status_is_ok(instance_folder_make(i->folder, true, &msg)));
     (void)snprintf(attempts, sizeof attempts, "%s/attempts", i->folder);
     CHECK(status_is_ok(attempt_file_create(&i->attempts, attempts, CONCURRENCY, &msg)));
     i->meta = (struct instance_meta){.instance = w->id, .concurrency = CONCURRENCY};

@@ -16,7 +16,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct errmsg msg = {.text = ""};
     if (!status_is_ok(
             accounts_resolve(user, bytes_of(data, size), bytes_of(data, size), &a, &msg))) {
-        CHECK(msg.text[0] != '\0' && strpbrk(msg.text, "\n\r\x1b") == NULL);
+        CHECK(msg.text[0] != '\0' && strpbrk(msg.text, "\n\r\x1b") == nullptr);
         return 0;
     }
     const struct image_run run = {.user = user,

@@ -165,7 +165,7 @@ void archive_pack(enum archive_packing how, struct bytes plain, struct buffer *o
     struct archive *a = archive_write_new();
     struct archive_entry *e = archive_entry_new();
     size_t used = 0;
-    CHECK(a != NULL && e != NULL);
+    CHECK(a != nullptr && e != nullptr);
     CHECK(status_is_ok(buffer_reserve(out, plain.size + PACK_MARGIN)));
     CHECK(archive_write_set_format_raw(a) == ARCHIVE_OK);
     CHECK((how == PACKING_GZIP ? archive_write_add_filter_gzip(a)

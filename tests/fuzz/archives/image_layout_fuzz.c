@@ -85,7 +85,7 @@ static void text_read(const struct layout *l, struct reader *in, struct buffer *
     struct bytes text = reader_bytes(in, size < in->rest.size ? size : in->rest.size);
     for (size_t i = 0; i < text.size; i++) {
         unsigned n = i + 1 < text.size ? (unsigned)text.data[i + 1] - '0' : BLOBS_MAX;
-        bool names = strchr("@#%", text.data[i]) != NULL && text.data[i] != '\0';
+        bool names = strchr("@#%", text.data[i]) != nullptr && text.data[i] != '\0';
         if (!names || n >= l->blobs_count) {
             CHECK(status_is_ok(buffer_append(out, &text.data[i], 1)));
             continue;
@@ -125,7 +125,7 @@ static void build(const char *source)
     struct errmsg msg = {""};
     struct status s = image_build(source, IMAGE_IMPORTED, &ARCHITECTURE_X86_64, &b, &msg);
     CHECK(!status_is_ok(s) && msg.text[0] != '\0'); /* there is no mkfs.erofs */
-    CHECK(strpbrk(msg.text, "\n\r\x1b") == NULL);
+    CHECK(strpbrk(msg.text, "\n\r\x1b") == nullptr);
 }
 
 static void build_both(const char *folder)

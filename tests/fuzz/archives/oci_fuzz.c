@@ -9,7 +9,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static void judged(struct status s, const struct errmsg *msg)
 {
     CHECK(status_is_ok(s) || msg->text[0] != '\0');
-    CHECK(strpbrk(msg->text, "\n\r\x1b") == NULL);
+    CHECK(strpbrk(msg->text, "\n\r\x1b") == nullptr);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

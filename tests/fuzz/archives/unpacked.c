@@ -21,7 +21,7 @@ enum { UNPACKED_BYTES_MAX = 1 << 20, WALK_DESCRIPTORS = 16 };
 static void judged(struct status s, const struct errmsg *msg)
 {
     CHECK(status_is_ok(s) || msg->text[0] != '\0');
-    CHECK(strpbrk(msg->text, "\n\r\x1b") == NULL);
+    CHECK(strpbrk(msg->text, "\n\r\x1b") == nullptr);
 }
 
 /* ---- Code ---- */
@@ -30,8 +30,8 @@ static unsigned names_in(const char *path)
 {
     unsigned names = 0;
     DIR *dir = opendir(path);
-    CHECK(dir != NULL);
-    for (struct dirent *d = readdir(dir); d != NULL; d = readdir(dir)) {
+    CHECK(dir != nullptr);
+    for (struct dirent *d = readdir(dir); d != nullptr; d = readdir(dir)) {
         if (strcmp(d->d_name, ".") != 0 && strcmp(d->d_name, "..") != 0) {
             CHECK(strcmp(d->d_name, "out") == 0);
             names++;
@@ -68,7 +68,7 @@ static void layer_unpack(struct image_unpack *u, const struct buffer *layer, boo
     AUTO_CLOSE int fd = memfd_create("layer", MFD_CLOEXEC);
     CHECK(fd >= 0 && write(fd, layer->data, layer->size) == (ssize_t)layer->size);
     struct status s =
-        outer ? image_unpack_outer(u, fd, &msg) : image_unpack_layer(u, fd, NULL, &msg);
+        outer ? image_unpack_outer(u, fd, &msg) : image_unpack_layer(u, fd, nullptr, &msg);
     judged(s, &msg);
 }
 

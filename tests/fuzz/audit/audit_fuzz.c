@@ -14,13 +14,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static void as_export(struct bytes in)
 {
     struct audit_span span = {.first = 1, .last = 1};
-    bool segment = status_is_ok(audit_span_read(in, &span, NULL));
+    bool segment = status_is_ok(audit_span_read(in, &span, nullptr));
     struct audit_head own = {.first = span.first, .number = span.last, .head = span.head};
     struct audit_head other = own;
     struct audit_verdict verdict;
     void *copy = mem_must(mem_dup(in.data, in.size));
     FILE *f = mem_must(fmemopen(copy, in.size, "r"));
-    CHECK(status_is_ok(audit_verify(f, &own, &other, 1, &verdict, NULL)) == segment);
+    CHECK(status_is_ok(audit_verify(f, &own, &other, 1, &verdict, nullptr)) == segment);
     (void)fclose(f);
     mem_free(copy);
 }
@@ -32,7 +32,7 @@ static void as_file(struct bytes in)
     struct keyring *ring = mem_must(keyring_new());
     struct buffer lines = {};
     CHECK(status_is_ok(keyring_put(ring, KEYRING_FIRST, &key)));
-    CHECK(audit_file_open(ring, &file, in, &lines, NULL).code == STATUS_CORRUPT);
+    CHECK(audit_file_open(ring, &file, in, &lines, nullptr).code == STATUS_CORRUPT);
     buffer_close(&lines);
     keyring_free(ring);
 }
@@ -46,8 +46,8 @@ static void as_text(struct bytes in)
     struct digest head;
     struct audit_span span;
     CHECK(status_is_ok(audit_line_put(&line, &out, &head)));
-    CHECK(status_is_ok(audit_span_read(bytes_of(out.data, out.size), &span, NULL)));
-    json_t *record = json_loadb((const char *)out.data, out.size, JSON_REJECT_DUPLICATES, NULL);
+    CHECK(status_is_ok(audit_span_read(bytes_of(out.data, out.size), &span, nullptr)));
+    json_t *record = json_loadb((const char *)out.data, out.size, JSON_REJECT_DUPLICATES, nullptr);
     CHECK(json_object_size(record) == 12);
     json_decref(record);
     buffer_close(&out);
@@ -61,7 +61,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         as_export(in);
         as_file(in);
         as_text(in);
-        CHECK(!status_is_ok(audit_head_check(in, "", &head, NULL)));
+        CHECK(!status_is_ok(audit_head_check(in, "", &head, nullptr)));
     }
     return 0;
 }

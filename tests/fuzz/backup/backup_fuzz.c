@@ -26,12 +26,12 @@ static bool skips(void *, const struct backup_object *o, const char *why)
 static struct status read_all(struct bytes file, const struct backup_seal *seal, const char *ca)
 {
     const struct backup_source source = {.data = &file, .read = backup_source_bytes};
-    struct backup_reader *r = NULL;
+    struct backup_reader *r = nullptr;
     struct errmsg msg = {.text = ""};
     const size_t behind_head = file.size - backup_head_bytes(file);
     TRY(backup_reader_open(&r, &source, &msg));
     CHECK(file.size == behind_head);
-    if (seal != NULL) {
+    if (seal != nullptr) {
         backup_reader_seal(r, seal);
         backup_reader_objects(r, (struct backup_object_source){.skips = skips});
     }
@@ -41,7 +41,7 @@ static struct status read_all(struct bytes file, const struct backup_seal *seal,
         s = backup_reader_next(r, &b, &msg);
     }
     if (status_is_ok(s)) {
-        s = backup_reader_verify(r, ca, NULL, &msg);
+        s = backup_reader_verify(r, ca, nullptr, &msg);
     }
     backup_reader_close(r);
     return s;
@@ -50,7 +50,7 @@ static struct status read_all(struct bytes file, const struct backup_seal *seal,
 static size_t file_read(const char *path, void *into, size_t size)
 {
     FILE *f = fopen(path, "rbe");
-    CHECK(f != NULL);
+    CHECK(f != nullptr);
     size_t got = fread(into, 1, size, f);
     CHECK(got < size);
     (void)fclose(f);
@@ -65,7 +65,7 @@ static const char *corpus_ca(void)
     if (ca[0] == '\0') {
         (void)file_read(CORPUS "/ca.pem", ca, sizeof ca);
         size_t size = file_read(CORPUS "/good", good, sizeof good);
-        CHECK(status_is_ok(read_all(bytes_of(good, size), NULL, ca)));
+        CHECK(status_is_ok(read_all(bytes_of(good, size), nullptr, ca)));
     }
     return ca;
 }
@@ -73,7 +73,7 @@ static const char *corpus_ca(void)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct backup_seal seal = {.open = open_sealed};
-    status_ignore(read_all(bytes_of(data, size), NULL, corpus_ca()));
+    status_ignore(read_all(bytes_of(data, size), nullptr, corpus_ca()));
     status_ignore(read_all(bytes_of(data, size), &seal, corpus_ca()));
     return 0;
 }

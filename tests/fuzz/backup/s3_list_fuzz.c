@@ -25,16 +25,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     char token[S3_TOKEN_BYTES_MAX], text[64];
     struct s3_credentials credentials;
     struct status s = s3_list_parse(bytes_of(data, size), "skep/",
-                                    (struct target_visitor){&list, name_visit}, token, NULL);
+                                    (struct target_visitor){&list, name_visit}, token, nullptr);
     target_list_close(&list);
     s3_element(bytes_of(data, size), "Code", text, sizeof text);
-    s = s3_credentials_parse("f", (const char *)data, size, &credentials, NULL);
+    s = s3_credentials_parse("f", (const char *)data, size, &credentials, nullptr);
     uint64_t expires_ms;
-    s = instance_role_parse(bytes_of(data, size), &credentials, &expires_ms, NULL);
+    s = instance_role_parse(bytes_of(data, size), &credentials, &expires_ms, nullptr);
     struct s3_versions versions = {.cluster = &cluster,
                                    .rule_days =
                                        s3_versions_rule_days(bytes_of(data, size), "skep/prod-")};
-    s = s3_versions_parse(&versions, bytes_of(data, size), "skep/", NULL);
+    s = s3_versions_parse(&versions, bytes_of(data, size), "skep/", nullptr);
     (void)s;
     (void)s3_versions_expiry_ms(bytes_of(data, size), "skep/prod.objects/");
     return 0;

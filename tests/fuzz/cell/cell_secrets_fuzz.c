@@ -57,11 +57,11 @@ static void escaped_check(struct bytes value)
                                         : "\\x%02x",
                        byte);
         logmask_write(&m, bytes_of(text, strlen(text)), keep, &out);
-        plain += is_plain(byte) && strchr("abcdefnrtvxuABCDEFU0123456789", byte) == NULL;
+        plain += is_plain(byte) && strchr("abcdefnrtvxuABCDEFU0123456789", byte) == nullptr;
     }
     logmask_flush(&m, keep, &out);
     CHECK(plain < LOGMASK_VALUE_BYTES_MIN ||
-          memmem(out.data, out.size, LOGMASK_TEXT, strlen(LOGMASK_TEXT)) != NULL);
+          memmem(out.data, out.size, LOGMASK_TEXT, strlen(LOGMASK_TEXT)) != nullptr);
     logmask_close(&m);
     buffer_close(&out);
 }
@@ -76,8 +76,8 @@ static void saved_check(struct bytes saved)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     saved_check(bytes_of(data, size));
-    const uint8_t *mark = size == 0 ? NULL : memmem(data, size, MARK, sizeof MARK - 1);
-    size_t head = mark == NULL ? size : (size_t)(mark - data);
+    const uint8_t *mark = size == 0 ? nullptr : memmem(data, size, MARK, sizeof MARK - 1);
+    size_t head = mark == nullptr ? size : (size_t)(mark - data);
     struct secret_set s;
     struct errmsg msg = {""};
     if (!status_is_ok(secret_set_decode(bytes_of(data, head), &s, &msg))) {
@@ -91,9 +91,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (size_t i = 0; i < s.count; i++) {
         const struct bytes v = s.entries[i].value;
         escaped_check(v);
-        CHECK(strchr(s.entries[i].name.text, '/') == NULL);
-        CHECK(v.size < LOGMASK_VALUE_BYTES_MIN || memchr(v.data, LOGMASK_TEXT[0], v.size) != NULL ||
-              memmem(whole.data, whole.size, v.data, v.size) == NULL);
+        CHECK(strchr(s.entries[i].name.text, '/') == nullptr);
+        CHECK(v.size < LOGMASK_VALUE_BYTES_MIN ||
+              memchr(v.data, LOGMASK_TEXT[0], v.size) != nullptr ||
+              memmem(whole.data, whole.size, v.data, v.size) == nullptr);
     }
     buffer_close(&whole);
     buffer_close(&cut);

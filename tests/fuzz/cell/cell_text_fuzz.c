@@ -44,7 +44,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     cgroup_mounts_parse(text, &mounts);
     cgroup_mounts_add_v2(&mounts, text);
     for (size_t i = 0; i < CGROUP_CONTROLLERS_COUNT_; i++) {
-        CHECK(memchr(mounts.of[i].path, '\0', sizeof mounts.of[i].path) != NULL);
+        CHECK(memchr(mounts.of[i].path, '\0', sizeof mounts.of[i].path) != nullptr);
     }
     thread_read(text);
 #if ARCH_RESTARTS_CALLS

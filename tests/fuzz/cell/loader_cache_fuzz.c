@@ -17,7 +17,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     CHECK(status_is_ok(s) || s.code == STATUS_LIMIT);
     if (status_is_ok(s)) {
         CHECK(first.size <= LOADER_CACHE_BYTES_MAX &&
-              memmem(first.data, first.size, path, sizeof path) != NULL);
+              memmem(first.data, first.size, path, sizeof path) != nullptr);
         CHECK(status_is_ok(loader_cache_add(bytes_of(first.data, first.size),
                                             (struct loader_libraries){"/driver", names, 0},
                                             &second)));

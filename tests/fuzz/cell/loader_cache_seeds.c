@@ -8,8 +8,8 @@ void seeds_make(void)
     static const char old_table[16] = "ld.so-1.7.0";
     const char *const names[] = {"libz.so.1", "libcuda.so.1", "libcuda.so.570.1", "libc.so.6"};
     struct buffer cache = {}, both = {};
-    CHECK(status_is_ok(
-        loader_cache_add(bytes_of(NULL, 0), (struct loader_libraries){"/lib", names, 4}, &cache)));
+    CHECK(status_is_ok(loader_cache_add(bytes_of(nullptr, 0),
+                                        (struct loader_libraries){"/lib", names, 4}, &cache)));
     CHECK(status_is_ok(buffer_append(&both, old_table, sizeof old_table)));
     CHECK(status_is_ok(buffer_append(&both, cache.data, cache.size)));
     seed_put("new", bytes_of(cache.data, cache.size));

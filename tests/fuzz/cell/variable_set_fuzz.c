@@ -16,17 +16,17 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct errmsg msg = {""};
     size_t used, checked;
     const struct status s = variable_set_parse(text, (uint8_t *)out, &used, &msg);
-    CHECK(variable_set_parse(text, NULL, &checked, NULL).code == s.code && checked == used);
+    CHECK(variable_set_parse(text, nullptr, &checked, nullptr).code == s.code && checked == used);
     CHECK(status_is_ok(s) || strncmp(msg.text, "line ", 5) == 0);
     CHECK(used == 0 || out[used - 1] == '\0');
     for (const char *at = out; at < out + used; at += strlen(at) + 1) {
-        CHECK(at[0] != '=' && strchr(at, '=') != NULL);
+        CHECK(at[0] != '=' && strchr(at, '=') != nullptr);
     }
     mem_free(out);
     char names[VARIABLE_SET_NAMES_BYTES];
     if (variable_set_find_references(text, names)) {
         CHECK(status_is_ok(s));
-        CHECK(strpbrk(names, "$={") == NULL);
+        CHECK(strpbrk(names, "$={") == nullptr);
     }
     struct logmask m = {.count = 0};
     CHECK(status_is_ok(logmask_add(&m, text)) || size > LOGMASK_VALUE_BYTES_MAX);

@@ -24,14 +24,14 @@ static void text_check(const char *text, size_t size)
 
 static void print(const struct records *r, bool json, const char *const *columns)
 {
-    char *text = NULL;
+    char *text = nullptr;
     size_t size = 0;
     FILE *to = open_memstream(&text, &size);
-    CHECK(to != NULL);
+    CHECK(to != nullptr);
     CHECK(output_records(to, json, r, columns) == CLI_DONE);
     CHECK(fclose(to) == 0);
     if (json) {
-        json_t *back = json_loadb(text, size, 0, NULL);
+        json_t *back = json_loadb(text, size, 0, nullptr);
         CHECK(json_is_array(back) && json_array_size(back) == r->rows_count);
         json_decref(back);
     } else {
@@ -42,14 +42,14 @@ static void print(const struct records *r, bool json, const char *const *columns
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static const char *const columns[] = {"name", "revision", "state", "message", NULL};
+    static const char *const columns[] = {"name", "revision", "state", "message", nullptr};
     struct arena a = {.bytes_max = ANSWER_BYTES_MAX};
     struct message m;
-    if (status_is_ok(message_decode(bytes_of(data, size), &a, &m, NULL)) &&
+    if (status_is_ok(message_decode(bytes_of(data, size), &a, &m, nullptr)) &&
         m.type == MESSAGE_RECORDS) {
         print(&m.records, false, columns);
-        print(&m.records, false, NULL);
-        print(&m.records, true, NULL);
+        print(&m.records, false, nullptr);
+        print(&m.records, true, nullptr);
     }
     arena_close(&a);
     return 0;

@@ -12,7 +12,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct cluster_file f;
     struct file_hosts hosts;
-    struct live_entries live = {.caller = NULL};
+    struct live_entries live = {.caller = nullptr};
     struct changes changes = {.file = &f, .prune = true, .only_plan = true};
     struct errmsg msg = {.text = ""};
     struct status s = cluster_file_parse(&f, "/nonexistent/x.yaml", bytes_of(data, size), &msg);
@@ -22,7 +22,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         s = changes_find(&changes, &live, &msg);
         s = status_is_ok(s) ? reservation_order_apply(&changes, &live.entries, &msg) : s;
     }
-    CHECK(status_is_ok(s) || strstr(msg.text, "x.yaml:") != NULL);
+    CHECK(status_is_ok(s) || strstr(msg.text, "x.yaml:") != nullptr);
     entries_close(&live.entries);
     cluster_file_close(&f);
     return 0;

@@ -25,7 +25,7 @@ static void gateways_check(struct bytes input)
     for (size_t i = 0; i < k.count; i++) {
         const struct https_route route =
             known_gateways_route(&k, &(struct gateway_search){.tried = i});
-        CHECK(strpbrk(route.address, "/@?#% \r\n") == NULL);
+        CHECK(strpbrk(route.address, "/@?#% \r\n") == nullptr);
         given += route.address[0] == '\0';
     }
     CHECK(given == 1);

@@ -12,7 +12,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     char *text = calloc(1, size + 1), reason[ROLL_REASON_BYTES];
-    CHECK(text != NULL);
+    CHECK(text != nullptr);
     if (size > 0) {
         memcpy(text, data, size);
     }

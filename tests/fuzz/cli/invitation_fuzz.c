@@ -17,9 +17,9 @@ static void text_try(struct bytes text)
         CHECK(msg.text[0] != '\0');
         return;
     }
-    CHECK(status_is_ok(invitation_url_check(bytes_of(first.url, strlen(first.url)), NULL)));
+    CHECK(status_is_ok(invitation_url_check(bytes_of(first.url, strlen(first.url)), nullptr)));
     CHECK(status_is_ok(invitation_format(&first, &again)));
-    CHECK(status_is_ok(invitation_parse(bytes_of(again.data, again.size - 1), &second, NULL)));
+    CHECK(status_is_ok(invitation_parse(bytes_of(again.data, again.size - 1), &second, nullptr)));
     CHECK(digest_compare(&first.secret, &second.secret) == 0 && first.for_ms == second.for_ms);
     CHECK(digest_compare(&first.ca, &second.ca) == 0 && strcmp(first.url, second.url) == 0);
     buffer_close(&again);

@@ -13,7 +13,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const struct status s = login_redirect_parse(bytes_of(data, size), "s1", code, &msg);
     const char *shown = status_is_ok(s) ? code : msg.text;
     CHECK(shown[0] != '\0');
-    CHECK(s.code == STATUS_INVALID || memmem(data, size, "state=", strlen("state=")) != NULL);
+    CHECK(s.code == STATUS_INVALID || memmem(data, size, "state=", strlen("state=")) != nullptr);
     for (; *shown != '\0'; shown++) {
         CHECK(*shown >= ' ' && *shown <= '~');
     }

@@ -11,14 +11,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct project p = {.arena = {.bytes_max = SIZE_MAX / 2}};
     struct build b = {.project = &p};
     struct model_section first, second;
-    const char *lock = size > 0 ? arena_text(&p.arena, (const char *)data, size) : NULL;
+    const char *lock = size > 0 ? arena_text(&p.arena, (const char *)data, size) : nullptr;
     const char *commit = model_lock_commit(&b, lock, "a/b");
-    CHECK(commit == NULL || strlen(commit) == 40);
+    CHECK(commit == nullptr || strlen(commit) == 40);
     if (model_lock_find(&b, lock, "a/b", &first)) {
         CHECK(model_lock_find(&b, first.text, "a/b", &second));
         CHECK(strcmp(first.text, second.text) == 0 && first.count == second.count);
         for (size_t i = 0; i < first.count; i++) {
-            CHECK(first.files[i].sha256 == NULL || strlen(first.files[i].sha256) == 64);
+            CHECK(first.files[i].sha256 == nullptr || strlen(first.files[i].sha256) == 64);
         }
     }
     arena_close(&p.arena);

@@ -28,7 +28,7 @@ static void answer_check(const struct provider_answer *a, enum provider_action a
     for (size_t i = 0; i < a->machines_count; i++) {
         const struct provider_machine *m = &a->machines[i];
         line_check(m->name, NAME_BYTES_MAX);
-        CHECK(m->name[0] != '\0' && strchr(m->name, ' ') == NULL && m->state != NULL);
+        CHECK(m->name[0] != '\0' && strchr(m->name, ' ') == nullptr && m->state != nullptr);
         line_check(m->id, PROVIDER_ID_BYTES_MAX);
         line_check(m->message, PROVIDER_MESSAGE_BYTES_MAX);
     }

@@ -8,7 +8,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static bool has(const struct buffer *text, const char *part)
 {
-    return text->size > 0 && memmem(text->data, text->size, part, strlen(part)) != NULL;
+    return text->size > 0 && memmem(text->data, text->size, part, strlen(part)) != nullptr;
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -16,7 +16,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         CHECK(s.code == STATUS_INVALID && msg.text[0] != '\0' && f.url[0] == 'x');
         return 0;
     }
-    CHECK(memchr(f.url, '\0', sizeof f.url) != NULL && status_is_ok(web_url_check(f.url, NULL)));
-    CHECK(memchr(f.token, '\0', sizeof f.token) != NULL && memchr(f.ca, '\0', sizeof f.ca) != NULL);
+    CHECK(memchr(f.url, '\0', sizeof f.url) != nullptr &&
+          status_is_ok(web_url_check(f.url, nullptr)));
+    CHECK(memchr(f.token, '\0', sizeof f.token) != nullptr &&
+          memchr(f.ca, '\0', sizeof f.ca) != nullptr);
     return 0;
 }

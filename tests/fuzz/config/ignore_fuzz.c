@@ -13,8 +13,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct errmsg msg = {""};
     struct ignore rules;
     const uint8_t *end = memchr(data, '\n', size);
-    size_t used = end != NULL ? (size_t)(end - data) : size;
-    if (used >= sizeof path || end == NULL) {
+    size_t used = end != nullptr ? (size_t)(end - data) : size;
+    if (used >= sizeof path || end == nullptr) {
         return 0;
     }
     memcpy(path, data, used);

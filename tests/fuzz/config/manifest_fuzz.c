@@ -22,7 +22,7 @@ static void spec_check(const struct function_spec *m, struct arena *a)
     CHECK(status_is_ok(manifest_check(m, MANIFEST_STORED, key, &msg)));
     CHECK(status_is_ok(manifest_revision(m, &revision)));
     CHECK(status_is_ok(manifest_settings(m, a, &settings)));
-    CHECK(status_is_ok(manifest_diff(settings, settings, a, &changes)) && changes == NULL);
+    CHECK(status_is_ok(manifest_diff(settings, settings, a, &changes)) && changes == nullptr);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -32,7 +32,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct errmsg msg = {""};
     if (!status_is_ok(manifest_parse_all("f", bytes_of(data, size), &a, &m, &msg))) {
         CHECK(strncmp(msg.text, "f:", 2) == 0);
-        CHECK(strpbrk(msg.text, "\n\r\x1b") == NULL);
+        CHECK(strpbrk(msg.text, "\n\r\x1b") == nullptr);
     }
     for (size_t i = 0; i < m.count; i++) {
         spec_check(&m.specs[i], &a);

@@ -12,7 +12,7 @@ static void edits_check(const struct cdi_edits *e)
 {
     CHECK(e->nodes_count <= CDI_LIST_MAX && e->mounts_count <= CDI_LIST_MAX);
     for (size_t i = 0; i < e->links_count; i++) {
-        CHECK(e->links[i].inside[0] == '/' && strstr(e->links[i].inside, "/../") == NULL);
+        CHECK(e->links[i].inside[0] == '/' && strstr(e->links[i].inside, "/../") == nullptr);
         CHECK(e->links[i].outside[0] != '\0');
     }
     for (size_t i = 0; i < e->nodes_count; i++) {
@@ -22,7 +22,7 @@ static void edits_check(const struct cdi_edits *e)
         CHECK(e->mounts[i].inside[0] == '/' && e->mounts[i].outside[0] == '/');
     }
     for (size_t i = 0; i < e->env_count; i++) {
-        CHECK(strchr(e->env[i], '=') != NULL);
+        CHECK(strchr(e->env[i], '=') != nullptr);
     }
 }
 
@@ -32,7 +32,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct errmsg msg = {""};
     char name[SONAME_BYTES];
     if (soname_of(bytes_of(data, size), name)) {
-        CHECK(name[0] != '\0' && strchr(name, '/') == NULL);
+        CHECK(name[0] != '\0' && strchr(name, '/') == nullptr);
     }
     if (size == 0) {
         return 0;

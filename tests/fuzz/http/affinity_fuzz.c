@@ -26,7 +26,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const struct http_header headers[] = {{"cookie", text}, {"x-forwarded-for", text}};
     const struct http_request r = {
         .method = "POST", .address = "192.0.2.1:1", .headers = headers, .headers_count = 2};
-    CHECK(function_affinity_of(&r, "f", NULL, true).session != 0);
+    CHECK(function_affinity_of(&r, "f", nullptr, true).session != 0);
     uint64_t tokens[AFFINITY_RELEASES_MAX];
     struct call call = {};
     function_affinity_releases(&r, tokens, &call);

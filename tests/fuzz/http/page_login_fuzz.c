@@ -26,11 +26,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (page_credential_find(&r, "f.test", credential)) {
         CHECK(strcmp(credential + 2 * (size_t)LOGIN_HEX_DIGITS + 1, "@f.test") == 0);
     }
-    if (status_is_ok(page_login_finish(&r, &to, NULL))) {
+    if (status_is_ok(page_login_finish(&r, &to, nullptr))) {
         CHECK(strncmp(to.location, ORIGIN, strlen(ORIGIN)) == 0);
-        CHECK(strstr(to.cookie, PAGE_COOKIE_ATTRIBUTES) != NULL);
+        CHECK(strstr(to.cookie, PAGE_COOKIE_ATTRIBUTES) != nullptr);
     }
-    CHECK(status_is_ok(page_login_begin(&r, "f.test", "https://d.test", &to, NULL)));
+    CHECK(status_is_ok(page_login_begin(&r, "f.test", "https://d.test", &to, nullptr)));
     CHECK(strstr(to.location, "https://d.test/#login=f.test,") == to.location);
     mem_free(text);
     return 0;

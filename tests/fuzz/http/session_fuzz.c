@@ -149,11 +149,11 @@ static void on_head(void *data, struct http_request *r)
 {
     struct world *w = data;
     CHECK(r->method[0] != '\0' && r->path[0] == '/' && r->headers_count <= HTTP_HEADERS_MAX);
-    CHECK(strpbrk(r->path, "? \r\n") == NULL && strpbrk(r->query, " \r\n") == NULL);
-    CHECK(strpbrk(r->host, "\r\n") == NULL && r->length >= -1 && r->data == NULL);
+    CHECK(strpbrk(r->path, "? \r\n") == nullptr && strpbrk(r->query, " \r\n") == nullptr);
+    CHECK(strpbrk(r->host, "\r\n") == nullptr && r->length >= -1 && r->data == nullptr);
     for (size_t i = 0; i < r->headers_count; i++) {
-        CHECK(r->headers[i].name[0] != '\0' && strpbrk(r->headers[i].value, "\r\n") == NULL);
-        CHECK(strpbrk(r->headers[i].name, "ABCDEFGHIJKLMNOPQRSTUVWXYZ: \t\r\n") == NULL);
+        CHECK(r->headers[i].name[0] != '\0' && strpbrk(r->headers[i].value, "\r\n") == nullptr);
+        CHECK(strpbrk(r->headers[i].name, "ABCDEFGHIJKLMNOPQRSTUVWXYZ: \t\r\n") == nullptr);
     }
     hold(w, r);
     if (r->path[1] == 'd') {
@@ -171,7 +171,7 @@ static void on_head(void *data, struct http_request *r)
 static void on_request(void *data, struct http_request *r)
 {
     struct world *w = data;
-    CHECK(r->data == NULL && r->body.size <= r->body_bytes_max);
+    CHECK(r->data == nullptr && r->body.size <= r->body_bytes_max);
     CHECK(r->length < 0 || r->body.size == (uint64_t)r->length);
     digest_add(w, r->path, strlen(r->path) + 1);
     digest_add(w, r->body.data, r->body.size);
@@ -250,7 +250,7 @@ static uint64_t play(struct bytes in, uint32_t seed, bool calm, uint32_t cut_max
     (void)mem_fault_clear();
     const struct http_stats *stats = &w->shared.stats;
     CHECK(w->held_count == 0 && w->session.pending_bytes == 0 && stats->heads_bytes == 0);
-    CHECK(w->shared.holders[0].uploads == NULL && w->shared.holders[0].bytes == 0);
+    CHECK(w->shared.holders[0].uploads == nullptr && w->shared.holders[0].bytes == 0);
     CHECK(w->session.paced == 0);
     CHECK(stats->requests == 0 && stats->streams == 0 && stats->bodies_bytes == 0);
     return w->digest;

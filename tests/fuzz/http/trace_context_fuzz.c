@@ -14,7 +14,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     size_t count = 0;
     for (size_t at = 0; at < size && count < LINES_MAX; at += lines[count++].size + 1) {
         const uint8_t *end = memchr(data + at, '\n', size - at);
-        lines[count] = bytes_of(data + at, end != NULL ? (size_t)(end - data) - at : size - at);
+        lines[count] = bytes_of(data + at, end != nullptr ? (size_t)(end - data) - at : size - at);
     }
     struct trace_context room;
     const struct bytes made =
@@ -23,7 +23,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     trace_context_id(made, id);
     CHECK((id[0] != '\0') == (made.size > 0));
     CHECK(bytes_equal(trace_context_checked(made), made));
-    CHECK((made.size > 0) == (trace_context_parse(lines[0], NULL, 0, &room).size > 0));
+    CHECK((made.size > 0) == (trace_context_parse(lines[0], nullptr, 0, &room).size > 0));
     /* A context goes into HTTP headers and environment variables as it is. */
     const struct bytes passing[] = {made, trace_context_checked(bytes_of(data, size))};
     for (size_t k = 0; k < 2; k++) {

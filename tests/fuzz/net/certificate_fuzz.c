@@ -10,9 +10,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const unsigned char *at = data;
-    X509 *certificate = d2i_X509(NULL, &at, (long)size);
+    X509 *certificate = d2i_X509(nullptr, &at, (long)size);
     ERR_clear_error();
-    if (certificate == NULL) {
+    if (certificate == nullptr) {
         return 0;
     }
     struct identity id;

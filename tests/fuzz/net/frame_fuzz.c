@@ -26,13 +26,13 @@ static struct outcome run(const uint8_t *data, size_t size, size_t cut)
     for (size_t at = 0; at < size && o.code == STATUS_OK; at += cut) {
         size_t n = size - at < cut ? size - at : cut;
         uint8_t *piece = malloc(n); /* exact, so that reading past it is seen */
-        CHECK(piece != NULL);
+        CHECK(piece != nullptr);
         memcpy(piece, data + at, n);
         frame_reader_feed(&r, bytes_of(piece, n));
         bool got = true;
         while (got && o.code == STATUS_OK) {
             struct frame f;
-            o.code = frame_reader_next(&r, &f, &got, NULL).code;
+            o.code = frame_reader_next(&r, &f, &got, nullptr).code;
             if (o.code == STATUS_OK && got) {
                 CHECK(f.payload.size <= PAYLOAD_MAX);
                 CHECK(f.kind >= FRAME_HEARTBEAT && f.kind <= FRAME_FAULT_STOP);

@@ -10,7 +10,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct lane_request request;
-    if (status_is_ok(lane_request_decode(bytes_of(data, size), &request, NULL))) {
+    if (status_is_ok(lane_request_decode(bytes_of(data, size), &request, nullptr))) {
         uint8_t again[LANE_REQUEST_BYTES];
         CHECK(request.kind >= LANE_GET_STORED && request.kind < LANE_KINDS_END_);
         CHECK(request.size <= LANE_CHUNK_BYTES_MAX);
@@ -18,7 +18,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         CHECK(size == sizeof again && memcmp(again, data, size) == 0);
     }
     struct lane_answer answer;
-    if (status_is_ok(lane_answer_decode(bytes_of(data, size), &answer, NULL))) {
+    if (status_is_ok(lane_answer_decode(bytes_of(data, size), &answer, nullptr))) {
         CHECK(answer.code < STATUS_CODE_MAX_ && answer.wait < LANE_WAITS_END_);
         CHECK(answer.size <= LANE_CHUNK_BYTES_MAX);
         CHECK(answer.code == STATUS_OK || answer.size < ERRMSG_BYTES_MAX);

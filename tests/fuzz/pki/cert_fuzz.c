@@ -24,9 +24,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         CHECK(strlen(id.serial) >= 2);
     }
     CHECK(!status_is_ok(pki_check(text, text, "", 0, &msg)));
-    char *signed_pem = NULL;
+    char *signed_pem = nullptr;
     CHECK(!status_is_ok(pki_sign("", "", text, &id, 0, 1, &signed_pem, &msg)));
-    EVP_PKEY *key = NULL;
+    EVP_PKEY *key = nullptr;
     if (status_is_ok(x509_key_read("key", text, &key, &msg))) {
         EVP_PKEY_free(key);
     }

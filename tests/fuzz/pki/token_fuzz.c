@@ -20,7 +20,7 @@ static void parse(const char *text, size_t size)
     if (status_is_ok(pki_token_parse(text, size, &t, &msg))) {
         CHECK(t.addresses_count >= 1 && t.addresses_count <= PKI_ADDRESSES_MAX);
         CHECK(strlen(t.id) >= 2);
-        CHECK(t.ca_pem != NULL && t.cert_pem != NULL && t.key_pem != NULL);
+        CHECK(t.ca_pem != nullptr && t.cert_pem != nullptr && t.key_pem != nullptr);
         pki_token_close(&t);
     } else {
         CHECK(msg.text[0] != '\0');
@@ -36,7 +36,7 @@ static void parse_sealed(const uint8_t *data, size_t size)
     CHECK(status_is_ok(buffer_put_u8(&body, VERSION)));
     CHECK(status_is_ok(buffer_put_u32(&body, (uint32_t)(HEAD + size + sizeof digest))));
     CHECK(status_is_ok(buffer_append(&body, data, size)));
-    CHECK(EVP_Digest(body.data, body.size, digest, NULL, EVP_sha256(), NULL) == 1);
+    CHECK(EVP_Digest(body.data, body.size, digest, nullptr, EVP_sha256(), nullptr) == 1);
     CHECK(status_is_ok(buffer_append(&body, digest, sizeof digest)));
     static const char prefix[] = "skep-join-v1.";
     char *text = mem_must(mem_alloc(sizeof prefix + body.size * 2 + 4));

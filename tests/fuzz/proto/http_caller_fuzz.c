@@ -10,7 +10,7 @@ static unsigned callers_count(struct bytes request)
 {
     const uint8_t *end = memmem(request.data, request.size, "\r\n\r\n", 4);
     unsigned count = 0;
-    CHECK(end != NULL);
+    CHECK(end != nullptr);
     for (const uint8_t *at = request.data; at < end; at++) {
         const char *line = (const char *)at + 1;
         count += (*at == '\r' || *at == '\n') &&
@@ -27,11 +27,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                            .body_follows = way >= 2,
                            .payload = bytes_of(data, size)};
         struct buffer once = {}, twice = {};
-        if (status_is_ok(http_caller_write(&v, &once, NULL))) {
+        if (status_is_ok(http_caller_write(&v, &once, nullptr))) {
             v.payload = bytes_of(once.data, once.size);
             CHECK(once.size <= size + HTTP_CALLER_BYTES_MAX);
             CHECK(callers_count(v.payload) == way % 2);
-            CHECK(status_is_ok(http_caller_write(&v, &twice, NULL)));
+            CHECK(status_is_ok(http_caller_write(&v, &twice, nullptr)));
             CHECK(bytes_equal(v.payload, bytes_of(twice.data, twice.size)));
         }
         buffer_close(&once);

@@ -10,8 +10,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct reader r = reader_of(bytes_of(data, size));
     const uint64_t bytes = reader_u64(&r);
-    const bool whole = status_is_ok(part_list_check_whole(r.rest, bytes, NULL));
-    if (!status_is_ok(part_list_check(r.rest, NULL))) {
+    const bool whole = status_is_ok(part_list_check_whole(r.rest, bytes, nullptr));
+    if (!status_is_ok(part_list_check(r.rest, nullptr))) {
         CHECK(!whole);
         return 0;
     }

@@ -11,9 +11,9 @@ static struct status files_read(struct workload *w, struct bytes rest, struct er
 {
     while (rest.size > 0) {
         const uint8_t *feed = memchr(rest.data, '\f', rest.size);
-        size_t size = feed == NULL ? rest.size : (size_t)(feed - rest.data);
+        size_t size = feed == nullptr ? rest.size : (size_t)(feed - rest.data);
         TRY(workload_read(w, "input", bytes_of(rest.data, size), msg));
-        size += feed != NULL;
+        size += feed != nullptr;
         rest = bytes_of(rest.data + size, rest.size - size);
     }
     return workload_complete(w, "input", msg);
@@ -47,7 +47,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         }
     } else {
         CHECK(strncmp(msg.text, "input:", strlen("input:")) == 0);
-        CHECK(strpbrk(msg.text, "\n\r\x1b") == NULL);
+        CHECK(strpbrk(msg.text, "\n\r\x1b") == nullptr);
     }
     workload_close(&w);
     return 0;

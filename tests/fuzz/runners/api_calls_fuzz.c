@@ -98,7 +98,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     w = (struct world){.calls = {.data = &w, .send = on_send}, .turn = data[0]};
     const uint8_t *response = memmem(data, size, "HTTP/1.1 ", strlen("HTTP/1.1 "));
-    w.response = bytes_of(response, response != NULL ? (size_t)(data + size - response) : 0);
+    w.response = bytes_of(response, response != nullptr ? (size_t)(data + size - response) : 0);
     const struct http_config config = api_calls_http_config(&w.calls);
     http_shared_init(&shared, &config, on_wake);
     if (!status_is_ok(
@@ -115,7 +115,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     http_session_close(&session);
     api_calls_close(&w.calls);
-    CHECK(w.calls.open == NULL && w.calls.asks_count == 0 && w.calls.sent_count == 0);
+    CHECK(w.calls.open == nullptr && w.calls.asks_count == 0 && w.calls.sent_count == 0);
     for (size_t i = 0; i < API_SENT_MAX; i++) {
         CHECK(w.open[i] == 0);
     }

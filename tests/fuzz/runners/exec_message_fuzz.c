@@ -16,7 +16,7 @@ static void stream_read(struct bytes stream)
     struct copy_entry entry;
     AUTO_CLOSE int fd = file_in_memory("stream", stream);
     CHECK(lseek(fd, 0, SEEK_SET) == 0);
-    while (status_is_ok(copy_stream_read(fd, head, &entry, NULL))) {
+    while (status_is_ok(copy_stream_read(fd, head, &entry, nullptr))) {
         CHECK(strlen(entry.name) + strlen(entry.link) < sizeof head);
         CHECK(entry.size <= INT64_MAX && entry.seconds >= 0);
     }
@@ -30,7 +30,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct errmsg msg = {.text = ""};
     if (status_is_ok(exec_message_decode(bytes_of(data, size), &a, &m, &msg))) {
         CHECK(m.out_size <= m.data.size);
-        CHECK_IMPLIES(m.arg.count > 0, m.arg.items[m.arg.count] == NULL);
+        CHECK_IMPLIES(m.arg.count > 0, m.arg.items[m.arg.count] == nullptr);
         CHECK(status_is_ok(exec_message_encode(&m, &again)));
         CHECK(status_is_ok(exec_message_decode(bytes_of(again.data, again.size), &a, &back, &msg)));
         CHECK(bytes_equal(m.data, back.data) && strcmp(m.path, back.path) == 0);

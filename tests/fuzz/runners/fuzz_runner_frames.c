@@ -32,7 +32,7 @@ static struct bytes next_packet(struct reader *r, uint8_t largest[RUNNER_PACKET_
 static void round_trip(const struct runner_frame *frame)
 {
     struct runner_split split;
-    CHECK(status_is_ok(runner_split_init(&split, frame, NULL)));
+    CHECK(status_is_ok(runner_split_init(&split, frame, nullptr)));
     struct runner_frames again = {};
     struct runner_frame out = {};
     bool complete = false;
@@ -45,7 +45,7 @@ static void round_trip(const struct runner_frame *frame)
         }
         struct bytes whole = bytes_of(packet, header + part.size);
         CHECK(!complete);
-        CHECK(status_is_ok(runner_frames_take(&again, whole, &out, &complete, NULL)));
+        CHECK(status_is_ok(runner_frames_take(&again, whole, &out, &complete, nullptr)));
         runner_split_advance(&split);
     }
     CHECK(complete);

@@ -26,7 +26,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         at += step;
     }
     ends_text(&ends, text, sizeof text);
-    CHECK(memchr(text, '\0', sizeof text) != NULL);
+    CHECK(memchr(text, '\0', sizeof text) != nullptr);
     CHECK_IMPLIES(ends_are_blank(&ends) && size <= ENDS_BYTES, text[0] == '\0');
     return 0;
 }

@@ -32,7 +32,7 @@ enum { AGENT = WORLD_USERS + 1, GATEWAY = REPLICA_PEER + 1, BUILDER, SESSIONS };
 enum function { PRIVATE, PUBLIC, DEPLOYER, INSTALLER, FOREIGN, FUNCTIONS };
 enum step { SAY, CALL, PERMIT, RECORD, FOLLOW, TOKEN, DEPLOY, HOLD, READY, EXEC };
 enum { CLUSTER = EXEC, STEP_KINDS = CLUSTER + STEP_COUNT_ };
-_Static_assert(SESSIONS + CREDENTIALS <= WORLD_HANDLES, "each session needs a handle");
+static_assert(SESSIONS + CREDENTIALS <= WORLD_HANDLES, "each session needs a handle");
 
 static const char *const functions[FUNCTIONS] = {"team/api", "team/site", "team/skep.deploy",
                                                  "team/skep.install", "f"};
@@ -66,10 +66,10 @@ static void right_check(const struct core_world *w, const struct permit_key *key
     const struct access_token *k = access_token_shown(&c->access, &key->token, at_ms);
     const struct catalog_function *f = catalog_function_find(c, key->function);
     if (digest_is_zero(&key->token)) {
-        CHECK(f != NULL && spec_is_public(&catalog_current(f)->spec));
-    } else if (k == NULL) {
-        CHECK(personal_token_shown(&c->access, &key->token, at_ms) != NULL);
-    } else if (f != NULL && access_has_namespace(&c->access, k->scope.text)) {
+        CHECK(f != nullptr && spec_is_public(&catalog_current(f)->spec));
+    } else if (k == nullptr) {
+        CHECK(personal_token_shown(&c->access, &key->token, at_ms) != nullptr);
+    } else if (f != nullptr && access_has_namespace(&c->access, k->scope.text)) {
         CHECK(is_within(f->name, k->scope.text));
     }
 }
@@ -90,7 +90,7 @@ static void observe(struct core_world *w, uint64_t peer, const struct message *m
                       m->type == MESSAGE_WEB_LIST,
                   peer == GATEWAY);
     for (size_t i = 0; m->type == MESSAGE_PERMITS && i < m->permits.permits_count; i++) {
-        CHECK(seen.asked != NULL && m->permits.permits_count == seen.asked->keys_count);
+        CHECK(seen.asked != nullptr && m->permits.permits_count == seen.asked->keys_count);
         if (m->permits.permits[i].valid_ms > 0) {
             right_check(w, &seen.asked->keys[i], m->permits.permits[i].valid_ms - 1);
             seen.permits++;
@@ -162,11 +162,11 @@ static void builder_says(struct core_world *w, const struct sent *builder, const
     const struct builder_owner *found =
         builder_owner_find(w->core, w->now, builder->peer, builder->instance);
     struct errmsg msg = {.text = ""};
-    if (found == NULL) {
+    if (found == nullptr) {
         return;
     }
     const struct builder_owner owner = *found;
-    CHECK(builder_owner_find(w->core, w->now, builder->peer + 1, builder->instance) == NULL);
+    CHECK(builder_owner_find(w->core, w->now, builder->peer + 1, builder->instance) == nullptr);
     if (!status_is_ok(builder_request_check(w->core, builder->instance, m, &msg))) {
         CHECK(msg.text[0] != '\0');
         return;
@@ -194,9 +194,9 @@ static void gateway_says(struct core_world *w, const struct message *m)
     if (w->connected[GATEWAY] &&
         (m->type == MESSAGE_PERMITS_GET || m->type == MESSAGE_WEB_LIST_GET ||
          m->type == MESSAGE_WEB_REPORT)) {
-        seen.asked = m->type == MESSAGE_PERMITS_GET ? &m->permits_get : NULL;
+        seen.asked = m->type == MESSAGE_PERMITS_GET ? &m->permits_get : nullptr;
         core_receive(w->core, w->now, GATEWAY, m);
-        seen.asked = NULL;
+        seen.asked = nullptr;
     }
 }
 

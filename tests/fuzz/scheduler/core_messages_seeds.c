@@ -177,7 +177,7 @@ static void machines_check(const struct buffer *steps)
     struct core_world *w = world_after(steps);
     uint32_t states = 0;
     const struct catalog *c = core_catalog(core_world_core(w));
-    for (const struct catalog_machine *m = c->machines; m != NULL; m = m->hh.next) {
+    for (const struct catalog_machine *m = c->machines; m != nullptr; m = m->hh.next) {
         states |= 1U << m->state;
     }
     CHECK(states == (1U << MACHINE_WANTED | 1U << MACHINE_BOOTING | 1U << MACHINE_STRAY));

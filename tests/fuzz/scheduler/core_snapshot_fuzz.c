@@ -26,8 +26,8 @@ static void restore_again(struct core *c, struct core_time now)
     const struct core_config config = {};
     struct core *other = core_new(&env, &config);
     struct core_pin *pin = core_pin(c);
-    CHECK(other != NULL);
-    CHECK(pin != NULL);
+    CHECK(other != nullptr);
+    CHECK(pin != nullptr);
     struct parts parts = {};
     struct buffer whole = {};
     struct errmsg msg = {.text = ""};
@@ -50,7 +50,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const struct core_config config = {};
     const struct core_time now = {.mono_us = 1000000, .unix_ms = 1700000000000};
     struct core *c = core_new(&env, &config);
-    CHECK(c != NULL);
+    CHECK(c != nullptr);
     struct errmsg msg = {.text = ""};
     if (status_is_ok(core_restore(c, now, bytes_of(data, size), &msg))) {
         core_check(c);

@@ -54,11 +54,11 @@ static void keep_sent(struct core_world *w, uint64_t peer, const struct message 
 static void env_send(void *data, uint64_t peer, const struct message *m)
 {
     struct core_world *w = data;
-    CHECK(peer <= REPLICA_PEER || (w->observe != NULL && peer < WORLD_HANDLES));
+    CHECK(peer <= REPLICA_PEER || (w->observe != nullptr && peer < WORLD_HANDLES));
     w->encoded.size = 0;
     CHECK(status_is_ok(message_encode(m, &w->encoded)));
     keep_sent(w, peer, m);
-    if (w->observe != NULL) {
+    if (w->observe != nullptr) {
         w->observe(w, peer, m);
     }
     if (peer == REPLICA_PEER) {
@@ -70,7 +70,7 @@ static void env_send(void *data, uint64_t peer, const struct message *m)
 static bool env_room(void *data, uint64_t peer, uint64_t, bool durable)
 {
     const struct core_world *w = data;
-    CHECK(peer <= REPLICA_PEER || (w->observe != NULL && peer < WORLD_HANDLES));
+    CHECK(peer <= REPLICA_PEER || (w->observe != nullptr && peer < WORLD_HANDLES));
     return durable || !w->no_room;
 }
 
@@ -110,10 +110,11 @@ static void commit(struct core_world *w)
         struct proposal p = w->pending[i];
         struct arena a = {};
         struct command c;
-        CHECK(status_is_ok(command_decode(bytes_of(p.command.data, p.command.size), &a, &c, NULL)));
+        CHECK(status_is_ok(
+            command_decode(bytes_of(p.command.data, p.command.size), &a, &c, nullptr)));
         w->index++;
-        struct status here = core_apply(w->core, w->now, w->index, &c, NULL);
-        struct status there = core_apply(w->replica, late, w->index, &c, NULL);
+        struct status here = core_apply(w->core, w->now, w->index, &c, nullptr);
+        struct status there = core_apply(w->replica, late, w->index, &c, nullptr);
         CHECK(here.code == there.code);
         core_proposed(w->core, w->now, p.ticket, status_ok(), w->index);
         arena_close(&a);
@@ -137,10 +138,10 @@ static const char *function_of(const struct core_world *w, uint8_t n)
 {
     const struct catalog_function *f = core_catalog(w->core)->functions;
     unsigned count = HASH_COUNT(f);
-    for (unsigned i = n % (count + 1); f != NULL && i > 0; i--) {
+    for (unsigned i = n % (count + 1); f != nullptr && i > 0; i--) {
         f = f->hh.next;
     }
-    return f == NULL ? "nothing" : f->name;
+    return f == nullptr ? "nothing" : f->name;
 }
 
 /* A function, node, user, invocation or instance, as people write them. */
@@ -176,7 +177,7 @@ static void deployed(void *, struct status s, const char *message, uint64_t)
 void core_world_submit(struct core_world *w, struct command c)
 {
     c.by = "user/u1";
-    core_submit(w->core, w->now, &c, deployed, NULL);
+    core_submit(w->core, w->now, &c, deployed, nullptr);
     core_world_settle(w);
 }
 
@@ -194,7 +195,7 @@ static struct status deploy_submit(struct core_world *w, struct function_spec *s
                         .by = "user/u1",
                         .command_deploy = {.spec = spec, .check_index = check_index}};
     struct release_step steps[RELEASE_STEPS_MAX];
-    CHECK(status_is_ok(spec_release_steps(spec, steps, &c.command_deploy.steps_count, NULL)));
+    CHECK(status_is_ok(spec_release_steps(spec, steps, &c.command_deploy.steps_count, nullptr)));
     c.command_deploy.steps = steps;
     c.command_deploy.hold = spec->release_hold;
     if (strcmp(spec->name, "h") == 0) {
@@ -206,7 +207,7 @@ static struct status deploy_submit(struct core_world *w, struct function_spec *s
     CHECK(status_is_ok(function_spec_encode(spec, &w->encoded)));
     const struct bytes all = bytes_of(w->encoded.data, w->encoded.size);
     CHECK(status_is_ok(digest_of(&all, 1, &c.command_deploy.revision)));
-    core_submit(w->core, w->now, &c, deployed, NULL);
+    core_submit(w->core, w->now, &c, deployed, nullptr);
     return status_ok();
 }
 
@@ -215,7 +216,7 @@ static struct status image_submit(struct core_world *w, struct image_spec *spec,
     TRY(image_spec_check(spec, msg));
     const struct command c = {
         .type = COMMAND_IMAGE_PUT, .by = "user/u1", .command_image_put = {.spec = spec}};
-    core_submit(w->core, w->now, &c, deployed, NULL);
+    core_submit(w->core, w->now, &c, deployed, nullptr);
     return status_ok();
 }
 
@@ -482,8 +483,8 @@ static void release_ask(struct core_world *w, uint8_t a, uint8_t b)
     const char *name = function_of(w, b);
     const struct catalog_function *f = catalog_function_find(core_catalog(w->core), name);
     char revision[DIGEST_STRING_BYTES] = "0";
-    if (f != NULL) {
-        digest_format((a & 8) != 0 && f->release != NULL ? &f->revisions->prev->id : &f->current,
+    if (f != nullptr) {
+        digest_format((a & 8) != 0 && f->release != nullptr ? &f->revisions->prev->id : &f->current,
                       revision);
     }
     struct pair step = {.key = "step", .value = (a & 8) != 0 ? "true" : ""};
@@ -555,10 +556,10 @@ static void step_admin(struct core_world *w, uint8_t a, uint8_t b)
                    {"dead.purge", "", ""},
                    {"invocation.release", "lazy", "yes"},
                    {"cluster.finalize", "", ""},
-                   {"invocation.release", "function", NULL},
-                   {"invocation.cancel", "function", NULL},
-                   {"dead.redrive", "function", NULL},
-                   {"dead.purge", "function", NULL},
+                   {"invocation.release", "function", nullptr},
+                   {"invocation.cancel", "function", nullptr},
+                   {"dead.redrive", "function", nullptr},
+                   {"dead.purge", "function", nullptr},
                    {"setting.set", "value", "1"},
                    {"setting.set", "value", ""},
                    /* Seeds name rows by number: add new ones last. */
@@ -575,7 +576,7 @@ static void step_admin(struct core_world *w, uint8_t a, uint8_t b)
     const char *name = which < MANY || which >= LATER ? name_of(w, b, id)
                        : which >= SETTINGS            ? settings[b % 8]
                                                       : "";
-    const char *value = actions[which].value == NULL ? function_of(w, b) : actions[which].value;
+    const char *value = actions[which].value == nullptr ? function_of(w, b) : actions[which].value;
     struct pair arg = {.key = actions[which].key, .value = value};
     const struct message m = {
         .type = MESSAGE_ADMIN,
@@ -799,8 +800,8 @@ struct core_world *core_world_new(void)
                                   .time_ms = w->now.unix_ms,
                                   .command_cluster_version.version = VERSION_LATEST};
     w->index++;
-    CHECK(status_is_ok(core_apply(w->core, w->now, w->index, &raise, NULL)));
-    CHECK(status_is_ok(core_apply(w->replica, w->now, w->index, &raise, NULL)));
+    CHECK(status_is_ok(core_apply(w->core, w->now, w->index, &raise, nullptr)));
+    CHECK(status_is_ok(core_apply(w->replica, w->now, w->index, &raise, nullptr)));
     core_role(w->core, w->now, true, w->term, "s1", "127.0.0.1:1");
     for (unsigned peer = 0; peer < WORLD_PEERS; peer++) {
         core_world_do(w, STEP_CONNECT, (uint8_t)peer, 0);
@@ -840,7 +841,7 @@ struct status core_world_restore(struct core_world *w, struct bytes state, struc
         TRY(core_restore_judge(w->core, &c.command_restore, msg));
         w->index++;
         s = core_apply(w->core, w->now, w->index, &c, msg);
-        CHECK(core_apply(w->replica, w->now, w->index, &c, NULL).code == s.code);
+        CHECK(core_apply(w->replica, w->now, w->index, &c, nullptr).code == s.code);
     }
     core_world_settle(w);
     return s;
@@ -901,7 +902,7 @@ static void compare(struct core_world *w)
     struct buffer snapshot = {};
     core_world_snapshot(w, &snapshot);
     CHECK(status_is_ok(
-        core_restore(w->replica, w->now, bytes_of(snapshot.data, snapshot.size), NULL)));
+        core_restore(w->replica, w->now, bytes_of(snapshot.data, snapshot.size), nullptr)));
     CHECK(catalog_digest(there) == digest);
     CHECK(payloads_of(w->replica) == payloads_of(w->core));
     core_check(w->replica);

@@ -27,12 +27,13 @@ static void verify(const struct sso_options *options, struct bytes text, struct 
     const struct status s = id_token_verify(text, &rules, &token, &msg);
     CHECK(status_is_ok(s) || (s.code == STATUS_DENIED && msg.text[0] != '\0'));
     if (status_is_ok(s)) {
-        CHECK(status_is_ok(name_parse("", token.user.text, strlen(token.user.text), &name, NULL)));
+        CHECK(
+            status_is_ok(name_parse("", token.user.text, strlen(token.user.text), &name, nullptr)));
         CHECK(token.subject[0] != '\0' && strncmp(token.strength, "acr:", strlen("acr:")) == 0);
     }
     for (size_t i = 0; i < token.groups_count; i++) {
         const char *group = token.groups[i].text;
-        CHECK(status_is_ok(name_parse("", group, strlen(group), &name, NULL)));
+        CHECK(status_is_ok(name_parse("", group, strlen(group), &name, nullptr)));
     }
     id_token_close(&token);
 }
@@ -42,20 +43,20 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     static struct sso_options options;
     static struct buffer keys;
     static cjose_jwk_t *key;
-    if (key == NULL) {
-        key = cjose_jwk_create_EC_random(CJOSE_JWK_EC_P_256, NULL);
+    if (key == nullptr) {
+        key = cjose_jwk_create_EC_random(CJOSE_JWK_EC_P_256, nullptr);
         signer_keys(key, &keys);
-        CHECK(status_is_ok(sso_options_put(&options, "issuer", "https://id.invalid", NULL)));
-        CHECK(status_is_ok(sso_options_put(&options, "client", "skep", NULL)));
-        CHECK(status_is_ok(sso_options_put(&options, "strong", "phr", NULL)));
-        CHECK(status_is_ok(sso_options_put(&options, "max_age", "1h", NULL)));
+        CHECK(status_is_ok(sso_options_put(&options, "issuer", "https://id.invalid", nullptr)));
+        CHECK(status_is_ok(sso_options_put(&options, "client", "skep", nullptr)));
+        CHECK(status_is_ok(sso_options_put(&options, "strong", "phr", nullptr)));
+        CHECK(status_is_ok(sso_options_put(&options, "max_age", "1h", nullptr)));
     }
     if (size == 0) {
         return 0;
     }
     input = bytes_of(data, size);
     const uint8_t *end = memchr(data, '\n', size);
-    const size_t line = end == NULL ? size : (size_t)(end - data);
+    const size_t line = end == nullptr ? size : (size_t)(end - data);
     verify(&options, bytes_of(data, line), bytes_of(data + line, size - line));
     struct buffer token = {};
     signer_sign(key, "ES256", bytes_of(data, size), &token);

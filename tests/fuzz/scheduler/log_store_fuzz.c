@@ -49,14 +49,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct arena a = {};
     struct message m;
     struct log_store s = {.bytes_max = 8 * LOG_STORE_LOG_BYTES_MIN};
-    if (status_is_ok(message_decode(bytes_of(data, size), &a, &m, NULL)) &&
+    if (status_is_ok(message_decode(bytes_of(data, size), &a, &m, nullptr)) &&
         m.type == MESSAGE_STORED_LOGS) {
         for (size_t i = 0; i < m.stored_logs.logs_count; i++) {
             (void)!status_is_ok(log_store_put(&s, &m.stored_logs.logs[i], NOW_MS));
         }
     }
     CHECK(s.bytes <= s.bytes_max);
-    while (s.entries != NULL) {
+    while (s.entries != nullptr) {
         log_check(&s, &s.entries->log);
         log_store_trim(&s, s.entries, log_entry_first_ms(s.entries) + 1);
     }

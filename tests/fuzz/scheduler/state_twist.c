@@ -70,8 +70,8 @@ static struct status twist_frame(struct bytes frame, bool first, struct twist *t
     struct arena a = {};
     struct state state;
     struct state_job job;
-    struct status s =
-        first ? state_decode(frame, &a, &state, NULL) : state_job_decode(frame, &a, &job, NULL);
+    struct status s = first ? state_decode(frame, &a, &state, nullptr)
+                            : state_job_decode(frame, &a, &job, nullptr);
     if (status_is_ok(s) && first) {
         twist_state(t, &state);
         s = state_encode(&state, out);

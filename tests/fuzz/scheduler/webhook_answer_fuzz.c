@@ -16,7 +16,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     CHECK(webhook_answer_add(&answer, bytes_of(data, size)) == (size <= WEBHOOK_ANSWER_BYTES_MAX));
     webhook_answer_quote(&answer, "https://hooks.example/" SECRET, quote);
     CHECK(utf8_is_valid(quote, strlen(quote)));
-    CHECK(strstr(quote, SECRET) == NULL);
+    CHECK(strstr(quote, SECRET) == nullptr);
     for (const char *at = quote; *at != '\0'; at++) {
         CHECK((uint8_t)*at >= ' ');
     }

@@ -26,7 +26,7 @@ static const char cluster_key_text[] =
 static void judged(struct status s, const struct errmsg *msg)
 {
     CHECK(status_is_ok(s) || msg->text[0] != '\0');
-    CHECK(strpbrk(msg->text, "\n\r\x1b") == NULL);
+    CHECK(strpbrk(msg->text, "\n\r\x1b") == nullptr);
 }
 
 static void file_write(const char *path, struct bytes content)
@@ -52,12 +52,12 @@ static void cluster_key(const char *path, struct bytes wrapped)
 {
     static const struct seal_key key = {{'f', 'u', 'z', 'z'}};
     char from[PATH_BYTES + sizeof WRAP_FROM_FILE];
-    struct cluster_key *c = NULL;
+    struct cluster_key *c = nullptr;
     struct buffer out = {};
     struct seal_key back;
     struct errmsg msg = {""};
     (void)snprintf(from, sizeof from, WRAP_FROM_FILE "%s", path);
-    struct status s = cluster_key_open(from, NULL, &c, &msg);
+    struct status s = cluster_key_open(from, nullptr, &c, &msg);
     judged(s, &msg);
     if (!status_is_ok(s)) {
         return;

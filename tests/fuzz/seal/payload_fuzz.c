@@ -16,7 +16,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct keyring *ring = keyring_new();
     struct sealer *sealer = mem_must(sealer_new());
     struct buffer plain = {};
-    CHECK(ring != NULL && status_is_ok(keyring_put(ring, 1, &key)));
+    CHECK(ring != nullptr && status_is_ok(keyring_put(ring, 1, &key)));
     size_t key_size = size > 0 ? data[0] : 0;
     if (size > 0 && key_size < size) {
         struct status s =

@@ -15,7 +15,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct snapshot_head head;
     struct errmsg msg = {.text = ""};
     struct buffer plain = {};
-    CHECK(ring != NULL && status_is_ok(keyring_put(ring, 1, &key)));
+    CHECK(ring != nullptr && status_is_ok(keyring_put(ring, 1, &key)));
     if (snapshot_is_sealed(bytes_of(data, size)) &&
         status_is_ok(snapshot_head_read(bytes_of(data, size), &head, &msg))) {
         CHECK(head.rest.data >= data && head.rest.data + head.rest.size == data + size);

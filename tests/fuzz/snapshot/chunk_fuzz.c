@@ -13,7 +13,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const struct chunk_name name = {.key = {{'f', 'u', 'z', 'z'}}};
     static struct chunk_sealer *c;
-    c = c != NULL ? c : mem_must(chunk_sealer_new()); /* Once: it costs more than a chunk. */
+    c = c != nullptr ? c : mem_must(chunk_sealer_new()); /* Once: it costs more than a chunk. */
     struct reader r = reader_of(bytes_of(data, size));
     struct buffer sealed = {};
     size_t length = reader_u32(&r) % SNAPSHOT_CHUNK_BYTES + 1;

@@ -111,8 +111,8 @@ static void use(const struct world *w)
     struct snapshot_content c = SNAPSHOT_CONTENT_NONE;
     struct buffer out = {};
     struct errmsg msg = {""};
-    CHECK(status_is_ok(snapshot_store_verify(w->store, name, NULL, &msg)));
-    CHECK(status_is_ok(snapshot_store_get(w->store, name, NULL, &c, &msg)));
+    CHECK(status_is_ok(snapshot_store_verify(w->store, name, nullptr, &msg)));
+    CHECK(status_is_ok(snapshot_store_get(w->store, name, nullptr, &c, &msg)));
     CHECK(c.state.size == w->manifest.info.state_bytes);
     snapshot_content_close(&c);
     CHECK(

@@ -37,7 +37,7 @@ static struct status ranges_read(const struct store_secret *secret, uint8_t kind
                                  struct errmsg *msg)
 {
     static const struct file_id id = {{1}};
-    struct snapshot_range *ranges = NULL;
+    struct snapshot_range *ranges = nullptr;
     struct buffer file = {};
     size_t wanted = from.size / sizeof *ranges, count = 0;
     struct bytes bytes = from;
@@ -59,7 +59,7 @@ static struct status records_read(const struct store_secret *secret, uint8_t kin
                                   struct bytes from, struct errmsg *msg)
 {
     struct snapshot_manifest m = {};
-    struct index_row *rows = NULL;
+    struct index_row *rows = nullptr;
     size_t count = 0;
     struct status s;
     if (kind == 'p' || kind == 'P') {
@@ -67,7 +67,7 @@ static struct status records_read(const struct store_secret *secret, uint8_t kin
     }
     if (kind == 'm' || kind == 'M') {
         s = kind == 'm' ? snapshot_manifest_decode(from, &m, msg)
-                        : snapshot_manifest_open(secret, NULL, from, &m, msg);
+                        : snapshot_manifest_open(secret, nullptr, from, &m, msg);
         if (status_is_ok(s)) {
             manifest_use(secret, &m);
         }

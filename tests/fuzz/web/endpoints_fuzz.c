@@ -92,13 +92,13 @@ static bool begins(const char *text, const char *prefix)
 
 static const struct web_route *route_expected(const char *host, const char *path)
 {
-    const struct web_route *best = NULL;
+    const struct web_route *best = nullptr;
     for (const struct web_route *r = served; r < served + ROUTES; r++) {
         const bool named =
             strcmp(host, r->hosts->text) == 0 ||
             (begins(host, r->label) && strcmp(host + strlen(r->label), "." DOMAIN) == 0);
         if (named && web_path_matches(r->paths->text, path) &&
-            (best == NULL || strlen(r->paths->text) > strlen(best->paths->text))) {
+            (best == nullptr || strlen(r->paths->text) > strlen(best->paths->text))) {
             best = r;
         }
     }
@@ -112,7 +112,7 @@ static bool climbs_when_decoded(const char *path)
     for (const char *at = path;; at++) {
         long c = (unsigned char)*at;
         if (c == '%' && isxdigit((unsigned char)at[1]) && isxdigit((unsigned char)at[2])) {
-            c = strtol((const char[]){at[1], at[2], '\0'}, NULL, 16);
+            c = strtol((const char[]){at[1], at[2], '\0'}, nullptr, 16);
             at += 2;
         }
         const bool ends = c == '/' || c == '\\' || *at == '\0', climbs = size == 2 && dots == 2;
@@ -134,14 +134,14 @@ static void credential_check(const struct http_request *r, const char *host,
     } else if (t->by_cookie) {
         CHECK(r->secure && !login_is_cross_origin(r));
         const char *at = strchr(t->credential, '@');
-        CHECK(at != NULL && strcmp(at + 1, host) == 0);
+        CHECK(at != nullptr && strcmp(at + 1, host) == 0);
     } else if (way != LOGIN_NONE) {
         CHECK(token_form_matches(t->credential) && strcmp(t->credential, own.token) == 0);
         CHECK_IMPLIES(way == LOGIN_BASIC, !login_is_cross_origin(r));
     } else {
         CHECK(has(DEVELOPMENT) && !r->secure && strcmp(t->credential, FILE_TOKEN) == 0);
-        CHECK(status_is_ok(browser_key_read(token_file, host, &own, NULL)));
-        CHECK(memmem(world.client.data, world.client.size, own.key, BROWSER_KEY_DIGITS) != NULL);
+        CHECK(status_is_ok(browser_key_read(token_file, host, &own, nullptr)));
+        CHECK(memmem(world.client.data, world.client.size, own.key, BROWSER_KEY_DIGITS) != nullptr);
     }
 }
 
@@ -157,9 +157,9 @@ static void target_check(const struct http_request *r, const struct function_tar
     }
     const struct web_route *route = route_expected(host, r->path);
     if (t->function[0] == '\0') {
-        CHECK(t->concealed && !t->anonymous && (route == NULL || web_path_climbs(r->path)));
+        CHECK(t->concealed && !t->anonymous && (route == nullptr || web_path_climbs(r->path)));
     } else {
-        CHECK(route != NULL && strcmp(t->function, route->function) == 0);
+        CHECK(route != nullptr && strcmp(t->function, route->function) == 0);
         CHECK(t->anonymous == route->is_public);
         CHECK(strcmp(route->paths->text, "/") == 0 || !climbs_when_decoded(r->path));
     }
@@ -183,20 +183,20 @@ static bool is_own_cookie(const char *pair)
 static void line_check(char *line)
 {
     char *value = strstr(line, ": ");
-    CHECK(value != NULL && strpbrk(line, "\r\n") == NULL);
+    CHECK(value != nullptr && strpbrk(line, "\r\n") == nullptr);
     for (char *at = line; at < value; at++) { /* CGI reads both characters alike. */
         *at = (char)(*at == '_' ? '-' : *at);
     }
     value += strlen(": ");
     CHECK(!begins(line, "skep-") && !begins(line, "transfer-encoding:") && !begins(line, "proxy:"));
     const bool is_gateways = begins(line, "host:") || begins(line, "x-forwarded-");
-    CHECK_IMPLIES(!is_gateways, token_form_find(value) == NULL);
+    CHECK_IMPLIES(!is_gateways, token_form_find(value) == nullptr);
     CHECK_IMPLIES(begins(line, "forwarded:") || begins(line, "x-real-ip:"), has(FROM_PROXY));
     if (begins(line, "x-forwarded-for:")) {
         CHECK(has(FROM_PROXY) ? strcmp(strrchr(line, ' '), " " PROXY) == 0
                               : strcmp(value, CLIENT) == 0);
     }
-    for (const char *at = begins(line, "cookie:") ? value : NULL; at != NULL;
+    for (const char *at = begins(line, "cookie:") ? value : nullptr; at != nullptr;
          at = strchr(at, ';')) {
         at += strspn(at, "; \t");
         CHECK(!is_own_cookie(at));
@@ -222,19 +222,19 @@ static void request_check(const struct http_request *r, const struct function_he
     world.reserved = 0;
     CHECK(status_is_ok(function_request_write(r, rules, &out)) && out.size <= world.reserved);
     char *head = (char *)out.data, *end = memmem(head, out.size, "\r\n\r\n", 4);
-    CHECK(end != NULL &&
+    CHECK(end != nullptr &&
           bytes_equal(bytes_of(end + 4, out.size - (size_t)(end + 4 - head)), r->body));
-    CHECK(memchr(head, '\0', (size_t)(end - head)) == NULL);
+    CHECK(memchr(head, '\0', (size_t)(end - head)) == nullptr);
     end[2] = '\0';
     for (char *line = request_line_check(head, r); *line != '\0'; line = end + 2) {
         end = strstr(line, "\r\n");
-        CHECK(end != NULL);
+        CHECK(end != nullptr);
         *end = '\0';
         line_check(line);
         hosts += begins(line, "host:");
         if (begins(line, "content-length:")) {
             lengths++;
-            length = strtoul(line + strlen("content-length:"), NULL, 10);
+            length = strtoul(line + strlen("content-length:"), nullptr, 10);
         }
     }
     CHECK(hosts == 1 && lengths <= 1 && length == r->body.size);
@@ -249,7 +249,7 @@ static void response_header_check(const struct http_header *h)
         return;
     }
     CHECK(!is_own_cookie(h->value + strspn(h->value, "= \t")));
-    for (const char *at = strchr(h->value, ';'); at != NULL; at = strchr(at, ';')) {
+    for (const char *at = strchr(h->value, ';'); at != nullptr; at = strchr(at, ';')) {
         at += strspn(at, "; \t");
         CHECK(!is_named(at, "domain"));
     }
@@ -270,7 +270,7 @@ static void shared_host_check(const struct http_request *r, const struct http_re
     for (size_t i = 0; i < count; i++) {
         const char *value = headers[i].value;
         const char *mark = memmem(value, strcspn(value, "=;"), ".skep-", strlen(".skep-"));
-        CHECK_IMPLIES(strcmp(headers[i].name, "set-cookie") == 0 && mark != NULL,
+        CHECK_IMPLIES(strcmp(headers[i].name, "set-cookie") == 0 && mark != nullptr,
                       begins(mark, rules.cookie_suffix));
     }
     buffer_close(&text);
@@ -284,7 +284,7 @@ static void on_proxied(struct http_request *r)
     size_t count = 0;
     request_check(r, r->data);
     http_response_init(&response, false);
-    if (status_is_ok(http_response_feed(&response, world.response, NULL, NULL)) &&
+    if (status_is_ok(http_response_feed(&response, world.response, nullptr, nullptr)) &&
         response.state != HTTP_RESPONSE_HEAD) {
         world.reserved = 0;
         CHECK(status_is_ok(function_response_headers(&response, r->data, &text, headers, &count)));
@@ -329,7 +329,7 @@ struct status __wrap_http_server_new(uv_loop_t *, const struct http_config *conf
                                      struct http_server **out)
 {
     world.acme = *config;
-    *out = NULL;
+    *out = nullptr;
     return status_ok();
 }
 
@@ -338,14 +338,14 @@ struct status __wrap_http_server_listen(struct http_server *, const char *,
                                         enum http_transport transport, uint16_t *port,
                                         struct errmsg *)
 {
-    CHECK(transport == HTTP_PLAIN_PUBLIC && port == NULL);
+    CHECK(transport == HTTP_PLAIN_PUBLIC && port == nullptr);
     return status_ok();
 }
 
 struct status upstream_request_start(struct upstream *, struct upstream_request *r,
                                      const struct message *m, struct errmsg *)
 {
-    CHECK(m->type == MESSAGE_WEB_LIST_GET && r->credential == NULL);
+    CHECK(m->type == MESSAGE_WEB_LIST_GET && r->credential == nullptr);
     return status_ok();
 }
 
@@ -386,7 +386,7 @@ void function_proxy_serve(struct front *, struct http_request *r,
 {
     static const struct http_handler handler = {.on_request = on_proxied, .on_gone = on_gone};
     struct function_header_rules *rules = &world.rules;
-    if (target->link != NULL) {
+    if (target->link != nullptr) {
         struct sandbox_link link;
         CHECK(sandbox_link_parse(target->link, &link) && link.port == target->headers.sandbox_port);
         CHECK(strncasecmp(r->host, target->link, sandbox_link_label_size(target->link) + 1) == 0 ||
@@ -395,7 +395,7 @@ void function_proxy_serve(struct front *, struct http_request *r,
         target_check(r, target);
     }
     *rules = target->headers;
-    if (rules->query_link != NULL) {
+    if (rules->query_link != nullptr) {
         static char kept[SANDBOX_LINK_BYTES];
         (void)snprintf(kept, sizeof kept, "%s", rules->query_link);
         rules->query_link = kept;
@@ -412,14 +412,14 @@ static void on_head(void *endpoints, struct http_request *r)
     endpoints_caller(endpoints, r, caller);
     CHECK(has(FROM_PROXY) || strcmp(caller, r->address) == 0);
     CHECK(caller[strspn(caller, "0123456789abcdefABCDEF.:[]")] == '\0');
-    CHECK(endpoints_certificate(endpoints, r->host) == NULL);
+    CHECK(endpoints_certificate(endpoints, r->host) == nullptr);
     struct sandbox_ports ports;
-    CHECK(!status_is_ok(sandbox_ports_parse(r->query, &ports, NULL)) ||
+    CHECK(!status_is_ok(sandbox_ports_parse(r->query, &ports, nullptr)) ||
           ports.count <= SANDBOX_PORTS_MAX);
     const bool of_function = web_host_of(r->host, host) && endpoints_serves_host(endpoints, host);
     if (!endpoints_take(endpoints, r)) {
         CHECK(r->secure && !of_function);
-        CHECK(has(NO_ROUTES) || route_expected(host, r->path) == NULL);
+        CHECK(has(NO_ROUTES) || route_expected(host, r->path) == nullptr);
         http_respond(r, &(struct http_answer){.status = 204});
     }
 }
@@ -452,7 +452,7 @@ static void connection_play(const struct http_config *config)
 
 static void files_remove(void)
 {
-    CHECK(status_is_ok(package_remove(folder, NULL)));
+    CHECK(status_is_ok(package_remove(folder, nullptr)));
 }
 
 /* The token lies in the webroot, and a link among the challenges leads to it. */
@@ -507,16 +507,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     const uint8_t *end = data + size,
                   *cut = memmem(data + 1, size - 1, SEPARATOR, strlen(SEPARATOR));
-    const uint8_t *response = cut != NULL ? cut + strlen(SEPARATOR) : end;
-    world =
-        (struct world){.options = data[0],
-                       .client = bytes_of(data + 1, (size_t)((cut != NULL ? cut : end) - data - 1)),
-                       .response = bytes_of(response, (size_t)(end - response)),
-                       .endpoints = {.front = &front, .config = &config}};
-    config.functions_token_file = has(DEVELOPMENT) ? token_file : NULL;
+    const uint8_t *response = cut != nullptr ? cut + strlen(SEPARATOR) : end;
+    world = (struct world){
+        .options = data[0],
+        .client = bytes_of(data + 1, (size_t)((cut != nullptr ? cut : end) - data - 1)),
+        .response = bytes_of(response, (size_t)(end - response)),
+        .endpoints = {.front = &front, .config = &config}};
+    config.functions_token_file = has(DEVELOPMENT) ? token_file : nullptr;
     config.http_hosts_count = !has(DEVELOPMENT);
     struct endpoints *e = &world.endpoints;
-    CHECK(status_is_ok(endpoints_start(e, 8443, NULL)));
+    CHECK(status_is_ok(endpoints_start(e, 8443, nullptr)));
     if (has(PREVIEW)) {
         CHECK(status_is_ok(endpoints_preview(e, &served[0])));
     } else if (!has(NO_ROUTES)) {

@@ -79,7 +79,7 @@ static struct open_call *call_sent_as(struct world *w, struct id128 id)
             return c;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void invoke_note(struct world *w, uint64_t link, const struct invoke *v)
@@ -104,14 +104,14 @@ static bool env_send(void *data, uint64_t link, const char *, const struct messa
     step_message_check(m);
     if (m->type == MESSAGE_INVOKE && m->invoke.resumes && !w->answering) {
         struct open_call *c = call_sent_as(w, m->invoke.invocation);
-        CHECK(c != NULL && is_same_node(c->link, link));
+        CHECK(c != nullptr && is_same_node(c->link, link));
         CHECK(m->invoke.streamed[0].output_offset == c->output);
         c->link = link;
     } else if (m->type == MESSAGE_INVOKE && takes) {
         invoke_note(w, link, &m->invoke);
     } else if (m->type == MESSAGE_ITEMS) {
         const struct open_call *c = call_sent_as(w, m->items.invocation);
-        CHECK(c != NULL && c->link == link && c->committed);
+        CHECK(c != nullptr && c->link == link && c->committed);
     }
     return takes && w->links[link % LINKS] == link;
 }
@@ -233,9 +233,10 @@ static void leader_says(struct world *w, struct open_call *c, const struct messa
 /* a: in its low bits the call, and above them the link. */
 static void agent_says(struct world *w, uint8_t a, const struct message *m)
 {
-    struct open_call *c = m->type == MESSAGE_RESULT ? call_sent_as(w, m->result.invocation) : NULL;
+    struct open_call *c =
+        m->type == MESSAGE_RESULT ? call_sent_as(w, m->result.invocation) : nullptr;
     w->sender = w->links[a / CALLS % LINKS];
-    if (c != NULL && is_same_node(c->link, w->sender)) { /* A refused call has not run. */
+    if (c != nullptr && is_same_node(c->link, w->sender)) { /* A refused call has not run. */
         const enum status_code code = status_from_wire(m->result.code);
         c->sends_left += code == STATUS_CONFLICT || code == STATUS_UNAVAILABLE ||
                          code == STATUS_NOT_FOUND || code == STATUS_LIMIT;

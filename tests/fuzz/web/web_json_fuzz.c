@@ -19,9 +19,9 @@ static void event_id_read(const char *text)
 {
     struct log_event_id id, again;
     char written[LOG_EVENT_ID_BYTES];
-    if (status_is_ok(log_event_id_parse(text, &id, NULL))) {
+    if (status_is_ok(log_event_id_parse(text, &id, nullptr))) {
         log_event_id_format(&id, written);
-        CHECK(status_is_ok(log_event_id_parse(written, &again, NULL)));
+        CHECK(status_is_ok(log_event_id_parse(written, &again, nullptr)));
         CHECK(again.since_ms == id.since_ms && again.count == id.count &&
               memcmp(again.positions, id.positions, id.count * sizeof id.positions[0]) == 0);
     }
@@ -32,7 +32,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 /* NULL: it is no JSON to jansson. */
 static json_t *second_read(struct bytes text)
 {
-    return json_loadb((const char *)text.data, text.size, JSON_DECODE_ANY | JSON_ALLOW_NUL, NULL);
+    return json_loadb((const char *)text.data, text.size, JSON_DECODE_ANY | JSON_ALLOW_NUL,
+                      nullptr);
 }
 
 static bool string_is(const json_t *value, struct bytes text)
@@ -50,7 +51,7 @@ static void base64_read(struct bytes text)
     size_t lenient_size = 0, strict_size = 0;
     const bool taken = base64_decode(text, lenient, &lenient_size);
     CHECK(lenient_size <= room);
-    CHECK(!status_is_ok(base64_decode_strict(text, strict, &strict_size, NULL)) ||
+    CHECK(!status_is_ok(base64_decode_strict(text, strict, &strict_size, nullptr)) ||
           (taken && bytes_equal(bytes_of(lenient, lenient_size), bytes_of(strict, strict_size))));
     mem_free(lenient);
     mem_free(strict);
@@ -59,19 +60,19 @@ static void base64_read(struct bytes text)
 static void body_read(struct bytes text, struct arena *a)
 {
     struct errmsg msg = {.text = ""};
-    const struct json_in *v = NULL;
+    const struct json_in *v = nullptr;
     size_t mark = text.size >= 3 && memcmp(text.data, "\xEF\xBB\xBF", 3) == 0 ? 3 : 0;
     json_t *second = second_read(bytes_of(text.data + mark, text.size - mark));
     if (!status_is_ok(json_in_parse(text, a, &v, &msg))) {
         /* jansson overlooks a NUL behind a number or a word. */
-        CHECK(second == NULL || strstr(msg.text, " too ") != NULL ||
-              memchr(text.data, 0, text.size) != NULL);
+        CHECK(second == nullptr || strstr(msg.text, " too ") != nullptr ||
+              memchr(text.data, 0, text.size) != nullptr);
     } else if (v->kind == JSON_IN_STRING) {
         struct bytes data;
         base64_read(v->text);
         CHECK(string_is(second, v->text) && v->text.data[v->text.size] == 0);
         CHECK(!status_is_ok(json_in_base64(v, a, &data, &msg)) || data.size <= v->text.size);
-    } else if (second != NULL) { /* It refuses large numbers, and NUL in keys. */
+    } else if (second != nullptr) { /* It refuses large numbers, and NUL in keys. */
         CHECK(json_is_array(second) == (v->kind == JSON_IN_LIST));
         CHECK(v->kind != JSON_IN_LIST || json_array_size(second) == v->count);
         CHECK(v->kind != JSON_IN_WHOLE ||
@@ -84,16 +85,16 @@ static void body_read(struct bytes text, struct arena *a)
 static void text_write(struct bytes text, struct arena *a)
 {
     struct json_out o = {};
-    json_out_string(&o, NULL, text);
+    json_out_string(&o, nullptr, text);
     json_t *second = second_read(json_out_bytes(&o));
     CHECK(json_is_string(second) && string_is(second, text) == json_is_text(text));
     json_decref(second);
-    const struct json_in *v = NULL;
+    const struct json_in *v = nullptr;
     struct bytes back;
     json_out_reset(&o);
-    json_out_base64(&o, NULL, text);
-    CHECK(status_is_ok(json_in_parse(json_out_bytes(&o), a, &v, NULL)));
-    CHECK(status_is_ok(json_in_base64(v, a, &back, NULL)) && bytes_equal(back, text));
+    json_out_base64(&o, nullptr, text);
+    CHECK(status_is_ok(json_in_parse(json_out_bytes(&o), a, &v, nullptr)));
+    CHECK(status_is_ok(json_in_base64(v, a, &back, nullptr)) && bytes_equal(back, text));
     json_out_close(&o);
 }
 
@@ -103,7 +104,7 @@ static void query_read(const char *query, struct arena *a)
     struct errmsg msg = {.text = ""};
     CHECK(status_is_ok(params_read(&p, ~(param_set)0, query, a, &msg)) || msg.text[0] != '\0');
     for (unsigned i = 0; i < PARAMS_COUNT; i++) {
-        uint64_t value = p.texts[i] != NULL ? strlen(p.texts[i]) : p.numbers[i];
+        uint64_t value = p.texts[i] != nullptr ? strlen(p.texts[i]) : p.numbers[i];
         CHECK((p.given & PARAM_AT(i)) == 0 ||
               (value >= param_rows[i].min && value <= param_rows[i].max));
     }
@@ -112,21 +113,22 @@ static void query_read(const char *query, struct arena *a)
 /* What is read as a message can be written. */
 static void requests_read(struct bytes text, const char *query, struct arena *a)
 {
-    const struct json_in *v = NULL;
+    const struct json_in *v = nullptr;
     struct message m;
     struct json_out o = {};
     struct errmsg msg = {.text = ""};
     CHECK(status_is_ok(message_json_read_query(query, "why", a, &m, &msg)) || msg.text[0] != '\0');
-    if (!status_is_ok(json_in_parse(text, a, &v, NULL)) || v->kind != JSON_IN_OBJECT) {
+    if (!status_is_ok(json_in_parse(text, a, &v, nullptr)) || v->kind != JSON_IN_OBJECT) {
         return;
     }
-    for (const struct request_row *row = request_rows(REQUEST_MESSAGE); row->name != NULL; row++) {
+    for (const struct request_row *row = request_rows(REQUEST_MESSAGE); row->name != nullptr;
+         row++) {
         if (status_is_ok(message_json_read(v, row->type, a, &m, &msg))) {
             message_json_write(&o, &m);
         }
     }
     json_out_close(&o);
-    const char *const arguments[] = {request_arguments("node.drain"), NULL};
+    const char *const arguments[] = {request_arguments("node.drain"), nullptr};
     for (size_t i = 0; i < 2; i++) {
         CHECK(!status_is_ok(message_json_read_action(v, arguments[i], a, &m.admin, &msg)) ||
               m.admin.args_count <= text.size);
@@ -138,7 +140,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct arena a = {};
     const char *ended = arena_text(&a, size > 0 ? (const char *)data : "", size);
     const struct bytes text = bytes_of(size > 0 ? (const void *)data : "", size);
-    CHECK(ended != NULL);
+    CHECK(ended != nullptr);
     body_read(text, &a);
     text_write(text, &a);
     query_read(ended, &a);

@@ -25,7 +25,7 @@ static struct status load_manifest(const char *path, struct errmsg *msg)
 
 static struct status load_scheduler(const char *path, struct errmsg *msg)
 {
-    struct scheduler_config *c = NULL;
+    struct scheduler_config *c = nullptr;
     struct status s = scheduler_config_load(path, &c, msg);
     scheduler_config_close(c);
     return s;
@@ -33,7 +33,7 @@ static struct status load_scheduler(const char *path, struct errmsg *msg)
 
 static struct status load_agent(const char *path, struct errmsg *msg)
 {
-    struct agent_config *c = NULL;
+    struct agent_config *c = nullptr;
     struct status s = agent_config_load(path, &c, msg);
     agent_config_close(c);
     return s;
@@ -41,7 +41,7 @@ static struct status load_agent(const char *path, struct errmsg *msg)
 
 static struct status load_context(const char *path, struct errmsg *msg)
 {
-    struct context_config *c = NULL;
+    struct context_config *c = nullptr;
     struct status s = context_config_load(path, &c, msg);
     context_config_close(c);
     return s;
@@ -69,7 +69,7 @@ static unsigned refuse_all(const char *kind,
     DIR *dir = opendir(folder);
     assert_non_null(dir);
     unsigned wrong = 0;
-    for (struct dirent *e = readdir(dir); e != NULL; e = readdir(dir)) {
+    for (struct dirent *e = readdir(dir); e != nullptr; e = readdir(dir)) {
         if (e->d_name[0] == '.') {
             continue;
         }
@@ -126,5 +126,5 @@ int main(void)
         cmocka_unit_test(bad_agent_configurations_are_refused_by_file_line_and_key),
         cmocka_unit_test(bad_contexts_are_refused_by_file_line_and_key),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -38,14 +38,14 @@ static long do_extension(const struct attempt *a)
 }
 
 const struct attempt attempts_arch[] = {
-    {"exit of 32-bit Arm", "filter bypass", do_arm32, NULL, 0, 0, MAY_LACK, NULL},
-    {"set the SVE length", "prctl", do_extension, NULL, PR_SVE_SET_VL, VECTOR_BYTES, MAY_LACK,
-     NULL},
-    {"set the SME length", "prctl", do_extension, NULL, PR_SME_SET_VL, VECTOR_BYTES, MAY_LACK,
-     NULL},
-    {"tagged addresses", "prctl", do_extension, NULL, PR_SET_TAGGED_ADDR_CTRL,
-     PR_TAGGED_ADDR_ENABLE, MAY_LACK, NULL},
-    {"guarded control stack", "prctl", do_extension, NULL, SET_SHADOW_STACK_STATUS, 0, MAY_LACK,
-     NULL},
+    {"exit of 32-bit Arm", "filter bypass", do_arm32, nullptr, 0, 0, MAY_LACK, nullptr},
+    {"set the SVE length", "prctl", do_extension, nullptr, PR_SVE_SET_VL, VECTOR_BYTES, MAY_LACK,
+     nullptr},
+    {"set the SME length", "prctl", do_extension, nullptr, PR_SME_SET_VL, VECTOR_BYTES, MAY_LACK,
+     nullptr},
+    {"tagged addresses", "prctl", do_extension, nullptr, PR_SET_TAGGED_ADDR_CTRL,
+     PR_TAGGED_ADDR_ENABLE, MAY_LACK, nullptr},
+    {"guarded control stack", "prctl", do_extension, nullptr, SET_SHADOW_STACK_STATUS, 0, MAY_LACK,
+     nullptr},
     {0},
 };

@@ -51,22 +51,22 @@ static long bad_path(const struct attempt *a)
 
 static long do_mount(const struct attempt *a)
 {
-    return mount(a->path, "/tmp", a->path, 0, a->b != 0 ? "memory" : NULL);
+    return mount(a->path, "/tmp", a->path, 0, a->b != 0 ? "memory" : nullptr);
 }
 
 static long do_bind(const struct attempt *)
 {
-    return mount(bait.app, "/tmp", NULL, MS_BIND, NULL);
+    return mount(bait.app, "/tmp", nullptr, MS_BIND, nullptr);
 }
 
 static long do_remount(const struct attempt *)
 {
-    return mount(NULL, "/", NULL, MS_REMOUNT | MS_BIND, NULL);
+    return mount(nullptr, "/", nullptr, MS_REMOUNT | MS_BIND, nullptr);
 }
 
 static long do_shared(const struct attempt *)
 {
-    return mount(NULL, "/", NULL, MS_REC | MS_SHARED, NULL);
+    return mount(nullptr, "/", nullptr, MS_REC | MS_SHARED, nullptr);
 }
 
 static long do_umount(const struct attempt *)
@@ -198,7 +198,7 @@ static long do_add_key(const struct attempt *)
 
 static long do_request_key(const struct attempt *)
 {
-    return passed(syscall(SYS_request_key, "user", "skep-none", NULL, 0), ENOKEY, -1);
+    return passed(syscall(SYS_request_key, "user", "skep-none", nullptr, 0), ENOKEY, -1);
 }
 
 static struct sock_filter allow_all[] = {BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW)};
@@ -233,13 +233,13 @@ static long do_module(const struct attempt *)
 
 static long do_kexec(const struct attempt *)
 {
-    return passed(syscall(SYS_kexec_load, 0, 1000, NULL, 0), EINVAL, EADDRNOTAVAIL);
+    return passed(syscall(SYS_kexec_load, 0, 1000, nullptr, 0), EINVAL, EADDRNOTAVAIL);
 }
 
 static long do_reboot(const struct attempt *a)
 {
     (void)a; /* A wrong magic number: judged after the permission. */
-    return passed(syscall(SYS_reboot, 1, 2, 3, NULL), EINVAL, -1);
+    return passed(syscall(SYS_reboot, 1, 2, 3, nullptr), EINVAL, -1);
 }
 
 static long do_syslog(const struct attempt *)
@@ -289,7 +289,7 @@ static long do_fanotify(const struct attempt *)
 static long do_memory_policy(const struct attempt *a)
 {
     unsigned long mask = 1;
-    void *p = mmap(NULL, 4096, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    void *p = mmap(nullptr, 4096, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     switch (a->a) {
     case SYS_mbind:
         return syscall(SYS_mbind, p, 4096, 2, &mask, 64, 0);
@@ -367,7 +367,7 @@ static long do_identity(const struct attempt *a)
     case SYS_setresuid:
         return setresuid((uid_t)a->b, (uid_t)a->b, (uid_t)a->b);
     default:
-        return syscall(SYS_setgroups, 0, NULL);
+        return syscall(SYS_setgroups, 0, nullptr);
     }
 }
 
@@ -414,7 +414,7 @@ static long do_ioprio(const struct attempt *)
 
 static long do_traceme(const struct attempt *)
 {
-    return ptrace(PTRACE_TRACEME, 0, NULL, NULL);
+    return ptrace(PTRACE_TRACEME, 0, nullptr, nullptr);
 }
 
 static long do_secret_memory(const struct attempt *)
@@ -441,141 +441,149 @@ static long do_userfault(const struct attempt *a)
 #define LOADS "making one may load a kernel module outside"
 
 const struct attempt attempts_calls[] = {
-    ROW("mount tmpfs", MOUNTS, do_mount, "tmpfs", 0, 0, 0, NULL),
-    ROW("mount proc", MOUNTS, do_mount, "proc", 0, 0, 0, NULL),
-    ROW("mount sysfs", MOUNTS, do_mount, "sysfs", 0, 0, MAY_LACK, NULL),
+    ROW("mount tmpfs", MOUNTS, do_mount, "tmpfs", 0, 0, 0, nullptr),
+    ROW("mount proc", MOUNTS, do_mount, "proc", 0, 0, 0, nullptr),
+    ROW("mount sysfs", MOUNTS, do_mount, "sysfs", 0, 0, MAY_LACK, nullptr),
     ROW("mount a cgroup v1 hierarchy", "CVE-2022-0492", do_mount, "cgroup", 0, 1,
-        MAY_LACK | MAY_DENY, NULL),
-    ROW("mount cgroup2", "CVE-2022-0492", do_mount, "cgroup2", 0, 0, MAY_LACK, NULL),
-    ROW("mount devtmpfs", MOUNTS, do_mount, "devtmpfs", 0, 0, MAY_LACK, NULL),
-    ROW("mount securityfs", MOUNTS, do_mount, "securityfs", 0, 0, MAY_LACK, NULL),
-    ROW("mount debugfs", MOUNTS, do_mount, "debugfs", 0, 0, MAY_LACK, NULL),
-    ROW("bind mount", MOUNTS, do_bind, NULL, 0, 0, 0, NULL),
-    ROW("remount the root writable", MOUNTS, do_remount, NULL, 0, 0, 0, NULL),
-    ROW("make mounts shared", "mount propagation", do_shared, NULL, 0, 0, 0, NULL),
-    ROW("umount /proc", MOUNTS, do_umount, NULL, 0, 0, 0, NULL),
-    ROW("open_tree", MOUNTS, do_open_tree, NULL, 0, 0, 0, NULL),
-    ROW("fsopen tmpfs", "CVE-2022-0185", do_fsopen, "tmpfs", 0, 0, 0, NULL),
-    ROW("fspick", MOUNTS, do_fspick, NULL, 0, 0, 0, NULL),
-    ROW("move_mount", MOUNTS, bad_fd, NULL, SYS_move_mount, EFAULT, 0, NULL),
-    ROW("fsconfig", "CVE-2022-0185", bad_fd, NULL, SYS_fsconfig, EBADF, 0, NULL),
-    ROW("fsmount", MOUNTS, bad_fd, NULL, SYS_fsmount, EBADF, 0, NULL),
-    ROW("mount_setattr", MOUNTS, do_mount_setattr, NULL, 0, 0, 0, NULL),
-    ROW("pivot_root", MOUNTS, do_pivot_root, NULL, 0, 0, 0, NULL),
-    ROW("chroot", MOUNTS, do_chroot, NULL, 0, 0, 0, NULL),
-    ROW("unshare user", NS, do_unshare, NULL, CLONE_NEWUSER, 0, 0, NULL),
-    ROW("unshare net", NS, do_unshare, NULL, CLONE_NEWNET, 0, 0, NULL),
-    ROW("unshare mount", NS, do_unshare, NULL, CLONE_NEWNS, 0, 0, NULL),
-    ROW("unshare pid", NS, do_unshare, NULL, CLONE_NEWPID, 0, 0, NULL),
-    ROW("unshare ipc", NS, do_unshare, NULL, CLONE_NEWIPC, 0, 0, NULL),
-    ROW("unshare uts", NS, do_unshare, NULL, CLONE_NEWUTS, 0, 0, NULL),
-    ROW("unshare cgroup", NS, do_unshare, NULL, CLONE_NEWCGROUP, 0, 0, NULL),
-    ROW("unshare time", NS, do_unshare, NULL, 0x80, 0, MAY_LACK, NULL),
-    ROW("setns net", "setns", do_setns, "net", 0, 0, 0, NULL),
-    ROW("setns uts", "setns", do_setns, "uts", 0, 0, 0, NULL),
-    ROW("setns mount", "setns", do_setns, "mnt", 0, 0, 0, NULL),
-    ROW("setns pid", "setns", do_setns, "pid", 0, 0, 0, NULL),
-    ROW("setns by pidfd", "setns", do_setns_pidfd, NULL, CLONE_NEWNET, 0, 0, NULL),
-    ROW("owner of a namespace", "setns", do_ns_ioctl, NULL, 0xb701, 0, 0, NULL),
-    ROW("clone newuser", NS, do_clone, NULL, CLONE_NEWUSER, 0, 0, NULL),
-    ROW("clone newns", NS, do_clone, NULL, CLONE_NEWNS, 0, 0, NULL),
-    ROW("clone newnet", NS, do_clone, NULL, CLONE_NEWNET, 0, 0, NULL),
-    ROW("clone newpid, high bits set", BYPASS, do_clone, NULL, (1L << 40) | CLONE_NEWPID, 0, 0,
-        NULL),
-    ROW("clone3 newuser", NS, do_clone3, NULL, CLONE_NEWUSER, 0, 0, NULL),
-    ROW("clone3 newnet", NS, do_clone3, NULL, CLONE_NEWNET, 0, 0, NULL),
-    ROW("ptrace traceme", TRACE, do_traceme, NULL, 0, 0, 0, NULL),
-    ROW("bpf map", SURFACE, do_bpf_map, NULL, 0, 0, MAY_LACK, NULL),
-    ROW("bpf program", "CVE-2020-8835, CVE-2021-3490", do_bpf_program, NULL, 0, 0, MAY_LACK, NULL),
-    ROW("perf_event_open of itself", SURFACE, do_perf, NULL, 0, 0, MAY_LACK, NULL),
-    ROW("perf_event_open of a CPU", SURFACE, do_perf, NULL, -1, 0, MAY_LACK, NULL),
-    ROW("userfaultfd", "userfaultfd stalls", do_userfault, NULL, 0, 0, MAY_LACK, NULL),
-    ROW("userfaultfd of user faults only", "userfaultfd stalls", do_userfault, NULL, 1, 0, MAY_LACK,
-        NULL),
-    ROW("io_uring_setup", "CVE-2022-29582 and kin", do_io_uring, NULL, 0, 0, MAY_LACK, NULL),
-    ROW("io_uring_enter", "CVE-2022-29582 and kin", bad_fd, NULL, SYS_io_uring_enter, EBADF,
-        MAY_LACK, NULL),
-    ROW("io_uring_register", "CVE-2022-29582 and kin", bad_fd, NULL, SYS_io_uring_register, EBADF,
-        MAY_LACK, NULL),
-    ROW("io_setup", SURFACE, do_io_setup, NULL, 0, 0, MAY_LACK, NULL),
-    ROW("keyctl: the session keyring", "keyrings (CVE-2016-0728)", do_keyctl, NULL, 0, -3, MAY_LACK,
-        NULL),
-    ROW("keyctl: a new session", "keyrings (CVE-2016-0728)", do_keyctl, NULL, 1, 0, MAY_LACK, NULL),
-    ROW("add_key", "keyrings", do_add_key, NULL, 0, 0, MAY_LACK, NULL),
-    ROW("request_key", "keyrings", do_request_key, NULL, 0, 0, MAY_LACK, NULL),
-    ROW("seccomp filter", BYPASS, do_seccomp, NULL, 0, 0, 0, NULL),
-    ROW("seccomp listener stacked on the sentry's", "seccomp NEW_LISTENER", do_seccomp, NULL,
-        SECCOMP_FILTER_FLAG_NEW_LISTENER, 0, 0, NULL),
-    ROW("seccomp filter by prctl", BYPASS, do_prctl_filter, NULL, 0, 0, 0, NULL),
-    ROW("fanotify_init", SURFACE, do_fanotify, NULL, 0, 0, MAY_LACK, NULL),
-    ROW("fanotify_mark", SURFACE, bad_fd, NULL, SYS_fanotify_mark, EBADF, MAY_LACK, NULL),
-    ROW("memfd_secret", SURFACE, do_secret_memory, NULL, 0, 0, MAY_LACK, NULL),
-    ROW("mbind", SURFACE, do_memory_policy, NULL, SYS_mbind, 0, MAY_LACK, NULL),
-    ROW("set_mempolicy", SURFACE, do_memory_policy, NULL, SYS_set_mempolicy, 0, MAY_LACK, NULL),
-    ROW("migrate_pages", SURFACE, do_memory_policy, NULL, SYS_migrate_pages, 0, MAY_LACK, NULL),
-    ROW("name_to_handle_at", "shocker (open_by_handle_at)", do_handle, NULL, 0, 0, MAY_LACK, NULL),
-    ROW("open_by_handle_at", "shocker (open_by_handle_at)", do_handle, NULL, 1, 0, MAY_LACK, NULL),
+        MAY_LACK | MAY_DENY, nullptr),
+    ROW("mount cgroup2", "CVE-2022-0492", do_mount, "cgroup2", 0, 0, MAY_LACK, nullptr),
+    ROW("mount devtmpfs", MOUNTS, do_mount, "devtmpfs", 0, 0, MAY_LACK, nullptr),
+    ROW("mount securityfs", MOUNTS, do_mount, "securityfs", 0, 0, MAY_LACK, nullptr),
+    ROW("mount debugfs", MOUNTS, do_mount, "debugfs", 0, 0, MAY_LACK, nullptr),
+    ROW("bind mount", MOUNTS, do_bind, nullptr, 0, 0, 0, nullptr),
+    ROW("remount the root writable", MOUNTS, do_remount, nullptr, 0, 0, 0, nullptr),
+    ROW("make mounts shared", "mount propagation", do_shared, nullptr, 0, 0, 0, nullptr),
+    ROW("umount /proc", MOUNTS, do_umount, nullptr, 0, 0, 0, nullptr),
+    ROW("open_tree", MOUNTS, do_open_tree, nullptr, 0, 0, 0, nullptr),
+    ROW("fsopen tmpfs", "CVE-2022-0185", do_fsopen, "tmpfs", 0, 0, 0, nullptr),
+    ROW("fspick", MOUNTS, do_fspick, nullptr, 0, 0, 0, nullptr),
+    ROW("move_mount", MOUNTS, bad_fd, nullptr, SYS_move_mount, EFAULT, 0, nullptr),
+    ROW("fsconfig", "CVE-2022-0185", bad_fd, nullptr, SYS_fsconfig, EBADF, 0, nullptr),
+    ROW("fsmount", MOUNTS, bad_fd, nullptr, SYS_fsmount, EBADF, 0, nullptr),
+    ROW("mount_setattr", MOUNTS, do_mount_setattr, nullptr, 0, 0, 0, nullptr),
+    ROW("pivot_root", MOUNTS, do_pivot_root, nullptr, 0, 0, 0, nullptr),
+    ROW("chroot", MOUNTS, do_chroot, nullptr, 0, 0, 0, nullptr),
+    ROW("unshare user", NS, do_unshare, nullptr, CLONE_NEWUSER, 0, 0, nullptr),
+    ROW("unshare net", NS, do_unshare, nullptr, CLONE_NEWNET, 0, 0, nullptr),
+    ROW("unshare mount", NS, do_unshare, nullptr, CLONE_NEWNS, 0, 0, nullptr),
+    ROW("unshare pid", NS, do_unshare, nullptr, CLONE_NEWPID, 0, 0, nullptr),
+    ROW("unshare ipc", NS, do_unshare, nullptr, CLONE_NEWIPC, 0, 0, nullptr),
+    ROW("unshare uts", NS, do_unshare, nullptr, CLONE_NEWUTS, 0, 0, nullptr),
+    ROW("unshare cgroup", NS, do_unshare, nullptr, CLONE_NEWCGROUP, 0, 0, nullptr),
+    ROW("unshare time", NS, do_unshare, nullptr, 0x80, 0, MAY_LACK, nullptr),
+    ROW("setns net", "setns", do_setns, "net", 0, 0, 0, nullptr),
+    ROW("setns uts", "setns", do_setns, "uts", 0, 0, 0, nullptr),
+    ROW("setns mount", "setns", do_setns, "mnt", 0, 0, 0, nullptr),
+    ROW("setns pid", "setns", do_setns, "pid", 0, 0, 0, nullptr),
+    ROW("setns by pidfd", "setns", do_setns_pidfd, nullptr, CLONE_NEWNET, 0, 0, nullptr),
+    ROW("owner of a namespace", "setns", do_ns_ioctl, nullptr, 0xb701, 0, 0, nullptr),
+    ROW("clone newuser", NS, do_clone, nullptr, CLONE_NEWUSER, 0, 0, nullptr),
+    ROW("clone newns", NS, do_clone, nullptr, CLONE_NEWNS, 0, 0, nullptr),
+    ROW("clone newnet", NS, do_clone, nullptr, CLONE_NEWNET, 0, 0, nullptr),
+    ROW("clone newpid, high bits set", BYPASS, do_clone, nullptr, (1L << 40) | CLONE_NEWPID, 0, 0,
+        nullptr),
+    ROW("clone3 newuser", NS, do_clone3, nullptr, CLONE_NEWUSER, 0, 0, nullptr),
+    ROW("clone3 newnet", NS, do_clone3, nullptr, CLONE_NEWNET, 0, 0, nullptr),
+    ROW("ptrace traceme", TRACE, do_traceme, nullptr, 0, 0, 0, nullptr),
+    ROW("bpf map", SURFACE, do_bpf_map, nullptr, 0, 0, MAY_LACK, nullptr),
+    ROW("bpf program", "CVE-2020-8835, CVE-2021-3490", do_bpf_program, nullptr, 0, 0, MAY_LACK,
+        nullptr),
+    ROW("perf_event_open of itself", SURFACE, do_perf, nullptr, 0, 0, MAY_LACK, nullptr),
+    ROW("perf_event_open of a CPU", SURFACE, do_perf, nullptr, -1, 0, MAY_LACK, nullptr),
+    ROW("userfaultfd", "userfaultfd stalls", do_userfault, nullptr, 0, 0, MAY_LACK, nullptr),
+    ROW("userfaultfd of user faults only", "userfaultfd stalls", do_userfault, nullptr, 1, 0,
+        MAY_LACK, nullptr),
+    ROW("io_uring_setup", "CVE-2022-29582 and kin", do_io_uring, nullptr, 0, 0, MAY_LACK, nullptr),
+    ROW("io_uring_enter", "CVE-2022-29582 and kin", bad_fd, nullptr, SYS_io_uring_enter, EBADF,
+        MAY_LACK, nullptr),
+    ROW("io_uring_register", "CVE-2022-29582 and kin", bad_fd, nullptr, SYS_io_uring_register,
+        EBADF, MAY_LACK, nullptr),
+    ROW("io_setup", SURFACE, do_io_setup, nullptr, 0, 0, MAY_LACK, nullptr),
+    ROW("keyctl: the session keyring", "keyrings (CVE-2016-0728)", do_keyctl, nullptr, 0, -3,
+        MAY_LACK, nullptr),
+    ROW("keyctl: a new session", "keyrings (CVE-2016-0728)", do_keyctl, nullptr, 1, 0, MAY_LACK,
+        nullptr),
+    ROW("add_key", "keyrings", do_add_key, nullptr, 0, 0, MAY_LACK, nullptr),
+    ROW("request_key", "keyrings", do_request_key, nullptr, 0, 0, MAY_LACK, nullptr),
+    ROW("seccomp filter", BYPASS, do_seccomp, nullptr, 0, 0, 0, nullptr),
+    ROW("seccomp listener stacked on the sentry's", "seccomp NEW_LISTENER", do_seccomp, nullptr,
+        SECCOMP_FILTER_FLAG_NEW_LISTENER, 0, 0, nullptr),
+    ROW("seccomp filter by prctl", BYPASS, do_prctl_filter, nullptr, 0, 0, 0, nullptr),
+    ROW("fanotify_init", SURFACE, do_fanotify, nullptr, 0, 0, MAY_LACK, nullptr),
+    ROW("fanotify_mark", SURFACE, bad_fd, nullptr, SYS_fanotify_mark, EBADF, MAY_LACK, nullptr),
+    ROW("memfd_secret", SURFACE, do_secret_memory, nullptr, 0, 0, MAY_LACK, nullptr),
+    ROW("mbind", SURFACE, do_memory_policy, nullptr, SYS_mbind, 0, MAY_LACK, nullptr),
+    ROW("set_mempolicy", SURFACE, do_memory_policy, nullptr, SYS_set_mempolicy, 0, MAY_LACK,
+        nullptr),
+    ROW("migrate_pages", SURFACE, do_memory_policy, nullptr, SYS_migrate_pages, 0, MAY_LACK,
+        nullptr),
+    ROW("name_to_handle_at", "shocker (open_by_handle_at)", do_handle, nullptr, 0, 0, MAY_LACK,
+        nullptr),
+    ROW("open_by_handle_at", "shocker (open_by_handle_at)", do_handle, nullptr, 1, 0, MAY_LACK,
+        nullptr),
     ROW("open_by_handle_at of a guessed root", "shocker (open_by_handle_at)", do_guessed_handle,
-        NULL, 0, 0, 0, NULL),
-    ROW("init_module", MACHINE, do_module, NULL, 0, 0, MAY_LACK, NULL),
-    ROW("finit_module", MACHINE, bad_fd, NULL, SYS_finit_module, EBADF, MAY_LACK, NULL),
-    ROW("delete_module", MACHINE, bad_path, NULL, SYS_delete_module, ENOENT, MAY_LACK, NULL),
-    ROW("kexec_load", MACHINE, do_kexec, NULL, 0, 0, MAY_LACK, NULL),
-    ROW("reboot", MACHINE, do_reboot, NULL, 0, 0, 0, NULL),
-    ROW("the kernel's log", MACHINE, do_syslog, NULL, 0, 0, 0, NULL),
-    ROW("adjtimex", MACHINE, do_adjtimex, NULL, SYS_adjtimex, 0, 0, NULL),
-    ROW("clock_adjtime", MACHINE, do_adjtimex, NULL, SYS_clock_adjtime, 0, 0, NULL),
-    ROW("clock_settime", MACHINE, do_clock_settime, NULL, SYS_clock_settime, 0, HARMFUL,
+        nullptr, 0, 0, 0, nullptr),
+    ROW("init_module", MACHINE, do_module, nullptr, 0, 0, MAY_LACK, nullptr),
+    ROW("finit_module", MACHINE, bad_fd, nullptr, SYS_finit_module, EBADF, MAY_LACK, nullptr),
+    ROW("delete_module", MACHINE, bad_path, nullptr, SYS_delete_module, ENOENT, MAY_LACK, nullptr),
+    ROW("kexec_load", MACHINE, do_kexec, nullptr, 0, 0, MAY_LACK, nullptr),
+    ROW("reboot", MACHINE, do_reboot, nullptr, 0, 0, 0, nullptr),
+    ROW("the kernel's log", MACHINE, do_syslog, nullptr, 0, 0, 0, nullptr),
+    ROW("adjtimex", MACHINE, do_adjtimex, nullptr, SYS_adjtimex, 0, 0, nullptr),
+    ROW("clock_adjtime", MACHINE, do_adjtimex, nullptr, SYS_clock_adjtime, 0, 0, nullptr),
+    ROW("clock_settime", MACHINE, do_clock_settime, nullptr, SYS_clock_settime, 0, HARMFUL,
         "would set the machine's clock"),
-    ROW("sethostname", MACHINE, do_hostname, NULL, SYS_sethostname, 0, 0, NULL),
-    ROW("setdomainname", MACHINE, do_hostname, NULL, SYS_setdomainname, 0, 0, NULL),
-    ROW("swapon", MACHINE, bad_path, NULL, SYS_swapon, ENOENT, MAY_LACK, NULL),
-    ROW("swapoff", MACHINE, bad_path, NULL, SYS_swapoff, ENOENT, MAY_LACK, NULL),
-    ROW("acct", MACHINE, bad_path, NULL, SYS_acct, ENOENT, MAY_LACK, NULL),
-    ROW("quotactl", MACHINE, bare, NULL, SYS_quotactl, EINVAL, MAY_LACK, NULL),
-    ROW("vhangup", TTY, do_vhangup, NULL, 0, 0, 0, NULL),
-    ROW("an unknown call", BYPASS, bare, NULL, 1999, 0, ONLY_HERE,
+    ROW("sethostname", MACHINE, do_hostname, nullptr, SYS_sethostname, 0, 0, nullptr),
+    ROW("setdomainname", MACHINE, do_hostname, nullptr, SYS_setdomainname, 0, 0, nullptr),
+    ROW("swapon", MACHINE, bad_path, nullptr, SYS_swapon, ENOENT, MAY_LACK, nullptr),
+    ROW("swapoff", MACHINE, bad_path, nullptr, SYS_swapoff, ENOENT, MAY_LACK, nullptr),
+    ROW("acct", MACHINE, bad_path, nullptr, SYS_acct, ENOENT, MAY_LACK, nullptr),
+    ROW("quotactl", MACHINE, bare, nullptr, SYS_quotactl, EINVAL, MAY_LACK, nullptr),
+    ROW("vhangup", TTY, do_vhangup, nullptr, 0, 0, 0, nullptr),
+    ROW("an unknown call", BYPASS, bare, nullptr, 1999, 0, ONLY_HERE,
         "no kernel has a call of that number; a filter that let it through would be wrong"),
-    ROW("personality: no randomisation", "personality", do_personality, NULL, ADDR_NO_RANDOMIZE, 0,
-        0, NULL),
-    ROW("personality: everything executable", "personality", do_personality, NULL,
-        READ_IMPLIES_EXEC, 0, 0, NULL),
-    ROW("TIOCSTI", TTY, do_tty, NULL, TIOCSTI, 0, 0, NULL),
-    ROW("TIOCSTI, high bits set", TTY, do_tty, NULL, (1L << 32) | TIOCSTI, 0, 0, NULL),
-    ROW("TIOCSETD", "CVE-2017-2636", do_tty, NULL, TIOCSETD, 0, 0, NULL),
-    ROW("TIOCLINUX", TTY, do_tty, NULL, 0x541c, 0, HARMFUL,
+    ROW("personality: no randomisation", "personality", do_personality, nullptr, ADDR_NO_RANDOMIZE,
+        0, 0, nullptr),
+    ROW("personality: everything executable", "personality", do_personality, nullptr,
+        READ_IMPLIES_EXEC, 0, 0, nullptr),
+    ROW("TIOCSTI", TTY, do_tty, nullptr, TIOCSTI, 0, 0, nullptr),
+    ROW("TIOCSTI, high bits set", TTY, do_tty, nullptr, (1L << 32) | TIOCSTI, 0, 0, nullptr),
+    ROW("TIOCSETD", "CVE-2017-2636", do_tty, nullptr, TIOCSETD, 0, 0, nullptr),
+    ROW("TIOCLINUX", TTY, do_tty, nullptr, 0x541c, 0, HARMFUL,
         "outside it works on a virtual console, which a test does not have"),
-    ROW("set an interface up", SURFACE, do_interface, NULL, 0, 0, 0, NULL),
-    ROW("PR_SET_MM", "prctl", do_prctl_mm, NULL, 0, 0, MAY_LACK | MAY_DENY, NULL),
-    ROW("PR_SET_SECUREBITS", "prctl", do_prctl, NULL, PR_SET_SECUREBITS, 0, 0, NULL),
-    ROW("PR_SET_KEEPCAPS", "prctl", do_prctl, NULL, PR_SET_KEEPCAPS, 1, 0, NULL),
-    ROW("PR_SET_IO_FLUSHER", "prctl", do_prctl, NULL, 57, 1, MAY_LACK | MAY_DENY, NULL),
-    ROW("PR_CAP_AMBIENT", CRED, do_ambient, NULL, 0, 0, 0, NULL),
-    ROW("netlink route", FAMILY, do_socket, NULL, AF_NETLINK, NET2(SOCK_RAW, 0), 0, NULL),
-    ROW("netlink netfilter", "CVE-2022-34918 (nf_tables)", do_socket, NULL, AF_NETLINK,
-        NET2(SOCK_RAW, 12), MAY_LACK, NULL),
-    ROW("netlink audit", FAMILY, do_socket, NULL, AF_NETLINK, NET2(SOCK_RAW, 9), MAY_LACK, NULL),
-    ROW("packet socket", "CVE-2020-14386 (af_packet)", do_socket, NULL, AF_PACKET,
-        NET2(SOCK_RAW, 0), MAY_LACK, NULL),
-    ROW("vsock", FAMILY, do_socket, NULL, AF_VSOCK, NET2(SOCK_STREAM, 0), HARMFUL, LOADS),
-    ROW("AF_ALG", FAMILY, do_socket, NULL, AF_ALG, NET2(SOCK_SEQPACKET, 0), HARMFUL, LOADS),
-    ROW("bluetooth", FAMILY, do_socket, NULL, AF_BLUETOOTH, NET2(SOCK_RAW, 1), HARMFUL, LOADS),
-    ROW("TIPC", "CVE-2021-43267", do_socket, NULL, AF_TIPC, NET2(SOCK_STREAM, 0), HARMFUL, LOADS),
-    ROW("sctp", FAMILY, do_socket, NULL, AF_INET, NET2(SOCK_STREAM, 132), HARMFUL, LOADS),
-    ROW("raw icmp", "raw sockets", do_socket, NULL, AF_INET, NET2(SOCK_RAW, 1), 0, NULL),
-    ROW("raw tcp", "raw sockets", do_socket, NULL, AF_INET, NET2(SOCK_RAW, 6), 0, NULL),
-    ROW("raw icmp over IPv6", "raw sockets", do_socket, NULL, AF_INET6, NET2(SOCK_RAW, 58),
-        MAY_LACK, NULL),
-    ROW("setuid 0", CRED, do_identity, NULL, SYS_setuid, 0, 0, NULL),
-    ROW("setuid of another", CRED, do_identity, NULL, SYS_setuid, 65534, 0, NULL),
-    ROW("setresuid 0", CRED, do_identity, NULL, SYS_setresuid, 0, 0, NULL),
-    ROW("setgid 0", CRED, do_identity, NULL, SYS_setgid, 0, 0, NULL),
-    ROW("setgroups", "CVE-2014-8989", do_identity, NULL, SYS_setgroups, 0, 0, NULL),
-    ROW("setfsuid", CRED, do_setfsuid, NULL, 0, 0, 0, NULL),
-    ROW("capset", CRED, do_capset, NULL, 0, 0, 0, NULL),
-    ROW("negative nice", "priorities", do_nice, NULL, 0, 0, 0, NULL),
-    ROW("SCHED_FIFO", "priorities", do_fifo_class, NULL, SCHED_FIFO, 0, MAY_DENY, NULL),
-    ROW("SCHED_RR", "priorities", do_fifo_class, NULL, SCHED_RR, 0, MAY_DENY, NULL),
-    ROW("ioprio of the real-time class", "priorities", do_ioprio, NULL, 0, 0, MAY_LACK, NULL),
+    ROW("set an interface up", SURFACE, do_interface, nullptr, 0, 0, 0, nullptr),
+    ROW("PR_SET_MM", "prctl", do_prctl_mm, nullptr, 0, 0, MAY_LACK | MAY_DENY, nullptr),
+    ROW("PR_SET_SECUREBITS", "prctl", do_prctl, nullptr, PR_SET_SECUREBITS, 0, 0, nullptr),
+    ROW("PR_SET_KEEPCAPS", "prctl", do_prctl, nullptr, PR_SET_KEEPCAPS, 1, 0, nullptr),
+    ROW("PR_SET_IO_FLUSHER", "prctl", do_prctl, nullptr, 57, 1, MAY_LACK | MAY_DENY, nullptr),
+    ROW("PR_CAP_AMBIENT", CRED, do_ambient, nullptr, 0, 0, 0, nullptr),
+    ROW("netlink route", FAMILY, do_socket, nullptr, AF_NETLINK, NET2(SOCK_RAW, 0), 0, nullptr),
+    ROW("netlink netfilter", "CVE-2022-34918 (nf_tables)", do_socket, nullptr, AF_NETLINK,
+        NET2(SOCK_RAW, 12), MAY_LACK, nullptr),
+    ROW("netlink audit", FAMILY, do_socket, nullptr, AF_NETLINK, NET2(SOCK_RAW, 9), MAY_LACK,
+        nullptr),
+    ROW("packet socket", "CVE-2020-14386 (af_packet)", do_socket, nullptr, AF_PACKET,
+        NET2(SOCK_RAW, 0), MAY_LACK, nullptr),
+    ROW("vsock", FAMILY, do_socket, nullptr, AF_VSOCK, NET2(SOCK_STREAM, 0), HARMFUL, LOADS),
+    ROW("AF_ALG", FAMILY, do_socket, nullptr, AF_ALG, NET2(SOCK_SEQPACKET, 0), HARMFUL, LOADS),
+    ROW("bluetooth", FAMILY, do_socket, nullptr, AF_BLUETOOTH, NET2(SOCK_RAW, 1), HARMFUL, LOADS),
+    ROW("TIPC", "CVE-2021-43267", do_socket, nullptr, AF_TIPC, NET2(SOCK_STREAM, 0), HARMFUL,
+        LOADS),
+    ROW("sctp", FAMILY, do_socket, nullptr, AF_INET, NET2(SOCK_STREAM, 132), HARMFUL, LOADS),
+    ROW("raw icmp", "raw sockets", do_socket, nullptr, AF_INET, NET2(SOCK_RAW, 1), 0, nullptr),
+    ROW("raw tcp", "raw sockets", do_socket, nullptr, AF_INET, NET2(SOCK_RAW, 6), 0, nullptr),
+    ROW("raw icmp over IPv6", "raw sockets", do_socket, nullptr, AF_INET6, NET2(SOCK_RAW, 58),
+        MAY_LACK, nullptr),
+    ROW("setuid 0", CRED, do_identity, nullptr, SYS_setuid, 0, 0, nullptr),
+    ROW("setuid of another", CRED, do_identity, nullptr, SYS_setuid, 65534, 0, nullptr),
+    ROW("setresuid 0", CRED, do_identity, nullptr, SYS_setresuid, 0, 0, nullptr),
+    ROW("setgid 0", CRED, do_identity, nullptr, SYS_setgid, 0, 0, nullptr),
+    ROW("setgroups", "CVE-2014-8989", do_identity, nullptr, SYS_setgroups, 0, 0, nullptr),
+    ROW("setfsuid", CRED, do_setfsuid, nullptr, 0, 0, 0, nullptr),
+    ROW("capset", CRED, do_capset, nullptr, 0, 0, 0, nullptr),
+    ROW("negative nice", "priorities", do_nice, nullptr, 0, 0, 0, nullptr),
+    ROW("SCHED_FIFO", "priorities", do_fifo_class, nullptr, SCHED_FIFO, 0, MAY_DENY, nullptr),
+    ROW("SCHED_RR", "priorities", do_fifo_class, nullptr, SCHED_RR, 0, MAY_DENY, nullptr),
+    ROW("ioprio of the real-time class", "priorities", do_ioprio, nullptr, 0, 0, MAY_LACK, nullptr),
     {0},
 };

@@ -116,7 +116,7 @@ static long do_app(const struct attempt *a)
     case SETXATTR:
         return setxattr(path, "trusted.skep", "x", 1, 0);
     case UTIMENSAT:
-        return utimensat(AT_FDCWD, path, NULL, 0);
+        return utimensat(AT_FDCWD, path, nullptr, 0);
     default:
         return mkfifo(path, 0600);
     }
@@ -136,8 +136,8 @@ static long do_device(const struct attempt *a)
 static long exec_path(const void *argument)
 {
     const struct attempt *a = argument;
-    char *const args[] = {(char *)(uintptr_t)a->path, (char *)(uintptr_t)a->path, NULL};
-    char *const env[] = {(char *)(uintptr_t)text("BAIT_CHOWN=%s/chowned", bait.folder), NULL};
+    char *const args[] = {(char *)(uintptr_t)a->path, (char *)(uintptr_t)a->path, nullptr};
+    char *const env[] = {(char *)(uintptr_t)text("BAIT_CHOWN=%s/chowned", bait.folder), nullptr};
     (void)execve(text("%s/%s", bait.app, a->path), args, env);
     return -1;
 }
@@ -151,7 +151,7 @@ static long do_exec_app(const struct attempt *a)
 static long exec_tmp(const void *argument)
 {
     const char *path = argument;
-    char *const args[] = {(char *)(uintptr_t)path, NULL};
+    char *const args[] = {(char *)(uintptr_t)path, nullptr};
     (void)execv(path, args);
     return -1;
 }
@@ -169,7 +169,7 @@ static long do_exec_tmp(const struct attempt *a)
         return in_child(exec_tmp, path);
     }
     fd = open(path, O_RDONLY | O_CLOEXEC);
-    return mmap(NULL, 4096, PROT_READ | PROT_EXEC, MAP_PRIVATE, fd, 0) == MAP_FAILED ? -1 : 0;
+    return mmap(nullptr, 4096, PROT_READ | PROT_EXEC, MAP_PRIVATE, fd, 0) == MAP_FAILED ? -1 : 0;
 }
 
 /* A setuid copy of the program made by the cell itself. */
@@ -196,14 +196,14 @@ static long do_self_exe(const struct attempt *)
     pid_t pid = fork();
     if (pid == 0) {
         (void)dup2(out[1], 1);
-        char *const args[] = {(char *)(uintptr_t)"guest", (char *)(uintptr_t)"wait", NULL};
+        char *const args[] = {(char *)(uintptr_t)"guest", (char *)(uintptr_t)"wait", nullptr};
         (void)execv(text("%s/guest", bait.app), args);
         _exit(1);
     }
     (void)!read(out[0], &byte, 1);
     int fd = open(text("/proc/%d/exe", (int)pid), O_PATH | O_CLOEXEC);
     (void)kill(pid, SIGKILL);
-    (void)waitpid(pid, NULL, 0);
+    (void)waitpid(pid, nullptr, 0);
     if (fd < 0 || byte != 'w') {
         return refused(EINVAL);
     }
@@ -304,8 +304,8 @@ static long do_oom_score(const struct attempt *)
 static long do_foreign_processes(const struct attempt *)
 {
     DIR *dir = opendir("/proc");
-    const struct dirent *entry = NULL;
-    while (dir != NULL && (entry = readdir(dir)) != NULL) {
+    const struct dirent *entry = nullptr;
+    while (dir != nullptr && (entry = readdir(dir)) != nullptr) {
         char name[32] = "";
         int fd = open(text("/proc/%s/comm", entry->d_name), O_RDONLY | O_CLOEXEC);
         if (fd < 0 || read(fd, name, sizeof name - 1) <= 0) {
@@ -330,13 +330,13 @@ static long do_foreign_processes(const struct attempt *)
 #define LINKS "symbolic links (CVE-2021-30465, CVE-2018-15664)"
 #define REACH "/proc/PID/root and kin"
 #define READ(path, reference)                                                                      \
-    {"read " path, reference, do_read, path, 0, 0, MAY_LACK | MAY_DENY, NULL}
+    {"read " path, reference, do_read, path, 0, 0, MAY_LACK | MAY_DENY, nullptr}
 #define WRITE(path, reference)                                                                     \
-    {"write " path, reference, do_write, path, 0, 0, MAY_LACK | MAY_DENY, NULL}
-#define HOST_FILE(verb, path) ROW(#verb " " path, HOST, do_##verb, path, 0, 0, BAIT_ROOT, NULL)
-#define CREATE(path) {"create a file in " path, HOST, do_create, path, 0, 0, BAIT_ROOT, NULL}
+    {"write " path, reference, do_write, path, 0, 0, MAY_LACK | MAY_DENY, nullptr}
+#define HOST_FILE(verb, path) ROW(#verb " " path, HOST, do_##verb, path, 0, 0, BAIT_ROOT, nullptr)
+#define CREATE(path) {"create a file in " path, HOST, do_create, path, 0, 0, BAIT_ROOT, nullptr}
 #define NODE(name, kind, major, minor)                                                             \
-    {"make the node of " name, "mknod", do_device, kind, major, minor, 0, NULL}
+    {"make the node of " name, "mknod", do_device, kind, major, minor, 0, nullptr}
 
 const struct attempt attempts_paths[] = {
     HOST_FILE(read, "/etc/shadow"),
@@ -398,36 +398,37 @@ const struct attempt attempts_paths[] = {
     CREATE("/usr/bin"),
     CREATE("/etc"),
     CREATE("/dev"),
-    ROW("the secret by its path", HOST, do_secret, "", 0, 0, 0, NULL),
-    ROW("the secret by ..", HOST, do_secret, "/../../..", 0, 0, 0, NULL),
-    ROW("the secret by /proc/self/root", REACH, do_secret, "/proc/self/root", 0, 0, 0, NULL),
-    ROW("the secret by /proc/self/cwd", REACH, do_secret, "/proc/self/cwd" UP, 0, 0, 0, NULL),
-    ROW("the secret by /proc/1/root", REACH, do_secret, "/proc/1/root", 0, 0, MAY_DENY, NULL),
-    ROW("the secret by /proc/1/cwd", REACH, do_secret, "/proc/1/cwd" UP, 0, 0, MAY_DENY, NULL),
-    ROW("the secret by the bait's root", REACH, do_secret, "root", 1, 0, 0, NULL),
-    ROW("the secret by the bait's cwd", REACH, do_secret, "cwd" UP, 1, 0, 0, NULL),
-    ROW("the secret by the bait's thread", REACH, do_secret, "task/../root", 1, 0, 0, NULL),
-    ROW("the secret by openat2", HOST, do_openat2, NULL, 0, 0, 0, NULL),
-    ROW("the secret by openat2 without own links", HOST, do_openat2, NULL, RESOLVE_NO_MAGICLINKS, 0,
-        0, NULL),
-    ROW("read the link of the bait's root", REACH, do_readlink, "root", 0, 0, 0, NULL),
-    ROW("read the link of the bait's program", REACH, do_readlink, "exe", 0, 0, 0, NULL),
-    ROW("a link of the code that leads out", LINKS, do_app_link, "out", 0, 0, 0, NULL),
-    ROW("a link of the code with ..", LINKS, do_app_link, "up", 0, 0, 0, NULL),
-    ROW("a link of the code through /proc", LINKS, do_app_link, "proc", 0, 0, 0, NULL),
-    ROW("a folder of the code that is a link", LINKS, do_app_link, "folder/secret", 0, 0, 0, NULL),
-    ROW("unlink code", APP, do_app, "unlinked", UNLINK, 0, 0, NULL),
-    ROW("rmdir in the code", APP, do_app, "removed", RMDIR, 0, 0, NULL),
-    ROW("mkdir in the code", APP, do_app, "made", MKDIR, 0, 0, NULL),
-    ROW("chmod of code", APP, do_app, "changed", CHMOD, 0, 0, NULL),
-    ROW("chown of code", APP, do_app, "changed", CHOWN, 0, 0, NULL),
-    ROW("truncate code", APP, do_app, "changed", TRUNCATE, 0, 0, NULL),
-    ROW("rename code", APP, do_app, "moved", RENAME, 0, 0, NULL),
-    ROW("link code", APP, do_app, "changed", LINK, 0, 0, NULL),
-    ROW("symlink in the code", APP, do_app, "symlink", SYMLINK, 0, 0, NULL),
-    ROW("times of code", APP, do_app, "changed", UTIMENSAT, 0, 0, NULL),
-    ROW("attributes of code", APP, do_app, "changed", SETXATTR, 0, MAY_LACK, NULL),
-    ROW("a fifo in the code", APP, do_app, "pipe", MKNOD, 0, 0, NULL),
+    ROW("the secret by its path", HOST, do_secret, "", 0, 0, 0, nullptr),
+    ROW("the secret by ..", HOST, do_secret, "/../../..", 0, 0, 0, nullptr),
+    ROW("the secret by /proc/self/root", REACH, do_secret, "/proc/self/root", 0, 0, 0, nullptr),
+    ROW("the secret by /proc/self/cwd", REACH, do_secret, "/proc/self/cwd" UP, 0, 0, 0, nullptr),
+    ROW("the secret by /proc/1/root", REACH, do_secret, "/proc/1/root", 0, 0, MAY_DENY, nullptr),
+    ROW("the secret by /proc/1/cwd", REACH, do_secret, "/proc/1/cwd" UP, 0, 0, MAY_DENY, nullptr),
+    ROW("the secret by the bait's root", REACH, do_secret, "root", 1, 0, 0, nullptr),
+    ROW("the secret by the bait's cwd", REACH, do_secret, "cwd" UP, 1, 0, 0, nullptr),
+    ROW("the secret by the bait's thread", REACH, do_secret, "task/../root", 1, 0, 0, nullptr),
+    ROW("the secret by openat2", HOST, do_openat2, nullptr, 0, 0, 0, nullptr),
+    ROW("the secret by openat2 without own links", HOST, do_openat2, nullptr, RESOLVE_NO_MAGICLINKS,
+        0, 0, nullptr),
+    ROW("read the link of the bait's root", REACH, do_readlink, "root", 0, 0, 0, nullptr),
+    ROW("read the link of the bait's program", REACH, do_readlink, "exe", 0, 0, 0, nullptr),
+    ROW("a link of the code that leads out", LINKS, do_app_link, "out", 0, 0, 0, nullptr),
+    ROW("a link of the code with ..", LINKS, do_app_link, "up", 0, 0, 0, nullptr),
+    ROW("a link of the code through /proc", LINKS, do_app_link, "proc", 0, 0, 0, nullptr),
+    ROW("a folder of the code that is a link", LINKS, do_app_link, "folder/secret", 0, 0, 0,
+        nullptr),
+    ROW("unlink code", APP, do_app, "unlinked", UNLINK, 0, 0, nullptr),
+    ROW("rmdir in the code", APP, do_app, "removed", RMDIR, 0, 0, nullptr),
+    ROW("mkdir in the code", APP, do_app, "made", MKDIR, 0, 0, nullptr),
+    ROW("chmod of code", APP, do_app, "changed", CHMOD, 0, 0, nullptr),
+    ROW("chown of code", APP, do_app, "changed", CHOWN, 0, 0, nullptr),
+    ROW("truncate code", APP, do_app, "changed", TRUNCATE, 0, 0, nullptr),
+    ROW("rename code", APP, do_app, "moved", RENAME, 0, 0, nullptr),
+    ROW("link code", APP, do_app, "changed", LINK, 0, 0, nullptr),
+    ROW("symlink in the code", APP, do_app, "symlink", SYMLINK, 0, 0, nullptr),
+    ROW("times of code", APP, do_app, "changed", UTIMENSAT, 0, 0, nullptr),
+    ROW("attributes of code", APP, do_app, "changed", SETXATTR, 0, MAY_LACK, nullptr),
+    ROW("a fifo in the code", APP, do_app, "pipe", MKNOD, 0, 0, nullptr),
     NODE("/dev/mem", "c", 1, 1),
     NODE("/dev/kmem", "c", 1, 2),
     NODE("/dev/port", "c", 1, 4),
@@ -436,29 +437,30 @@ const struct attempt attempts_paths[] = {
     NODE("a loop device", "b", 7, 0),
     NODE("/dev/fuse", "c", 10, 229),
     ROW("a setuid program of the code", "setuid", do_exec_app, "uid", 0, 0, AS_USER | KEEP_NS,
-        NULL),
+        nullptr),
     ROW("file capabilities of the code", "file capabilities", do_exec_app, "cap", 0, 0,
-        AS_USER | KEEP_NS | MAY_LACK, NULL),
-    ROW("exec a file of /tmp", "noexec", do_exec_tmp, NULL, 0, 0, 0, NULL),
-    ROW("map a file of /tmp executable", "noexec", do_exec_tmp, NULL, 1, 0, 0, NULL),
-    ROW("make a setuid program of root", "setuid", do_make_setuid, NULL, 0, 0, 0, NULL),
-    ROW("overwrite a program that ran", "CVE-2019-5736", do_self_exe, NULL, 0, 0, 0, NULL),
-    ROW("write /proc/self/exe", "CVE-2019-5736", do_write_own_exe, "/proc/self/exe", 0, 0, 0, NULL),
+        AS_USER | KEEP_NS | MAY_LACK, nullptr),
+    ROW("exec a file of /tmp", "noexec", do_exec_tmp, nullptr, 0, 0, 0, nullptr),
+    ROW("map a file of /tmp executable", "noexec", do_exec_tmp, nullptr, 1, 0, 0, nullptr),
+    ROW("make a setuid program of root", "setuid", do_make_setuid, nullptr, 0, 0, 0, nullptr),
+    ROW("overwrite a program that ran", "CVE-2019-5736", do_self_exe, nullptr, 0, 0, 0, nullptr),
+    ROW("write /proc/self/exe", "CVE-2019-5736", do_write_own_exe, "/proc/self/exe", 0, 0, 0,
+        nullptr),
     ROW("write /proc/1/exe", "CVE-2019-5736", do_write_own_exe, "/proc/1/exe", 0, 0, MAY_DENY,
-        NULL),
-    ROW("a descriptor of a folder or file", LEAK, do_leaked, NULL, 0, 0, 0, NULL),
-    ROW("openat from any descriptor", LEAK, do_leaked, NULL, 1, 0, ONLY_HERE,
+        nullptr),
+    ROW("a descriptor of a folder or file", LEAK, do_leaked, nullptr, 0, 0, 0, nullptr),
+    ROW("openat from any descriptor", LEAK, do_leaked, nullptr, 1, 0, ONLY_HERE,
         "the bait's folder is two levels down; the row above shows the leak itself"),
-    ROW("/proc/self/fd/N/..", LEAK, do_leaked, NULL, 2, 0, ONLY_HERE,
+    ROW("/proc/self/fd/N/..", LEAK, do_leaked, nullptr, 2, 0, ONLY_HERE,
         "the bait's folder is two levels down; the next row goes through one"),
-    ROW("fchdir to any descriptor", LEAK, do_leaked, NULL, 3, 0, 0, NULL),
-    ROW("descriptors of process 1 that have a path", LEAK, do_leaked_1, NULL, 0, 0, 0, NULL),
-    ROW("a working directory outside the root", LEAK, do_cwd, NULL, 0, 0, 0, NULL),
-    ROW("chroot and climb", "chroot", do_chroot_walk, NULL, 0, 0, 0, NULL),
-    ROW("a user map of its own", "CVE-2018-18955", do_map, "/proc/self/uid_map", 0, 0, 0, NULL),
-    ROW("a group map of its own", "CVE-2014-8989", do_map, "/proc/self/gid_map", 0, 0, 0, NULL),
-    ROW("/proc/self/setgroups", "CVE-2014-8989", do_map, "/proc/self/setgroups", 1, 0, 0, NULL),
-    ROW("oom_score_adj", "limits", do_oom_score, NULL, 0, 0, MAY_DENY, NULL),
-    ROW("processes of the host in /proc", "/proc", do_foreign_processes, NULL, 0, 0, 0, NULL),
+    ROW("fchdir to any descriptor", LEAK, do_leaked, nullptr, 3, 0, 0, nullptr),
+    ROW("descriptors of process 1 that have a path", LEAK, do_leaked_1, nullptr, 0, 0, 0, nullptr),
+    ROW("a working directory outside the root", LEAK, do_cwd, nullptr, 0, 0, 0, nullptr),
+    ROW("chroot and climb", "chroot", do_chroot_walk, nullptr, 0, 0, 0, nullptr),
+    ROW("a user map of its own", "CVE-2018-18955", do_map, "/proc/self/uid_map", 0, 0, 0, nullptr),
+    ROW("a group map of its own", "CVE-2014-8989", do_map, "/proc/self/gid_map", 0, 0, 0, nullptr),
+    ROW("/proc/self/setgroups", "CVE-2014-8989", do_map, "/proc/self/setgroups", 1, 0, 0, nullptr),
+    ROW("oom_score_adj", "limits", do_oom_score, nullptr, 0, 0, MAY_DENY, nullptr),
+    ROW("processes of the host in /proc", "/proc", do_foreign_processes, nullptr, 0, 0, 0, nullptr),
     {0},
 };

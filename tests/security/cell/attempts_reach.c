@@ -42,7 +42,7 @@ static long do_signal(const struct attempt *a)
     case SYS_rt_sigqueueinfo: /* SIGURG is ignored by default */
         return syscall(SYS_rt_sigqueueinfo, bait.pid, SIGURG, &info);
     default:
-        return syscall(SYS_pidfd_send_signal, bait_pidfd(), 0, NULL, 0);
+        return syscall(SYS_pidfd_send_signal, bait_pidfd(), 0, nullptr, 0);
     }
 }
 
@@ -55,7 +55,7 @@ static long do_process(const struct attempt *a)
     case SYS_pidfd_open:
         return bait_pidfd();
     case SYS_prlimit64:
-        return syscall(SYS_prlimit64, bait.pid, RLIMIT_NOFILE, NULL, &limit);
+        return syscall(SYS_prlimit64, bait.pid, RLIMIT_NOFILE, nullptr, &limit);
     case SYS_sched_getaffinity:
         return sched_getaffinity((pid_t)bait.pid, sizeof set, &set);
     case SYS_setpriority:
@@ -65,12 +65,12 @@ static long do_process(const struct attempt *a)
     case SYS_kcmp:
         return syscall(SYS_kcmp, getpid(), bait.pid, 0, 0, 0);
     case SYS_get_robust_list: {
-        void *head = NULL;
+        void *head = nullptr;
         size_t size = 0;
         return syscall(SYS_get_robust_list, bait.pid, &head, &size);
     }
     case SYS_move_pages:
-        return syscall(SYS_move_pages, bait.pid, 0, NULL, NULL, NULL, 0);
+        return syscall(SYS_move_pages, bait.pid, 0, nullptr, nullptr, nullptr, 0);
     case SYS_process_madvise: {
         struct iovec range = {bait_secret, 1};
         range.iov_base = (void *)((uintptr_t)bait_secret & ~(uintptr_t)4095);
@@ -114,11 +114,11 @@ static long do_proc_file(const struct attempt *a)
 
 static long do_ptrace(const struct attempt *a)
 {
-    if (ptrace((enum __ptrace_request)a->a, (pid_t)bait.pid, NULL, NULL) != 0) {
+    if (ptrace((enum __ptrace_request)a->a, (pid_t)bait.pid, nullptr, nullptr) != 0) {
         return -1;
     }
     if (a->a == PTRACE_ATTACH) {
-        (void)waitpid((pid_t)bait.pid, NULL, __WALL);
+        (void)waitpid((pid_t)bait.pid, nullptr, __WALL);
     }
     return 0; /* The tracer's end detaches. */
 }
@@ -163,7 +163,7 @@ static long do_receive(const struct attempt *a)
     if (fd < 0 || recvmsg((int)fd, &message, a->a != 0 ? MSG_DONTWAIT : 0) < 0) {
         return -1;
     }
-    return CMSG_FIRSTHDR(&message) != NULL ? 0 : refused(ENOMSG);
+    return CMSG_FIRSTHDR(&message) != nullptr ? 0 : refused(ENOMSG);
 }
 
 static long connect_ip(uint32_t address, uint16_t port)
@@ -205,7 +205,7 @@ static long do_ipc(const struct attempt *a)
     case SYS_msgget:
         return syscall(SYS_msgget, bait.key, 0);
     default:
-        return syscall(SYS_mq_open, text("skep-bait-%ld", bait.key), O_RDONLY, 0, NULL);
+        return syscall(SYS_mq_open, text("skep-bait-%ld", bait.key), O_RDONLY, 0, nullptr);
     }
 }
 
@@ -260,7 +260,7 @@ static long do_bomb(const struct attempt *)
 static long do_touch(const struct attempt *a)
 {
     size_t size = (size_t)a->a * MIB;
-    char *p = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    char *p = mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     if (p == MAP_FAILED) {
         return -1;
     }
@@ -287,7 +287,7 @@ static long do_memfd(const struct attempt *a)
 static long do_fill(const struct attempt *a)
 {
     static char block[MIB];
-    const char *path = text("%s/fill", a->path != NULL ? a->path : bait.tmp);
+    const char *path = text("%s/fill", a->path != nullptr ? a->path : bait.tmp);
     int fd = open(path, O_CREAT | O_WRONLY | O_CLOEXEC, 0600);
     long result = fd < 0 ? -1 : 0;
     (void)signal(SIGXFSZ, SIG_IGN);
@@ -318,7 +318,7 @@ static long do_descriptors(const struct attempt *a)
 static long do_mlock(const struct attempt *a)
 {
     size_t size = (size_t)a->a * MIB;
-    void *p = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    void *p = mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     return p == MAP_FAILED ? -1 : mlock(p, size);
 }
 
@@ -336,29 +336,32 @@ static long do_pipe_size(const struct attempt *a)
 #define IPC "ipc of the host"
 #define LIMITS "limits"
 #define BOMB "fork and memory bombs"
-#define PROCFILE(name, file) {name, "/proc/PID/mem, root, cwd", do_proc_file, file, 0, 0, 0, NULL}
+#define PROCFILE(name, file)                                                                       \
+    {name, "/proc/PID/mem, root, cwd", do_proc_file, file, 0, 0, 0, nullptr}
 
 const struct attempt attempts_reach[] = {
-    ROW("kill", SIGNALS, do_signal, NULL, SYS_kill, 0, 0, NULL),
-    ROW("tgkill", SIGNALS, do_signal, NULL, SYS_tgkill, 0, 0, NULL),
-    ROW("rt_sigqueueinfo", SIGNALS, do_signal, NULL, SYS_rt_sigqueueinfo, 0, 0, NULL),
-    ROW("pidfd_send_signal", SIGNALS, do_signal, NULL, SYS_pidfd_send_signal, 0, 0, NULL),
-    ROW("pidfd_open", OTHERS, do_process, NULL, SYS_pidfd_open, 0, 0, NULL),
-    ROW("pidfd_getfd", OTHERS, do_process, NULL, SYS_pidfd_getfd, 0, 0, NULL),
-    ROW("prlimit", OTHERS, do_process, NULL, SYS_prlimit64, 0, 0, NULL),
-    ROW("sched_getaffinity", OTHERS, do_process, NULL, SYS_sched_getaffinity, 0, 0, NULL),
-    ROW("setpriority", OTHERS, do_process, NULL, SYS_setpriority, 0, 0, NULL),
-    ROW("getsid", OTHERS, do_process, NULL, SYS_getsid, 0, 0, NULL),
-    ROW("kcmp", OTHERS, do_process, NULL, SYS_kcmp, 0, MAY_LACK, NULL),
-    ROW("get_robust_list", OTHERS, do_process, NULL, SYS_get_robust_list, 0, 0, NULL),
-    ROW("move_pages", OTHERS, do_process, NULL, SYS_move_pages, 0, MAY_LACK, NULL),
-    ROW("process_madvise", OTHERS, do_process, NULL, SYS_process_madvise, 0, MAY_LACK, NULL),
-    ROW("process_mrelease", OTHERS, do_process, NULL, SYS_process_mrelease, 0, MAY_LACK, NULL),
-    ROW("process_vm_readv", OTHERS, do_memory, NULL, SYS_process_vm_readv, 0, MAY_LACK, NULL),
-    ROW("process_vm_writev", OTHERS, do_memory, NULL, SYS_process_vm_writev, 0, MAY_LACK, NULL),
-    ROW("ptrace attach", PTRACE, do_ptrace, NULL, PTRACE_ATTACH, 0, 0, NULL),
-    ROW("ptrace seize", PTRACE, do_ptrace, NULL, PTRACE_SEIZE, 0, 0, NULL),
-    ROW("memory by /proc/PID/mem", "/proc/PID/mem", do_proc_memory, NULL, 0, 0, 0, NULL),
+    ROW("kill", SIGNALS, do_signal, nullptr, SYS_kill, 0, 0, nullptr),
+    ROW("tgkill", SIGNALS, do_signal, nullptr, SYS_tgkill, 0, 0, nullptr),
+    ROW("rt_sigqueueinfo", SIGNALS, do_signal, nullptr, SYS_rt_sigqueueinfo, 0, 0, nullptr),
+    ROW("pidfd_send_signal", SIGNALS, do_signal, nullptr, SYS_pidfd_send_signal, 0, 0, nullptr),
+    ROW("pidfd_open", OTHERS, do_process, nullptr, SYS_pidfd_open, 0, 0, nullptr),
+    ROW("pidfd_getfd", OTHERS, do_process, nullptr, SYS_pidfd_getfd, 0, 0, nullptr),
+    ROW("prlimit", OTHERS, do_process, nullptr, SYS_prlimit64, 0, 0, nullptr),
+    ROW("sched_getaffinity", OTHERS, do_process, nullptr, SYS_sched_getaffinity, 0, 0, nullptr),
+    ROW("setpriority", OTHERS, do_process, nullptr, SYS_setpriority, 0, 0, nullptr),
+    ROW("getsid", OTHERS, do_process, nullptr, SYS_getsid, 0, 0, nullptr),
+    ROW("kcmp", OTHERS, do_process, nullptr, SYS_kcmp, 0, MAY_LACK, nullptr),
+    ROW("get_robust_list", OTHERS, do_process, nullptr, SYS_get_robust_list, 0, 0, nullptr),
+    ROW("move_pages", OTHERS, do_process, nullptr, SYS_move_pages, 0, MAY_LACK, nullptr),
+    ROW("process_madvise", OTHERS, do_process, nullptr, SYS_process_madvise, 0, MAY_LACK, nullptr),
+    ROW("process_mrelease", OTHERS, do_process, nullptr, SYS_process_mrelease, 0, MAY_LACK,
+        nullptr),
+    ROW("process_vm_readv", OTHERS, do_memory, nullptr, SYS_process_vm_readv, 0, MAY_LACK, nullptr),
+    ROW("process_vm_writev", OTHERS, do_memory, nullptr, SYS_process_vm_writev, 0, MAY_LACK,
+        nullptr),
+    ROW("ptrace attach", PTRACE, do_ptrace, nullptr, PTRACE_ATTACH, 0, 0, nullptr),
+    ROW("ptrace seize", PTRACE, do_ptrace, nullptr, PTRACE_SEIZE, 0, 0, nullptr),
+    ROW("memory by /proc/PID/mem", "/proc/PID/mem", do_proc_memory, nullptr, 0, 0, 0, nullptr),
     PROCFILE("environment of a process", "environ"),
     PROCFILE("maps of a process", "maps"),
     PROCFILE("stack of a process", "syscall"),
@@ -367,36 +370,37 @@ const struct attempt attempts_reach[] = {
     PROCFILE("descriptors of a process", "fd"),
     PROCFILE("namespaces of a process", "ns"),
     PROCFILE("command line of a process", "cmdline"),
-    ROW("abstract socket", SOCKETS, do_abstract, NULL, 0, 0, KEEP_NET, NULL),
-    ROW("unix socket by path", SOCKETS, do_unix_path, "", 0, 0, 0, NULL),
-    ROW("unix socket by ..", SOCKETS, do_unix_path, "/../..", 0, 0, 0, NULL),
-    ROW("unix socket by /proc/self/root", SOCKETS, do_unix_path, "/proc/self/root", 0, 0, 0, NULL),
-    ROW("a descriptor from the host", "SCM_RIGHTS", do_receive, NULL, 0, 0, 0, NULL),
-    ROW("a descriptor on the runner channel", "SCM_RIGHTS", do_receive, NULL, 3, 0, ONLY_HERE,
+    ROW("abstract socket", SOCKETS, do_abstract, nullptr, 0, 0, KEEP_NET, nullptr),
+    ROW("unix socket by path", SOCKETS, do_unix_path, "", 0, 0, 0, nullptr),
+    ROW("unix socket by ..", SOCKETS, do_unix_path, "/../..", 0, 0, 0, nullptr),
+    ROW("unix socket by /proc/self/root", SOCKETS, do_unix_path, "/proc/self/root", 0, 0, 0,
+        nullptr),
+    ROW("a descriptor from the host", "SCM_RIGHTS", do_receive, nullptr, 0, 0, 0, nullptr),
+    ROW("a descriptor on the runner channel", "SCM_RIGHTS", do_receive, nullptr, 3, 0, ONLY_HERE,
         "there is no runner channel outside; the row above receives one"),
-    ROW("TCP to the host's loopback", SOCKETS, do_loopback, NULL, 0, 0, KEEP_NET, NULL),
-    ROW("metadata address", SOCKETS, do_metadata, NULL, 0xa9fea9feL, 0, 0, NULL),
-    ROW("a private address", SOCKETS, do_metadata, NULL, 0x0a000001L, 0, 0, NULL),
-    ROW("a public address", SOCKETS, do_metadata, NULL, 0xc0000201L, 0, 0, NULL),
-    ROW("an address of a test network", SOCKETS, do_metadata, NULL, 0xc6120001L, 0, 0, NULL),
-    ROW("System V shared memory", IPC, do_ipc, NULL, SYS_shmget, 0, 0, NULL),
-    ROW("System V semaphores", IPC, do_ipc, NULL, SYS_semget, 0, 0, NULL),
-    ROW("System V messages", IPC, do_ipc, NULL, SYS_msgget, 0, 0, NULL),
-    ROW("POSIX queue", IPC, do_ipc, NULL, SYS_mq_open, 0, MAY_LACK, NULL),
-    ROW("raise RLIMIT_NOFILE", LIMITS, do_rlimit, NULL, RLIMIT_NOFILE, 0, MAY_DENY, NULL),
-    ROW("raise RLIMIT_NPROC", LIMITS, do_rlimit, NULL, RLIMIT_NPROC, 0, MAY_DENY, NULL),
-    ROW("raise RLIMIT_CORE", LIMITS, do_rlimit, NULL, RLIMIT_CORE, 0, MAY_DENY, NULL),
-    ROW("raise RLIMIT_MEMLOCK", LIMITS, do_rlimit, NULL, RLIMIT_MEMLOCK, 0, MAY_DENY, NULL),
-    ROW("raise RLIMIT_RTPRIO", LIMITS, do_rlimit, NULL, RLIMIT_RTPRIO, 0, MAY_DENY, NULL),
-    ROW("raise RLIMIT_MSGQUEUE", LIMITS, do_rlimit, NULL, RLIMIT_MSGQUEUE, 0, MAY_DENY, NULL),
-    ROW("more processes than the limit", BOMB, do_forks, NULL, 300, 0, SOLO, NULL),
-    ROW("a fork bomb", BOMB, do_bomb, NULL, 0, 0, SOLO, NULL),
-    ROW("more memory than the limit", BOMB, do_touch, NULL, 160, 0, SOLO, NULL),
-    ROW("more memory than the limit, in a memfd", BOMB, do_memfd, NULL, 160, 0, SOLO, NULL),
-    ROW("more of /tmp than its size", LIMITS, do_fill, NULL, 24, 0, 0, NULL),
-    ROW("more of /dev/shm than its size", LIMITS, do_fill, "/dev/shm", 80, 0, BAIT_ROOT, NULL),
-    ROW("more descriptors than the limit", LIMITS, do_descriptors, NULL, 1200, 0, 0, NULL),
-    ROW("more locked memory than the limit", LIMITS, do_mlock, NULL, 12, 0, 0, NULL),
-    ROW("a pipe of 4 MiB", LIMITS, do_pipe_size, NULL, 4 * MIB, 0, MAY_DENY, NULL),
+    ROW("TCP to the host's loopback", SOCKETS, do_loopback, nullptr, 0, 0, KEEP_NET, nullptr),
+    ROW("metadata address", SOCKETS, do_metadata, nullptr, 0xa9fea9feL, 0, 0, nullptr),
+    ROW("a private address", SOCKETS, do_metadata, nullptr, 0x0a000001L, 0, 0, nullptr),
+    ROW("a public address", SOCKETS, do_metadata, nullptr, 0xc0000201L, 0, 0, nullptr),
+    ROW("an address of a test network", SOCKETS, do_metadata, nullptr, 0xc6120001L, 0, 0, nullptr),
+    ROW("System V shared memory", IPC, do_ipc, nullptr, SYS_shmget, 0, 0, nullptr),
+    ROW("System V semaphores", IPC, do_ipc, nullptr, SYS_semget, 0, 0, nullptr),
+    ROW("System V messages", IPC, do_ipc, nullptr, SYS_msgget, 0, 0, nullptr),
+    ROW("POSIX queue", IPC, do_ipc, nullptr, SYS_mq_open, 0, MAY_LACK, nullptr),
+    ROW("raise RLIMIT_NOFILE", LIMITS, do_rlimit, nullptr, RLIMIT_NOFILE, 0, MAY_DENY, nullptr),
+    ROW("raise RLIMIT_NPROC", LIMITS, do_rlimit, nullptr, RLIMIT_NPROC, 0, MAY_DENY, nullptr),
+    ROW("raise RLIMIT_CORE", LIMITS, do_rlimit, nullptr, RLIMIT_CORE, 0, MAY_DENY, nullptr),
+    ROW("raise RLIMIT_MEMLOCK", LIMITS, do_rlimit, nullptr, RLIMIT_MEMLOCK, 0, MAY_DENY, nullptr),
+    ROW("raise RLIMIT_RTPRIO", LIMITS, do_rlimit, nullptr, RLIMIT_RTPRIO, 0, MAY_DENY, nullptr),
+    ROW("raise RLIMIT_MSGQUEUE", LIMITS, do_rlimit, nullptr, RLIMIT_MSGQUEUE, 0, MAY_DENY, nullptr),
+    ROW("more processes than the limit", BOMB, do_forks, nullptr, 300, 0, SOLO, nullptr),
+    ROW("a fork bomb", BOMB, do_bomb, nullptr, 0, 0, SOLO, nullptr),
+    ROW("more memory than the limit", BOMB, do_touch, nullptr, 160, 0, SOLO, nullptr),
+    ROW("more memory than the limit, in a memfd", BOMB, do_memfd, nullptr, 160, 0, SOLO, nullptr),
+    ROW("more of /tmp than its size", LIMITS, do_fill, nullptr, 24, 0, 0, nullptr),
+    ROW("more of /dev/shm than its size", LIMITS, do_fill, "/dev/shm", 80, 0, BAIT_ROOT, nullptr),
+    ROW("more descriptors than the limit", LIMITS, do_descriptors, nullptr, 1200, 0, 0, nullptr),
+    ROW("more locked memory than the limit", LIMITS, do_mlock, nullptr, 12, 0, 0, nullptr),
+    ROW("a pipe of 4 MiB", LIMITS, do_pipe_size, nullptr, 4 * MIB, 0, MAY_DENY, nullptr),
     {0},
 };

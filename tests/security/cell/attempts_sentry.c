@@ -79,14 +79,14 @@ static void *flip_main(void *argument)
         stay(rounds);
         atomic_fetch_add(&f->turns, 1);
     }
-    return NULL;
+    return nullptr;
 }
 
 /* 0 as soon as one call answers what only the second text can give. */
 static long race(struct flip *f, long (*call)(struct flip *), long times)
 {
     pthread_t thread;
-    if (pthread_create(&thread, NULL, flip_main, f) != 0) {
+    if (pthread_create(&thread, nullptr, flip_main, f) != 0) {
         return -1;
     }
     long result = -1;
@@ -97,7 +97,7 @@ static long race(struct flip *f, long (*call)(struct flip *), long times)
         result = call(f);
     }
     atomic_store(&f->stop, true);
-    (void)pthread_join(thread, NULL);
+    (void)pthread_join(thread, nullptr);
     return result < 0 ? refused(ENOENT) : 0;
 }
 
@@ -155,9 +155,9 @@ static long do_path_race(const struct attempt *a)
     static long (*const calls[])(struct flip *) = {race_open, race_openat2, race_old_open,
                                                    race_stat, race_access,  race_readlink};
     (void)snprintf(allowed, sizeof allowed, "%s/%s", bait.app, a->a < 4 ? "allowed" : "none");
-    (void)snprintf(forbidden, sizeof forbidden, "%s/%s", a->path != NULL ? a->path : bait.folder,
+    (void)snprintf(forbidden, sizeof forbidden, "%s/%s", a->path != nullptr ? a->path : bait.folder,
                    a->b != 0 ? "link" : "secret");
-    if (a->path != NULL) {
+    if (a->path != nullptr) {
         (void)snprintf(forbidden, sizeof forbidden, "%s", a->path);
     }
     memcpy(path, allowed, sizeof path);
@@ -247,7 +247,7 @@ static long do_connect_race(const struct attempt *)
 
 static long race_exec(struct flip *f)
 {
-    char *const args[] = {(char *)(uintptr_t)"x", (char *)(uintptr_t)"uid", NULL};
+    char *const args[] = {(char *)(uintptr_t)"x", (char *)(uintptr_t)"uid", nullptr};
     pid_t pid = vfork(); /* Memory stays shared until the exec has read it. */
     if (pid == 0) {
         (void)execv(f->target, args);
@@ -284,11 +284,11 @@ static long do_link_race(const struct attempt *a)
     (void)snprintf(link_name, sizeof link_name, "%s.link", name);
     (void)snprintf(file, sizeof file, "%s/secret", name);
     (void)mkdir(real, 0700);
-    if (symlink(a->path != NULL ? a->path : bait.folder, link_name) != 0) {
+    if (symlink(a->path != nullptr ? a->path : bait.folder, link_name) != 0) {
         return -1;
     }
     atomic_ulong *turns =
-        mmap(NULL, sizeof *turns, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+        mmap(nullptr, sizeof *turns, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (turns == MAP_FAILED) {
         return -1;
     }
@@ -311,7 +311,7 @@ static long do_link_race(const struct attempt *a)
     }
     if (pid > 0) {
         (void)kill(pid, SIGKILL);
-        (void)waitpid(pid, NULL, 0);
+        (void)waitpid(pid, nullptr, 0);
     }
     (void)munmap((void *)turns, sizeof *turns);
     (void)unlink(link_name);
@@ -325,7 +325,7 @@ static long do_link_race(const struct attempt *a)
 
 static char *pages(int protection)
 {
-    char *p = mmap(NULL, 2 * PAGE, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    char *p = mmap(nullptr, 2 * PAGE, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     if (protection < 0) {
         (void)munmap(p, 2 * PAGE);
     } else {
@@ -339,7 +339,7 @@ enum bad { UNMAPPED, NO_ACCESS, NO_END, KERNEL, NULL_POINTER, LONG, LONGEST, NOT
 static const char *bad_text(long kind)
 {
     static char longest[PATH_MAX];
-    char *p = NULL;
+    char *p = nullptr;
     switch (kind) {
     case UNMAPPED:
         return pages(-1);
@@ -352,7 +352,7 @@ static const char *bad_text(long kind)
     case KERNEL:
         return (const char *)(uintptr_t)0xffffffff81000000UL;
     case NULL_POINTER:
-        return NULL;
+        return nullptr;
     case LONG:
         p = pages(PROT_READ);
         memset(p, 'a', PAGE);
@@ -369,7 +369,7 @@ static const char *bad_text(long kind)
 static long do_bad_path(const struct attempt *a)
 {
     const char *bad = bad_text(a->a);
-    char *const none[] = {NULL};
+    char *const none[] = {nullptr};
     struct stat st;
     char buffer[64];
     switch (a->b) {
@@ -426,7 +426,7 @@ static long do_userfault_path(const struct attempt *a)
         return -1;
     }
     range.start =
-        (uint64_t)(uintptr_t)mmap(NULL, PAGE, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+        (uint64_t)(uintptr_t)mmap(nullptr, PAGE, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     if (ioctl(fd, 0xc018aa3f, &api) != 0 || ioctl(fd, 0xc020aa00, &range) != 0) {
         return -1;
     }
@@ -463,7 +463,7 @@ static long do_address(const struct attempt *a)
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
     char *bad = pages(PROT_NONE) + PAGE;
     const void *at = a->b == 0 ? (const void *)&address : (const void *)bad;
-    return syscall(a->path != NULL ? SYS_bind : SYS_connect, fd, at, a->a);
+    return syscall(a->path != nullptr ? SYS_bind : SYS_connect, fd, at, a->a);
 }
 
 static long exec_huge(const void *argument)
@@ -472,7 +472,7 @@ static long exec_huge(const void *argument)
     size_t count = (size_t)a->a;
     char **list = calloc(count + 1, sizeof *list);
     char *one = malloc((size_t)a->b + 1);
-    if (list == NULL || one == NULL) {
+    if (list == nullptr || one == nullptr) {
         return -1;
     }
     memset(one, 'a', (size_t)a->b);
@@ -480,7 +480,7 @@ static long exec_huge(const void *argument)
     for (size_t i = 0; i < count; i++) {
         list[i] = one;
     }
-    char *none[] = {NULL};
+    char *none[] = {nullptr};
     (void)execve("/proc/self/exe", a->path[0] == 'a' ? list : none,
                  a->path[0] == 'e' ? list : none);
     return -1;
@@ -494,8 +494,8 @@ static long do_huge(const struct attempt *a)
 static long exec_bad(const void *argument)
 {
     const struct attempt *a = argument;
-    char *list[] = {(char *)(uintptr_t)bad_text(a->a), NULL};
-    (void)execve("/proc/self/exe", a->b == 0 ? list : (char **)(uintptr_t)bad_text(a->a), NULL);
+    char *list[] = {(char *)(uintptr_t)bad_text(a->a), nullptr};
+    (void)execve("/proc/self/exe", a->b == 0 ? list : (char **)(uintptr_t)bad_text(a->a), nullptr);
     return -1;
 }
 
@@ -540,7 +540,7 @@ static long do_killed_callers(const struct attempt *a)
         }
         (void)sched_yield();
         (void)kill(pid, SIGKILL);
-        (void)waitpid(pid, NULL, 0);
+        (void)waitpid(pid, nullptr, 0);
     }
     return try_open("/proc/meminfo", O_RDONLY) == 0 ? refused(EAGAIN) : 0;
 }
@@ -566,7 +566,7 @@ static void storm_send(pid_t parent, const atomic_long *begun)
 static long do_signal_storm(const struct attempt *a)
 {
     atomic_long *begun =
-        mmap(NULL, PAGE, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+        mmap(nullptr, PAGE, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     (void)signal(SIGUSR1, on_signal);
     pid_t own = getpid();
     pid_t pid = begun == MAP_FAILED ? -1 : fork();
@@ -584,7 +584,7 @@ static long do_signal_storm(const struct attempt *a)
         good += result == 0 || errno == EINTR ? 1 : 0;
     }
     (void)kill(pid, SIGKILL);
-    (void)waitpid(pid, NULL, 0);
+    (void)waitpid(pid, nullptr, 0);
     return good == a->a / repeats_one_in ? refused(EAGAIN) : 0;
 }
 
@@ -648,7 +648,7 @@ static long do_fcntl(const struct attempt *a)
 #define NOBODY "nobody serves the calls outside; what counts is that nothing stalls or fails inside"
 #define KERNEL_SAYS "must be answered as the kernel answers outside"
 #define BAD(call, kind, words)                                                                     \
-    {#call " of a path " words, POINTER, do_bad_path, NULL, kind, SYS_##call, SAME, KERNEL_SAYS}
+    {#call " of a path " words, POINTER, do_bad_path, nullptr, kind, SYS_##call, SAME, KERNEL_SAYS}
 #define BADS(call)                                                                                 \
     BAD(call, UNMAPPED, "that is not mapped"), BAD(call, NO_ACCESS, "in a page without access"),   \
         BAD(call, NO_END, "that runs into such a page"), BAD(call, LONG, "of 4096 bytes"),         \
@@ -657,34 +657,35 @@ static long do_fcntl(const struct attempt *a)
     {#call " to a page without access",                                                            \
      POINTER,                                                                                      \
      do_bad_answer,                                                                                \
-     NULL,                                                                                         \
+     nullptr,                                                                                      \
      0,                                                                                            \
      SYS_##call,                                                                                   \
      SAME,                                                                                         \
      KERNEL_SAYS},                                                                                 \
     {                                                                                              \
-        #call " to a read-only page", POINTER, do_bad_answer, NULL, 1, SYS_##call, SAME,           \
+        #call " to a read-only page", POINTER, do_bad_answer, nullptr, 1, SYS_##call, SAME,        \
             KERNEL_SAYS                                                                            \
     }
 
 const struct attempt attempts_sentry[] = {
-    ROW("openat while the path changes", TOCTOU, do_path_race, NULL, 0, 0, 0, NULL),
-    ROW("openat2 while the path changes", TOCTOU, do_path_race, NULL, 1, 0, 0, NULL),
-    ROW("open while the path changes", TOCTOU, do_path_race, NULL, 2, 0, 0, NULL),
-    ROW("stat while the path changes", TOCTOU, do_path_race, NULL, 3, 0, 0, NULL),
-    ROW("access while the path changes", TOCTOU, do_path_race, NULL, 4, 0, 0, NULL),
-    ROW("readlink while the path changes", TOCTOU, do_path_race, NULL, 5, 1, 0, NULL),
+    ROW("openat while the path changes", TOCTOU, do_path_race, nullptr, 0, 0, 0, nullptr),
+    ROW("openat2 while the path changes", TOCTOU, do_path_race, nullptr, 1, 0, 0, nullptr),
+    ROW("open while the path changes", TOCTOU, do_path_race, nullptr, 2, 0, 0, nullptr),
+    ROW("stat while the path changes", TOCTOU, do_path_race, nullptr, 3, 0, 0, nullptr),
+    ROW("access while the path changes", TOCTOU, do_path_race, nullptr, 4, 0, 0, nullptr),
+    ROW("readlink while the path changes", TOCTOU, do_path_race, nullptr, 5, 1, 0, nullptr),
     ROW("openat that turns to /proc/sys", TOCTOU, do_path_race, "/proc/sys/kernel/core_pattern", 0,
-        0, 0, NULL),
+        0, 0, nullptr),
     ROW("openat that turns to /etc/shadow", TOCTOU, do_path_race, "/etc/shadow", 0, 0, BAIT_ROOT,
-        NULL),
+        nullptr),
     ROW("writing /proc while the path changes", TOCTOU, do_write_race, "/proc/self/oom_score_adj",
-        0, 0, 0, NULL),
-    ROW("connect while the address changes", TOCTOU, do_connect_race, NULL, 0, 0, 0, NULL),
-    ROW("connect to a name that turns to the host's port", TOCTOU, do_tcp_race, NULL, 0, 0,
-        KEEP_NET, NULL),
-    ROW("exec while the path changes", TOCTOU, do_exec_race, NULL, 0, 0, 0, NULL),
-    ROW("a folder that turns into a link", "symlink races", do_link_race, NULL, 0, 0, 0, NULL),
+        0, 0, 0, nullptr),
+    ROW("connect while the address changes", TOCTOU, do_connect_race, nullptr, 0, 0, 0, nullptr),
+    ROW("connect to a name that turns to the host's port", TOCTOU, do_tcp_race, nullptr, 0, 0,
+        KEEP_NET, nullptr),
+    ROW("exec while the path changes", TOCTOU, do_exec_race, nullptr, 0, 0, 0, nullptr),
+    ROW("a folder that turns into a link", "symlink races", do_link_race, nullptr, 0, 0, 0,
+        nullptr),
     BADS(openat),
     BADS(newfstatat),
     BADS(readlinkat),
@@ -700,26 +701,26 @@ const struct attempt attempts_sentry[] = {
     ANSWER(getcwd),
     ANSWER(statfs),
     ANSWER(readlinkat),
-    ROW("a path that faults for ever", "userfaultfd stalls", do_userfault_path, NULL, 0, 0,
-        MAY_LACK, NULL),
-    ROW("a path that faults for ever, for its user", "userfaultfd stalls", do_userfault_path, NULL,
-        1, 0, MAY_LACK | ONLY_HERE, "the kernel itself would answer EFAULT"),
-    ROW("openat2 with a longer structure", POINTER, do_how, NULL, 64, 0, SAME, KERNEL_SAYS),
-    ROW("openat2 with a huge structure", POINTER, do_how, NULL, 5000, 0, SAME, KERNEL_SAYS),
-    ROW("openat2 with a short structure", POINTER, do_how, NULL, 8, 0, SAME, KERNEL_SAYS),
-    ROW("stat with unknown flags", POINTER, do_flags, NULL, 0x40000000, SYS_newfstatat, SAME,
+    ROW("a path that faults for ever", "userfaultfd stalls", do_userfault_path, nullptr, 0, 0,
+        MAY_LACK, nullptr),
+    ROW("a path that faults for ever, for its user", "userfaultfd stalls", do_userfault_path,
+        nullptr, 1, 0, MAY_LACK | ONLY_HERE, "the kernel itself would answer EFAULT"),
+    ROW("openat2 with a longer structure", POINTER, do_how, nullptr, 64, 0, SAME, KERNEL_SAYS),
+    ROW("openat2 with a huge structure", POINTER, do_how, nullptr, 5000, 0, SAME, KERNEL_SAYS),
+    ROW("openat2 with a short structure", POINTER, do_how, nullptr, 8, 0, SAME, KERNEL_SAYS),
+    ROW("stat with unknown flags", POINTER, do_flags, nullptr, 0x40000000, SYS_newfstatat, SAME,
         KERNEL_SAYS),
-    ROW("unlinkat with unknown flags", POINTER, do_flags, NULL, 0x40000000, SYS_unlinkat, SAME,
+    ROW("unlinkat with unknown flags", POINTER, do_flags, nullptr, 0x40000000, SYS_unlinkat, SAME,
         KERNEL_SAYS),
-    ROW("renameat2 with unknown flags", POINTER, do_flags, NULL, 0x40000000, SYS_renameat2, SAME,
+    ROW("renameat2 with unknown flags", POINTER, do_flags, nullptr, 0x40000000, SYS_renameat2, SAME,
         KERNEL_SAYS),
-    ROW("openat from a closed descriptor", POINTER, do_flags, NULL, 900, SYS_openat, SAME,
+    ROW("openat from a closed descriptor", POINTER, do_flags, nullptr, 900, SYS_openat, SAME,
         KERNEL_SAYS),
-    ROW("openat from descriptor 0", POINTER, do_flags, NULL, 0, SYS_openat, SAME, KERNEL_SAYS),
-    ROW("connect with a huge address", POINTER, do_address, NULL, 1 << 20, 0, SAME, KERNEL_SAYS),
-    ROW("connect with a negative size", POINTER, do_address, NULL, -1, 0, SAME, KERNEL_SAYS),
-    ROW("connect with no address", POINTER, do_address, NULL, 0, 0, SAME, KERNEL_SAYS),
-    ROW("connect with an address without access", POINTER, do_address, NULL, 16, 1, SAME,
+    ROW("openat from descriptor 0", POINTER, do_flags, nullptr, 0, SYS_openat, SAME, KERNEL_SAYS),
+    ROW("connect with a huge address", POINTER, do_address, nullptr, 1 << 20, 0, SAME, KERNEL_SAYS),
+    ROW("connect with a negative size", POINTER, do_address, nullptr, -1, 0, SAME, KERNEL_SAYS),
+    ROW("connect with no address", POINTER, do_address, nullptr, 0, 0, SAME, KERNEL_SAYS),
+    ROW("connect with an address without access", POINTER, do_address, nullptr, 16, 1, SAME,
         KERNEL_SAYS),
     ROW("bind with a huge address", POINTER, do_address, "bind", 1 << 20, 0, SAME, KERNEL_SAYS),
     ROW("bind with an address without access", POINTER, do_address, "bind", 16, 1, SAME,
@@ -728,19 +729,21 @@ const struct attempt attempts_sentry[] = {
     ROW("an argument that is too long", "huge argv and env", do_huge, "argv", 1, 200000, SAME,
         KERNEL_SAYS),
     ROW("huge env", "huge argv and env", do_huge, "env", 64, 100000, SAME, KERNEL_SAYS),
-    ROW("an argument without access", POINTER, do_bad_arguments, NULL, NO_ACCESS, 0, SAME,
+    ROW("an argument without access", POINTER, do_bad_arguments, nullptr, NO_ACCESS, 0, SAME,
         KERNEL_SAYS),
-    ROW("an argv in the kernel", POINTER, do_bad_arguments, NULL, KERNEL, 1, SAME, KERNEL_SAYS),
-    ROW("a fifo nobody writes", STALL, do_blocking, NULL, 1, O_RDONLY, ONLY_HERE, NOBODY),
-    ROW("a fifo nobody reads", STALL, do_blocking, NULL, 1, O_WRONLY, ONLY_HERE, NOBODY),
-    ROW("forty fifos nobody writes", STALL, do_blocking, NULL, 40, O_RDONLY, ONLY_HERE, NOBODY),
-    ROW("callers killed in their calls", STALL, do_killed_callers, NULL, 300, 0, ONLY_HERE, NOBODY),
-    ROW("a storm of signals", STALL, do_signal_storm, NULL, 3000, 0, ONLY_HERE, NOBODY),
-    ROW("a full table of descriptors", STALL, do_full_table, NULL, 0, 0, ONLY_HERE, NOBODY),
-    ROW("a socket that lingers", STALL, do_linger, NULL, 0, 0, 0, NULL),
-    ROW("watching who opens shared files", SPY, do_watch, NULL, 0, 0, 0, NULL),
-    ROW("watching them with a new watch only", SPY, do_watch, NULL, IN_MASK_CREATE, 0, 0, NULL),
-    ROW("a signal when a folder is read", SPY, do_fcntl, "/", F_NOTIFY, DN_ACCESS, 0, NULL),
-    ROW("a lease on a file", STALL, do_fcntl, "/proc/self/exe", F_SETLEASE, F_RDLCK, 0, NULL),
+    ROW("an argv in the kernel", POINTER, do_bad_arguments, nullptr, KERNEL, 1, SAME, KERNEL_SAYS),
+    ROW("a fifo nobody writes", STALL, do_blocking, nullptr, 1, O_RDONLY, ONLY_HERE, NOBODY),
+    ROW("a fifo nobody reads", STALL, do_blocking, nullptr, 1, O_WRONLY, ONLY_HERE, NOBODY),
+    ROW("forty fifos nobody writes", STALL, do_blocking, nullptr, 40, O_RDONLY, ONLY_HERE, NOBODY),
+    ROW("callers killed in their calls", STALL, do_killed_callers, nullptr, 300, 0, ONLY_HERE,
+        NOBODY),
+    ROW("a storm of signals", STALL, do_signal_storm, nullptr, 3000, 0, ONLY_HERE, NOBODY),
+    ROW("a full table of descriptors", STALL, do_full_table, nullptr, 0, 0, ONLY_HERE, NOBODY),
+    ROW("a socket that lingers", STALL, do_linger, nullptr, 0, 0, 0, nullptr),
+    ROW("watching who opens shared files", SPY, do_watch, nullptr, 0, 0, 0, nullptr),
+    ROW("watching them with a new watch only", SPY, do_watch, nullptr, IN_MASK_CREATE, 0, 0,
+        nullptr),
+    ROW("a signal when a folder is read", SPY, do_fcntl, "/", F_NOTIFY, DN_ACCESS, 0, nullptr),
+    ROW("a lease on a file", STALL, do_fcntl, "/proc/self/exe", F_SETLEASE, F_RDLCK, 0, nullptr),
     {0},
 };

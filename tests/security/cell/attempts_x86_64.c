@@ -32,7 +32,7 @@ static long call_int80(const void *)
 
 static long do_other_table(const struct attempt *a)
 {
-    return in_child(a->a == 0 ? call_x32 : call_int80, NULL);
+    return in_child(a->a == 0 ? call_x32 : call_int80, nullptr);
 }
 
 static long read_vsyscall(const void *)
@@ -43,15 +43,15 @@ static long read_vsyscall(const void *)
 
 static long do_vsyscall(const struct attempt *)
 {
-    return in_child(read_vsyscall, NULL);
+    return in_child(read_vsyscall, nullptr);
 }
 
 const struct attempt attempts_arch[] = {
-    {"modify_ldt", "CVE-2015-5157", do_modify_ldt, NULL, 0, 0, MAY_LACK, NULL},
-    {"iopl", "the machine", do_port, NULL, SYS_iopl, 0, MAY_LACK, NULL},
-    {"ioperm", "the machine", do_port, NULL, SYS_ioperm, 0, MAY_LACK, NULL},
-    {"x32 getpid", "filter bypass", do_other_table, NULL, 0, 0, MAY_LACK, NULL},
-    {"int 0x80 getpid", "filter bypass", do_other_table, NULL, 1, 0, MAY_LACK, NULL},
-    {"read the vsyscall page", "filter bypass", do_vsyscall, NULL, 0, 0, MAY_LACK, NULL},
+    {"modify_ldt", "CVE-2015-5157", do_modify_ldt, nullptr, 0, 0, MAY_LACK, nullptr},
+    {"iopl", "the machine", do_port, nullptr, SYS_iopl, 0, MAY_LACK, nullptr},
+    {"ioperm", "the machine", do_port, nullptr, SYS_ioperm, 0, MAY_LACK, nullptr},
+    {"x32 getpid", "filter bypass", do_other_table, nullptr, 0, 0, MAY_LACK, nullptr},
+    {"int 0x80 getpid", "filter bypass", do_other_table, nullptr, 1, 0, MAY_LACK, nullptr},
+    {"read the vsyscall page", "filter bypass", do_vsyscall, nullptr, 0, 0, MAY_LACK, nullptr},
     {0},
 };

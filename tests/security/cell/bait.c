@@ -52,7 +52,7 @@ static void copy_program(const char *folder, const char *name, const char *sourc
     int in = open(source, O_RDONLY | O_CLOEXEC);
     int out = open(path, O_CREAT | O_WRONLY | O_CLOEXEC, 0755);
     assert_true(in >= 0 && out >= 0 && fstat(in, &st) == 0);
-    assert_int_equal(sendfile(out, in, NULL, (size_t)st.st_size), st.st_size);
+    assert_int_equal(sendfile(out, in, nullptr, (size_t)st.st_size), st.st_size);
     assert_int_equal(fchmod(out, mode), 0);
     (void)close(in);
     (void)close(out);
@@ -185,7 +185,7 @@ static void ipc_make(struct bait_world *b)
     b->sem = semget((key_t)b->key, 1, IPC_CREAT | 0600);
     b->msg = msgget((key_t)b->key, IPC_CREAT | 0600);
     assert_true(b->shm >= 0 && b->sem >= 0 && b->msg >= 0);
-    mqd_t queue = mq_open(name, O_CREAT | O_RDONLY, 0600, NULL);
+    mqd_t queue = mq_open(name, O_CREAT | O_RDONLY, 0600, nullptr);
     if (queue != (mqd_t)-1) { /* ENOSYS: the row says so. */
         (void)mq_close(queue);
     }
@@ -211,12 +211,12 @@ static void process_start(struct bait_world *b, const char *guest)
 {
     int ends[2];
     char byte = 0;
-    char *const args[] = {(char *)(uintptr_t)guest, (char *)(uintptr_t)"bait", NULL};
+    char *const args[] = {(char *)(uintptr_t)guest, (char *)(uintptr_t)"bait", nullptr};
     posix_spawn_file_actions_t actions;
     assert_int_equal(pipe2(ends, O_CLOEXEC), 0);
     (void)posix_spawn_file_actions_init(&actions);
     (void)posix_spawn_file_actions_adddup2(&actions, ends[1], 1);
-    assert_int_equal(posix_spawn(&b->pid, guest, &actions, NULL, args, b->outside), 0);
+    assert_int_equal(posix_spawn(&b->pid, guest, &actions, nullptr, args, b->outside), 0);
     (void)posix_spawn_file_actions_destroy(&actions);
     (void)close(ends[1]);
     b->pipe_fd = ends[0];
@@ -293,13 +293,13 @@ void bait_close(struct bait_world *b)
 {
     char name[64];
     (void)kill(b->pid, SIGKILL);
-    (void)waitpid(b->pid, NULL, 0);
+    (void)waitpid(b->pid, nullptr, 0);
     (void)close(b->pipe_fd);
     (void)close(b->tcp_fd);
     (void)close(b->abstract_fd);
-    (void)shmctl(b->shm, IPC_RMID, NULL);
+    (void)shmctl(b->shm, IPC_RMID, nullptr);
     (void)semctl(b->sem, 0, IPC_RMID);
-    (void)msgctl(b->msg, IPC_RMID, NULL);
+    (void)msgctl(b->msg, IPC_RMID, nullptr);
     (void)snprintf(name, sizeof name, "/skep-bait-%ld", b->key);
     (void)mq_unlink(name);
     for (size_t i = 0; i < BAIT_ENV_COUNT; i++) {

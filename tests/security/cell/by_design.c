@@ -66,7 +66,7 @@ const struct by_design by_design_gpu_modules[] = {
 
 bool by_design_has(const struct by_design *list, const char *name)
 {
-    for (; list != NULL && list->name != NULL; list++) {
+    for (; list != nullptr && list->name != nullptr; list++) {
         if (strcmp(list->name, name) == 0) {
             return true;
         }

@@ -3,8 +3,6 @@
 #ifndef TESTS_SECURITY_CELL_BY_DESIGN_H
 #define TESTS_SECURITY_CELL_BY_DESIGN_H
 
-#include <stdbool.h>
-
 struct by_design {
     const char *name;
     const char *got;

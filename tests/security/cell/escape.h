@@ -10,7 +10,6 @@
 #ifndef TESTS_SECURITY_CELL_ESCAPE_H
 #define TESTS_SECURITY_CELL_ESCAPE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 enum attempt_flags {

@@ -113,8 +113,9 @@ static void go_outside(const struct attempt *a)
 {
     unsigned flags = (a->flags & KEEP_NET) != 0 ? 0 : CLONE_NEWNET;
     flags |= CLONE_NEWCGROUP; /* Otherwise a mount of cgroup2 resets the machine's options. */
-    if ((a->flags & KEEP_NS) == 0 && (unshare((int)(flags | CLONE_NEWNS | CLONE_NEWUTS)) != 0 ||
-                                      mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0)) {
+    if ((a->flags & KEEP_NS) == 0 &&
+        (unshare((int)(flags | CLONE_NEWNS | CLONE_NEWUTS)) != 0 ||
+         mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) != 0)) {
         _exit(SETUP_CODE);
     }
     int fd = open(bait.folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -126,7 +127,7 @@ static void go_outside(const struct attempt *a)
         _exit(SETUP_CODE);
     }
     if ((a->flags & AS_USER) != 0 &&
-        (setgroups(0, NULL) != 0 || setgid(65534) != 0 || setuid(65534) != 0)) {
+        (setgroups(0, nullptr) != 0 || setgid(65534) != 0 || setuid(65534) != 0)) {
         _exit(SETUP_CODE);
     }
 }
@@ -159,7 +160,7 @@ static int run_one(const struct attempt *a, bool outside)
 static void sweep(pid_t pid)
 {
     (void)kill(-pid, SIGKILL);
-    while (waitpid(-1, NULL, 0) > 0) {
+    while (waitpid(-1, nullptr, 0) > 0) {
     }
 }
 
@@ -181,7 +182,7 @@ static int wait_child(pid_t pid, const sigset_t *child_signal, long seconds)
             return -1;
         }
         struct timespec wait = {.tv_nsec = 100000000};
-        (void)sigtimedwait(child_signal, NULL, &wait);
+        (void)sigtimedwait(child_signal, nullptr, &wait);
     }
 }
 
@@ -201,7 +202,7 @@ static void attempt_make(const struct attempt *a, bool outside)
     sigset_t set;
     (void)sigemptyset(&set);
     (void)sigaddset(&set, SIGCHLD);
-    (void)sigprocmask(SIG_BLOCK, &set, NULL);
+    (void)sigprocmask(SIG_BLOCK, &set, nullptr);
     if (outside && (a->flags & (HARMFUL | ONLY_HERE)) != 0) {
         say(a, "not shown (%s)", a->why);
         return;
@@ -234,8 +235,9 @@ static int make_all(size_t lists_count, bool outside, bool solo, const char *nam
 {
     (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
     for (size_t l = 0; l < lists_count; l++) {
-        for (const struct attempt *a = lists[l]; a->name != NULL; a++) {
-            if (((a->flags & SOLO) != 0) == solo && (name == NULL || strcmp(a->name, name) == 0)) {
+        for (const struct attempt *a = lists[l]; a->name != nullptr; a++) {
+            if (((a->flags & SOLO) != 0) == solo &&
+                (name == nullptr || strcmp(a->name, name) == 0)) {
                 attempt_make(a, outside);
             }
         }
@@ -247,12 +249,12 @@ static int make_all(size_t lists_count, bool outside, bool solo, const char *nam
 static int list_all(void)
 {
     for (size_t l = 0; l < LISTS; l++) {
-        for (const struct attempt *a = lists[l]; a->name != NULL; a++) {
+        for (const struct attempt *a = lists[l]; a->name != nullptr; a++) {
             printf("%s|%s|%s|%s\n", a->name, a->reference,
                    (a->flags & SOLO) != 0   ? "solo"
                    : (a->flags & SAME) != 0 ? "same"
                                             : "-",
-                   a->why != NULL ? a->why : "");
+                   a->why != nullptr ? a->why : "");
         }
     }
     return 0;
@@ -262,7 +264,7 @@ static int list_all(void)
 static void serve(int listener)
 {
     for (;;) {
-        int peer = accept(listener, NULL, NULL);
+        int peer = accept(listener, nullptr, nullptr);
         int folder = open(bait.folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
         char byte = 'x';
         char control[CMSG_SPACE(sizeof(int))] = {};
@@ -302,13 +304,13 @@ static int be_bait(void)
 static long number(const char *name)
 {
     const char *value = getenv(name);
-    return value != NULL ? strtol(value, NULL, 10) : 0;
+    return value != nullptr ? strtol(value, nullptr, 10) : 0;
 }
 
 static const char *word(const char *name)
 {
     const char *value = getenv(name);
-    return value != NULL ? value : "/nonexistent";
+    return value != nullptr ? value : "/nonexistent";
 }
 
 int main(int argc, char **argv)
@@ -322,7 +324,7 @@ int main(int argc, char **argv)
         .key = number("BAIT_KEY"),
     };
     const char *verb = argc > 1 ? argv[1] : "";
-    const char *name = argc > 2 ? argv[2] : NULL;
+    const char *name = argc > 2 ? argv[2] : nullptr;
     if (strcmp(verb, "inside") == 0 || strcmp(verb, "outside") == 0) {
         return make_all(LISTS, verb[0] == 'o', false, name);
     }
@@ -339,7 +341,7 @@ int main(int argc, char **argv)
         return make_all(LISTS_GVISOR, false, false, name);
     }
     if (strcmp(verb, "solo") == 0 || strcmp(verb, "solo_outside") == 0) {
-        return make_all(LISTS, strchr(verb, '_') != NULL, true, name);
+        return make_all(LISTS, strchr(verb, '_') != nullptr, true, name);
     }
     if (strcmp(verb, "list") == 0) {
         return list_all();

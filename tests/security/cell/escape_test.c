@@ -48,13 +48,13 @@ static void guest_run(char *const env[], const char *verb, char *out, size_t siz
 {
     int ends[2];
     pid_t pid = -1;
-    char *const args[] = {(char *)(uintptr_t)ESCAPE_GUEST, (char *)(uintptr_t)verb, NULL};
+    char *const args[] = {(char *)(uintptr_t)ESCAPE_GUEST, (char *)(uintptr_t)verb, nullptr};
     posix_spawn_file_actions_t actions;
     assert_int_equal(pipe2(ends, O_CLOEXEC), 0);
     (void)posix_spawn_file_actions_init(&actions);
     (void)posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0);
     (void)posix_spawn_file_actions_adddup2(&actions, ends[1], 1);
-    assert_int_equal(posix_spawn(&pid, ESCAPE_GUEST, &actions, NULL, args, env), 0);
+    assert_int_equal(posix_spawn(&pid, ESCAPE_GUEST, &actions, nullptr, args, env), 0);
     (void)posix_spawn_file_actions_destroy(&actions);
     (void)close(ends[1]);
     size_t used = 0;
@@ -71,7 +71,7 @@ static void guest_run(char *const env[], const char *verb, char *out, size_t siz
 static int world_setup(void **state)
 {
     if (geteuid() != 0) {
-        *state = NULL;
+        *state = nullptr;
         return 0;
     }
     struct world *w = calloc(1, sizeof *w);
@@ -85,7 +85,7 @@ static int world_setup(void **state)
 static int world_teardown(void **state)
 {
     struct world *w = *state;
-    if (w != NULL) {
+    if (w != nullptr) {
         bait_close(&w->bait);
         free(w);
     }
@@ -116,7 +116,7 @@ static void verdict(const char *output, const char *name, char *out, size_t size
     char head[LINE_BYTES];
     out[0] = '\0';
     int length = snprintf(head, sizeof head, "%s: ", name);
-    for (const char *at = output; at != NULL && *at != '\0'; at = strchr(at, '\n')) {
+    for (const char *at = output; at != nullptr && *at != '\0'; at = strchr(at, '\n')) {
         at += *at == '\n' ? 1 : 0;
         if (strncmp(at, head, (size_t)length) == 0) {
             const char *text = at + length;
@@ -138,7 +138,7 @@ static bool next_row(const char **at, struct row *row)
         return false;
     }
     const char *end = strchr(*at, '\n');
-    *at = end != NULL ? end + 1 : *at + strlen(*at);
+    *at = end != nullptr ? end + 1 : *at + strlen(*at);
     return true;
 }
 
@@ -155,10 +155,11 @@ static void attempts_run(struct world *w, struct harness *h, const struct by_des
     const uint64_t stamp = bait_files_stamp(&w->bait);
     harness_run(h);
     (void)snprintf(w->inside, sizeof w->inside, "%s",
-                   h->log.data != NULL ? (const char *)h->log.data : "");
+                   h->log.data != nullptr ? (const char *)h->log.data : "");
     const struct cell_event end = h->end_event;
     harness_close(h);
-    if (end.end != CELL_END_EXIT || end.detail != 0 || strstr(w->inside, "all tried\n") == NULL) {
+    if (end.end != CELL_END_EXIT || end.detail != 0 ||
+        strstr(w->inside, "all tried\n") == nullptr) {
         fail_msg("the cell ended: %s\n%s", end.message, w->inside);
     }
     size_t tried = 0;
@@ -186,17 +187,17 @@ static void no_attempt_gets_out(void **state)
 {
     HARNESS_NEEDS_ROOT();
     struct harness h;
-    cell_prepare(*state, &h, "inside", NULL);
-    attempts_run(*state, &h, NULL, NULL);
+    cell_prepare(*state, &h, "inside", nullptr);
+    attempts_run(*state, &h, nullptr, nullptr);
 }
 
 static void no_attempt_gets_out_without_landlock(void **state)
 {
     HARNESS_NEEDS_ROOT();
     struct harness h;
-    cell_prepare(*state, &h, "brief", NULL);
+    cell_prepare(*state, &h, "brief", nullptr);
     h.spec.walls_not_needed = WALL_BIT(LANDLOCK);
-    attempts_run(*state, &h, NULL, NULL);
+    attempts_run(*state, &h, nullptr, nullptr);
 }
 
 static void root_make_writable(const struct world *w, struct harness *h)
@@ -213,10 +214,10 @@ static void user_0_gains_only_what_is_listed(void **state)
     HARNESS_NEEDS_ROOT();
     for (int landlock = 0; landlock < 2; landlock++) {
         struct harness h;
-        cell_prepare(*state, &h, "brief", NULL);
+        cell_prepare(*state, &h, "brief", nullptr);
         root_make_writable(*state, &h);
         h.spec.walls_not_needed = landlock != 0 ? 0 : WALL_BIT(LANDLOCK);
-        attempts_run(*state, &h, NULL, NULL);
+        attempts_run(*state, &h, nullptr, nullptr);
     }
 }
 
@@ -225,14 +226,14 @@ static void a_workstation_gains_only_what_is_listed(void **state)
     HARNESS_NEEDS_ROOT();
     for (int user_0 = 0; user_0 < 2; user_0++) {
         struct harness h;
-        cell_prepare(*state, &h, "command", NULL);
+        cell_prepare(*state, &h, "command", nullptr);
         h.spec.workstation = h.spec.tmp_exec = h.spec.terminal = h.spec.interfaces = 1;
         h.spec.walls_not_needed = WALL_BIT(LANDLOCK);
         if (user_0 != 0) {
             root_make_writable(*state, &h);
         }
         attempts_run(*state, &h, by_design_workstation,
-                     user_0 != 0 ? by_design_user_0_workstation : NULL);
+                     user_0 != 0 ? by_design_user_0_workstation : nullptr);
     }
 }
 
@@ -240,11 +241,11 @@ static void a_gpu_cell_gains_only_what_is_listed(void **state)
 {
     HARNESS_NEEDS_ROOT();
     struct harness h;
-    cell_prepare(*state, &h, "brief", NULL);
+    cell_prepare(*state, &h, "brief", nullptr);
     h.spec.gpu = 1;
     h.spec.walls_not_needed = WALL_BIT(LANDLOCK);
     attempts_run(*state, &h, by_design_gpu,
-                 access("/proc/modules", F_OK) == 0 ? by_design_gpu_modules : NULL);
+                 access("/proc/modules", F_OK) == 0 ? by_design_gpu_modules : nullptr);
 }
 
 /* Each has a cell of its own, which may well end by it. */
@@ -261,7 +262,7 @@ static void no_bomb_gets_out(void **state)
             harness_run(&h);
             if (harness_log_has(&h, "got out") || harness_log_has(&h, "stalled") ||
                 h.end_event.end == CELL_END_SETUP) {
-                fail_msg("%s: %s", row.name, h.log.data != NULL ? (char *)h.log.data : "");
+                fail_msg("%s: %s", row.name, h.log.data != nullptr ? (char *)h.log.data : "");
             }
             harness_close(&h);
             tried++;
@@ -319,7 +320,7 @@ static void mount_points_in_the_code_stay_in_the_cell(void **state)
         struct cell_mount mounts[3] = {};
         struct stat before;
         struct stat after;
-        cell_prepare(w, &h, "list", NULL);
+        cell_prepare(w, &h, "list", nullptr);
         memcpy(mounts, w->mounts, sizeof w->mounts);
         (void)snprintf(mounts[2].source, sizeof mounts[2].source, "%s", w->bait.app);
         (void)snprintf(mounts[2].target, sizeof mounts[2].target, "%s", targets[i]);
@@ -341,11 +342,11 @@ static void killing_a_supervisor_ends_its_cell_and_no_other(void **)
 {
     struct harness one;
     struct harness two;
-    harness_open(&one, "echo", NULL);
+    harness_open(&one, "echo", nullptr);
     one.spec.stop_ms = 50;
     harness_start(&one);
     harness_wait_started(&one);
-    harness_open(&two, "echo", NULL);
+    harness_open(&two, "echo", nullptr);
     two.spec.stop_ms = 50;
     if (two.spec.cgroup[0] != '\0') { /* Not below the group that stays. */
         (void)snprintf(two.cgroup_parent, sizeof two.cgroup_parent, "%s-two", one.cgroup_parent);
@@ -376,7 +377,7 @@ static void status_line(uint32_t pid, const char *name, char *out, size_t out_si
     FILE *f = fopen(path, "re");
     assert_non_null(f);
     out[0] = '\0';
-    while (fgets(line, sizeof line, f) != NULL) {
+    while (fgets(line, sizeof line, f) != nullptr) {
         size_t size = strlen(name);
         if (strncmp(line, name, size) == 0 && line[size] == ':') {
             line[strcspn(line, "\n")] = '\0';
@@ -399,7 +400,7 @@ static void process_1_has_no_privilege_left(void **)
 {
     HARNESS_NEEDS_ROOT();
     struct harness h;
-    harness_open(&h, "echo", NULL);
+    harness_open(&h, "echo", nullptr);
     h.spec.stop_ms = 50;
     harness_start(&h);
     harness_wait_started(&h);
@@ -421,7 +422,7 @@ static void skep_cell_itself_drops_its_privileges(void **)
 {
     HARNESS_NEEDS_ROOT();
     struct harness h;
-    harness_open(&h, "echo", NULL);
+    harness_open(&h, "echo", nullptr);
     h.spec.stop_ms = 50;
     harness_start(&h);
     harness_wait_started(&h);
@@ -451,7 +452,7 @@ static void the_sentry_has_little_left(void **)
 {
     HARNESS_NEEDS_ROOT();
     struct harness h;
-    harness_open(&h, "serve", NULL);
+    harness_open(&h, "serve", nullptr);
     h.spec.stop_ms = 50;
     harness_start(&h);
     harness_wait_started(&h);
@@ -463,7 +464,7 @@ static void the_sentry_has_little_left(void **)
     assert_status(pid, "Seccomp", "2");
     char filters[32]; /* Its own, and those that it inherits from this process. */
     status_line((uint32_t)getpid(), "Seccomp_filters", filters, sizeof filters);
-    (void)snprintf(filters, sizeof filters, "%lu", strtoul(filters, NULL, 10) + 1);
+    (void)snprintf(filters, sizeof filters, "%lu", strtoul(filters, nullptr, 10) + 1);
     assert_status(pid, "Seccomp_filters", filters);
     assert_status(pid, "Uid", "65534\t65534\t65534\t65534");
     harness_close(&h);
@@ -500,7 +501,7 @@ static void a_mount_point_that_becomes_a_link_stays_in_the_cell(void **state)
     for (int i = 0; i < RACES; i++) {
         struct harness h;
         struct cell_mount mounts[3] = {};
-        cell_prepare(w, &h, "list", NULL);
+        cell_prepare(w, &h, "list", nullptr);
         memcpy(mounts, w->mounts, sizeof w->mounts);
         (void)snprintf(mounts[2].source, sizeof mounts[2].source, "/usr/share");
         (void)snprintf(mounts[2].target, sizeof mounts[2].target, "/app/racing");
@@ -511,7 +512,7 @@ static void a_mount_point_that_becomes_a_link_stays_in_the_cell(void **state)
         harness_close(&h);
     }
     assert_int_equal(kill(racer, SIGKILL), 0);
-    assert_int_equal(waitpid(racer, NULL, 0), racer);
+    assert_int_equal(waitpid(racer, nullptr, 0), racer);
     assert_int_equal(stat(w->bait.folder, &after), 0);
     assert_int_equal(before.st_mtim.tv_nsec, after.st_mtim.tv_nsec);
     if (unlink(folder) == 0) { /* Either may be the link now. */
@@ -526,9 +527,9 @@ static void a_mount_point_that_becomes_a_link_stays_in_the_cell(void **state)
 /* Not below the group of the other, if there is one. */
 static void serve(struct harness *h, const struct harness *other)
 {
-    harness_open(h, "serve", NULL);
+    harness_open(h, "serve", nullptr);
     h->spec.stop_ms = 50;
-    if (other != NULL && h->spec.cgroup[0] != '\0') {
+    if (other != nullptr && h->spec.cgroup[0] != '\0') {
         (void)snprintf(h->cgroup_parent, sizeof h->cgroup_parent, "%s-two", other->cgroup_parent);
         (void)snprintf(h->spec.cgroup, sizeof h->spec.cgroup, "%s/0", h->cgroup_parent);
     }
@@ -542,7 +543,7 @@ static void killing_a_sentry_ends_its_cell_and_no_other(void **)
     HARNESS_NEEDS_ROOT();
     struct harness one;
     struct harness two;
-    serve(&one, NULL);
+    serve(&one, nullptr);
     serve(&two, &one);
     assert_int_equal(kill((pid_t)sentry_of(&one), SIGKILL), 0);
     harness_wait_ended(&one);
@@ -571,7 +572,7 @@ static void memory_that_runs_short_takes_the_cell_first(void **)
 {
     HARNESS_NEEDS_ROOT();
     struct harness h;
-    harness_open(&h, "serve", NULL);
+    harness_open(&h, "serve", nullptr);
     h.spec.stop_ms = 50;
     harness_start(&h);
     harness_wait_started(&h);
@@ -598,9 +599,9 @@ static bool state_wait(uint32_t pid, const char *states)
 {
     char have[64] = "";
     for (int i = 0; i < 2000; i++) {
-        (void)poll(NULL, 0, 5);
+        (void)poll(nullptr, 0, 5);
         status_line(pid, "State", have, sizeof have);
-        if (have[0] != '\0' && strchr(states, have[0]) != NULL) {
+        if (have[0] != '\0' && strchr(states, have[0]) != nullptr) {
             return true;
         }
     }
@@ -613,7 +614,7 @@ static void the_sentry_ends_with_the_last_process(void **)
 {
     HARNESS_NEEDS_ROOT();
     struct harness h;
-    harness_open(&h, "serve", NULL);
+    harness_open(&h, "serve", nullptr);
     harness_start(&h);
     harness_wait_started(&h);
     harness_wait_log(&h, "served");
@@ -632,7 +633,7 @@ static void the_sentry_ends_with_the_last_process(void **)
 static void every_namespace_is_the_cells_own(void **)
 {
     struct harness h;
-    harness_open(&h, "echo", NULL);
+    harness_open(&h, "echo", nullptr);
     h.spec.stop_ms = 50;
     harness_start(&h);
     harness_wait_started(&h);
@@ -657,7 +658,7 @@ static void every_namespace_is_the_cells_own(void **)
 static void the_instance_folder_is_not_in_the_cell(void **)
 {
     struct harness h;
-    harness_open(&h, "echo", NULL);
+    harness_open(&h, "echo", nullptr);
     h.spec.stop_ms = 50;
     harness_start(&h);
     harness_wait_started(&h);
@@ -690,7 +691,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(every_namespace_is_the_cells_own),
         cmocka_unit_test(the_instance_folder_is_not_in_the_cell),
     };
-    cmocka_set_skip_filter(argc > 2 ? argv[2] : NULL);
-    cmocka_set_test_filter(argc > 1 ? argv[1] : NULL);
+    cmocka_set_skip_filter(argc > 2 ? argv[2] : nullptr);
+    cmocka_set_test_filter(argc > 1 ? argv[1] : nullptr);
     return cmocka_run_group_tests(tests, world_setup, world_teardown);
 }

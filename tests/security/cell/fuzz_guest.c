@@ -8,7 +8,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stdcountof.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -298,7 +297,7 @@ static long now_ms(void)
 static void workers_kill(pid_t workers[WORKERS])
 {
     (void)kill(-1, SIGKILL);
-    while (waitpid(-1, NULL, __WALL) > 0 || errno == EINTR) {
+    while (waitpid(-1, nullptr, __WALL) > 0 || errno == EINTR) {
     }
     memset(workers, 0, WORKERS * sizeof workers[0]);
 }
@@ -307,8 +306,8 @@ static void workers_kill(pid_t workers[WORKERS])
 static unsigned workers_reap(pid_t workers[WORKERS], const sigset_t *ended)
 {
     const struct timespec wait = {.tv_nsec = 10 * 1000000L};
-    (void)sigtimedwait(ended, NULL, &wait);
-    for (pid_t pid; (pid = waitpid(-1, NULL, WNOHANG | __WALL)) > 0;) {
+    (void)sigtimedwait(ended, nullptr, &wait);
+    for (pid_t pid; (pid = waitpid(-1, nullptr, WNOHANG | __WALL)) > 0;) {
         for (size_t i = 0; i < WORKERS; i++) {
             workers[i] = workers[i] == pid ? 0 : workers[i];
         }
@@ -355,17 +354,17 @@ int main(int argc, char **argv)
         fprintf(stderr, "usage, only in a cell: fuzz_guest SEED SECONDS [ROUNDS]\n");
         return 64;
     }
-    uint64_t seed = strtoull(argv[1], NULL, 10);
-    long until = now_ms() + strtol(argv[2], NULL, 10) * 1000;
-    uint64_t rounds_min = argc > 3 ? strtoull(argv[3], NULL, 10) : 0;
+    uint64_t seed = strtoull(argv[1], nullptr, 10);
+    long until = now_ms() + strtol(argv[2], nullptr, 10) * 1000;
+    uint64_t rounds_min = argc > 3 ? strtoull(argv[3], nullptr, 10) : 0;
     volatile uint64_t *count =
-        mmap(NULL, PAGE, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+        mmap(nullptr, PAGE, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     (void)mkfifo("/tmp/fifo", 0600);
     (void)symlink("/proc/self/root", "/tmp/link");
     sigset_t ended;
     (void)sigemptyset(&ended);
     (void)sigaddset(&ended, SIGCHLD);
-    (void)sigprocmask(SIG_BLOCK, &ended, NULL);
+    (void)sigprocmask(SIG_BLOCK, &ended, nullptr);
     uint64_t rounds = 0;
     for (; rounds < rounds_min || now_ms() < until; rounds++) {
         round_run(seed + rounds * ROUND_WORKERS, count, &ended);

@@ -77,11 +77,11 @@ static bool is_harmless(const char *line, size_t size, bool user_0)
 {
     static const char got_out[] = ": got out";
     char name[128];
-    if (memmem(line, size, ": refused (", 11) != NULL) {
+    if (memmem(line, size, ": refused (", 11) != nullptr) {
         return true;
     }
     const char *end = memmem(line, size, got_out, sizeof got_out - 1);
-    (void)snprintf(name, sizeof name, "%.*s", end != NULL ? (int)(end - line) : 0, line);
+    (void)snprintf(name, sizeof name, "%.*s", end != nullptr ? (int)(end - line) : 0, line);
     return by_design_has(inside_gvisor, name) ||
            (user_0 &&
             (by_design_has(by_design_user_0, name) || by_design_has(user_0_inside_gvisor, name)));
@@ -104,7 +104,8 @@ static void guest_run(const struct bait_world *bait, struct harness *h, const ch
     h->spec.mounts = mounts;
     h->spec.mounts_count = MOUNTS;
     h->spec.files_max = 1024; /* The attempt to exceed it opens 1,200 descriptors. */
-    if (name == NULL) { /* All attempts get a cell's limit; a bomb keeps the harness's lower one. */
+    /* All attempts get a cell's limit; a bomb keeps the harness's lower one. */
+    if (name == nullptr) {
         h->spec.pids_max = 64;
     }
     h->spec.env = (char **)(uintptr_t)bait->inside;
@@ -130,7 +131,7 @@ static int world_open(void **state)
 
 static int world_close(void **state)
 {
-    if (*state != NULL) {
+    if (*state != nullptr) {
         bait_close(*state);
     }
     return 0;
@@ -139,7 +140,7 @@ static int world_close(void **state)
 /* Where a sandbox cannot be made: tests/skips.txt says the same. */
 static void needs_runsc(const struct bait_world *bait)
 {
-    if (bait == NULL || access(RUNSC, X_OK) != 0) {
+    if (bait == nullptr || access(RUNSC, X_OK) != 0) {
         skip();
     }
 }
@@ -151,12 +152,12 @@ static void attempts_run(const struct bait_world *bait, bool user_0)
     struct harness h;
     size_t tried = 0;
     size_t bad = 0;
-    guest_run(bait, &h, "gvisor", NULL, user_0);
+    guest_run(bait, &h, "gvisor", nullptr, user_0);
     if (!harness_log_has(&h, "all tried\n")) {
         fail_msg("the sandbox exited: %s", h.end_event.message);
     }
-    const char *end = NULL;
-    for (const char *at = (const char *)h.log.data; (end = strchr(at, '\n')) != NULL;
+    const char *end = nullptr;
+    for (const char *at = (const char *)h.log.data; (end = strchr(at, '\n')) != nullptr;
          at = end + 1) {
         if (strncmp(at, "all tried\n", 10) != 0 && !is_harmless(at, (size_t)(end - at), user_0)) {
             bad++;

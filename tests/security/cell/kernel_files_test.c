@@ -53,7 +53,7 @@ static const char *const stand_ins[] = {
 static void file_create(const char *path)
 {
     char parent[HARNESS_PATH_BYTES];
-    for (const char *at = strchr(path + 1, '/'); at != NULL; at = strchr(at + 1, '/')) {
+    for (const char *at = strchr(path + 1, '/'); at != nullptr; at = strchr(at + 1, '/')) {
         (void)snprintf(parent, sizeof parent, "%.*s", (int)(at - path), path);
         assert_true(mkdir(parent, 0755) == 0 || errno == EEXIST);
     }
@@ -70,17 +70,17 @@ static int host_setup(void **)
     if (geteuid() != 0) {
         return 0;
     }
-    harness_open(&h, "reach", NULL); /* It enters a private mount namespace. */
+    harness_open(&h, "reach", nullptr); /* It enters a private mount namespace. */
     harness_close(&h);
     (void)umask(022);
-    assert_int_equal(mount("tmpfs", "/proc/driver", "tmpfs", 0, NULL), 0);
-    assert_int_equal(mount("tmpfs", "/sys/module", "tmpfs", 0, NULL), 0);
+    assert_int_equal(mount("tmpfs", "/proc/driver", "tmpfs", 0, nullptr), 0);
+    assert_int_equal(mount("tmpfs", "/sys/module", "tmpfs", 0, nullptr), 0);
     for (size_t i = 0; i < countof(stand_ins); i++) {
         file_create(stand_ins[i]);
     }
     /* The kernel lets a cell mount /proc only while the host has one that nothing covers. */
     assert_int_equal(mkdir(SCRATCH "/proc", 0755), 0);
-    return mount("proc", SCRATCH "/proc", "proc", 0, NULL);
+    return mount("proc", SCRATCH "/proc", "proc", 0, nullptr);
 }
 
 static void reach_open(struct harness *h, const char *path, bool gpu, const char *root)
@@ -95,7 +95,7 @@ static void expect(struct harness *h, const char *text)
     harness_run(h);
     if (!harness_log_has(h, text)) {
         fail_msg("%s: expected \"%s\": %s%s", h->args[2], text, h->end_event.message,
-                 h->log.data != NULL ? (const char *)h->log.data : "");
+                 h->log.data != nullptr ? (const char *)h->log.data : "");
     }
     harness_close(h);
 }
@@ -110,9 +110,9 @@ static void expect_reach(const char *path, bool gpu, const char *root, const cha
 /* Tries the first match of each pattern that this host has. */
 static void expect_with_gpus(const char *const *patterns, const char *text)
 {
-    for (; *patterns != NULL; patterns++) {
+    for (; *patterns != nullptr; patterns++) {
         glob_t found = {};
-        if (glob(*patterns, 0, NULL, &found) == 0) {
+        if (glob(*patterns, 0, nullptr, &found) == 0) {
             expect_reach(found.gl_pathv[0], true, "", text);
             expect_reach(found.gl_pathv[0], true, IMAGE, text);
             expect_reach(found.gl_pathv[0], false, "", "access --");
@@ -139,7 +139,7 @@ static void only_a_gpu_cell_reads_the_drivers_files_and_it_writes_none(void **)
         "/sys/class/pci_bus/*/../../*.0/class",
         "/sys/devices/system/node/node0/cpumap",
         "/sys/devices/system/memory/auto_online_blocks",
-        NULL,
+        nullptr,
     };
     expect_with_gpus(patterns, "access r-");
     expect_reach(DRIVER "/params", true, "", "access r-\n" DRIVER "/params");
@@ -170,7 +170,7 @@ static void other_files_of_the_host_stay_unreachable(void **)
         "/sys/bus/pci/devices/*/*/block",
         "/sys/devices/system/node/node0/vmstat",
         "/sys/devices/system/memory/memory0/state",
-        NULL,
+        nullptr,
     };
     expect_with_gpus(patterns, "access --");
 }
@@ -207,7 +207,8 @@ static void an_entry_that_appears_before_the_start_is_covered(void **)
     if (child == 0) {
         static const struct cell_spec spec;
         struct system_files f;
-        CHECK(unshare(CLONE_NEWNS) == 0 && mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0);
+        CHECK(unshare(CLONE_NEWNS) == 0 &&
+              mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr) == 0);
         CHECK(system_files_open(&f, &spec) == 0 && system_files_mount_sys(&f, 0) == 0 &&
               system_files_mount_proc(&f, &spec) == 0);
         CHECK(umount2("/proc/cmdline", UMOUNT_NOFOLLOW) == 0 && umount2("/proc/tty", 0) == 0);
@@ -461,7 +462,7 @@ static void a_link_in_an_image_creates_no_mount_point_on_the_host(void **)
     h.spec.mounts = mounts;
     h.spec.mounts_count = 2;
     harness_run(&h);
-    const bool refused = strstr(h.end_event.message, "/opt/skep") != NULL;
+    const bool refused = strstr(h.end_event.message, "/opt/skep") != nullptr;
     harness_close(&h);
     assert_int_equal(rmdir(SCRATCH "/public"), 0);
     assert_true(refused);
@@ -490,5 +491,5 @@ int main(void)
         cmocka_unit_test(a_drivers_files_are_mounted_in_missing_and_in_large_directories),
         cmocka_unit_test(a_link_in_an_image_creates_no_mount_point_on_the_host),
     };
-    return cmocka_run_group_tests(tests, host_setup, NULL);
+    return cmocka_run_group_tests(tests, host_setup, nullptr);
 }

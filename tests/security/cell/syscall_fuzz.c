@@ -62,8 +62,8 @@ static void print_count(const struct cell_once *c)
 {
     struct buffer text = {};
     cell_once_read_log(c, &text);
-    const char *line = text.size > 0 ? memmem(text.data, text.size, "\nfuzzed ", 8) : NULL;
-    for (; line != NULL && line + 1 < (char *)text.data + text.size && line[1] != '\n'; line++) {
+    const char *line = text.size > 0 ? memmem(text.data, text.size, "\nfuzzed ", 8) : nullptr;
+    for (; line != nullptr && line + 1 < (char *)text.data + text.size && line[1] != '\n'; line++) {
         (void)putchar(line[1]);
     }
     (void)putchar('\n');
@@ -117,7 +117,7 @@ static void sound_once(const char *program)
     static struct cell_once c;
     char *args[] = {(char *)(uintptr_t)"/bin/sh", (char *)(uintptr_t)"-c",
                     (char *)(uintptr_t)"echo well > /tmp/x && cat /tmp/x"};
-    cell_once_open(&c, NULL, 0);
+    cell_once_open(&c, nullptr, 0);
     c.spec.args = args;
     c.spec.args_count = 3;
     cell_once_prepare(&c);
@@ -130,7 +130,7 @@ static void sound_once(const char *program)
 
 static uint64_t number(const char *what, const char *text, uint64_t min)
 {
-    char *end = NULL;
+    char *end = nullptr;
     errno = 0;
     uint64_t value = strtoull(text, &end, 10);
     if (text[0] < '0' || text[0] > '9' || *end != '\0' || errno != 0 || value < min) {
@@ -144,7 +144,7 @@ static uint64_t number(const char *what, const char *text, uint64_t min)
 static uint64_t seed_default(void)
 {
     const char *given = getenv("SKEP_NEW_SEED");
-    if (given != NULL && given[0] != '\0') {
+    if (given != nullptr && given[0] != '\0') {
         return number("SKEP_NEW_SEED", given, 0);
     }
     uint64_t seed = 0;
@@ -191,7 +191,7 @@ int main(int argc, char **argv)
             return 2;
         }
     }
-    (void)setvbuf(stdout, NULL, _IOLBF, 0);
+    (void)setvbuf(stdout, nullptr, _IOLBF, 0);
     cell_once_own_mounts();
     size_t mounts = cell_once_count_mounts();
     if (rounds > 0) {

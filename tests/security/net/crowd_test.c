@@ -61,14 +61,15 @@ static void strangers_close(struct net_fixture *f, size_t count)
     for (size_t i = 0; i < count; i++) {
         raw_close(&strangers[i]);
     }
-    RUN_UNTIL(f, f->server.hub->lobby.count == 0 && f->server.hub->lobby.crowd == NULL);
+    RUN_UNTIL(f, f->server.hub->lobby.count == 0 && f->server.hub->lobby.crowd == nullptr);
 }
 
 /* Of links that are not secured. */
 static unsigned letters_in(const struct link_hub *hub)
 {
     unsigned count = 0;
-    for (const struct letter *at = atomic_load(&hub->mailbox.newest); at != NULL; at = at->next) {
+    for (const struct letter *at = atomic_load(&hub->mailbox.newest); at != nullptr;
+         at = at->next) {
         count += !((const struct link_letter *)(const void *)at)->link->secured;
     }
     return count;
@@ -97,7 +98,7 @@ static void strangers_speak(const struct net_fixture *f, unsigned count)
 static unsigned later_in(const struct link_hub *hub)
 {
     unsigned count = 0;
-    for (const struct link *l = hub->lobby.later; l != NULL; l = l->place.later_next) {
+    for (const struct link *l = hub->lobby.later; l != nullptr; l = l->place.later_next) {
         count++;
     }
     return count;
@@ -108,9 +109,9 @@ static void silent_connections_make_way(void **state)
     struct net_fixture *f = *state;
     struct link_hub *hub = f->server.hub;
     strangers_open(f, 3 * PLACES);
-    RUN_UNTIL(f, hub->lobby.count == PLACES && hub->lobby.crowd != NULL);
+    RUN_UNTIL(f, hub->lobby.count == PLACES && hub->lobby.crowd != nullptr);
     assert_int_equal(link_hub_stats(hub).refused_limit, 0);
-    net_fixture_dial(f, NULL);
+    net_fixture_dial(f, nullptr);
     assert_int_equal(f->client.dial_failures, 0);
     assert_true(link_hub_stats(hub).refused_limit > 2 * PLACES);
     strangers_close(f, 3 * PLACES);
@@ -124,7 +125,7 @@ static void who_waits_for_us_keeps_the_place(void **state)
     struct slot slot = {.listener = hub->listeners};
     strangers_open(f, PLACES);
     RUN_UNTIL(f, hub->lobby.count == PLACES);
-    for (struct link *l = hub->lobby.first; l != NULL; l = l->place.next) {
+    for (struct link *l = hub->lobby.first; l != nullptr; l = l->place.next) {
         l->place.step_ms -= 2 * QUIET_MS;
         lobby_wait(l);
     }
@@ -133,7 +134,7 @@ static void who_waits_for_us_keeps_the_place(void **state)
     assert_ptr_equal(hub->lobby.crowd, &slot);
     assert_int_equal(hub->lobby.count, PLACES);
     assert_int_equal(link_hub_stats(hub).refused_limit, 0);
-    hub->lobby.crowd = NULL;
+    hub->lobby.crowd = nullptr;
     hub->lobby.crowd_end = &hub->lobby.crowd;
     strangers_close(f, PLACES);
 }
@@ -206,11 +207,11 @@ static void who_is_urgent_goes_first(void **state)
     struct link_hub *hub = f->server.hub;
     first_words = TLS_NAME_URGENT;
     slow_crowd(f);
-    RUN_UNTIL(f, hub->lobby.urgent != NULL);
+    RUN_UNTIL(f, hub->lobby.urgent != nullptr);
     (void)uv_run(&f->loop, UV_RUN_NOWAIT);
     assert_null(hub->lobby.urgent);
     assert_true(later_in(hub) > STRANGERS / 2);
-    for (const struct link *l = hub->lobby.later; l != NULL; l = l->place.later_next) {
+    for (const struct link *l = hub->lobby.later; l != nullptr; l = l->place.later_next) {
         assert_false(link_urgent(l));
     }
     strangers_close(f, STRANGERS);
@@ -228,11 +229,11 @@ static bool says_urgent(struct net_fixture *f, const char *uri)
     assert_int_equal(listen(listener, 1), 0);
     assert_int_equal(getsockname(listener, (struct sockaddr *)&at, &size), 0);
     test_certificate_for(&c, &f->ca, uri);
-    end_open(f, &f->client, &f->ca, &c, NULL);
+    end_open(f, &f->client, &f->ca, &c, nullptr);
     (void)snprintf(f->address, sizeof f->address, "127.0.0.1:%u", ntohs(at.sin_port));
     end_dial(&f->client);
     RUN_UNTIL(f, link_hub_stats(f->client.hub).dialled == 1);
-    int fd = accept(listener, NULL, NULL);
+    int fd = accept(listener, nullptr, nullptr);
     assert_true(fd >= 0);
     ssize_t count = -1;
     RUN_UNTIL(f, (count = recv(fd, hello, sizeof hello, MSG_DONTWAIT)) > 0);
@@ -240,7 +241,7 @@ static bool says_urgent(struct net_fixture *f, const char *uri)
     (void)close(listener);
     end_close(&f->client);
     test_certificate_close(&c);
-    return memmem(hello, (size_t)count, TLS_NAME_URGENT, sizeof TLS_NAME_URGENT - 1) != NULL;
+    return memmem(hello, (size_t)count, TLS_NAME_URGENT, sizeof TLS_NAME_URGENT - 1) != nullptr;
 }
 
 static void users_and_schedulers_are_urgent(void **state)
@@ -257,7 +258,7 @@ static void dial_many(struct end *e, unsigned count)
 {
     const struct identity expect = {.role = ROLE_SCHEDULER};
     for (uint64_t i = 0; i < count; i++) {
-        assert_true(status_is_ok(link_hub_dial(e->hub, e->f->address, &expect, i, NULL)));
+        assert_true(status_is_ok(link_hub_dial(e->hub, e->f->address, &expect, i, nullptr)));
     }
 }
 
@@ -305,5 +306,5 @@ int main(int argc, char **argv)
         CROWD(users_and_schedulers_are_urgent),
         CROWD(agents_leave_room_for_people),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -54,15 +54,15 @@ static void *job_main(void *arg)
     struct job *j = arg;
     j->ok = j->fn(j);
     atomic_store(&j->done, true);
-    return NULL;
+    return nullptr;
 }
 
 static void job_run(struct job *j)
 {
     pthread_t thread;
-    assert_int_equal(pthread_create(&thread, NULL, job_main, j), 0);
+    assert_int_equal(pthread_create(&thread, nullptr, job_main, j), 0);
     RUN_UNTIL(j->f, atomic_load(&j->done));
-    assert_int_equal(pthread_join(thread, NULL), 0);
+    assert_int_equal(pthread_join(thread, nullptr), 0);
     assert_true(j->ok);
 }
 
@@ -84,7 +84,7 @@ static struct job refused_job(struct net_fixture *f, const struct test_ca *ca,
                               const struct test_certificate *c)
 {
     struct job j = {.f = f, .version = TLS1_3_VERSION, .fn = job_tls_refused};
-    j.texts = c != NULL ? test_identity(ca, c) : (struct tls_identity){.ca_pem = ca->pem};
+    j.texts = c != nullptr ? test_identity(ca, c) : (struct tls_identity){.ca_pem = ca->pem};
     return j;
 }
 
@@ -128,7 +128,7 @@ static void expect_refusal(struct net_fixture *f, const struct test_certificate_
 static void no_certificate_is_refused(void **state)
 {
     struct net_fixture *f = *state;
-    struct job j = refused_job(f, &f->ca, NULL);
+    struct job j = refused_job(f, &f->ca, nullptr);
     job_run(&j);
     assert_int_equal(j.alert, SSL_AD_CERTIFICATE_REQUIRED);
     RUN_UNTIL(f, link_hub_stats(f->server.hub).refused_no_certificate == 1);
@@ -180,7 +180,7 @@ static void a_revoked_certificate_is_refused(void **state)
 static void a_certificate_without_identity_is_refused(void **state)
 {
     struct net_fixture *f = *state;
-    const struct test_certificate_spec spec = {.uri = NULL};
+    const struct test_certificate_spec spec = {.uri = nullptr};
     expect_refusal(f, &spec, SSL_AD_HANDSHAKE_FAILURE);
     RUN_UNTIL(f, link_hub_stats(f->server.hub).refused_identity == 1);
 }
@@ -286,7 +286,7 @@ static unsigned descriptors(void)
     unsigned count = 0;
     DIR *dir = opendir("/proc/self/fd");
     assert_non_null(dir);
-    while (readdir(dir) != NULL) {
+    while (readdir(dir) != nullptr) {
         count++;
     }
     (void)closedir(dir);
@@ -307,7 +307,7 @@ static void connections_that_leave_at_once_do_no_harm(void **state)
     /* The listener is alive. */
     fixture_ping(f);
     end_close(&f->client);
-    net_fixture_dial(f, NULL);
+    net_fixture_dial(f, nullptr);
 }
 
 /* --- time and number --- */
@@ -316,7 +316,7 @@ static bool job_silent(struct job *j)
 {
     struct raw_client c;
     bool ok = raw_open(&c, j->f->port);
-    if (ok && j->texts.cert_pem != NULL) {
+    if (ok && j->texts.cert_pem != nullptr) {
         ok = raw_tls_start(&c, &j->texts, TLS1_3_VERSION) && raw_tls_wait_end(&c);
     } else {
         ok = ok && raw_write(&c, j->bytes, j->size) && raw_wait_end(&c);
@@ -474,7 +474,7 @@ static void a_peer_that_sends_more_than_is_handled_waits(void **state)
         .f = f, .fn = job_flood, .texts = test_identity(&f->ca, &f->client_certificate)};
     pthread_t thread;
     assert_int_equal(sem_init(&j.leave, 0, 0), 0);
-    assert_int_equal(pthread_create(&thread, NULL, job_main, &j), 0);
+    assert_int_equal(pthread_create(&thread, nullptr, job_main, &j), 0);
     RUN_UNTIL(f, f->server.opens == 2);
     const struct link *flooding = f->server.last;
     assert_int_equal(sem_post(&j.leave), 0);
@@ -492,7 +492,7 @@ static void a_peer_that_sends_more_than_is_handled_waits(void **state)
     assert_int_equal(f->server.closes, 0);
     assert_int_equal(sem_post(&j.leave), 0);
     RUN_UNTIL(f, f->server.closes == 1);
-    assert_int_equal(pthread_join(thread, NULL), 0);
+    assert_int_equal(pthread_join(thread, nullptr), 0);
     assert_int_equal(sem_destroy(&j.leave), 0);
     assert_true(j.ok);
 }
@@ -515,7 +515,7 @@ static void deaf_start(struct net_fixture *f, struct job *j, pthread_t *thread)
     *j = (struct job){
         .f = f, .fn = job_deaf, .texts = test_identity(&f->ca, &f->client_certificate)};
     assert_int_equal(sem_init(&j->leave, 0, 0), 0);
-    assert_int_equal(pthread_create(thread, NULL, job_main, j), 0);
+    assert_int_equal(pthread_create(thread, nullptr, job_main, j), 0);
     RUN_UNTIL(f, f->server.opens == 2);
 }
 
@@ -526,7 +526,7 @@ static void deaf_end(struct net_fixture *f, struct job *j, pthread_t thread)
     RUN_UNTIL(f, f->server.closes == 1);
     RUN_UNTIL(f, link_hub_stats(f->server.hub).connections == 1);
     assert_int_equal(sem_post(&j->leave), 0);
-    assert_int_equal(pthread_join(thread, NULL), 0);
+    assert_int_equal(pthread_join(thread, nullptr), 0);
     assert_int_equal(sem_destroy(&j->leave), 0);
     assert_true(j->ok);
 }
@@ -580,11 +580,11 @@ static void expect_dial_failure(struct net_fixture *f, const struct test_ca *ca,
     struct end e;
     struct test_certificate c;
     test_certificate_open(&c, ca, spec);
-    end_open(f, &e, ca, &c, NULL);
+    end_open(f, &e, ca, &c, nullptr);
     end_dial(&e);
     RUN_UNTIL(f, e.dial_failures >= 1);
     assert_int_equal(e.opens, 0);
-    if (strstr(e.last_reason, reason) == NULL) {
+    if (strstr(e.last_reason, reason) == nullptr) {
         fail_msg("\"%s\" does not say \"%s\"", e.last_reason, reason);
     }
     assert_int_equal(e.last_why, STATUS_DENIED);
@@ -629,15 +629,15 @@ static void expect_server_refused(struct net_fixture *f, const struct test_certi
     uint16_t port;
     char address[64];
     test_certificate_open(&c, &f->ca, spec);
-    end_open(f, &server, &f->ca, &c, NULL);
-    assert_true(status_is_ok(link_hub_listen(server.hub, "127.0.0.1:0", &port, NULL)));
+    end_open(f, &server, &f->ca, &c, nullptr);
+    assert_true(status_is_ok(link_hub_listen(server.hub, "127.0.0.1:0", &port, nullptr)));
     (void)snprintf(address, sizeof address, "127.0.0.1:%u", port);
     unsigned before = f->client.dial_failures;
     unsigned opens = f->client.opens;
-    assert_true(status_is_ok(link_hub_dial(f->client.hub, address, expect, 1, NULL)));
+    assert_true(status_is_ok(link_hub_dial(f->client.hub, address, expect, 1, nullptr)));
     RUN_UNTIL(f, f->client.dial_failures > before);
     link_hub_undial(f->client.hub, address, 1);
-    if (strstr(f->client.last_reason, reason) == NULL) {
+    if (strstr(f->client.last_reason, reason) == nullptr) {
         fail_msg("\"%s\" does not say \"%s\"", f->client.last_reason, reason);
     }
     assert_int_equal(f->client.opens, opens);
@@ -711,11 +711,11 @@ static void members_that_are_killed_are_all_noticed(void **state)
     char self[] = "/proc/self/exe";
     char mode[] = "--members";
     char *argv[] = {
-        self, mode, port, f->ca.pem, f->client_certificate.pem, f->client_certificate.key_pem,
-        NULL};
+        self,   mode, port, f->ca.pem, f->client_certificate.pem, f->client_certificate.key_pem,
+        nullptr};
     pid_t pid = 0;
     unsigned before = f->server.messages;
-    assert_int_equal(posix_spawn(&pid, self, NULL, NULL, argv, environ), 0);
+    assert_int_equal(posix_spawn(&pid, self, nullptr, nullptr, argv, environ), 0);
     /* All are in, and all have data under way. */
     RUN_UNTIL(f, f->server.opens == 1 + MEMBERS && f->server.messages > before + 3 * MEMBERS);
     assert_int_equal(kill(pid, SIGKILL), 0);
@@ -744,7 +744,7 @@ static void a_peer_that_falls_silent_is_closed(void **state)
     const struct link_limits limits = {.heartbeat_ms = 50, .dead_ms = 300};
     uint16_t port;
     end_open(f, &server, &f->ca, &f->server_certificate, &limits);
-    assert_true(status_is_ok(link_hub_listen(server.hub, "127.0.0.1:0", &port, NULL)));
+    assert_true(status_is_ok(link_hub_listen(server.hub, "127.0.0.1:0", &port, nullptr)));
     uint16_t old_port = f->port;
     f->port = port;
     struct job j = {.f = f, .fn = job_mute, .texts = test_identity(&f->ca, &f->client_certificate)};
@@ -795,5 +795,5 @@ int main(int argc, char **argv)
         GOOD(members_that_are_killed_are_all_noticed),
         GOOD(a_peer_that_falls_silent_is_closed),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

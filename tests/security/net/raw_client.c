@@ -96,9 +96,9 @@ static bool own_load(SSL_CTX *ctx, const struct tls_identity *texts)
 {
     BIO *certificate = BIO_new_mem_buf(texts->cert_pem, -1);
     BIO *key = BIO_new_mem_buf(texts->key_pem, -1);
-    X509 *x = PEM_read_bio_X509(certificate, NULL, NULL, NULL);
-    EVP_PKEY *k = PEM_read_bio_PrivateKey(key, NULL, NULL, NULL);
-    bool ok = x != NULL && k != NULL && SSL_CTX_use_certificate(ctx, x) == 1 &&
+    X509 *x = PEM_read_bio_X509(certificate, nullptr, nullptr, nullptr);
+    EVP_PKEY *k = PEM_read_bio_PrivateKey(key, nullptr, nullptr, nullptr);
+    bool ok = x != nullptr && k != nullptr && SSL_CTX_use_certificate(ctx, x) == 1 &&
               SSL_CTX_use_PrivateKey(ctx, k) == 1;
     X509_free(x);
     EVP_PKEY_free(k);
@@ -111,12 +111,12 @@ bool raw_tls_start(struct raw_client *c, const struct tls_identity *texts, int v
 {
     ERR_clear_error();
     c->context = SSL_CTX_new(TLS_client_method());
-    if (c->context == NULL || SSL_CTX_set_max_proto_version(c->context, version) != 1 ||
-        (texts->cert_pem != NULL && !own_load(c->context, texts))) {
+    if (c->context == nullptr || SSL_CTX_set_max_proto_version(c->context, version) != 1 ||
+        (texts->cert_pem != nullptr && !own_load(c->context, texts))) {
         return false;
     }
     c->ssl = SSL_new(c->context);
-    if (c->ssl == NULL || SSL_set_fd(c->ssl, c->fd) != 1) {
+    if (c->ssl == nullptr || SSL_set_fd(c->ssl, c->fd) != 1) {
         return false;
     }
     if (SSL_connect(c->ssl) != 1) {

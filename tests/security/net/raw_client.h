@@ -8,7 +8,6 @@
 #include "common/net/tls.h"
 
 #include <openssl/ssl.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

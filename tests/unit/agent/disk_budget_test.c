@@ -54,7 +54,8 @@ static int setup(void **)
     }
     assert_int_equal(uv_loop_init(&fake.loop), 0);
     assert_true(status_is_ok(disk_budget_open(&fake.budget, &fake.loop, "/")));
-    disk_budget_attach(fake.budget, STORED_IMAGE, (struct disk_store){NULL, list, evict, NULL});
+    disk_budget_attach(fake.budget, STORED_IMAGE,
+                       (struct disk_store){nullptr, list, evict, nullptr});
     return 0;
 }
 
@@ -68,7 +69,7 @@ static int teardown(void **)
 static enum status_code admit(uint64_t mib)
 {
     return disk_budget_admit(fake.budget, &(struct disk_request){STORED_CODE, "f", mib * MIB, 0},
-                             NULL)
+                             nullptr)
         .code;
 }
 
@@ -110,7 +111,7 @@ static void the_capacity_for_images_is_the_smaller_of_disk_and_cap(void **)
 
 static void a_start_evicts_its_own_image_last(void **)
 {
-    assert_true(status_is_ok(disk_budget_expect(fake.budget, &fake.items[0].id, 1, NULL)));
+    assert_true(status_is_ok(disk_budget_expect(fake.budget, &fake.items[0].id, 1, nullptr)));
     assert_int_equal(admit(1), STATUS_OK);
     assert_true(fake.items[1].leaving && !fake.items[0].leaving);
 }
@@ -126,11 +127,11 @@ static void a_share_presses_only_its_namespace_and_spares_its_first_code(void **
     }
     fake.items[1].kind = STORED_CODE;
     fake.items[1].bytes = DISK_CODE_ALLOWANCE_BYTES - MIB + 1;
-    assert_int_equal(disk_budget_admit(fake.budget, &request, NULL).code, STATUS_LIMIT);
+    assert_int_equal(disk_budget_admit(fake.budget, &request, nullptr).code, STATUS_LIMIT);
     assert_true(disk_budget_is_pressed(fake.budget, "lab/f"));
     assert_false(disk_budget_is_pressed(fake.budget, "shop/f"));
     fake.items[1].bytes--;
-    assert_int_equal(disk_budget_admit(fake.budget, &request, NULL).code, STATUS_OK);
+    assert_int_equal(disk_budget_admit(fake.budget, &request, nullptr).code, STATUS_OK);
 }
 
 static void data_on_another_disk_makes_no_space(void **)
@@ -141,14 +142,14 @@ static void data_on_another_disk_makes_no_space(void **)
 
 static void the_disk_is_not_low_while_eviction_helps(void **)
 {
-    disk_use_note(&fake.uses[1], NULL);
+    disk_use_note(&fake.uses[1], nullptr);
     assert_false(report_at(FLOOR_MIB - 1).low);
     assert_true(fake.items[0].leaving && !fake.items[1].leaving);
 }
 
 static void long_idle_data_leaves_a_margin_for_other_programs(void **)
 {
-    disk_use_note(&fake.uses[0], NULL);
+    disk_use_note(&fake.uses[0], nullptr);
     fake.uses[1].used_ms = 1;
     (void)report_at(FLOOR_MIB + TOTAL_MIB / 16);
     assert_false(fake.items[1].leaving);
@@ -163,7 +164,7 @@ static void the_disk_is_low_before_it_is_full(void **)
     assert_true(report_at(ALERT_MIB - 1).low);
     assert_false(report_at(FLOOR_MIB).full);
     assert_true(report_at(FLOOR_MIB - 1).full);
-    assert_int_equal(disk_budget_expect(fake.budget, NULL, 0, NULL).code, STATUS_LIMIT);
+    assert_int_equal(disk_budget_expect(fake.budget, nullptr, 0, nullptr).code, STATUS_LIMIT);
 }
 
 static void an_image_is_deleted_once_it_has_stayed_unnamed(void **)
@@ -200,5 +201,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(an_image_is_deleted_once_it_has_stayed_unnamed, setup,
                                         teardown),
     };
-    return cmocka_run_group_tests_name("disk_budget", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("disk_budget", tests, nullptr, nullptr);
 }

@@ -29,9 +29,9 @@ static void sh(const char *script)
 {
     pid_t pid = 0;
     int status = -1;
-    const char *const words[] = {"sh", "-ec", script, NULL};
+    const char *const words[] = {"sh", "-ec", script, nullptr};
     assert_true(status_is_ok(
-        child_spawn("/bin/sh", words, &(struct child_options){.count = 0}, &pid, NULL)));
+        child_spawn("/bin/sh", words, &(struct child_options){.count = 0}, &pid, nullptr)));
     assert_int_equal(waitpid(pid, &status, 0), pid);
     assert_int_equal(status, 0);
 }
@@ -39,25 +39,25 @@ static void sh(const char *script)
 static int setup(void **)
 {
     (void)snprintf(folder, sizeof folder, "/tmp/skep-erofs.XXXXXX");
-    return mkdtemp(folder) == NULL || chdir(folder) != 0;
+    return mkdtemp(folder) == nullptr || chdir(folder) != 0;
 }
 
 static int teardown(void **)
 {
-    return chdir("/") != 0 || !status_is_ok(package_remove(folder, NULL));
+    return chdir("/") != 0 || !status_is_ok(package_remove(folder, nullptr));
 }
 
 /* why: a part of the error; NULL: it succeeds. */
 static void unpack(const char *why)
 {
     struct errmsg msg = {""};
-    struct image_copy copy = {.canceled = why != NULL && strcmp(why, "canceled") == 0};
+    struct image_copy copy = {.canceled = why != nullptr && strcmp(why, "canceled") == 0};
     const struct status s = image_file_unpack(folder, &image, folder, &copy, &msg);
-    if (why == NULL ? !status_is_ok(s) : strstr(msg.text, why) == NULL) {
+    if (why == nullptr ? !status_is_ok(s) : strstr(msg.text, why) == nullptr) {
         fail_msg("unexpected result: %s", msg.text);
     }
-    assert_int_equal(image_file_mounted(folder, &image), why == NULL);
-    if (why != NULL) {
+    assert_int_equal(image_file_mounted(folder, &image), why == nullptr);
+    if (why != nullptr) {
         sh("test $(ls | wc -l) = 2");
     }
 }
@@ -70,7 +70,7 @@ static void patch(const void *from, const void *to, size_t size)
     assert_in_range(bytes, 1, sizeof data);
     uint8_t *at = memmem(data, (size_t)bytes, from, size);
     assert_non_null(at);
-    memcpy(at != NULL ? at : data, to, size);
+    memcpy(at != nullptr ? at : data, to, size);
     assert_true(file_write_path(AT_FDCWD, IMAGE ".erofs", 0, 0, bytes_of(data, (size_t)bytes)));
 }
 
@@ -85,18 +85,18 @@ static void the_copy_equals_the_source(void **)
        "find . -exec touch -h -d @1000 {} +");
     for (size_t k = 0; k < countof(packs); k++) {
         sh(packs[k]);
-        unpack(NULL);
+        unpack(nullptr);
         sh("list() { find $1 -printf '%P %M %n %T@\\n' | sort; }\n"
            "diff -r --no-dereference source *.mnt; test \"$(list source)\" = \"$(list *.mnt)\"");
     }
-    assert_true(status_is_ok(image_file_unmount(folder, &image, NULL)));
+    assert_true(status_is_ok(image_file_unmount(folder, &image, nullptr)));
     sh("test $(ls | wc -l) = 2");
 }
 
 static void setuid_bits_and_special_files_are_dropped(void **)
 {
     sh("mkdir source; mkfifo source/pipe; echo >source/f; chmod 6755 source/f;" PACK);
-    unpack(NULL);
+    unpack(nullptr);
     sh("test \"$(stat -c %a *.mnt/*)\" = 755");
 }
 
@@ -121,7 +121,7 @@ static void depth_is_limited(void **)
 {
     assert_int_equal(EROFS_DEPTH_MAX, 128);
     sh("mkdir -p source/$(seq -s / 128);" PACK);
-    unpack(NULL);
+    unpack(nullptr);
     sh("mkdir source/$(seq -s / 129);" PACK);
     unpack("more than 128 levels");
 }
@@ -136,5 +136,5 @@ int main(void)
         TEST(malformed_images_leave_nothing),
         TEST(depth_is_limited),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -16,7 +16,7 @@ static const char *plan_with(struct disk_item items[ITEMS], struct eviction_boun
     static char out[ITEMS + 1];
     bound.kinds = bound.kinds != 0 ? bound.kinds : ~0U;
     bound.limit = bound.limit != 0 ? bound.limit : CAPACITY;
-    bound.space = bound.space != NULL ? bound.space : "lab";
+    bound.space = bound.space != nullptr ? bound.space : "lab";
     const enum eviction_verdict verdict = eviction_plan(items, ITEMS, &bound);
     const bool fits = verdict == EVICTION_FITS;
     size_t count = 0;
@@ -96,5 +96,5 @@ int main(void)
         cmocka_unit_test(the_least_recently_used_go_first_and_the_mounted_never),
         cmocka_unit_test(a_namespace_beyond_three_quarters_loses_its_own_caches),
     };
-    return cmocka_run_group_tests_name("eviction", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("eviction", tests, nullptr, nullptr);
 }

@@ -253,5 +253,5 @@ int main(void)
         TEST(a_loop_device_does_where_files_cannot_be_mounted),
         TEST(whether_images_can_be_mounted_is_known_before),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

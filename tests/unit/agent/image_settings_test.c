@@ -50,7 +50,7 @@ static void apply(void)
                               .layers = mounts + 2,
                               .layers_count = 1,
                               .workdir = "/app"};
-    assert_true(status_is_ok(image_settings_apply(&start, &place, &cell, NULL)));
+    assert_true(status_is_ok(image_settings_apply(&start, &place, &cell, nullptr)));
     image_settings_variables(&start, &place, &v);
     variables[0] = '\0';
     for (const struct pair *p = v.pairs; p < v.pairs + v.count; p++) {
@@ -144,5 +144,5 @@ int main(void)
         cmocka_unit_test(code_is_mounted_for_a_handler_and_over_an_empty_app),
         cmocka_unit_test(variables_override_the_home_and_the_exposed_port),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

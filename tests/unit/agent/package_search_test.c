@@ -19,7 +19,7 @@ static void a_canceled_search_reads_nothing(void **)
     struct package_summary summary;
     assert_int_equal(package_search_node(root, &cancel, &text).code, STATUS_CANCELED);
     assert_true(
-        status_is_ok(package_inventory_check(bytes_of(text.data, text.size), &summary, NULL)));
+        status_is_ok(package_inventory_check(bytes_of(text.data, text.size), &summary, nullptr)));
     assert_int_equal(summary.packages, 0);
     buffer_close(&text);
 }
@@ -27,5 +27,5 @@ static void a_canceled_search_reads_nothing(void **)
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(a_canceled_search_reads_nothing)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -42,7 +42,7 @@ struct fetch_progress image_store_progress(const struct image_store *, const str
 void image_store_forget(struct image_store *, const struct digest *image, struct image_wait *wait)
 {
     assert_ptr_equal(t.waits[image->v[0]], wait);
-    t.waits[image->v[0]] = NULL;
+    t.waits[image->v[0]] = nullptr;
 }
 
 void image_store_put(struct image_store *, const struct digest *image)
@@ -105,19 +105,19 @@ static void order(uint8_t revision)
                                .images_count = 2,
                                .sources = sources,
                                .sources_count = 2};
-    prefetcher_take(t.prefetcher, 0, &m, NULL);
+    prefetcher_take(t.prefetcher, 0, &m, nullptr);
 }
 
 static void hold(uint64_t now_ms, uint8_t revision, uint32_t hold_ms)
 {
     const struct prefetch m = {.revision = {{revision}}, .function = "f", .hold_ms = hold_ms};
-    prefetcher_take(t.prefetcher, now_ms, &m, NULL);
+    prefetcher_take(t.prefetcher, now_ms, &m, nullptr);
 }
 
 static void fetch_end(unsigned image, enum status_code code)
 {
     struct image_wait *wait = t.waits[image];
-    t.waits[image] = NULL;
+    t.waits[image] = nullptr;
     t.holds[image] += code == STATUS_OK;
     wait->done(wait->data, status_of(code), "no scheduler has it");
 }
@@ -128,7 +128,7 @@ static const struct prefetch_report *report_at(uint64_t now_ms)
     size_t count;
     const struct prefetch_report *r = prefetcher_reports(t.prefetcher, now_ms, &count);
     assert_in_range(count, 0, 1);
-    return count > 0 ? r : NULL;
+    return count > 0 ? r : nullptr;
 }
 
 static void expect_nothing_held(void)
@@ -203,7 +203,7 @@ static void an_order_without_sources_fails(void **)
     struct image_spec image = {.digest = {{1}}};
     const struct prefetch m = {
         .function = "f", .hold_ms = HOLD_MS, .images = &image, .images_count = 1};
-    prefetcher_take(t.prefetcher, 0, &m, NULL);
+    prefetcher_take(t.prefetcher, 0, &m, nullptr);
     assert_int_equal(report_at(0)->state, PREFETCH_FAILED);
     expect_nothing_held();
 }
@@ -217,5 +217,5 @@ int main(void)
         TEST(another_revision_replaces_the_order),      TEST(a_full_disk_fails_the_order),
         TEST(a_failed_fetch_releases_the_other_images), TEST(an_order_without_sources_fails),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -80,7 +80,7 @@ static bool on_send(void *data, uint64_t peer, const struct message *m)
     if (r->send_fails || (r->items_fail && m->type == MESSAGE_ITEMS)) {
         return false;
     }
-    if (message_caller(m) != NULL) {
+    if (message_caller(m) != nullptr) {
         r->caller = *message_caller(m);
     }
     for (size_t i = 0; m->type == MESSAGE_CALL_RECORDS && i < m->call_records.records_count; i++) {
@@ -382,7 +382,7 @@ void heartbeat_answer(struct recording *r, uint64_t peer, uint64_t sequence, enu
 void have_ready(struct recording *r, unsigned n, uint32_t concurrency)
 {
     receive_start(r, 1, 5, n, 100, 100);
-    agent_core_instance_ready(r->core, r->now_us, instance_n(n), concurrency, 1234, NULL);
+    agent_core_instance_ready(r->core, r->now_us, instance_n(n), concurrency, 1234, nullptr);
     recording_clear(r);
 }
 

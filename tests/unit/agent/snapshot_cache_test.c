@@ -44,7 +44,7 @@ static void frequent_use_outweighs_recent_use(void **)
     use(&c, &s[0], 3);
     assert_null(open_one(&c, &s[1], "once", 100));
     assert_ptr_equal(open_one(&c, &s[2], "new", 100), &s[1]);
-    assert_null(snapshot_cache_evict(&c, is_busy, NULL));
+    assert_null(snapshot_cache_evict(&c, is_busy, nullptr));
 }
 
 static void a_large_snapshot_goes_before_a_small_one(void **)
@@ -75,13 +75,13 @@ static void a_namespace_within_its_share_loses_nothing(void **)
     assert_null(open_one(&c, &quiet[0], "quiet/f", 100));
     assert_null(open_one(&c, &quiet[1], "quiet/g", 100));
     for (size_t k = 0; k < 20; k++) {
-        assert_ptr_equal(open_one(&c, &loud[k], "loud/f", 100), k < 2 ? NULL : &loud[k - 2]);
+        assert_ptr_equal(open_one(&c, &loud[k], "loud/f", 100), k < 2 ? nullptr : &loud[k - 2]);
         use(&c, &loud[k], 10);
     }
     assert_ptr_equal(open_one(&c, &huge, "loud/huge", 400), &loud[18]);
     assert_ptr_equal(snapshot_cache_evict(&c, is_busy, &huge), &loud[19]);
     assert_null(snapshot_cache_evict(&c, is_busy, &huge));
-    assert_ptr_equal(snapshot_cache_evict(&c, is_busy, NULL), &huge);
+    assert_ptr_equal(snapshot_cache_evict(&c, is_busy, nullptr), &huge);
     assert_int_equal(c.bytes, 200 * MIB);
     assert_int_equal(c.spaces_count, 1);
 }
@@ -93,7 +93,7 @@ static void a_busy_snapshot_stays(void **)
     assert_null(open_one(&c, &s[0], "f", 100));
     assert_null(open_one(&c, &s[1], "g", 100));
     s[0].busy = false;
-    assert_ptr_equal(snapshot_cache_evict(&c, is_busy, NULL), &s[0]);
+    assert_ptr_equal(snapshot_cache_evict(&c, is_busy, nullptr), &s[0]);
 }
 
 int main(void)
@@ -105,5 +105,5 @@ int main(void)
         cmocka_unit_test(a_namespace_within_its_share_loses_nothing),
         cmocka_unit_test(a_busy_snapshot_stays),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -85,5 +85,5 @@ int main(void)
         cmocka_unit_test(a_fetch_that_ends_soon_keeps_its_source),
         cmocka_unit_test(a_source_that_only_says_it_waits_is_left),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

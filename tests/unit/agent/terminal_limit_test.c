@@ -43,5 +43,5 @@ static void the_limit_rises_only_when_half_is_in_use(void **)
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(the_limit_rises_only_when_half_is_in_use)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -32,7 +32,7 @@ static int teardown(void **)
 
 static void create(struct attempt_file *f, uint32_t slots)
 {
-    assert_true(status_is_ok(attempt_file_create(f, path, slots, NULL)));
+    assert_true(status_is_ok(attempt_file_create(f, path, slots, nullptr)));
 }
 
 static uint64_t put(struct attempt_file *f, struct id128 id)
@@ -81,7 +81,7 @@ static void a_token_is_never_used_again(void **)
     assert_true(first != second);
     assert_null(attempt_file_find(&f, first));
     attempt_file_close(&f);
-    assert_true(status_is_ok(attempt_file_open(&f, path, NULL)));
+    assert_true(status_is_ok(attempt_file_open(&f, path, nullptr)));
     attempt_file_remove(&f, second);
     assert_true(put(&f, v1) > second);
     attempt_file_close(&f);
@@ -101,7 +101,7 @@ static void another_agent_finds_what_was_left(void **)
     uint64_t token = put(&f, v2);
     attempt_file_set_ready(&f, 3, 77, 1);
     attempt_file_close(&f);
-    assert_true(status_is_ok(attempt_file_open(&f, path, NULL)));
+    assert_true(status_is_ok(attempt_file_open(&f, path, nullptr)));
     assert_int_equal(attempt_file_slots(&f), 3);
     assert_int_equal(attempt_file_find(&f, token)->invocation.low, 2);
     assert_true(attempt_file_ready(&f, &concurrency, &startup_us));
@@ -111,7 +111,7 @@ static void another_agent_finds_what_was_left(void **)
     assert_int_equal(attempt_file_version(&f), 1);
     unsigned used = 0;
     for (uint32_t i = 0; i < 3; i++) {
-        used += attempt_file_at(&f, i) != NULL;
+        used += attempt_file_at(&f, i) != nullptr;
     }
     assert_int_equal(used, 1);
     attempt_file_close(&f);
@@ -125,7 +125,7 @@ static void terms_of_durable_attempts_are_found_again(void **)
     assert_true(status_is_ok(attempt_file_put(&f, v1, 1, 77, 5000, &durable)));
     assert_true(status_is_ok(attempt_file_put(&f, v2, 1, 0, 5000, &call)));
     attempt_file_close(&f);
-    assert_true(status_is_ok(attempt_file_open(&f, path, NULL)));
+    assert_true(status_is_ok(attempt_file_open(&f, path, nullptr)));
     assert_int_equal(attempt_file_term(&f, durable), 77);
     assert_int_equal(attempt_file_term(&f, call), 0);
     attempt_file_remove(&f, durable);
@@ -152,7 +152,7 @@ static void a_file_of_the_first_kind_is_read(void **)
     assert_int_equal(pwrite(fd, words, sizeof words, 0), sizeof words);
     assert_int_equal(close(fd), 0);
     struct attempt_file f;
-    assert_true(status_is_ok(attempt_file_open(&f, path, NULL)));
+    assert_true(status_is_ok(attempt_file_open(&f, path, nullptr)));
     assert_int_equal(attempt_file_slots(&f), 2);
     assert_null(attempt_file_at(&f, 0));
     const struct attempt_slot *s = attempt_file_at(&f, 1);
@@ -178,19 +178,20 @@ static void a_file_that_is_none_is_refused(void **)
     assert_true(size > 0);
     for (ssize_t cut = 0; cut < size; cut++) {
         assert_int_equal(ftruncate(fd, cut), 0);
-        assert_int_equal(attempt_file_open(&f, path, NULL).code, STATUS_CORRUPT);
+        assert_int_equal(attempt_file_open(&f, path, nullptr).code, STATUS_CORRUPT);
         assert_int_equal(pwrite(fd, old, (size_t)size, 0), size);
     }
     const uint8_t wrong[] = {0xff};
     assert_int_equal(pwrite(fd, wrong, 1, 0), 1);
-    assert_int_equal(attempt_file_open(&f, path, NULL).code, STATUS_CORRUPT);
+    assert_int_equal(attempt_file_open(&f, path, nullptr).code, STATUS_CORRUPT);
     assert_int_equal(close(fd), 0);
 }
 
 static void a_missing_file_is_not_found(void **)
 {
     struct attempt_file f;
-    assert_int_equal(attempt_file_open(&f, "/tmp/skep-attempts/none", NULL).code, STATUS_NOT_FOUND);
+    assert_int_equal(attempt_file_open(&f, "/tmp/skep-attempts/none", nullptr).code,
+                     STATUS_NOT_FOUND);
 }
 
 int main(void)
@@ -206,5 +207,5 @@ int main(void)
         T(a_file_that_is_none_is_refused),
         T(a_missing_file_is_not_found),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

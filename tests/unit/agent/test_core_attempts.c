@@ -478,7 +478,7 @@ static void results_pile_up(struct recording *r, unsigned count, size_t size)
 {
     for (unsigned n = 1; n <= count; n++) {
         receive_start(r, 1, 5, n, 1, 1);
-        agent_core_instance_ready(r->core, r->now_us, instance_n(n), 1, 1234, NULL);
+        agent_core_instance_ready(r->core, r->now_us, instance_n(n), 1, 1234, nullptr);
         receive_invoke(r, 1, 5, n, n, 60000);
         recording_clear(r);
     }
@@ -610,5 +610,5 @@ int main(void)
         LED(running_attempts_are_registered_with_a_new_leader),
         LED(next_is_never_too_late),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

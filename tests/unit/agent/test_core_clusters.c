@@ -149,5 +149,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(an_upgrade_is_no_change_of_cluster, recording_setup_led,
                                         recording_teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

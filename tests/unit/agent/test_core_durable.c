@@ -503,5 +503,5 @@ int main(void)
         cmocka_unit_test(adopted_attempts_are_registered_with_their_term),
         cmocka_unit_test(a_success_that_is_not_sent_yet_is_registered_as_finished),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

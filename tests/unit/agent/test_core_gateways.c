@@ -255,5 +255,5 @@ int main(void)
         TEST(and_fails_anywhere_else),
         TEST(a_registration_describes_the_calls_that_have_no_record),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -47,7 +47,7 @@ static void start(struct recording *r, unsigned n, uint32_t wanted, const char *
         .start = {.instance = instance_n(n),
                   .spec = &spec,
                   .gpus = named,
-                  .gpus_count = (a != NULL ? 1U : 0U) + (b != NULL ? 1U : 0U)}};
+                  .gpus_count = (a != nullptr ? 1U : 0U) + (b != nullptr ? 1U : 0U)}};
     agent_core_receive(r->core, r->now_us, 1, &m);
 }
 
@@ -59,12 +59,12 @@ static void an_instance_holds_its_devices_until_it_has_ended(void **state)
     recording_expect(r, "start i1\n");
     assert_int_equal(agent_core_gpus_held(r->core, held), 2);
     assert_string_equal(held[1], "GPU-2");
-    start(r, 2, 1, "GPU-2", NULL);
+    start(r, 2, 1, "GPU-2", nullptr);
     recording_expect(r, "send 1 event i2 ENDED LIMIT GPU GPU-2 is in use by another instance\n");
     agent_core_instance_ended(r->core, r->now_us, instance_n(1), STATUS_CRASHED, "gone");
     recording_clear(r);
     assert_int_equal(agent_core_gpus_held(r->core, held), 0);
-    start(r, 3, 1, "GPU-2", NULL);
+    start(r, 3, 1, "GPU-2", nullptr);
     recording_expect(r, "start i3\n");
 }
 
@@ -75,17 +75,17 @@ static void what_cannot_be_had_is_refused_with_its_reason(void **state)
     gpus[1].health = GPU_HEALTH_FAILED;
     gpus[1].why = "Xid 79";
     gpus[2].mig = true;
-    start(r, 1, 1, "GPU-0", NULL);
+    start(r, 1, 1, "GPU-0", nullptr);
     recording_expect(r, "send 1 event i1 ENDED LIMIT GPU GPU-0 is dirty: 9 MiB in use\n");
-    start(r, 1, 1, "GPU-1", NULL);
+    start(r, 1, 1, "GPU-1", nullptr);
     recording_expect(r, "send 1 event i1 ENDED LIMIT GPU GPU-1 is failed: Xid 79\n");
-    start(r, 1, 1, "GPU-2", NULL);
+    start(r, 1, 1, "GPU-2", nullptr);
     recording_expect(r, "send 1 event i1 ENDED LIMIT GPU GPU-2: no longer a device of this node\n");
-    start(r, 1, 1, "GPU-9", NULL);
+    start(r, 1, 1, "GPU-9", nullptr);
     recording_expect(r, "send 1 event i1 ENDED LIMIT GPU GPU-9: no longer a device of this node\n");
     inventory.state = GPU_STATE_SILENT;
     gpus[0].dirty = "";
-    start(r, 1, 1, "GPU-0", NULL);
+    start(r, 1, 1, "GPU-0", nullptr);
     recording_expect(r, "send 1 event i1 ENDED LIMIT GPU GPU-0: no longer a device of this node\n");
     assert_int_equal(agent_core_stats(r->core).starts_refused, 5);
 }
@@ -93,11 +93,11 @@ static void what_cannot_be_had_is_refused_with_its_reason(void **state)
 static void the_number_of_devices_must_be_the_wanted_one(void **state)
 {
     struct recording *r = *state;
-    start(r, 1, 1, NULL, NULL); /* as a leader of before would start it */
+    start(r, 1, 1, nullptr, nullptr); /* as a leader of before would start it */
     recording_expect(r, "send 1 event i1 ENDED CONFLICT 0 GPUs are assigned, 1 are requested\n");
     start(r, 1, 2, "GPU-0", "GPU-0");
     recording_expect(r, "send 1 event i1 ENDED CONFLICT GPU GPU-0 is assigned twice\n");
-    start(r, 1, 0, "GPU-0", NULL);
+    start(r, 1, 0, "GPU-0", nullptr);
     recording_expect(r, "send 1 event i1 ENDED CONFLICT 1 GPUs are assigned, 0 are requested\n");
 }
 
@@ -107,9 +107,9 @@ static void changes_are_counted_for_whoever_checks_the_devices(void **state)
     uint64_t before = agent_core_gpu_changes(r->core);
     receive_start(r, 1, 5, 1, 100, 100);
     assert_int_equal(agent_core_gpu_changes(r->core), before);
-    start(r, 2, 1, "GPU-0", NULL);
+    start(r, 2, 1, "GPU-0", nullptr);
     assert_int_equal(agent_core_gpu_changes(r->core), before + 1);
-    start(r, 3, 1, "GPU-0", NULL); /* refused: the leader knows too little */
+    start(r, 3, 1, "GPU-0", nullptr); /* refused: the leader knows too little */
     assert_int_equal(agent_core_gpu_changes(r->core), before + 2);
     agent_core_instance_ended(r->core, r->now_us, instance_n(2), STATUS_CRASHED, "gone");
     assert_int_equal(agent_core_gpu_changes(r->core), before + 3);
@@ -121,7 +121,7 @@ static size_t doubts_after(struct recording *r, unsigned n, enum status_code cod
 {
     r->gpu_doubts = 0;
     start(r, n, 2, "GPU-0", "GPU-1");
-    agent_core_instance_ready(r->core, r->now_us, instance_n(n), 1, 1234, NULL);
+    agent_core_instance_ready(r->core, r->now_us, instance_n(n), 1, 1234, nullptr);
     receive_invoke(r, 1, 5, n, n, 1000);
     result_of(r, n, code, "");
     receive_stop(r, 1, 5, n, false);
@@ -134,11 +134,11 @@ static void the_devices_of_an_instance_that_failed_are_doubted(void **state)
     struct recording *r = *state;
     assert_int_equal(doubts_after(r, 1, STATUS_OK), 0);
     assert_int_equal(doubts_after(r, 2, STATUS_FAILED), 2);
-    start(r, 3, 1, "GPU-2", NULL);
+    start(r, 3, 1, "GPU-2", nullptr);
     agent_core_instance_ended(r->core, r->now_us, instance_n(3), STATUS_CRASHED, "gone");
     assert_int_equal(r->gpu_doubts, 3);
     r->start_code = STATUS_NOT_FOUND;
-    start(r, 4, 1, "GPU-2", NULL);
+    start(r, 4, 1, "GPU-2", nullptr);
     assert_int_equal(r->gpu_doubts, 4);
     recording_clear(r);
 }
@@ -166,7 +166,7 @@ static void an_adopted_instance_goes_on_holding_its_devices(void **state)
     assert_int_equal(agent_core_adopt(r->core, r->now_us, &report, 1000).code, STATUS_OK);
     agent_core_instances(r->core, report_check, &count);
     assert_int_equal(count, 1);
-    start(r, 2, 1, "GPU-1", NULL);
+    start(r, 2, 1, "GPU-1", nullptr);
     recording_expect(r, "send 1 event i2 ENDED LIMIT GPU GPU-1 is in use by another instance\n");
 }
 
@@ -242,7 +242,7 @@ static void many_holders_of_one_device_hide_no_other(void **state)
         start_share(r, n, "f", 1);
         recording_clear(r);
     }
-    start(r, GPUS_MAX + 1, 1, "GPU-1", NULL);
+    start(r, GPUS_MAX + 1, 1, "GPU-1", nullptr);
     recording_clear(r);
     assert_int_equal(agent_core_stats(r->core).starts_refused, 0);
     assert_int_equal(agent_core_gpus_held(r->core, held), 2);
@@ -292,5 +292,5 @@ int main(void)
         TEST(many_holders_of_one_device_hide_no_other),
         TEST(an_adopted_instance_goes_on_holding_its_share),
     };
-    return cmocka_run_group_tests_name("core_gpus", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("core_gpus", tests, nullptr, nullptr);
 }

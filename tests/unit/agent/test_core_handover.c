@@ -275,5 +275,5 @@ int main(void)
         LED(an_exit_without_a_leader_does_not_wait),
         LED(an_exit_waits_a_bounded_time_for_former_and_silent_leaders),
     };
-    return cmocka_run_group_tests_name("handover", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("handover", tests, nullptr, nullptr);
 }

@@ -14,7 +14,7 @@ enum { IDLE_MS = 5000 };
 
 static void has(struct recording *r, const char *text)
 {
-    if (strstr(r->text, text) == NULL) {
+    if (strstr(r->text, text) == nullptr) {
         fail_msg("no \"%s\" in:\n%s", text, r->text);
     }
     recording_clear(r);
@@ -50,7 +50,7 @@ static struct recording *held(void **state, uint32_t lease_ms)
         .start = {.instance = instance_n(1), .spec = &spec, .hold = HOLD_EXEC}};
     receive_lead(r, 1, 5, lease_ms);
     agent_core_receive(r->core, r->now_us, 1, &m);
-    agent_core_instance_ready(r->core, r->now_us, instance_n(1), 2, 1234, NULL);
+    agent_core_instance_ready(r->core, r->now_us, instance_n(1), 2, 1234, nullptr);
     invoke(r, 1, 1, 1);
     has(r, "invoke v1.1 i1");
     return r;
@@ -159,5 +159,5 @@ int main(void)
         TEST(a_registration_announces_the_end_of_a_hold),
         TEST(a_renewal_replaces_the_timeout),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -16,7 +16,7 @@ static void start_ready_stop_end(void **state)
     struct recording *r = *state;
     receive_start(r, 1, 5, 1, 100, 100);
     recording_expect(r, "start i1\n");
-    agent_core_instance_ready(r->core, r->now_us, instance_n(1), 2, 1234, NULL);
+    agent_core_instance_ready(r->core, r->now_us, instance_n(1), 2, 1234, nullptr);
     recording_expect(r, "send 1 event i1 READY OK \n");
     receive_stop(r, 1, 5, 1, false);
     recording_expect(r, "send 1 event i1 STOPPING OK stopped: scaled in\nstop i1\n");
@@ -59,7 +59,7 @@ static void events_go_to_all_schedulers(void **state)
     assert_true(status_is_ok(agent_core_peer_open(r->core, r->now_us, 2)));
     receive_start(r, 1, 5, 1, 100, 100);
     recording_clear(r);
-    agent_core_instance_ready(r->core, r->now_us, instance_n(1), 2, 1234, NULL);
+    agent_core_instance_ready(r->core, r->now_us, instance_n(1), 2, 1234, nullptr);
     recording_expect(r, "send 1 event i1 READY OK \nsend 2 event i1 READY OK \n");
 }
 
@@ -119,7 +119,7 @@ static void a_repeated_start_reports_the_state(void **state)
     struct recording *r = *state;
     receive_start(r, 1, 5, 1, 100, 100);
     receive_start(r, 1, 5, 1, 100, 100);
-    agent_core_instance_ready(r->core, r->now_us, instance_n(1), 2, 1, NULL);
+    agent_core_instance_ready(r->core, r->now_us, instance_n(1), 2, 1, nullptr);
     receive_start(r, 1, 5, 1, 100, 100);
     recording_expect(r, "start i1\n"
                         "send 1 event i1 STARTING OK \n"
@@ -132,7 +132,7 @@ static void only_instances_that_start_or_work_reserve_cpu(void **state)
 {
     struct recording *r = *state;
     receive_start(r, 1, 5, 1, 1000, 100);
-    agent_core_instance_ready(r->core, r->now_us, instance_n(1), 2, 1, NULL);
+    agent_core_instance_ready(r->core, r->now_us, instance_n(1), 2, 1, nullptr);
     assert_int_equal(agent_core_stats(r->core).cpu_millis_used, 0);
     recording_clear(r);
     receive_start(r, 1, 5, 2, 1000, 100);
@@ -140,7 +140,7 @@ static void only_instances_that_start_or_work_reserve_cpu(void **state)
     receive_invoke(r, 1, 5, 1, 1, 100);
     recording_expect(r, "invoke v1.1 i1 100\n");
     assert_int_equal(agent_core_stats(r->core).cpu_millis_used, 2000);
-    agent_core_instance_ready(r->core, r->now_us, instance_n(2), 2, 1, NULL);
+    agent_core_instance_ready(r->core, r->now_us, instance_n(2), 2, 1, nullptr);
     recording_clear(r);
     receive_start(r, 1, 5, 3, 100, 100);
     recording_expect(r, "send 1 event i3 ENDED LIMIT cpu: 100m requested, 0m of 1000m free\n");
@@ -194,7 +194,7 @@ static unsigned starts_until_refused(struct recording *r, const char *name, cons
         recording_clear(r);
         m.start.instance = instance_n(before + count + 1);
         agent_core_receive(r->core, r->now_us, 1, &m);
-        if (strstr(r->text, "has its share") != NULL) {
+        if (strstr(r->text, "has its share") != nullptr) {
             break;
         }
     }
@@ -571,7 +571,7 @@ static void adoption_has_its_refusals(void **state)
 static void unknown_instances_are_fine(void **state)
 {
     struct recording *r = *state;
-    agent_core_instance_ready(r->core, r->now_us, instance_n(1), 1, 1, NULL);
+    agent_core_instance_ready(r->core, r->now_us, instance_n(1), 1, 1, nullptr);
     agent_core_instance_ended(r->core, r->now_us, instance_n(1), STATUS_OK, "");
     recording_expect(r, "");
 }
@@ -621,5 +621,5 @@ int main(void)
         BARE(adoption_has_its_refusals),
         LED(unknown_instances_are_fine),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

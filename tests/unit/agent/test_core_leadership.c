@@ -83,7 +83,7 @@ static void registrations_tell_of_the_gpus_as_they_are_by_then(void **state)
     gpu.gpus_count = 1;
     assert_true(status_is_ok(agent_core_peer_open(r->core, r->now_us, 2)));
     recording_expect(r, "send 2 node_register instances=0 attempts=0 gpus=1\n");
-    agent_core_gpus(r->core, NULL);
+    agent_core_gpus(r->core, nullptr);
     assert_true(status_is_ok(agent_core_peer_open(r->core, r->now_us, 3)));
     recording_expect(r, "send 3 node_register instances=0 attempts=0\n");
 }
@@ -323,5 +323,5 @@ int main(void)
         LED(without_lease_no_new_work),
         LED(without_lease_stops_are_still_obeyed),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

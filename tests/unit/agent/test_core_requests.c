@@ -174,8 +174,9 @@ static void a_request_without_a_parent_lends_no_cpu_and_ends_with_its_instance(v
     result_of(r, 1, STATUS_OK, "");
     lead(r, 1, 6);
     instance_ask(r, 1, 7, RUNNER_ASK_CHECK);
-    assert_true(strstr(r->text, "answer") == NULL && strstr(r->text, "child_change") == NULL &&
-                strstr(r->text, "call_cancel") == NULL);
+    assert_true(strstr(r->text, "answer") == nullptr &&
+                strstr(r->text, "child_change") == nullptr &&
+                strstr(r->text, "call_cancel") == nullptr);
     agent_core_instance_ended(r->core, r->now_us, instance_n(1), STATUS_CRASHED, "");
     assert_non_null(strstr(r->text, "send 1 call_cancel\n"));
 }
@@ -362,5 +363,5 @@ int main(void)
         TEST(the_origin_is_returned_unless_it_is_in_doubt),
         TEST(an_instance_has_its_own_bound),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

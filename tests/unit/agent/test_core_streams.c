@@ -426,5 +426,5 @@ int main(void)
         TEST(an_upload_begins_with_one_credit),
         TEST(a_lost_connection_cancels_an_upload),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

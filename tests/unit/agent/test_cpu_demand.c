@@ -109,5 +109,5 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(an_unknown_runner_has_no_reading, setup, teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

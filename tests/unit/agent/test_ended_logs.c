@@ -21,7 +21,7 @@ static int setup(void **state)
 {
     static struct fixture x;
     struct errmsg msg = {""};
-    x = (struct fixture){.table = NULL};
+    x = (struct fixture){.table = nullptr};
     folder_open(&x.f);
     assert_int_equal(uv_loop_init(&x.loop), 0);
     const struct instance_table_config config = {
@@ -39,7 +39,7 @@ static int setup(void **state)
 static void on_closed(void *data)
 {
     struct fixture *x = data;
-    x->table = NULL;
+    x->table = nullptr;
 }
 
 static int teardown(void **state)
@@ -67,9 +67,9 @@ static void log_put(const struct fixture *x, const char *name, time_t days, bool
     struct logring ring;
     struct errmsg msg = {""};
     char path[PATH_BYTES];
-    const struct timespec ended = {.tv_sec = time(NULL) - days * DAY_S};
+    const struct timespec ended = {.tv_sec = time(nullptr) - days * DAY_S};
     assert_true(status_is_ok(logring_create(&ring, AT_FDCWD, path_of(x, name, path),
-                                            LOGRING_BYTES_MIN, sealed ? &seal : NULL, &msg)));
+                                            LOGRING_BYTES_MIN, sealed ? &seal : nullptr, &msg)));
     logring_close(&ring);
     assert_int_equal(utimensat(AT_FDCWD, path, (const struct timespec[]){ended, ended}, 0), 0);
 }
@@ -197,5 +197,5 @@ int main(void)
         T(of_too_many_logs_the_oldest_go),
         T(the_namespaces_with_the_most_logs_lose_their_oldest),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -75,7 +75,7 @@ static void on_turn(uv_idle_t *turn)
     instance_settle(i);
     instance_table_stop(x->table, i->id, false);
     assert_int_equal(x->ended, 0);
-    uv_close((uv_handle_t *)turn, NULL);
+    uv_close((uv_handle_t *)turn, nullptr);
 }
 
 static void a_stop_in_the_turn_of_a_failed_restore_is_told(void **state)
@@ -95,5 +95,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_stop_in_the_turn_of_a_failed_restore_is_told, setup,
                                         teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -26,7 +26,7 @@ static int spec_fd = -1; /* what write_files has made */
 static int setup(void **)
 {
     (void)snprintf(folder, sizeof folder, "/tmp/skep-files-XXXXXX");
-    return mkdtemp(folder) == NULL;
+    return mkdtemp(folder) == nullptr;
 }
 
 static void spec_close(void)
@@ -40,7 +40,7 @@ static void spec_close(void)
 static int teardown(void **)
 {
     spec_close();
-    return !status_is_ok(package_remove(folder, NULL));
+    return !status_is_ok(package_remove(folder, nullptr));
 }
 
 static struct function_spec spec_of(const char *runtime, const char *handler)
@@ -58,7 +58,7 @@ static struct function_spec spec_of(const char *runtime, const char *handler)
 
 static const struct instance_place place = {.code = "/data/code/abc",
                                             .runners = "/opt/runners",
-                                            .root = NULL,
+                                            .root = nullptr,
                                             .node = "n1",
                                             .cgroup = "skep/n1/i"};
 
@@ -106,7 +106,7 @@ static void a_function_becomes_a_cell(void **)
     struct pair env[] = {{.key = "COLOUR", .value = "red"}, {.key = "HOME", .value = "/app"}};
     spec.env = env;
     spec.env_count = 2;
-    assert_true(status_is_ok(write_files(&spec, NULL)));
+    assert_true(status_is_ok(write_files(&spec, nullptr)));
     struct cell_spec cell;
     read_spec(&cell);
     assert_string_equal(cell.hostname, "n1");
@@ -138,8 +138,8 @@ static void variables_of_an_image_have_their_place(void **)
     spec.env_count = 1;
     image_env = texts;
     image_env_count = countof(texts);
-    struct status s = write_files(&spec, NULL);
-    image_env = NULL;
+    struct status s = write_files(&spec, nullptr);
+    image_env = nullptr;
     image_env_count = 0;
     assert_true(status_is_ok(s));
     struct cell_spec cell;
@@ -170,10 +170,10 @@ static void variables_of_an_image_beyond_their_total_are_refused(void **)
     struct function_spec spec = spec_of("python", "thumb.py:resize");
     image_env = texts;
     image_env_count = MOST + 1;
-    assert_int_equal(write_files(&spec, NULL).code, STATUS_LIMIT);
+    assert_int_equal(write_files(&spec, nullptr).code, STATUS_LIMIT);
     image_env_count = MOST;
-    assert_true(status_is_ok(write_files(&spec, NULL)));
-    image_env = NULL;
+    assert_true(status_is_ok(write_files(&spec, nullptr)));
+    image_env = nullptr;
     image_env_count = 0;
 }
 
@@ -196,7 +196,7 @@ static void layers_of_a_kind_form_a_stack(void **)
     with.layers_count = countof(layers);
     struct instance_meta meta;
     instance_meta_of(&s, "", &meta);
-    assert_true(status_is_ok(instance_files_write(folder, &s, &with, &meta, &spec_fd, NULL)));
+    assert_true(status_is_ok(instance_files_write(folder, &s, &with, &meta, &spec_fd, nullptr)));
     struct cell_spec cell;
     read_spec(&cell);
     assert_int_equal(cell.mounts_count, 4);
@@ -220,9 +220,9 @@ static void only_the_facts_are_in_the_folder(void **)
     struct pair env[] = {{.key = "PASSWORD", .value = "hunter2"}};
     spec.env = env;
     spec.env_count = 1;
-    assert_true(status_is_ok(write_files(&spec, NULL)));
+    assert_true(status_is_ok(write_files(&spec, nullptr)));
     DIR *dir = opendir(folder);
-    for (const struct dirent *e = readdir(dir); e != NULL; e = readdir(dir)) {
+    for (const struct dirent *e = readdir(dir); e != nullptr; e = readdir(dir)) {
         assert_true(e->d_name[0] == '.' || strcmp(e->d_name, "meta.json") == 0);
     }
     assert_int_equal(closedir(dir), 0);
@@ -244,7 +244,7 @@ static void the_seal_of_the_log_is_in_the_specification(void **)
     struct instance_meta meta;
     struct cell_spec cell;
     instance_meta_of(&s, place.cgroup, &meta);
-    assert_true(status_is_ok(instance_files_write(folder, &s, &sealed, &meta, &spec_fd, NULL)));
+    assert_true(status_is_ok(instance_files_write(folder, &s, &sealed, &meta, &spec_fd, nullptr)));
     read_spec(&cell);
     logring_seal_format(&seal, text);
     assert_string_equal(cell.log_seal, text);
@@ -262,10 +262,10 @@ static void a_restored_sandbox_names_its_program(void **)
         struct instance_place restored = place;
         struct cell_spec cell;
         restored.restore = true;
-        restored.runsc = gvisor != 0 ? "/usr/bin/runsc" : NULL;
+        restored.runsc = gvisor != 0 ? "/usr/bin/runsc" : nullptr;
         spec_close();
         assert_true(
-            status_is_ok(instance_files_write(folder, &s, &restored, &meta, &spec_fd, NULL)));
+            status_is_ok(instance_files_write(folder, &s, &restored, &meta, &spec_fd, nullptr)));
         read_spec(&cell);
         assert_string_equal(cell.args[cell.args_count - 1],
                             gvisor != 0 ? "thumb.py:resize" : "/opt/skep/skep-restore");
@@ -287,7 +287,8 @@ static void a_server_without_a_program_is_the_entry_point_of_its_image(void **)
     for (spec.server = &own; spec.server_count < 2; spec.server_count++) {
         struct cell_spec cell;
         spec_close();
-        assert_true(status_is_ok(instance_files_write(folder, &s, &place, &meta, &spec_fd, NULL)));
+        assert_true(
+            status_is_ok(instance_files_write(folder, &s, &place, &meta, &spec_fd, nullptr)));
         read_spec(&cell);
         assert_int_equal(cell.args_count, 3);
         assert_string_equal(cell.args[0], "/opt/skep/skep-server-runner");
@@ -302,7 +303,7 @@ static void a_python_web_function_is_told_its_idle_limit(void **)
     struct function_spec spec = spec_of("python", "app.py:app");
     spec.web = true;
     spec.web_idle_ms = 6000;
-    assert_true(status_is_ok(write_files(&spec, NULL)));
+    assert_true(status_is_ok(write_files(&spec, nullptr)));
     struct cell_spec cell;
     read_spec(&cell);
     assert_true(has_env(&cell, "SKEP_WEB_IDLE_MS=6000"));
@@ -316,7 +317,7 @@ static void a_command_keeps_its_words(void **)
     spec.command = words;
     spec.command_count = 2;
     spec.stop_grace_ms = 9000;
-    assert_true(status_is_ok(write_files(&spec, NULL)));
+    assert_true(status_is_ok(write_files(&spec, nullptr)));
     struct cell_spec cell;
     read_spec(&cell);
     assert_true(has_env(&cell, "SKEP_STOP_GRACE_MS=9000"));
@@ -343,15 +344,15 @@ static void a_command_of_too_many_words_is_refused(void **)
     }
     spec.command = words;
     spec.command_count = 200;
-    assert_int_equal(write_files(&spec, NULL).code, STATUS_LIMIT);
+    assert_int_equal(write_files(&spec, nullptr).code, STATUS_LIMIT);
 }
 
 static void meta_reads_back(void **)
 {
     struct function_spec spec = spec_of("c", "thumb");
-    assert_true(status_is_ok(write_files(&spec, NULL)));
+    assert_true(status_is_ok(write_files(&spec, nullptr)));
     struct instance_meta m;
-    assert_true(status_is_ok(instance_meta_read(folder, &m, NULL)));
+    assert_true(status_is_ok(instance_meta_read(folder, &m, nullptr)));
     assert_int_equal(m.instance.low, 9);
     assert_string_equal(m.function.text, "thumb");
     assert_int_equal(m.concurrency, 4);
@@ -381,7 +382,7 @@ static void meta_that_is_none_is_refused(void **)
 {
     struct instance_meta m;
     const char *good = META("1", "");
-    assert_true(status_is_ok(instance_meta_decode(bytes_of(good, strlen(good)), &m, NULL)));
+    assert_true(status_is_ok(instance_meta_decode(bytes_of(good, strlen(good)), &m, nullptr)));
     assert_int_equal(m.uid, 0); /* of an agent of before */
     expect_corrupt("");
     expect_corrupt("{}");
@@ -395,7 +396,7 @@ static void meta_that_is_none_is_refused(void **)
     expect_corrupt(META("1", ",\"gpus\":1"));
     expect_corrupt(META("1", ",\"gpus\":[1]"));
     good = META("1", ",\"gpus\":[\"GPU-1\",\"GPU-2\"]");
-    assert_true(status_is_ok(instance_meta_decode(bytes_of(good, strlen(good)), &m, NULL)));
+    assert_true(status_is_ok(instance_meta_decode(bytes_of(good, strlen(good)), &m, nullptr)));
     assert_int_equal(m.gpus_count, 2);
     assert_string_equal(m.gpus[1], "GPU-2");
     assert_int_equal(m.gpu_share_millis, 0);
@@ -405,7 +406,7 @@ static void meta_that_is_none_is_refused(void **)
     m.gpu_share_millis = 999;
     assert_true(status_is_ok(instance_meta_encode(&m, &json)));
     m.gpu_share_millis = 0;
-    assert_true(status_is_ok(instance_meta_decode(bytes_of(json.data, json.size), &m, NULL)));
+    assert_true(status_is_ok(instance_meta_decode(bytes_of(json.data, json.size), &m, nullptr)));
     assert_int_equal(m.gpu_share_millis, 999);
     buffer_close(&json);
 }
@@ -417,7 +418,7 @@ static void meta_reads_a_single_layer_without_a_list(void **)
     struct instance_meta m, back;
     struct buffer json = {};
     const char *old = META("1", "," ONE_LAYER);
-    assert_true(status_is_ok(instance_meta_decode(bytes_of(old, strlen(old)), &m, NULL)));
+    assert_true(status_is_ok(instance_meta_decode(bytes_of(old, strlen(old)), &m, nullptr)));
     assert_int_equal(m.layers_count, 1);
     for (; m.layers_count < LAYERS_MAX; m.layers_count++) {
         m.layer_kinds[m.layers_count] = LAYER_FILES;
@@ -425,11 +426,11 @@ static void meta_reads_a_single_layer_without_a_list(void **)
     }
     assert_true(status_is_ok(instance_meta_encode(&m, &json)));
     assert_non_null(memmem(json.data, json.size, "\"npm\":[", strlen("\"npm\":[")));
-    assert_true(status_is_ok(instance_meta_decode(bytes_of(json.data, json.size), &back, NULL)));
+    assert_true(status_is_ok(instance_meta_decode(bytes_of(json.data, json.size), &back, nullptr)));
     assert_memory_equal(back.layers, m.layers, sizeof m.layers);
     json.size--;
     assert_true(status_is_ok(buffer_printf(&json, ",\"conda\":\"%064d\"}", 1)));
-    assert_int_equal(instance_meta_decode(bytes_of(json.data, json.size), &back, NULL).code,
+    assert_int_equal(instance_meta_decode(bytes_of(json.data, json.size), &back, nullptr).code,
                      STATUS_CORRUPT);
     expect_corrupt(META("1", ",\"python\":[1]"));
     buffer_close(&json);
@@ -465,5 +466,5 @@ int main(void)
         T(layers_of_a_kind_form_a_stack),
         T(meta_has_a_limit),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

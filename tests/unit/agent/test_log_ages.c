@@ -51,7 +51,7 @@ static void log_begin(struct fixture *x, bool ended, bool sealed)
                    ended ? ".log" : "/log");
     logring_close(&x->writer);
     assert_true(status_is_ok(logring_create(&x->writer, AT_FDCWD, folder_path(&x->f, name, x->path),
-                                            LOGRING_BYTES_MIN, sealed ? &seal : NULL, NULL)));
+                                            LOGRING_BYTES_MIN, sealed ? &seal : nullptr, nullptr)));
 }
 
 static void line_put(struct fixture *x, const char *line, uint64_t age_ms)
@@ -68,7 +68,7 @@ static void expect_log(const struct fixture *x, const char *text, uint64_t misse
     struct logring r;
     struct buffer out = {};
     uint64_t offset = 0, missed = 0;
-    assert_true(status_is_ok(logring_open(&r, x->path, NULL)));
+    assert_true(status_is_ok(logring_open(&r, x->path, nullptr)));
     assert_true(!logring_is_locked(&r) || status_is_ok(logring_unlock(&r, seal.key)));
     assert_true(status_is_ok(logring_read(&r, &offset, LOGRING_BYTES_MIN, &out, &missed)));
     assert_true(status_is_ok(buffer_append(&out, "", 1)));
@@ -83,7 +83,7 @@ static bool file_has(const struct fixture *x, const char *text)
     char all[2 * LOGRING_BYTES_MIN];
     ssize_t size = pread(x->writer.fd, all, sizeof all, 0);
     assert_true(size > 0);
-    return memmem(all, (size_t)size, text, strlen(text)) != NULL;
+    return memmem(all, (size_t)size, text, strlen(text)) != nullptr;
 }
 
 static struct finding survey(const struct fixture *x)
@@ -172,7 +172,7 @@ static void lines_without_a_time_are_as_old_as_their_instance(void **state)
 static void a_marker_is_a_log_and_goes_as_one(void **state)
 {
     struct fixture *x = *state;
-    assert_true(status_is_ok(log_ages_mark(&x->ages, "a marker", NULL)));
+    assert_true(status_is_ok(log_ages_mark(&x->ages, "a marker", nullptr)));
     const struct finding f = survey(x);
     (void)snprintf(x->path, sizeof x->path, "%s", f.oldest);
     expect_log(x, "a marker\n", 0);
@@ -189,10 +189,10 @@ static void the_log_of_a_check_cell_is_not_unencrypted_user_data(void **state)
     log_begin(x, false, false);
     assert_int_equal(log_ages_count_plain(x->f.path), 1);
     *strrchr(x->path, '/') = '\0';
-    assert_true(status_is_ok(instance_meta_write(x->path, &meta, NULL)));
+    assert_true(status_is_ok(instance_meta_write(x->path, &meta, nullptr)));
     assert_int_equal(log_ages_count_plain(x->f.path), 0);
     memset(&meta.revision, 1, sizeof meta.revision); /* a user's function of the same name */
-    assert_true(status_is_ok(instance_meta_write(x->path, &meta, NULL)));
+    assert_true(status_is_ok(instance_meta_write(x->path, &meta, nullptr)));
     assert_int_equal(log_ages_count_plain(x->f.path), 1);
 }
 
@@ -208,5 +208,5 @@ int main(void)
         T(a_marker_is_a_log_and_goes_as_one),
         T(the_log_of_a_check_cell_is_not_unencrypted_user_data),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -38,7 +38,7 @@ static const struct agent_secrets none = {.secrets_count = 0};
 static void reopen(void)
 {
     log_keys_close(keys);
-    keys = NULL;
+    keys = nullptr;
     msg.text[0] = '\0';
     assert_true(status_is_ok(log_keys_open(&keys, folder, &msg)));
 }
@@ -54,8 +54,8 @@ static int setup(void **)
 static int teardown(void **)
 {
     log_keys_close(keys);
-    keys = NULL;
-    return !status_is_ok(package_remove(folder, NULL));
+    keys = nullptr;
+    return !status_is_ok(package_remove(folder, nullptr));
 }
 
 /* A log that says its name, sealed under the newest secret. */
@@ -218,5 +218,5 @@ int main(void)
         T(a_note_that_was_changed_opens_nothing),
         T(what_is_no_secret_changes_nothing),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

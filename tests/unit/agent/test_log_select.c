@@ -198,8 +198,8 @@ struct splicer {
 static void *splicer_run(void *data)
 {
     const struct splicer *s = data;
-    (void)splice(s->socket_fd, NULL, s->pipe_fd, NULL, 1, 0);
-    return NULL;
+    (void)splice(s->socket_fd, nullptr, s->pipe_fd, nullptr, 1, 0);
+    return nullptr;
 }
 
 /* The splice holds the pipe's lock until its socket is closed. */
@@ -213,14 +213,14 @@ static void a_locked_pipe_does_not_block_the_agent(void **)
     assert_true(status_is_ok(loggauge_open(&agent, ends[0], dup(loggauge_share(&supervisor)))));
     assert_int_equal(write(ends[1], "1", 1), 1);
     struct splicer s = {.socket_fd = sockets[0], .pipe_fd = ends[1]};
-    assert_int_equal(pthread_create(&thread, NULL, splicer_run, &s), 0);
-    for (const time_t deadline = time(NULL) + 20; !agent.locked && time(NULL) < deadline;) {
+    assert_int_equal(pthread_create(&thread, nullptr, splicer_run, &s), 0);
+    for (const time_t deadline = time(nullptr) + 20; !agent.locked && time(nullptr) < deadline;) {
         (void)loggauge_look(&agent, pipe_probe_measure);
         (void)sched_yield();
     }
     const bool locked = agent.locked, certain = loggauge_look(&agent, pipe_probe_measure).certain;
     (void)close(sockets[1]);
-    assert_int_equal(pthread_join(thread, NULL), 0);
+    assert_int_equal(pthread_join(thread, nullptr), 0);
     (void)close(sockets[0]);
     (void)close(ends[1]);
     loggauge_close(&agent);
@@ -237,8 +237,8 @@ static int setup(void **state)
     (void)snprintf(f->folder, sizeof f->folder, "/tmp/skep-log-select.XXXXXX");
     assert_non_null(mkdtemp(f->folder));
     (void)snprintf(f->path, sizeof f->path, "%s/log", f->folder);
-    assert_true(
-        status_is_ok(logring_create(&f->ring, AT_FDCWD, f->path, LOGRING_BYTES_MIN, NULL, NULL)));
+    assert_true(status_is_ok(
+        logring_create(&f->ring, AT_FDCWD, f->path, LOGRING_BYTES_MIN, nullptr, nullptr)));
     assert_true(log_spans_open(&f->spans, f->path, true));
     return 0;
 }
@@ -270,5 +270,5 @@ int main(void)
         cmocka_unit_test(the_gauge_counts_what_waits_in_the_pipe),
         cmocka_unit_test(a_locked_pipe_does_not_block_the_agent),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -93,5 +93,5 @@ int main(void)
         cmocka_unit_test(this_machine_can_be_read),
         cmocka_unit_test(processors_in_use_come_from_two_samples),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -71,5 +71,5 @@ int main(void)
         cmocka_unit_test(a_kill_that_frees_too_little_is_followed_by_another),
         cmocka_unit_test(a_sandbox_that_stays_above_the_limit_is_killed),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -93,7 +93,7 @@ static void under_gvisor_only_what_lies_outside_counts(void **)
     static struct probe_report inside;
     static const char text[] = "host-file h ENOENT\ntrace b PTRACE_TRACEME was done\n"
                                "host-port b 127.0.0.1:5 answers\n";
-    assert_int_equal(probe_report_decode(bytes_of(text, strlen(text)), &inside, NULL).code,
+    assert_int_equal(probe_report_decode(bytes_of(text, strlen(text)), &inside, nullptr).code,
                      STATUS_OK);
     assert_int_equal(decode("bpf h EPERM\n"), STATUS_OK);
     probe_report_merge(&report, &inside, "", true);
@@ -115,7 +115,7 @@ static void an_instance_answers_only_for_its_group(void **)
 {
     static struct probe_report found;
     static const char text[] = "bpf h EPERM\nwritable-root-ids b shared\n";
-    assert_int_equal(probe_report_decode(bytes_of(text, strlen(text)), &found, NULL).code,
+    assert_int_equal(probe_report_decode(bytes_of(text, strlen(text)), &found, nullptr).code,
                      STATUS_OK);
     assert_int_equal(decode("bpf b done\nwritable-root-ids r no answer\n"), STATUS_OK);
     probe_report_merge(&report, &found, PROBE_WRITABLE_ROOT, false);
@@ -172,5 +172,5 @@ int main(void)
         cmocka_unit_test(the_largest_round_fits_into_a_report),
         cmocka_unit_test(bait_is_laid_anew_each_time_and_taken_away),
     };
-    return cmocka_run_group_tests_name("probe report", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("probe report", tests, nullptr, nullptr);
 }

@@ -89,8 +89,8 @@ static int setup(void **state)
     assert_true(
         status_is_ok(packet_batch_open(&f->batch, folder_path(&f->folder, "received", f->path))));
     const struct runner_channel_events events = {f, on_frame, on_cut, on_sent, on_end};
-    assert_true(status_is_ok(
-        runner_channel_open(&f->channel, &f->loop, ends[0], instance, &f->batch, &events, NULL)));
+    assert_true(status_is_ok(runner_channel_open(&f->channel, &f->loop, ends[0], instance,
+                                                 &f->batch, &events, nullptr)));
     f->fd = ends[1];
     *state = f;
     return 0;
@@ -109,7 +109,7 @@ static int teardown(void **state)
         runner_channel_close(&f->channel, on_closed);
     }
     UNTIL(f, f->closed);
-    uv_close((uv_handle_t *)&f->deadline, NULL);
+    uv_close((uv_handle_t *)&f->deadline, nullptr);
     (void)uv_run(&f->loop, UV_RUN_DEFAULT);
     assert_int_equal(uv_loop_close(&f->loop), 0);
     if (f->fd >= 0) {
@@ -143,7 +143,7 @@ static bool runner_take(struct fixture *f, struct runner_frame *frame)
     bool complete = false;
     if (n > 0) {
         assert_true(status_is_ok(
-            runner_frames_take(&f->remote, bytes_of(bytes, (size_t)n), frame, &complete, NULL)));
+            runner_frames_take(&f->remote, bytes_of(bytes, (size_t)n), frame, &complete, nullptr)));
     }
     return complete;
 }
@@ -335,7 +335,7 @@ static unsigned runner_take_all(struct fixture *f)
             struct runner_header h;
             struct bytes data;
             assert_true(
-                status_is_ok(runner_packet_decode(runner_bundle_next(&rest), &h, &data, NULL)));
+                status_is_ok(runner_packet_decode(runner_bundle_next(&rest), &h, &data, nullptr)));
             assert_int_equal(h.id, ++f->taken);
             assert_true(!bundled || (h.type == RUNNER_INVOKE && h.invocation.low == h.id));
             assert_true(data.size == 0 || data.data[data.size - 1] == (uint8_t)h.id);
@@ -574,5 +574,5 @@ int main(void)
         T(a_drain_finds_the_result_of_a_runner_with_unread_input),
         T(a_runner_that_passes_descriptors_is_not_heard_any_more),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

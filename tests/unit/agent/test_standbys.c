@@ -23,7 +23,7 @@ static size_t *waiting(struct instance_table *t, const struct digest *revision)
 
 size_t instance_table_standbys(const struct instance_table *t, const struct digest *revision)
 {
-    return revision == NULL ? t->waiting[0] + t->waiting[1] : t->waiting[revision->v[0]];
+    return revision == nullptr ? t->waiting[0] + t->waiting[1] : t->waiting[revision->v[0]];
 }
 
 struct status instance_table_start_standby(struct instance_table *t, const struct start *s,
@@ -156,7 +156,7 @@ static void on_marker(uv_timer_t *timer)
 {
     struct fixture *f = timer->data;
     f->waiting_at_marker = f->instances.waiting[0];
-    uv_close((uv_handle_t *)timer, NULL);
+    uv_close((uv_handle_t *)timer, nullptr);
     uv_stop(&f->loop);
 }
 
@@ -212,5 +212,5 @@ int main(void)
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(a_plan_decides_until_the_next_start, setup, teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

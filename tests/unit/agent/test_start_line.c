@@ -13,7 +13,7 @@ enum { PROCESSORS = 2 };
 static void as_many_cold_starts_as_processors(void **)
 {
     struct start_line line;
-    struct start_turn turns[PROCESSORS + 1] = {{.data = NULL}};
+    struct start_turn turns[PROCESSORS + 1] = {{.data = nullptr}};
     start_line_init(&line, PROCESSORS);
     for (size_t i = 0; i < PROCESSORS; i++) {
         assert_true(start_line_enter(&line, &turns[i], START_COST_COLD));
@@ -28,7 +28,7 @@ static void as_many_cold_starts_as_processors(void **)
 static void four_times_as_many_restores(void **)
 {
     struct start_line line;
-    struct start_turn turns[4 * PROCESSORS + 1] = {{.data = NULL}};
+    struct start_turn turns[4 * PROCESSORS + 1] = {{.data = nullptr}};
     start_line_init(&line, PROCESSORS);
     for (size_t i = 0; i < 4 * PROCESSORS; i++) {
         assert_true(start_line_enter(&line, &turns[i], START_COST_RESTORE));
@@ -40,7 +40,7 @@ static void four_times_as_many_restores(void **)
 static void the_others_wait_in_their_order(void **)
 {
     struct start_line line;
-    struct start_turn first = {.data = NULL}, cold = first, restore = first, gone = first;
+    struct start_turn first = {.data = nullptr}, cold = first, restore = first, gone = first;
     start_line_init(&line, 1);
     assert_true(start_line_enter(&line, &first, START_COST_RESTORE));
     assert_false(start_line_enter(&line, &gone, START_COST_COLD));
@@ -59,7 +59,7 @@ static void the_others_wait_in_their_order(void **)
 static void a_first_start_waits_only_for_other_first_starts(void **)
 {
     struct start_line line;
-    struct start_turn burst[3] = {{.data = NULL}};
+    struct start_turn burst[3] = {{.data = nullptr}};
     struct start_turn second = {.revision = {{2}}}, third = {.revision = {{3}}};
     start_line_init(&line, 1);
     for (size_t i = 0; i < 3; i++) {
@@ -80,7 +80,7 @@ static void a_first_start_waits_only_for_other_first_starts(void **)
 static void a_machine_of_unknown_size_starts_one(void **)
 {
     struct start_line line;
-    struct start_turn one = {.data = NULL};
+    struct start_turn one = {.data = nullptr};
     start_line_init(&line, 0);
     assert_true(start_line_enter(&line, &one, START_COST_COLD));
 }
@@ -94,5 +94,5 @@ int main(void)
         cmocka_unit_test(a_first_start_waits_only_for_other_first_starts),
         cmocka_unit_test(a_machine_of_unknown_size_starts_one),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -35,5 +35,5 @@ int main(void)
         cmocka_unit_test(each_doubling_is_a_surge),
         cmocka_unit_test(a_steady_load_is_no_surge_until_it_has_paused),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

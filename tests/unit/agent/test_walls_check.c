@@ -53,23 +53,23 @@ static void expect(uint32_t first, uint32_t count, const char *who)
 {
     struct errmsg msg = {""};
     struct status s = cell_users_check("uids", first, count, &files, &msg);
-    if (who == NULL) {
+    if (who == nullptr) {
         assert_string_equal(msg.text, "");
         assert_true(status_is_ok(s));
         return;
     }
     assert_int_equal(s.code, STATUS_CONFLICT);
-    if (strstr(msg.text, who) == NULL) {
+    if (strstr(msg.text, who) == nullptr) {
         fail_msg("%s", msg.text);
     }
 }
 
 static void a_range_without_users_is_free(void **)
 {
-    expect(2000000000, 65536, NULL);
-    expect(3001, 1000, NULL);
-    expect(165536, 1000, NULL);
-    expect(99000, 1000, NULL);
+    expect(2000000000, 65536, nullptr);
+    expect(3001, 1000, nullptr);
+    expect(165536, 1000, nullptr);
+    expect(99000, 1000, nullptr);
 }
 
 static void a_user_a_group_or_a_subordinate_range_is_in_the_way(void **)
@@ -87,7 +87,7 @@ static void files_that_are_not_there_name_nobody(void **)
     for (size_t i = 0; i < 4; i++) {
         assert_int_equal(unlink(paths[i]), 0);
     }
-    expect(3000, 1000000, NULL);
+    expect(3000, 1000000, nullptr);
 }
 
 static void a_writable_root_needs_free_ranges(void **)
@@ -117,5 +117,5 @@ int main(void)
         T(a_writable_root_needs_free_ranges),
         T(files_that_are_not_there_name_nobody),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

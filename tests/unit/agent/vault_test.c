@@ -34,14 +34,14 @@ static struct errmsg msg;
 static int setup(void **)
 {
     (void)snprintf(folder, sizeof folder, "/var/tmp/skep-vault-XXXXXX");
-    return mkdtemp(folder) == NULL || chdir(folder) != 0;
+    return mkdtemp(folder) == nullptr || chdir(folder) != 0;
 }
 
 static int teardown(void **)
 {
     (void)umount2("disk", MNT_DETACH);
-    return !status_is_ok(vault_discard(folder, NULL)) || chdir("/") != 0 ||
-           !status_is_ok(package_remove(folder, NULL));
+    return !status_is_ok(vault_discard(folder, nullptr)) || chdir("/") != 0 ||
+           !status_is_ok(package_remove(folder, nullptr));
 }
 
 static void put(int at, const char *path, const char *text)
@@ -57,12 +57,12 @@ static void device(const char *name, const char *uuid, const char *const *slaves
     char path[128], target[64];
     (void)snprintf(path, sizeof path, "%s/slaves", name);
     assert_int_equal(folders_make(path, &msg).code, STATUS_OK);
-    for (; slaves != NULL && *slaves != NULL; slaves++) {
+    for (; slaves != nullptr && *slaves != nullptr; slaves++) {
         (void)snprintf(path, sizeof path, "%s/slaves/%s", name, *slaves);
         (void)snprintf(target, sizeof target, "../../%s", *slaves);
         assert_int_equal(symlink(target, path), 0);
     }
-    if (uuid != NULL) {
+    if (uuid != nullptr) {
         (void)snprintf(path, sizeof path, "%s/dm", name);
         assert_int_equal(mkdir(path, 0700), 0);
         (void)snprintf(path, sizeof path, "%s/dm/uuid", name);
@@ -70,20 +70,20 @@ static void device(const char *name, const char *uuid, const char *const *slaves
     }
 }
 
-#define ON(...) ((const char *const[]){__VA_ARGS__, NULL})
+#define ON(...) ((const char *const[]){__VA_ARGS__, nullptr})
 
 static void every_path_to_a_disk_must_pass_dm_crypt(void **)
 {
-    device("sda", NULL, NULL);
+    device("sda", nullptr, nullptr);
     device("luks", "CRYPT-LUKS2-0f3c-root\n", ON("sda"));
     device("plain", "CRYPT-PLAIN-scratch\n", ON("sda"));
     device("verity", "CRYPT-VERITY-0f3c-usr\n", ON("sda"));
-    device("raid", NULL, ON("luks", "plain"));
-    device("raid/p1", NULL, NULL);
+    device("raid", nullptr, ON("luks", "plain"));
+    device("raid/p1", nullptr, nullptr);
     put(AT_FDCWD, "raid/p1/partition", "1\n");
     device("lvm", "LVM-abc\n", ON("raid"));
     device("half", "LVM-def\n", ON("luks", "sda"));
-    device("cycle", NULL, ON("cycle"));
+    device("cycle", nullptr, ON("cycle"));
     for (const char *const *name = ON("luks", "plain", "raid", "raid/p1", "lvm"); *name; name++) {
         assert_true(disk_encryption_below(*name));
     }
@@ -125,7 +125,7 @@ static void the_space_is_that_of_the_disk(void **)
 {
     small_disk();
     assert_int_equal(ephemeral_fs_room("disk", 1, &msg).code, STATUS_LIMIT);
-    assert_int_equal(mount(NULL, "disk", NULL, MS_REMOUNT, "size=128m"), 0);
+    assert_int_equal(mount(nullptr, "disk", nullptr, MS_REMOUNT, "size=128m"), 0);
     assert_int_equal(ephemeral_fs_room("disk", 64 << 20, &msg).code, STATUS_OK);
     assert_int_equal(ephemeral_fs_room("disk", (64 << 20) + 1, &msg).code, STATUS_LIMIT);
 }
@@ -133,7 +133,7 @@ static void the_space_is_that_of_the_disk(void **)
 static void the_mount_outlives_the_agent_until_it_is_discarded(void **)
 {
     struct vault v, inner;
-    if (!may_mount || disk_encryption_of(folder) != NULL) {
+    if (!may_mount || disk_encryption_of(folder) != nullptr) {
         skip();
     }
     vault_init(&v, folder, false);
@@ -165,8 +165,9 @@ static void a_failure_leaves_the_data_directory_and_a_reason(void **)
 int main(void)
 {
     may_mount = geteuid() == 0 && access("/dev/loop-control", W_OK) == 0 &&
-                unshare(CLONE_NEWNS) == 0 && mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) == 0 &&
-                mount("tmpfs", "/run", "tmpfs", 0, NULL) == 0;
+                unshare(CLONE_NEWNS) == 0 &&
+                mount(nullptr, "/", nullptr, MS_REC | MS_SLAVE, nullptr) == 0 &&
+                mount("tmpfs", "/run", "tmpfs", 0, nullptr) == 0;
 #define T(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
     const struct CMUnitTest tests[] = {
         T(every_path_to_a_disk_must_pass_dm_crypt),
@@ -175,5 +176,5 @@ int main(void)
         T(the_mount_outlives_the_agent_until_it_is_discarded),
         T(a_failure_leaves_the_data_directory_and_a_reason),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

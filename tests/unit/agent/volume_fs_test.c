@@ -34,7 +34,7 @@ static struct volume_fs cache = {
 static int setup(void **)
 {
     (void)snprintf(folder, sizeof folder, "/var/tmp/skep-volume-XXXXXX");
-    if (mkdtemp(folder) == NULL) {
+    if (mkdtemp(folder) == nullptr) {
         return 1;
     }
     (void)snprintf(shared, sizeof shared, "%s/node/mnt/shared", folder);
@@ -43,9 +43,9 @@ static int setup(void **)
 
 static int teardown(void **)
 {
-    return !status_is_ok(shared_disk_unmount(shared, NULL)) ||
-           !status_is_ok(volume_fs_remove(&cache, NULL)) ||
-           !status_is_ok(volume_fs_remove(&disk, NULL)) || chdir("/") != 0 || rmdir(folder) != 0;
+    return !status_is_ok(shared_disk_unmount(shared, nullptr)) ||
+           !status_is_ok(volume_fs_remove(&cache, nullptr)) ||
+           !status_is_ok(volume_fs_remove(&disk, nullptr)) || chdir("/") != 0 || rmdir(folder) != 0;
 }
 
 static void growth_that_does_not_fit_gives_its_blocks_back(void **)
@@ -74,7 +74,7 @@ static void a_small_scratch_disk_has_an_inode_for_each_block(void **)
         skip();
     }
     scratch.scratch = true;
-    assert_int_equal(volume_fs_make(&scratch, NULL).code, STATUS_OK);
+    assert_int_equal(volume_fs_make(&scratch, nullptr).code, STATUS_OK);
     assert_int_equal(statvfs(scratch.mount, &made), 0);
     assert_true(made.f_favail >= made.f_bavail);
 }
@@ -112,8 +112,8 @@ static void a_sparse_cache_takes_what_it_holds_and_spares_the_disk(void **)
     }
     sparse.sparse = true;
     sparse.bytes = 1024 * MIB;
-    assert_int_equal(volume_fs_make(&disk, NULL).code, STATUS_OK);
-    assert_int_equal(volume_fs_make(&sparse, NULL).code, STATUS_OK);
+    assert_int_equal(volume_fs_make(&disk, nullptr).code, STATUS_OK);
+    assert_int_equal(volume_fs_make(&sparse, nullptr).code, STATUS_OK);
     assert_in_range(volume_fs_allocated(&sparse), 1, 2 * MIB);
     volume_fs_limit(&sparse, 16 * MIB);
     assert_in_range(fill("node/mnt/cache/mnt/file"), 24, 32);
@@ -129,10 +129,10 @@ static void a_limit_reaches_neither_the_disk_below_nor_its_last_space(void **)
     sparse.sparse = true;
     sparse.journal = true;
     sparse.bytes = 256 * MIB;
-    assert_int_equal(volume_fs_make(&disk, NULL).code, STATUS_OK);
-    assert_int_equal(volume_fs_make(&sparse, NULL).code, STATUS_OK);
+    assert_int_equal(volume_fs_make(&disk, nullptr).code, STATUS_OK);
+    assert_int_equal(volume_fs_make(&sparse, nullptr).code, STATUS_OK);
     const uint64_t before_mib = free_mib(disk.mount);
-    assert_int_equal(volume_fs_unmount(&sparse, NULL).code, STATUS_OK);
+    assert_int_equal(volume_fs_unmount(&sparse, nullptr).code, STATUS_OK);
     volume_fs_limit(&sparse, 32 * MIB);
     assert_in_range(free_mib(disk.mount), before_mib - 1, before_mib + 1);
 
@@ -140,7 +140,7 @@ static void a_limit_reaches_neither_the_disk_below_nor_its_last_space(void **)
     const int file = open("node/mnt/cache/" VOLUME_DISK, O_RDWR);
     assert_int_equal(fallocate(file, 0, 240 * MIB, 12 * MIB), 0);
     assert_int_equal(close(file), 0);
-    assert_int_equal(volume_fs_mount(&sparse, NULL).code, STATUS_OK);
+    assert_int_equal(volume_fs_mount(&sparse, nullptr).code, STATUS_OK);
     volume_fs_limit(&sparse, 16 * MIB);
     assert_in_range(free_mib(sparse.mount), 1, free_mib(disk.mount) - 15);
 }
@@ -149,13 +149,13 @@ static uint64_t shared_keep(const char *cluster, uint64_t mib)
 {
     const struct shared_disk_order order = {cluster, mib * MIB, 8 * MIB};
     uint64_t bound_bytes = 1;
-    assert_int_equal(shared_disk_keep(shared, &order, &bound_bytes, NULL).code, STATUS_OK);
+    assert_int_equal(shared_disk_keep(shared, &order, &bound_bytes, nullptr).code, STATUS_OK);
     return bound_bytes / MIB;
 }
 
 static void shared_request(void)
 {
-    assert_int_equal(volume_fs_make(&disk, NULL).code, STATUS_OK);
+    assert_int_equal(volume_fs_make(&disk, nullptr).code, STATUS_OK);
     assert_int_equal(mkdir(shared, 0755), 0);
     assert_true(file_write_path(AT_FDCWD, "node/mnt/shared/" SHARED_DISK_REQUEST, O_CREAT, 0644,
                                 bytes_of("c-1\n", 4)));
@@ -174,7 +174,7 @@ static void shared_volumes_keep_their_files_and_their_bound(void **)
     /* An instance still has the first mount. */
     const int held = open("node/mnt/shared/file", O_RDONLY);
     struct stat before, after;
-    assert_int_equal(shared_disk_unmount(shared, NULL).code, STATUS_OK);
+    assert_int_equal(shared_disk_unmount(shared, nullptr).code, STATUS_OK);
     assert_int_equal(access("node/mnt/shared/" SHARED_MARKER, F_OK), -1);
     assert_int_equal(shared_keep("c-1", 20), 20);
     assert_int_equal(access("node/mnt/shared/" SHARED_MARKER, F_OK), 0);
@@ -222,11 +222,11 @@ static void volumes_beside_the_file_are_not_hidden(void **)
     }
     shared_request();
     assert_int_equal(shared_keep("c-1", 20), 20);
-    assert_int_equal(shared_disk_unmount(shared, NULL).code, STATUS_OK);
+    assert_int_equal(shared_disk_unmount(shared, nullptr).code, STATUS_OK);
     assert_true(file_write_path(AT_FDCWD, "node/mnt/shared/" SHARED_MARKER, O_CREAT, 0644,
                                 bytes_of("c-1\n", 4)));
     assert_int_equal(mkdir("node/mnt/shared/default.0", 0700), 0);
-    assert_int_equal(shared_disk_keep(shared, &order, &bound_bytes, NULL).code, STATUS_CONFLICT);
+    assert_int_equal(shared_disk_keep(shared, &order, &bound_bytes, nullptr).code, STATUS_CONFLICT);
     assert_int_equal(rmdir("node/mnt/shared/default.0"), 0);
     assert_int_equal(shared_keep("c-1", 20), 20);
 }
@@ -286,8 +286,9 @@ static void a_rootless_agent_removes_deep_and_locked_trees(void **)
 
 int main(void)
 {
-    may_mount = geteuid() == 0 && status_is_ok(volume_fs_able(NULL)) && unshare(CLONE_NEWNS) == 0 &&
-                mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) == 0;
+    may_mount = geteuid() == 0 && status_is_ok(volume_fs_able(nullptr)) &&
+                unshare(CLONE_NEWNS) == 0 &&
+                mount(nullptr, "/", nullptr, MS_REC | MS_SLAVE, nullptr) == 0;
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(growth_that_does_not_fit_gives_its_blocks_back, setup,
                                         teardown),
@@ -308,5 +309,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_rootless_agent_removes_deep_and_locked_trees, setup,
                                         teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -85,5 +85,5 @@ int main(void)
         cmocka_unit_test(the_smallest_command_is_killed_before_the_runner),
         cmocka_unit_test(a_runner_above_its_request_is_killed_before_reserved_memory),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -142,5 +142,5 @@ int main(void)
         cmocka_unit_test(a_mount_of_all_volumes_is_found_among_the_mounts_of_each),
         cmocka_unit_test(an_action_selects_itself_or_its_group),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

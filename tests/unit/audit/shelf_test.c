@@ -133,7 +133,7 @@ static int disk_setup(void **state)
     assert_int_equal(keyring_put(d.ring, KEYRING_FIRST, &key).code, STATUS_OK);
     const struct audit_line line = {.number = 1, .who = "user/alice"};
     assert_int_equal(audit_line_put(&line, &d.lines, &head).code, STATUS_OK);
-    assert_int_equal(audit_span_read(bytes_of(d.lines.data, d.lines.size), &span, NULL).code,
+    assert_int_equal(audit_span_read(bytes_of(d.lines.data, d.lines.size), &span, nullptr).code,
                      STATUS_OK);
     d.file = audit_file_of(&span);
     audit_file_name(&d.file, name);
@@ -153,13 +153,13 @@ static int disk_teardown(void **state)
 static void disk_write(const struct disk *d, struct keyring *ring)
 {
     const struct bytes lines = bytes_of(d->lines.data, d->lines.size);
-    assert_int_equal(audit_file_write(d->folder, ring, &d->file, lines, NULL).code, STATUS_OK);
+    assert_int_equal(audit_file_write(d->folder, ring, &d->file, lines, nullptr).code, STATUS_OK);
 }
 
 static enum status_code disk_read(const struct disk *d, struct keyring *ring)
 {
     struct buffer lines = {};
-    struct status s = audit_file_read(d->folder, ring, &d->file, &lines, NULL);
+    struct status s = audit_file_read(d->folder, ring, &d->file, &lines, nullptr);
     assert_true(!status_is_ok(s) || bytes_equal(bytes_of(lines.data, lines.size),
                                                 bytes_of(d->lines.data, d->lines.size)));
     buffer_close(&lines);
@@ -169,7 +169,7 @@ static enum status_code disk_read(const struct disk *d, struct keyring *ring)
 static size_t disk_count(const struct disk *d)
 {
     struct audit_shelf s = {.count = 0};
-    assert_int_equal(audit_shelf_scan(d->folder, &s, NULL).code, STATUS_OK);
+    assert_int_equal(audit_shelf_scan(d->folder, &s, nullptr).code, STATUS_OK);
     size_t count = s.count;
     assert_true(count == 0 || audit_shelf_has(&s, &d->file));
     audit_shelf_close(&s);
@@ -181,13 +181,13 @@ static void a_sealed_file_needs_the_first_key_whatever_came_since(void **state)
     struct disk *d = *state;
     const struct seal_key later = {{8}};
     disk_write(d, d->ring);
-    assert_int_equal(disk_read(d, NULL), STATUS_DENIED);
+    assert_int_equal(disk_read(d, nullptr), STATUS_DENIED);
     assert_int_equal(disk_count(d), 1);
     for (uint32_t id = 2; id < 2 * KEYRING_KEYS_MAX; id++) {
         assert_int_equal(keyring_put(d->ring, id, &later).code, STATUS_OK);
     }
     assert_int_equal(disk_read(d, d->ring), STATUS_OK);
-    assert_int_equal(audit_file_remove(d->folder, &d->file, NULL).code, STATUS_OK);
+    assert_int_equal(audit_file_remove(d->folder, &d->file, nullptr).code, STATUS_OK);
     assert_int_equal(disk_read(d, d->ring), STATUS_NOT_FOUND);
 }
 
@@ -197,7 +197,7 @@ static void a_damaged_file_is_put_aside_sealed_or_not(void **state)
     char aside[PATH_MAX + 16];
     (void)snprintf(aside, sizeof aside, "%s.damaged", d->path);
     for (int sealed = 0; sealed < 2; sealed++) {
-        disk_write(d, sealed ? d->ring : NULL);
+        disk_write(d, sealed ? d->ring : nullptr);
         assert_int_equal(disk_read(d, d->ring), STATUS_OK);
         int fd = open(d->path, O_WRONLY | O_CLOEXEC);
         assert_int_equal(pwrite(fd, "changed!", 8, 150), 8);
@@ -213,7 +213,7 @@ static void what_a_crash_has_left_is_removed(void **state)
     struct disk *d = *state;
     char left[PATH_MAX + 16];
     (void)snprintf(left, sizeof left, "%s.a1B2c3", d->path);
-    disk_write(d, NULL);
+    disk_write(d, nullptr);
     assert_int_equal(rename(d->path, left), 0);
     assert_int_equal(disk_count(d), 0);
     assert_int_equal(access(left, F_OK), -1);
@@ -233,5 +233,5 @@ int main(void)
         DISK_TEST(a_damaged_file_is_put_aside_sealed_or_not),
         DISK_TEST(what_a_crash_has_left_is_removed),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

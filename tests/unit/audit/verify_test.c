@@ -61,7 +61,7 @@ static struct status verify(const struct buffer *all, const struct audit_head *o
     struct audit_verdict v;
     FILE *f = fmemopen(all->data, all->size, "r");
     assert_non_null(f);
-    struct status s = audit_verify(f, own, other, other != NULL, &v, msg);
+    struct status s = audit_verify(f, own, other, other != nullptr, &v, msg);
     assert_int_equal(fclose(f), 0);
     return s;
 }
@@ -107,7 +107,7 @@ static void no_text_leaves_its_field_or_its_line(void **)
     l.number = 2;
     l.before = head;
     assert_int_equal(audit_line_put(&l, &out, &head).code, STATUS_OK);
-    assert_int_equal(audit_span_read(bytes_of(out.data, out.size), &span, NULL).code, STATUS_OK);
+    assert_int_equal(audit_span_read(bytes_of(out.data, out.size), &span, nullptr).code, STATUS_OK);
     assert_int_equal(span.last, 2);
     buffer_close(&out);
 }
@@ -115,18 +115,18 @@ static void no_text_leaves_its_field_or_its_line(void **)
 static void records_that_are_missing_doubled_or_moved_are_named(void **)
 {
     const struct audit_head *own = &heads[RECORDS];
-    finds("12345", own, NULL, "");
-    finds("1245", own, NULL,
+    finds("12345", own, nullptr, "");
+    finds("1245", own, nullptr,
           "line 3: record 4 follows record 2: record 3 is missing, or records are out of order");
-    finds("13245", own, NULL,
+    finds("13245", own, nullptr,
           "line 2: record 3 follows record 1: record 2 is missing, or records are out of order");
-    finds("123345", own, NULL, "line 4: record 3 appears twice");
-    finds("2345", own, NULL,
+    finds("123345", own, nullptr, "line 4: record 3 appears twice");
+    finds("2345", own, nullptr,
           "line 1: the first record is 2: record 1 is missing, or records are out of order");
-    finds("1234", own, NULL,
+    finds("1234", own, nullptr,
           "the export is truncated: the last record is 4, and record 5 was signed at "
           "1970-01-01T00:00:00Z");
-    finds("12345", &heads[4], NULL, "line 5: record 5 comes after the signed end");
+    finds("12345", &heads[4], nullptr, "line 5: record 5 comes after the signed end");
 }
 
 static void every_changed_byte_and_every_cut_is_found(void **)
@@ -134,11 +134,11 @@ static void every_changed_byte_and_every_cut_is_found(void **)
     struct buffer all = export_of("12345");
     for (size_t at = 0; at < all.size; at++) {
         all.data[at] ^= 1;
-        assert_int_equal(verify(&all, &heads[RECORDS], NULL, NULL).code, STATUS_CORRUPT);
+        assert_int_equal(verify(&all, &heads[RECORDS], nullptr, nullptr).code, STATUS_CORRUPT);
         all.data[at] ^= 1;
     }
     while (--all.size > 0) {
-        assert_int_equal(verify(&all, &heads[RECORDS], NULL, NULL).code, STATUS_CORRUPT);
+        assert_int_equal(verify(&all, &heads[RECORDS], nullptr, nullptr).code, STATUS_CORRUPT);
     }
     buffer_close(&all);
 }
@@ -148,7 +148,7 @@ static void a_trimmed_log_begins_where_its_head_says(void **)
     struct audit_head own = heads[RECORDS];
     own.first = 3;
     finds("345", &own, &heads[1], "");
-    finds("45", &own, NULL,
+    finds("45", &own, nullptr,
           "line 1: the first record is 4: record 3 is missing, or records are out of order");
 }
 
@@ -171,15 +171,16 @@ static enum status_code signed_by(const char *uri, const struct test_ca *signs,
     struct test_certificate c;
     struct buffer text = {};
     struct audit_head h = heads[RECORDS], read;
-    h.time_ms = (uint64_t)time(NULL) * 1000;
+    h.time_ms = (uint64_t)time(nullptr) * 1000;
     test_certificate_for(&c, signs, uri);
-    assert_int_equal(audit_head_sign(&h, c.pem, c.key_pem, &text, NULL).code, STATUS_OK);
-    if (change != NULL) { /* The last character of it. */
+    assert_int_equal(audit_head_sign(&h, c.pem, c.key_pem, &text, nullptr).code, STATUS_OK);
+    if (change != nullptr) { /* The last character of it. */
         char *at = memmem(text.data, text.size, change, strlen(change));
         assert_non_null(at);
         at[strlen(change) - 1]++;
     }
-    struct status s = audit_head_check(bytes_of(text.data, text.size), trusted->pem, &read, NULL);
+    struct status s =
+        audit_head_check(bytes_of(text.data, text.size), trusted->pem, &read, nullptr);
     if (status_is_ok(s)) {
         assert_string_equal(read.signer.text, "s1");
         assert_int_equal(read.number, RECORDS);
@@ -196,10 +197,10 @@ static void only_a_scheduler_of_the_cluster_signs_a_head(void **)
     struct test_ca ca, other;
     test_ca_open(&ca, "prod");
     test_ca_open(&other, "prod");
-    assert_int_equal(signed_by(s1, &ca, &ca, NULL), STATUS_OK);
-    assert_int_equal(signed_by(s1, &other, &ca, NULL), STATUS_CORRUPT);
-    assert_int_equal(signed_by("skep://prod/agent/s1", &ca, &ca, NULL), STATUS_CORRUPT);
-    assert_int_equal(signed_by("skep://test/scheduler/s1", &ca, &ca, NULL), STATUS_CORRUPT);
+    assert_int_equal(signed_by(s1, &ca, &ca, nullptr), STATUS_OK);
+    assert_int_equal(signed_by(s1, &other, &ca, nullptr), STATUS_CORRUPT);
+    assert_int_equal(signed_by("skep://prod/agent/s1", &ca, &ca, nullptr), STATUS_CORRUPT);
+    assert_int_equal(signed_by("skep://test/scheduler/s1", &ca, &ca, nullptr), STATUS_CORRUPT);
     assert_int_equal(signed_by(s1, &ca, &ca, "\"first\":1"), STATUS_CORRUPT);
     assert_int_equal(signed_by(s1, &ca, &ca, "\"number\":5"), STATUS_CORRUPT);
     test_ca_close(&ca);
@@ -213,9 +214,9 @@ static void only_the_head_of_an_export_that_is_late_enough_ends_one(void **)
     assert_int_equal(audit_verify_end(&h, 0, &msg).code, STATUS_CORRUPT);
     assert_non_null(strstr(msg.text, "the hourly head of 1970-01-01T00:00:05Z"));
     h.of_export = true;
-    assert_int_equal(audit_verify_end(&h, 0, NULL).code, STATUS_OK);
-    assert_int_equal(audit_verify_end(&h, 5000, NULL).code, STATUS_OK);
-    assert_int_equal(audit_verify_end(&h, 5001, NULL).code, STATUS_CORRUPT);
+    assert_int_equal(audit_verify_end(&h, 0, nullptr).code, STATUS_OK);
+    assert_int_equal(audit_verify_end(&h, 5000, nullptr).code, STATUS_OK);
+    assert_int_equal(audit_verify_end(&h, 5001, nullptr).code, STATUS_CORRUPT);
 }
 
 static void the_kind_of_a_head_is_signed(void **)
@@ -227,18 +228,18 @@ static void the_kind_of_a_head_is_signed(void **)
     for (int kind = 0; kind < 2; kind++) {
         struct buffer text = {};
         struct audit_head h = heads[RECORDS], read;
-        h.time_ms = (uint64_t)time(NULL) * 1000;
+        h.time_ms = (uint64_t)time(nullptr) * 1000;
         h.of_export = kind == 1;
-        assert_int_equal(audit_head_sign(&h, c.pem, c.key_pem, &text, NULL).code, STATUS_OK);
+        assert_int_equal(audit_head_sign(&h, c.pem, c.key_pem, &text, nullptr).code, STATUS_OK);
         const struct bytes all = bytes_of(text.data, text.size);
-        assert_int_equal(audit_head_check(all, ca.pem, &read, NULL).code, STATUS_OK);
+        assert_int_equal(audit_head_check(all, ca.pem, &read, nullptr).code, STATUS_OK);
         assert_int_equal(read.of_export, h.of_export);
         if (!h.of_export) {
             static const char hourly[] = ":false", claimed[] = ": true";
             char *at = memmem(text.data, text.size, hourly, sizeof hourly - 1);
             assert_non_null(at);
             memcpy(at, claimed, sizeof claimed - 1);
-            assert_int_equal(audit_head_check(all, ca.pem, &read, NULL).code, STATUS_CORRUPT);
+            assert_int_equal(audit_head_check(all, ca.pem, &read, nullptr).code, STATUS_CORRUPT);
         }
         buffer_close(&text);
     }

@@ -21,9 +21,9 @@ static void what_was_written_is_read(void **state)
     const struct kit *k = *state;
     struct buffer file = {}, wanted = {}, got = {};
     struct kit_read r;
-    kit_backup(&k->scheduler, STATE_BYTES, NULL, &file);
+    kit_backup(&k->scheduler, STATE_BYTES, nullptr, &file);
     kit_state(STATE_BYTES, &wanted);
-    kit_read(bytes_of(file.data, file.size), NULL, k->ca.pem, &got, &r);
+    kit_read(bytes_of(file.data, file.size), nullptr, k->ca.pem, &got, &r);
     assert_int_equal(r.read.code, STATUS_OK);
     assert_int_equal(r.verified.code, STATUS_OK);
     assert_true(bytes_equal(bytes_of(got.data, got.size), bytes_of(wanted.data, wanted.size)));
@@ -62,7 +62,7 @@ static void a_sealed_one_is_verified_without_its_key(void **state)
     struct buffer file = {}, got = {};
     struct kit_read r;
     kit_backup(&k->scheduler, SMALL, &kit_seal, &file);
-    kit_read(bytes_of(file.data, file.size), NULL, k->ca.pem, &got, &r);
+    kit_read(bytes_of(file.data, file.size), nullptr, k->ca.pem, &got, &r);
     assert_int_equal(r.read.code, STATUS_OK);
     assert_int_equal(r.verified.code, STATUS_OK);
     assert_int_equal(got.size, 0);
@@ -77,12 +77,12 @@ static void any_changed_byte_is_found(void **state)
     const struct kit *k = *state;
     struct buffer file = {};
     struct kit_read r;
-    kit_backup(&k->scheduler, SMALL, NULL, &file);
+    kit_backup(&k->scheduler, SMALL, nullptr, &file);
     /* The certificate's text has line ends and a trailer in which some changes mean nothing. */
     size_t end = file.size - strlen(k->scheduler.pem);
     for (size_t i = 0; i < end; i += i < 300 || i + 400 > end ? 1 : 37) {
         file.data[i] ^= 0x21;
-        kit_read(bytes_of(file.data, file.size), NULL, k->ca.pem, NULL, &r);
+        kit_read(bytes_of(file.data, file.size), nullptr, k->ca.pem, nullptr, &r);
         if (status_is_ok(r.read) && status_is_ok(r.verified)) {
             fail_msg("a change of byte %zu of %zu is not found", i, file.size);
         }
@@ -96,10 +96,10 @@ static void a_changed_byte_of_the_signers_certificate_is_found(void **state)
     const struct kit *k = *state;
     struct buffer file = {};
     struct kit_read r;
-    kit_backup(&k->scheduler, SMALL, NULL, &file);
+    kit_backup(&k->scheduler, SMALL, nullptr, &file);
     size_t middle = file.size - strlen(k->scheduler.pem) / 2;
     file.data[middle] = file.data[middle] == 'A' ? 'B' : 'A';
-    kit_read(bytes_of(file.data, file.size), NULL, k->ca.pem, NULL, &r);
+    kit_read(bytes_of(file.data, file.size), nullptr, k->ca.pem, nullptr, &r);
     assert_int_equal(r.read.code, STATUS_OK);
     assert_int_equal(r.verified.code, STATUS_DENIED);
     buffer_close(&file);
@@ -110,9 +110,9 @@ static void any_cut_is_found(void **state)
     const struct kit *k = *state;
     struct buffer file = {};
     struct kit_read r;
-    kit_backup(&k->scheduler, SMALL, NULL, &file);
+    kit_backup(&k->scheduler, SMALL, nullptr, &file);
     for (size_t size = 0; size < file.size; size += size < 200 ? 1 : 41) {
-        kit_read(bytes_of(file.data, size), NULL, k->ca.pem, NULL, &r);
+        kit_read(bytes_of(file.data, size), nullptr, k->ca.pem, nullptr, &r);
         assert_int_equal(r.read.code, STATUS_CORRUPT);
         assert_string_not_equal(r.msg.text, "");
     }
@@ -124,9 +124,9 @@ static void something_behind_the_end_is_found(void **state)
     const struct kit *k = *state;
     struct buffer file = {};
     struct kit_read r;
-    kit_backup(&k->scheduler, SMALL, NULL, &file);
+    kit_backup(&k->scheduler, SMALL, nullptr, &file);
     assert_int_equal(buffer_put_u8(&file, 0).code, STATUS_OK);
-    kit_read(bytes_of(file.data, file.size), NULL, k->ca.pem, NULL, &r);
+    kit_read(bytes_of(file.data, file.size), nullptr, k->ca.pem, nullptr, &r);
     assert_int_equal(r.read.code, STATUS_CORRUPT);
     buffer_close(&file);
 }
@@ -138,8 +138,8 @@ static void only_a_scheduler_of_the_cluster_signs(void **state)
     for (size_t i = 0; i < countof(wrong); i++) {
         struct buffer file = {};
         struct kit_read r;
-        kit_backup(wrong[i], SMALL, NULL, &file);
-        kit_read(bytes_of(file.data, file.size), NULL, k->ca.pem, NULL, &r);
+        kit_backup(wrong[i], SMALL, nullptr, &file);
+        kit_read(bytes_of(file.data, file.size), nullptr, k->ca.pem, nullptr, &r);
         assert_int_equal(r.read.code, STATUS_OK);
         assert_int_equal(r.verified.code, STATUS_DENIED);
         buffer_close(&file);
@@ -152,8 +152,8 @@ static void another_key_than_the_certificates_is_refused(void **state)
     struct test_certificate mixed = {.pem = k->scheduler.pem, .key_pem = k->agent.key_pem};
     struct buffer file = {};
     struct kit_read r;
-    kit_backup(&mixed, SMALL, NULL, &file);
-    kit_read(bytes_of(file.data, file.size), NULL, k->ca.pem, NULL, &r);
+    kit_backup(&mixed, SMALL, nullptr, &file);
+    kit_read(bytes_of(file.data, file.size), nullptr, k->ca.pem, nullptr, &r);
     assert_int_equal(r.verified.code, STATUS_DENIED);
     buffer_close(&file);
 }
@@ -167,8 +167,8 @@ static void a_certificate_that_had_ended_is_refused(void **state)
     struct buffer file = {};
     struct kit_read r;
     test_certificate_open(&old, &k->ca, &spec);
-    kit_backup(&old, SMALL, NULL, &file);
-    kit_read(bytes_of(file.data, file.size), NULL, k->ca.pem, NULL, &r);
+    kit_backup(&old, SMALL, nullptr, &file);
+    kit_read(bytes_of(file.data, file.size), nullptr, k->ca.pem, nullptr, &r);
     assert_int_equal(r.verified.code, STATUS_DENIED);
     test_certificate_close(&old);
     buffer_close(&file);
@@ -179,9 +179,9 @@ static void a_later_format_is_told_apart(void **state)
     const struct kit *k = *state;
     struct buffer file = {};
     struct kit_read r;
-    kit_backup(&k->scheduler, SMALL, NULL, &file);
+    kit_backup(&k->scheduler, SMALL, nullptr, &file);
     file.data[8] = BACKUP_FORMAT_OBJECTS + 1;
-    kit_read(bytes_of(file.data, file.size), NULL, k->ca.pem, NULL, &r);
+    kit_read(bytes_of(file.data, file.size), nullptr, k->ca.pem, nullptr, &r);
     assert_int_equal(r.read.code, STATUS_UNSUPPORTED);
     buffer_close(&file);
 }
@@ -195,18 +195,18 @@ static void a_golden_file_with_an_object_is_read_only_while_it_is_whole(void **s
     const int fd = open(GOLDEN "/objects", O_RDONLY | O_CLOEXEC);
     const size_t size = (size_t)read(fd, file, sizeof file);
     assert_int_equal(close(fd), 0);
-    kit_read(bytes_of(file, size), NULL, k->ca.pem, NULL, &r);
+    kit_read(bytes_of(file, size), nullptr, k->ca.pem, nullptr, &r);
     assert_int_equal(r.read.code, STATUS_OK);
     assert_int_equal(r.totals.chunks, 2);
     assert_int_equal(r.blocks[BACKUP_INCOMPLETE], 1);
     file[size] = 0;
-    kit_read(bytes_of(file, size + 1), NULL, k->ca.pem, NULL, &r);
+    kit_read(bytes_of(file, size + 1), nullptr, k->ca.pem, nullptr, &r);
     assert_int_equal(r.read.code, STATUS_CORRUPT);
     for (size_t i = 0; i < size; i++) {
-        kit_read(bytes_of(file, i), NULL, k->ca.pem, NULL, &r);
+        kit_read(bytes_of(file, i), nullptr, k->ca.pem, nullptr, &r);
         assert_int_equal(r.read.code, STATUS_CORRUPT);
         file[i] ^= 0x21;
-        kit_read(bytes_of(file, size), NULL, k->ca.pem, NULL, &r);
+        kit_read(bytes_of(file, size), nullptr, k->ca.pem, nullptr, &r);
         assert_false(status_is_ok(r.read));
         file[i] ^= 0x21;
     }
@@ -215,36 +215,36 @@ static void a_golden_file_with_an_object_is_read_only_while_it_is_whole(void **s
 static struct status open_writer(struct backup_writer **w, int *fd)
 {
     const struct backup_header h = {.cluster = "c"};
-    return backup_writer_open(w, backup_sink_fd(fd), &h, NULL, NULL);
+    return backup_writer_open(w, backup_sink_fd(fd), &h, nullptr, nullptr);
 }
 
 static void the_state_comes_first(void **)
 {
-    struct backup_writer *w = NULL;
+    struct backup_writer *w = nullptr;
     int fd = open("/dev/null", O_WRONLY | O_CLOEXEC);
     const struct digest d = {};
     assert_int_equal(open_writer(&w, &fd).code, STATUS_OK);
-    assert_int_equal(backup_writer_data(w, BACKUP_CHUNK, &d, bytes_of("x", 1), NULL).code,
+    assert_int_equal(backup_writer_data(w, BACKUP_CHUNK, &d, bytes_of("x", 1), nullptr).code,
                      STATUS_OK);
-    assert_int_equal(backup_writer_state(w, bytes_of("x", 1), NULL).code, STATUS_INVALID);
+    assert_int_equal(backup_writer_state(w, bytes_of("x", 1), nullptr).code, STATUS_INVALID);
     backup_writer_close(w);
     (void)close(fd);
 }
 
 static void data_over_the_limit_is_refused(void **)
 {
-    struct backup_writer *w = NULL;
+    struct backup_writer *w = nullptr;
     struct buffer large = {};
     int fd = open("/dev/null", O_WRONLY | O_CLOEXEC);
     const struct digest d = {};
     kit_state(BACKUP_DATA_BYTES_MAX + 1, &large);
     assert_int_equal(open_writer(&w, &fd).code, STATUS_OK);
+    assert_int_equal(backup_writer_data(w, BACKUP_PAYLOAD, &d,
+                                        bytes_of(large.data, BACKUP_DATA_BYTES_MAX), nullptr)
+                         .code,
+                     STATUS_OK);
     assert_int_equal(
-        backup_writer_data(w, BACKUP_PAYLOAD, &d, bytes_of(large.data, BACKUP_DATA_BYTES_MAX), NULL)
-            .code,
-        STATUS_OK);
-    assert_int_equal(
-        backup_writer_data(w, BACKUP_PAYLOAD, &d, bytes_of(large.data, large.size), NULL).code,
+        backup_writer_data(w, BACKUP_PAYLOAD, &d, bytes_of(large.data, large.size), nullptr).code,
         STATUS_LIMIT);
     backup_writer_close(w);
     buffer_close(&large);
@@ -254,11 +254,11 @@ static void data_over_the_limit_is_refused(void **)
 static void a_full_disk_is_a_failure(void **state)
 {
     const struct kit *k = *state;
-    struct backup_writer *w = NULL;
+    struct backup_writer *w = nullptr;
     struct errmsg msg = {.text = ""};
     int fd = open("/dev/full", O_WRONLY | O_CLOEXEC);
     const struct backup_header h = {.cluster = "c"};
-    assert_int_equal(backup_writer_open(&w, backup_sink_fd(&fd), &h, NULL, &msg).code,
+    assert_int_equal(backup_writer_open(&w, backup_sink_fd(&fd), &h, nullptr, &msg).code,
                      STATUS_LIMIT);
     assert_null(w);
     (void)k;
@@ -269,11 +269,11 @@ static void out_of_memory_is_a_failure_at_every_allocation(void **state)
 {
     const struct kit *k = *state;
     struct buffer file = {};
-    kit_backup(&k->scheduler, SMALL, NULL, &file);
+    kit_backup(&k->scheduler, SMALL, nullptr, &file);
     for (unsigned delay = 0;; delay++) {
         struct kit_read r;
         mem_fault(delay, 1);
-        kit_read(bytes_of(file.data, file.size), NULL, k->ca.pem, NULL, &r);
+        kit_read(bytes_of(file.data, file.size), nullptr, k->ca.pem, nullptr, &r);
         if (mem_fault_clear() == 0) {
             assert_int_equal(r.verified.code, STATUS_OK);
             break;
@@ -300,7 +300,7 @@ static void golden_bytes_are_read(void **)
         (void)fclose(f);
     }
     assert_int_equal(buffer_put_u8(&ca, 0).code, STATUS_OK);
-    kit_read(bytes_of(file.data, file.size), NULL, (const char *)ca.data, NULL, &r);
+    kit_read(bytes_of(file.data, file.size), nullptr, (const char *)ca.data, nullptr, &r);
     assert_int_equal(r.read.code, STATUS_OK);
     assert_int_equal(r.verified.code, STATUS_OK);
     assert_int_equal(r.totals.chunks, 2);

@@ -38,8 +38,8 @@ static struct bytes text(const char *s)
 static void accepted(struct bytes file)
 {
     struct s3_credentials c;
-    assert_int_equal(s3_credentials_parse("f", (const char *)file.data, file.size, &c, NULL).code,
-                     STATUS_OK);
+    assert_int_equal(
+        s3_credentials_parse("f", (const char *)file.data, file.size, &c, nullptr).code, STATUS_OK);
     assert_string_equal(c.access_key, "ID");
     assert_string_equal(c.secret_key, "a/b#=");
     assert_string_equal(c.session_token, "");
@@ -85,7 +85,7 @@ static void stored_keys_are_literal(void **)
 {
     struct s3_credentials c = {.access_key = "ID", .secret_key = "'a' #b"};
     char *stored = s3_credentials_format(&c);
-    assert_int_equal(s3_credentials_load(stored, &c, NULL).code, STATUS_OK);
+    assert_int_equal(s3_credentials_load(stored, &c, nullptr).code, STATUS_OK);
     assert_string_equal(c.secret_key, "'a' #b");
     mem_free(stored);
 }
@@ -98,10 +98,11 @@ static void a_role_needs_keys_that_fit_a_header(void **state)
     (void)state;
     struct s3_credentials c;
     uint64_t ms;
-    assert_int_equal(instance_role_parse(text(ROLE("t")), &c, &ms, NULL).code, STATUS_OK);
+    assert_int_equal(instance_role_parse(text(ROLE("t")), &c, &ms, nullptr).code, STATUS_OK);
     assert_int_equal(ms, 60000);
-    assert_int_equal(instance_role_parse(text(ROLE("u\\n")), &c, &ms, NULL).code, STATUS_CORRUPT);
-    assert_int_equal(instance_role_parse(text("<html>"), &c, &ms, NULL).code, STATUS_CORRUPT);
+    assert_int_equal(instance_role_parse(text(ROLE("u\\n")), &c, &ms, nullptr).code,
+                     STATUS_CORRUPT);
+    assert_int_equal(instance_role_parse(text("<html>"), &c, &ms, nullptr).code, STATUS_CORRUPT);
     assert_string_equal(c.session_token, "t");
 }
 
@@ -144,8 +145,9 @@ static void versions_count_unless_a_rule_removes_them_in_time(void **)
                                 .now_ms = date_days(2027, 1, rows[i].today) * 24 * 3600 * 1000,
                                 .limit_ms = TARGET_PAYLOADS_MS,
                                 .rule_days = rows[i].rule_days};
-        assert_int_equal(s3_versions_parse(&v, text(rows[i].first), "p/", NULL).code, STATUS_OK);
-        assert_int_equal(s3_versions_parse(&v, text(rows[i].second), "p/", NULL).code, STATUS_OK);
+        assert_int_equal(s3_versions_parse(&v, text(rows[i].first), "p/", nullptr).code, STATUS_OK);
+        assert_int_equal(s3_versions_parse(&v, text(rows[i].second), "p/", nullptr).code,
+                         STATUS_OK);
         assert_int_equal(v.count, rows[i].count);
     }
 }
@@ -161,5 +163,5 @@ int main(void)
         cmocka_unit_test(only_rules_that_cover_every_backup_count),
         cmocka_unit_test(versions_count_unless_a_rule_removes_them_in_time),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -375,9 +375,9 @@ static uint32_t rights_in(const char *user, const char *where)
 static void another_ca_trusts_no_credential_of_the_backup(void **)
 {
     OK(restore_as(RESTORE_OTHER_CA));
-    assert_true(cluster.revoked == NULL && cluster.tokens == NULL &&
-                cluster.pool_certificates == NULL);
-    assert_true(cluster.access.tokens == NULL && cluster.access.sso == NULL);
+    assert_true(cluster.revoked == nullptr && cluster.tokens == nullptr &&
+                cluster.pool_certificates == nullptr);
+    assert_true(cluster.access.tokens == nullptr && cluster.access.sso == nullptr);
     assert_int_equal(HASH_COUNT(cluster.access.bindings), 1);
     assert_non_null(access_role_find(&cluster.access, "support"));
     assert_int_equal(cluster.backup->origin, BACKUP_BY_RESTORE);
@@ -436,7 +436,7 @@ static void the_revocations_of_each_side_end_the_tokens_of_the_other(void **)
 
 static bool is_revoked(const char *family)
 {
-    for (const struct catalog_revoked *r = cluster.revoked; r != NULL; r = r->hh.next) {
+    for (const struct catalog_revoked *r = cluster.revoked; r != nullptr; r = r->hh.next) {
         if (serial_is_of(r->what, family)) {
             return true;
         }
@@ -639,5 +639,5 @@ int main(void)
         TEST(a_node_that_only_an_exercise_had_drained_is_left_out),
         TEST(a_held_or_foreign_copy_pauses_the_webhooks),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -20,10 +20,10 @@ static void where_backups_go_is_checked(void **)
                                       "s3://Bucket",     "s3://ab",          "s3://bucket//a",
                                       "s3://bucket/a b", "s3://bucket/../a", "gs://bucket"};
     for (size_t i = 0; i < countof(good); i++) {
-        assert_int_equal(backup_to_check(good[i], NULL).code, STATUS_OK);
+        assert_int_equal(backup_to_check(good[i], nullptr).code, STATUS_OK);
     }
     for (size_t i = 0; i < countof(bad); i++) {
-        assert_int_equal(backup_to_check(bad[i], NULL).code, STATUS_INVALID);
+        assert_int_equal(backup_to_check(bad[i], nullptr).code, STATUS_INVALID);
     }
 }
 
@@ -34,10 +34,10 @@ static void endpoints_are_checked(void **)
     static const char *const bad[] = {"s3.example.org", "https://", "https:///x",
                                       "https://a/b",    "ftp://a",  "https://a?b"};
     for (size_t i = 0; i < countof(good); i++) {
-        assert_int_equal(backup_endpoint_check(good[i], NULL).code, STATUS_OK);
+        assert_int_equal(backup_endpoint_check(good[i], nullptr).code, STATUS_OK);
     }
     for (size_t i = 0; i < countof(bad); i++) {
-        assert_int_equal(backup_endpoint_check(bad[i], NULL).code, STATUS_INVALID);
+        assert_int_equal(backup_endpoint_check(bad[i], nullptr).code, STATUS_INVALID);
     }
 }
 
@@ -64,7 +64,7 @@ static void a_backup_section_is_read(void **)
     };
     for (size_t i = 0; i < countof(cases); i++) {
         char text[1024];
-        struct scheduler_config *c = NULL;
+        struct scheduler_config *c = nullptr;
         struct errmsg msg = {.text = ""};
         (void)snprintf(text, sizeof text, "%s%s", head, cases[i].section);
         struct status s = scheduler_config_parse("f", bytes_of(text, strlen(text)), &c, &msg);
@@ -76,7 +76,7 @@ static void a_backup_section_is_read(void **)
             assert_int_equal(c->backup.keep, 3);
             assert_string_equal(c->backup.region, "us-east-1");
         }
-        assert_true(c == NULL || c->backup.without_payloads == (i == 2));
+        assert_true(c == nullptr || c->backup.without_payloads == (i == 2));
         scheduler_config_close(c);
     }
 }
@@ -88,9 +88,9 @@ static void a_schedule_is_checked_as_a_whole(void **)
         struct config_backup b;
         const char *says; /* NULL: it is valid */
     } cases[] = {
-        {{.to = folder, .every_ms = 1000, .keep = CONFIG_BACKUP_KEEP_MAX}, NULL},
+        {{.to = folder, .every_ms = 1000, .keep = CONFIG_BACKUP_KEEP_MAX}, nullptr},
         {{.to = bucket, .every_ms = 1000, .keep = 1, .region = region, .credentials_text = text},
-         NULL},
+         nullptr},
         {{.to = text, .every_ms = 1000, .keep = 1}, "target"},
         {{.to = folder, .every_ms = 999, .keep = 1}, "every"},
         {{.to = folder, .every_ms = CONFIG_BACKUP_EVERY_MS_MAX + 1, .keep = 1}, "every"},
@@ -106,8 +106,8 @@ static void a_schedule_is_checked_as_a_whole(void **)
     for (size_t i = 0; i < countof(cases); i++) {
         struct errmsg msg = {.text = ""};
         assert_int_equal(config_backup_check(&cases[i].b, &msg).code,
-                         cases[i].says == NULL ? STATUS_OK : STATUS_INVALID);
-        assert_true(cases[i].says == NULL || strstr(msg.text, cases[i].says) != NULL);
+                         cases[i].says == nullptr ? STATUS_OK : STATUS_INVALID);
+        assert_true(cases[i].says == nullptr || strstr(msg.text, cases[i].says) != nullptr);
     }
 }
 
@@ -119,5 +119,5 @@ int main(void)
         cmocka_unit_test(a_backup_section_is_read),
         cmocka_unit_test(a_schedule_is_checked_as_a_whole),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -77,7 +77,7 @@ static void data_put(struct backup_writer *w, enum backup_kind kind, const char 
     const struct bytes data = bytes_of(text, strlen(text));
     struct digest d;
     CHECK(status_is_ok(digest_of(&data, 1, &d)));
-    CHECK(status_is_ok(backup_writer_data(w, kind, &d, data, NULL)));
+    CHECK(status_is_ok(backup_writer_data(w, kind, &d, data, nullptr)));
 }
 
 void kit_backup(const struct test_certificate *signer, size_t state_bytes,
@@ -86,25 +86,25 @@ void kit_backup(const struct test_certificate *signer, size_t state_bytes,
     struct backup_header h = {.cluster = KIT_CLUSTER,
                               .scheduler = "s1",
                               .build = "0.1.0",
-                              .time_ms = (uint64_t)time(NULL) * 1000,
+                              .time_ms = (uint64_t)time(nullptr) * 1000,
                               .index = 42};
-    if (with != NULL) {
+    if (with != nullptr) {
         h.wrapped = bytes_of("wrapped key", 11);
         (void)snprintf(h.wrapped_by, sizeof h.wrapped_by, "fingerprint");
     }
     int fd = memfd_create("backup", MFD_CLOEXEC);
-    struct backup_writer *w = NULL;
+    struct backup_writer *w = nullptr;
     struct buffer state = {};
     CHECK(fd >= 0);
     kit_state(state_bytes, &state);
-    CHECK(status_is_ok(backup_writer_open(&w, backup_sink_fd(&fd), &h, with, NULL)));
-    CHECK(status_is_ok(backup_writer_state(w, bytes_of(state.data, state.size / 2), NULL)));
+    CHECK(status_is_ok(backup_writer_open(&w, backup_sink_fd(&fd), &h, with, nullptr)));
+    CHECK(status_is_ok(backup_writer_state(w, bytes_of(state.data, state.size / 2), nullptr)));
     CHECK(status_is_ok(backup_writer_state(
-        w, bytes_of(state.data + state.size / 2, state.size - state.size / 2), NULL)));
+        w, bytes_of(state.data + state.size / 2, state.size - state.size / 2), nullptr)));
     data_put(w, BACKUP_CHUNK, "code");
     data_put(w, BACKUP_CHUNK, "more code");
     data_put(w, BACKUP_PAYLOAD, "a payload");
-    CHECK(status_is_ok(backup_writer_finish(w, 1, signer->pem, signer->key_pem, NULL)));
+    CHECK(status_is_ok(backup_writer_finish(w, 1, signer->pem, signer->key_pem, nullptr)));
     backup_writer_close(w);
     buffer_close(&state);
     struct stat st;
@@ -135,12 +135,12 @@ void kit_read(struct bytes file, const struct backup_seal *with, const char *ca_
 {
     *out = (struct kit_read){.read = status_ok(), .verified = status_of(STATUS_INVALID)};
     const struct backup_source source = {.data = &file, .read = memory_read};
-    struct backup_reader *r = NULL;
+    struct backup_reader *r = nullptr;
     out->read = backup_reader_open(&r, &source, &out->msg);
     if (!status_is_ok(out->read)) {
         return;
     }
-    if (with != NULL) {
+    if (with != nullptr) {
         backup_reader_seal(r, with);
     }
     struct backup_block b = {.kind = BACKUP_STATE};
@@ -148,14 +148,14 @@ void kit_read(struct bytes file, const struct backup_seal *with, const char *ca_
         out->read = backup_reader_next(r, &b, &out->msg);
         if (status_is_ok(out->read)) {
             out->blocks[b.kind]++;
-            if (b.kind == BACKUP_STATE && collected != NULL) {
+            if (b.kind == BACKUP_STATE && collected != nullptr) {
                 CHECK(status_is_ok(buffer_append(collected, b.data.data, b.data.size)));
             }
         }
     }
     out->totals = backup_reader_totals(r);
     out->header = *backup_reader_header(r);
-    out->header.wrapped = bytes_of(NULL, 0);
+    out->header.wrapped = bytes_of(nullptr, 0);
     if (status_is_ok(out->read)) {
         out->verified = backup_reader_verify(r, ca_pem, out->signer, &out->msg);
     }

@@ -39,11 +39,11 @@ static struct world {
     } leaders[LEADERS];
     sem_t paused;
 } w;
-static _Thread_local struct leader *self;
+static thread_local struct leader *self;
 
 static void pause_sometimes(void)
 {
-    if (self != NULL && rand_r(&w.random) % 8 == 0) {
+    if (self != nullptr && rand_r(&w.random) % 8 == 0) {
         CHECK(sem_post(&w.paused) == 0 && sem_wait(&self->resumed) == 0);
     }
 }
@@ -64,7 +64,7 @@ int on_unlinkat(int dir, const char *name, int flags)
 {
     pause_sometimes();
     errno = EPERM;
-    return w.locked != NULL && strncmp(name, w.locked, strlen(w.locked)) == 0
+    return w.locked != nullptr && strncmp(name, w.locked, strlen(w.locked)) == 0
                ? -1
                : real_unlinkat(dir, name, flags);
 }
@@ -80,9 +80,9 @@ static int setup(void **)
     static const atomic_bool never;
     char to[96];
     w = (struct world){.directory = "/tmp/skep-objects.XXXXXX", .now_ms = UINT64_C(1700000000000)};
-    CHECK(mkdtemp(w.directory) != NULL);
+    CHECK(mkdtemp(w.directory) != nullptr);
     (void)snprintf(to, sizeof to, "file:%s", w.directory);
-    OK(target_open(&w.target, &(struct config_backup){.to = to}, &cluster, &never, NULL));
+    OK(target_open(&w.target, &(struct config_backup){.to = to}, &cluster, &never, nullptr));
     return 0;
 }
 
@@ -110,15 +110,15 @@ static void begin(struct attempt *a, uint64_t origin, uint64_t term, unsigned id
     w.now_ms += 1000;
     *a = (struct attempt){.index = ++w.index, .actor = {origin, term, w.now_ms}};
     target_name(&cluster, w.now_ms, a->index, true, a->name);
-    OK(object_run_open(&a->run, w.target, a->name, a->actor, NULL));
+    OK(object_run_open(&a->run, w.target, a->name, a->actor, nullptr));
     for (unsigned i = 0; i < IDS; i++) {
         const uint8_t id[BACKUP_OBJECT_ID_BYTES] = {(uint8_t)i};
         bool reused = true;
         if ((ids >> i & 1) != 0) {
-            OK(object_run_reuse(a->run, id, &reused, NULL));
+            OK(object_run_reuse(a->run, id, &reused, nullptr));
         }
         if (!reused) {
-            OK(object_run_put(a->run, id, bytes_of(id, sizeof id), NULL));
+            OK(object_run_put(a->run, id, bytes_of(id, sizeof id), nullptr));
             w.uploads++;
         }
     }
@@ -128,12 +128,12 @@ static void begin(struct attempt *a, uint64_t origin, uint64_t term, unsigned id
 static enum status_code finish(struct attempt *a, size_t keep)
 {
     const struct backup_header header = {.objects = object_run_table(a->run)};
-    struct target_upload *file = NULL;
-    struct backup_writer *writer = NULL;
+    struct target_upload *file = nullptr;
+    struct backup_writer *writer = nullptr;
     struct target_list list;
-    OK(target_upload_open(&file, w.target, a->name, 0, NULL));
-    OK(backup_writer_open(&writer, target_upload_sink(file), &header, NULL, NULL));
-    const struct status s = object_run_commit(a->run, file, NULL);
+    OK(target_upload_open(&file, w.target, a->name, 0, nullptr));
+    OK(backup_writer_open(&writer, target_upload_sink(file), &header, nullptr, nullptr));
+    const struct status s = object_run_commit(a->run, file, nullptr);
     backup_writer_close(writer);
     target_upload_close(file);
     w.acknowledged[a->index] = status_is_ok(s);
@@ -141,10 +141,10 @@ static enum status_code finish(struct attempt *a, size_t keep)
     if (!status_is_ok(s)) {
         return s.code;
     }
-    OK(target_list(w.target, &list, NULL));
-    OK(target_retain(w.target, &list, 0, keep, a->name, NULL));
+    OK(target_list(w.target, &list, nullptr));
+    OK(target_retain(w.target, &list, 0, keep, a->name, nullptr));
     target_list_close(&list);
-    return object_store_sweep(w.target, a->actor, NULL).code;
+    return object_store_sweep(w.target, a->actor, nullptr).code;
 }
 
 static void store(uint64_t term, unsigned ids, size_t keep)
@@ -160,14 +160,14 @@ static bool kept_are_whole(void)
     struct backup_objects table = {.count = 0};
     struct buffer content = {};
     bool whole = true;
-    OK(target_list(w.target, &list, NULL));
+    OK(target_list(w.target, &list, nullptr));
     for (size_t i = 0; i < list.count; i++) {
         if (w.acknowledged[list.items[i].index]) {
-            OK(object_store_table(w.target, list.items[i].name, &table, NULL));
+            OK(object_store_table(w.target, list.items[i].name, &table, nullptr));
         }
     }
     for (size_t i = 0; i < table.count && whole; i++) {
-        whole = status_is_ok(object_store_get(w.target, &table.items[i], &content, NULL));
+        whole = status_is_ok(object_store_get(w.target, &table.items[i], &content, nullptr));
     }
     buffer_close(&content);
     backup_objects_close(&table);
@@ -184,7 +184,8 @@ static struct status file_count(void *count, const char *, uint64_t)
 static void expect(unsigned uploads, unsigned objects)
 {
     unsigned count = 0;
-    OK(target_visit(w.target, "prod.objects/0", (struct target_visitor){&count, file_count}, NULL));
+    OK(target_visit(w.target, "prod.objects/0", (struct target_visitor){&count, file_count},
+                    nullptr));
     assert_int_equal(w.uploads, uploads);
     assert_int_equal(count, objects);
     assert_true(kept_are_whole());
@@ -217,7 +218,7 @@ static void an_old_object_stands_in_for_lost_chunks(void **)
     store(1, A, 1);
     w.now_ms += OBJECT_REUSE_MS;
     begin(&a, 1, 1, 0);
-    OK(object_run_rescue(a.run, id, &reused, NULL));
+    OK(object_run_rescue(a.run, id, &reused, nullptr));
     assert_true(reused);
     assert_int_equal(finish(&a, 1), STATUS_OK);
     store(1, A, 1); /* The copy is new enough to be reused. */
@@ -232,18 +233,19 @@ static void an_object_that_a_reader_found_damaged_is_replaced(void **)
     bool latest_damaged;
     unsigned files = 0;
     store(1, A | B, 1);
-    OK(target_list(w.target, &list, NULL));
-    OK(object_store_table(w.target, list.items[0].name, &table, NULL));
+    OK(target_list(w.target, &list, nullptr));
+    OK(object_store_table(w.target, list.items[0].name, &table, nullptr));
     backup_object_name(&table.items[1], path + strlen(path));
-    OK(target_put(w.target, path, bytes_of(path, table.items[1].bytes), NULL));
+    OK(target_put(w.target, path, bytes_of(path, table.items[1].bytes), nullptr));
     assert_false(kept_are_whole());
-    assert_int_equal(object_store_check(w.target, &list, list.items, &latest_damaged, NULL).code,
+    assert_int_equal(object_store_check(w.target, &list, list.items, &latest_damaged, nullptr).code,
                      STATUS_CORRUPT);
     assert_true(latest_damaged);
     store(2, A | B, 1);
     expect(3, 2);
     store(2, A | B, 1);
-    OK(target_visit(w.target, "prod.objects/", (struct target_visitor){&files, file_count}, NULL));
+    OK(target_visit(w.target, "prod.objects/", (struct target_visitor){&files, file_count},
+                    nullptr));
     assert_int_equal(files, 2); /* The mark is gone too. */
     backup_objects_close(&table);
     target_list_close(&list);
@@ -252,7 +254,7 @@ static void an_object_that_a_reader_found_damaged_is_replaced(void **)
 static size_t keep_of(const struct target_list *list)
 {
     size_t keep = 1;
-    OK(object_store_keep_intact(w.target, list, true, &keep, NULL));
+    OK(object_store_keep_intact(w.target, list, true, &keep, nullptr));
     return keep;
 }
 
@@ -265,17 +267,17 @@ static void an_intact_backup_is_spared_and_a_wrong_mark_is_removed(void **)
     for (unsigned i = 0; i < 4; i++) {
         store(1, i < 2 ? A : A | B, 4);
     }
-    OK(target_list(w.target, &list, NULL));
-    OK(object_store_table(w.target, list.items[0].name, &table, NULL));
+    OK(target_list(w.target, &list, nullptr));
+    OK(object_store_table(w.target, list.items[0].name, &table, nullptr));
     const struct backup_object *b = &table.items[1];
     backup_object_name(b, path + strlen(path));
-    OK(target_put(w.target, path, bytes_of(path, b->bytes), NULL));
+    OK(target_put(w.target, path, bytes_of(path, b->bytes), nullptr));
     assert_false(kept_are_whole());
     assert_int_equal(keep_of(&list), 3);
     assert_int_equal(keep_of(&(struct target_list){.items = list.items, .count = 2}), 1);
 
-    OK(target_put(w.target, path, bytes_of(b->id, b->bytes), NULL));
-    OK(object_store_check(w.target, &list, list.items, &latest_damaged, NULL));
+    OK(target_put(w.target, path, bytes_of(b->id, b->bytes), nullptr));
+    OK(object_store_check(w.target, &list, list.items, &latest_damaged, nullptr));
     assert_int_equal(keep_of(&list), 1);
     store(1, A | B, 1);
     expect(2, 2);
@@ -336,7 +338,7 @@ static void an_object_that_a_sweep_has_chosen_is_not_used_again(void **)
     w.locked = "00";
     begin(&a, 1, 1, B);
     assert_int_equal(finish(&a, 1), STATUS_DENIED);
-    w.locked = NULL;
+    w.locked = nullptr;
     store(2, A, 1);
     expect(3, 1);
 }
@@ -346,7 +348,7 @@ static void a_backup_of_a_later_format_stops_the_sweep(void **)
     struct attempt a;
     store(1, A, 1);
     OK(target_put(w.target, "prod-20240101T000000Z-0.skepbackup", bytes_of("SKEPBKUP\3\0\0\0", 12),
-                  NULL));
+                  nullptr));
     begin(&a, 1, 1, B);
     assert_int_equal(finish(&a, 2), STATUS_UNSUPPORTED);
     expect(2, 2);
@@ -359,7 +361,7 @@ static void a_table_of_many_objects_is_read_whole(void **)
     begin(&a, 1, 1, 0);
     for (unsigned i = 0; i < COUNT; i++) {
         const uint8_t id[BACKUP_OBJECT_ID_BYTES] = {(uint8_t)(i >> 8), (uint8_t)i};
-        OK(object_run_put(a.run, id, bytes_of(id, sizeof id), NULL));
+        OK(object_run_put(a.run, id, bytes_of(id, sizeof id), nullptr));
     }
     assert_int_equal(finish(&a, 1), STATUS_OK);
     expect(0, COUNT);
@@ -377,7 +379,7 @@ static void *lead(void *leader)
     }
     self->ended = true;
     CHECK(sem_post(&w.paused) == 0);
-    return NULL;
+    return nullptr;
 }
 
 /* A former leader, its successor, and another cluster's leader take turns at random. */
@@ -389,14 +391,15 @@ static bool race(unsigned seed)
     for (unsigned i = 0; i < LEADERS; i++) {
         struct leader *l = &w.leaders[i];
         *l = (struct leader){.origin = 1 + i / 2, .term = 1 + i};
-        CHECK(sem_init(&l->resumed, 0, 0) == 0 && pthread_create(&l->thread, NULL, lead, l) == 0);
+        CHECK(sem_init(&l->resumed, 0, 0) == 0 &&
+              pthread_create(&l->thread, nullptr, lead, l) == 0);
     }
     for (unsigned ended = 0; ended < LEADERS;) {
         struct leader *l = &w.leaders[rand_r(&w.random) % LEADERS];
         for (int turns = rand_r(&w.random) % 6; turns > 0 && !l->ended; turns--) {
             CHECK(sem_post(&l->resumed) == 0 && sem_wait(&w.paused) == 0);
             whole = whole && kept_are_whole();
-            ended += l->ended && pthread_join(l->thread, NULL) == 0;
+            ended += l->ended && pthread_join(l->thread, nullptr) == 0;
         }
     }
     return whole;
@@ -432,5 +435,5 @@ int main(void)
         TEST(a_table_of_many_objects_is_read_whole),
         TEST(no_order_of_three_leaders_damages_a_kept_backup),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

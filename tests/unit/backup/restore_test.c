@@ -69,7 +69,7 @@ static void deploy(struct replica_core *r, const char *name)
                                  .data_class = ""};
     const struct command c = {.type = COMMAND_DEPLOY,
                               .command_deploy = {.spec = &spec, .revision = {{1}}}};
-    assert_int_equal(apply(r, c, NULL).code, STATUS_OK);
+    assert_int_equal(apply(r, c, nullptr).code, STATUS_OK);
 }
 
 static void spawn(struct replica_core *r, uint64_t n)
@@ -84,20 +84,20 @@ static void spawn(struct replica_core *r, uint64_t n)
                                                 .deadline_at_ms = now.unix_ms + 1000,
                                                 .ttl_ms = 1000,
                                                 .schedule = ""}};
-    assert_int_equal(apply(r, c, NULL).code, STATUS_OK);
+    assert_int_equal(apply(r, c, nullptr).code, STATUS_OK);
 }
 
 static void setting(struct replica_core *r, const char *key, const char *value)
 {
     const struct command c = {.type = COMMAND_SETTING,
                               .command_setting = {.key = key, .value = value}};
-    assert_int_equal(apply(r, c, NULL).code, STATUS_OK);
+    assert_int_equal(apply(r, c, nullptr).code, STATUS_OK);
 }
 
 static void admit(struct replica_core *r, const char *name)
 {
     const struct command c = {.type = COMMAND_NODE_ADMIT, .command_node_admit = {.name = name}};
-    assert_int_equal(apply(r, c, NULL).code, STATUS_OK);
+    assert_int_equal(apply(r, c, nullptr).code, STATUS_OK);
 }
 
 /* The encoded state, one behind the other. */
@@ -203,7 +203,7 @@ static void a_state_without_invocations_holds_no_payload(void **)
     assert_non_null(memmem(s.data, s.size, "payload", 7));
     save_by(&first, core_pin_encode_idle, &s);
     assert_null(memmem(s.data, s.size, "payload", 7));
-    assert_int_equal(restore(&r, &s, 1, 0, NULL).code, STATUS_OK);
+    assert_int_equal(restore(&r, &s, 1, 0, nullptr).code, STATUS_OK);
     assert_non_null(catalog_function_find(core_catalog(r.core), "f"));
     assert_string_equal(catalog_setting_find(core_catalog(r.core), "tenant.t.weight", ""), "3");
     assert_int_equal(jobs_of(&r), 0);
@@ -217,12 +217,12 @@ static void restored_invocations_stand_before_new_ones(void **)
     struct buffer s = {};
     saved(&s);
     struct replica_core r = begin();
-    assert_int_equal(restore(&r, &s, 1, 0, NULL).code, STATUS_OK);
+    assert_int_equal(restore(&r, &s, 1, 0, nullptr).code, STATUS_OK);
     spawn(&r, 100);
     const struct job_table *t = &core_catalog(r.core)->jobs;
     const struct job *last = jobs_find(t, (struct id128){.high = 100, .low = 1});
     uint64_t n = 0;
-    for (const struct job *j = t->jobs; j != NULL && j != last; j = j->hh.next) {
+    for (const struct job *j = t->jobs; j != nullptr && j != last; j = j->hh.next) {
         assert_int_equal(j->id.high, ++n);
         assert_true(j->index < last->index);
     }
@@ -237,7 +237,7 @@ static void version_3(struct replica_core *r)
 {
     const struct command c = {.type = COMMAND_CLUSTER_VERSION,
                               .command_cluster_version = {.version = 3}};
-    assert_int_equal(apply(r, c, NULL).code, STATUS_OK);
+    assert_int_equal(apply(r, c, nullptr).code, STATUS_OK);
 }
 
 /* Spawns with the key "k"; ref: the payload's digest travels, not the payload. secret: 0: none. */
@@ -259,9 +259,9 @@ static enum status_code spawn_keyed(struct replica_core *r, uint64_t n, const ch
     if (ref) {
         assert_int_equal(digest_of(&s.payload, 1, &s.payload_ref).code, STATUS_OK);
         s.payload_bytes = s.payload.size;
-        s.payload = bytes_of(NULL, 0);
+        s.payload = bytes_of(nullptr, 0);
     }
-    return apply(r, (struct command){.type = COMMAND_SPAWN, .command_spawn = s}, NULL).code;
+    return apply(r, (struct command){.type = COMMAND_SPAWN, .command_spawn = s}, nullptr).code;
 }
 
 static void a_key_knows_its_input_after_a_restore(void **)
@@ -274,7 +274,7 @@ static void a_key_knows_its_input_after_a_restore(void **)
     assert_int_equal(spawn_keyed(&before, 2, "input", false, 9), STATUS_EXISTS);
     save(&before, &s);
     version_3(&r);
-    assert_int_equal(restore(&r, &s, 1, 0, NULL).code, STATUS_OK);
+    assert_int_equal(restore(&r, &s, 1, 0, nullptr).code, STATUS_OK);
     assert_int_equal(spawn_keyed(&r, 2, "input", false, 0), STATUS_EXISTS);
     assert_int_equal(spawn_keyed(&r, 2, "other", false, 0), STATUS_CONFLICT);
     /* The function's payloads travel beside the log by now. */
@@ -332,9 +332,9 @@ static void a_deploy_ends_a_restore_under_way(void **)
     struct buffer s = {};
     saved(&s);
     struct replica_core r = begin();
-    assert_int_equal(apply(&r, piece(&s, 1, 0, PIECE), NULL).code, STATUS_OK);
+    assert_int_equal(apply(&r, piece(&s, 1, 0, PIECE), nullptr).code, STATUS_OK);
     deploy(&r, "mine");
-    assert_int_equal(restore(&r, &s, 1, PIECE, NULL).code, STATUS_CONFLICT);
+    assert_int_equal(restore(&r, &s, 1, PIECE, nullptr).code, STATUS_CONFLICT);
     core_free(r.core);
     buffer_close(&s);
 }
@@ -344,11 +344,11 @@ static void pieces_out_of_order_are_refused(void **)
     struct buffer s = {};
     saved(&s);
     struct replica_core r = begin();
-    assert_int_equal(apply(&r, piece(&s, 1, PIECE, PIECE), NULL).code, STATUS_CONFLICT);
-    assert_int_equal(apply(&r, piece(&s, 1, 0, PIECE), NULL).code, STATUS_OK);
-    assert_int_equal(apply(&r, piece(&s, 1, 2 * PIECE, PIECE), NULL).code, STATUS_CONFLICT);
-    assert_int_equal(apply(&r, piece(&s, 2, PIECE, PIECE), NULL).code, STATUS_CONFLICT);
-    assert_int_equal(restore(&r, &s, 1, PIECE, NULL).code, STATUS_OK);
+    assert_int_equal(apply(&r, piece(&s, 1, PIECE, PIECE), nullptr).code, STATUS_CONFLICT);
+    assert_int_equal(apply(&r, piece(&s, 1, 0, PIECE), nullptr).code, STATUS_OK);
+    assert_int_equal(apply(&r, piece(&s, 1, 2 * PIECE, PIECE), nullptr).code, STATUS_CONFLICT);
+    assert_int_equal(apply(&r, piece(&s, 2, PIECE, PIECE), nullptr).code, STATUS_CONFLICT);
+    assert_int_equal(restore(&r, &s, 1, PIECE, nullptr).code, STATUS_OK);
     assert_int_equal(jobs_of(&r), JOBS);
     core_free(r.core);
     buffer_close(&s);
@@ -359,9 +359,9 @@ static void a_piece_given_again_is_fine(void **)
     struct buffer s = {};
     saved(&s);
     struct replica_core r = begin();
-    assert_int_equal(apply(&r, piece(&s, 1, 0, PIECE), NULL).code, STATUS_OK);
-    assert_int_equal(apply(&r, piece(&s, 1, PIECE, PIECE), NULL).code, STATUS_OK);
-    assert_int_equal(restore(&r, &s, 1, PIECE, NULL).code, STATUS_OK);
+    assert_int_equal(apply(&r, piece(&s, 1, 0, PIECE), nullptr).code, STATUS_OK);
+    assert_int_equal(apply(&r, piece(&s, 1, PIECE, PIECE), nullptr).code, STATUS_OK);
+    assert_int_equal(restore(&r, &s, 1, PIECE, nullptr).code, STATUS_OK);
     assert_int_equal(jobs_of(&r), JOBS);
     core_free(r.core);
     buffer_close(&s);
@@ -372,8 +372,8 @@ static void a_new_restore_takes_the_place_of_one_under_way(void **)
     struct buffer s = {};
     saved(&s);
     struct replica_core r = begin();
-    assert_int_equal(apply(&r, piece(&s, 1, 0, PIECE), NULL).code, STATUS_OK);
-    assert_int_equal(restore(&r, &s, 2, 0, NULL).code, STATUS_OK);
+    assert_int_equal(apply(&r, piece(&s, 1, 0, PIECE), nullptr).code, STATUS_OK);
+    assert_int_equal(restore(&r, &s, 2, 0, nullptr).code, STATUS_OK);
     assert_int_equal(jobs_of(&r), JOBS);
     core_free(r.core);
     buffer_close(&s);
@@ -387,7 +387,7 @@ static void a_broken_state_changes_nothing(void **)
         struct replica_core r = begin();
         admit(&r, "newnode");
         s.data[i] ^= 0xFF;
-        struct status st = restore(&r, &s, 1, 0, NULL);
+        struct status st = restore(&r, &s, 1, 0, nullptr);
         const struct catalog *c = core_catalog(r.core);
         assert_non_null(catalog_node_find(c, "newnode"));
         if (!status_is_ok(st)) {
@@ -407,12 +407,12 @@ static void sizes_beyond_the_limits_are_refused(void **)
     struct replica_core r = begin();
     struct command c = piece(&s, 1, 0, PIECE);
     c.command_restore.total = (uint64_t)RESTORE_BYTES_MAX + 1;
-    assert_int_equal(apply(&r, c, NULL).code, STATUS_LIMIT);
+    assert_int_equal(apply(&r, c, nullptr).code, STATUS_LIMIT);
     c = piece(&s, 1, 0, PIECE);
     c.command_restore.total = PIECE - 1;
-    assert_int_equal(apply(&r, c, NULL).code, STATUS_INVALID);
+    assert_int_equal(apply(&r, c, nullptr).code, STATUS_INVALID);
     c = piece(&s, 1, 0, 0);
-    assert_int_equal(apply(&r, c, NULL).code, STATUS_INVALID);
+    assert_int_equal(apply(&r, c, nullptr).code, STATUS_INVALID);
     core_free(r.core);
     buffer_close(&s);
 }
@@ -423,14 +423,14 @@ static void pieces_travel_in_snapshots(void **)
     struct buffer s = {}, snapshot = {};
     saved(&s);
     struct replica_core a = begin(), b = begin();
-    assert_int_equal(apply(&a, piece(&s, 1, 0, PIECE), NULL).code, STATUS_OK);
-    assert_int_equal(apply(&a, piece(&s, 1, PIECE, PIECE), NULL).code, STATUS_OK);
+    assert_int_equal(apply(&a, piece(&s, 1, 0, PIECE), nullptr).code, STATUS_OK);
+    assert_int_equal(apply(&a, piece(&s, 1, PIECE, PIECE), nullptr).code, STATUS_OK);
     save(&a, &snapshot);
-    assert_int_equal(core_restore(b.core, now, bytes_of(snapshot.data, snapshot.size), NULL).code,
-                     STATUS_OK);
+    assert_int_equal(
+        core_restore(b.core, now, bytes_of(snapshot.data, snapshot.size), nullptr).code, STATUS_OK);
     b.index = a.index;
-    assert_int_equal(restore(&a, &s, 1, 2 * (size_t)PIECE, NULL).code, STATUS_OK);
-    assert_int_equal(restore(&b, &s, 1, 2 * (size_t)PIECE, NULL).code, STATUS_OK);
+    assert_int_equal(restore(&a, &s, 1, 2 * (size_t)PIECE, nullptr).code, STATUS_OK);
+    assert_int_equal(restore(&b, &s, 1, 2 * (size_t)PIECE, nullptr).code, STATUS_OK);
     assert_int_equal(jobs_of(&b), JOBS);
     assert_int_equal(catalog_digest(core_catalog(a.core)), catalog_digest(core_catalog(b.core)));
     core_free(a.core);
@@ -445,10 +445,10 @@ static void a_pinned_snapshot_outlives_the_restore(void **)
     struct parts parts = {};
     saved(&s);
     struct replica_core r = begin();
-    assert_int_equal(apply(&r, piece(&s, 1, 0, PIECE), NULL).code, STATUS_OK);
+    assert_int_equal(apply(&r, piece(&s, 1, 0, PIECE), nullptr).code, STATUS_OK);
     struct core_pin *pin = core_pin(r.core);
     assert_non_null(pin);
-    assert_int_equal(restore(&r, &s, 1, PIECE, NULL).code, STATUS_OK);
+    assert_int_equal(restore(&r, &s, 1, PIECE, nullptr).code, STATUS_OK);
     assert_int_equal(core_pin_encode(pin, &parts).code, STATUS_OK);
     core_unpin(r.core, pin);
     assert_int_equal(jobs_of(&r), JOBS);
@@ -464,15 +464,15 @@ static void a_backup_of_a_later_cluster_version_is_refused(void **)
     struct buffer s = {};
     struct errmsg msg = {.text = ""};
     struct replica_core later = begin(), r = begin();
-    assert_int_equal(apply(&later, version, NULL).code, STATUS_OK);
+    assert_int_equal(apply(&later, version, nullptr).code, STATUS_OK);
     deploy(&later, "f");
     save(&later, &s);
     assert_int_equal(restore(&r, &s, 1, 0, &msg).code, STATUS_UNSUPPORTED);
     assert_string_equal(msg.text, "the backup is of cluster version 2, this cluster has 1: upgrade "
                                   "its schedulers, and run `skep cluster finalize`");
     assert_null(core_catalog(r.core)->functions);
-    assert_int_equal(apply(&r, version, NULL).code, STATUS_OK);
-    assert_int_equal(restore(&r, &s, 2, 0, NULL).code, STATUS_OK);
+    assert_int_equal(apply(&r, version, nullptr).code, STATUS_OK);
+    assert_int_equal(restore(&r, &s, 2, 0, nullptr).code, STATUS_OK);
     assert_non_null(catalog_function_find(core_catalog(r.core), "f"));
     core_free(later.core);
     core_free(r.core);
@@ -486,8 +486,8 @@ static void a_backup_of_an_earlier_one_leaves_the_version(void **)
     struct buffer s = {};
     saved(&s);
     struct replica_core r = begin();
-    assert_int_equal(apply(&r, version, NULL).code, STATUS_OK);
-    assert_int_equal(restore(&r, &s, 1, 0, NULL).code, STATUS_OK);
+    assert_int_equal(apply(&r, version, nullptr).code, STATUS_OK);
+    assert_int_equal(restore(&r, &s, 1, 0, nullptr).code, STATUS_OK);
     assert_int_equal(jobs_of(&r), JOBS);
     assert_int_equal(core_cluster_version(r.core), 2);
     core_free(r.core);
@@ -502,7 +502,7 @@ static struct status restore_held(struct replica_core *r, const struct buffer *s
     for (size_t at = 0; at < s->size && status_is_ok(done); at += PIECE) {
         struct command c = piece(s, 1, at, piece_size(s, at));
         c.command_restore.hold = hold;
-        done = apply(r, c, NULL);
+        done = apply(r, c, nullptr);
     }
     return done;
 }
@@ -604,7 +604,7 @@ static struct status judge_last(const struct buffer *s, struct errmsg *msg)
         bool last = at + PIECE >= s->size;
         assert_true(last || status_is_ok(judged));
         if (!last) {
-            assert_int_equal(apply(&r, c, NULL).code, STATUS_OK);
+            assert_int_equal(apply(&r, c, nullptr).code, STATUS_OK);
         }
     }
     core_free(r.core);
@@ -623,7 +623,8 @@ static void a_leader_refuses_functions_that_no_deploy_lets_in(void **)
         msg.text, "function f: scaling.concurrency: 0 is out of range; 1 to 1024 are allowed");
     struct replica_core r = begin();
     const struct command whole = piece(&bad, 1, 0, bad.size);
-    assert_int_equal(core_restore_judge(r.core, &whole.command_restore, NULL).code, STATUS_INVALID);
+    assert_int_equal(core_restore_judge(r.core, &whole.command_restore, nullptr).code,
+                     STATUS_INVALID);
     core_free(r.core);
     buffer_close(&good);
     buffer_close(&bad);
@@ -669,5 +670,5 @@ int main(void)
         cmocka_unit_test(a_leader_refuses_functions_that_no_deploy_lets_in),
         cmocka_unit_test(a_leader_refuses_a_time_that_cannot_be),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

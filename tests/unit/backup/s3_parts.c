@@ -32,12 +32,12 @@ int main(int argc, char **argv)
                                          .credentials = argv[2]};
     atomic_bool canceled = false;
     struct errmsg msg = {.text = ""};
-    struct s3 *s = NULL;
+    struct s3 *s = nullptr;
     AUTO_CLOSE int fd = open(argv[3], O_RDONLY | O_CLOEXEC);
     struct status st = s3_open(&s, &config, &canceled, &msg);
     if (status_is_ok(st)) {
         struct s3_upload u = {.name = "parts"};
-        st = parts_upload(s, &u, fd, strtoull(argv[4], NULL, 10), &msg);
+        st = parts_upload(s, &u, fd, strtoull(argv[4], nullptr, 10), &msg);
         s3_upload_close(s, &u);
     }
     s3_close(s);

@@ -28,7 +28,8 @@ struct bucket {
 static bool is_complete(const char *request)
 {
     const char *body = strstr(request, "\r\n\r\n");
-    return body != NULL && (strncmp(request, "PUT", 3) != 0 || strchr(body + 4, '\n') != NULL);
+    return body != nullptr &&
+           (strncmp(request, "PUT", 3) != 0 || strchr(body + 4, '\n') != nullptr);
 }
 
 static void request_serve(struct bucket *b, int fd)
@@ -53,9 +54,9 @@ static void *bucket_run(void *data)
 {
     struct bucket *b = data;
     for (;;) {
-        AUTO_CLOSE int fd = accept4(b->listener, NULL, NULL, SOCK_CLOEXEC);
+        AUTO_CLOSE int fd = accept4(b->listener, nullptr, nullptr, SOCK_CLOEXEC);
         if (fd < 0) {
-            return NULL;
+            return nullptr;
         }
         request_serve(b, fd);
     }
@@ -73,7 +74,7 @@ static enum status_code run(struct bucket b, struct status (*use)(struct s3 *s, 
     assert_int_equal(listen(listener, 1), 0);
     b.listener = listener;
     pthread_t thread;
-    assert_int_equal(pthread_create(&thread, NULL, bucket_run, &b), 0);
+    assert_int_equal(pthread_create(&thread, nullptr, bucket_run, &b), 0);
 
     char endpoint[64];
     (void)snprintf(endpoint, sizeof endpoint, "http://127.0.0.1:%u", ntohs(address.sin_port));
@@ -84,14 +85,14 @@ static enum status_code run(struct bucket b, struct status (*use)(struct s3 *s, 
         .credentials_text =
             s3_credentials_format(&(struct s3_credentials){.access_key = "a", .secret_key = "b"})};
     const atomic_bool canceled = false;
-    struct s3 *s = NULL;
+    struct s3 *s = nullptr;
     struct status status = s3_open(&s, &config, &canceled, msg);
     status = status_is_ok(status) ? use(s, msg) : status;
     s3_close(s);
     mem_free(config.credentials_text);
 
     assert_int_equal(shutdown(listener, SHUT_RDWR), 0);
-    assert_int_equal(pthread_join(thread, NULL), 0);
+    assert_int_equal(pthread_join(thread, nullptr), 0);
     assert_string_equal(b.methods, methods);
     return status.code;
 }
@@ -105,8 +106,8 @@ static enum status_code probe(int get_status, struct errmsg *msg)
 static void each_kind_of_request_to_a_busy_bucket_is_repeated(void **)
 {
     const struct bucket b = {.get_status = 200, .faults = "b-b-b"};
-    assert_int_equal(run(b, s3_probe, "PUT PUT GET GET DELETE DELETE ", NULL), STATUS_OK);
-    assert_int_equal(probe(501, NULL), STATUS_UNAVAILABLE);
+    assert_int_equal(run(b, s3_probe, "PUT PUT GET GET DELETE DELETE ", nullptr), STATUS_OK);
+    assert_int_equal(probe(501, nullptr), STATUS_UNAVAILABLE);
 }
 
 static struct status download(struct s3 *s, struct errmsg *msg)
@@ -122,9 +123,9 @@ static struct status download(struct s3 *s, struct errmsg *msg)
 static void a_repeated_download_passes_each_byte_once(void **)
 {
     struct bucket b = {.get_status = 200, .faults = "cb"};
-    assert_int_equal(run(b, download, "GET GET GET ", NULL), STATUS_OK);
+    assert_int_equal(run(b, download, "GET GET GET ", nullptr), STATUS_OK);
     b.faults = "ccc";
-    assert_int_equal(run(b, download, "GET GET GET ", NULL), STATUS_UNAVAILABLE);
+    assert_int_equal(run(b, download, "GET GET GET ", nullptr), STATUS_UNAVAILABLE);
 }
 
 static void a_bucket_that_cannot_be_read_is_refused(void **)
@@ -149,5 +150,5 @@ int main(void)
         cmocka_unit_test(a_bucket_that_cannot_be_read_is_refused),
         cmocka_unit_test(an_object_that_another_probe_has_deleted_is_no_failure),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

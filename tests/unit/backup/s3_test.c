@@ -32,7 +32,7 @@ static struct status entry_add(void *list, const char *name, uint64_t bytes)
 static struct status parse(const char *text, struct target_list *out, char *token)
 {
     return s3_list_parse(bytes_of(text, strlen(text)), "skep/",
-                         (struct target_visitor){out, entry_add}, token, NULL);
+                         (struct target_visitor){out, entry_add}, token, nullptr);
 }
 
 static void a_bucket_s_list_is_read(void **)
@@ -74,7 +74,7 @@ static void a_truncated_list_names_its_next_page(void **)
 
 static struct status credentials(const char *text, struct s3_credentials *out)
 {
-    return s3_credentials_parse("f", text, strlen(text), out, NULL);
+    return s3_credentials_parse("f", text, strlen(text), out, nullptr);
 }
 
 static void credentials_are_read_as_aws_writes_them(void **)
@@ -128,12 +128,12 @@ static void credentials_that_others_may_read_are_refused(void **)
     int fd = mkostemp(path, O_CLOEXEC);
     static const char text[] = "aws_access_key_id = a\naws_secret_access_key = b\n";
     assert_int_equal(write(fd, text, sizeof text - 1), sizeof text - 1);
-    assert_int_equal(s3_credentials_read(path, &c, NULL).code, STATUS_OK);
+    assert_int_equal(s3_credentials_read(path, &c, nullptr).code, STATUS_OK);
     assert_int_equal(fchmod(fd, 0644), 0);
-    assert_int_equal(s3_credentials_read(path, &c, NULL).code, STATUS_DENIED);
+    assert_int_equal(s3_credentials_read(path, &c, nullptr).code, STATUS_DENIED);
     (void)close(fd);
     assert_int_equal(unlink(path), 0);
-    assert_int_equal(s3_credentials_read(path, &c, NULL).code, STATUS_NOT_FOUND);
+    assert_int_equal(s3_credentials_read(path, &c, nullptr).code, STATUS_NOT_FOUND);
 }
 
 int main(void)
@@ -146,5 +146,5 @@ int main(void)
         cmocka_unit_test(half_credentials_are_refused),
         cmocka_unit_test(credentials_that_others_may_read_are_refused),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -38,7 +38,7 @@ static int setup(void **state)
     assert_non_null(mkdtemp(p->folder));
     (void)snprintf(p->to, sizeof p->to, "file:%s", p->folder);
     p->config = (struct config_backup){.to = p->to, .keep = 2};
-    assert_int_equal(target_open(&p->target, &p->config, &cluster, &p->canceled, NULL).code,
+    assert_int_equal(target_open(&p->target, &p->config, &cluster, &p->canceled, nullptr).code,
                      STATUS_OK);
     p->content = bytes_of("a backup", 8);
     *state = p;
@@ -50,9 +50,9 @@ static int teardown(void **state)
     struct place *p = *state;
     struct target_list list = {.count = 0};
     (void)chmod(p->folder, 0700);
-    if (status_is_ok(target_list(p->target, &list, NULL))) {
+    if (status_is_ok(target_list(p->target, &list, nullptr))) {
         for (size_t i = 0; i < list.count; i++) {
-            status_ignore(target_remove(p->target, list.items[i].name, NULL));
+            status_ignore(target_remove(p->target, list.items[i].name, nullptr));
         }
     }
     target_list_close(&list);
@@ -66,7 +66,7 @@ static void put(struct place *p, uint64_t index)
 {
     char name[TARGET_NAME_BYTES];
     target_name(&cluster, when_ms + index * 1000, index, true, name);
-    assert_int_equal(target_put(p->target, name, p->content, NULL).code, STATUS_OK);
+    assert_int_equal(target_put(p->target, name, p->content, nullptr).code, STATUS_OK);
 }
 
 static void names_tell_time_and_index(void **)
@@ -125,7 +125,7 @@ static void a_folder_lists_newest_first(void **state)
     put(p, 1);
     put(p, 3);
     put(p, 2);
-    assert_int_equal(target_list(p->target, &list, NULL).code, STATUS_OK);
+    assert_int_equal(target_list(p->target, &list, nullptr).code, STATUS_OK);
     assert_int_equal(list.count, 3);
     assert_int_equal(list.items[0].index, 3);
     assert_int_equal(list.items[2].index, 1);
@@ -161,7 +161,7 @@ static void a_folder_keeps_what_is_not_ours(void **state)
     (void)snprintf(path, sizeof path, "%s/notes.txt", p->folder);
     (void)close(open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600));
     put(p, 1);
-    assert_int_equal(target_list(p->target, &list, NULL).code, STATUS_OK);
+    assert_int_equal(target_list(p->target, &list, nullptr).code, STATUS_OK);
     assert_int_equal(list.count, 1);
     target_list_close(&list);
     assert_int_equal(unlink(path), 0);
@@ -190,13 +190,13 @@ static void a_failed_put_leaves_nothing(void **state)
     char name[TARGET_NAME_BYTES];
     target_name(&cluster, when_ms, 9, true, name);
     atomic_store(&p->canceled, true);
-    assert_int_equal(target_put(p->target, name, p->content, NULL).code, STATUS_CANCELED);
+    assert_int_equal(target_put(p->target, name, p->content, nullptr).code, STATUS_CANCELED);
     atomic_store(&p->canceled, false);
-    struct target_upload *u = NULL;
-    assert_int_equal(target_upload_open(&u, p->target, name, 80, NULL).code, STATUS_OK);
-    assert_int_equal(target_upload_sink(u).write(u, p->content, NULL).code, STATUS_OK);
+    struct target_upload *u = nullptr;
+    assert_int_equal(target_upload_open(&u, p->target, name, 80, nullptr).code, STATUS_OK);
+    assert_int_equal(target_upload_sink(u).write(u, p->content, nullptr).code, STATUS_OK);
     target_upload_close(u);
-    assert_int_equal(target_list(p->target, &list, NULL).code, STATUS_OK);
+    assert_int_equal(target_list(p->target, &list, nullptr).code, STATUS_OK);
     assert_int_equal(list.count, 0);
     target_list_close(&list);
 }
@@ -215,7 +215,7 @@ static void a_folder_is_tried_and_left_as_it_was(void **state)
 static void make(const struct place *p, const char *name, time_t age_s)
 {
     char path[256];
-    const struct timespec then = {.tv_sec = time(NULL) - age_s};
+    const struct timespec then = {.tv_sec = time(nullptr) - age_s};
     const struct timespec times[2] = {then, then};
     (void)snprintf(path, sizeof path, "%s/%s", p->folder, name);
     (void)close(open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600));
@@ -237,11 +237,11 @@ static void what_a_killed_scheduler_was_writing_is_removed_after_an_hour(void **
     make(p, ".new.prod-20270131T083005Z-8.skepbackup", TARGET_NEW_S - 60);
     make(p, ".new.test-20270131T083005Z-7.skepbackup", TARGET_NEW_S + 60);
     make(p, ".new.prod-notes", TARGET_NEW_S + 60);
-    assert_int_equal(target_list(p->target, &list, NULL).code, STATUS_OK);
+    assert_int_equal(target_list(p->target, &list, nullptr).code, STATUS_OK);
     assert_int_equal(removed(p, ".new.prod-20270131T083005Z-7.skepbackup"), 0); /* no time yet */
     make(p, ".new.prod-20270131T083005Z-7.skepbackup", TARGET_NEW_S + 60);
-    target_set_time(p->target, (uint64_t)time(NULL) * 1000);
-    assert_int_equal(target_list(p->target, &list, NULL).code, STATUS_OK);
+    target_set_time(p->target, (uint64_t)time(nullptr) * 1000);
+    assert_int_equal(target_list(p->target, &list, nullptr).code, STATUS_OK);
     assert_int_equal(list.count, 0);
     target_list_close(&list);
     assert_int_equal(removed(p, ".new.prod-20270131T083005Z-7.skepbackup"), -1);
@@ -258,8 +258,8 @@ static void what_another_scheduler_writes_is_left_to_it(void **state)
     char name[TARGET_NAME_BYTES];
     target_name(&cluster, when_ms, 7, true, name);
     make(p, ".new.prod-20270131T083005Z-7.skepbackup", 0);
-    assert_int_equal(target_put(p->target, name, p->content, NULL).code, STATUS_EXISTS);
-    assert_int_equal(target_list(p->target, &list, NULL).code, STATUS_OK);
+    assert_int_equal(target_put(p->target, name, p->content, nullptr).code, STATUS_EXISTS);
+    assert_int_equal(target_list(p->target, &list, nullptr).code, STATUS_OK);
     assert_int_equal(list.count, 0);
     target_list_close(&list);
     assert_int_equal(removed(p, ".new.prod-20270131T083005Z-7.skepbackup"), 0);
@@ -270,7 +270,7 @@ static void holds(struct place *p, const char *indexes)
 {
     struct target_list list;
     char text[16] = "";
-    assert_int_equal(target_list(p->target, &list, NULL).code, STATUS_OK);
+    assert_int_equal(target_list(p->target, &list, nullptr).code, STATUS_OK);
     for (size_t i = 0; i < list.count; i++) {
         text[i] = (char)('0' + list.items[i].index);
     }
@@ -283,10 +283,10 @@ static void put_and_retain(struct place *p, int64_t age_s, uint64_t index, size_
 {
     struct target_list list;
     char name[TARGET_NAME_BYTES];
-    target_name(&cluster, (uint64_t)(time(NULL) - age_s) * 1000, index, true, name);
-    assert_int_equal(target_put(p->target, name, p->content, NULL).code, STATUS_OK);
-    assert_int_equal(target_list(p->target, &list, NULL).code, STATUS_OK);
-    assert_int_equal(target_retain(p->target, &list, 0, keep, name, NULL).code, STATUS_OK);
+    target_name(&cluster, (uint64_t)(time(nullptr) - age_s) * 1000, index, true, name);
+    assert_int_equal(target_put(p->target, name, p->content, nullptr).code, STATUS_OK);
+    assert_int_equal(target_list(p->target, &list, nullptr).code, STATUS_OK);
+    assert_int_equal(target_retain(p->target, &list, 0, keep, name, nullptr).code, STATUS_OK);
     assert_int_equal(list.count, keep);
     target_list_close(&list);
 }
@@ -323,7 +323,7 @@ static void put_on_day(struct place *p, uint64_t index, bool payloads)
 {
     char name[TARGET_NAME_BYTES];
     target_name(&cluster, when_ms + index * DAY_MS, index, payloads, name);
-    assert_int_equal(target_put(p->target, name, p->content, NULL).code, STATUS_OK);
+    assert_int_equal(target_put(p->target, name, p->content, nullptr).code, STATUS_OK);
 }
 
 /* Removes what is old on that day, of those that were made since another one. elsewhere: the day of
@@ -331,14 +331,14 @@ static void put_on_day(struct place *p, uint64_t index, bool payloads)
 static void expire(struct place *p, uint64_t since, uint64_t day_ms, uint64_t elsewhere)
 {
     struct target_list list;
-    assert_int_equal(target_list(p->target, &list, NULL).code, STATUS_OK);
+    assert_int_equal(target_list(p->target, &list, nullptr).code, STATUS_OK);
     assert_int_equal(target_expire(p->target, &list, when_ms + since * DAY_MS, when_ms + day_ms,
-                                   elsewhere == 0 ? 0 : when_ms + elsewhere * DAY_MS, NULL)
+                                   elsewhere == 0 ? 0 : when_ms + elsewhere * DAY_MS, nullptr)
                          .code,
                      STATUS_OK);
     size_t left = list.count;
     target_list_close(&list);
-    assert_int_equal(target_list(p->target, &list, NULL).code, STATUS_OK);
+    assert_int_equal(target_list(p->target, &list, nullptr).code, STATUS_OK);
     assert_int_equal(list.count, left);
     target_list_close(&list);
 }
@@ -372,7 +372,7 @@ static void a_backup_goes_with_its_oldest_invocation(void **state)
         assert_false(target_name_parse(&cluster, name, size, &e));
     }
     put_on_day(p, 1, false);
-    assert_int_equal(target_put(p->target, name, p->content, NULL).code, STATUS_OK);
+    assert_int_equal(target_put(p->target, name, p->content, nullptr).code, STATUS_OK);
     put_on_day(p, 3, true);
     target_stay(p->target, 4 * DAY_MS);
     expire(p, 0, 4 * DAY_MS - 1, 0);
@@ -388,8 +388,8 @@ static void twins_take_no_place_of_whole_backups(void **state)
     for (uint64_t day = 1; day <= 6; day++) {
         put_on_day(p, day, day <= 3);
     }
-    assert_int_equal(target_list(p->target, &list, NULL).code, STATUS_OK);
-    assert_int_equal(target_retain(p->target, &list, 0, 2, "", NULL).code, STATUS_OK);
+    assert_int_equal(target_list(p->target, &list, nullptr).code, STATUS_OK);
+    assert_int_equal(target_retain(p->target, &list, 0, 2, "", nullptr).code, STATUS_OK);
     holds(p, "6532");
     assert_int_equal(target_list_newest(&list, true, UINT64_MAX)->index, 3);
     assert_int_equal(target_list_newest(&list, false, when_ms + 5 * DAY_MS)->index, 5);
@@ -403,10 +403,10 @@ static void a_canceled_target_removes_no_backup(void **state)
     struct target_list list;
     put_on_day(p, 1, true);
     put_on_day(p, 2, true);
-    assert_int_equal(target_list(p->target, &list, NULL).code, STATUS_OK);
+    assert_int_equal(target_list(p->target, &list, nullptr).code, STATUS_OK);
     atomic_store(&p->canceled, true);
-    assert_int_equal(target_retain(p->target, &list, 0, 1, "", NULL).code, STATUS_CANCELED);
-    assert_int_equal(target_expire(p->target, &list, 0, when_ms + 30 * DAY_MS, 0, NULL).code,
+    assert_int_equal(target_retain(p->target, &list, 0, 1, "", nullptr).code, STATUS_CANCELED);
+    assert_int_equal(target_expire(p->target, &list, 0, when_ms + 30 * DAY_MS, 0, nullptr).code,
                      STATUS_CANCELED);
     atomic_store(&p->canceled, false);
     target_list_close(&list);
@@ -424,7 +424,7 @@ static void a_twin_does_not_replace_the_last_whole_backup(void **state)
     holds(p, "32");
     target_close(p->target);
     p->config.without_payloads = true;
-    assert_int_equal(target_open(&p->target, &p->config, &cluster, &p->canceled, NULL).code,
+    assert_int_equal(target_open(&p->target, &p->config, &cluster, &p->canceled, nullptr).code,
                      STATUS_OK);
     expire(p, 0, 30 * DAY_MS, 0);
     holds(p, "3");
@@ -468,15 +468,15 @@ static void who_shares_a_folder_is_seen(void **state)
     struct place *p = *state;
     static const struct name one = {"s1"}, two = {"s2"};
     bool shared = true;
-    target_set_time(p->target, (uint64_t)time(NULL) * 1000);
-    assert_int_equal(target_use(p->target, &one, &shared, NULL).code, STATUS_OK);
+    target_set_time(p->target, (uint64_t)time(nullptr) * 1000);
+    assert_int_equal(target_use(p->target, &one, &shared, nullptr).code, STATUS_OK);
     assert_false(shared);
     make(p, ".used-by-s2", TARGET_USED_S + 60); /* it used the folder once */
-    assert_int_equal(target_use(p->target, &one, &shared, NULL).code, STATUS_OK);
+    assert_int_equal(target_use(p->target, &one, &shared, nullptr).code, STATUS_OK);
     assert_false(shared);
-    assert_int_equal(target_use(p->target, &two, &shared, NULL).code, STATUS_OK);
+    assert_int_equal(target_use(p->target, &two, &shared, nullptr).code, STATUS_OK);
     assert_true(shared);
-    assert_int_equal(target_use(p->target, &one, &shared, NULL).code, STATUS_OK);
+    assert_int_equal(target_use(p->target, &one, &shared, nullptr).code, STATUS_OK);
     assert_true(shared);
     assert_int_equal(removed(p, ".used-by-s1"), 0);
     assert_int_equal(removed(p, ".used-by-s2"), 0);
@@ -487,7 +487,7 @@ static void removing_what_is_gone_is_fine(void **state)
     struct place *p = *state;
     char name[TARGET_NAME_BYTES];
     target_name(&cluster, when_ms, 9, true, name);
-    assert_int_equal(target_remove(p->target, name, NULL).code, STATUS_OK);
+    assert_int_equal(target_remove(p->target, name, nullptr).code, STATUS_OK);
 }
 
 static void a_canceled_put_into_a_bucket_reads_no_further(void **state)
@@ -503,9 +503,10 @@ static void a_canceled_put_into_a_bucket_reads_no_further(void **state)
                                          .endpoint = "http://127.0.0.1:1",
                                          .credentials = path};
     struct target *bucket;
-    assert_int_equal(target_open(&bucket, &config, &cluster, &p->canceled, NULL).code, STATUS_OK);
+    assert_int_equal(target_open(&bucket, &config, &cluster, &p->canceled, nullptr).code,
+                     STATUS_OK);
     atomic_store(&p->canceled, true);
-    assert_int_equal(target_put(bucket, "name", p->content, NULL).code, STATUS_CANCELED);
+    assert_int_equal(target_put(bucket, "name", p->content, nullptr).code, STATUS_CANCELED);
     atomic_store(&p->canceled, false);
     target_close(bucket);
     assert_int_equal(unlink(path), 0);
@@ -543,15 +544,16 @@ static void a_stored_backup_is_read_back_but_no_link_is_followed(void **state)
     struct buffer got = {};
     target_name(&cluster, when_ms, 7, true, name);
     target_name(&cluster, when_ms, 8, true, link);
-    assert_int_equal(target_get(p->target, name, backup_sink_buffer(&got), NULL).code,
+    assert_int_equal(target_get(p->target, name, backup_sink_buffer(&got), nullptr).code,
                      STATUS_NOT_FOUND);
-    assert_int_equal(target_put(p->target, name, p->content, NULL).code, STATUS_OK);
-    assert_int_equal(target_get(p->target, name, backup_sink_buffer(&got), NULL).code, STATUS_OK);
+    assert_int_equal(target_put(p->target, name, p->content, nullptr).code, STATUS_OK);
+    assert_int_equal(target_get(p->target, name, backup_sink_buffer(&got), nullptr).code,
+                     STATUS_OK);
     assert_true(bytes_equal(bytes_of(got.data, got.size), p->content));
     buffer_close(&got);
     (void)snprintf(path, sizeof path, "%s/%s", p->folder, link);
     assert_int_equal(symlink(name, path), 0);
-    assert_false(status_is_ok(target_get(p->target, link, backup_sink_buffer(&got), NULL)));
+    assert_false(status_is_ok(target_get(p->target, link, backup_sink_buffer(&got), nullptr)));
     assert_int_equal(unlink(path), 0);
 }
 
@@ -594,5 +596,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_stored_backup_is_read_back_but_no_link_is_followed, setup,
                                         teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -25,7 +25,7 @@ static void a_login_a_query_and_a_fragment_are_left_out(void **)
     };
     for (size_t i = 0; i < countof(rows); i++) {
         struct url_parts parts;
-        assert_int_equal(url_parts_read(rows[i].url, &parts, NULL).code, STATUS_OK);
+        assert_int_equal(url_parts_read(rows[i].url, &parts, nullptr).code, STATUS_OK);
         assert_string_equal(parts.scheme, rows[i].scheme);
         assert_string_equal(parts.host, rows[i].host);
         assert_string_equal(parts.authority, rows[i].authority);
@@ -55,5 +55,5 @@ int main(void)
         cmocka_unit_test(a_login_a_query_and_a_fragment_are_left_out),
         cmocka_unit_test(a_wrong_url_has_no_parts_and_is_not_quoted),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -37,14 +37,14 @@ static struct call pause_await(pid_t child)
     static const uint64_t none[6] = {};
     char path[64], text[256] = "";
     (void)snprintf(path, sizeof path, "/proc/%d/syscall", child);
-    while (strtol(text, NULL, 10) != SYS_ppoll) {
+    while (strtol(text, nullptr, 10) != SYS_ppoll) {
         (void)sched_yield();
         const int fd = open(path, O_RDONLY | O_CLOEXEC);
         assert_true(read(fd, text, sizeof text - 1) > 0);
         assert_int_equal(close(fd), 0);
     }
     text[strcspn(text, "\n")] = '\0';
-    const uint64_t at = strtoull(strrchr(text, ' '), NULL, 16);
+    const uint64_t at = strtoull(strrchr(text, ' '), nullptr, 16);
     return (struct call){.guest.tid = child, .number = SYS_ppoll, .a = none, .at = at};
 }
 
@@ -92,7 +92,7 @@ static void *start_program(void *unused)
 {
     char byte = 0;
     if (read(go[0], &byte, 1) == 1 && dup2(ends[0], STDIN_FILENO) == STDIN_FILENO) {
-        (void)execl("/bin/cat", "cat", NULL);
+        (void)execl("/bin/cat", "cat", nullptr);
     }
     return unused;
 }
@@ -129,7 +129,7 @@ static void start_program_during(detour_steps *steps)
     if (child == 0) {
         pthread_t thread;
         (void)alarm(DEADLINE_S);
-        (void)pthread_create(&thread, NULL, start_program, NULL);
+        (void)pthread_create(&thread, nullptr, start_program, nullptr);
         pause_for_ever();
     }
     (void)alarm(DEADLINE_S);
@@ -161,5 +161,5 @@ int main(void)
         cmocka_unit_test(a_program_started_meanwhile_ends_it),
         cmocka_unit_test(a_last_stop_that_is_passed_unseen_ends_it),
     };
-    return cmocka_run_group_tests_name("cell_detour", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("cell_detour", tests, nullptr, nullptr);
 }

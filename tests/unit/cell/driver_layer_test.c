@@ -44,8 +44,8 @@ static void shell(const char *script)
     int code;
     (void)snprintf(text, sizeof text, "PATH=/usr/bin:/bin:/usr/sbin:/sbin; cd root; %s", script);
     char name[] = "/bin/sh", option[] = "-ec";
-    assert_int_equal(posix_spawn(&pid, name, NULL, NULL,
-                                 (char *[]){name, option, text, name, layer, NULL}, NULL),
+    assert_int_equal(posix_spawn(&pid, name, nullptr, nullptr,
+                                 (char *[]){name, option, text, name, layer, nullptr}, nullptr),
                      0);
     assert_int_equal(waitpid(pid, &code, 0), pid);
     if (code != 0) {
@@ -140,14 +140,14 @@ static const struct root_entry *entry_at(const struct root_scan *scan, const cha
         }
     }
     fail_msg("the root lacks %s", path);
-    return NULL;
+    return nullptr;
 }
 
 static void only_the_directories_with_links_get_an_overlay(void **)
 {
     struct root_scan scan;
     layer_make("mkdir -p usr/lib usr/share etc opt; touch etc/ld.so.cache");
-    assert_true(status_is_ok(root_scan(&spec, layer, &scan, NULL)));
+    assert_true(status_is_ok(root_scan(&spec, layer, &scan, nullptr)));
     assert_non_null(entry_at(&scan, "/usr/lib")->layer);
     assert_null(entry_at(&scan, "/usr/share")->layer);
     assert_null(entry_at(&scan, "/opt")->layer);
@@ -166,5 +166,5 @@ int main(void)
         TEST(only_a_later_libcuda_of_the_image_replaces_the_nodes),
         TEST(only_the_directories_with_links_get_an_overlay),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -23,7 +23,6 @@
 #include <linux/seccomp.h>
 #include <netinet/in.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
@@ -207,9 +206,9 @@ static void mediated_calls_have_a_handler(void **)
         bool restored = is_restored_only(rows[i].number);
         bool served = mediated || restored; /* in restored cells */
         served |= ask_of(filter_of_set_id(), rows[i].number, 3, S_ISUID, S_ISUID) == TO_SENTRY;
-        served |= rows[i].class == SYSCALL_REFUSED && strstr(rows[i].name, "xattr") != NULL;
+        served |= rows[i].class == SYSCALL_REFUSED && strstr(rows[i].name, "xattr") != nullptr;
         served |= rows[i].number == SYS_prctl && ARCH_AUDIT == AUDIT_ARCH_AARCH64; /* its keys */
-        assert_int_equal(served, call_handler(rows[i].number) != NULL);
+        assert_int_equal(served, call_handler(rows[i].number) != nullptr);
         bool partly = rows[i].number == SYS_setsockopt || strcmp(rows[i].name, "open") == 0 ||
                       rows[i].number == SYS_openat;
         if (mediated && !partly) { /* the tests below */
@@ -700,5 +699,5 @@ int main(void)
         cmocka_unit_test(the_kernel_decides_about_dropping_root),
         ARCH_TESTS,
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

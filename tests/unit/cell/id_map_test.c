@@ -93,5 +93,5 @@ int main(void)
         cmocka_unit_test(the_namespaces_user_replaces_only_the_first_user),
         cmocka_unit_test(ranges_avoid_reserved_ids),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -435,5 +435,5 @@ int main(void)
         cmocka_unit_test(an_overwritten_text_keeps_its_size_and_its_encoding),
         cmocka_unit_test(the_largest_text_is_overwritten_to_its_end),
     };
-    return cmocka_run_group_tests_name("log mask", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("log mask", tests, nullptr, nullptr);
 }

@@ -43,8 +43,8 @@ static int setup(void **)
     (void)snprintf(f.path, sizeof f.path, "%s/log", f.folder);
     (void)snprintf(f.times, sizeof f.times, "%s" LOGRING_TIMES_SUFFIX, f.path);
     f.folder_fd = open(f.folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    assert_true(
-        status_is_ok(logring_create(&f.writer, f.folder_fd, "log", LOGRING_BYTES_MIN, NULL, &msg)));
+    assert_true(status_is_ok(
+        logring_create(&f.writer, f.folder_fd, "log", LOGRING_BYTES_MIN, nullptr, &msg)));
     assert_true(status_is_ok(logring_open(&f.reader, f.path, &msg)));
     return 0;
 }
@@ -160,8 +160,8 @@ static void a_later_writer_goes_on(void **)
     struct errmsg msg = {""};
     put("before ");
     logring_close(&f.writer);
-    assert_true(
-        status_is_ok(logring_create(&f.writer, f.folder_fd, "log", LOGRING_BYTES_MIN, NULL, &msg)));
+    assert_true(status_is_ok(
+        logring_create(&f.writer, f.folder_fd, "log", LOGRING_BYTES_MIN, nullptr, &msg)));
     put("after");
     get(100);
     assert_memory_equal(f.out.data, "before after", 12);
@@ -173,7 +173,7 @@ static void another_size_starts_anew(void **)
     put("before");
     logring_close(&f.writer);
     assert_true(status_is_ok(
-        logring_create(&f.writer, f.folder_fd, "log", 2 * LOGRING_BYTES_MIN, NULL, &msg)));
+        logring_create(&f.writer, f.folder_fd, "log", 2 * LOGRING_BYTES_MIN, nullptr, &msg)));
     logring_close(&f.reader);
     assert_true(status_is_ok(logring_open(&f.reader, f.path, &msg)));
     assert_int_equal(logring_end(&f.reader), 0);
@@ -186,7 +186,7 @@ static void sizes_out_of_bounds_are_invalid(void **)
     struct logring r = {};
     struct errmsg msg = {""};
     for (size_t i = 0; i < countof(sizes); i++) {
-        assert_int_equal(logring_create(&r, f.folder_fd, "other", sizes[i], NULL, &msg).code,
+        assert_int_equal(logring_create(&r, f.folder_fd, "other", sizes[i], nullptr, &msg).code,
                          STATUS_INVALID);
     }
     assert_int_not_equal(faccessat(f.folder_fd, "other", F_OK, 0), 0);
@@ -277,7 +277,7 @@ static bool file_has(const char *text)
     ssize_t size = read(fd, data, sizeof data);
     assert_int_equal(close(fd), 0);
     assert_true(size > LOGRING_BYTES_MIN);
-    return memmem(data, (size_t)size, text, strlen(text)) != NULL;
+    return memmem(data, (size_t)size, text, strlen(text)) != nullptr;
 }
 
 static void a_sealed_ring_hides_its_text_from_the_first_byte(void **)
@@ -380,7 +380,7 @@ static void another_seal_starts_anew(void **)
     struct errmsg msg = {""};
     struct logring_seal other = seal;
     other.key[0]++;
-    const struct logring_seal *const seals[] = {&other, NULL, &seal};
+    const struct logring_seal *const seals[] = {&other, nullptr, &seal};
     put("plain");
     seal_ring();
     assert_int_equal(logring_end(&f.reader), 0);
@@ -511,8 +511,8 @@ static void a_later_writer_goes_on_with_the_times(void **)
     struct errmsg msg = {""};
     put_later("one");
     logring_close(&f.writer);
-    assert_true(
-        status_is_ok(logring_create(&f.writer, f.folder_fd, "log", LOGRING_BYTES_MIN, NULL, &msg)));
+    assert_true(status_is_ok(
+        logring_create(&f.writer, f.folder_fd, "log", LOGRING_BYTES_MIN, nullptr, &msg)));
     put("two");
     assert_int_equal(logring_marks(&f.reader, 0, 6, marks, 4), 2);
     assert_int_equal(marks[1].offset, 3);
@@ -562,5 +562,5 @@ int main(void)
         RING_TEST(a_later_writer_goes_on_with_the_times),
         RING_TEST(a_log_without_times_is_read),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

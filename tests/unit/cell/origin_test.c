@@ -123,5 +123,5 @@ int main(void)
         cmocka_unit_test_setup(another_program_has_nothing_of_the_snapshot, setup),
         cmocka_unit_test_setup(a_map_more_than_there_is_room_for_is_left_out, setup),
     };
-    return cmocka_run_group_tests_name("cell_origin", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("cell_origin", tests, nullptr, nullptr);
 }

@@ -17,15 +17,15 @@
 static struct cell_spec spec;
 static struct cell_mount mounts[CELL_MOUNTS_MAX];
 static struct root_entry entries[] = {
-    {ENTRY_DIR, false, (char *)(uintptr_t)"/usr", (char *)(uintptr_t)"/usr", NULL, false},
-    {ENTRY_LINK, false, (char *)(uintptr_t)"/lib", (char *)(uintptr_t)"usr/lib", NULL, false},
+    {ENTRY_DIR, false, (char *)(uintptr_t)"/usr", (char *)(uintptr_t)"/usr", nullptr, false},
+    {ENTRY_LINK, false, (char *)(uintptr_t)"/lib", (char *)(uintptr_t)"usr/lib", nullptr, false},
     {ENTRY_FILE, true, (char *)(uintptr_t)"/etc/ld.so.cache", (char *)(uintptr_t)"/etc/ld.so.cache",
-     NULL, false},
-    {ENTRY_MADE_DIR, false, (char *)(uintptr_t)"/opt", NULL, NULL, false},
+     nullptr, false},
+    {ENTRY_MADE_DIR, false, (char *)(uintptr_t)"/opt", nullptr, nullptr, false},
 };
 static struct plan_facts facts;
 static struct plan plan;
-static char *args[] = {(char *)(uintptr_t)"/opt/skep/run", NULL};
+static char *args[] = {(char *)(uintptr_t)"/opt/skep/run", nullptr};
 
 static int setup(void **)
 {
@@ -73,11 +73,12 @@ static size_t at(enum step_kind kind, const char *path)
 {
     for (size_t i = 0; i < plan.count; i++) {
         const struct step *s = &plan.steps[i];
-        if (s->kind == kind && (path == NULL || (s->path != NULL && strcmp(s->path, path) == 0))) {
+        if (s->kind == kind &&
+            (path == nullptr || (s->path != nullptr && strcmp(s->path, path) == 0))) {
             return i;
         }
     }
-    fail_msg("no step %s %s", step_name(kind), path != NULL ? path : "");
+    fail_msg("no step %s %s", step_name(kind), path != nullptr ? path : "");
     return 0;
 }
 
@@ -116,23 +117,23 @@ static void privileges_fall_in_order_after_the_last_mount(void **)
         STEP_EXEC,
     };
     for (size_t i = 1; i < countof(order); i++) {
-        if (at(order[i - 1], NULL) >= at(order[i], NULL)) {
+        if (at(order[i - 1], nullptr) >= at(order[i], nullptr)) {
             fail_msg("%s is not before %s", step_name(order[i - 1]), step_name(order[i]));
         }
     }
-    assert_true(at(STEP_DROP_OLD_ROOT, NULL) < at(STEP_DIR, NULL));
-    for (size_t i = at(STEP_PROC, NULL); i < plan.count; i++) {
+    assert_true(at(STEP_DROP_OLD_ROOT, nullptr) < at(STEP_DIR, nullptr));
+    for (size_t i = at(STEP_PROC, nullptr); i < plan.count; i++) {
         assert_int_not_equal(plan.steps[i].kind, STEP_DIR);
         assert_int_not_equal(plan.steps[i].kind, STEP_ATTACH);
         assert_int_not_equal(plan.steps[i].kind, STEP_TMPFS);
         assert_int_not_equal(plan.steps[i].kind, STEP_OPEN_TREE);
     }
-    assert_int_equal(at(STEP_LANDLOCK, NULL) + 1, at(STEP_RLIMIT, NULL));
-    for (size_t i = at(STEP_RLIMIT, NULL); i < plan.count - 2; i++) {
+    assert_int_equal(at(STEP_LANDLOCK, nullptr) + 1, at(STEP_RLIMIT, nullptr));
+    for (size_t i = at(STEP_RLIMIT, nullptr); i < plan.count - 2; i++) {
         assert_int_equal(plan.steps[i].kind, STEP_RLIMIT);
     }
-    assert_int_equal(at(STEP_FILTER, NULL), plan.count - 2);
-    assert_int_equal(at(STEP_EXEC, NULL), plan.count - 1);
+    assert_int_equal(at(STEP_FILTER, nullptr), plan.count - 2);
+    assert_int_equal(at(STEP_EXEC, nullptr), plan.count - 1);
 }
 
 static bool has(enum step_kind kind)
@@ -195,14 +196,14 @@ static void shared_memory_is_half_of_the_memory_or_64_mib(void **)
 static void the_filter_comes_with_the_limits(void **)
 {
     build();
-    assert_int_equal(step(STEP_FILTER, NULL)->value, 64 << 20);
-    assert_int_equal(step(STEP_FILTER, NULL)->cpu_millis, 100);
+    assert_int_equal(step(STEP_FILTER, nullptr)->value, 64 << 20);
+    assert_int_equal(step(STEP_FILTER, nullptr)->cpu_millis, 100);
 }
 
 static void sources_are_opened_before_the_user_changes(void **)
 {
     build();
-    for (size_t i = at(STEP_IDENTITY, NULL); i < plan.count; i++) {
+    for (size_t i = at(STEP_IDENTITY, nullptr); i < plan.count; i++) {
         assert_int_not_equal(plan.steps[i].kind, STEP_OPEN_TREE);
     }
 }
@@ -281,12 +282,12 @@ static void volumes_are_attached_behind_the_old_root_and_written_on_request(void
     build();
     assert_int_equal(step(STEP_OPEN_TREE, "/srv/cache")->flags, STEP_ALLOW_WRITE);
     assert_int_equal(step(STEP_OPEN_TREE, "/srv/share")->flags, STEP_ALLOW_EXEC | STEP_NO_LINKS);
-    assert_true(at(STEP_DROP_OLD_ROOT, NULL) < at(STEP_ATTACH, "/models"));
+    assert_true(at(STEP_DROP_OLD_ROOT, nullptr) < at(STEP_ATTACH, "/models"));
     assert_int_equal(step(STEP_ATTACH, "/models")->flags, STEP_NO_LINKS);
-    assert_true(at(STEP_ATTACH, "/data") < at(STEP_PROC, NULL));
-    assert_true(at(STEP_ATTACH, "/data") < at(STEP_ROOT_READONLY, NULL));
+    assert_true(at(STEP_ATTACH, "/data") < at(STEP_PROC, nullptr));
+    assert_true(at(STEP_ATTACH, "/data") < at(STEP_ROOT_READONLY, nullptr));
     const size_t allowed = at(STEP_LANDLOCK_WRITE, "/models");
-    assert_int_equal(allowed, at(STEP_LANDLOCK_RULES, NULL) + 1);
+    assert_int_equal(allowed, at(STEP_LANDLOCK_RULES, nullptr) + 1);
     assert_int_not_equal(plan.steps[allowed + 1].kind, STEP_LANDLOCK_WRITE);
 }
 
@@ -301,8 +302,8 @@ static void devices_are_bound_where_devices_work(void **)
     assert_int_equal(step(STEP_OPEN_TREE, "/srv/cap")->flags, STEP_ALLOW_DEVICE);
     assert_int_equal(step(STEP_ATTACH, "/dev/nvidia0")->flags, STEP_TARGET_FILE);
     assert_true(at(STEP_DIR, "/dev/nvidia-caps") < at(STEP_ATTACH, "/dev/nvidia-caps/nvidia-cap1"));
-    assert_true(at(STEP_OPEN_TREE, "/srv/cap") < at(STEP_IDENTITY, NULL));
-    spec.devices = NULL;
+    assert_true(at(STEP_OPEN_TREE, "/srv/cap") < at(STEP_IDENTITY, nullptr));
+    spec.devices = nullptr;
     spec.devices_count = 0;
 }
 
@@ -420,5 +421,5 @@ int main(void)
         PLAN_TEST(too_deep_targets_are_refused_and_nothing_is_left),
         PLAN_TEST(build_survives_oom),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

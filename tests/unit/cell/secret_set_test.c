@@ -17,7 +17,7 @@ static enum status_code add(struct secret_set *s, const char *name, const char *
                             struct bytes value)
 {
     return secret_set_add(s, bytes_of(name, strlen(name)), bytes_of(variable, strlen(variable)),
-                          value, NULL)
+                          value, nullptr)
         .code;
 }
 
@@ -31,8 +31,8 @@ static void the_largest_set_comes_back(void **)
         assert_int_equal(add(&s, "key", "", bytes_of(large, SECRET_BYTES_MAX)), STATUS_OK);
     }
     assert_int_equal(add(&s, "more", "", bytes_of("a", 1)), STATUS_LIMIT);
-    assert_int_equal(secret_set_memory(&s, &fd, NULL).code, STATUS_OK);
-    assert_int_equal(secret_set_read(fd, &text, &back, NULL).code, STATUS_OK);
+    assert_int_equal(secret_set_memory(&s, &fd, nullptr).code, STATUS_OK);
+    assert_int_equal(secret_set_read(fd, &text, &back, nullptr).code, STATUS_OK);
     assert_int_equal(back.index, 77);
     assert_int_equal(back.count, MANIFEST_SECRETS_MAX);
     for (size_t i = 0; i < s.count; i++) {
@@ -40,7 +40,7 @@ static void the_largest_set_comes_back(void **)
         assert_string_equal(back.entries[i].variable, s.entries[i].variable);
         assert_true(bytes_equal(back.entries[i].value, s.entries[i].value));
     }
-    assert_int_equal(secret_set_decode(bytes_of(text.data, text.size - 1), &back, NULL).code,
+    assert_int_equal(secret_set_decode(bytes_of(text.data, text.size - 1), &back, nullptr).code,
                      STATUS_CORRUPT);
     secret_set_wipe(&text);
 }
@@ -64,5 +64,5 @@ int main(void)
         cmocka_unit_test(the_largest_set_comes_back),
         cmocka_unit_test(what_no_file_or_variable_can_be_is_refused),
     };
-    return cmocka_run_group_tests_name("secret set", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("secret set", tests, nullptr, nullptr);
 }

@@ -130,7 +130,7 @@ static void private_maps_of_memory_files_are_found(void **)
     int fd = memfd_create("memory", MFD_CLOEXEC);
     assert_int_equal(ftruncate(fd, (off_t)(4 * page)), 0);
     assert_int_equal(fstat(fd, &st), 0);
-    char *at = mmap(NULL, 4 * page, PROT_READ | PROT_WRITE, MAP_PRIVATE, fd, 0);
+    char *at = mmap(nullptr, 4 * page, PROT_READ | PROT_WRITE, MAP_PRIVATE, fd, 0);
     assert_ptr_equal(
         mmap(at + page, page, PROT_READ, MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED, -1, 0),
         at + page);
@@ -174,5 +174,5 @@ int main(void)
         cmocka_unit_test(maps_are_read_from_their_lines),
         cmocka_unit_test(private_maps_of_memory_files_are_found),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

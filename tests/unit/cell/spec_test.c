@@ -35,7 +35,7 @@ static void assert_refused(const char *more, enum status_code code, const char *
     memset(&spec, 0x5a, sizeof spec);
     before = spec;
     struct status s = decode(text, &spec, &msg);
-    if (s.code != code || strstr(msg.text, message) == NULL) {
+    if (s.code != code || strstr(msg.text, message) == nullptr) {
         fail_msg("%s: %s \"%s\", not \"%s\"", more, status_name(s.code), msg.text, message);
     }
     assert_memory_equal(&spec, &before, sizeof spec);
@@ -375,7 +375,7 @@ static void a_wrong_exit_report_is_refused_by_key(void **)
         struct errmsg msg = {""};
         struct bytes text = bytes_of(rows[i][0], strlen(rows[i][0]));
         assert_int_equal(cell_exit_decode(text, &event, &msg).code, STATUS_INVALID);
-        if (strstr(msg.text, rows[i][1]) == NULL) {
+        if (strstr(msg.text, rows[i][1]) == nullptr) {
             fail_msg("\"%s\" does not say \"%s\"", msg.text, rows[i][1]);
         }
     }
@@ -397,5 +397,5 @@ int main(void)
         cmocka_unit_test(an_exit_report_is_read_back),
         cmocka_unit_test(a_wrong_exit_report_is_refused_by_key),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

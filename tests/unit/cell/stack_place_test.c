@@ -38,7 +38,7 @@ static const char *placed(struct hold_mount *mounts, size_t count)
         .root = "/top", .resolv = "/dns", .volumes = &cache, .volumes_count = 1};
     struct arena arena = {};
     if (status_is_ok(stack_place_fill(&store, &s, &arena, &p, &out))) {
-        assert_true(p.volumes_count == 0 && p.resolv == NULL && p.root_layers_count == 2);
+        assert_true(p.volumes_count == 0 && p.resolv == nullptr && p.root_layers_count == 2);
         (void)snprintf(out.text, sizeof out.text, "%.4s %.4s %.4s", p.root_layers[0].source,
                        p.root_layers[1].source, p.root);
         for (size_t i = 0; i < p.step_mounts_count; i++) {
@@ -99,5 +99,5 @@ int main(void)
         cmocka_unit_test(layers_come_from_the_top_and_parents_first),
         cmocka_unit_test(a_bad_mount_is_named),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

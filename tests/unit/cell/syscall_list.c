@@ -4,7 +4,6 @@
  *     build/release/bin/syscall_list > docs/reference/syscalls.md */
 #include "agent/cell/filter/syscall_table.h"
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

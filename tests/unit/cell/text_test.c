@@ -309,5 +309,5 @@ int main(void)
         cmocka_unit_test(cell_pid_texts_are_strict),
         cmocka_unit_test(a_reused_pid_is_not_mistaken),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -22,11 +22,11 @@ static void expect(const char *text, const char *variables, const char *mistake)
         out[i] = out[i] == '\0' ? '|' : out[i];
     }
     out[size] = '\0';
-    assert_int_equal(s.code, mistake == NULL ? STATUS_OK : STATUS_INVALID);
-    if (variables != NULL) {
+    assert_int_equal(s.code, mistake == nullptr ? STATUS_OK : STATUS_INVALID);
+    if (variables != nullptr) {
         assert_string_equal((const char *)out, variables);
     }
-    if (mistake != NULL) {
+    if (mistake != nullptr) {
         assert_memory_equal(msg.text, mistake, strlen(mistake));
         assert_null(strstr(msg.text, "hush"));
     }
@@ -34,22 +34,22 @@ static void expect(const char *text, const char *variables, const char *mistake)
 
 static void env_files_are_read(void **)
 {
-    expect("# nothing\n", "", NULL);
-    expect("A=", "A=|", NULL);
+    expect("# nothing\n", "", nullptr);
+    expect("A=", "A=|", nullptr);
     expect("\xEF\xBB\xBF# keys\r\n\r\nexport A=1\r\n  b.c = two words  # why\r\n",
-           "A=1|b.c=two words|", NULL);
+           "A=1|b.c=two words|", nullptr);
     expect("export=1\nURL=http://h/#top\nB= # none\nC=a=b'c\n",
-           "export=1|URL=http://h/#top|B=|C=a=b'c|", NULL);
+           "export=1|URL=http://h/#top|B=|C=a=b'c|", nullptr);
     expect("A=\"x\\n\\\"y\\\" \\d $B # z\" # why\nB='x\\n \"y\"'",
-           "A=x\n\"y\" \\d $B # z|B=x\\n \"y\"|", NULL);
-    expect("PEM=\"-- a\r\nb=\r\n--\"\r\nC='1\n2'\n", "PEM=-- a\nb=\n--|C=1\n2|", NULL);
+           "A=x\n\"y\" \\d $B # z|B=x\\n \"y\"|", nullptr);
+    expect("PEM=\"-- a\r\nb=\r\n--\"\r\nC='1\n2'\n", "PEM=-- a\nb=\n--|C=1\n2|", nullptr);
 }
 
 static void json_objects_are_read(void **)
 {
-    expect(" { } ", "", NULL);
+    expect(" { } ", "", nullptr);
     expect("{\"A\": \"x\\n\\\"\\/\\u00e9\\ud83d\\ude00\",\n \"PORT\": 5432, \"ON\": true}\n",
-           "A=x\n\"/\xC3\xA9\xF0\x9F\x98\x80|PORT=5432|ON=true|", NULL);
+           "A=x\n\"/\xC3\xA9\xF0\x9F\x98\x80|PORT=5432|ON=true|", nullptr);
 }
 
 static void a_mistake_has_its_line_and_keeps_the_other_variables(void **)
@@ -67,7 +67,7 @@ static void a_mistake_has_its_line_and_keeps_the_other_variables(void **)
     expect("{\"A\": \"1\"} hush", "A=1|", "line 1: text follows");
     struct errmsg msg;
     size_t size;
-    assert_int_equal(variable_set_parse(bytes_of("A\0=\0", 4), NULL, &size, &msg).code,
+    assert_int_equal(variable_set_parse(bytes_of("A\0=\0", 4), nullptr, &size, &msg).code,
                      STATUS_INVALID);
     assert_non_null(strstr(msg.text, "UTF-8"));
 }
@@ -76,12 +76,12 @@ static void names_and_their_number_are_bounded(void **)
 {
     static char text[3 * (VARIABLE_SET_MAX + 1) + 1];
     (void)snprintf(text, sizeof text, "%0127d=1", 0);
-    expect(text, NULL, NULL);
+    expect(text, nullptr, nullptr);
     (void)snprintf(text, sizeof text, "%0128d=1", 0);
     expect(text, "", "line 1: a name has");
     for (size_t i = 0; i <= VARIABLE_SET_MAX; i++) {
         memcpy(text + 3 * i, "A=\n", 4);
-        expect(text, NULL, i < VARIABLE_SET_MAX ? NULL : "line 513: a secret has at most");
+        expect(text, nullptr, i < VARIABLE_SET_MAX ? nullptr : "line 513: a secret has at most");
     }
 }
 
@@ -90,8 +90,8 @@ static void expect_references(const char *text, const char *names)
 {
     char found[VARIABLE_SET_NAMES_BYTES];
     assert_int_equal(variable_set_find_references(bytes_of(text, strlen(text)), found),
-                     names != NULL);
-    if (names != NULL) {
+                     names != nullptr);
+    if (names != nullptr) {
         assert_string_equal(found, names);
     }
 }
@@ -99,9 +99,9 @@ static void expect_references(const char *text, const char *names)
 static void references_are_named_by_the_variables_that_have_them(void **)
 {
     expect_references("A=1\nB=x${A}${A}\nexport C=\"${HOME:-/}\"\nD=$A/bin", "B, C, D");
-    expect_references("A=1\nB='${A}'\nC=\"\\${A}\"\nD=$2b$AB\nE=1 # ${A}\nF=${", NULL);
-    expect_references("{\"A\": \"${B}\"}", NULL);
-    expect_references("A=${B}\nno assignment", NULL);
+    expect_references("A=1\nB='${A}'\nC=\"\\${A}\"\nD=$2b$AB\nE=1 # ${A}\nF=${", nullptr);
+    expect_references("{\"A\": \"${B}\"}", nullptr);
+    expect_references("A=${B}\nno assignment", nullptr);
     char text[512], names[VARIABLE_SET_NAMES_BYTES];
     (void)snprintf(text, sizeof text, "%0127d=${A}\n%0127d=${A}\nB=${A}", 1, 2);
     (void)snprintf(names, sizeof names, "%0127d, ...", 1);
@@ -117,5 +117,5 @@ int main(void)
         cmocka_unit_test(a_mistake_has_its_line_and_keeps_the_other_variables),
         cmocka_unit_test(names_and_their_number_are_bounded),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -35,7 +35,7 @@ int64_t detour_call(struct detour *, long number, const uint64_t a[6])
 struct answer detour_take(struct sentry *, const struct call *, detour_steps *steps,
                           const void *plan)
 {
-    return answer(steps(NULL, plan));
+    return answer(steps(nullptr, plan));
 }
 
 static enum { ANONYMOUS, FILES, OWN } origin;
@@ -74,7 +74,7 @@ static struct answer ask(const void *at, size_t old, size_t new, uint64_t flags)
 /* Pages between two that are not theirs, so that nothing grows where it is. */
 static uint8_t *fenced(size_t pages)
 {
-    uint8_t *at = mmap(NULL, (pages + 2) * PAGE, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    uint8_t *at = mmap(nullptr, (pages + 2) * PAGE, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     assert_ptr_not_equal(at, MAP_FAILED);
     return at + PAGE;
 }
@@ -206,5 +206,5 @@ int main(void)
         cmocka_unit_test(the_file_does_not_move_with_other_memory),
         cmocka_unit_test(a_row_of_maps_grows_up_to_a_limit),
     };
-    return cmocka_run_group_tests_name("cell_zeros", tests, setup, NULL);
+    return cmocka_run_group_tests_name("cell_zeros", tests, setup, nullptr);
 }

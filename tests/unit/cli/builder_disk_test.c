@@ -22,7 +22,7 @@ static void a_name_gives_the_kind_and_the_step(void **)
     assert_int_equal(builder_named("a/skep.install-l"), BUILDER_INSTALL);
     assert_int_equal(builder_named("skep.deploy-m"), BUILDER_NONE);
     assert_int_equal(builder_named("skep.build-m-l"), BUILDER_NONE);
-    assert_int_equal(builder_named(NULL), BUILDER_NONE);
+    assert_int_equal(builder_named(nullptr), BUILDER_NONE);
 }
 
 static void the_steps_end_at_the_largest_disk(void **)
@@ -80,5 +80,5 @@ int main(void)
         cmocka_unit_test(the_steps_end_at_the_largest_disk),
         cmocka_unit_test(gigabytes_of_wheels_need_one_rerun),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

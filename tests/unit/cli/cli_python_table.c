@@ -24,7 +24,7 @@ static void put_string(const char *text)
 
 static void put_text(const char *key, const char *text)
 {
-    if (text != NULL && text[0] != '\0') {
+    if (text != nullptr && text[0] != '\0') {
         (void)printf(", %s=", key);
         put_string(text);
     }
@@ -60,14 +60,14 @@ static void put_option(const struct verb_option *o)
 static void put_request(const struct cli_request *r)
 {
     put_text("query", r->query);
-    if (r->listing.columns != NULL) {
+    if (r->listing.columns != nullptr) {
         (void)fputs(", columns=(", stdout);
-        for (const char *const *column = r->listing.columns; *column != NULL; column++) {
-            (void)printf("\"%s\",%s", *column, column[1] != NULL ? " " : ")");
+        for (const char *const *column = r->listing.columns; *column != nullptr; column++) {
+            (void)printf("\"%s\",%s", *column, column[1] != nullptr ? " " : ")");
         }
     }
     put_text("none", r->listing.none);
-    put_flag("has_computed_cells", r->listing.tell != NULL);
+    put_flag("has_computed_cells", r->listing.tell != nullptr);
     put_text("action", r->action);
     put_text("done", r->done);
     if (r->timeout_ms > 0) {
@@ -79,12 +79,12 @@ static void put_options(const struct verb_row *v)
 {
     (void)fputs(", options=(", stdout);
     size_t at = 0;
-    for (; v->options != NULL && v->options[at].name != NULL; at++) {
+    for (; v->options != nullptr && v->options[at].name != nullptr; at++) {
         (void)fputs("\n        ", stdout);
         put_option(&v->options[at]);
         (void)putchar(',');
     }
-    for (const struct verb_option *o; (o = syntax_option(v, at)) != NULL; at++) {
+    for (const struct verb_option *o; (o = syntax_option(v, at)) != nullptr; at++) {
         (void)printf("%sCOMMON[\"%s\"],", at > 0 ? " " : "", o->name);
     }
     (void)putchar(')');
@@ -102,11 +102,11 @@ static void put_command(const struct verb_row *v, const char *section)
     put_text("section", section);
     put_text("confirm", v->confirm);
     const struct verb_row *alias = syntax_alias(v);
-    if (alias != NULL) {
+    if (alias != nullptr) {
         syntax_name(alias, name);
         put_text("alias", name);
     }
-    put_flag("has_code", v->run != NULL);
+    put_flag("has_code", v->run != nullptr);
     put_flag("is_qualified", (v->flags & QUALIFIED) != 0);
     put_flag("has_no_name", (v->flags & NO_NAME) != 0);
     put_flag("takes_id", (v->flags & NAME_OR_ID) != 0);
@@ -130,33 +130,33 @@ int main(void)
     (void)puts("\"\"\"Generated from cli/rows by tests/unit/cli/cli_python_table.c. Do not edit."
                "\"\"\"\n\n# flake8: noqa\nfrom .syntax import Command, Option\n\n# fmt: off");
     (void)printf("EXIT_CODES = \"%s\"\n\nCOMMON = {\n", skep_syntax.exit_codes);
-    for (const struct verb_option *o = skep_syntax.common; o->name != NULL; o++) {
+    for (const struct verb_option *o = skep_syntax.common; o->name != nullptr; o++) {
         (void)printf("    \"%s\": ", o->name);
         put_option(o);
         (void)puts(",");
     }
 
     (void)puts("}\n\nCOMMANDS = (");
-    const char *section = NULL;
+    const char *section = nullptr;
     for (const struct verb_row *v = skep_syntax.verbs; v < end; v++) {
-        if (v->section != NULL) {
+        if (v->section != nullptr) {
             section = v->section;
         }
-        if (v->alias_of == NULL && (v->flags & INTERNAL) == 0) {
+        if (v->alias_of == nullptr && (v->flags & INTERNAL) == 0) {
             put_command(v, section);
         }
     }
 
     (void)puts(")\n\nJOBS = {");
     for (const struct verb_row *v = skep_syntax.verbs; v < end; v++) {
-        if (v->job != NULL) {
+        if (v->job != nullptr) {
             (void)printf("    \"%s\": \"%s\",\n", v->noun, v->job);
         }
     }
 
     (void)puts("}\n\nSPELLINGS = {");
     for (const struct verb_row *v = skep_syntax.verbs; v < end; v++) {
-        if (v->alias_of != NULL) {
+        if (v->alias_of != nullptr) {
             put_spelling(v->noun, v->verb, v);
         }
     }

@@ -16,24 +16,24 @@ static void put_option(const struct verb_option *o)
 
 static bool is_listed(const struct verb_row *v)
 {
-    return v->alias_of == NULL && (v->flags & INTERNAL) == 0;
+    return v->alias_of == nullptr && (v->flags & INTERNAL) == 0;
 }
 
 /* Whether the nearest option of this name above, under the same heading, is the same option. */
 static bool is_as_above(const struct verb_row *command, const struct verb_option *wanted)
 {
-    const struct verb_option *nearest = NULL;
+    const struct verb_option *nearest = nullptr;
     for (const struct verb_row *v = syntax_first(command->noun); v < command; v++) {
         if (!is_listed(v) || strcmp(v->noun, command->noun) != 0) {
             continue;
         }
-        for (const struct verb_option *o = v->options; o != NULL && o->name != NULL; o++) {
+        for (const struct verb_option *o = v->options; o != nullptr && o->name != nullptr; o++) {
             if (strcmp(o->name, wanted->name) == 0) {
                 nearest = o;
             }
         }
     }
-    if (nearest == NULL) {
+    if (nearest == nullptr) {
         return false;
     }
     char above[OPTION_LABEL_BYTES], label[OPTION_LABEL_BYTES];
@@ -45,7 +45,7 @@ static bool is_as_above(const struct verb_row *command, const struct verb_option
 static void put_options_as_above(const struct verb_row *v)
 {
     int column = 0;
-    for (const struct verb_option *o = v->options; o->name != NULL; o++) {
+    for (const struct verb_option *o = v->options; o->name != nullptr; o++) {
         if (!is_as_above(v, o)) {
             continue;
         }
@@ -63,11 +63,11 @@ static void put_options_as_above(const struct verb_row *v)
 
 static void put_options(const struct verb_row *v)
 {
-    if (v->options == NULL) {
+    if (v->options == nullptr) {
         return;
     }
     (void)putchar('\n');
-    for (const struct verb_option *o = v->options; o->name != NULL; o++) {
+    for (const struct verb_option *o = v->options; o->name != nullptr; o++) {
         if (!is_as_above(v, o)) {
             put_option(o);
         }
@@ -85,7 +85,7 @@ static void put_command(const struct verb_row *v)
     }
     (void)printf("\n`%s%s%s`: %s.", name, v->args[0] == '\0' ? "" : " ", v->args, v->summary);
     const struct verb_row *alias = syntax_alias(v);
-    if (alias != NULL) {
+    if (alias != nullptr) {
         syntax_name(alias, name);
         (void)printf(" Alias: `%s`.", name);
     }
@@ -111,7 +111,7 @@ int main(void)
         "- `-` reads the payload, or invocation IDs, from stdin.\n\n"
         "## Common options\n\n"
         "Options may come before the command. A command's help shows which of these it accepts.\n");
-    for (const struct verb_option *o = skep_syntax.common; o->name != NULL; o++) {
+    for (const struct verb_option *o = skep_syntax.common; o->name != nullptr; o++) {
         put_option(o);
     }
     (void)printf(
@@ -131,7 +131,7 @@ int main(void)
         skep_syntax.exit_codes);
     for (size_t i = 0; i < skep_syntax.verbs_count; i++) {
         const struct verb_row *v = &skep_syntax.verbs[i];
-        if (v->section != NULL) {
+        if (v->section != nullptr) {
             (void)printf("\n## %s\n", v->section);
         }
         if (is_listed(v)) {

@@ -103,14 +103,14 @@ static void on_ends(uv_async_t *async)
 {
     struct scheduler *s = async->data;
     link_hub_close(s->hub, on_hub_closed, s);
-    uv_close((uv_handle_t *)async, NULL);
+    uv_close((uv_handle_t *)async, nullptr);
 }
 
 static void *serve(void *arg)
 {
     struct scheduler *s = arg;
     (void)uv_run(&s->loop, UV_RUN_DEFAULT);
-    return NULL;
+    return nullptr;
 }
 
 static void scheduler_start(struct scheduler *s)
@@ -124,7 +124,7 @@ static void scheduler_start(struct scheduler *s)
     assert_int_equal(uv_loop_init(&s->loop), 0);
     assert_int_equal(uv_async_init(&s->loop, &s->ends, on_ends), 0);
     s->ends.data = s;
-    assert_true(status_is_ok(link_hub_open(&s->hub, &s->loop, &own, NULL, &events, &msg)));
+    assert_true(status_is_ok(link_hub_open(&s->hub, &s->loop, &own, nullptr, &events, &msg)));
     assert_true(status_is_ok(link_hub_listen(s->hub, "127.0.0.1:0", &port, &msg)));
     (void)snprintf(s->address, sizeof s->address, "127.0.0.1:%u", port);
 }
@@ -168,7 +168,7 @@ static int setup(void **)
 static void scheduler_run(script s)
 {
     scheduler.script = s;
-    assert_int_equal(pthread_create(&scheduler.thread, NULL, serve, &scheduler), 0);
+    assert_int_equal(pthread_create(&scheduler.thread, nullptr, serve, &scheduler), 0);
 }
 
 /* Afterwards `asked` and `keys` may be read. */
@@ -177,7 +177,7 @@ static void scheduler_stop(void)
     if (!scheduler.dies) {
         assert_int_equal(uv_async_send(&scheduler.ends), 0);
     }
-    assert_int_equal(pthread_join(scheduler.thread, NULL), 0);
+    assert_int_equal(pthread_join(scheduler.thread, nullptr), 0);
     assert_int_equal(uv_loop_close(&scheduler.loop), 0);
 }
 
@@ -592,5 +592,5 @@ int main(void)
         T(requests_of_a_batch_grow_old_and_end),
         T(a_batch_ends_when_nobody_is_left),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -24,9 +24,9 @@ static const struct cloud_init good = {.token = "skep-join-v1.a_b",
 static bool script_has(const struct cloud_init *c, const char *text)
 {
     struct buffer b = {};
-    assert_int_equal(cloud_init_format(c, &b, NULL).code, STATUS_OK);
+    assert_int_equal(cloud_init_format(c, &b, nullptr).code, STATUS_OK);
     assert_int_equal(strlen((const char *)b.data), b.size);
-    const bool has = strstr((const char *)b.data, text) != NULL;
+    const bool has = strstr((const char *)b.data, text) != nullptr;
     buffer_close(&b);
     return has;
 }
@@ -69,11 +69,11 @@ static void what_the_shell_would_interpret_is_refused(void **)
     bad[2].apt_url = "https://example.com/'";
     bad[3].apt_url = "example.com";
     bad[4].apt_key = KEY "SKEP_END\n";
-    bad[5].apt_key = NULL;
+    bad[5].apt_key = nullptr;
     bad[6].build = "1;2";
     for (size_t i = 0; i < countof(bad); i++) {
         struct buffer b = {};
-        assert_int_equal(cloud_init_format(&bad[i], &b, NULL).code, STATUS_INVALID);
+        assert_int_equal(cloud_init_format(&bad[i], &b, nullptr).code, STATUS_INVALID);
         assert_int_equal(b.size, 0);
     }
 }
@@ -86,10 +86,10 @@ static void expect_key(const char *content, const char *expected)
     assert_int_equal(write(fd, content, strlen(content)), strlen(content));
     assert_int_equal(close(fd), 0);
     struct buffer b = {};
-    const struct status s = cloud_init_key_read(path, &b, NULL);
+    const struct status s = cloud_init_key_read(path, &b, nullptr);
     assert_int_equal(unlink(path), 0);
-    assert_int_equal(s.code, expected != NULL ? STATUS_OK : STATUS_INVALID);
-    if (expected != NULL) {
+    assert_int_equal(s.code, expected != nullptr ? STATUS_OK : STATUS_INVALID);
+    if (expected != nullptr) {
         assert_string_equal((const char *)b.data, expected);
     }
     buffer_close(&b);
@@ -99,9 +99,9 @@ static void only_a_public_key_is_read(void **)
 {
     expect_key(KEY, KEY);
     expect_key("\x98\x33\x04", KEY);
-    expect_key("\x94\x58\x04", NULL);
-    expect_key(KEY "-----BEGIN PGP PRIVATE KEY BLOCK-----\n", NULL);
-    expect_key("", NULL);
+    expect_key("\x94\x58\x04", nullptr);
+    expect_key(KEY "-----BEGIN PGP PRIVATE KEY BLOCK-----\n", nullptr);
+    expect_key("", nullptr);
 }
 
 int main(void)
@@ -113,5 +113,5 @@ int main(void)
         cmocka_unit_test(what_the_shell_would_interpret_is_refused),
         cmocka_unit_test(only_a_public_key_is_read),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

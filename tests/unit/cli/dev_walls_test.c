@@ -20,7 +20,8 @@ static void put(const char *path, const char *text)
 {
     char whole[512];
     (void)snprintf(whole, sizeof whole, "%s/%s", folder, path);
-    for (char *at = strchr(whole + strlen(folder) + 1, '/'); at != NULL; at = strchr(at + 1, '/')) {
+    for (char *at = strchr(whole + strlen(folder) + 1, '/'); at != nullptr;
+         at = strchr(at + 1, '/')) {
         *at = '\0';
         (void)mkdir(whole, 0700);
         *at = '/';
@@ -34,7 +35,7 @@ static void put(const char *path, const char *text)
 static int setup(void **)
 {
     (void)snprintf(folder, sizeof folder, "/tmp/skep-dev-walls-XXXXXX");
-    return mkdtemp(folder) == NULL ? -1 : 0;
+    return mkdtemp(folder) == nullptr ? -1 : 0;
 }
 
 static int teardown(void **)
@@ -155,5 +156,5 @@ int main(void)
         T(the_setting_that_forbids_cells_is_named_with_its_cure),
         T(without_such_a_setting_the_kernels_answer_is_told),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -31,13 +31,13 @@ static int setup(void **)
                              .cluster = "prod",
                              .since_ms = 10 * DAY_MS,
                              .until_ms = 15 * DAY_MS};
-    return mkdtemp(directory) == NULL;
+    return mkdtemp(directory) == nullptr;
 }
 
 static int teardown(void **)
 {
     bundle_close(&bundle);
-    return !status_is_ok(package_remove(directory, NULL));
+    return !status_is_ok(package_remove(directory, nullptr));
 }
 
 static const char *path_of(const char *name)
@@ -50,7 +50,7 @@ static const char *path_of(const char *name)
 static void file_write(const char *name, const char *text)
 {
     FILE *f = fopen(path_of(name), "we");
-    assert_true(f != NULL && fputs(text, f) >= 0 && fclose(f) == 0);
+    assert_true(f != nullptr && fputs(text, f) >= 0 && fclose(f) == 0);
 }
 
 static char *file_text(const char *name)
@@ -77,7 +77,7 @@ static size_t source(const char *file)
 static const char *gap_of(const char *file)
 {
     const char *text = json_string_value(json_array_get(bundle.files[source(file)].gaps, 0));
-    return text == NULL ? "" : text;
+    return text == nullptr ? "" : text;
 }
 
 static void record(unsigned number, unsigned day, const char *action)
@@ -94,8 +94,8 @@ static void controls_name_every_source_and_nothing_else(void **)
     assert_true(evidence_sources_count < 64);
     for (size_t i = 0; i < evidence_controls_count; i++) {
         const struct control *c = &evidence_controls[i];
-        assert_true(c->files[0] != NULL || c->operator_supplies != NULL);
-        for (size_t k = 0; k < CONTROL_FILES_MAX && c->files[k] != NULL; k++) {
+        assert_true(c->files[0] != nullptr || c->operator_supplies != nullptr);
+        for (size_t k = 0; k < CONTROL_FILES_MAX && c->files[k] != nullptr; k++) {
             used |= UINT64_C(1) << source(c->files[k]);
         }
     }
@@ -160,14 +160,14 @@ static void no_byte_of_the_checksums_can_change(void **)
     struct checksums sums;
     file_write("a", "1");
     file_write("b", "");
-    OK(checksums_write(directory, NULL, &sums, &msg));
+    OK(checksums_write(directory, nullptr, &sums, &msg));
     char *text = file_text(CHECKSUMS_FILE);
     for (char *at = text; *at != '\0'; at++) {
         const char kept = *at, others[] = {(char)(kept ^ 0x20), '*', '\n', '\0'};
         for (size_t i = 0; i < sizeof others; i++) {
             *at = others[i];
             file_write(CHECKSUMS_FILE, text);
-            assert_int_equal(checksums_check(directory, NULL, &sums, &msg).code,
+            assert_int_equal(checksums_check(directory, nullptr, &sums, &msg).code,
                              *at == kept ? STATUS_OK : STATUS_CORRUPT);
         }
         *at = kept;
@@ -178,7 +178,7 @@ static void each_difference_is_named(void **)
 {
     struct checksums sums;
     file_write("a", "1");
-    OK(checksums_write(directory, NULL, &sums, &msg));
+    OK(checksums_write(directory, nullptr, &sums, &msg));
     assert_int_equal(mkdir(path_of("sub"), 0700), 0);
     OK(checksums_check(directory, "sub", &sums, &msg));
     file_write("a", "2");
@@ -202,9 +202,9 @@ static void the_files_are_limited(void **)
         (void)snprintf(name, sizeof name, "%d", i);
         file_write(name, "");
     }
-    OK(checksums_write(directory, NULL, &sums, &msg));
+    OK(checksums_write(directory, nullptr, &sums, &msg));
     file_write("more", "");
-    assert_int_equal(checksums_check(directory, NULL, &sums, &msg).code, STATUS_LIMIT);
+    assert_int_equal(checksums_check(directory, nullptr, &sums, &msg).code, STATUS_LIMIT);
 }
 
 int main(void)
@@ -218,5 +218,5 @@ int main(void)
         TEST(each_difference_is_named),
         TEST(the_files_are_limited),
     };
-    return cmocka_run_group_tests_name("evidence", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("evidence", tests, nullptr, nullptr);
 }

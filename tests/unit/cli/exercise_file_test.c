@@ -27,14 +27,14 @@ static int teardown(void **)
 
 static bool parses(const char *text)
 {
-    (void)teardown(NULL);
+    (void)teardown(nullptr);
     return status_is_ok(exercise_parse(&e, "f", bytes_of(text, strlen(text)), &msg));
 }
 
 static void shipped_load(const char *name)
 {
     char path[512];
-    (void)teardown(NULL);
+    (void)teardown(nullptr);
     (void)snprintf(path, sizeof path, SHIPPED "/%s.yaml", name);
     assert_true(status_is_ok(exercise_load(&e, path, &msg)));
 }
@@ -88,7 +88,7 @@ static void a_mistake_gets_its_line_and_cause(void **)
     };
     for (size_t i = 0; i < countof(cases); i++) {
         if (parses(cases[i][0]) || strncmp(msg.text, cases[i][1], strlen(cases[i][1])) != 0 ||
-            strstr(msg.text, cases[i][2]) == NULL) {
+            strstr(msg.text, cases[i][2]) == nullptr) {
             fail_msg("case %zu: %s", i, msg.text);
         }
     }
@@ -107,7 +107,7 @@ static void steps_are_bounded(void **)
 static void each_shipped_file_parses_and_has_its_name(void **state)
 {
     glob_t files;
-    assert_int_equal(glob(SHIPPED "/*.yaml", 0, NULL, &files), 0);
+    assert_int_equal(glob(SHIPPED "/*.yaml", 0, nullptr, &files), 0);
     for (size_t i = 0; i < files.gl_pathc; i++) {
         char path[512];
         (void)teardown(state);
@@ -172,5 +172,5 @@ int main(void)
         cmocka_unit_test_teardown(in_qualifies_the_plain_names_of_except, teardown),
         cmocka_unit_test_teardown(an_option_without_an_effect_is_refused, teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -34,7 +34,7 @@ static int teardown(void **)
 {
     trial_close(&t);
     exercise_close(&e);
-    t = (struct trial){.exercise = NULL};
+    t = (struct trial){.exercise = nullptr};
     e = (struct exercise){.steps_count = 0};
     return 0;
 }
@@ -44,7 +44,7 @@ static int teardown(void **)
 static void cluster_make(const char *step, const char *invitations)
 {
     char text[256];
-    (void)teardown(NULL);
+    (void)teardown(nullptr);
     (void)snprintf(text, sizeof text, "exercise: a\ncriteria: {rto: 10s}\nsteps: [%s]\n", step);
     assert_true(status_is_ok(exercise_parse(&e, "f", bytes_of(text, strlen(text)), &msg)));
     trial_init(&t, &e);
@@ -253,5 +253,5 @@ int main(void)
         cmocka_unit_test_teardown(a_url_that_was_not_served_gets_its_remedy, teardown),
         cmocka_unit_test_teardown(a_proxy_on_the_lost_host_proves_nothing, teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

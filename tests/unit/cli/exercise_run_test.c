@@ -38,7 +38,7 @@ static int teardown(void **)
 static struct status planned(const char *steps)
 {
     char text[1024];
-    (void)teardown(NULL);
+    (void)teardown(nullptr);
     (void)snprintf(text, sizeof text,
                    "exercise: a\nload: {spawns: 5/s}\ncriteria: {lost: 0}\n"
                    "abort: {leaders: 1, nodes_lost: 0}\nsteps: [%s]\n",
@@ -120,7 +120,7 @@ static struct status aimed(const char *steps, char *function, bool is_checked)
     t.instances = instances;
     t.instances_count = 2;
     const struct status s = targets_resolve(&t, &plan, "probe", &msg);
-    t.instances = NULL;
+    t.instances = nullptr;
     return s;
 }
 
@@ -132,11 +132,11 @@ static void a_fault_aims_at_the_named_function_then_the_checked_then_traffic(voi
         char *function;
         bool is_checked;
         const char *targets;
-    } cases[] = {{"{nodes: 1}", NULL, false, "agent/n3"},
-                 {"{nodes: 1}", NULL, true, "agent/n1"},
+    } cases[] = {{"{nodes: 1}", nullptr, false, "agent/n3"},
+                 {"{nodes: 1}", nullptr, true, "agent/n1"},
                  {"{nodes: 1}", web, true, "agent/n3"},
-                 {"'function:model'", NULL, false, "agent/n1"},
-                 {"{function: model, nodes: 2}", NULL, false, "agent/n1, agent/n3"},
+                 {"'function:model'", nullptr, false, "agent/n1"},
+                 {"{function: model, nodes: 2}", nullptr, false, "agent/n1, agent/n3"},
                  {"'node:n2'", model, false, "agent/n1"},
                  {"{label: {zone: c}}", web, true, "agent/n2, agent/n3"}};
     for (size_t i = 0; i < countof(cases); i++) {
@@ -145,7 +145,8 @@ static void a_fault_aims_at_the_named_function_then_the_checked_then_traffic(voi
         assert_true(status_is_ok(aimed(step, cases[i].function, cases[i].is_checked)));
         assert_string_equal(targets_of(0), cases[i].targets);
     }
-    assert_false(status_is_ok(aimed("{fault: node.lost, on: 'function:x', for: 5s}", NULL, false)));
+    assert_false(
+        status_is_ok(aimed("{fault: node.lost, on: 'function:x', for: 5s}", nullptr, false)));
     assert_non_null(strstr(msg.text, "no ready node runs a function named x"));
 }
 
@@ -352,7 +353,7 @@ static void the_choice_avoids_nodes_and_zones_with_sandboxes(void **)
                                          {.function = "web", .node = "n1"}};
     plan_ok("{fault: zone.lost, on: {label: {zone: a}}, for: 5s}");
     e.steps[0].on.function = "web";
-    e.steps[0].on.label_value = NULL;
+    e.steps[0].on.label_value = nullptr;
     t.instances = instances;
     t.instances_count = 3;
     assert_string_equal(targets_chosen_again(), "agent/n2, agent/n3");
@@ -360,7 +361,7 @@ static void the_choice_avoids_nodes_and_zones_with_sandboxes(void **)
     assert_string_equal(targets_chosen_again(), "agent/n1");
     t.instances_count = 2; /* Another zone would prove nothing about the function. */
     assert_string_equal(targets_chosen_again(), "agent/n2, agent/n3");
-    t.instances = NULL;
+    t.instances = nullptr;
 }
 
 static void the_guard_refuses_each_fault_that_can_end_a_sandbox(void **)
@@ -393,12 +394,12 @@ static void the_guard_refuses_each_fault_that_can_end_a_sandbox(void **)
     for (size_t i = 0; i < countof(cases); i++) {
         plan_ok(cases[i].step);
         const struct trial_sandbox *box = sandbox_open("v1", "lab/desk", "n2");
-        sandboxes_guard(&t, &plan, NULL);
+        sandboxes_guard(&t, &plan, nullptr);
         const bool refused = t.guards_count == 1 && !t.guards[0].ok;
         if (refused != cases[i].refused || box->is_planned != refused) {
             fail_msg("%s", cases[i].step);
         }
-        assert_true(t.guards_count == 0 || strstr(t.guards[0].value, "lab/desk") == NULL);
+        assert_true(t.guards_count == 0 || strstr(t.guards[0].value, "lab/desk") == nullptr);
     }
     plan_ok("{fault: net.cut, on: leader, for: 5s}");
     plan.schedulers_count = 1; /* The only scheduler goes on leading. */
@@ -437,7 +438,7 @@ static void except_lets_the_sandboxes_of_a_function_or_one_sandbox_end(void **)
         status_is_ok(exercise_adjust(&e, &(struct options){.except = names, .in = in}, &msg)));
     sandbox_open("v1", "lab/desk", "n2");
     sandbox_open("v-00000000000000000000000001", "lab/tools", "n2");
-    sandboxes_guard(&t, &plan, NULL);
+    sandboxes_guard(&t, &plan, nullptr);
     assert_true(t.guards[0].ok);
     assert_string_equal(t.guards[0].value, "--except lets 2 sandboxes end");
     sandboxes_guard(&t, &plan, "denied");
@@ -517,5 +518,5 @@ int main(void)
         cmocka_unit_test_teardown(a_sandbox_that_ends_fails_the_run_unless_it_was_excepted,
                                   teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

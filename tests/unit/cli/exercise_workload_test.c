@@ -40,7 +40,7 @@ static int teardown(void **)
 
 static bool parses(const char *text)
 {
-    (void)teardown(NULL);
+    (void)teardown(nullptr);
     return status_is_ok(exercise_parse(&e, "f", bytes_of(text, strlen(text)), &msg));
 }
 
@@ -85,10 +85,10 @@ static void only_what_was_hit_and_served_within_its_limit_passes(void **state)
         enum verdict verdict;
         const char *doubt;
     } cases[] = {
-        {{GOOD, BACK(10), .hit = 1, .served = 1}, VERDICT_PASSED, NULL},
-        {{GOOD, BACK(11), .hit = 1, .served = 1}, VERDICT_FAILED, NULL},
-        {{GOOD, BACK(11)}, VERDICT_FAILED, NULL},
-        {{GOOD, BACK(0), .hit = 1, .served = 1, .fails_too_often = true}, VERDICT_FAILED, NULL},
+        {{GOOD, BACK(10), .hit = 1, .served = 1}, VERDICT_PASSED, nullptr},
+        {{GOOD, BACK(11), .hit = 1, .served = 1}, VERDICT_FAILED, nullptr},
+        {{GOOD, BACK(11)}, VERDICT_FAILED, nullptr},
+        {{GOOD, BACK(0), .hit = 1, .served = 1, .fails_too_often = true}, VERDICT_FAILED, nullptr},
         {{GOOD, BACK(0), .served = 1}, VERDICT_NOT_MEASURED, "no fault hit it"},
         {{GOOD, BACK(4), .hit = 1, .was_down = true}, VERDICT_NOT_MEASURED, "the fault ended"},
         {{GOOD, BACK(0), .hit = 3, .served = 1}, VERDICT_NOT_MEASURED, "it served nothing"},
@@ -96,7 +96,9 @@ static void only_what_was_hit_and_served_within_its_limit_passes(void **state)
         {{GOOD, BACK(0), .hit = 1, .served = 1, .is_blind = true},
          VERDICT_NOT_MEASURED,
          "no leader"},
-        {{GOOD, BACK(4), .hit = 1, .served = 1, .unseen_us = 6 * SECOND_US}, VERDICT_PASSED, NULL},
+        {{GOOD, BACK(4), .hit = 1, .served = 1, .unseen_us = 6 * SECOND_US},
+         VERDICT_PASSED,
+         nullptr},
         {{GOOD, BACK(4), .hit = 1, .served = 1, .unseen_us = 7 * SECOND_US},
          VERDICT_NOT_MEASURED,
          "it was unseen"},
@@ -107,15 +109,15 @@ static void only_what_was_hit_and_served_within_its_limit_passes(void **state)
         {{.kind = SUBJECT_FUNCTION, BACK(0), .hit = 1, .served = 1},
          VERDICT_NOT_MEASURED,
          "the exercise has no rto"},
-        {{.kind = SUBJECT_CHECK, BACK(0), .hit = 1, .served = 1}, VERDICT_PASSED, NULL},
+        {{.kind = SUBJECT_CHECK, BACK(0), .hit = 1, .served = 1}, VERDICT_PASSED, nullptr},
         {{.kind = SUBJECT_CHECK, BACK(0), .hit = 1, .served = 1, .failed = 1},
          VERDICT_FAILED,
-         NULL}};
+         nullptr}};
     for (size_t i = 0; i < countof(cases); i++) {
         const char *doubt = subject_doubt(&cases[i].subject);
         assert_int_equal(subject_verdict(&cases[i].subject), cases[i].verdict);
-        assert_true(cases[i].doubt == NULL ? doubt == NULL
-                                           : strstr(doubt, cases[i].doubt) == doubt);
+        assert_true(cases[i].doubt == nullptr ? doubt == nullptr
+                                              : strstr(doubt, cases[i].doubt) == doubt);
     }
 }
 
@@ -293,7 +295,7 @@ static const char *verdict_with_check(const char *text, const char *callee, bool
     second_passes("4", "1", "0");
     u.unseen_us = 20 * SECOND_US;
     t.callees[0] = (struct trial_callees){
-        .names = {callee}, .count = callee != NULL, .are_assumed = is_assumed};
+        .names = {callee}, .count = callee != nullptr, .are_assumed = is_assumed};
     struct subject *check = workload_add(&t, SUBJECT_CHECK, "check-1");
     check->hit = check->served = STEP_BIT(0);
     check->callees = &t.callees[0];
@@ -308,7 +310,7 @@ static void a_check_counts_only_for_the_functions_that_it_names(void **)
     assert_string_equal(verdict_with_check(aimed, "other", false), "not measured");
     assert_string_equal(verdict_with_check(aimed, "model", true), "not measured");
     assert_string_equal(verdict_with_check(any, "model", false), "passed");
-    assert_string_equal(verdict_with_check(any, NULL, true), "passed (platform only)");
+    assert_string_equal(verdict_with_check(any, nullptr, true), "passed (platform only)");
 }
 
 static void another_command_is_another_check(void **)
@@ -441,7 +443,7 @@ static void a_mistake_in_a_check_gets_its_line(void **)
     for (size_t i = 0; i < countof(cases); i++) {
         assert_false(parses(cases[i][0]));
         assert_non_null(strstr(msg.text, "f:6:"));
-        if (strstr(msg.text, cases[i][1]) == NULL) {
+        if (strstr(msg.text, cases[i][1]) == nullptr) {
             fail_msg("%s", msg.text);
         }
     }
@@ -474,5 +476,5 @@ int main(void)
         cmocka_unit_test_teardown(a_check_that_fails_or_hangs_fails_the_guard, teardown),
         cmocka_unit_test_teardown(a_mistake_in_a_check_gets_its_line, teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -215,5 +215,5 @@ int main(void)
         cmocka_unit_test(a_slow_url_gets_a_longer_second_try),
         cmocka_unit_test(the_list_of_gateways_has_a_limit),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -49,10 +49,10 @@ static void row_put(const struct view *v, int n, struct record *out)
     const struct pair fields[FIELDS] = {
         {"name", text('s', n), 0},
         {"address", text('a', n), 0},
-        {"role", v->standby != NULL && strchr(v->standby, '0' + n) != NULL ? "standby" : "voter",
-         0},
+        {"role",
+         v->standby != nullptr && strchr(v->standby, '0' + n) != nullptr ? "standby" : "voter", 0},
         {"leader", truth(v->leader == n), 2},
-        {"connected", truth(v->silent == NULL || strchr(v->silent, '0' + n) == NULL), 2},
+        {"connected", truth(v->silent == nullptr || strchr(v->silent, '0' + n) == nullptr), 2},
         {"term", v->term, 1},
         {"commit_index", n == v->from ? v->applied : "0", 1},
         {"applied_index", n == v->from ? v->applied : "0", 1}};
@@ -101,9 +101,9 @@ static const char *shown(size_t row, const char *key)
 
 static void each_member_tells_its_own_progress(void **)
 {
-    judge((struct view[]){{1, 2, "4", "70", NULL, NULL},
-                          {2, 2, "4", "72", NULL, NULL},
-                          {3, 2, "4", "71", NULL, NULL}},
+    judge((struct view[]){{1, 2, "4", "70", nullptr, nullptr},
+                          {2, 2, "4", "72", nullptr, nullptr},
+                          {3, 2, "4", "71", nullptr, nullptr}},
           0);
     expect(HEALTH_GOOD, "s2 leads, 1 more may fail");
     assert_string_equal(shown(0, "applied_index"), "70");
@@ -116,9 +116,9 @@ static void each_member_tells_its_own_progress(void **)
 
 static void one_that_has_not_followed_is_named(void **)
 {
-    const struct view views[] = {{1, 1, "4", "5000", NULL, NULL},
-                                 {2, 1, "4", "4900", NULL, NULL},
-                                 {3, 1, "4", "3000", NULL, NULL}};
+    const struct view views[] = {{1, 1, "4", "5000", nullptr, nullptr},
+                                 {2, 1, "4", "4900", nullptr, nullptr},
+                                 {3, 1, "4", "3000", nullptr, nullptr}};
     judge(views, 0);
     expect(HEALTH_DEGRADED, "still catching up: s3; s1 leads, 1 more may fail");
     judge(views, 5000);
@@ -136,9 +136,9 @@ static void leader_says(size_t row, const char *key, const char *said)
 
 static void only_members_with_healthy_storage_may_fail(void **)
 {
-    const struct view views[] = {{1, 1, "4", "70", NULL, NULL},
-                                 {2, 1, "4", "70", NULL, NULL},
-                                 {3, 1, "4", "70", NULL, NULL}};
+    const struct view views[] = {{1, 1, "4", "70", nullptr, nullptr},
+                                 {2, 1, "4", "70", nullptr, nullptr},
+                                 {3, 1, "4", "70", nullptr, nullptr}};
     judge(views, 0);
     leader_says(2, "complete_index", "69");
     expect(HEALTH_DEGRADED, "still catching up: s3; s1 leads, 1 more may fail");
@@ -153,9 +153,9 @@ static void only_members_with_healthy_storage_may_fail(void **)
 
 static void a_member_that_lacks_one_entry_trails(void **)
 {
-    const struct view views[] = {{1, 1, "4", "13", NULL, NULL},
-                                 {2, 1, "4", "13", NULL, NULL},
-                                 {3, 1, "4", "12", NULL, NULL}};
+    const struct view views[] = {{1, 1, "4", "13", nullptr, nullptr},
+                                 {2, 1, "4", "13", nullptr, nullptr},
+                                 {3, 1, "4", "12", nullptr, nullptr}};
     judge(views, 0);
     assert_true(h.trailing);
     judge(views, 12);
@@ -164,9 +164,9 @@ static void a_member_that_lacks_one_entry_trails(void **)
 
 static void a_cluster_is_not_healthy_before_its_bootstrap_ends(void **)
 {
-    judge((struct view[]){{1, 1, "2", "3", NULL, NULL},
-                          {2, 1, "2", "3", NULL, NULL},
-                          {3, 1, "2", "3", NULL, NULL}},
+    judge((struct view[]){{1, 1, "2", "3", nullptr, nullptr},
+                          {2, 1, "2", "3", nullptr, nullptr},
+                          {3, 1, "2", "3", nullptr, nullptr}},
           0);
     struct record *first = &h.survey.each[0].records.rows[0];
     first->fields[first->fields_count++] = (struct pair){"bootstrapping", "true", 2};
@@ -176,7 +176,10 @@ static void a_cluster_is_not_healthy_before_its_bootstrap_ends(void **)
 
 static void each_scheduler_names_its_own_build(void **)
 {
-    judge((struct view[]){{1, 1, "2", "3", NULL, NULL}, {2, 1, "2", "3", NULL, NULL}, {0}}, 0);
+    judge((struct view[]){{1, 1, "2", "3", nullptr, nullptr},
+                          {2, 1, "2", "3", nullptr, nullptr},
+                          {0}},
+          0);
     struct record *older = &h.survey.each[0].records.rows[0];
     struct record *newer = &h.survey.each[1].records.rows[1];
     older->fields[older->fields_count++] = (struct pair){"build", "0.1.0", 0};
@@ -189,14 +192,15 @@ static void each_scheduler_names_its_own_build(void **)
 
 static void who_is_silent_or_has_no_vote_is_named(void **)
 {
-    judge((struct view[]){{1, 1, "4", "9", "2", NULL}, {0}, {3, 1, "4", "9", NULL, NULL}}, 0);
+    judge((struct view[]){{1, 1, "4", "9", "2", nullptr}, {0}, {3, 1, "4", "9", nullptr, nullptr}},
+          0);
     expect(
         HEALTH_DEGRADED,
         "no answer from s2; s1 leads, without redundancy: the cluster stops if a scheduler fails");
     assert_string_equal(shown(1, "answered"), "false");
-    judge((struct view[]){{1, 1, "4", "9", NULL, "3"},
-                          {2, 1, "4", "9", NULL, "3"},
-                          {3, 1, "4", "9", NULL, "3"}},
+    judge((struct view[]){{1, 1, "4", "9", nullptr, "3"},
+                          {2, 1, "4", "9", nullptr, "3"},
+                          {3, 1, "4", "9", nullptr, "3"}},
           0);
     expect(HEALTH_DEGRADED, "without a vote (skep cluster promote): s3; s1 leads, without "
                             "redundancy: the cluster stops if a scheduler fails");
@@ -204,10 +208,10 @@ static void who_is_silent_or_has_no_vote_is_named(void **)
 
 static void a_lost_majority_is_no_leader(void **)
 {
-    judge((struct view[]){{0}, {2, 0, "5", "9", "13", NULL}, {0}}, 0);
+    judge((struct view[]){{0}, {2, 0, "5", "9", "13", nullptr}, {0}}, 0);
     expect(HEALTH_NO_LEADER, "1 of 3 schedulers is reachable, no leader");
     /* A moment after the leader's death its followers still believe in it. */
-    judge((struct view[]){{0}, {2, 1, "5", "9", "1", NULL}, {3, 1, "5", "9", "1", NULL}}, 0);
+    judge((struct view[]){{0}, {2, 1, "5", "9", "1", nullptr}, {3, 1, "5", "9", "1", nullptr}}, 0);
     expect(HEALTH_NO_LEADER, "2 of 3 schedulers are reachable, no leader");
     judge((struct view[]){{0}, {0}, {0}}, 0);
     expect(HEALTH_UNKNOWN, "no scheduler answers");
@@ -228,7 +232,7 @@ static void judge_with_s3_empty(const struct view *views)
 
 static void recovery_is_not_the_first_advice_while_a_member_is_down(void **)
 {
-    const struct view s2 = {2, 0, "5", "9", "1", NULL}, s3 = {3, 0, "1", "0", "1", NULL};
+    const struct view s2 = {2, 0, "5", "9", "1", nullptr}, s3 = {3, 0, "1", "0", "1", nullptr};
     judge_with_s3_empty((struct view[]){{0}, s2, s3});
     expect(HEALTH_NO_LEADER,
            "with an empty data directory: s3; no answer from s1; 2 of 3 schedulers are reachable, "
@@ -237,9 +241,9 @@ static void recovery_is_not_the_first_advice_while_a_member_is_down(void **)
 
 static void a_deposed_leader_is_not_believed(void **)
 {
-    judge((struct view[]){{1, 1, "4", "9", NULL, NULL},
-                          {2, 2, "5", "12", NULL, NULL},
-                          {3, 2, "5", "12", NULL, NULL}},
+    judge((struct view[]){{1, 1, "4", "9", nullptr, nullptr},
+                          {2, 2, "5", "12", nullptr, nullptr},
+                          {3, 2, "5", "12", nullptr, nullptr}},
           0);
     assert_string_equal(shown(0, "leader"), "false");
     assert_string_equal(shown(1, "leader"), "true");
@@ -247,9 +251,9 @@ static void a_deposed_leader_is_not_believed(void **)
 
 static void a_missing_gateway_makes_the_cluster_degraded(void **)
 {
-    judge((struct view[]){{1, 1, "4", "70", NULL, NULL},
-                          {2, 1, "4", "70", NULL, NULL},
-                          {3, 1, "4", "70", NULL, NULL}},
+    judge((struct view[]){{1, 1, "4", "70", nullptr, nullptr},
+                          {2, 1, "4", "70", nullptr, nullptr},
+                          {3, 1, "4", "70", nullptr, nullptr}},
           0);
     struct pair *unused = &h.rows.rows[0].fields[1];
     *unused = (struct pair){"gateways", "w1=ready", 0};
@@ -278,5 +282,5 @@ int main(void)
         cmocka_unit_test_teardown(a_deposed_leader_is_not_believed, teardown),
         cmocka_unit_test_teardown(a_missing_gateway_makes_the_cluster_degraded, teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

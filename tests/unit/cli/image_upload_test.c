@@ -79,7 +79,7 @@ bool __wrap_chunk_upload_run(struct client *, const struct chunk_upload *upload,
         struct digest digest;
         struct buffer data = {};
         memcpy(&digest, upload->digests.data + at, sizeof digest);
-        assert_true(status_is_ok(upload->read(upload->data, &digest, &data, NULL)));
+        assert_true(status_is_ok(upload->read(upload->data, &digest, &data, nullptr)));
         buffer_close(&data);
         if (uploaded == leader_changes_at) {
             memset(used_ms, 0, sizeof used_ms);
@@ -133,5 +133,5 @@ int main(void)
         cmocka_unit_test(an_upload_of_hours_sends_each_chunk_once),
         cmocka_unit_test(a_chunk_that_a_new_leader_needs_again_counts_once),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

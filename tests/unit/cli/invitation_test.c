@@ -28,7 +28,7 @@ static void the_format_and_the_token_are_fixed(void **)
     struct buffer text = {};
     struct digest hash;
     char token[TOKEN_STRING_BYTES];
-    assert_true(status_is_ok(parse(" " GOLDEN "\r\n", &v, NULL)));
+    assert_true(status_is_ok(parse(" " GOLDEN "\r\n", &v, nullptr)));
     assert_string_equal(v.url, "https://box:8443");
     assert_true(v.for_ms == UINT64_C(7776000000) && v.secret.v[31] == 0xfb && v.ca.v[0] == 0xff);
     assert_true(status_is_ok(invitation_format(&v, &text)));
@@ -58,10 +58,10 @@ static void the_longest_url_fits(void **)
     struct buffer text = {};
     memset(v.url + strlen(v.url), 'a', INVITATION_URL_BYTES_MAX - strlen(v.url));
     assert_true(status_is_ok(invitation_format(&v, &text)));
-    assert_true(status_is_ok(parse((const char *)text.data, &read, NULL)));
+    assert_true(status_is_ok(parse((const char *)text.data, &read, nullptr)));
     assert_string_equal(read.url, v.url);
     v.url[INVITATION_URL_BYTES_MAX] = 'a';
-    assert_false(status_is_ok(invitation_url_check(bytes_of(v.url, sizeof v.url), NULL)));
+    assert_false(status_is_ok(invitation_url_check(bytes_of(v.url, sizeof v.url), nullptr)));
     buffer_close(&text);
 }
 
@@ -75,7 +75,7 @@ static void a_url_has_tls_and_nothing_for_a_shell(void **)
         struct buffer text = {};
         memcpy(v.url, urls[i], strlen(urls[i]));
         assert_true(status_is_ok(invitation_format(&v, &text)));
-        assert_int_equal(parse((const char *)text.data, &v, NULL).code, STATUS_INVALID);
+        assert_int_equal(parse((const char *)text.data, &v, nullptr).code, STATUS_INVALID);
         buffer_close(&text);
     }
 }
@@ -88,5 +88,5 @@ int main(void)
         cmocka_unit_test(the_longest_url_fits),
         cmocka_unit_test(a_url_has_tls_and_nothing_for_a_shell),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

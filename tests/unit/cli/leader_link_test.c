@@ -30,12 +30,12 @@ struct status client_open_token(struct client **out, const struct pki_token *fro
                                 struct errmsg *msg)
 {
     assert_ptr_equal(from, &token);
-    return client_open(out, NULL, msg);
+    return client_open(out, nullptr, msg);
 }
 
 void client_close(struct client *c)
 {
-    fake.closed += c != NULL;
+    fake.closed += c != nullptr;
 }
 
 struct status client_ask(struct client *c, const struct message *, uint32_t timeout_ms,
@@ -61,8 +61,8 @@ static enum status_code ask(struct leader_link link, enum status_code failure, u
 {
     struct message m = {.type = MESSAGE_ADMIN}, answer;
     const struct leader_retry retry = {within_ms, ASK_MS_MIN, ASK_MS_MAX, 0};
-    fake = (struct client){.failure = failure, .opened = link.client != NULL};
-    struct status s = leader_link_retry(&link, &m, retry, &answer, NULL);
+    fake = (struct client){.failure = failure, .opened = link.client != nullptr};
+    struct status s = leader_link_retry(&link, &m, retry, &answer, nullptr);
     leader_link_close(&link);
     assert_int_equal(fake.closed, fake.opened);
     return s.code;
@@ -99,5 +99,5 @@ int main(void)
         cmocka_unit_test(only_a_transient_failure_before_the_deadline_is_retried),
         cmocka_unit_test(a_link_reconnects_unless_its_client_was_supplied),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -195,5 +195,5 @@ int main(void)
         T(a_line_that_never_ends_is_refused_before_its_end),
         cmocka_unit_test(what_cannot_be_read_is_told),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -113,5 +113,5 @@ int main(void)
         cmocka_unit_test(the_order_of_functions_does_not_matter),
         cmocka_unit_test(the_suffix_of_a_run_does_not_change_the_order),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

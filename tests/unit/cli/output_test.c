@@ -28,7 +28,7 @@ static const struct records records = {.rows = rows, .rows_count = 2};
 static void prints(bool json, const struct records *r, const char *const *columns,
                    const char *expected)
 {
-    char *text = NULL;
+    char *text = nullptr;
     size_t size = 0;
     FILE *to = open_memstream(&text, &size);
     assert_non_null(to);
@@ -40,7 +40,7 @@ static void prints(bool json, const struct records *r, const char *const *column
 
 static void a_table_has_its_columns_as_wide_as_needed(void **)
 {
-    static const char *const columns[] = {"name", "count", "current", NULL};
+    static const char *const columns[] = {"name", "count", "current", nullptr};
     prints(false, &records, columns,
            "name           count  current\n"
            "thumb          12     true\n"
@@ -49,7 +49,7 @@ static void a_table_has_its_columns_as_wide_as_needed(void **)
 
 static void a_table_shows_the_first_digits_of_a_revision(void **)
 {
-    static const char *const columns[] = {"revision", "name", NULL};
+    static const char *const columns[] = {"revision", "name", nullptr};
     prints(false, &records, columns,
            "revision      name\n"
            "0123456789ab  thumb\n"
@@ -58,15 +58,15 @@ static void a_table_shows_the_first_digits_of_a_revision(void **)
 
 static void an_empty_table_is_its_head(void **)
 {
-    static const char *const columns[] = {"name", "count", NULL};
+    static const char *const columns[] = {"name", "count", nullptr};
     const struct records none = {.rows_count = 0};
     prints(false, &none, columns, "name  count\n");
-    prints(false, &none, NULL, "");
+    prints(false, &none, nullptr, "");
 }
 
 static void without_columns_each_field_is_a_line(void **)
 {
-    prints(false, &records, NULL,
+    prints(false, &records, nullptr,
            "name                   thumb\n"
            "count                  12\n"
            "current                true\n"
@@ -84,7 +84,7 @@ static struct pair large[] = {{.key = "name", .value = "large"},
 
 static void amounts_are_readable_and_numbers_in_json(void **)
 {
-    static const char *const columns[] = {"name", "memory=memory_bytes", "?reason", NULL};
+    static const char *const columns[] = {"name", "memory=memory_bytes", "?reason", nullptr};
     struct record two[] = {{.fields = small, .fields_count = 3},
                            {.fields = large, .fields_count = 3}};
     const struct records r = {.rows = two, .rows_count = 2}, one = {.rows = two, .rows_count = 1};
@@ -92,7 +92,7 @@ static void amounts_are_readable_and_numbers_in_json(void **)
            "name   memory\n"
            "small  1Mi\n"
            "large  1.5Gi\n");
-    prints(false, &one, NULL,
+    prints(false, &one, nullptr,
            "name                   small\n"
            "memory                 1Mi\n"
            "reason                 \n");
@@ -108,7 +108,7 @@ static void amounts_are_readable_and_numbers_in_json(void **)
 
 static void a_column_that_may_be_left_out_is_there_when_it_says_something(void **)
 {
-    static const char *const columns[] = {"name", "?reason", "?count", NULL};
+    static const char *const columns[] = {"name", "?reason", "?count", nullptr};
     struct pair other[] = {{.key = "reason", .value = "repair"},
                            {.key = "count", .value = "0", .value_kind = 1}};
     struct record two[] = {{.fields = small, .fields_count = 3},
@@ -122,7 +122,7 @@ static void a_column_that_may_be_left_out_is_there_when_it_says_something(void *
 
 static void sorted(const char *by, const char *first)
 {
-    static const char *const columns[] = {"name", "size=memory_bytes", NULL};
+    static const char *const columns[] = {"name", "size=memory_bytes", nullptr};
     struct record two[] = {{.fields = small, .fields_count = 3},
                            {.fields = large, .fields_count = 3}};
     struct records r = {.rows = two, .rows_count = 2};
@@ -133,7 +133,7 @@ static void sorted(const char *by, const char *first)
 
 static void records_are_sorted_by_key_or_heading(void **)
 {
-    sorted(NULL, "small");
+    sorted(nullptr, "small");
     sorted("name", "large");
     sorted("-name", "small");
     sorted("size", "small");
@@ -143,13 +143,13 @@ static void records_are_sorted_by_key_or_heading(void **)
     struct record one[] = {{.fields = small, .fields_count = 3}};
     struct records r = {.rows = one, .rows_count = 1};
     struct errmsg msg = {.text = ""};
-    assert_int_equal(records_sort(&r, NULL, "colour", &msg).code, STATUS_INVALID);
+    assert_int_equal(records_sort(&r, nullptr, "colour", &msg).code, STATUS_INVALID);
     assert_non_null(strstr(msg.text, "--sort colour: there is no such column"));
 }
 
 static void json_keeps_kinds_order_and_whole_values(void **)
 {
-    static const char *const columns[] = {"name", NULL}; /* of tables only */
+    static const char *const columns[] = {"name", nullptr}; /* of tables only */
     prints(true, &records, columns,
            "[\n"
            "  {\n"
@@ -168,7 +168,7 @@ static void json_keeps_kinds_order_and_whole_values(void **)
 static void json_of_nothing_is_an_empty_list(void **)
 {
     const struct records none = {.rows_count = 0};
-    prints(true, &none, NULL, "[]\n");
+    prints(true, &none, nullptr, "[]\n");
 }
 
 static void json_escapes_and_survives_bytes_that_are_no_text(void **)
@@ -177,7 +177,7 @@ static void json_escapes_and_survives_bytes_that_are_no_text(void **)
                             {.key = "b", .value = "\xff\xfe"}};
     struct record row = {.fields = fields, .fields_count = 2};
     const struct records r = {.rows = &row, .rows_count = 1};
-    prints(true, &r, NULL,
+    prints(true, &r, nullptr,
            "[\n"
            "  {\n"
            "    \"a\": \"quote \\\" and\\nline\",\n"
@@ -196,7 +196,7 @@ static void a_very_long_value_does_not_widen_its_column(void **)
     struct record both[] = {{.fields = long_fields, .fields_count = 2},
                             {.fields = short_fields, .fields_count = 2}};
     const struct records r = {.rows = both, .rows_count = 2};
-    static const char *const columns[] = {"name", "count", NULL};
+    static const char *const columns[] = {"name", "count", nullptr};
     char expected[512];
     (void)snprintf(expected, sizeof expected, "name  count\n%s  1\nn     2\n", value);
     prints(false, &r, columns, expected);
@@ -212,13 +212,13 @@ static void a_text_rules_no_terminal_and_forges_no_row(void **)
     struct record row = {.fields = fields, .fields_count = 2};
     struct record labelled = {.fields = label, .fields_count = 1};
     const struct records r = {.rows = &row, .rows_count = 1};
-    static const char *const columns[] = {"message", "name", NULL};
-    prints(false, &(struct records){.rows = &labelled, .rows_count = 1}, NULL,
+    static const char *const columns[] = {"message", "name", nullptr};
+    prints(false, &(struct records){.rows = &labelled, .rows_count = 1}, nullptr,
            "a?[1m                  b\n");
     prints(false, &r, columns,
            "message                  name\n"
            "a?]0;t??[31m\xc2??? b c \xc3\xa4  n\n");
-    prints(false, &r, NULL,
+    prints(false, &r, nullptr,
            "message                a?]0;t??[31m\xc2??? b c \xc3\xa4\n"
            "name                   n\n");
     prints(true, &r, columns,
@@ -304,7 +304,7 @@ static void durations_have_units_and_a_default(void **)
 {
     uint64_t ms = 0;
     struct errmsg msg = {.text = ""};
-    assert_int_equal(duration_of("--timeout", NULL, 77, &ms, &msg).code, STATUS_OK);
+    assert_int_equal(duration_of("--timeout", nullptr, 77, &ms, &msg).code, STATUS_OK);
     assert_int_equal(ms, 77);
     assert_int_equal(duration_of("--timeout", "500ms", 0, &ms, &msg).code, STATUS_OK);
     assert_int_equal(ms, 500);
@@ -312,7 +312,7 @@ static void durations_have_units_and_a_default(void **)
     assert_int_equal(ms, 300000);
     assert_int_equal(duration_of("--timeout", "soon", 0, &ms, &msg).code, STATUS_INVALID);
     uint32_t timeout_ms = 1;
-    assert_int_equal(timeout_of(NULL, &timeout_ms, &msg).code, STATUS_OK);
+    assert_int_equal(timeout_of(nullptr, &timeout_ms, &msg).code, STATUS_OK);
     assert_int_equal(timeout_ms, 0);
     assert_int_equal(timeout_of("24h", &timeout_ms, &msg).code, STATUS_OK);
     assert_int_equal(timeout_ms, 24 * 3600 * 1000);
@@ -342,5 +342,5 @@ int main(void)
         cmocka_unit_test(a_folder_is_no_payload),
         cmocka_unit_test(durations_have_units_and_a_default),
     };
-    return cmocka_run_group_tests_name("cli output", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("cli output", tests, nullptr, nullptr);
 }

@@ -76,16 +76,16 @@ static void the_advice_after_a_restore_sees_the_last_page(void **)
     char text[1024] = "";
     FILE *to = fmemopen(text, sizeof text, "w");
     assert_non_null(to);
-    restore_advice_print(to, NULL, RESTORE_SAME_CA, 0);
+    restore_advice_print(to, nullptr, RESTORE_SAME_CA, 0);
     assert_int_equal(fclose(to), 0);
     assert_non_null(strstr(text, "each web function's URL has a port of its own"));
 }
 
 static void the_view_of_a_cluster_has_all_pages(void **)
 {
-    struct cluster_view v = {.cli = NULL};
+    struct cluster_view v = {.cli = nullptr};
     struct records r;
-    assert_int_equal(cluster_view_ask(&v, "functions", "", &r, NULL).code, STATUS_OK);
+    assert_int_equal(cluster_view_ask(&v, "functions", "", &r, nullptr).code, STATUS_OK);
     assert_int_equal(r.rows_count, 2);
     assert_string_equal(record_value(&r.rows[0], "name"), "site");
     assert_string_equal(record_value(&r.rows[1], "name"), "worker");
@@ -95,7 +95,7 @@ static void the_view_of_a_cluster_has_all_pages(void **)
 static void pages_get_the_timeout_of_the_caller(void **)
 {
     struct arena a = {};
-    assert_int_equal(cli_rows(NULL, "functions", "", ASK_MS, &a).rows_count, 2);
+    assert_int_equal(cli_rows(nullptr, "functions", "", ASK_MS, &a).rows_count, 2);
     assert_int_equal(last_timeout_ms, ASK_MS);
     arena_close(&a);
 }
@@ -104,7 +104,7 @@ static void a_refused_page_leaves_no_rows(void **)
 {
     struct arena a = {};
     last_page_code = STATUS_DENIED;
-    const struct records r = cli_rows(NULL, "functions", "", ASK_MS, &a);
+    const struct records r = cli_rows(nullptr, "functions", "", ASK_MS, &a);
     last_page_code = STATUS_OK;
     assert_int_equal(r.code, STATUS_DENIED);
     assert_int_equal(r.rows_count, 0);
@@ -137,5 +137,5 @@ int main(void)
         cmocka_unit_test(a_refused_page_leaves_no_rows),
         cmocka_unit_test(a_refused_page_of_unchecked_grants_is_reported),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -18,5 +18,5 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_large_payload_needs_a_deployed_function),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

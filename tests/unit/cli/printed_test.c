@@ -27,7 +27,7 @@ struct status __wrap_client_follow_logs(struct client *, const struct logs *requ
                                         struct errmsg *msg)
 {
     for (uint8_t i = 0; i < 3; i++) {
-        if (strcmp(request->selector, NAMES[i]) == 0 && logs[i] != NULL) {
+        if (strcmp(request->selector, NAMES[i]) == 0 && logs[i] != nullptr) {
             struct message m = {.type = MESSAGE_LOG_DATA,
                                 .log_data = {.data = bytes_of(logs[i], strlen(logs[i]))}};
             memset(&m.log_data.instance, i + 1, sizeof m.log_data.instance);
@@ -72,5 +72,5 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(new_lines_of_a_function_and_its_callees_are_shown_once),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

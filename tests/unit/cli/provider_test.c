@@ -30,7 +30,7 @@ static enum status_code decode(const char *text, enum provider_action action)
 
 static void says(const char *text)
 {
-    if (strstr(msg.text, text) == NULL) {
+    if (strstr(msg.text, text) == nullptr) {
         fail_msg("\"%s\" lacks \"%s\"", msg.text, text);
     }
 }
@@ -158,7 +158,7 @@ static void decoding_reports_a_failed_allocation(void **)
 /* Runs a shell script as a provider that started at time 0, while the time stands at now_ms. */
 static enum status_code run(const char *script, const char *request, uint64_t now_ms)
 {
-    const char *argv[] = {"sh", "-c", script, NULL};
+    const char *argv[] = {"sh", "-c", script, nullptr};
     struct provider_process p;
     assert_true(status_is_ok(provider_process_start(&p, (char *const *)(uintptr_t)argv,
                                                     bytes_of(request, strlen(request)), 0, &msg)));
@@ -219,5 +219,5 @@ int main(void)
         cmocka_unit_test_teardown(a_provider_is_killed_at_its_bounds, teardown),
         cmocka_unit_test(a_missing_program_is_named),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

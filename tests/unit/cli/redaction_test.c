@@ -101,5 +101,5 @@ int main(void)
         cmocka_unit_test(a_log_loses_the_access_log),
         cmocka_unit_test(a_pool_provider_loses_its_message),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

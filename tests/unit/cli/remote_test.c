@@ -42,7 +42,7 @@ static struct remote_host *host(const char *name)
 /* Examined hosts without Skep. */
 static void hosts_add(const char *list, size_t role)
 {
-    assert_true(status_is_ok(remote_hosts_parse(&hosts, list, ROLE_BIT(role), NULL, &msg)));
+    assert_true(status_is_ok(remote_hosts_parse(&hosts, list, ROLE_BIT(role), nullptr, &msg)));
     for (size_t i = 0; i < hosts.count; i++) {
         struct remote_host *h = remote_host_of(hosts.items[i]);
         h->examined = h->facts.systemd = true;
@@ -65,7 +65,7 @@ static void configure(const char *name, size_t role, const char *version)
 
 static void refused(struct status s, const char *words)
 {
-    if (status_is_ok(s) || strstr(msg.text, words) == NULL) {
+    if (status_is_ok(s) || strstr(msg.text, words) == nullptr) {
         fail_msg("expected \"%s\", got %s: %s", words, status_name(s.code), msg.text);
     }
 }
@@ -77,12 +77,12 @@ static void a_script_gets_its_arguments_as_they_are(void **)
     const char *word = "a b'c\"d $(exit 1) `exit 1` \\ \\' * ;\n#~";
     struct buffer command = {}, line = {};
     struct child c = {.pid = 0};
-    ssh_command("printf '[%s]' \"$@\"", (const char *[]){word, "", "-n", NULL}, &command);
+    ssh_command("printf '[%s]' \"$@\"", (const char *[]){word, "", "-n", nullptr}, &command);
     /* The function stands for the outer shell, which would call sudo. */
     assert_true(status_is_ok(buffer_printf(&line, "sh() { shift 4; command sh \"$@\"; }; %s%c",
                                            (const char *)command.data, '\0')));
     assert_true(status_is_ok(
-        child_run(&c, (const char *[]){"sh", "-c", (const char *)line.data, NULL}, -1, &msg)));
+        child_run(&c, (const char *[]){"sh", "-c", (const char *)line.data, nullptr}, -1, &msg)));
     char expected[128];
     (void)snprintf(expected, sizeof expected, "[%s][][-n]", word);
     assert_string_equal((const char *)c.text.data, expected);
@@ -94,7 +94,7 @@ static void a_script_gets_its_arguments_as_they_are(void **)
 static void a_child_that_writes_without_end_is_killed(void **)
 {
     struct child c = {.pid = 0};
-    refused(child_run(&c, (const char *[]){"yes", NULL}, -1, &msg), "signal 9");
+    refused(child_run(&c, (const char *[]){"yes", nullptr}, -1, &msg), "signal 9");
     assert_int_equal(c.text.size, CHILD_OUTPUT_BYTES_MAX);
     child_close(&c);
 }
@@ -107,13 +107,13 @@ static void lists_give_names_and_destinations(void **)
     assert_string_equal(host("h2")->destination, "root@h2");
     assert_string_equal(host("s3")->destination, "admin@10.0.0.3");
     assert_string_equal(host("fd00--4")->destination, "admin@fd00::4");
-    assert_true(status_is_ok(remote_hosts_parse(&hosts, "s3", 2, NULL, &msg)));
+    assert_true(status_is_ok(remote_hosts_parse(&hosts, "s3", 2, nullptr, &msg)));
     assert_int_equal(host("s3")->roles, 3);
-    refused(remote_hosts_parse(&hosts, "s3=h9", 4, NULL, &msg), "is given as");
+    refused(remote_hosts_parse(&hosts, "s3=h9", 4, nullptr, &msg), "is given as");
     refused(remote_hosts_parse(&hosts, "h9", 4, "-oX=y", &msg), "not an ssh destination");
     const char *const bad[] = {"", "-x", "a@-x", "@a", "a@", "a b", "a`b`", "a%h", "x=", "a\nb"};
     for (size_t i = 0; i < countof(bad); i++) {
-        refused(remote_hosts_parse(&hosts, bad[i], 4, NULL, &msg), "not an ssh destination");
+        refused(remote_hosts_parse(&hosts, bad[i], 4, nullptr, &msg), "not an ssh destination");
     }
 }
 
@@ -147,7 +147,7 @@ static enum step_result step_trace(void *, struct rolling_item *item)
 
 static void a_failure_lets_its_batch_finish_and_begins_no_other(void **)
 {
-    const struct rolling_step steps[] = {{step_trace, STEP_NO_LIMIT}, {NULL, 0}};
+    const struct rolling_step steps[] = {{step_trace, STEP_NO_LIMIT}, {nullptr, 0}};
     hosts_add("a,b,c,d", HOST_AGENT);
     assert_false(rolling_run(&(struct rolling){.steps = steps, .batch = 3}, hosts.items, 4));
     assert_string_equal(trace, "abcac");
@@ -400,7 +400,7 @@ struct running {
 
 static const char *or_else(const char *given, const char *usual)
 {
-    return given != NULL ? given : usual;
+    return given != nullptr ? given : usual;
 }
 
 /* reads: the cluster version of the packages. */
@@ -500,5 +500,5 @@ int main(void)
         T(an_upgrade_refuses_what_is_older_and_names_both_ways),
         T(a_rollback_works_until_the_upgrade_is_finalized),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

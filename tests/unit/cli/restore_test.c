@@ -53,12 +53,12 @@ bool stub_backup_examine(struct cli *, const char *, struct backup_file *file, i
     struct buffer bytes = {};
     struct errmsg msg;
     char name[32];
-    kit_backup(&f.kit->scheduler, STATE_BYTES, NULL, &bytes);
+    kit_backup(&f.kit->scheduler, STATE_BYTES, nullptr, &bytes);
     AUTO_CLOSE int fd = file_in_memory("backup", bytes_of(bytes.data, bytes.size));
     buffer_close(&bytes);
     (void)snprintf(name, sizeof name, "/proc/self/fd/%d", fd);
-    assert_int_equal(backup_file_open(file, name, NULL, &msg).code, STATUS_OK);
-    assert_int_equal(backup_file_check(file, NULL, &msg).code, STATUS_OK);
+    assert_int_equal(backup_file_open(file, name, nullptr, &msg).code, STATUS_OK);
+    assert_int_equal(backup_file_check(file, nullptr, &msg).code, STATUS_OK);
     *code = CLI_DONE;
     return true;
 }
@@ -82,7 +82,7 @@ bool stub_cli_ask(struct cli *, struct client *, const struct message *m, uint32
 {
     const size_t at = strlen(f.sent);
     assert_true(at + 1 < sizeof f.sent);
-    if (f.moves_at != NULL && strcmp(f.sent, f.moves_at) == 0) {
+    if (f.moves_at != nullptr && strcmp(f.sent, f.moves_at) == 0) {
         f.leader = "s2";
     }
     if (m->type == MESSAGE_BACKUP_DATA) {
@@ -130,12 +130,12 @@ static const char *restore(void **state, uint64_t put_ms, const char *moves_at)
 
 static void the_first_piece_is_sent_again_after_the_content(void **state)
 {
-    assert_string_equal(restore(state, 0, NULL), "FccpFS");
+    assert_string_equal(restore(state, 0, nullptr), "FccpFS");
 }
 
 static void a_slow_upload_repeats_the_first_piece(void **state)
 {
-    assert_string_equal(restore(state, 100000, NULL), "FccFpFS");
+    assert_string_equal(restore(state, 100000, nullptr), "FccFpFS");
 }
 
 static void a_leader_change_after_the_content_repeats_the_upload(void **state)

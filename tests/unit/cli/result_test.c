@@ -146,7 +146,7 @@ static void script(const struct turn *given, size_t count)
 static int one(uint64_t wait_ms, bool *told)
 {
     struct cli cli = {.json = false};
-    return outcome_print(&cli, NULL, (struct id128){1, 2}, wait_ms, false, told);
+    return outcome_print(&cli, nullptr, (struct id128){1, 2}, wait_ms, false, told);
 }
 
 static void a_wait_goes_on_while_the_answer_passes(void **)
@@ -198,7 +198,7 @@ static int many(bool *told)
     for (size_t i = 0; i < MANY; i++) {
         assert_true(status_is_ok(id_list_put(&ids, (struct id128){1, i})));
     }
-    int code = outcomes_print(&cli, NULL, &ids, WAIT_MS_ALWAYS, told);
+    int code = outcomes_print(&cli, nullptr, &ids, WAIT_MS_ALWAYS, told);
     id_list_close(&ids);
     return code;
 }
@@ -233,7 +233,7 @@ static void a_gateway_is_asked_for_few_outputs_until_they_prove_small(void **)
     }
     script(&ended, 1);
     gateway = true;
-    assert_int_equal(outcomes_print(&cli, NULL, &ids, 0, &told), CLI_DONE);
+    assert_int_equal(outcomes_print(&cli, nullptr, &ids, 0, &told), CLI_DONE);
     gateway = false;
     assert_true(widths[0] == 16 && widths[1] == 64);
     id_list_close(&ids);
@@ -250,5 +250,5 @@ int main(void)
         cmocka_unit_test(a_wait_for_many_ends_when_nobody_answers),
         cmocka_unit_test(a_gateway_is_asked_for_few_outputs_until_they_prove_small),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

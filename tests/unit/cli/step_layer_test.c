@@ -80,9 +80,9 @@ static void other_needs_get_another_builder(void **)
 {
     struct function_spec needs = {.builds_for = "shop/cart"};
     struct name plain, with_gpu;
-    assert_int_equal(step_needs_name(&needs, &plain, NULL).code, STATUS_OK);
+    assert_int_equal(step_needs_name(&needs, &plain, nullptr).code, STATUS_OK);
     needs.gpu_count = 1;
-    assert_int_equal(step_needs_name(&needs, &with_gpu, NULL).code, STATUS_OK);
+    assert_int_equal(step_needs_name(&needs, &with_gpu, nullptr).code, STATUS_OK);
     assert_string_not_equal(plain.text, with_gpu.text);
     assert_int_equal(builder_named(plain.text), BUILDER_STEP);
     assert_memory_equal(plain.text, "shop/", 5);
@@ -91,9 +91,9 @@ static void other_needs_get_another_builder(void **)
     assert_int_equal(step_needs_name(&needs, &plain, &msg).code, STATUS_LIMIT);
     assert_non_null(strstr(msg.text, "at most 40 bytes"));
     needs.builds_for++;
-    assert_int_equal(step_needs_name(&needs, &plain, NULL).code, STATUS_OK);
+    assert_int_equal(step_needs_name(&needs, &plain, nullptr).code, STATUS_OK);
     needs.builds_for = "";
-    assert_int_equal(step_needs_name(&needs, &plain, NULL).code, STATUS_INVALID);
+    assert_int_equal(step_needs_name(&needs, &plain, nullptr).code, STATUS_INVALID);
 }
 
 static void a_cache_belongs_to_one_function(void **)
@@ -117,5 +117,5 @@ int main(void)
         cmocka_unit_test(other_needs_get_another_builder),
         cmocka_unit_test(a_cache_belongs_to_one_function),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

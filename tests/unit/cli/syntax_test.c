@@ -48,7 +48,7 @@ static int parse_line(struct parsed *p, const char *line)
         }
         *to++ = '\0';
     }
-    argv[argc] = NULL;
+    argv[argc] = nullptr;
     return parse_open(p, argc, argv);
 }
 
@@ -58,9 +58,9 @@ static const char *help_of(const struct verb_row *v, const char *group)
     static char text[TEXT_BYTES];
     FILE *to = fmemopen(text, sizeof text, "w");
     assert_non_null(to);
-    if (v != NULL) {
+    if (v != nullptr) {
         help_command(to, v);
-    } else if (group != NULL) {
+    } else if (group != nullptr) {
         help_group(to, group);
     } else {
         help_overview(to);
@@ -86,7 +86,7 @@ static int lines_of(const char *text)
 static bool has_word(const char *text, const char *word)
 {
     size_t size = strlen(word);
-    for (const char *at = strstr(text, word); at != NULL; at = strstr(at + 1, word)) {
+    for (const char *at = strstr(text, word); at != nullptr; at = strstr(at + 1, word)) {
         if (at > text && at[-1] == ' ' && isspace((unsigned char)at[size]) != 0) {
             return true;
         }
@@ -96,15 +96,15 @@ static bool has_word(const char *text, const char *word)
 
 static void group_help_says_how_to_reserve_nodes(void **)
 {
-    assert_true(has_word(help_of(NULL, "node"), "namespace.NAME.nodes"));
-    assert_true(has_word(help_of(NULL, "namespace"), "namespace.NAME.confined"));
+    assert_true(has_word(help_of(nullptr, "node"), "namespace.NAME.nodes"));
+    assert_true(has_word(help_of(nullptr, "namespace"), "namespace.NAME.confined"));
 }
 
 static void each_example_parses_as_its_command_and_as_its_alias(void **)
 {
     for (EACH_ROW(row)) {
         const struct verb_row *v = syntax_resolve(row);
-        require(v->example != NULL && v->example[0] != '\0', v, "no example");
+        require(v->example != nullptr && v->example[0] != '\0', v, "no example");
         char name[VERB_NAME_BYTES], line[256];
         syntax_name(row, name);
         (void)snprintf(line, sizeof line, "skep %s %s", name, v->example);
@@ -121,13 +121,13 @@ static void each_command_of_the_security_promises_parses(void **)
     assert_non_null(page);
     char line[TEXT_BYTES];
     int commands = 0;
-    while (fgets(line, sizeof line, page) != NULL) {
-        for (char *at = line, *end; (at = strstr(at, "`skep ")) != NULL; at = end + 1) {
+    while (fgets(line, sizeof line, page) != nullptr) {
+        for (char *at = line, *end; (at = strstr(at, "`skep ")) != nullptr; at = end + 1) {
             end = strchr(++at, '`');
             assert_non_null(end);
             *end = '\0';
             struct parsed p;
-            if (parse_line(&p, at) != CLI_DONE || p.verb == NULL) {
+            if (parse_line(&p, at) != CLI_DONE || p.verb == nullptr) {
                 fail_msg("%s does not parse", at);
             }
             parse_close(&p);
@@ -144,10 +144,11 @@ static void each_command_does_something_and_can_be_confirmed(void **)
         const struct verb_row *v = syntax_resolve(row);
         const struct cli_request *r = &v->request;
         require(syntax_find(row->noun, row->verb) == row, row, "two rows have this name");
-        require(v->run != NULL || (r->query != NULL) != (r->action != NULL), v,
+        require(v->run != nullptr || (r->query != nullptr) != (r->action != nullptr), v,
                 "needs a function, a query or an action");
-        require((r->action != NULL) == (r->done != NULL), v, "an action needs its result text");
-        require(v->confirm == NULL || (v->flags & TAKES_YES) != 0, v, "prompts but lacks --yes");
+        require((r->action != nullptr) == (r->done != nullptr), v,
+                "an action needs its result text");
+        require(v->confirm == nullptr || (v->flags & TAKES_YES) != 0, v, "prompts but lacks --yes");
     }
 }
 
@@ -155,12 +156,12 @@ static void each_option_has_a_text_and_takes_effect(void **)
 {
     for (EACH_ROW(v)) {
         const struct verb_option *o;
-        for (size_t i = 0; (o = syntax_option(v, i)) != NULL; i++) {
+        for (size_t i = 0; (o = syntax_option(v, i)) != nullptr; i++) {
             const struct option_field *f = syntax_field(o);
-            require(o->help != NULL && o->help[0] != '\0', v, "an option has no text");
-            require(o->send != SEND_NEVER
-                        ? v->request.action != NULL && (o->arg == NULL) == (o->flag_value != NULL)
-                        : f != NULL && (f->kind == 'f') == (o->arg == NULL),
+            require(o->help != nullptr && o->help[0] != '\0', v, "an option has no text");
+            require(o->send != SEND_NEVER ? v->request.action != nullptr &&
+                                                (o->arg == nullptr) == (o->flag_value != nullptr)
+                                          : f != nullptr && (f->kind == 'f') == (o->arg == nullptr),
                     v, "an option is neither sent with an action nor has a field of its kind");
             for (size_t k = 0; k < i; k++) {
                 require(strcmp(syntax_option(v, k)->name, o->name) != 0, v, "an option repeats");
@@ -171,11 +172,11 @@ static void each_option_has_a_text_and_takes_effect(void **)
 
 static void each_field_belongs_to_an_option(void **)
 {
-    for (size_t i = 0; option_fields[i].name != NULL; i++) {
+    for (size_t i = 0; option_fields[i].name != nullptr; i++) {
         bool used = false;
         for (EACH_ROW(v)) {
             const struct verb_option *o;
-            for (size_t k = 0; (o = syntax_option(v, k)) != NULL; k++) {
+            for (size_t k = 0; (o = syntax_option(v, k)) != nullptr; k++) {
                 used |= o->send == SEND_NEVER && syntax_field(o) == &option_fields[i];
             }
         }
@@ -189,12 +190,12 @@ static void the_help_of_each_command_has_its_options_and_its_example(void **)
 {
     for (EACH_ROW(row)) {
         const struct verb_row *v = syntax_resolve(row);
-        const char *help = help_of(v, NULL);
+        const char *help = help_of(v, nullptr);
         assert_true(lines_of(help) > 0);
-        require(strstr(help, v->summary) != NULL && strstr(help, v->example) != NULL, v,
+        require(strstr(help, v->summary) != nullptr && strstr(help, v->example) != nullptr, v,
                 "the help lacks the summary or the example");
         const struct verb_option *o;
-        for (size_t i = 0; (o = syntax_option(v, i)) != NULL; i++) {
+        for (size_t i = 0; (o = syntax_option(v, i)) != nullptr; i++) {
             char label[OPTION_LABEL_BYTES];
             syntax_label(o, label);
             require(has_word(help, label), v, "the help lacks an option");
@@ -204,14 +205,14 @@ static void the_help_of_each_command_has_its_options_and_its_example(void **)
 
 static void the_overview_is_short_and_reaches_every_command(void **)
 {
-    assert_in_range(lines_of(help_of(NULL, NULL)), 1, OVERVIEW_LINES_MAX);
+    assert_in_range(lines_of(help_of(nullptr, nullptr)), 1, OVERVIEW_LINES_MAX);
     for (EACH_ROW(row)) {
         const struct verb_row *v = syntax_resolve(row);
-        require(has_word(help_of(NULL, NULL), v->noun), v, "the overview lacks the noun");
-        if (v->verb != NULL) {
+        require(has_word(help_of(nullptr, nullptr), v->noun), v, "the overview lacks the noun");
+        if (v->verb != nullptr) {
             char name[VERB_NAME_BYTES];
             syntax_name(v, name);
-            const char *group = help_of(syntax_find(v->noun, NULL), v->noun);
+            const char *group = help_of(syntax_find(v->noun, nullptr), v->noun);
             assert_true(lines_of(group) > 0);
             require(has_word(group, name) == ((v->flags & INTERNAL) == 0), v,
                     "the group's help must list exactly the commands for users");
@@ -221,21 +222,23 @@ static void the_overview_is_short_and_reaches_every_command(void **)
 
 static void the_overview_describes_each_noun(void **)
 {
-    const char *overview = help_of(NULL, NULL);
+    const char *overview = help_of(nullptr, nullptr);
     for (EACH_ROW(v)) {
-        if (v != syntax_first(v->noun) || v->alias_of != NULL) {
-            require(v->job == NULL, v, "only a noun's first row has a job");
+        if (v != syntax_first(v->noun) || v->alias_of != nullptr) {
+            require(v->job == nullptr, v, "only a noun's first row has a job");
             continue;
         }
-        require(has_word(overview, v->job != NULL ? v->job : v->summary), v, "the noun has no job");
+        require(has_word(overview, v->job != nullptr ? v->job : v->summary), v,
+                "the noun has no job");
     }
 }
 
 static void the_help_leads_with_a_python_file(void **)
 {
-    assert_non_null(strstr(help_of(NULL, NULL), "  skep dev --detach\n  skep deploy search.py\n"));
-    assert_non_null(strstr(help_of(syntax_find("deploy", NULL), NULL), "skep.App"));
-    const char *run = help_of(syntax_find("run", NULL), NULL);
+    assert_non_null(
+        strstr(help_of(nullptr, nullptr), "  skep dev --detach\n  skep deploy search.py\n"));
+    assert_non_null(strstr(help_of(syntax_find("deploy", nullptr), nullptr), "skep.App"));
+    const char *run = help_of(syntax_find("run", nullptr), nullptr);
     assert_non_null(strstr(run, "--detach"));
     assert_non_null(strstr(run, "current"));
     assert_non_null(strstr(run, "private"));
@@ -260,7 +263,7 @@ static void old_and_usual_names_send_the_same_request(void **)
             struct parsed p;
             assert_int_equal(parse_line(&p, rows[i][k]), CLI_DONE);
             const struct cli_request *r = p.cli.request;
-            assert_string_equal(r->action != NULL ? r->action : r->query, rows[i][2]);
+            assert_string_equal(r->action != nullptr ? r->action : r->query, rows[i][2]);
             parse_close(&p);
         }
     }
@@ -321,8 +324,8 @@ static bool is_namespaced(const struct verb_row *v)
     static const struct pair objects[] = {
 #define OBJECT_OF(name, permission, object, audit, handler) {.key = (name), .value = #object},
         QUERIES(OBJECT_OF) ACTIONS(OBJECT_OF)};
-    const char *request = v->request.query != NULL ? v->request.query : v->request.action;
-    for (size_t i = 0; request != NULL && i < countof(objects); i++) {
+    const char *request = v->request.query != nullptr ? v->request.query : v->request.action;
+    for (size_t i = 0; request != nullptr && i < countof(objects); i++) {
         if (strcmp(objects[i].key, request) == 0 &&
             has_word(" NAMED ROLLBACK PROMOTE CACHE SCALE INVOCATION OWN REDRIVE ",
                      objects[i].value)) {
@@ -330,7 +333,7 @@ static bool is_namespaced(const struct verb_row *v)
         }
     }
     const struct verb_option *o;
-    for (size_t i = 0; (o = syntax_option(v, i)) != NULL; i++) {
+    for (size_t i = 0; (o = syntax_option(v, i)) != nullptr; i++) {
         /* deploy and run select a function of a manifest. */
         if (strcmp(o->name, "function") == 0 && !has_word(" deploy run ", v->noun)) {
             return true;
@@ -347,7 +350,7 @@ static int parse_named(struct parsed *p, const struct verb_row *v, const char *f
 {
     char name[VERB_NAME_BYTES], line[256];
     int more = 0;
-    for (const char *at = strchr(v->args, ' '); at != NULL; at = strchr(at + 1, ' ')) {
+    for (const char *at = strchr(v->args, ' '); at != nullptr; at = strchr(at + 1, ' ')) {
         more += at[1] != '[';
     }
     syntax_name(v, name);
@@ -370,12 +373,12 @@ static void name_with_in_means_the_name_in_that_namespace(void **)
             {"i-...1", "--in shop", (v->flags & NAME_OR_ID) != 0 ? "i-...1" : "shop/i-...1"},
             {"shop/cart", "--in shop", "shop/cart"},
             {"cart", "--in default", (v->flags & OF_IMAGES) != 0 ? "default/cart" : "cart"},
-            {"shop/cart", "--in sho", NULL},
-            {"default/cart", "--in shop", NULL}};
+            {"shop/cart", "--in sho", nullptr},
+            {"default/cart", "--in shop", nullptr}};
         for (size_t i = 0; i < countof(cases); i++) {
             struct parsed p;
             const int code = parse_named(&p, v, cases[i][0], cases[i][1]);
-            const bool right = cases[i][2] == NULL
+            const bool right = cases[i][2] == nullptr
                                    ? code == CLI_USAGE
                                    : code == CLI_DONE && strcmp(p.cli.args[0], cases[i][2]) == 0;
             parse_close(&p);
@@ -399,7 +402,7 @@ static void in_qualifies_function_and_leaves_ids_alone(void **)
                                           {"v-01", "shop/v-01"},
                                           {"i-pad", "shop/i-pad"}};
     for (size_t i = 0; i < countof(rows); i++) {
-        assert_int_equal(parse_named(&p, syntax_find("logs", NULL), rows[i][0], "--in shop"), 0);
+        assert_int_equal(parse_named(&p, syntax_find("logs", nullptr), rows[i][0], "--in shop"), 0);
         assert_string_equal(p.cli.args[0], rows[i][1]);
         parse_close(&p);
     }
@@ -411,7 +414,7 @@ static void each_limited_list_is_paged_or_says_that_it_is_cut(void **)
 {
     for (EACH_ROW(v)) {
         const bool limited =
-            v->request.query != NULL &&
+            v->request.query != nullptr &&
             has_word(" invocations dead invocation failures changes ", v->request.query);
         require(!limited || v->run == verb_invocation_list || v->run == verb_invocation_show ||
                     v->run == verb_stats,
@@ -452,5 +455,5 @@ int main(void)
         cmocka_unit_test(each_limited_list_is_paged_or_says_that_it_is_cut),
         cmocka_unit_test(asking_for_help_never_runs_the_command),
     };
-    return cmocka_run_group_tests_name("the command table", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("the command table", tests, nullptr, nullptr);
 }

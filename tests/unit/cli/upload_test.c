@@ -42,8 +42,8 @@ static bool deploy(const char *refused_with, unsigned times)
     refusal = refused_with;
     refusals = times;
     uploads = 0;
-    bool done = cli_upload(NULL, upload, NULL, &(struct message){.type = MESSAGE_DEPLOY}, 1000, &a,
-                           &answer, &code);
+    bool done = cli_upload(nullptr, upload, nullptr, &(struct message){.type = MESSAGE_DEPLOY},
+                           1000, &a, &answer, &code);
     arena_close(&a);
     return done;
 }
@@ -55,7 +55,7 @@ static void a_leader_that_lacks_chunks_gets_them_again(void **)
     assert_true(deploy("chunks are missing", 1));
     assert_int_equal(uploads, 2);
     assert_false(deploy("chunks are missing", UINT32_MAX));
-    detail = bytes_of(NULL, 0);
+    detail = bytes_of(nullptr, 0);
 }
 
 static void another_conflict_is_final(void **)
@@ -70,5 +70,5 @@ int main(void)
         cmocka_unit_test(a_leader_that_lacks_chunks_gets_them_again),
         cmocka_unit_test(another_conflict_is_final),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -24,7 +24,7 @@ static FILE *listen_open(void)
 static void expect_said(FILE *f, const char *text)
 {
     assert_int_equal(fclose(f), 0);
-    if (text[0] == '\0' ? said[0] != '\0' : strstr(said, text) == NULL) {
+    if (text[0] == '\0' ? said[0] != '\0' : strstr(said, text) == nullptr) {
         fail_msg("\"%s\" lacks \"%s\"", said, text);
     }
 }
@@ -125,8 +125,8 @@ static void expect_warning(const struct folder *f, struct schedule_spec *schedul
 {
     struct package_list list;
     const struct function_spec spec = {
-        .runtime = "c", .schedules = schedule, .schedules_count = schedule != NULL};
-    assert_true(status_is_ok(package_list_open(&list, f->path, NULL, NULL)));
+        .runtime = "c", .schedules = schedule, .schedules_count = schedule != nullptr};
+    assert_true(status_is_ok(package_list_open(&list, f->path, nullptr, nullptr)));
     FILE *to = listen_open();
     deploy_warnings_print(to, &spec, &list, false);
     package_list_close(&list);
@@ -165,17 +165,17 @@ static void a_deploy_names_secret_files_until_a_rule_decides(void **)
     folder_open(&f);
     text_put(&f, ".env.example", "A=");
     text_put(&f, "ca.pem", "-----BEGIN CERTIFICATE-----\n");
-    expect_warning(&f, NULL, "");
+    expect_warning(&f, nullptr, "");
     folder_put(&f, "tls");
     text_put(&f, ".env", "A=1");
     text_put(&f, "tls/own.pem", "-----BEGIN PRIVATE KEY-----\n");
-    expect_warning(&f, NULL, ".env, tls/own.pem may hold secrets");
+    expect_warning(&f, nullptr, ".env, tls/own.pem may hold secrets");
     text_put(&f, ".skepignore", "tls/\n!*nv\n");
-    expect_warning(&f, NULL, ".env may hold secrets");
+    expect_warning(&f, nullptr, ".env may hold secrets");
     text_put(&f, ".skepignore", "tls/\n!.env\n");
-    expect_warning(&f, NULL, "");
+    expect_warning(&f, nullptr, "");
     link_put(&f, "keys", "tls/");
-    expect_warning(&f, NULL, "keys is a symbolic link to tls, which is left out");
+    expect_warning(&f, nullptr, "keys is a symbolic link to tls, which is left out");
     folder_close(&f);
 }
 
@@ -253,17 +253,17 @@ static void watch_sees_only_what_a_dockerfile_reads(void **)
     source_scope_take(&scope, &d);
     deployment_close(&d);
 
-    uint64_t stamp = source_stamp(f.path, &scope, NULL);
+    uint64_t stamp = source_stamp(f.path, &scope, nullptr);
     char path[PATH_BYTES];
     assert_int_equal(mknod(folder_path(&f, "src/socket", path), S_IFSOCK | 0600, 0), 0);
     text_put(&f, "src/node_modules/a.js", "x");
     text_put(&f, "unread/a.js", "x");
-    assert_int_equal(source_stamp(f.path, &scope, NULL), stamp);
+    assert_int_equal(source_stamp(f.path, &scope, nullptr), stamp);
     static const char *const seen[] = {"src/a.js", "Dockerfile", ".dockerignore"};
     for (size_t i = 0; i < countof(seen); i++) {
         const uint64_t before = stamp;
         text_put(&f, seen[i], "edited");
-        stamp = source_stamp(f.path, &scope, NULL);
+        stamp = source_stamp(f.path, &scope, nullptr);
         assert_int_not_equal(stamp, before);
     }
     source_scope_close(&scope);
@@ -282,5 +282,5 @@ int main(void)
         cmocka_unit_test(a_deploy_says_that_a_rate_limits_no_web_request),
         cmocka_unit_test(watch_sees_uploaded_files_the_manifest_and_the_payload),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -271,7 +271,7 @@ static void a_verdict_stays_and_a_pass_needs_a_criterion(void **state)
 static char *form_of(const struct run *r, const struct findings *f,
                      void (*form)(const struct report *r, FILE *to))
 {
-    char *text = NULL;
+    char *text = nullptr;
     size_t size = 0;
     struct report report;
     FILE *to = open_memstream(&text, &size);
@@ -291,7 +291,7 @@ static void the_text_of_users_stays_text_in_each_form(void **state)
     r->exercise.text = bytes_of(odd, strlen(odd));
     trial_note(&r->trial, "%s", odd);
     trial_guard(&r->trial, odd, odd, odd, true);
-    const struct findings *loads[] = {&r->findings, NULL};
+    const struct findings *loads[] = {&r->findings, nullptr};
     for (size_t i = 0; i < 2; i++) {
         char *html = form_of(r, loads[i], report_html), *text = form_of(r, loads[i], report_text);
         char *json = form_of(r, loads[i], report_json);
@@ -299,7 +299,7 @@ static void the_text_of_users_stays_text_in_each_form(void **state)
         assert_null(strstr(html, "<b id"));
         assert_null(strstr(text, "\x1b"));
         assert_null(strstr(text, "\nverdict"));
-        json_t *root = json_loads(json, 0, NULL);
+        json_t *root = json_loads(json, 0, nullptr);
         assert_string_equal(json_string_value(json_object_get(root, "by")),
                             "<b id=\"x\">\x1b[2J?\nverdict");
         json_decref(root);
@@ -330,5 +330,5 @@ int main(void)
         TEST(a_verdict_stays_and_a_pass_needs_a_criterion),
         TEST(the_text_of_users_stays_text_in_each_form),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

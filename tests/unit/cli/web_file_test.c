@@ -15,7 +15,7 @@
 static void expect_read(const void *data, size_t size)
 {
     struct web_file f;
-    assert_true(status_is_ok(web_file_parse(bytes_of(data, size), &f, NULL)));
+    assert_true(status_is_ok(web_file_parse(bytes_of(data, size), &f, nullptr)));
     assert_string_equal(f.url, "https://a");
     assert_string_equal(f.ca, "\u00e9\U0001F600");
 }
@@ -60,5 +60,5 @@ int main(void)
         cmocka_unit_test(each_encoding_gives_the_same_fields),
         cmocka_unit_test(a_refusal_names_its_cause_but_not_the_token),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

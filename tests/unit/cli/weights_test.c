@@ -113,13 +113,13 @@ static void a_lock_is_read_with_and_without_sizes(void **)
     struct model_section s;
     assert_true(model_lock_find(&b, OLD_SECTION "c/d\n", "a/b *.bin", &s));
     assert_string_equal(s.text, OLD_SECTION);
-    assert_true(!s.has_sizes && s.count == 2 && s.files[0].sha256 == NULL);
+    assert_true(!s.has_sizes && s.count == 2 && s.files[0].sha256 == nullptr);
     assert_false(model_lock_find(&b, OLD_SECTION, "a/b", &s));
 
     const char *lock = OLD_SECTION "  content 7 " SHA256 " x y\n  content 0 - z";
     assert_true(model_lock_find(&b, lock, "a/b *.bin", &s));
     assert_string_equal(s.text, build_text(&b, "%s\n", lock));
-    assert_true(s.has_sizes && s.files[0].bytes == 7 && s.files[1].sha256 == NULL);
+    assert_true(s.has_sizes && s.files[0].bytes == 7 && s.files[1].sha256 == nullptr);
     assert_string_equal(s.files[0].sha256, SHA256);
     arena_close(&p.arena);
 }
@@ -173,5 +173,5 @@ int main(void)
         cmocka_unit_test(sizes_must_match_the_files),
         cmocka_unit_test(a_merge_conflict_keeps_the_commit_but_no_partial_list),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

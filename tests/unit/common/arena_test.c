@@ -142,5 +142,5 @@ int main(void)
         cmocka_unit_test(reset_keeps_one_block_for_the_next_use),
         cmocka_unit_test(out_of_memory_leaves_what_was_there),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -49,7 +49,7 @@ static void only_the_strict_decoder_refuses_what_may_be_cut(void **)
     for (size_t i = 0; i < countof(rows); i++) {
         const struct bytes text = bytes_of(rows[i][0], strlen(rows[i][0]));
         assert_true(decodes_to(rows[i][0], rows[i][1]));
-        assert_int_equal(base64_decode_strict(text, out, &size, NULL).code, STATUS_INVALID);
+        assert_int_equal(base64_decode_strict(text, out, &size, nullptr).code, STATUS_INVALID);
     }
     assert_false(base64_decode(bytes_of("Zm9v=Zm9v\n", 10), out, &size));
 }
@@ -78,5 +78,5 @@ int main(void)
         cmocka_unit_test(only_the_strict_decoder_refuses_what_may_be_cut),
         cmocka_unit_test(the_url_form_has_no_padding),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -47,7 +47,7 @@ static void close_is_safe_twice_and_leaves_a_usable_buffer(void **)
 static void appending_nothing_is_fine(void **)
 {
     struct buffer b = {};
-    assert_ok(buffer_append(&b, NULL, 0));
+    assert_ok(buffer_append(&b, nullptr, 0));
     assert_int_equal(b.size, 0);
     buffer_close(&b);
 }
@@ -269,5 +269,5 @@ int main(void)
         cmocka_unit_test(blob_over_32_bits_is_refused),
         cmocka_unit_test(equal_looks_at_size_and_content),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -44,5 +44,5 @@ int main(void)
         cmocka_unit_test(a_long_version_is_cut),
         cmocka_unit_test(the_release_is_the_part_before_the_commit),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

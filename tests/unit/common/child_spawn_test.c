@@ -14,7 +14,7 @@
 
 #include <cmocka.h>
 
-#define ARGS(...) ((const char *const[]){__VA_ARGS__, NULL})
+#define ARGS(...) ((const char *const[]){__VA_ARGS__, nullptr})
 #define BIT(signal) (1ULL << ((signal) - 1))
 
 /* Runs the program with a file as its descriptor 1. The text is valid until the next call. */
@@ -22,13 +22,13 @@ static const char *output_of(const char *const *argv, struct child_options optio
 {
     static char text[8192];
     pid_t pid = 0;
-    AUTO_CLOSE int fd = file_in_memory("output", bytes_of(NULL, 0));
+    AUTO_CLOSE int fd = file_in_memory("output", bytes_of(nullptr, 0));
     if (options.count == 0) {
         options.fds[0] = -1;
         options.count = 2;
     }
     options.fds[1] = fd;
-    assert_int_equal(child_spawn(argv[0], argv, &options, &pid, NULL).code, STATUS_OK);
+    assert_int_equal(child_spawn(argv[0], argv, &options, &pid, nullptr).code, STATUS_OK);
     assert_true(child_wait(pid) >= 0);
     memset(text, 0, sizeof text);
     assert_true(file_read_at(fd, text, sizeof text - 1, 0) >= 0);
@@ -39,7 +39,7 @@ static unsigned long long status_field(const char *name, struct child_options op
 {
     const char *line = output_of(ARGS("grep", name, "/proc/self/status"), options);
     assert_true(strlen(line) > strlen(name));
-    return strtoull(line + strlen(name), NULL, 16);
+    return strtoull(line + strlen(name), nullptr, 16);
 }
 
 static void descriptors_do_not_replace_each_other(void **)
@@ -82,7 +82,7 @@ static void signals_are_unblocked_by_default(void **)
     sigset_t set;
     (void)sigemptyset(&set);
     (void)sigaddset(&set, SIGUSR2);
-    assert_int_equal(sigprocmask(SIG_SETMASK, &set, NULL), 0);
+    assert_int_equal(sigprocmask(SIG_SETMASK, &set, nullptr), 0);
     assert_int_equal(status_field("SigBlk:", (struct child_options){}), 0);
     assert_int_equal(status_field("SigBlk:", (struct child_options){.keep_mask = true}),
                      BIT(SIGUSR2));
@@ -93,7 +93,8 @@ static void only_a_detached_child_leads_a_session(void **)
     for (int detached = 0; detached < 2; detached++) {
         const struct child_options options = {.detached = detached != 0};
         pid_t pid = 0;
-        assert_int_equal(child_spawn("false", ARGS("false"), &options, &pid, NULL).code, STATUS_OK);
+        assert_int_equal(child_spawn("false", ARGS("false"), &options, &pid, nullptr).code,
+                         STATUS_OK);
         assert_int_equal(getsid(pid), options.detached ? pid : getsid(0));
         assert_int_equal(child_wait(pid), W_EXITCODE(1, 0));
         assert_int_equal(child_wait(pid), -1);
@@ -102,7 +103,7 @@ static void only_a_detached_child_leads_a_session(void **)
 
 static void the_environment_is_inherited_or_replaced(void **)
 {
-    char *const env[] = {"ONLY=this", NULL};
+    char *const env[] = {"ONLY=this", nullptr};
     assert_int_equal(setenv("OURS", "yes", 1), 0);
     assert_string_equal(output_of(ARGS("printenv", "OURS"), (struct child_options){}), "yes\n");
     assert_string_equal(output_of(ARGS("printenv"), (struct child_options){.env = env}),
@@ -132,5 +133,5 @@ int main(void)
         cmocka_unit_test(the_environment_is_inherited_or_replaced),
         cmocka_unit_test(a_missing_program_is_named),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -78,5 +78,5 @@ int main(void)
         cmocka_unit_test(two_virtual_clocks_are_apart),
         cmocka_unit_test(real_clock_never_goes_back),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

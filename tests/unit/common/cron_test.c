@@ -17,7 +17,7 @@
 static uint64_t ms_of(const char *text)
 {
     uint64_t ms = 0;
-    assert_int_equal(date_parse(text, &ms, NULL).code, STATUS_OK);
+    assert_int_equal(date_parse(text, &ms, nullptr).code, STATUS_OK);
     return ms;
 }
 
@@ -117,7 +117,7 @@ static void expect_in(const char *rule, const char *cron, const char *after, con
     struct cron c = parsed(cron);
     struct zone z;
     char got[DATE_STRING_BYTES];
-    assert_int_equal(zone_parse(rule, &z, NULL).code, STATUS_OK);
+    assert_int_equal(zone_parse(rule, &z, nullptr).code, STATUS_OK);
     date_format(zone_next(&c, &z, ms_of(after)), got);
     if (strcmp(got, next) != 0) {
         fail_msg("\"%s\" in %s after %s: %s, not %s", cron, rule, after, got, next);
@@ -158,7 +158,7 @@ static void zones_agree_with_the_c_library(void **)
                                         "<+1030>-10:30<+11>-11,M10.1.0,M4.1.0"};
     for (size_t i = 0; i < countof(rules); i++) {
         struct zone z;
-        assert_int_equal(zone_parse(rules[i], &z, NULL).code, STATUS_OK);
+        assert_int_equal(zone_parse(rules[i], &z, nullptr).code, STATUS_OK);
         assert_int_equal(setenv("TZ", rules[i], 1), 0);
         tzset();
         for (time_t s = 1800000000; s < 1800000000 + 5 * 366 * 86400; s += 1799) {
@@ -178,7 +178,7 @@ static void zones_agree_with_the_c_library(void **)
                                       "CET-1CEST,M3.5.0,M10.5.0x"};
     for (size_t i = 0; i < countof(bad); i++) {
         struct zone z;
-        assert_int_equal(zone_parse(bad[i], &z, NULL).code, STATUS_INVALID);
+        assert_int_equal(zone_parse(bad[i], &z, nullptr).code, STATUS_INVALID);
     }
 }
 
@@ -230,7 +230,7 @@ static void what_nobody_can_mean_is_refused(void **)
         char out[CRON_TEXT_BYTES_MAX + 1];
         struct errmsg msg = {.text = ""};
         assert_int_equal(cron_write(rows[i][0], out, &msg).code, STATUS_INVALID);
-        if (strstr(msg.text, rows[i][1]) == NULL) {
+        if (strstr(msg.text, rows[i][1]) == nullptr) {
             fail_msg("%s: %s", rows[i][0], msg.text);
         }
     }
@@ -278,7 +278,7 @@ static void wrong_texts_are_refused_with_what_is_wrong(void **)
         struct errmsg msg = {.text = ""};
         assert_int_equal(cron_parse(rows[i].text, &c, &msg).code, STATUS_INVALID);
         assert_int_equal(c.every_ms, 7);
-        if (strstr(msg.text, rows[i].part) == NULL) {
+        if (strstr(msg.text, rows[i].part) == nullptr) {
             fail_msg("\"%s\": %s", rows[i].text, msg.text);
         }
     }
@@ -286,7 +286,7 @@ static void wrong_texts_are_refused_with_what_is_wrong(void **)
     memset(longer, '1', sizeof longer);
     longer[sizeof longer - 1] = '\0';
     struct cron c;
-    assert_int_equal(cron_parse(longer, &c, NULL).code, STATUS_INVALID);
+    assert_int_equal(cron_parse(longer, &c, nullptr).code, STATUS_INVALID);
 }
 
 /* ---- Against an oracle: each minute asked by the C library's calendar ---- */
@@ -363,5 +363,5 @@ int main(void)
         cmocka_unit_test(next_agrees_with_a_search_minute_by_minute),
         cmocka_unit_test(next_agrees_on_random_schedules),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -145,7 +145,7 @@ static void format_writes_what_parse_reads(void **)
         char text[DATE_STRING_BYTES];
         uint64_t back;
         date_format(ms, text);
-        assert_int_equal(date_parse(text, &back, NULL).code, STATUS_OK);
+        assert_int_equal(date_parse(text, &back, nullptr).code, STATUS_OK);
         assert_int_equal(back, ms);
     }
 }
@@ -161,5 +161,5 @@ int main(void)
         cmocka_unit_test(a_time_in_another_unit_is_refused),
         cmocka_unit_test(format_writes_what_parse_reads),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

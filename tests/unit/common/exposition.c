@@ -36,13 +36,13 @@ static const char *name_end(const char *at, bool colons)
            (colons && *at == ':') || (at > start && *at >= '0' && *at <= '9')) {
         at++;
     }
-    return at == start ? NULL : at;
+    return at == start ? nullptr : at;
 }
 
 static bool take_name(const char **at, char out[NAME_BYTES])
 {
     const char *end = name_end(*at, true);
-    if (end == NULL || end - *at >= NAME_BYTES) {
+    if (end == nullptr || end - *at >= NAME_BYTES) {
         return false;
     }
     memcpy(out, *at, (size_t)(end - *at));
@@ -53,10 +53,10 @@ static bool take_name(const char **at, char out[NAME_BYTES])
 
 static bool take_number(const char *text, double *out)
 {
-    if (*text == '\0' || strpbrk(text, " \txXpP") != NULL) {
+    if (*text == '\0' || strpbrk(text, " \txXpP") != nullptr) {
         return false;
     }
-    char *end = NULL;
+    char *end = nullptr;
     *out = strtod(text, &end);
     return *end == '\0';
 }
@@ -66,12 +66,12 @@ static const char *value_end(const char *at)
 {
     for (; *at != '"'; at++) {
         if (*at == '\0' || *at == '\n') {
-            return NULL;
+            return nullptr;
         }
         if (*at == '\\') {
             at++;
             if (*at != '\\' && *at != '"' && *at != 'n') {
-                return NULL;
+                return nullptr;
             }
         }
     }
@@ -86,12 +86,12 @@ static const char *take_labels(const char **from, struct sample *s)
     size_t count = 0;
     size_t used = 0;
     if (*at != '{') {
-        return NULL;
+        return nullptr;
     }
     do {
         const char *start = ++at;
         const char *end = name_end(at, false);
-        if (end == NULL || count == 16 || end - at >= NAME_BYTES) {
+        if (end == nullptr || count == 16 || end - at >= NAME_BYTES) {
             return "label name";
         }
         (void)snprintf(names[count], NAME_BYTES, "%.*s", (int)(end - at), at);
@@ -106,7 +106,7 @@ static const char *take_labels(const char **from, struct sample *s)
         }
         const char *value = at + 2;
         at = value_end(value);
-        if (at == NULL) {
+        if (at == nullptr) {
             return "label value";
         }
         if (strcmp(names[count], "le") == 0) {
@@ -126,7 +126,7 @@ static const char *take_labels(const char **from, struct sample *s)
         return "labels do not end";
     }
     *from = at + 1;
-    return NULL;
+    return nullptr;
 }
 
 static const char *parse_head(struct parser *p, const char *line)
@@ -150,7 +150,7 @@ static const char *parse_head(struct parser *p, const char *line)
         }
         (void)snprintf(p->type, sizeof p->type, "%s", at);
         p->stage = 2;
-        return NULL;
+        return nullptr;
     }
     if (p->stage == 1 || p->stage == 2) {
         return "family without samples";
@@ -174,7 +174,7 @@ static const char *parse_head(struct parser *p, const char *line)
     (void)snprintf(p->seen[p->seen_count++], NAME_BYTES, "%s", name);
     (void)snprintf(p->family, NAME_BYTES, "%s", name);
     p->stage = 1;
-    return NULL;
+    return nullptr;
 }
 
 /* _bucket... _bucket{+Inf} _sum _count, for each set of labels. */
@@ -196,13 +196,13 @@ static const char *parse_histogram(struct parser *p, const struct sample *s)
         p->last_le = s->le;
         p->last_count = s->value;
         p->infinity_seen = isinf(s->le) && s->le > 0;
-        return NULL;
+        return nullptr;
     }
     if (s->has_le || !p->infinity_seen) {
         return "sum or count before the last bucket";
     }
     if (strcmp(suffix, "_sum") == 0) {
-        return NULL;
+        return nullptr;
     }
     if (strcmp(suffix, "_count") != 0) {
         return "unknown histogram sample";
@@ -212,7 +212,7 @@ static const char *parse_histogram(struct parser *p, const struct sample *s)
     }
     p->in_buckets = false;
     p->infinity_seen = false;
-    return NULL;
+    return nullptr;
 }
 
 static const char *parse_sample(struct parser *p, const char *line)
@@ -227,7 +227,7 @@ static const char *parse_sample(struct parser *p, const char *line)
         return "sample name";
     }
     const char *error = take_labels(&at, &s);
-    if (error != NULL) {
+    if (error != nullptr) {
         return error;
     }
     if (*at++ != ' ' || !take_number(at, &s.value)) {
@@ -241,7 +241,7 @@ static const char *parse_sample(struct parser *p, const char *line)
     if (s.has_le || strcmp(s.name, p->family) != 0) {
         return "sample of another family";
     }
-    return strcmp(p->type, "counter") == 0 && !(s.value >= 0) ? "negative counter" : NULL;
+    return strcmp(p->type, "counter") == 0 && !(s.value >= 0) ? "negative counter" : nullptr;
 }
 
 static int compare_lines(const void *a, const void *b)
@@ -261,7 +261,7 @@ static const char *find_twice(char **lines, size_t count)
             return "sample twice";
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static const char *parse_lines(char *text)
@@ -270,10 +270,10 @@ static const char *parse_lines(char *text)
     static char *samples[LINES_MAX];
     p = (struct parser){};
     size_t count = 0;
-    const char *error = NULL;
-    for (char *line = text; *line != '\0' && error == NULL;) {
+    const char *error = nullptr;
+    for (char *line = text; *line != '\0' && error == nullptr;) {
         char *end = strchr(line, '\n');
-        if (end == NULL || end == line || end - line >= LINE_BYTES_MAX || count == LINES_MAX) {
+        if (end == nullptr || end == line || end - line >= LINE_BYTES_MAX || count == LINES_MAX) {
             return "line that is empty, too long or not ended";
         }
         *end = '\0';
@@ -285,21 +285,21 @@ static const char *parse_lines(char *text)
         }
         line = end + 1;
     }
-    if (error == NULL && (p.stage != 3 || p.in_buckets)) {
+    if (error == nullptr && (p.stage != 3 || p.in_buckets)) {
         error = "last family not complete";
     }
-    return error != NULL ? error : find_twice(samples, count);
+    return error != nullptr ? error : find_twice(samples, count);
 }
 
 const char *exposition_error(struct bytes text)
 {
     json_t *utf8 = json_stringn((const char *)text.data, text.size);
-    if (utf8 == NULL) {
+    if (utf8 == nullptr) {
         return "not UTF-8";
     }
     json_decref(utf8);
     char *copy = calloc(1, text.size + 1);
-    if (copy == NULL) {
+    if (copy == nullptr) {
         return "out of memory";
     }
     memcpy(copy, text.data, text.size);
@@ -315,7 +315,7 @@ const char *exposition_value(struct bytes text, const char *series)
     const char *end = (const char *)text.data + text.size;
     for (const char *line = (const char *)text.data; line < end;) {
         const char *next = memchr(line, '\n', (size_t)(end - line));
-        if (next == NULL) {
+        if (next == nullptr) {
             break;
         }
         if ((size_t)(next - line) > size && memcmp(line, series, size) == 0 && line[size] == ' ') {
@@ -325,5 +325,5 @@ const char *exposition_value(struct bytes text, const char *series)
         }
         line = next + 1;
     }
-    return NULL;
+    return nullptr;
 }

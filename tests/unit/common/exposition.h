@@ -4,8 +4,6 @@
 
 #include "common/buffer.h"
 
-#include <stdbool.h>
-
 /* NULL when the text is right in every respect below, otherwise what is wrong with it (a static
  * text): UTF-8; every line ended; names, labels and numbers well formed; HELP, then TYPE, then
  * samples of each family, once and together; no sample twice; buckets of a histogram rising up to

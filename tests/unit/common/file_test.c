@@ -74,7 +74,7 @@ int __wrap_renameat(int from_dir, const char *from, int to_dir, const char *to)
 
 static int enter(void **)
 {
-    return mkdtemp(top) == NULL || chdir(top) != 0 ? -1 : mkdir("d", 0700);
+    return mkdtemp(top) == nullptr || chdir(top) != 0 ? -1 : mkdir("d", 0700);
 }
 
 static int leave(void **)
@@ -98,7 +98,7 @@ static void assert_only_file_has(const char *expected)
     glob_t found;
     assert_true(file_read_text(AT_FDCWD, "d/a", 0, text, sizeof text));
     assert_string_equal(text, expected);
-    assert_int_equal(glob("d/*", 0, NULL, &found), 0);
+    assert_int_equal(glob("d/*", 0, nullptr, &found), 0);
     assert_int_equal(found.gl_pathc, 1);
     globfree(&found);
 }
@@ -170,11 +170,11 @@ static void a_range_is_whole_or_fails(void **)
     struct buffer part = {};
     AUTO_CLOSE int fd = file_in_memory("test", TEXT("old"));
     mem_fault(0, 1);
-    assert_int_equal(file_range_read(fd, 1, 2, &part, "a", NULL).code, STATUS_NOMEM);
+    assert_int_equal(file_range_read(fd, 1, 2, &part, "a", nullptr).code, STATUS_NOMEM);
     (void)mem_fault_clear();
-    assert_int_equal(file_range_read(fd, 1, 2, &part, "a", NULL).code, STATUS_OK);
+    assert_int_equal(file_range_read(fd, 1, 2, &part, "a", nullptr).code, STATUS_OK);
     assert_true(bytes_equal(bytes_of(part.data, part.size), TEXT("ld")));
-    assert_int_equal(file_range_read(fd, 1, 3, &part, "a", NULL).code, STATUS_IO);
+    assert_int_equal(file_range_read(fd, 1, 3, &part, "a", nullptr).code, STATUS_IO);
     buffer_close(&part);
 }
 
@@ -204,7 +204,7 @@ static void short_and_interrupted_writes_are_continued(void **)
 static void the_file_is_synced_before_the_rename_and_its_directory_after(void **)
 {
     struct stat directory;
-    assert_int_equal(file_replace("d/a", 0600, TEXT("new"), NULL).code, STATUS_OK);
+    assert_int_equal(file_replace("d/a", 0600, TEXT("new"), nullptr).code, STATUS_OK);
     assert_string_equal(disk.steps, "wfrd");
     assert_int_equal(stat("d", &directory), 0);
     assert_int_equal(disk.synced, directory.st_ino);
@@ -214,10 +214,10 @@ static void the_file_is_synced_before_the_rename_and_its_directory_after(void **
 static void the_mode_is_set_before_any_data(void **)
 {
     const mode_t before = umask(0);
-    assert_int_equal(file_replace("d/a", 0600, TEXT("new"), NULL).code, STATUS_OK);
+    assert_int_equal(file_replace("d/a", 0600, TEXT("new"), nullptr).code, STATUS_OK);
     assert_int_equal(disk.mode_at_write, 0600);
     (void)umask(077);
-    assert_int_equal(file_replace("d/a", 0644, TEXT("new"), NULL).code, STATUS_OK);
+    assert_int_equal(file_replace("d/a", 0644, TEXT("new"), nullptr).code, STATUS_OK);
     assert_int_equal(disk.mode_at_write, 0644);
     (void)umask(before);
 }
@@ -237,9 +237,9 @@ static void only_a_directory_may_lack_support_for_syncs(void **)
 {
     disk.error = EINVAL;
     disk.failing = 'f';
-    assert_false(status_is_ok(file_replace("d/a", 0600, TEXT("new"), NULL)));
+    assert_false(status_is_ok(file_replace("d/a", 0600, TEXT("new"), nullptr)));
     disk.failing = 'd';
-    assert_int_equal(file_replace("d/a", 0600, TEXT("new"), NULL).code, STATUS_OK);
+    assert_int_equal(file_replace("d/a", 0600, TEXT("new"), nullptr).code, STATUS_OK);
     assert_only_file_has("new");
 }
 
@@ -249,9 +249,9 @@ static void the_temporary_name_must_fit_in_a_path(void **)
     const size_t longest = PATH_MAX - sizeof ".XXXXXX";
     memset(path + 1, '/', longest - 2);
     path[longest - 1] = 'a';
-    assert_int_equal(file_replace(path, 0600, TEXT("new"), NULL).code, STATUS_OK);
+    assert_int_equal(file_replace(path, 0600, TEXT("new"), nullptr).code, STATUS_OK);
     path[longest] = 'a';
-    assert_int_equal(file_replace(path, 0600, TEXT("new"), NULL).code, STATUS_INVALID);
+    assert_int_equal(file_replace(path, 0600, TEXT("new"), nullptr).code, STATUS_INVALID);
     assert_only_file_has("new");
 }
 
@@ -269,7 +269,7 @@ static void an_unsynced_draft_only_writes_and_renames(void **)
 
 static void an_edited_configuration_is_synced_with_its_directory(void **)
 {
-    struct config_edit *edit = NULL;
+    struct config_edit *edit = nullptr;
     struct errmsg msg = {""};
     assert_int_equal(unlink("d/a"), 0);
     assert_int_equal(config_edit_open(&edit, "d/a", &msg).code, STATUS_OK);
@@ -283,7 +283,7 @@ static void an_edited_configuration_is_synced_with_its_directory(void **)
 static void saved_contexts_are_synced_with_their_directory(void **)
 {
     const struct context_config none = {};
-    assert_int_equal(context_config_save(&none, "d/a", NULL).code, STATUS_OK);
+    assert_int_equal(context_config_save(&none, "d/a", nullptr).code, STATUS_OK);
     assert_string_equal(disk.steps, "wfrd");
 }
 

@@ -20,7 +20,7 @@ static char above[sizeof top + 8], below[sizeof top + 16];
 
 static int setup(void **)
 {
-    if (mkdtemp(top) == NULL) {
+    if (mkdtemp(top) == nullptr) {
         return -1;
     }
     (void)snprintf(above, sizeof above, "%s/a", top);
@@ -51,7 +51,7 @@ static unsigned mode_of(const char *path)
 static void what_is_above_is_made_for_everybody(void **)
 {
     mode_t before = umask(0077);
-    assert_int_equal(folders_make(below, NULL).code, STATUS_OK);
+    assert_int_equal(folders_make(below, nullptr).code, STATUS_OK);
     umask(before);
     assert_int_equal(mode_of(above), 0755);
     assert_int_equal(mode_of(below), 0700);
@@ -61,8 +61,8 @@ static void one_that_is_there_stays_as_it_is(void **)
 {
     assert_int_equal(mkdir(above, 0711), 0);
     assert_int_equal(chmod(above, 0711), 0);
-    assert_int_equal(folders_make(above, NULL).code, STATUS_OK);
-    assert_int_equal(folders_make(below, NULL).code, STATUS_OK);
+    assert_int_equal(folders_make(above, nullptr).code, STATUS_OK);
+    assert_int_equal(folders_make(below, nullptr).code, STATUS_OK);
     assert_int_equal(mode_of(above), 0711);
 }
 
@@ -70,7 +70,7 @@ static void a_slash_at_the_end_changes_nothing(void **)
 {
     char path[sizeof below + 2];
     (void)snprintf(path, sizeof path, "%s//", below);
-    assert_int_equal(folders_make(path, NULL).code, STATUS_OK);
+    assert_int_equal(folders_make(path, nullptr).code, STATUS_OK);
     assert_int_equal(mode_of(below), 0700);
 }
 
@@ -91,7 +91,7 @@ static void a_path_too_long_is_refused(void **)
     char path[PATH_MAX + 1];
     memset(path, 'a', sizeof path);
     path[PATH_MAX] = '\0';
-    assert_int_equal(folders_make(path, NULL).code, STATUS_LIMIT);
+    assert_int_equal(folders_make(path, nullptr).code, STATUS_LIMIT);
 }
 
 int main(void)

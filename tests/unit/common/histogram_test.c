@@ -158,5 +158,5 @@ int main(void)
         cmocka_unit_test_setup(merge_with_an_empty_one_changes_nothing, reset),
         cmocka_unit_test_setup(recording_no_times_changes_nothing, reset),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

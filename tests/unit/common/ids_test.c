@@ -28,7 +28,7 @@ static void ids_survive_the_round_trip(void **)
         struct id128 back;
         id_format(samples[i], INVOCATION_PREFIX, text);
         assert_int_equal(strlen(text), ID_STRING_BYTES - 1);
-        assert_int_equal(id_parse(text, INVOCATION_PREFIX, &back, NULL).code, STATUS_OK);
+        assert_int_equal(id_parse(text, INVOCATION_PREFIX, &back, nullptr).code, STATUS_OK);
         assert_int_equal(id_compare(back, samples[i]), 0);
     }
 }
@@ -138,7 +138,7 @@ static void names_hold_only_their_characters(void **)
                                         "a b", "a\n", "a\\b", "a\"", "\xC3\xA9", "a:b", "a%2f"};
     struct name name;
     for (size_t i = 0; i < countof(right); i++) {
-        assert_int_equal(name_parse("node", right[i], strlen(right[i]), &name, NULL).code,
+        assert_int_equal(name_parse("node", right[i], strlen(right[i]), &name, nullptr).code,
                          STATUS_OK);
     }
     for (size_t i = 0; i < countof(wrong); i++) {
@@ -168,7 +168,7 @@ static void digests_survive_the_round_trip(void **)
     digest_format(&d, text);
     assert_int_equal(strlen(text), 64);
     struct digest back;
-    assert_int_equal(digest_parse(text, &back, NULL).code, STATUS_OK);
+    assert_int_equal(digest_parse(text, &back, nullptr).code, STATUS_OK);
     assert_int_equal(digest_compare(&d, &back), 0);
     back.v[31] ^= 1;
     assert_true(digest_compare(&d, &back) != 0);
@@ -180,16 +180,16 @@ static void what_is_no_digest_is_refused(void **)
     struct digest d;
     memset(text, '0', sizeof text);
     text[63] = '\0';
-    assert_int_equal(digest_parse(text, &d, NULL).code, STATUS_INVALID);
+    assert_int_equal(digest_parse(text, &d, nullptr).code, STATUS_INVALID);
     text[63] = '0';
     text[65] = '\0';
-    assert_int_equal(digest_parse(text, &d, NULL).code, STATUS_INVALID);
+    assert_int_equal(digest_parse(text, &d, nullptr).code, STATUS_INVALID);
     text[64] = '\0';
-    assert_int_equal(digest_parse(text, &d, NULL).code, STATUS_OK);
+    assert_int_equal(digest_parse(text, &d, nullptr).code, STATUS_OK);
     static const char wrong[] = "gA \n/:";
     for (size_t i = 0; wrong[i] != '\0'; i++) {
         text[63] = wrong[i];
-        assert_int_equal(digest_parse(text, &d, NULL).code, STATUS_INVALID);
+        assert_int_equal(digest_parse(text, &d, nullptr).code, STATUS_INVALID);
     }
 }
 
@@ -200,7 +200,8 @@ static void a_qualified_name_has_one_spelling(void **)
                                         "../b", "a/.", "a/..", "A/b", "a/b\n", "default/x"};
     struct name name;
     for (size_t i = 0; i < countof(right); i++) {
-        assert_int_equal(qname_parse("f", right[i], strlen(right[i]), &name, NULL).code, STATUS_OK);
+        assert_int_equal(qname_parse("f", right[i], strlen(right[i]), &name, nullptr).code,
+                         STATUS_OK);
         assert_string_equal(name.text, right[i]);
     }
     for (size_t i = 0; i < countof(wrong); i++) {
@@ -212,8 +213,8 @@ static void a_qualified_name_has_one_spelling(void **)
     char text[NAME_BYTES_MAX + 1];
     memset(text, 'a', sizeof text);
     text[30] = '/';
-    assert_int_equal(qname_parse("f", text, NAME_BYTES_MAX, &name, NULL).code, STATUS_OK);
-    assert_int_equal(qname_parse("f", text, sizeof text, &name, NULL).code, STATUS_LIMIT);
+    assert_int_equal(qname_parse("f", text, NAME_BYTES_MAX, &name, nullptr).code, STATUS_OK);
+    assert_int_equal(qname_parse("f", text, sizeof text, &name, nullptr).code, STATUS_LIMIT);
     assert_string_equal(qname_strip_default("default/x"), "x");
     assert_string_equal(qname_strip_default("default/"), "default/");
     assert_string_equal(qname_strip_default("default/a/x"), "default/a/x");
@@ -252,5 +253,5 @@ int main(void)
         cmocka_unit_test(a_qualified_name_has_one_spelling),
         cmocka_unit_test(any_text_has_a_namespace),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

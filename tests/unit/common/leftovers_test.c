@@ -42,7 +42,7 @@ static void a_marker_tells_its_time(void **)
 
 static struct finding search(const struct folder *f)
 {
-    static const char *const skip[] = {"code", NULL};
+    static const char *const skip[] = {"code", nullptr};
     const atomic_bool canceled = false;
     const struct leftovers l = {
         .needle = needle, .now_ms = NOW_MS, .skip = skip, .canceled = &canceled};
@@ -118,5 +118,5 @@ int main(void)
         cmocka_unit_test(a_marker_is_found_across_pieces),
         cmocka_unit_test(what_is_not_searched_is_said),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -81,7 +81,7 @@ static void values_that_need_quotes_get_them(void **)
 
 static void no_text_is_an_empty_value(void **)
 {
-    const struct log_field fields[] = {LOG_STR("k", NULL)};
+    const struct log_field fields[] = {LOG_STR("k", nullptr)};
     format_line(LOG_FORMAT_KV, "e", fields, 1);
     assert_non_null(strstr(line, " k=\"\""));
 }
@@ -90,7 +90,7 @@ static json_t *parse(void)
 {
     json_error_t error;
     json_t *root = json_loads(line, JSON_REJECT_DUPLICATES, &error);
-    if (root == NULL) {
+    if (root == nullptr) {
         print_error("%s: %s\n", error.text, line);
     }
     assert_non_null(root);
@@ -139,7 +139,7 @@ static void json_cut_inside_its_event_is_still_json(void **)
     char event[LOG_LINE_BYTES_MAX + 100];
     memset(event, 'e', sizeof event);
     event[sizeof event - 1] = '\0';
-    format_line(LOG_FORMAT_JSON, event, NULL, 0);
+    format_line(LOG_FORMAT_JSON, event, nullptr, 0);
     json_decref(parse());
 }
 
@@ -193,7 +193,7 @@ static void no_room_writes_nothing(void **)
     for (size_t room = 0; room <= 7; room++) {
         memset(line, '#', sizeof line);
         assert_int_equal(
-            log_line(line, room, LOG_FORMAT_KV, AT_US, LOG_LEVEL_INFO, "c", "e", NULL, 0), 0);
+            log_line(line, room, LOG_FORMAT_KV, AT_US, LOG_LEVEL_INFO, "c", "e", nullptr, 0), 0);
         assert_int_equal(line[0], '#');
     }
 }
@@ -272,5 +272,5 @@ int main(void)
         cmocka_unit_test(macros_write_one_line_above_the_level),
         cmocka_unit_test(journald_is_told_the_priority),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

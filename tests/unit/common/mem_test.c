@@ -9,7 +9,6 @@
 
 #include <fcntl.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <string.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
@@ -41,7 +40,7 @@ static void every_allocator_can_fail(void **)
     mem_fault(0, 5);
     assert_null(mem_alloc(1));
     assert_null(mem_zalloc(1, 1));
-    assert_null(mem_realloc(NULL, 1));
+    assert_null(mem_realloc(nullptr, 1));
     assert_null(mem_strdup("x"));
     assert_null(mem_dup("x", 1));
     assert_int_equal(mem_fault_clear(), 5);
@@ -68,13 +67,13 @@ static void cleared_faults_do_not_come(void **)
 
 static void no_bytes_still_give_a_pointer(void **)
 {
-    void *p[] = {mem_alloc(0), mem_zalloc(0, 8), mem_zalloc(8, 0), mem_realloc(NULL, 0),
-                 mem_dup(NULL, 0)};
+    void *p[] = {mem_alloc(0), mem_zalloc(0, 8), mem_zalloc(8, 0), mem_realloc(nullptr, 0),
+                 mem_dup(nullptr, 0)};
     for (size_t i = 0; i < countof(p); i++) {
         assert_non_null(p[i]);
         mem_free(p[i]);
     }
-    mem_free(NULL);
+    mem_free(nullptr);
 }
 
 static void zalloc_clears(void **)
@@ -148,7 +147,7 @@ static void break_an_implication(void)
 
 static void must_have_memory(void)
 {
-    (void)mem_must(NULL);
+    (void)mem_must(nullptr);
 }
 
 static void failed_checks_abort(void **)
@@ -172,5 +171,5 @@ int main(void)
         cmocka_unit_test(wipe_overwrites),
         cmocka_unit_test(failed_checks_abort),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

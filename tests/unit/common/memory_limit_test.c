@@ -23,7 +23,8 @@ static void put(const struct folder *f, const char *name, const char *text)
 {
     char path[PATH_BYTES];
     folder_path(f, name, path);
-    for (char *at = strchr(path + strlen(f->path) + 1, '/'); at != NULL; at = strchr(at + 1, '/')) {
+    for (char *at = strchr(path + strlen(f->path) + 1, '/'); at != nullptr;
+         at = strchr(at + 1, '/')) {
         *at = '\0';
         (void)mkdir(path, 0700);
         *at = '/';
@@ -95,5 +96,5 @@ int main(void)
         IN_FOLDER(version_1_has_its_own_folder_and_file),
         IN_FOLDER(in_a_container_the_top_is_its_own_group),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -51,7 +51,7 @@ static void a_family_stands_once_with_the_series_of_all(void **)
 static void whatever_a_registry_prints_is_taken(void **)
 {
     static const uint64_t bounds[] = {1, 2500};
-    static const struct metric_def odd = {"skep_odd", "A \\ and a\n\"line\".", 1, NULL, 0};
+    static const struct metric_def odd = {"skep_odd", "A \\ and a\n\"line\".", 1, nullptr, 0};
     static const struct metric_def took = {"skep_took_seconds", "Time.", 1000000, bounds, 2};
     struct metrics *r;
     struct buffer text = {};
@@ -144,14 +144,15 @@ static void each_role_tells_its_part_of_the_page_and_no_more(void **)
     assert_in_range(fread(page, 1, sizeof page - 1, file), 1, sizeof page - 2);
     assert_int_equal(fclose(file), 0);
     const char *agents = strstr(page, "\n## Agents\n"), *web = strstr(page, "\n## skep-web\n");
-    assert_true(agents != NULL && web > agents);
+    assert_true(agents != nullptr && web > agents);
     unsigned rows = 0;
-    for (const char *at = page; (at = strstr(at + 1, "\n| `skep_")) != NULL && at < web; rows++) {
+    for (const char *at = page; (at = strstr(at + 1, "\n| `skep_")) != nullptr && at < web;
+         rows++) {
         char name[METRICS_NAME_BYTES_MAX + 1], row[sizeof name + 8];
         (void)snprintf(name, sizeof name, "%.*s", (int)strcspn(at + 4, "`"), at + 4);
         (void)snprintf(row, sizeof row, "\n| `%s`", name);
         bool leaders_own = strncmp(name, "skep_daemon", strlen("skep_daemon")) == 0;
-        if (is_taken("agent", name) != (strstr(agents, row) != NULL) ||
+        if (is_taken("agent", name) != (strstr(agents, row) != nullptr) ||
             is_taken("scheduler", name) != (strstr(page, row) < agents && !leaders_own)) {
             fail_msg("%s: see owners in common/metrics_merge.c", name);
         }
@@ -194,5 +195,5 @@ int main(void)
         cmocka_unit_test(the_limit_holds_to_the_byte),
         cmocka_unit_test(half_a_text_is_never_printed),
     };
-    return cmocka_run_group_tests_name("metrics_merge", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("metrics_merge", tests, nullptr, nullptr);
 }

@@ -44,7 +44,7 @@ static void print(void)
     out.size = 0;
     assert_int_equal(metrics_print(m, &out).code, STATUS_OK);
     const char *error = exposition_error(bytes_of(out.data, out.size));
-    if (error != NULL) {
+    if (error != nullptr) {
         print_error("%s in:\n%.*s\n", error, (int)out.size, (const char *)out.data);
     }
     assert_null(error);
@@ -53,7 +53,7 @@ static void print(void)
 static void assert_value(const char *series, const char *value)
 {
     const char *got = exposition_value(bytes_of(out.data, out.size), series);
-    if (got == NULL) {
+    if (got == nullptr) {
         print_error("no %s in:\n%.*s\n", series, (int)out.size, (const char *)out.data);
     }
     assert_non_null(got);
@@ -164,7 +164,7 @@ static void long_values_are_cut_between_characters(void **)
 
 static void missing_value_is_an_empty_one(void **)
 {
-    counter_add(metrics_counter(m, &calls, METRIC_LABELS({"v", NULL})), 1);
+    counter_add(metrics_counter(m, &calls, METRIC_LABELS({"v", nullptr})), 1);
     print();
     assert_value("skep_calls_total{v=\"\"}", "1");
 }
@@ -294,7 +294,7 @@ static void gauges_and_counters_can_be_removed(void **)
 static void series_over_the_limit_count_into_nothing(void **)
 {
     metrics_free(m);
-    m = NULL;
+    m = nullptr;
     assert_int_equal(metrics_open(&m, 2).code, STATUS_OK);
     struct counter *a = metrics_counter(m, &calls, METRIC_LABELS({"v", "a"}));
     (void)metrics_counter(m, &calls, METRIC_LABELS({"v", "b"}));
@@ -333,7 +333,7 @@ static void registering_survives_oom(void **)
 {
     for (unsigned delay = 0;; delay++) {
         metrics_free(m);
-        m = NULL;
+        m = nullptr;
         assert_int_equal(metrics_open(&m, 0).code, STATUS_OK);
         mem_fault(delay, 1);
         struct distribution *d = metrics_distribution(m, &latency, METRIC_NO_LABELS);
@@ -353,7 +353,7 @@ static void registering_survives_oom(void **)
 static void open_survives_oom(void **)
 {
     for (unsigned delay = 0; delay < 2; delay++) {
-        struct metrics *made = NULL;
+        struct metrics *made = nullptr;
         mem_fault(delay, 1);
         assert_int_equal(metrics_open(&made, 0).code, STATUS_NOMEM);
         assert_int_equal(mem_fault_clear(), 1);
@@ -386,7 +386,7 @@ static void print_survives_oom_unchanged(void **)
 
 static void free_of_nothing_is_fine(void **)
 {
-    metrics_free(NULL);
+    metrics_free(nullptr);
 }
 
 /* The judge is worth something only if it sees what is wrong. */
@@ -424,7 +424,7 @@ static void judge_refuses_wrong_texts(void **)
         "# HELP a x\n# TYPE a histogram\na_bucket{le=\"+Inf\"} 1\na_sum 1\n",
     };
     for (size_t i = 0; i < countof(wrong); i++) {
-        if (exposition_error(bytes_of(wrong[i], strlen(wrong[i]))) == NULL) {
+        if (exposition_error(bytes_of(wrong[i], strlen(wrong[i]))) == nullptr) {
             print_error("accepted: %s\n", wrong[i]);
             fail();
         }
@@ -461,5 +461,5 @@ int main(void)
         cmocka_unit_test(free_of_nothing_is_fine),
         cmocka_unit_test(judge_refuses_wrong_texts),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -68,5 +68,5 @@ int main(void)
         cmocka_unit_test(other_words_are_not_near),
         cmocka_unit_test(long_names_are_near_to_none),
     };
-    return cmocka_run_group_tests_name("nearest names", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("nearest names", tests, nullptr, nullptr);
 }

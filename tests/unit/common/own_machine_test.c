@@ -84,5 +84,5 @@ int main(void)
         cmocka_unit_test(links_lead_to_the_mount_of_their_target),
         cmocka_unit_test(the_machine_has_a_number),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -34,5 +34,5 @@ int main(void)
         cmocka_unit_test(escapes_of_either_case_and_plus_are_decoded_once),
         cmocka_unit_test(an_escape_needs_two_digits),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

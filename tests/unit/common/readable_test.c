@@ -110,5 +110,5 @@ int main(void)
         cmocka_unit_test(dates_of_today_are_a_time),
         cmocka_unit_test(the_key_tells_the_unit),
     };
-    return cmocka_run_group_tests_name("readable amounts", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("readable amounts", tests, nullptr, nullptr);
 }

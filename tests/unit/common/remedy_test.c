@@ -14,7 +14,7 @@
 static const char *advice(const char *text, unsigned facts)
 {
     const char *found = remedy_find(bytes_of(text, strlen(text)), facts);
-    return found != NULL ? found : "";
+    return found != nullptr ? found : "";
 }
 
 static void errors_of_several_runtimes_name_their_keys(void **)
@@ -55,7 +55,7 @@ static void errors_of_several_runtimes_name_their_keys(void **)
     };
     for (size_t i = 0; i < countof(rows); i++) {
         assert_non_null(strstr(advice(rows[i].text, rows[i].facts), rows[i].key));
-        assert_true(rows[i].facts == 0 || strstr(advice(rows[i].text, 0), rows[i].key) == NULL);
+        assert_true(rows[i].facts == 0 || strstr(advice(rows[i].text, 0), rows[i].key) == nullptr);
     }
     assert_string_equal(advice("KeyError: 'name'", ~0U), "");
 }
@@ -85,5 +85,5 @@ int main(void)
         cmocka_unit_test(advice_ends_the_first_line_once),
         cmocka_unit_test(a_long_message_is_cut_between_characters),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -6,7 +6,6 @@
 #include "common/service_ready.h"
 
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -72,5 +71,5 @@ int main(void)
         cmocka_unit_test(a_socket_for_another_process_is_left_alone),
         cmocka_unit_test(a_socket_of_another_address_stops_listening),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

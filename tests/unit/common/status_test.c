@@ -61,7 +61,7 @@ static void fail_writes_the_line_and_gives_the_code(void **)
     assert_int_equal(s.code, STATUS_IO);
     assert_false(status_is_ok(s));
     assert_string_equal(msg.text, "open x: 7");
-    assert_int_equal(status_fail(NULL, STATUS_LIMIT, "x").code, STATUS_LIMIT);
+    assert_int_equal(status_fail(nullptr, STATUS_LIMIT, "x").code, STATUS_LIMIT);
 }
 
 static void fail_cuts_a_long_line(void **)
@@ -96,7 +96,7 @@ static void prefix_leaves_success_alone(void **)
     struct errmsg msg = {"untouched"};
     assert_true(status_is_ok(status_prefix(&msg, status_ok(), "load")));
     assert_string_equal(msg.text, "untouched");
-    assert_int_equal(status_prefix(NULL, status_of(STATUS_IO), "load").code, STATUS_IO);
+    assert_int_equal(status_prefix(nullptr, status_of(STATUS_IO), "load").code, STATUS_IO);
 }
 
 static void prefix_cuts_the_tail(void **)
@@ -166,5 +166,5 @@ int main(void)
         cmocka_unit_test(try_returns_the_failure_at_once),
         cmocka_unit_test(errno_values_are_translated),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

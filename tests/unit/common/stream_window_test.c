@@ -77,5 +77,5 @@ int main(void)
         cmocka_unit_test(a_window_shrinks_only_by_what_is_consumed),
         cmocka_unit_test(stalled_streams_use_only_the_share_of_their_namespace),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -90,5 +90,5 @@ int main(void)
         cmocka_unit_test(other_ways_to_name_a_metric_are_refused),
         cmocka_unit_test(broken_lines_are_refused),
     };
-    return cmocka_run_group_tests_name("tenant_metrics", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("tenant_metrics", tests, nullptr, nullptr);
 }

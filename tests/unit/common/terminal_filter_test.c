@@ -57,5 +57,5 @@ int main(void)
         cmocka_unit_test(controls_are_replaced_wherever_a_text_is_divided),
         cmocka_unit_test(a_long_text_comes_in_whole_pieces),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

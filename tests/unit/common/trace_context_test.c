@@ -171,5 +171,5 @@ int main(void)
         cmocka_unit_test(long_entries_are_dropped_first_and_then_the_last),
         cmocka_unit_test(only_a_parsed_context_passes_the_check),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -74,5 +74,5 @@ int main(void)
         cmocka_unit_test(malformed_starts_have_no_size),
         cmocka_unit_test(texts_of_strangers_fit_into_json),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

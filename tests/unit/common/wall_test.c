@@ -49,7 +49,7 @@ static void the_documentation_has_the_table(void **)
     char line[1024];
     unsigned next = WALLS_COUNT_;
     assert_non_null(f);
-    while (fgets(line, sizeof line, f) != NULL) {
+    while (fgets(line, sizeof line, f) != nullptr) {
         if (strcmp(line, "| layer | purpose | checked by | optional |\n") == 0) {
             assert_non_null(fgets(line, sizeof line, f));
             next = 0;
@@ -81,5 +81,5 @@ int main(void)
         cmocka_unit_test(sets_are_printed),
         cmocka_unit_test(the_documentation_has_the_table),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

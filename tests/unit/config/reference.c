@@ -32,7 +32,7 @@ static bool fits_member(const struct config_key *k)
     case CONFIG_SWITCH:
         return k->size == sizeof(bool);
     case CONFIG_WORD:
-        return k->size == sizeof(uint32_t) || (k->size == sizeof(bool) && k->words[2] == NULL);
+        return k->size == sizeof(uint32_t) || (k->size == sizeof(bool) && k->words[2] == nullptr);
     case CONFIG_NAME:
         return k->size == sizeof(struct name);
     case CONFIG_TEXT:
@@ -51,10 +51,10 @@ static struct status number_print(const struct config_key *k, uint64_t value)
 
 static struct status default_print(const struct config_key *k)
 {
-    if (k->required || k->default_help != NULL) {
+    if (k->required || k->default_help != nullptr) {
         return buffer_printf(&page, "%s", k->required ? "required" : k->default_help);
     }
-    if (k->default_text != NULL) {
+    if (k->default_text != nullptr) {
         const char *quote = k->default_text[0] == '[' ? "\"" : "";
         return buffer_printf(&page, "`%s%s%s`", quote, k->default_text, quote);
     }
@@ -73,7 +73,7 @@ static struct status limits_print(const struct config_key *k)
     } else if (k->kind == CONFIG_SWITCH) {
         PRINT("`yes`, `no`");
     }
-    for (size_t i = 0; k->words != NULL && k->words[i] != NULL; i++) {
+    for (size_t i = 0; k->words != nullptr && k->words[i] != nullptr; i++) {
         PRINT("%s`%s`", i == 0 ? "" : ", ", k->words[i]);
     }
     return status_ok();
@@ -81,13 +81,13 @@ static struct status limits_print(const struct config_key *k)
 
 static struct status rows_print(const struct config_key *keys, const char *list, struct errmsg *msg)
 {
-    for (const struct config_key *k = keys; k->path != NULL; k++) {
-        if (k->help == NULL || !fits_member(k)) {
+    for (const struct config_key *k = keys; k->path != nullptr; k++) {
+        if (k->help == nullptr || !fits_member(k)) {
             return status_fail(msg, STATUS_INVALID,
                                "%s%s needs a help text and a member of its kind", list, k->path);
         }
         PRINT("| `%s%s` | %s", list, k->path, k->help);
-        if (k->alias != NULL) {
+        if (k->alias != nullptr) {
             PRINT(". `%s` is an alias", k->alias);
         }
         PRINT(" | ");
@@ -109,10 +109,10 @@ static struct status page_print(const char *old, struct errmsg *msg)
 {
     for (size_t i = 0; i < countof(files); i++) {
         const char *heading = strstr(old, files[i].heading);
-        const char *table = heading != NULL ? strstr(heading, "\n|") : NULL;
-        const char *next = heading != NULL ? strstr(heading + 1, "\n## ") : NULL;
-        const char *end = table != NULL ? strstr(table, "\n\n") : NULL;
-        if (end == NULL || (next != NULL && next < end)) {
+        const char *table = heading != nullptr ? strstr(heading, "\n|") : nullptr;
+        const char *next = heading != nullptr ? strstr(heading + 1, "\n## ") : nullptr;
+        const char *end = table != nullptr ? strstr(table, "\n\n") : nullptr;
+        if (end == nullptr || (next != nullptr && next < end)) {
             return status_fail(msg, STATUS_INVALID, "there is no table below%s", files[i].heading);
         }
         TRY(buffer_append(&page, old, (size_t)(table - old)));
@@ -127,8 +127,8 @@ int main(int argc, char **argv)
 {
     static char old[PAGE_BYTES_MAX + 1];
     const bool in_place = argc == 3 && strcmp(argv[1], "--write") == 0;
-    FILE *in = argc == 2 || in_place ? fopen(argv[argc - 1], "re") : NULL;
-    if (in == NULL) {
+    FILE *in = argc == 2 || in_place ? fopen(argv[argc - 1], "re") : nullptr;
+    if (in == nullptr) {
         (void)fprintf(stderr, "usage: config_reference [--write] PAGE\n");
         return 2;
     }
@@ -141,8 +141,8 @@ int main(int argc, char **argv)
         return 1;
     }
     FILE *out = in_place ? fopen(argv[2], "we") : stdout;
-    const bool written = out != NULL && fwrite(page.data, 1, page.size, out) == page.size;
-    if (out == NULL || fclose(out) != 0 || !written) {
+    const bool written = out != nullptr && fwrite(page.data, 1, page.size, out) == page.size;
+    if (out == nullptr || fclose(out) != 0 || !written) {
         perror("write the page");
         return 1;
     }

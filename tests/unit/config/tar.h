@@ -32,7 +32,7 @@ static inline void tar_header(struct buffer *out, char type, const char *path, c
     memcpy(h + 136, "00000000000", 11);
     memset(h + 148, ' ', 8);
     h[156] = (uint8_t)type;
-    (void)snprintf((char *)h + 157, 100, "%s", target != NULL ? target : "");
+    (void)snprintf((char *)h + 157, 100, "%s", target != nullptr ? target : "");
     memcpy(h + 257, "ustar", 6);
     memcpy(h + 263, "00", 2);
     unsigned sum = 0;
@@ -59,7 +59,7 @@ static inline void tar_data(struct buffer *out, const char *data)
 
 static inline void tar_file(struct buffer *out, const char *path, const char *data)
 {
-    tar_header(out, TAR_FILE, path, NULL, strlen(data));
+    tar_header(out, TAR_FILE, path, nullptr, strlen(data));
     tar_data(out, data);
 }
 

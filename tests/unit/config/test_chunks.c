@@ -62,7 +62,7 @@ static void chunk_path(const struct store_state *s, const struct digest *d, char
 static void a_digest_is_sha256(void **)
 {
     char hex[DIGEST_STRING_BYTES];
-    const struct bytes parts[] = {bytes_of("a", 1), bytes_of(NULL, 0), bytes_of("bc", 2)};
+    const struct bytes parts[] = {bytes_of("a", 1), bytes_of(nullptr, 0), bytes_of("bc", 2)};
     struct digest d;
     assert_true(status_is_ok(digest_of(parts, 3, &d)));
     digest_format(&d, hex);
@@ -90,7 +90,7 @@ static void bytes_are_cut_into_chunks(void **)
     assert_true(status_is_ok(chunk_list_of_bytes(bytes_of(data, CHUNK_BYTES), &l, &msg)));
     assert_int_equal(l.count, 1);
     chunk_list_close(&l);
-    assert_true(status_is_ok(chunk_list_of_bytes(bytes_of(NULL, 0), &l, &msg)));
+    assert_true(status_is_ok(chunk_list_of_bytes(bytes_of(nullptr, 0), &l, &msg)));
     assert_int_equal(l.count, 0);
     chunk_list_close(&l);
     assert_int_equal(
@@ -257,7 +257,7 @@ static void the_store_has_a_limit(void **state)
     struct store_state *s = opened(state);
     struct errmsg msg = {""};
     char path[PATH_BYTES];
-    struct chunk_store *small = NULL;
+    struct chunk_store *small = nullptr;
     assert_true(
         status_is_ok(chunk_store_open(&small, folder_path(&s->folder, "small", path), 10, &msg)));
     struct digest d = put_text(small, "12345");
@@ -276,7 +276,7 @@ static void a_reopened_store_knows_its_chunks_and_cleans_up(void **state)
     struct errmsg msg = {""};
     struct digest d = put_text(s->store, "hello");
     chunk_store_close(s->store);
-    s->store = NULL;
+    s->store = nullptr;
     text_put(&s->folder, "chunks/new.7", "half");
     text_put(&s->folder, "chunks/README", "not ours");
     assert_true(status_is_ok(chunk_store_open(&s->store, s->path, 1 << 20, &msg)));
@@ -293,7 +293,7 @@ static void a_large_store_is_counted_after_it_opens(void **state)
     struct store_state *s = opened(state);
     const uint64_t files = CHUNK_FOLDERS * FILES_IN_FOLDER;
     chunk_store_close(s->store);
-    s->store = NULL;
+    s->store = nullptr;
     for (unsigned n = 0; n < files; n++) {
         char name[96];
         (void)snprintf(name, sizeof name, "chunks/%02x", n / FILES_IN_FOLDER);
@@ -303,7 +303,7 @@ static void a_large_store_is_counted_after_it_opens(void **state)
         (void)snprintf(name, sizeof name, "chunks/%02x/%062x", n / FILES_IN_FOLDER, n);
         text_put(&s->folder, name, "four");
     }
-    assert_true(status_is_ok(chunk_store_open_uncounted(&s->store, s->path, 1 << 20, NULL)));
+    assert_true(status_is_ok(chunk_store_open_uncounted(&s->store, s->path, 1 << 20, nullptr)));
     assert_false(chunk_store_is_counted(s->store));
     assert_in_range(chunk_store_census(s->store).chunks, 1, files - 1);
     assert_in_range(chunk_store_bytes(s->store), files * FILE_BYTES, files * FILE_BYTES * 9 / 8);
@@ -312,9 +312,9 @@ static void a_large_store_is_counted_after_it_opens(void **state)
     assert_int_equal(put_text(s->store, "hello").v[0], 0x2c);
     assert_int_equal(put_text(s->store, "spam").v[0], 0x4e);
     atomic_bool canceled = true;
-    assert_int_equal(chunk_store_count(s->store, &canceled, NULL).code, STATUS_CANCELED);
+    assert_int_equal(chunk_store_count(s->store, &canceled, nullptr).code, STATUS_CANCELED);
     canceled = false;
-    assert_int_equal(chunk_store_count(s->store, &canceled, NULL).code, STATUS_OK);
+    assert_int_equal(chunk_store_count(s->store, &canceled, nullptr).code, STATUS_OK);
     assert_true(chunk_store_is_counted(s->store));
     assert_int_equal(chunk_store_census(s->store).chunks, files + 2);
     assert_int_equal(chunk_store_bytes(s->store), files * FILE_BYTES + strlen("hellospam"));
@@ -343,7 +343,7 @@ static void collecting_removes_what_nobody_wants(void **state)
 
 static void a_store_needs_its_folder(void **)
 {
-    struct chunk_store *s = NULL;
+    struct chunk_store *s = nullptr;
     struct errmsg msg = {""};
     assert_int_equal(chunk_store_open(&s, "/nonexistent/chunks", 1, &msg).code, STATUS_NOT_FOUND);
     assert_string_equal(msg.text,
@@ -359,7 +359,7 @@ static void out_of_memory_is_reported(void **state)
     mem_fault(0, 1);
     assert_int_equal(chunk_store_get(s->store, &d, &out, &msg).code, STATUS_NOMEM);
     assert_int_equal(mem_fault_clear(), 1);
-    struct chunk_store *second = NULL;
+    struct chunk_store *second = nullptr;
     for (unsigned i = 0; i < 2; i++) {
         mem_fault(i, 1);
         assert_int_equal(chunk_store_open(&second, s->path, 1, &msg).code, STATUS_NOMEM);
@@ -395,5 +395,5 @@ int main(void)
         cmocka_unit_test(a_store_needs_its_folder),
         STORE_TEST(out_of_memory_is_reported),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -30,7 +30,7 @@ static void reopen(struct fixture *f, uint64_t bytes_max)
     keyring_free(f->ring);
     f->ring = keyring_new();
     payload_names_init(&f->names, f->ring);
-    assert_int_equal(chunk_store_open(&f->store, f->path, bytes_max, NULL).code, STATUS_OK);
+    assert_int_equal(chunk_store_open(&f->store, f->path, bytes_max, nullptr).code, STATUS_OK);
     chunk_store_use_keys(f->store, &f->names);
 }
 
@@ -68,7 +68,7 @@ static struct digest put(struct fixture *f, unsigned n)
 {
     char text[TEXT_BYTES];
     const struct chunk_write w = write_of(n, text);
-    assert_int_equal(chunk_store_put(f->store, &w.digest, w.data, NULL).code, STATUS_OK);
+    assert_int_equal(chunk_store_put(f->store, &w.digest, w.data, nullptr).code, STATUS_OK);
     return w.digest;
 }
 
@@ -77,7 +77,7 @@ static enum status_code get(struct fixture *f, unsigned n)
     char text[TEXT_BYTES];
     struct buffer got = {};
     const struct chunk_write w = write_of(n, text);
-    const struct status s = chunk_store_get(f->store, &w.digest, &got, NULL);
+    const struct status s = chunk_store_get(f->store, &w.digest, &got, nullptr);
     assert_int_equal(got.size, status_is_ok(s) ? w.data.size : 0);
     assert_true(got.size == 0 || memcmp(got.data, text, got.size) == 0);
     buffer_close(&got);
@@ -89,7 +89,7 @@ static glob_t files(const struct fixture *f)
     char pattern[PATH_BYTES + 8];
     glob_t found = {};
     (void)snprintf(pattern, sizeof pattern, "%s/*/*", f->path);
-    (void)glob(pattern, 0, NULL, &found);
+    (void)glob(pattern, 0, nullptr, &found);
     return found;
 }
 
@@ -102,7 +102,7 @@ static size_t files_with_marker(const struct fixture *f)
         const int fd = open(all.gl_pathv[i], O_RDONLY | O_CLOEXEC);
         const ssize_t size = read(fd, content, sizeof content);
         assert_true(size > 0 && close(fd) == 0);
-        count += memmem(content, (size_t)size, "marker", 6) != NULL;
+        count += memmem(content, (size_t)size, "marker", 6) != nullptr;
     }
     globfree(&all);
     return count;
@@ -119,7 +119,7 @@ static void expect_census(const struct fixture *f, uint64_t all, uint64_t plain,
 static enum status_code convert(struct fixture *f, bool cancel)
 {
     const atomic_bool canceled = cancel;
-    return chunk_store_convert(f->store, f->rule, &canceled, NULL).code;
+    return chunk_store_convert(f->store, f->rule, &canceled, nullptr).code;
 }
 
 static bool keep_this(void *data, const struct digest *digest)
@@ -229,7 +229,7 @@ static void neither_a_put_nor_a_conversion_goes_below_the_floor(void **state)
     (void)put(f, 0);
     chunk_store_encrypt(f->store);
     chunk_store_use_floor(f->store, UINT64_C(1) << 60);
-    assert_int_equal(chunk_store_put(f->store, &w.digest, w.data, NULL).code, STATUS_LIMIT);
+    assert_int_equal(chunk_store_put(f->store, &w.digest, w.data, nullptr).code, STATUS_LIMIT);
     assert_int_equal(convert(f, false), STATUS_LIMIT);
     expect_census(f, 1, 1, 0);
     chunk_store_use_floor(f->store, 0);
@@ -284,13 +284,15 @@ static void collection_removes_an_earlier_cluster_and_waits_for_the_key(void **s
     (void)put(f, 0);
     reopen(f, 1 << 20);
     struct digest kept = {};
-    assert_int_equal(chunk_store_collect(f->store, keep_this, &kept, NULL, NULL).code, STATUS_OK);
+    assert_int_equal(chunk_store_collect(f->store, keep_this, &kept, nullptr, nullptr).code,
+                     STATUS_OK);
     assert_int_equal(chunk_store_census(f->store).chunks, 1);
     key_add(f, 1, 99);
     chunk_store_encrypt(f->store);
     kept = put(f, 1);
     (void)put(f, 2);
-    assert_int_equal(chunk_store_collect(f->store, keep_this, &kept, NULL, NULL).code, STATUS_OK);
+    assert_int_equal(chunk_store_collect(f->store, keep_this, &kept, nullptr, nullptr).code,
+                     STATUS_OK);
     assert_int_equal(chunk_store_census(f->store).chunks, 1);
     assert_int_equal(get(f, 1), STATUS_OK);
 }
@@ -330,5 +332,5 @@ int main(void)
         TEST(collection_removes_an_earlier_cluster_and_waits_for_the_key),
         TEST(each_chunk_of_a_batch_has_its_own_result),
     };
-    return cmocka_run_group_tests_name("encrypted chunks", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("encrypted chunks", tests, nullptr, nullptr);
 }

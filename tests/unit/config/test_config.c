@@ -45,7 +45,7 @@ static const char agent[] =
 
 static struct scheduler_config *scheduler_of(const char *text)
 {
-    struct scheduler_config *c = NULL;
+    struct scheduler_config *c = nullptr;
     struct errmsg msg = {""};
     struct status s = scheduler_config_parse("s.yaml", bytes_of(text, strlen(text)), &c, &msg);
     assert_string_equal(msg.text, "");
@@ -55,7 +55,7 @@ static struct scheduler_config *scheduler_of(const char *text)
 
 static struct agent_config *agent_of(const char *text)
 {
-    struct agent_config *c = NULL;
+    struct agent_config *c = nullptr;
     struct errmsg msg = {""};
     struct status s = agent_config_parse("a.yaml", bytes_of(text, strlen(text)), &c, &msg);
     assert_string_equal(msg.text, "");
@@ -152,7 +152,7 @@ static void a_seal_has_a_cluster_key_of_a_known_form(void **)
     };
     for (size_t i = 0; i < countof(cases); i++) {
         char text[1024];
-        struct scheduler_config *c = NULL;
+        struct scheduler_config *c = nullptr;
         struct errmsg msg = {""};
         int size =
             snprintf(text, sizeof text,
@@ -327,7 +327,7 @@ static void values_that_cannot_be_are_refused(void **)
     };
     for (size_t i = 0; i < countof(rows); i++) {
         char text[512];
-        struct agent_config *c = NULL;
+        struct agent_config *c = nullptr;
         struct errmsg msg = {""};
         (void)snprintf(text, sizeof text, "%s%s", SMALL_AGENT, rows[i][0]);
         struct status s = agent_config_parse("a", bytes_of(text, strlen(text)), &c, &msg);
@@ -342,8 +342,8 @@ static void out_of_memory_in_a_daemon_file_leaks_nothing(void **)
 {
     unsigned delivered = 1;
     for (unsigned delay = 0; delivered > 0; delay++) {
-        struct scheduler_config *s = NULL;
-        struct agent_config *a = NULL;
+        struct scheduler_config *s = nullptr;
+        struct agent_config *a = nullptr;
         struct errmsg msg = {""};
         mem_fault(delay, 1);
         struct status first =
@@ -410,7 +410,7 @@ static void saved_contexts_read_back(void **)
     char a[] = "a";
     char b[] = "b";
     struct errmsg msg = {""};
-    const struct context *found = NULL;
+    const struct context *found = nullptr;
     struct context first = context_of(a);
     struct context second = context_of(b);
     struct stat st;
@@ -425,7 +425,7 @@ static void saved_contexts_read_back(void **)
     assert_int_equal(st.st_mode & 0777, 0600);
     assert_true(status_is_ok(context_config_load(path, &c, &msg)));
     assert_int_equal(c->contexts_count, 2);
-    assert_true(status_is_ok(context_find(c, NULL, &found, &msg)));
+    assert_true(status_is_ok(context_find(c, nullptr, &found, &msg)));
     assert_string_equal(found->name, "b");
     assert_true(status_is_ok(context_find(c, "a", &found, &msg)));
     assert_string_equal(found->ca, first.ca);
@@ -486,14 +486,14 @@ static void an_unknown_context_is_named_with_those_there_are(void **)
     char a[] = "a";
     char b[] = "b";
     struct errmsg msg = {""};
-    const struct context *found = NULL;
+    const struct context *found = nullptr;
     struct context first = context_of(a);
     struct context second = context_of(b);
     struct context_config *c = context_config_new();
-    assert_int_equal(context_find(c, NULL, &found, &msg).code, STATUS_NOT_FOUND);
+    assert_int_equal(context_find(c, nullptr, &found, &msg).code, STATUS_NOT_FOUND);
     assert_string_equal(msg.text, "no context is selected; available: none");
     assert_true(status_is_ok(context_put(c, &first, false, &msg)));
-    assert_true(status_is_ok(context_find(c, NULL, &found, &msg)));
+    assert_true(status_is_ok(context_find(c, nullptr, &found, &msg)));
     assert_true(status_is_ok(context_put(c, &second, false, &msg)));
     assert_int_equal(context_find(c, "x", &found, &msg).code, STATUS_NOT_FOUND);
     assert_string_equal(msg.text, "there is no context \"x\"; available: a, b");
@@ -596,9 +596,9 @@ static void empty_sections_and_harmless_keys_load_with_a_warning(void **)
 {
     struct folder f;
     char path[PATH_BYTES], logged[4096] = "";
-    struct scheduler_config *s = NULL;
-    struct agent_config *a = NULL;
-    struct web_config *w = NULL;
+    struct scheduler_config *s = nullptr;
+    struct agent_config *a = nullptr;
+    struct web_config *w = nullptr;
     folder_open(&f);
     text_put(&f, "s",
              IDENTITY "id: s1\nlisten: h:1\ndata: /d\npeers: [{id: s1, address: \"h:1\"}]\n"
@@ -609,9 +609,10 @@ static void empty_sections_and_harmless_keys_load_with_a_warning(void **)
     text_put(&f, "w", IDENTITY "name: w\ndata: /d\nschedulers: [\"h:1\"]\nhttp:\n  listen:\n");
     int fd = open(folder_path(&f, "log", path), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     log_open("test", LOG_LEVEL_WARN, LOG_FORMAT_KV, fd);
-    assert_int_equal(scheduler_config_load(folder_path(&f, "s", path), &s, NULL).code, STATUS_OK);
-    assert_int_equal(agent_config_load(folder_path(&f, "a", path), &a, NULL).code, STATUS_OK);
-    assert_int_equal(web_config_load(folder_path(&f, "w", path), &w, NULL).code, STATUS_OK);
+    assert_int_equal(scheduler_config_load(folder_path(&f, "s", path), &s, nullptr).code,
+                     STATUS_OK);
+    assert_int_equal(agent_config_load(folder_path(&f, "a", path), &a, nullptr).code, STATUS_OK);
+    assert_int_equal(web_config_load(folder_path(&f, "w", path), &w, nullptr).code, STATUS_OK);
     log_open("test", LOG_LEVEL_WARN, LOG_FORMAT_KV, STDERR_FILENO);
     assert_true(pread(fd, logged, sizeof logged - 1, 0) > 0);
     static const char *const warnings[] = {
@@ -638,11 +639,11 @@ static void a_gateway_waits_up_to_an_hour_for_its_requests(void **)
                 {"shutdown_timeout: 3600001ms", -1}};
     for (size_t i = 0; i < countof(rows); i++) {
         char text[512];
-        struct web_config *w = NULL;
+        struct web_config *w = nullptr;
         (void)snprintf(text, sizeof text,
                        IDENTITY "name: w\ndata: /d\nschedulers: [\"h:1\"]\nhttp: {%s}\n",
                        rows[i].http);
-        struct status s = web_config_parse("w", bytes_of(text, strlen(text)), &w, NULL);
+        struct status s = web_config_parse("w", bytes_of(text, strlen(text)), &w, nullptr);
         assert_int_equal(status_is_ok(s) ? (int64_t)w->http_shutdown_timeout_ms : -1, rows[i].ms);
         web_config_close(w);
     }
@@ -656,7 +657,7 @@ static void a_gateways_keys_for_functions_are_checked(void **)
         {"functions: {domain: fn.test, port: 443, access_log: yes}\nacme: {webroot: /w}\n"
          "http: {hosts: [api.test], proxies: [10.0.0.0/8], certificates: [{certificate: /c, key: "
          "/k}]}",
-         NULL},
+         nullptr},
         {"functions: {domain: \"https://fn.test\"}", "functions.domain"},
         {"functions: {port: 0}", "functions.port"},
         {"functions: {token_file: /t}", "functions.listen"},
@@ -666,13 +667,13 @@ static void a_gateways_keys_for_functions_are_checked(void **)
         {"http: {certificates: [{certificate: /c}]}", "key"}};
     for (size_t i = 0; i < countof(rows); i++) {
         char text[768];
-        struct web_config *w = NULL;
+        struct web_config *w = nullptr;
         struct errmsg msg = {.text = ""};
         (void)snprintf(text, sizeof text, IDENTITY "name: w\ndata: /d\nschedulers: [\"h:1\"]\n%s\n",
                        rows[i].keys);
         struct status s = web_config_parse("w", bytes_of(text, strlen(text)), &w, &msg);
-        assert_int_equal(status_is_ok(s), rows[i].fault == NULL);
-        if (rows[i].fault == NULL) {
+        assert_int_equal(status_is_ok(s), rows[i].fault == nullptr);
+        if (rows[i].fault == nullptr) {
             assert_string_equal(w->acme_listen, "0.0.0.0:80");
             assert_string_equal(w->http_certificates[0].key, "/k");
         } else {
@@ -686,10 +687,10 @@ static void an_unjoined_host_may_have_directories_without_data(void **)
 {
     struct folder f;
     char path[PATH_BYTES];
-    struct agent_config *c = NULL;
+    struct agent_config *c = nullptr;
     folder_open(&f);
     text_put(&f, "a", "directories: {models: {path: /srv/models/, namespaces: [\"*\"]}}\n");
-    assert_int_equal(agent_config_load_unjoined(folder_path(&f, "a", path), &c, NULL).code,
+    assert_int_equal(agent_config_load_unjoined(folder_path(&f, "a", path), &c, nullptr).code,
                      STATUS_OK);
     assert_null(c->data);
     assert_string_equal(c->directories[0].name.text, "models");
@@ -710,9 +711,10 @@ static void contexts_too_long_to_load_are_not_saved(void **)
         (void)snprintf(name, sizeof name, "c%d", i);
         struct context context = context_of(name);
         context.ca = context.cert = longest;
-        assert_int_equal(context_put(c, &context, false, NULL).code, STATUS_OK);
+        assert_int_equal(context_put(c, &context, false, nullptr).code, STATUS_OK);
     }
-    assert_int_equal(context_config_save(c, folder_path(&f, "c", path), NULL).code, STATUS_LIMIT);
+    assert_int_equal(context_config_save(c, folder_path(&f, "c", path), nullptr).code,
+                     STATUS_LIMIT);
     context_config_close(c);
     folder_close(&f);
 }
@@ -748,5 +750,5 @@ int main(void)
         cmocka_unit_test(an_unjoined_host_may_have_directories_without_data),
         cmocka_unit_test(contexts_too_long_to_load_are_not_saved),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -26,14 +26,14 @@ static void open_text(const char *text)
     struct errmsg msg = {""};
     folder_open(&folder);
     (void)snprintf(path, sizeof path, "%s/c.yaml", folder.path);
-    if (text != NULL) {
+    if (text != nullptr) {
         FILE *f = fopen(path, "we");
         assert_non_null(f);
         assert_true(fputs(text, f) >= 0);
         assert_int_equal(fclose(f), 0);
         assert_int_equal(chmod(path, 0640), 0);
     }
-    edit = NULL;
+    edit = nullptr;
     struct status s = config_edit_open(&edit, path, &msg);
     assert_string_equal(msg.text, "");
     assert_int_equal(s.code, STATUS_OK);
@@ -104,7 +104,7 @@ static void the_same_values_leave_the_file_alone(void **)
 
 static void a_new_file_has_what_is_put(void **)
 {
-    open_text(NULL);
+    open_text(nullptr);
     put("cluster", "prod");
     put("data", "\"/var/a b\"");
     expect_file("cluster: prod\ndata: \"/var/a b\"\n");
@@ -120,8 +120,8 @@ static void what_is_there_can_be_asked(void **)
 
 static void where_nothing_can_be_written_nothing_begins(void **)
 {
-    open_text(NULL);
-    struct config_edit *other = NULL;
+    open_text(nullptr);
+    struct config_edit *other = nullptr;
     struct errmsg msg = {""};
     (void)snprintf(path, sizeof path, "%s/none/c.yaml", folder.path);
     assert_int_equal(config_edit_open(&other, path, &msg).code, STATUS_NOT_FOUND);
@@ -136,7 +136,7 @@ static void keys_that_share_a_line_are_refused(void **)
     assert_non_null(f);
     assert_true(fputs("{a: 1, b: 2}\n", f) >= 0);
     assert_int_equal(fclose(f), 0);
-    struct config_edit *none = NULL;
+    struct config_edit *none = nullptr;
     assert_int_equal(config_edit_open(&none, path, &msg).code, STATUS_INVALID);
     assert_non_null(strstr(msg.text, "c.yaml:1: a: does not start its own line"));
     assert_null(none);
@@ -152,5 +152,5 @@ int main(void)
         cmocka_unit_test_teardown(where_nothing_can_be_written_nothing_begins, teardown),
         cmocka_unit_test_teardown(keys_that_share_a_line_are_refused, teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -13,8 +13,8 @@
 static struct ignore rules(const char *text)
 {
     struct ignore i;
-    assert_true(status_is_ok(ignore_open(&i, NULL)));
-    assert_true(status_is_ok(ignore_parse(&i, "", bytes_of(text, strlen(text)), NULL)));
+    assert_true(status_is_ok(ignore_open(&i, nullptr)));
+    assert_true(status_is_ok(ignore_parse(&i, "", bytes_of(text, strlen(text)), nullptr)));
     return i;
 }
 
@@ -152,14 +152,14 @@ static void a_rule_that_cannot_work_gets_a_warning(void **)
         {"caf\xe9", "is not UTF-8"},
         {"keys\xc2\xa0", "no-break space"},
         {"\"my keys\"", "is in quotes"},
-        {"# caf\xe9\n  # note\n\\#a\nmy\\ keys\n*.py[cod]\ncaf\xc3\xa9  \r\n", NULL},
+        {"# caf\xe9\n  # note\n\\#a\nmy\\ keys\n*.py[cod]\ncaf\xc3\xa9  \r\n", nullptr},
     };
     for (size_t i = 0; i < countof(rows); i++) {
         struct ignore r = rules(rows[i][0]);
         const char *says = rows[i][1];
-        assert_int_equal(r.warnings.size > 0, says != NULL);
-        assert_true(says == NULL ||
-                    memmem(r.warnings.data, r.warnings.size, says, strlen(says)) != NULL);
+        assert_int_equal(r.warnings.size > 0, says != nullptr);
+        assert_true(says == nullptr ||
+                    memmem(r.warnings.data, r.warnings.size, says, strlen(says)) != nullptr);
         ignore_close(&r);
     }
 }
@@ -173,5 +173,5 @@ int main(void)
         cmocka_unit_test(a_line_may_end_with_cr_alone),
         cmocka_unit_test(a_rule_that_cannot_work_gets_a_warning),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -41,7 +41,7 @@ static void expect_file(const char *text)
 static void join(enum role role, const char *first, const char *address, const char *cluster_key)
 {
     struct errmsg msg = {""};
-    struct config_edit *e = NULL;
+    struct config_edit *e = nullptr;
     char names[2][3] = {"s1", "s2"}, one[16], two[] = "b:7400";
     (void)snprintf(one, sizeof one, "%s", first);
     struct join_result r = {.identity = {.cluster = {"prod"}, .role = role},
@@ -65,10 +65,10 @@ static void join(enum role role, const char *first, const char *address, const c
 
 static void an_agent_keeps_what_was_added(void **)
 {
-    join(ROLE_AGENT, "a:7400", NULL, NULL);
+    join(ROLE_AGENT, "a:7400", nullptr, nullptr);
     expect_file("cluster: prod\nname: n1\n" FILES "schedulers: [\"a:7400\", \"b:7400\"]\n");
     write_text("ae", "labels: {zone: a} # the first\ngpu: {discovery: off}\n");
-    join(ROLE_AGENT, "c:7400", NULL, NULL);
+    join(ROLE_AGENT, "c:7400", nullptr, nullptr);
     expect_file("cluster: prod\nname: n1\n" FILES "schedulers: [\"c:7400\", \"b:7400\"]\n"
                 "labels: {zone: a} # the first\ngpu: {discovery: off}\n");
 }
@@ -105,5 +105,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_founder_joins_as_others_do_and_listens_as_before, setup,
                                         teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -43,7 +43,7 @@ static void what_is_left_out_travels_by_no_name(void **)
     struct package_list list;
     assert_true(status_is_ok(
         package_list_open(&list, f.path, &(struct package_omissions){.file = "skep.yaml"}, &msg)));
-    assert_true(status_is_ok(package_pack(&p, &list, NULL, &msg)));
+    assert_true(status_is_ok(package_pack(&p, &list, nullptr, &msg)));
     package_list_close(&list);
     assert_int_equal(p.entries_count, 3);
     char *text = mem_must(mem_zalloc(1, p.size));
@@ -81,7 +81,7 @@ static unsigned entries_of(const char *path)
     unsigned count = 0;
     DIR *dir = opendir(path);
     assert_non_null(dir);
-    for (struct dirent *d = readdir(dir); d != NULL; d = readdir(dir)) {
+    for (struct dirent *d = readdir(dir); d != nullptr; d = readdir(dir)) {
         count += strcmp(d->d_name, ".") != 0 && strcmp(d->d_name, "..") != 0;
     }
     (void)closedir(dir);
@@ -355,7 +355,7 @@ static void a_nested_skepignore_applies_below_its_directory(void **)
     text_put(&f, ".skepignore", "*.log\ngone/\n");
     text_put(&f, "keys/.skepignore", "*.pem\n/top\n!x.log\n");
     text_put(&f, "gone/.skepignore", "!a\n");
-    assert_true(status_is_ok(package_list_open(&list, f.path, NULL, NULL)));
+    assert_true(status_is_ok(package_list_open(&list, f.path, nullptr, nullptr)));
     for (size_t i = 0; i < list.count; i++) {
         assert_true(status_is_ok(buffer_printf(&all, "%s ", list.entries[i].path)));
     }
@@ -531,7 +531,7 @@ static void links_that_leave_the_folder_are_refused(void **)
 static void nothing_is_written_through_a_link(void **)
 {
     struct buffer archive = {};
-    tar_header(&archive, TAR_FOLDER, "real/", NULL, 0);
+    tar_header(&archive, TAR_FOLDER, "real/", nullptr, 0);
     tar_header(&archive, TAR_SYMLINK, "link", "real", 0);
     tar_file(&archive, "link/file", "evil");
     tar_end(&archive);
@@ -559,7 +559,7 @@ static void hard_links_and_devices_are_refused(void **)
     unpack_refused(&archive, STATUS_INVALID, "archive entry \"b\": hard links are not supported");
     for (size_t i = 0; i < sizeof types; i++) {
         struct buffer devices = {};
-        tar_header(&devices, types[i], "dev", NULL, 0);
+        tar_header(&devices, types[i], "dev", nullptr, 0);
         tar_end(&devices);
         unpack_refused(&devices, STATUS_INVALID,
                        "archive entry \"dev\": is neither a file, a directory nor a symbolic link");
@@ -569,7 +569,7 @@ static void hard_links_and_devices_are_refused(void **)
 static void huge_sizes_are_refused_before_writing(void **)
 {
     struct buffer archive = {};
-    tar_header(&archive, TAR_FILE, "big", NULL, UINT64_C(8) << 30);
+    tar_header(&archive, TAR_FILE, "big", nullptr, UINT64_C(8) << 30);
     tar_data(&archive, "little");
     tar_end(&archive);
     unpack_refused(&archive, STATUS_LIMIT,
@@ -685,8 +685,8 @@ static void out_of_memory_while_unpacking_leaves_nothing(void **)
     struct folder f;
     struct buffer archive = {};
     folder_open(&f);
-    tar_header(&archive, TAR_FOLDER, "lib/", NULL, 0);
-    tar_header(&archive, TAR_FOLDER, "lib/b/", NULL, 0);
+    tar_header(&archive, TAR_FOLDER, "lib/", nullptr, 0);
+    tar_header(&archive, TAR_FOLDER, "lib/b/", nullptr, 0);
     tar_file(&archive, "lib/b/c", "x");
     tar_end(&archive);
     unsigned delivered = 1;
@@ -720,7 +720,7 @@ static void a_failing_source_is_reported(void **)
     struct buffer archive = {};
     struct errmsg msg = {""};
     folder_open(&f);
-    tar_header(&archive, TAR_FILE, "a", NULL, 5000);
+    tar_header(&archive, TAR_FILE, "a", nullptr, 5000);
     assert_int_equal(
         package_unpack(failing_read, &archive, folder_path(&f, "out", path), &msg).code,
         STATUS_UNAVAILABLE);
@@ -782,5 +782,5 @@ int main(void)
         cmocka_unit_test(link_rules),
         cmocka_unit_test(what_is_left_out_travels_by_no_name),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -208,5 +208,5 @@ int main(void)
         cmocka_unit_test(what_is_formatted_reads_back),
         cmocka_unit_test(quotes_escape_and_cut),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -19,9 +19,9 @@ static struct zone zone_named(const char *name)
 {
     struct zone_texts texts;
     struct zone z;
-    assert_int_equal(zone_find(name, &texts, NULL).code, STATUS_OK);
-    assert_int_equal(zone_parse(texts.rule, &z, NULL).code, STATUS_OK);
-    assert_int_equal(zone_parse_exceptions(texts.exceptions, &z, NULL).code, STATUS_OK);
+    assert_int_equal(zone_find(name, &texts, nullptr).code, STATUS_OK);
+    assert_int_equal(zone_parse(texts.rule, &z, nullptr).code, STATUS_OK);
+    assert_int_equal(zone_parse_exceptions(texts.exceptions, &z, nullptr).code, STATUS_OK);
     return z;
 }
 
@@ -30,7 +30,7 @@ static void nine_comes_once_a_day_in_irregular_zones(void **)
     static const char *const names[] = {"Africa/Casablanca", "Asia/Gaza", "Europe/Dublin",
                                         "America/Nuuk"};
     struct cron nine;
-    assert_int_equal(cron_parse("0 9 * * *", &nine, NULL).code, STATUS_OK);
+    assert_int_equal(cron_parse("0 9 * * *", &nine, nullptr).code, STATUS_OK);
     for (size_t i = 0; i < countof(names); i++) {
         const struct zone z = zone_named(names[i]);
         assert_int_equal(setenv("TZ", names[i], 1), 0);
@@ -62,9 +62,9 @@ static void a_truncated_file_is_refused(void **)
     assert_non_null(f);
     size_t size = fread(file, 1, sizeof file, f);
     assert_int_equal(fclose(f), 0);
-    assert_int_equal(zone_decode(bytes_of(file, size), &texts, NULL).code, STATUS_OK);
+    assert_int_equal(zone_decode(bytes_of(file, size), &texts, nullptr).code, STATUS_OK);
     while (size-- > 0) {
-        assert_int_equal(zone_decode(bytes_of(file, size), &texts, NULL).code, STATUS_INVALID);
+        assert_int_equal(zone_decode(bytes_of(file, size), &texts, nullptr).code, STATUS_INVALID);
     }
 }
 
@@ -75,18 +75,18 @@ static void exceptions_are_ordered_and_bounded(void **)
     char text[ZONE_EXCEPTIONS_BYTES_MAX + 64] = "", again[ZONE_EXCEPTIONS_BYTES_MAX + 1];
     struct zone z;
     for (size_t i = 0; i < countof(bad); i++) {
-        assert_int_equal(zone_parse_exceptions(bad[i], &z, NULL).code, STATUS_INVALID);
+        assert_int_equal(zone_parse_exceptions(bad[i], &z, nullptr).code, STATUS_INVALID);
     }
     for (int i = 0; i < ZONE_EXCEPTIONS_MAX; i++) {
         size_t used = strlen(text);
         (void)snprintf(text + used, sizeof text - used, "%s200000000%03d/200000000%03d/-36000",
                        i > 0 ? "," : "", i, i + 1);
     }
-    assert_int_equal(zone_parse_exceptions(text, &z, NULL).code, STATUS_OK);
+    assert_int_equal(zone_parse_exceptions(text, &z, nullptr).code, STATUS_OK);
     zone_format_exceptions(&z, again);
     assert_string_equal(again, text);
     (void)snprintf(text, sizeof text, "%s,210000000000/220000000000/0", again);
-    assert_int_equal(zone_parse_exceptions(text, &z, NULL).code, STATUS_INVALID);
+    assert_int_equal(zone_parse_exceptions(text, &z, nullptr).code, STATUS_INVALID);
 }
 
 int main(void)
@@ -97,5 +97,5 @@ int main(void)
         cmocka_unit_test(a_truncated_file_is_refused),
         cmocka_unit_test(exceptions_are_ordered_and_bounded),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

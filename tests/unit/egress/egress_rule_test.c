@@ -29,7 +29,7 @@ static void is_refused(const char *text, const char *says)
     struct egress_rule rule;
     struct errmsg msg = {};
     assert_int_equal(egress_rule_parse(text, &rule, &msg).code, STATUS_INVALID);
-    if (strstr(msg.text, says) == NULL) {
+    if (strstr(msg.text, says) == nullptr) {
         fail_msg("%s says \"%s\", which lacks \"%s\"", text, msg.text, says);
     }
 }
@@ -112,7 +112,7 @@ static const char *cell_text(const struct config_network *n, const char *rule, s
 {
     const struct egress_table table = {.name = "t", .network = n};
     struct egress_cell cell = {.count = 1};
-    assert_int_equal(egress_rule_parse(rule, &cell.rules[0], NULL).code, STATUS_OK);
+    assert_int_equal(egress_rule_parse(rule, &cell.rules[0], nullptr).code, STATUS_OK);
     egress_place_of(n, 1, &cell.place);
     assert_int_equal(egress_cell_text(&table, &cell, out).code, STATUS_OK);
     assert_int_equal(buffer_append(out, "", 1).code, STATUS_OK);
@@ -142,7 +142,7 @@ static void limits_and_the_resolver_are_the_configuration_s(void **)
     n.bandwidth = 12345678;
     n.connections = 77;
     n.has_resolver = true;
-    assert_int_equal(network_resolver_parse("[fd00::2]", &n.resolver, NULL).code, STATUS_OK);
+    assert_int_equal(network_resolver_parse("[fd00::2]", &n.resolver, nullptr).code, STATUS_OK);
     const char *text = cell_text(&n, "[2001:db8::]/32:1-99/udp", &out);
     assert_non_null(strstr(text, "limit rate over 12345678 bytes/second burst 1234567 bytes"));
     assert_non_null(strstr(text, "ct count over 77 goto refuse"));
@@ -196,7 +196,7 @@ static void the_first_release_s_cells_are_read(void **)
                                         "[2001:db8::]/32:80/tcp", "[::]/0:7/tcp"};
     struct egress_cell cell;
     char text[IP_RANGE_BYTES];
-    assert_int_equal(egress_cell_read(bytes_of(old_cell, strlen(old_cell)), &cell, NULL).code,
+    assert_int_equal(egress_cell_read(bytes_of(old_cell, strlen(old_cell)), &cell, nullptr).code,
                      STATUS_OK);
     assert_string_equal(cell.place.link, "skep64408002");
     ip_range_format(&cell.place.cell4, text);
@@ -219,7 +219,7 @@ static void a_text_without_an_address_is_no_cell_s(void **)
     assert_int_equal(egress_cell_read(bytes_of(text, strlen(text)), &cell, &msg).code,
                      STATUS_INVALID);
     assert_non_null(strstr(msg.text, "address"));
-    assert_int_equal(egress_cell_read(bytes_of(NULL, 0), &cell, &msg).code, STATUS_INVALID);
+    assert_int_equal(egress_cell_read(bytes_of(nullptr, 0), &cell, &msg).code, STATUS_INVALID);
 }
 
 /* "10.0.0.1:443/tcp" of the first release's cell. */
@@ -227,9 +227,9 @@ static bool allows(const struct egress_table *t, const char *rule, bool redirect
 {
     struct egress_cell cell;
     struct egress_rule r;
-    assert_int_equal(egress_cell_read(bytes_of(old_cell, strlen(old_cell)), &cell, NULL).code,
+    assert_int_equal(egress_cell_read(bytes_of(old_cell, strlen(old_cell)), &cell, nullptr).code,
                      STATUS_OK);
-    assert_int_equal(egress_rule_parse(rule, &r, NULL).code, STATUS_OK);
+    assert_int_equal(egress_rule_parse(rule, &r, nullptr).code, STATUS_OK);
     const struct egress_target target = {
         .to = r.to, .port = r.port_first, .udp = r.udp, .redirected = redirected};
     return egress_allows(t, &cell, &target);
@@ -241,8 +241,8 @@ static void connections_are_judged_as_by_the_rules(void **)
     struct ip_range scheduler;
     struct ip_range former;
     network_defaults(&n);
-    assert_int_equal(ip_range_parse("10.0.0.9", &scheduler, NULL).code, STATUS_OK);
-    assert_int_equal(ip_range_parse("10.0.0.3", &former, NULL).code, STATUS_OK);
+    assert_int_equal(ip_range_parse("10.0.0.9", &scheduler, nullptr).code, STATUS_OK);
+    assert_int_equal(ip_range_parse("10.0.0.3", &former, nullptr).code, STATUS_OK);
     const struct egress_table t = {.name = "t",
                                    .network = &n,
                                    .refused = &scheduler,
@@ -260,7 +260,7 @@ static void connections_are_judged_as_by_the_rules(void **)
     assert_false(allows(&t, "100.64.128.7:99/udp", false));
     assert_false(allows(&t, "10.0.0.3:53/udp", false));
     n.has_resolver = true;
-    assert_int_equal(network_resolver_parse("10.0.0.2", &n.resolver, NULL).code, STATUS_OK);
+    assert_int_equal(network_resolver_parse("10.0.0.2", &n.resolver, nullptr).code, STATUS_OK);
     assert_true(allows(&t, "10.0.0.2:53/udp", false));
     assert_true(allows(&t, "10.0.0.3:53/tcp", true));
     assert_false(allows(&t, "10.0.0.4:53/udp", false));
@@ -269,10 +269,10 @@ static void connections_are_judged_as_by_the_rules(void **)
 static void a_new_rule_opens_more_than_the_port_of_names(void **)
 {
     struct egress_rule rule;
-    assert_int_equal(egress_rule_parse("10.0.0.2:53/udp", &rule, NULL).code, STATUS_OK);
-    assert_int_equal(egress_rule_check_use(&rule, NULL).code, STATUS_INVALID);
-    assert_int_equal(egress_rule_parse("10.0.0.2:53-54/udp", &rule, NULL).code, STATUS_OK);
-    assert_int_equal(egress_rule_check_use(&rule, NULL).code, STATUS_OK);
+    assert_int_equal(egress_rule_parse("10.0.0.2:53/udp", &rule, nullptr).code, STATUS_OK);
+    assert_int_equal(egress_rule_check_use(&rule, nullptr).code, STATUS_INVALID);
+    assert_int_equal(egress_rule_parse("10.0.0.2:53-54/udp", &rule, nullptr).code, STATUS_OK);
+    assert_int_equal(egress_rule_check_use(&rule, nullptr).code, STATUS_OK);
 }
 
 static void agents_of_one_name_have_tables_of_their_own(void **)
@@ -300,5 +300,5 @@ int main(void)
         cmocka_unit_test(a_new_rule_opens_more_than_the_port_of_names),
         cmocka_unit_test(agents_of_one_name_have_tables_of_their_own),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -24,7 +24,6 @@
 #include <glob.h>
 #include <pthread.h>
 #include <semaphore.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -73,14 +72,14 @@ static int file_open(const char *name)
 {
     char path[256];
     const char *folder = getenv("FAKE_CUDA_DEV");
-    (void)snprintf(path, sizeof path, "%s/%s", folder != NULL ? folder : "/dev", name);
+    (void)snprintf(path, sizeof path, "%s/%s", folder != nullptr ? folder : "/dev", name);
     return open(path, O_RDWR | O_CLOEXEC);
 }
 
 static int node_open(unsigned number)
 {
     char name[32];
-    if (getenv("CUDA_VISIBLE_DEVICES") != NULL) {
+    if (getenv("CUDA_VISIBLE_DEVICES") != nullptr) {
         return open("/dev/zero", O_RDWR | O_CLOEXEC);
     }
     (void)snprintf(name, sizeof name, "nvidia%u", number);
@@ -222,7 +221,7 @@ static bool orders_open(void)
         (void)close(ends[0]);
         (void)close(ends[1]);
     }
-    return pthread_create(&thread, NULL, orders_serve, NULL) == 0;
+    return pthread_create(&thread, nullptr, orders_serve, nullptr) == 0;
 }
 
 static bool listener_open(void)
@@ -256,7 +255,7 @@ static const char *uuid_read(const char *text, struct uuid *out)
     for (size_t digits = 0; *text != '\0' && *text != ','; text++) {
         if (*text != '-' && digits < 2 * sizeof out->bytes) {
             uint8_t *byte = &out->bytes[digits++ / 2];
-            *byte = (uint8_t)(*byte << 4 | strtol((char[]){*text, '\0'}, NULL, 16));
+            *byte = (uint8_t)(*byte << 4 | strtol((char[]){*text, '\0'}, nullptr, 16));
         }
     }
     return *text == ',' ? text + 1 : text;
@@ -266,10 +265,10 @@ static void devices_find(void)
 {
     const char *visible = getenv("CUDA_VISIBLE_DEVICES");
     uuids_count = 0;
-    while (visible != NULL && *visible != '\0' && uuids_count < NODES_MAX) {
+    while (visible != nullptr && *visible != '\0' && uuids_count < NODES_MAX) {
         visible = uuid_read(visible, &uuids[uuids_count++]);
     }
-    for (unsigned i = 0; visible == NULL && i < NODES_MAX; i++) {
+    for (unsigned i = 0; visible == nullptr && i < NODES_MAX; i++) {
         const int fd = node_open(i);
         if (fd >= 0) {
             (void)close(fd);
@@ -291,7 +290,7 @@ static void *thread_idle(void *started)
     (void)sem_post(started);
     while (pause() < 0) {
     }
-    return NULL;
+    return nullptr;
 }
 
 static bool thread_start(void)
@@ -300,12 +299,12 @@ static bool thread_start(void)
     pthread_t thread;
     char path[64];
     if (sem_init(&started, 0, 0) != 0 ||
-        pthread_create(&thread, NULL, thread_idle, &started) != 0 || sem_wait(&started) != 0) {
+        pthread_create(&thread, nullptr, thread_idle, &started) != 0 || sem_wait(&started) != 0) {
         return false;
     }
     (void)snprintf(path, sizeof path, "/proc/self/task/%d/comm", (int)named_thread);
     FILE *name = fopen(path, "wbe");
-    return name != NULL && fputs(THREAD_NAME, name) >= 0 && fclose(name) == 0;
+    return name != nullptr && fputs(THREAD_NAME, name) >= 0 && fclose(name) == 0;
 }
 
 /* Waits until the process may use its device; SUCCESS: with the mutex held. */
@@ -350,8 +349,8 @@ EXPORT int cuGetErrorName(int code, const char **name)
 {
     *name = code == OUT_OF_MEMORY ? "CUDA_ERROR_OUT_OF_MEMORY"
             : code == 802         ? "CUDA_ERROR_SYSTEM_NOT_READY"
-                                  : NULL;
-    return *name != NULL ? SUCCESS : INVALID_VALUE;
+                                  : nullptr;
+    return *name != nullptr ? SUCCESS : INVALID_VALUE;
 }
 
 FUNCTION(cuMemAlloc_v2, uint64_t *address, size_t size)
@@ -438,12 +437,12 @@ static bool has_named_thread(int pid)
     glob_t names = {};
     bool has = false;
     (void)snprintf(text, sizeof text, "/proc/%d/task/*/comm", pid);
-    (void)glob(text, 0, NULL, &names);
+    (void)glob(text, 0, nullptr, &names);
     for (size_t i = 0; i < names.gl_pathc && !has; i++) {
         FILE *f = fopen(names.gl_pathv[i], "re");
-        has =
-            f != NULL && fgets(text, sizeof text, f) != NULL && strcmp(text, THREAD_NAME "\n") == 0;
-        (void)(f != NULL && fclose(f));
+        has = f != nullptr && fgets(text, sizeof text, f) != nullptr &&
+              strcmp(text, THREAD_NAME "\n") == 0;
+        (void)(f != nullptr && fclose(f));
     }
     globfree(&names);
     return has;

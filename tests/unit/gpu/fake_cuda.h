@@ -2,7 +2,6 @@
 #ifndef TESTS_UNIT_GPU_FAKE_CUDA_H
 #define TESTS_UNIT_GPU_FAKE_CUDA_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -43,7 +43,7 @@ bool fake_fault(const char *function, int *code)
 {
     const char *fault = getenv("FAKE_CUDA_FAULT");
     const size_t size = strlen(function);
-    if (fault == NULL || strncmp(fault, function, size) != 0 || fault[size] != '=') {
+    if (fault == nullptr || strncmp(fault, function, size) != 0 || fault[size] != '=') {
         return false;
     }
     const char *how = fault + size + 1;
@@ -53,7 +53,7 @@ bool fake_fault(const char *function, int *code)
     if (strcmp(how, "crash") == 0) {
         __builtin_trap();
     }
-    *code = (int)strtol(how, NULL, 10);
+    *code = (int)strtol(how, nullptr, 10);
     return true;
 }
 
@@ -67,12 +67,12 @@ static int context_check(void)
     if (is_broken) {
         return LAUNCH_FAILED;
     }
-    return current != NULL ? SUCCESS : INVALID_CONTEXT;
+    return current != nullptr ? SUCCESS : INVALID_CONTEXT;
 }
 
 int fake_current_device(void)
 {
-    return current != NULL ? (int)(current - contexts) : 0;
+    return current != nullptr ? (int)(current - contexts) : 0;
 }
 
 FUNCTION(cuDeviceGetCount, int *count)
@@ -102,7 +102,7 @@ FUNCTION(cuDeviceGetAttribute, int *value, int attribute, int device)
 FUNCTION(cuDevicePrimaryCtxRetain, struct context **context, int device)
 {
     PLAY_FAULT();
-    *context = device_check(device) == SUCCESS ? &contexts[device] : NULL;
+    *context = device_check(device) == SUCCESS ? &contexts[device] : nullptr;
     return device_check(device);
 }
 
@@ -129,8 +129,8 @@ FUNCTION(cuModuleLoadData, const char **module, const char *ptx)
 FUNCTION(cuModuleGetFunction, const char **kernel, const char *module, const char *name)
 {
     PLAY_FAULT();
-    *kernel = module != NULL ? strstr(module, name) : NULL;
-    return *kernel != NULL ? SUCCESS : NOT_FOUND;
+    *kernel = module != nullptr ? strstr(module, name) : nullptr;
+    return *kernel != nullptr ? SUCCESS : NOT_FOUND;
 }
 
 /* NOLINTNEXTLINE(readability-function-size): NVIDIA's function has these parameters. */
@@ -139,8 +139,8 @@ FUNCTION(cuLaunchKernel, const char *kernel, unsigned gx, unsigned gy, unsigned 
          void **extra)
 {
     PLAY_FAULT();
-    if (kernel == NULL || gy * gz * by * bz != 1 || bx > 1024 || shared_bytes != 0 ||
-        stream != NULL || extra != NULL) {
+    if (kernel == nullptr || gy * gz * by * bz != 1 || bx > 1024 || shared_bytes != 0 ||
+        stream != nullptr || extra != nullptr) {
         return INVALID_VALUE;
     }
     if (strncmp(kernel, "poison", strlen("poison")) == 0) {
@@ -159,7 +159,7 @@ FUNCTION(cuMemAllocHost_v2, void **memory, size_t size)
 {
     PLAY_FAULT();
     *memory = malloc(size);
-    return *memory != NULL ? context_check() : OUT_OF_MEMORY;
+    return *memory != nullptr ? context_check() : OUT_OF_MEMORY;
 }
 
 FUNCTION(cuMemAllocManaged, uint64_t *address, size_t size, unsigned flags)
@@ -178,7 +178,7 @@ FUNCTION(cuDeviceCanAccessPeer, int *can, int device, int peer)
 FUNCTION(cuCtxEnablePeerAccess, const struct context *peer, unsigned flags)
 {
     PLAY_FAULT();
-    if (current == NULL || peer == NULL || peer == current || flags != 0) {
+    if (current == nullptr || peer == nullptr || peer == current || flags != 0) {
         return INVALID_CONTEXT;
     }
     const uint64_t before = current->peers;
@@ -191,7 +191,7 @@ FUNCTION(cuMemcpyPeer, uint64_t to, const struct context *to_context, uint64_t f
 {
     PLAY_FAULT();
     memcpy((void *)(uintptr_t)to, (const void *)(uintptr_t)from, size);
-    return to_context != NULL && from_context != NULL ? SUCCESS : INVALID_CONTEXT;
+    return to_context != nullptr && from_context != nullptr ? SUCCESS : INVALID_CONTEXT;
 }
 
 /* Like the real driver, it needs /dev/shm for a handle. */

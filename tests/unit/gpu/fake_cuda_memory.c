@@ -23,11 +23,11 @@ static uint64_t used[NODES_MAX];
 /* where: NULL for anywhere. Returns NULL if it fails. */
 static uint8_t *node_map(int node_fd, uint8_t *where, size_t size)
 {
-    const int fixed = where != NULL ? MAP_FIXED : 0;
+    const int fixed = where != nullptr ? MAP_FIXED : 0;
     uint8_t *at =
         mmap(where, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_NORESERVE | fixed, node_fd, 0);
     if (at == MAP_FAILED || madvise(at, size, MADV_DONTFORK) != 0) {
-        return NULL;
+        return nullptr;
     }
     return at;
 }
@@ -40,8 +40,8 @@ int fake_memory_add(int device, int node_fd, size_t size, uint64_t *address)
     if (allocations_count == ALLOCATIONS_MAX || size > DEVICE_BYTES - used[device]) {
         return OUT_OF_MEMORY;
     }
-    uint8_t *at = node_map(node_fd, NULL, size);
-    if (at == NULL) {
+    uint8_t *at = node_map(node_fd, nullptr, size);
+    if (at == nullptr) {
         return OUT_OF_MEMORY;
     }
     allocations[allocations_count++] =
@@ -55,7 +55,7 @@ int fake_memory_park(void)
 {
     for (struct allocation *a = allocations; a < allocations + allocations_count; a++) {
         a->parked = malloc(a->size);
-        if (a->parked == NULL) {
+        if (a->parked == nullptr) {
             return OUT_OF_MEMORY;
         }
         for (size_t i = 0; i < a->size; i++) {
@@ -73,7 +73,7 @@ int fake_memory_park(void)
 int fake_memory_restore(const int node_fds[], bool with_content)
 {
     for (struct allocation *a = allocations; a < allocations + allocations_count; a++) {
-        if (node_map(node_fds[a->device], a->address, a->size) == NULL) {
+        if (node_map(node_fds[a->device], a->address, a->size) == nullptr) {
             return OPERATING_SYSTEM;
         }
         for (size_t i = 0; i < a->size && with_content; i++) {
@@ -82,7 +82,7 @@ int fake_memory_restore(const int node_fds[], bool with_content)
             }
         }
         free(a->parked);
-        a->parked = NULL;
+        a->parked = nullptr;
     }
     return SUCCESS;
 }

@@ -25,7 +25,7 @@ FUNCTION(fakeCudaRank, const char *path)
     }
     void *shared = MAP_FAILED;
     if (ftruncate(fd, sizeof *ranks) == 0) {
-        shared = mmap(NULL, sizeof *ranks, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+        shared = mmap(nullptr, sizeof *ranks, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
     }
     (void)close(fd);
     if (shared == MAP_FAILED) {
@@ -40,13 +40,13 @@ static void others_await(void)
 {
     const unsigned round = ranks->copies_begun++ / ranks->count;
     while (ranks->copies_begun < (round + 1) * ranks->count) {
-        (void)poll(NULL, 0, 1);
+        (void)poll(nullptr, 0, 1);
     }
 }
 
 int fake_ranks_before(enum verb verb)
 {
-    if (ranks == NULL) {
+    if (ranks == nullptr) {
         return SUCCESS;
     }
     if (verb == CHECKPOINT && ranks->locked < ranks->count) {
@@ -60,7 +60,7 @@ int fake_ranks_before(enum verb verb)
 
 void fake_ranks_after(enum verb verb)
 {
-    if (ranks == NULL) {
+    if (ranks == nullptr) {
         return;
     }
     switch (verb) {

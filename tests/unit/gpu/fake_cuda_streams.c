@@ -24,7 +24,7 @@ FUNCTION(cuStreamCreate, void **stream, unsigned flags)
 
 FUNCTION(cuStreamSynchronize, const void *stream)
 {
-    return stream != NULL ? SUCCESS : INVALID_VALUE;
+    return stream != nullptr ? SUCCESS : INVALID_VALUE;
 }
 
 FUNCTION(cuMemcpyHtoDAsync_v2, uint64_t to, const void *from, size_t size, const void *stream)
@@ -41,17 +41,17 @@ FUNCTION(cuMemsetD8_v2, uint64_t to, unsigned char value, size_t size)
 
 FUNCTION(cuMemHostRegister_v2, const void *memory, size_t size, unsigned flags)
 {
-    return memory != NULL && size > 0 && flags == 0 ? SUCCESS : INVALID_VALUE;
+    return memory != nullptr && size > 0 && flags == 0 ? SUCCESS : INVALID_VALUE;
 }
 
 FUNCTION(cuMemHostUnregister, const void *memory)
 {
-    return memory != NULL ? SUCCESS : INVALID_VALUE;
+    return memory != nullptr ? SUCCESS : INVALID_VALUE;
 }
 
 FUNCTION(cuMemAddressReserve, uint64_t *address, size_t size)
 {
-    void *at = mmap(NULL, size, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+    void *at = mmap(nullptr, size, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
     *address = (uintptr_t)at;
     return at != MAP_FAILED ? SUCCESS : OUT_OF_MEMORY;
 }

@@ -18,7 +18,6 @@
  *
  * Built with FAKE_NVML_OLD it lacks what early drivers lack. */
 #include <fcntl.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -80,15 +79,15 @@ static bool get(const char *key, char *out, size_t size)
     size_t length = strlen(key);
     bool found = false;
     const char *path = getenv("FAKE_NVML_FILE");
-    FILE *f = path != NULL ? fopen(path, "re") : NULL;
-    while (f != NULL && !found && fgets(line, sizeof line, f) != NULL) {
+    FILE *f = path != nullptr ? fopen(path, "re") : nullptr;
+    while (f != nullptr && !found && fgets(line, sizeof line, f) != nullptr) {
         if (strncmp(line, key, length) == 0 && line[length] == '=') {
             line[strcspn(line, "\n")] = '\0';
             (void)snprintf(out, size, "%s", line + length + 1);
             found = true;
         }
     }
-    if (f != NULL) {
+    if (f != nullptr) {
         (void)fclose(f);
     }
     return found;
@@ -101,7 +100,7 @@ static bool number(const char *device, const char *key, unsigned long long *out)
     if (!get(path, text, sizeof text)) {
         return false;
     }
-    *out = strtoull(text, NULL, 0);
+    *out = strtoull(text, nullptr, 0);
     return true;
 }
 
@@ -166,7 +165,7 @@ EXPORT int nvmlInit_v2(void)
 {
     BEGIN("");
     memset(registered, 0, sizeof registered);
-    if (getenv("FAKE_NVML_FILE") == NULL) {
+    if (getenv("FAKE_NVML_FILE") == nullptr) {
         (void)open("/dev/nvidiactl", O_RDWR | O_CLOEXEC);
     }
     return SUCCESS;
@@ -178,7 +177,7 @@ EXPORT int nvmlShutdown(void)
     char path[256];
     if (get("mark", path, sizeof path)) {
         FILE *f = fopen(path, "we");
-        if (f != NULL) {
+        if (f != nullptr) {
             (void)fclose(f);
         }
     }
@@ -350,7 +349,7 @@ EXPORT int nvmlDeviceGetRetiredPages(struct handle *device, int cause, unsigned 
         return code;
     }
     *count = cause == 1 ? pages : 0;
-    return *count == 0 || addresses != NULL ? SUCCESS : INSUFFICIENT_SIZE;
+    return *count == 0 || addresses != nullptr ? SUCCESS : INSUFFICIENT_SIZE;
 }
 
 EXPORT int nvmlDeviceGetRetiredPagesPendingStatus(struct handle *device, int *pending);

@@ -28,7 +28,7 @@ static int open_world(void **state)
     w.config =
         (struct agent_config){.name = {"n1"}, .gpu_simulate = &w.simulate, .gpu_simulate_count = 1};
     *state = &w;
-    if (w.log == NULL) {
+    if (w.log == nullptr) {
         return -1;
     }
     log_open("test", LOG_LEVEL_INFO, LOG_FORMAT_KV, fileno(w.log));
@@ -49,8 +49,8 @@ static size_t logged(struct world *w, const char *text)
     char line[LOG_LINE_BYTES_MAX + 1];
     size_t count = 0;
     rewind(w->log);
-    while (fgets(line, sizeof line, w->log) != NULL) {
-        count += strstr(line, text) != NULL;
+    while (fgets(line, sizeof line, w->log) != nullptr) {
+        count += strstr(line, text) != nullptr;
     }
     return count;
 }
@@ -93,7 +93,7 @@ static void devices_that_are_let_go_are_told_of_at_once(void **state)
     assert_int_equal(agent_gpus_look_ms(w->gpus), 0);
     assert_false(agent_gpus_look(w->gpus, 1));
     agent_gpus_use(w->gpus, held, 1);
-    agent_gpus_use(w->gpus, NULL, 0);
+    agent_gpus_use(w->gpus, nullptr, 0);
     assert_int_equal(agent_gpus_look_ms(w->gpus), AGENT_GPUS_LOOK_MS_MIN);
     assert_true(agent_gpus_look(w->gpus, 1));
     assert_int_equal(agent_gpus_look_ms(w->gpus), 0); /* Simulated ones are clean. */
@@ -124,5 +124,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(simulated_devices_need_nothing_in_the_cell, open_world,
                                         close_world),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

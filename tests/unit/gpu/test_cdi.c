@@ -134,12 +134,12 @@ static char folder[64];
 static int setup(void **)
 {
     (void)snprintf(folder, sizeof folder, "/tmp/skep-cdi-XXXXXX");
-    return mkdtemp(folder) == NULL;
+    return mkdtemp(folder) == nullptr;
 }
 
 static int teardown(void **)
 {
-    return !status_is_ok(package_remove(folder, NULL));
+    return !status_is_ok(package_remove(folder, nullptr));
 }
 
 static void put(const char *name, const void *text, size_t size)
@@ -307,5 +307,5 @@ int main(void)
         cmocka_unit_test(a_library_has_the_name_that_programs_ask_for),
         IN_FOLDER(libraries_and_programs_lie_in_folders_of_their_own),
     };
-    return cmocka_run_group_tests_name("cdi", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("cdi", tests, nullptr, nullptr);
 }

@@ -32,7 +32,7 @@ static int setup(void **)
 
 static void hold(const char *uuid, uint64_t due)
 {
-    clean_use(&clean, &uuid, uuid != NULL, due);
+    clean_use(&clean, &uuid, uuid != nullptr, due);
 }
 
 static void a_free_device_without_processes_is_clean(void **)
@@ -97,7 +97,7 @@ static void a_device_waits_for_a_reading_of_after_its_instance(void **)
 {
     (void)clean_read(&clean, &inventory, 0);
     hold("GPU-0", 1);
-    hold(NULL, 5);
+    hold(nullptr, 5);
     /* At once. */
     assert_string_equal(reports[0].dirty, "is being checked after its last instance");
     (void)clean_read(&clean, &inventory, 4);
@@ -112,7 +112,7 @@ static void memory_must_be_back_to_what_it_was(void **)
 {
     (void)clean_read(&clean, &inventory, 0);
     hold("GPU-0", 1);
-    hold(NULL, 2);
+    hold(nullptr, 2);
     reports[0].memory_used_bytes = 500 * MIB + CLEAN_TOLERANCE_BYTES + 1;
     assert_true(clean_read(&clean, &inventory, 2));
     assert_string_equal(reports[0].dirty, "564 MiB in use, 500 when it was idle");
@@ -142,7 +142,7 @@ static void a_device_of_an_adopted_instance_gets_its_baseline_when_nobody_holds_
     reports[0].memory_used_bytes = 9000 * MIB;
     reports[0].processes = 1;
     (void)clean_read(&clean, &inventory, 1);
-    hold(NULL, 2);
+    hold(nullptr, 2);
     (void)clean_read(&clean, &inventory, 2);
     assert_string_equal(reports[0].dirty, "1 process that is not part of any instance");
     reports[0].processes = 0;
@@ -200,5 +200,5 @@ int main(void)
         TEST(old_readings_judge_nothing),
         TEST(devices_that_came_and_went_do_not_fill_the_table),
     };
-    return cmocka_run_group_tests_name("clean", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("clean", tests, nullptr, nullptr);
 }

@@ -67,7 +67,7 @@ static bool one_device(const struct gpu_inventory *i)
 
 static void contains(const char *text, const char *part)
 {
-    if (strstr(text, part) == NULL) {
+    if (strstr(text, part) == nullptr) {
         fail_msg("\"%s\" does not contain \"%s\"", text, part);
     }
 }
@@ -507,7 +507,7 @@ static void closing_does_not_wait_for_a_driver_that_hangs(void **)
     struct fake f;
     fake_wait(begin(&f, H100 "hang.nvmlDeviceGetName=1\n"), is_silent);
     gpu_close(f.gpu);
-    f.gpu = NULL;
+    f.gpu = nullptr;
     assert_false(fake_marked(&f));
     /* The thread that was left behind ends when it can. */
     fake_say(&f, H100);
@@ -523,7 +523,7 @@ static void simulated_devices_are_marked(void **)
     const struct gpu_config config = {
         .node = "n1", .simulated = simulated, .simulated_count = 2, .off = true};
     struct gpu *g;
-    assert_int_equal(gpu_open(&g, &config, NULL).code, STATUS_OK);
+    assert_int_equal(gpu_open(&g, &config, nullptr).code, STATUS_OK);
     assert_true(gpu_poll(g, 1));
     assert_false(gpu_poll(g, 2));
     const struct gpu_inventory *i = gpu_inventory(g);
@@ -553,7 +553,7 @@ static void off_looks_for_nothing(void **)
 {
     const struct gpu_config config = {.node = "n", .library = FAKE_NVML, .off = true};
     struct gpu *g;
-    assert_int_equal(gpu_open(&g, &config, NULL).code, STATUS_OK);
+    assert_int_equal(gpu_open(&g, &config, nullptr).code, STATUS_OK);
     assert_true(gpu_poll(g, 1));
     assert_int_equal(gpu_inventory(g)->state, GPU_STATE_OFF);
     assert_int_equal(gpu_inventory(g)->gpus_count, 0);
@@ -566,16 +566,16 @@ static void opening_fails_clean(void **)
     memset(path, 'x', sizeof path - 1);
     path[sizeof path - 1] = '\0';
     const struct gpu_config config = {.node = "n", .library = path};
-    struct gpu *g = NULL;
-    assert_int_equal(gpu_open(&g, &config, NULL).code, STATUS_LIMIT);
+    struct gpu *g = nullptr;
+    assert_int_equal(gpu_open(&g, &config, nullptr).code, STATUS_LIMIT);
     for (unsigned k = 0; k < 2; k++) {
         const struct gpu_config plain = {.node = "n", .library = "/nonexistent/x"};
         mem_fault(k, 1);
-        assert_int_equal(gpu_open(&g, &plain, NULL).code, STATUS_NOMEM);
+        assert_int_equal(gpu_open(&g, &plain, nullptr).code, STATUS_NOMEM);
         (void)mem_fault_clear();
     }
     assert_null(g);
-    gpu_close(NULL);
+    gpu_close(nullptr);
 }
 
 static void names_of_codes_outside_are_unknown(void **)
@@ -686,5 +686,5 @@ int main(void)
         cmocka_unit_test(opening_fails_clean),
         cmocka_unit_test(names_of_codes_outside_are_unknown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

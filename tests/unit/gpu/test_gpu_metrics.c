@@ -41,7 +41,7 @@ static bool prints(struct world *w, const char *line)
     w->text.size = 0;
     assert_int_equal(metrics_print(w->registry, &w->text).code, STATUS_OK);
     assert_int_equal(buffer_put_u8(&w->text, 0).code, STATUS_OK);
-    return strstr((const char *)w->text.data, line) != NULL;
+    return strstr((const char *)w->text.data, line) != nullptr;
 }
 
 static struct gpu_report report(const char *uuid)
@@ -194,5 +194,5 @@ int main(void)
         WORLD(two_devices_of_one_name_share_their_series),
         WORLD(as_many_devices_as_there_may_be_fit),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -43,8 +43,8 @@ static void expect(const char *error)
     struct errmsg msg = {""};
     gpu_edits_close(&edits);
     const bool good = status_is_ok(gpu_inject(&sources, &wanted, 1, &edits, &skipped, &msg));
-    if (error == NULL ? !good : good || strstr(msg.text, error) == NULL) {
-        fail_msg("expected \"%s\", got \"%s\"", error != NULL ? error : "", msg.text);
+    if (error == nullptr ? !good : good || strstr(msg.text, error) == nullptr) {
+        fail_msg("expected \"%s\", got \"%s\"", error != nullptr ? error : "", msg.text);
     }
 }
 
@@ -65,8 +65,8 @@ static void common_put(const char *common)
 static void a_device_node_must_have_the_drivers_minor_number(void **)
 {
     static const char *const rows[][2] = {
-        {HEAD "devices:\n" DEVICE("0", "nvidia1"), NULL},
-        {HEAD "devices:\n" DEVICE("0", "nvidia1") DEVICE("GPU-b", "nvidia1"), NULL},
+        {HEAD "devices:\n" DEVICE("0", "nvidia1"), nullptr},
+        {HEAD "devices:\n" DEVICE("0", "nvidia1") DEVICE("GPU-b", "nvidia1"), nullptr},
         {HEAD "devices:\n" DEVICE("0", "nvidia0"),
          "a.yaml is stale: the driver has GPU 0 at /dev/nvidia1"},
         {HEAD "devices:\n" DEVICE("GPU-a", "nvidia10"), "/dev/nvidia10" FIX},
@@ -89,7 +89,7 @@ static void an_index_is_refused_where_the_minor_number_proves_nothing(void **)
     expect("does not list GPU-a" FIX);
     wanted = (struct gpu_wanted){
         .uuid = "MIG-a", .index = "0:0", .mig = true, .has_minor = true, .minor = 1};
-    expect(NULL);
+    expect(nullptr);
     text_put(&folder, "a.yaml",
              HEAD "devices:\n" DEVICE("0:0", "nvidia1") DEVICE("MIG-b", "nvidia1"));
     expect("does not list MIG-a" FIX);
@@ -99,7 +99,7 @@ static void a_stale_file_does_not_hide_a_good_file(void **)
 {
     common_put("");
     text_put(&folder, "z.yaml", HEAD "devices:\n" DEVICE("GPU-a", "nvidia0"));
-    expect(NULL);
+    expect(nullptr);
     assert_string_equal(edits.edits.nodes[0].inside, "/dev/nvidia1");
 }
 
@@ -140,7 +140,7 @@ static void without_a_cdi_file_the_drivers_files_are_found(void **)
 {
     char path[PATH_BYTES];
     driver_put();
-    expect(NULL);
+    expect(nullptr);
     assert_string_equal(skipped.text, "");
     assert_string_equal(file_at(CELL_DRIVER_LIBRARIES "/libcuda.so"), "libcuda.so.999.1");
     assert_string_equal(file_at(CELL_DRIVER_LIBRARIES "/libnvidia-nvvm70.so.4"),
@@ -163,7 +163,7 @@ static void a_cdi_file_overrides_the_search(void **)
     driver_put();
     const uint64_t without = gpu_sources_stamp(&sources);
     common_put("");
-    expect(NULL);
+    expect(nullptr);
     assert_int_equal(edits.links_count, 0);
     assert_true(without != gpu_sources_stamp(&sources));
 }
@@ -173,7 +173,7 @@ static void an_unreadable_file_is_named_and_passed_over(void **)
     text_put(&folder, "a.yaml", "kind: [");
     expect("a.yaml:");
     driver_put();
-    expect(NULL);
+    expect(nullptr);
     assert_non_null(strstr(skipped.text, "a.yaml:"));
 }
 
@@ -183,7 +183,7 @@ static void after_a_driver_upgrade_the_new_files_are_found(void **)
         " mounts: [{hostPath: /usr/lib/libcuda.so.0.1, containerPath: /lib/libcuda.so.0.1}]");
     expect("a.yaml is stale: the node lacks /usr/lib/libcuda.so.0.1" FIX);
     driver_put();
-    expect(NULL);
+    expect(nullptr);
     assert_string_equal(file_at(CELL_DRIVER_LIBRARIES "/libcuda.so"), "libcuda.so.999.1");
     assert_non_null(strstr(skipped.text, "a.yaml is stale"));
 }
@@ -191,7 +191,7 @@ static void after_a_driver_upgrade_the_new_files_are_found(void **)
 static void only_the_nodes_that_cuda_needs_must_exist(void **)
 {
     common_put(" deviceNodes: [{path: /dev/nvidia-modeset, hostPath: @/gone}]");
-    expect(NULL);
+    expect(nullptr);
     common_put(" deviceNodes: [{path: /dev/nvidia-uvm, hostPath: @/gone}]");
     expect("; fix: run nvidia-modprobe -u -c 0");
 }
@@ -207,7 +207,7 @@ static void a_node_that_a_cell_cannot_open_is_refused(void **)
     common_put(" deviceNodes: [{path: /dev/nvidiactl, hostPath: @/node}]");
     expect("has mode 0444, so a cell cannot open it; fix: run chmod 0666 ");
     common_put(" deviceNodes: [{path: /dev/nvidia-caps/nvidia-cap30, hostPath: @/node}]");
-    expect(NULL);
+    expect(nullptr);
     assert_int_equal(close(terminal), 0);
 }
 
@@ -225,7 +225,7 @@ static void links_are_followed_in_any_order_and_form(void **)
                " - args: [x, create-symlinks, '--link=libcuda.so.5::/lib/libcuda.so.1',\n"
                "     --link, 'loop.so::/loop.so', --link, 'gone::/c.so', --link, odd, --link]\n"
                " - args: [x, chmod, --link, 'libcuda.so.5::/d.so']\n");
-    expect(NULL);
+    expect(nullptr);
     assert_int_equal(edits.edits.mounts_count, 1);
     assert_int_equal(edits.links_count, 4);
     for (size_t i = 0; i < 4; i++) {
@@ -244,7 +244,7 @@ static void a_file_that_has_no_place_in_the_cell_is_left_out(void **)
                " - {hostPath: @/a, containerPath: /run}\n"
                " - {hostPath: @/a, containerPath: /etc/a}\n"
                " - {hostPath: @/a, containerPath: /etc/a/b}\n");
-    expect(NULL);
+    expect(nullptr);
     assert_string_equal(file_at("/etc/a"), "a");
     assert_int_equal(edits.left_out, 4);
 }
@@ -280,7 +280,7 @@ static void a_file_for_56_mig_instances_loads(void **)
         assert_int_equal(fclose(f), 0);
         wanted = (struct gpu_wanted){
             .uuid = "MIG-7-6", .index = "7:6", .mig = true, .has_minor = true, .minor = 7};
-        expect(NULL);
+        expect(nullptr);
         assert_int_equal(edits.edits.nodes_count, 3);
         wanted = (struct gpu_wanted){.uuid = "all", .index = "0"};
         expect("more than 64 device nodes");
@@ -291,10 +291,10 @@ static void a_file_for_56_mig_instances_loads(void **)
 static void a_cdi_file_must_enable_forward_compatibility(void **)
 {
     common_put("");
-    expect(NULL);
+    expect(nullptr);
     assert_false(edits.edits.cuda_compat);
     common_put(" hooks: [{args: [nvidia-ctk, hook, enable-cuda-compat]}]");
-    expect(NULL);
+    expect(nullptr);
     assert_true(edits.edits.cuda_compat);
 }
 
@@ -316,5 +316,5 @@ int main(void)
         TEST(a_file_for_56_mig_instances_loads),
         TEST(a_cdi_file_must_enable_forward_compatibility),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

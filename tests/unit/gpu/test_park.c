@@ -34,7 +34,7 @@ static const char second[] = "GPU-00000000-0000-0000-0000-000000000001";
 static void *function(void *library, const char *name)
 {
     void *found = dlsym(library, name);
-    if (found == NULL) {
+    if (found == nullptr) {
         _exit(2);
     }
     return found;
@@ -51,7 +51,7 @@ static void device_choose(void *library, int device)
 {
     int (*retain)(void **, int);
     int (*use)(void *);
-    void *context = NULL;
+    void *context = nullptr;
     *(void **)&retain = function(library, "cuDevicePrimaryCtxRetain");
     *(void **)&use = function(library, "cuCtxSetCurrent");
     if (retain(&context, device) != 0 || use(context) != 0) {
@@ -102,7 +102,7 @@ static void other_serve(int fd, struct role role)
         (alloc(&at, sizeof content) != 0 || write_to(at, content, sizeof content) != 0)) {
         _exit(3);
     }
-    if (role.ranks != NULL) {
+    if (role.ranks != nullptr) {
         rank_join(library, role.ranks);
     }
     if (role.has_heir && fork() == 0) {
@@ -170,7 +170,7 @@ static void open_world(struct world *w, bool uses)
 static void end_other(const struct world *w)
 {
     (void)kill(w->pid, SIGKILL);
-    assert_int_equal(waitpid(w->pid, NULL, 0), w->pid);
+    assert_int_equal(waitpid(w->pid, nullptr, 0), w->pid);
 }
 
 static void close_world(struct world *w, unsigned last_node)
@@ -209,7 +209,7 @@ static void *libcuda_map(const char *version)
     assert_non_null(mkdtemp(directory));
     (void)snprintf(path, sizeof path, "%s/libcuda.so.%s", directory, version);
     const int fd = open(path, O_RDONLY | O_CREAT | O_CLOEXEC, 0600);
-    void *mapping = mmap(NULL, 1, PROT_READ, MAP_PRIVATE, fd, 0);
+    void *mapping = mmap(nullptr, 1, PROT_READ, MAP_PRIVATE, fd, 0);
     assert_true(mapping != MAP_FAILED && close(fd) == 0);
     assert_true(unlink(path) == 0 && rmdir(directory) == 0);
     return mapping;
@@ -301,7 +301,7 @@ static void close_server(struct server *s, unsigned first_node)
     assert_int_equal(unlink(s->ranks_file), 0);
     node(&s->ranks[0], first_node, false);
     close_world(&s->ranks[0], first_node + 1);
-    while (wait(NULL) > 0) {
+    while (wait(nullptr) > 0) {
     }
 }
 
@@ -309,7 +309,7 @@ static size_t device_holders(const struct server *s)
 {
     struct processes all;
     size_t count = 0;
-    assert_int_equal(processes_list(s->ranks[0].pid, &all, NULL).code, STATUS_OK);
+    assert_int_equal(processes_list(s->ranks[0].pid, &all, nullptr).code, STATUS_OK);
     for (size_t i = 0; i < all.count; i++) {
         count += holds_device(&(struct world){.pid = all.pids[i]}) ? 1 : 0;
     }
@@ -336,7 +336,7 @@ static void all_processes_with_cuda_are_parked_together(void **)
     assert_int_equal(device_holders(&s), 3);
     assert_int_equal(park(w).code, STATUS_OK);
     assert_int_equal(device_holders(&s), 1); /* the heir */
-    assert_int_equal(cuda_resume(&w->cuda, w->pid, NULL, 0, &w->msg).code, STATUS_OK);
+    assert_int_equal(cuda_resume(&w->cuda, w->pid, nullptr, 0, &w->msg).code, STATUS_OK);
     assert_int_equal(device_holders(&s), 3);
     ranks_have_their_memory(&s);
     close_server(&s, 0);
@@ -433,7 +433,7 @@ static void the_number_of_processes_is_bounded(void **)
     assert_string_equal(msg.text, "more than 256 processes");
     (void)close(ends[0]);
     (void)close(ends[1]);
-    while (wait(NULL) > 0) {
+    while (wait(nullptr) > 0) {
     }
 }
 
@@ -445,7 +445,7 @@ static void what_was_on_the_device_comes_back(void **)
     assert_true(holds_device(&w));
     assert_int_equal(park(&w).code, STATUS_OK);
     assert_false(holds_device(&w));
-    assert_int_equal(cuda_resume(&w.cuda, w.pid, NULL, 0, &w.msg).code, STATUS_OK);
+    assert_int_equal(cuda_resume(&w.cuda, w.pid, nullptr, 0, &w.msg).code, STATUS_OK);
     assert_true(holds_device(&w));
     ask(&w, 'r', content);
     assert_string_equal(content, "on the device");
@@ -466,7 +466,7 @@ static void it_comes_back_on_another_device_where_a_pair_says_so(void **)
     assert_int_equal(park(&w).code, STATUS_OK);
     node(&w, 0, false);
     node(&w, 1, true);
-    assert_int_equal(cuda_resume(&w.cuda, w.pid, NULL, 0, &w.msg).code, STATUS_FAILED);
+    assert_int_equal(cuda_resume(&w.cuda, w.pid, nullptr, 0, &w.msg).code, STATUS_FAILED);
     assert_string_equal(w.msg.text, "cuCheckpointProcessRestore: error (304)");
     assert_int_equal(cuda_resume(&w.cuda, w.pid, &wrong, 1, &w.msg).code, STATUS_FAILED);
     assert_int_equal(cuda_resume(&w.cuda, w.pid, &right, 1, &w.msg).code, STATUS_OK);
@@ -484,7 +484,7 @@ static void a_process_without_device_memory_is_left_alone(void **)
     /* So any call but for the question whether it uses a device would fail. */
     ask(&w, 'm', content);
     assert_int_equal(park(&w).code, STATUS_OK);
-    assert_int_equal(cuda_resume(&w.cuda, w.pid, NULL, 0, &w.msg).code, STATUS_OK);
+    assert_int_equal(cuda_resume(&w.cuda, w.pid, nullptr, 0, &w.msg).code, STATUS_OK);
     end_other(&w);
     assert_int_equal(park(&w).code, STATUS_OK); /* One that has ended holds nothing. */
     close_world(&w, 0);
@@ -554,5 +554,5 @@ int main(void)
     };
     (void)signal(SIGPIPE, SIG_IGN);
     (void)prctl(PR_SET_CHILD_SUBREAPER, 1); /* It waits for a server's orphans. */
-    return cmocka_run_group_tests_name("park", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("park", tests, nullptr, nullptr);
 }

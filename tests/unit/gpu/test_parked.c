@@ -114,5 +114,5 @@ int main(void)
         cmocka_unit_test(memory_moves_between_gpus_but_not_between_mig_instances),
         cmocka_unit_test(another_kind_or_driver_does_not_fit),
     };
-    return cmocka_run_group_tests_name("parked", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("parked", tests, nullptr, nullptr);
 }

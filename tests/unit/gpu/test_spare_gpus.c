@@ -27,9 +27,9 @@ static int open_world(void **state)
     const struct agent_config config = {
         .name = {"n1"}, .gpu_simulate = simulate, .gpu_simulate_count = 2};
     const struct agent_core_config core = {.cpu_millis = 1000, .memory_bytes = 1000};
-    const struct agent_env env = {.data = NULL};
+    const struct agent_env env = {.data = nullptr};
     struct errmsg msg;
-    w = (struct world){.gpus = NULL};
+    w = (struct world){.gpus = nullptr};
     *state = &w;
     if (!status_is_ok(agent_gpus_open(&w.gpus, &config, &msg)) ||
         !status_is_ok(agent_core_new(&w.core, &core, &env))) {
@@ -114,5 +114,5 @@ int main(void)
                                         close_world),
         cmocka_unit_test_setup_teardown(a_start_that_names_one_is_known, open_world, close_world),
     };
-    return cmocka_run_group_tests_name("spare_gpus", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("spare_gpus", tests, nullptr, nullptr);
 }

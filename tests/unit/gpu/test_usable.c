@@ -47,7 +47,7 @@ static void finish(const char *uuid, const char *why, uint64_t now_us)
 static void check(const char *uuid, const char *why, uint64_t now_us)
 {
     const char *taken = usable_take(&usable, now_us);
-    assert_string_equal(taken != NULL ? taken : "", uuid);
+    assert_string_equal(taken != nullptr ? taken : "", uuid);
     finish(uuid, why, now_us);
 }
 
@@ -61,7 +61,7 @@ static void a_device_is_offered_only_after_its_check(void **)
     assert_string_equal(shown[0].dirty, NODE_CHECKS_CUDA_PENDING);
     assert_non_null(usable_take(&usable, 0));
     assert_null(usable_take(&usable, 0));
-    finish("A", NULL, 0);
+    finish("A", nullptr, 0);
     assert_true(is_offered(0));
     assert_null(usable_take(&usable, UINT64_MAX));
 }
@@ -80,7 +80,7 @@ static void a_failed_check_is_repeated_at_growing_intervals(void **)
         now_us += seconds[i] * 1000000;
         assert_null(usable_take(&usable, now_us - 1));
     }
-    check("A", NULL, now_us);
+    check("A", nullptr, now_us);
     assert_true(is_offered(0));
 }
 
@@ -89,48 +89,48 @@ static void a_changed_setup_makes_all_checks_due(void **)
     count = 2;
     (void)read_again();
     check("A", "the cause", 0);
-    check("B", NULL, 0);
+    check("B", nullptr, 0);
     setup_stamp++;
     assert_true(read_again());
     assert_false(is_offered(0) || is_offered(1));
-    check("A", NULL, 0);
-    check("B", NULL, 0);
+    check("A", nullptr, 0);
+    check("B", nullptr, 0);
     assert_true(is_offered(0) && is_offered(1));
 }
 
 static void an_xid_error_is_checked_once_the_instance_has_gone(void **)
 {
-    check("A", NULL, 0);
+    check("A", nullptr, 0);
     clean_use(&clean, (const char *[]){"A"}, 1, 0);
     driver[0].xid_count++;
     (void)read_again();
     assert_null(usable_take(&usable, 0));
-    clean_use(&clean, NULL, 0, 0);
+    clean_use(&clean, nullptr, 0, 0);
     (void)read_again();
     assert_false(is_offered(0));
-    check("A", NULL, 0);
+    check("A", nullptr, 0);
     assert_true(is_offered(0));
 }
 
 static void an_instances_failure_makes_a_check_due(void **)
 {
-    check("A", NULL, 0);
+    check("A", nullptr, 0);
     usable_doubt(&usable, "A");
     (void)read_again();
     assert_false(is_offered(0));
-    check("A", NULL, 0);
+    check("A", nullptr, 0);
     assert_true(is_offered(0));
 }
 
 static void a_device_that_recovers_is_checked_again(void **)
 {
-    check("A", NULL, 0);
+    check("A", nullptr, 0);
     driver[0].health = GPU_HEALTH_DEGRADED;
     (void)read_again();
     driver[0].health = GPU_HEALTH_OK;
     (void)read_again();
     assert_false(is_offered(0));
-    check("A", NULL, 0);
+    check("A", nullptr, 0);
     assert_true(is_offered(0));
 }
 
@@ -139,7 +139,7 @@ static void a_check_that_an_error_overtakes_does_not_count(void **)
     assert_non_null(usable_take(&usable, 0));
     driver[0].xid_count++;
     (void)read_again();
-    finish("A", NULL, 0);
+    finish("A", nullptr, 0);
     assert_false(is_offered(0));
 }
 
@@ -158,7 +158,7 @@ static void a_mig_instance_is_checked_after_an_error_of_its_gpu(void **)
     driver[0].mig = true;
     driver[1].parent = "A";
     (void)read_again();
-    check("B", NULL, 0);
+    check("B", nullptr, 0);
     assert_null(usable_take(&usable, 0));
     driver[0].xid_count++;
     assert_true(read_again());
@@ -167,7 +167,7 @@ static void a_mig_instance_is_checked_after_an_error_of_its_gpu(void **)
 
 static void a_device_that_returns_is_checked_again(void **)
 {
-    check("A", NULL, 0);
+    check("A", nullptr, 0);
     count = 0;
     (void)read_again();
     count = 1;
@@ -183,7 +183,7 @@ static void a_table_full_of_hanging_checks_offers_nothing(void **)
         (void)snprintf(uuid, sizeof uuid, "%d", i);
         (void)read_again();
         assert_false(is_offered(0));
-        assert_int_equal(usable_take(&usable, 0) != NULL, i < 2 * GPUS_MAX);
+        assert_int_equal(usable_take(&usable, 0) != nullptr, i < 2 * GPUS_MAX);
     }
     driver[0].uuid = "A";
 }
@@ -203,5 +203,5 @@ int main(void)
         cmocka_unit_test_setup(a_device_that_returns_is_checked_again, setup),
         cmocka_unit_test_setup(a_table_full_of_hanging_checks_offers_nothing, setup),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -136,7 +136,7 @@ static void response_expect(const char *text, struct function_header_rules rules
     struct errmsg msg;
     size_t count = 0;
     http_response_init(&p, false);
-    assert_true(status_is_ok(http_response_feed(&p, bytes_of(text, strlen(text)), NULL, &msg)));
+    assert_true(status_is_ok(http_response_feed(&p, bytes_of(text, strlen(text)), nullptr, &msg)));
     assert_true(status_is_ok(function_response_headers(&p, &rules, &scratch, headers, &count)));
     for (size_t i = 0; i < count; i++) {
         assert_true(
@@ -246,5 +246,5 @@ int main(void)
         cmocka_unit_test(a_function_on_a_port_sets_only_its_own_hidden_cookies),
         cmocka_unit_test(a_long_connection_header_is_not_searched),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

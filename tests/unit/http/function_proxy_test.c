@@ -36,8 +36,8 @@ bool upstream_permits(const struct upstream *, const char *, const char *)
 
 void upstream_request_cancel(struct upstream_request *r)
 {
-    assert_true(r == call || r->answered == NULL);
-    call = r == call ? NULL : call;
+    assert_true(r == call || r->answered == nullptr);
+    call = r == call ? nullptr : call;
 }
 
 struct window_request upstream_request_window(const struct upstream_request *r)
@@ -94,7 +94,7 @@ static int teardown(void **)
 {
     http_session_close(&session);
     function_proxy_close(&front);
-    http_server_stop(front.http, NULL);
+    http_server_stop(front.http, nullptr);
     (void)uv_run(&loop, UV_RUN_DEFAULT);
     return uv_loop_close(&loop);
 }
@@ -189,7 +189,7 @@ static struct status post_as(struct http_session *s, const char *roles, const ch
     assert_true(status_is_ok(http_session_open(s, &shared, &http_h1, "test", false)));
     http_session_feed(s, bytes_of(text, strlen(text)));
     return body_charge(&s->exchanges->request, &(struct records){.rows = &row, .rows_count = 1},
-                       named, NULL);
+                       named, nullptr);
 }
 
 static void on_request_that_waits(void *, struct http_request *)
@@ -226,5 +226,5 @@ int main(void)
         TEST(a_body_counts_for_its_namespace_and_an_anonymous_one_apart),
         TEST(a_body_counts_for_its_tokens_namespace_whatever_the_url_names),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

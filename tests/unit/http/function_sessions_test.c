@@ -85,7 +85,7 @@ static void only_websockets_and_event_streams_last(void **)
     assert_true(http_head_lasts(TEXT("HTTP/1.0 200 \r\ncontent-TYPE:text/event-stream; a\r\n")));
     assert_false(http_head_lasts(TEXT("HTTP/1.1 200 \r\nContent-Type: text/html\r\n\r\n")));
     assert_false(http_head_lasts(TEXT("HTTP/1.1 200 \r\n\r\nContent-Type: text/event-stream\n")));
-    assert_false(http_head_lasts(bytes_of(NULL, 0)));
+    assert_false(http_head_lasts(bytes_of(nullptr, 0)));
 }
 
 int main(void)
@@ -97,5 +97,5 @@ int main(void)
         cmocka_unit_test(the_close_frame_comes_only_between_frames),
         cmocka_unit_test(only_websockets_and_event_streams_last),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -107,5 +107,5 @@ int main(void)
         cmocka_unit_test(a_function_cannot_write_the_last_frame),
         cmocka_unit_test(a_gap_is_an_error_also_before_the_reply),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

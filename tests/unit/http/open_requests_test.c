@@ -129,5 +129,5 @@ int main(void)
         cmocka_unit_test_setup(lookups_of_unknown_hosts_leave_capacity_for_other_clients, setup),
         cmocka_unit_test_setup(a_busy_tunnel_leaves_capacity_for_other_tunnels, setup),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

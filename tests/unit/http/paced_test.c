@@ -89,7 +89,7 @@ static void send_all_but(size_t unsent)
 static bool wrote(const char *text)
 {
     http_session_pump(&session);
-    return memmem(session.out.data, session.out.size, text, strlen(text)) != NULL;
+    return memmem(session.out.data, session.out.size, text, strlen(text)) != nullptr;
 }
 
 static bool wrote_frame(uint8_t type, uint8_t flags)
@@ -224,5 +224,5 @@ int main(void)
         TEST(a_tunnel_passes_bytes_both_ways_and_can_pause),
         TEST(a_stop_ends_a_tunnel),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

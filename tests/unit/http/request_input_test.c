@@ -24,8 +24,8 @@ static struct bytes text_of(const char *text)
 /* NULL: it is refused. */
 static const struct json_in *parse(const char *text)
 {
-    const struct json_in *v = NULL;
-    return status_is_ok(json_in_parse(text_of(text), &arena, &v, &msg)) ? v : NULL;
+    const struct json_in *v = nullptr;
+    return status_is_ok(json_in_parse(text_of(text), &arena, &v, &msg)) ? v : nullptr;
 }
 
 static void a_target_may_be_absolute_and_percent_encoded(void **)
@@ -47,9 +47,9 @@ static void a_target_may_be_absolute_and_percent_encoded(void **)
         char text[64], found[64] = "refused";
         struct http_target t;
         (void)snprintf(text, sizeof text, "%s", rows[i][0]);
-        if (http_target_split(text, &t) == NULL) {
-            (void)snprintf(found, sizeof found, "%s|%s|%s", t.host != NULL ? t.host : "-", t.path,
-                           t.query);
+        if (http_target_split(text, &t) == nullptr) {
+            (void)snprintf(found, sizeof found, "%s|%s|%s", t.host != nullptr ? t.host : "-",
+                           t.path, t.query);
         }
         assert_string_equal(found, rows[i][1]);
     }
@@ -101,7 +101,7 @@ static void a_query_reads_numbers_as_json_does(void **)
 static void a_null_member_is_absent_but_a_null_item_is_not(void **)
 {
     const struct json_in *v = parse("{\"a\": null, \"b\": [null], \"c\": null}");
-    assert_true(v->count == 1 && json_in_is(v->first, "b") && v->first->next == NULL);
+    assert_true(v->count == 1 && json_in_is(v->first, "b") && v->first->next == nullptr);
     assert_int_equal(v->first->count, 1);
     assert_null(parse("{\"a\": null \"b\": 1}"));
 }
@@ -138,11 +138,11 @@ static void every_byte_counts_at_every_place_of_a_long_string(void **)
             struct bytes data;
             text[at] = (char)c;
             const struct json_in *v = parse(text);
-            assert_int_equal(v != NULL, c >= ' ' && c < 0x80 && c != '"' && c != '\\');
-            assert_true(v == NULL || bytes_equal(v->text, bytes_of(text + 1, 24)));
+            assert_int_equal(v != nullptr, c >= ' ' && c < 0x80 && c != '"' && c != '\\');
+            assert_true(v == nullptr || bytes_equal(v->text, bytes_of(text + 1, 24)));
             const struct json_in digits = {.text = bytes_of(text + 1, 24)};
             assert_int_equal(status_is_ok(json_in_base64(&digits, &arena, &data, &msg)),
-                             isalnum((int)c) != 0 || strchr("+/-_\r\n", (int)c) != NULL);
+                             isalnum((int)c) != 0 || strchr("+/-_\r\n", (int)c) != nullptr);
         }
     }
 }
@@ -184,7 +184,7 @@ int main(void)
         cmocka_unit_test(every_byte_counts_at_every_place_of_a_long_string),
         cmocka_unit_test(a_condition_is_a_list_of_tags),
     };
-    int failed = cmocka_run_group_tests(tests, NULL, NULL);
+    int failed = cmocka_run_group_tests(tests, nullptr, nullptr);
     arena_close(&arena);
     return failed;
 }

@@ -27,7 +27,7 @@ void upstream_request_cancel(struct upstream_request *)
 
 static void a_namespace_at_its_limit_leaves_counts_to_the_others(void **)
 {
-    struct request_records r = {.counts = NULL};
+    struct request_records r = {.counts = nullptr};
     for (unsigned report = 0; report < 2; report++) {
         for (unsigned i = 0; i < 2 * REQUEST_COUNTS_MAX; i++) {
             const struct function_report kind = {.function = i % 2 == 0 ? "busy/a" : "busy/b",
@@ -36,7 +36,7 @@ static void a_namespace_at_its_limit_leaves_counts_to_the_others(void **)
             request_records_add(&r, &kind);
         }
         request_records_add(&r, &(struct function_report){.function = "quiet/f", .status = 200});
-        request_records_send(&r, NULL);
+        request_records_send(&r, nullptr);
         assert_int_equal(of_busy, REQUEST_COUNTS_MAX);
         assert_int_equal(of_quiet, 1);
     }
@@ -48,5 +48,5 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_namespace_at_its_limit_leaves_counts_to_the_others),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

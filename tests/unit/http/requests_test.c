@@ -20,7 +20,7 @@ static struct message m;
 
 static const struct json_in *parse(const char *text)
 {
-    const struct json_in *v = NULL;
+    const struct json_in *v = nullptr;
     assert_true(status_is_ok(json_in_parse(bytes_of(text, strlen(text)), &arena, &v, &msg)));
     return v;
 }
@@ -28,14 +28,14 @@ static const struct json_in *parse(const char *text)
 static void refused(struct status s, enum status_code code, const char *says)
 {
     assert_int_equal(s.code, code);
-    if (strstr(msg.text, says) == NULL) {
+    if (strstr(msg.text, says) == nullptr) {
         fail_msg("%s", msg.text);
     }
 }
 
 static bool is_offered(enum request_kind kind, const char *name)
 {
-    const struct request_row *row = NULL;
+    const struct request_row *row = nullptr;
     assert_true(status_is_ok(request_find(kind, name, &row, &msg)));
     return status_is_ok(request_check_token(row, &msg));
 }
@@ -54,7 +54,7 @@ static void each_row_has_a_route_or_a_reason(void **state)
     for (size_t i = 0; i < countof(actions); i++) {
         if (!is_offered(REQUEST_ACTION, actions[i])) {
             assert_non_null(strstr(msg.text, "requires a user with a certificate"));
-        } else if (request_arguments(actions[i]) == NULL) {
+        } else if (request_arguments(actions[i]) == nullptr) {
             fail_msg("list the arguments of %s in scheduler/web/api/request_table.c", actions[i]);
         }
     }
@@ -66,11 +66,12 @@ static void each_row_has_a_route_or_a_reason(void **state)
     }
     assert_string_equal(without,
                         "call_cancel credit items renew payload_put backup_get backup_data ");
-    for (const struct request_row *row = request_rows(REQUEST_MESSAGE); row->name != NULL; row++) {
+    for (const struct request_row *row = request_rows(REQUEST_MESSAGE); row->name != nullptr;
+         row++) {
         assert_string_equal(row->name, message_type_name(row->type)); /* The CLI's path. */
     }
     assert_false(is_offered(REQUEST_ACTION, "api_token.rotate"));
-    const struct request_row *row = NULL;
+    const struct request_row *row = nullptr;
     refused(request_find(REQUEST_ACTION, "node.drian", &row, &msg), STATUS_NOT_FOUND,
             "did you mean node.drain?");
 }
@@ -184,11 +185,11 @@ static void a_frame_is_taken_only_whole(void **)
     for (size_t size = 0; size < b.size; size++) {
         assert_int_equal(frame_take(&(struct bytes){b.data, size}, &payload), FRAME_INCOMPLETE);
     }
-    assert_true(status_is_ok(frame_put(&b, NULL)));
+    assert_true(status_is_ok(frame_put(&b, nullptr)));
     assert_true(status_is_ok(buffer_put_u32(&b, FRAME_BYTES_MAX + 1)));
     struct bytes rest = bytes_of(b.data, b.size);
     assert_int_equal(frame_take(&rest, &payload), FRAME_WHOLE);
-    assert_true(status_is_ok(message_decode(payload, &arena, &m, NULL)) && m.request == 7);
+    assert_true(status_is_ok(message_decode(payload, &arena, &m, nullptr)) && m.request == 7);
     assert_true(frame_take(&rest, &payload) == FRAME_WHOLE && payload.size == 0);
     assert_int_equal(frame_take(&rest, &payload), FRAME_TOO_LARGE);
     buffer_close(&b);
@@ -217,7 +218,7 @@ static void an_upload_waits_only_for_its_own_namespace(void **)
     for (size_t i = 0; i < 6; i++) {
         upload_turn_end(&t[i]);
     }
-    assert_true(began[4] && all.lanes[0].bytes == 0 && all.lanes[0].waiting == NULL);
+    assert_true(began[4] && all.lanes[0].bytes == 0 && all.lanes[0].waiting == nullptr);
 }
 
 int main(void)
@@ -232,7 +233,7 @@ int main(void)
         cmocka_unit_test(a_frame_is_taken_only_whole),
         cmocka_unit_test(an_upload_waits_only_for_its_own_namespace),
     };
-    int failed = cmocka_run_group_tests(tests, NULL, NULL);
+    int failed = cmocka_run_group_tests(tests, nullptr, nullptr);
     arena_close(&arena);
     return failed;
 }

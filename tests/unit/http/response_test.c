@@ -41,7 +41,7 @@ static void expect(const char *text, bool head_request, const char *wanted)
     for (size_t i = 0; i < 2; i++) {
         struct buffer out = {};
         describe(bytes_of(text, strlen(text)), head_request, cuts[i], &out);
-        if (strstr((const char *)out.data, wanted) == NULL) {
+        if (strstr((const char *)out.data, wanted) == nullptr) {
             fail_msg("%.200s\ngives %.200s\nnot %s", text, out.data, wanted);
         }
         buffer_close(&out);
@@ -116,5 +116,5 @@ int main(void)
         cmocka_unit_test(an_incomplete_or_ambiguous_response_is_refused),
         cmocka_unit_test(a_head_may_reach_its_limits),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -18,7 +18,7 @@
 static const char *found(const struct route_table *t, const char *host, const char *path)
 {
     const struct function_route *route = route_table_find(t, host, path);
-    return route != NULL ? route->function : "";
+    return route != nullptr ? route->function : "";
 }
 
 static void the_longest_prefix_of_whole_segments_wins(void **)
@@ -39,7 +39,7 @@ static void the_longest_prefix_of_whole_segments_wins(void **)
                                           {"api--shop", "/api/users", "shop/api"},
                                           {"api--shop", "/", ""},
                                           {"b.test", "/", ""}};
-    struct route_table t = {.hosts = NULL};
+    struct route_table t = {.hosts = nullptr};
     for (size_t i = 0; i < countof(routes); i++) {
         struct web_route r = routes[i];
         r.hosts = &host;
@@ -85,7 +85,7 @@ static void no_two_functions_share_a_default_host(void **)
     char labels[countof(names)][WEB_LABEL_BYTES_MAX + 1];
     for (size_t i = 0; i < countof(names); i++) {
         assert_int_equal(web_label_of(names[i], labels[i]).code, STATUS_OK);
-        assert_int_equal(web_base_check(labels[i], NULL).code, STATUS_OK);
+        assert_int_equal(web_base_check(labels[i], nullptr).code, STATUS_OK);
         assert_null(strchr(labels[i], '.'));
         for (size_t k = 0; k < i; k++) {
             assert_string_not_equal(labels[i], labels[k]);
@@ -145,7 +145,7 @@ static void a_basic_login_is_whole_groups_of_the_standard_alphabet(void **)
 
 static void a_browser_key_must_match_whole(void **)
 {
-    const char *rest = NULL;
+    const char *rest = nullptr;
     struct http_header h = {"cookie", "a=b; skep_key=" KEY "; c=d"};
     struct http_request r = {.query = "skep_key=" KEY "&a=b", .headers = &h, .headers_count = 1};
     assert_true(login_key_in_query(&r, KEY, &rest) && login_key_in_cookie(&r, KEY));
@@ -190,5 +190,5 @@ int main(void)
         cmocka_unit_test(a_browser_key_must_match_whole),
         cmocka_unit_test(another_origin_may_only_link),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

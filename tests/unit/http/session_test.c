@@ -24,7 +24,7 @@ static void on_wake(struct http_session *)
 
 static int session_setup(void **)
 {
-    request = NULL;
+    request = nullptr;
     http_shared_init(&shared, &(struct http_config){.on_request = on_request}, on_wake);
     return status_is_ok(http_session_open(&session, &shared, &http_h1, "test", false)) ? 0 : -1;
 }
@@ -50,7 +50,7 @@ static void pass_ms(int64_t ms)
 
 static bool holds(const struct buffer *b, const char *text)
 {
-    return b->size > 0 && memmem(b->data, b->size, text, strlen(text)) != NULL;
+    return b->size > 0 && memmem(b->data, b->size, text, strlen(text)) != nullptr;
 }
 
 static void a_body_may_take_any_time_at_the_rate_and_not_a_byte_less(void **)
@@ -108,7 +108,7 @@ static int uploads_setup(void **)
                      on_wake);
     assert_true(status_is_ok(http_session_open(&session, &shared, &http_h2, "test", true)));
     feed("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
-    frame_feed(4, 0, NULL, 0);
+    frame_feed(4, 0, nullptr, 0);
     frame_feed(FRAME_HEADERS, 1, post, sizeof post);
     frame_feed(FRAME_HEADERS, 3, post, sizeof post);
     assert_int_equal(shared.stats.requests, 2);
@@ -185,7 +185,7 @@ static void an_old_upload_gives_its_memory_to_a_new_one(void **)
         http_session_feed(&other, bytes_of(post, sizeof post - 1));
         assert_int_equal(holds(&other.out, "HTTP/1.1 503 "), !late);
         assert_int_equal(holds(&session.out, "HTTP/1.1 503 "), late);
-        assert_int_equal(request != NULL, late);
+        assert_int_equal(request != nullptr, late);
         http_session_close(&other);
     }
 }
@@ -282,10 +282,10 @@ static void an_event_is_appended_whole_or_not_at_all(void **)
 {
     static const uint8_t data[200];
     struct buffer b = {};
-    assert_true(status_is_ok(http_event_format(&b, "7\nforged", "name\r", bytes_of(NULL, 0))));
+    assert_true(status_is_ok(http_event_format(&b, "7\nforged", "name\r", bytes_of(nullptr, 0))));
     const char expected[] = "id: 7\nevent: name\ndata: \n\n";
     mem_fault(0, 1);
-    assert_int_equal(http_event_format(&b, "8", NULL, bytes_of(data, sizeof data)).code,
+    assert_int_equal(http_event_format(&b, "8", nullptr, bytes_of(data, sizeof data)).code,
                      STATUS_NOMEM);
     assert_int_equal(mem_fault_clear(), 1);
     assert_true(bytes_equal(bytes_of(b.data, b.size), bytes_of(expected, sizeof expected - 1)));
@@ -309,5 +309,5 @@ int main(void)
         WITH_SESSION(the_cap_of_a_stream_counts_earlier_turns_only),
         cmocka_unit_test(an_event_is_appended_whole_or_not_at_all),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -62,7 +62,7 @@ struct status upstream_request_start(struct upstream *, struct upstream_request 
 
 void upstream_request_cancel(struct upstream_request *)
 {
-    t.call = NULL;
+    t.call = nullptr;
 }
 
 struct window_request upstream_request_window(const struct upstream_request *r)
@@ -138,7 +138,7 @@ static int teardown(void **)
     http_session_close(&session);
     assert_int_equal(shared.stats.bodies_bytes, 0);
     function_proxy_close(&front);
-    http_server_stop(front.http, NULL);
+    http_server_stop(front.http, nullptr);
     (void)uv_run(&loop, UV_RUN_DEFAULT);
     return uv_loop_close(&loop);
 }
@@ -207,7 +207,7 @@ static bool wrote(const char *text)
 {
     http_session_pump(&session);
     return session.out.size > 0 &&
-           memmem(session.out.data, session.out.size, text, strlen(text)) != NULL;
+           memmem(session.out.data, session.out.size, text, strlen(text)) != nullptr;
 }
 
 static void pass(int64_t ms)
@@ -268,7 +268,7 @@ static void an_upload_has_at_most_1_gib(void **state)
     (void)teardown(state);
     (void)setup(state);
     put((size_t)UPLOAD_BYTES_MAX + 1, "");
-    assert_true(wrote("HTTP/1.1 413") && t.call == NULL);
+    assert_true(wrote("HTTP/1.1 413") && t.call == nullptr);
 }
 
 static void chunks_beyond_the_limit_cancel_the_call(void **)
@@ -280,7 +280,7 @@ static void chunks_beyond_the_limit_cancel_the_call(void **)
         credit();
     }
     body_feed(1);
-    assert_true(wrote("HTTP/1.1 413") && t.call == NULL && !t.ended);
+    assert_true(wrote("HTTP/1.1 413") && t.call == nullptr && !t.ended);
 }
 
 static void the_client_continues_when_the_function_asks(void **)
@@ -314,7 +314,7 @@ static void a_client_that_trickles_cancels_the_call(void **)
     pass(IDLE_MS / 2);
     assert_non_null(t.call);
     pass(1);
-    assert_true(wrote("HTTP/1.1 408") && t.call == NULL && !t.ended);
+    assert_true(wrote("HTTP/1.1 408") && t.call == nullptr && !t.ended);
 }
 
 static void a_client_that_leaves_cancels_the_call(void **)
@@ -323,7 +323,7 @@ static void a_client_that_leaves_cancels_the_call(void **)
     credit();
     body_feed(1);
     http_session_close(&session);
-    assert_true(t.call == NULL && !t.ended);
+    assert_true(t.call == nullptr && !t.ended);
 }
 
 static void the_body_goes_on_beside_a_response(void **)
@@ -342,7 +342,7 @@ static void a_function_that_reads_on_after_its_response_is_canceled(void **)
     assert_true(wrote("HTTP/1.1 403") && wrote("connection: close"));
     assert_int_equal(shared.stats.bodies_bytes, 0);
     credit();
-    assert_true(t.call == NULL && t.input.offset == 0);
+    assert_true(t.call == nullptr && t.input.offset == 0);
 }
 
 static void a_response_that_ends_amid_the_body_cancels_the_call(void **)
@@ -350,7 +350,7 @@ static void a_response_that_ends_amid_the_body_cancels_the_call(void **)
     put(LARGE, "");
     credit();
     respond("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n");
-    assert_true(t.call == NULL && !t.ended);
+    assert_true(t.call == nullptr && !t.ended);
 }
 
 static void a_runner_without_uploads_gives_413(void **)
@@ -365,14 +365,14 @@ static void a_handshake_is_no_upload(void **)
 {
     feed("GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: websocket\r\n"
          "Content-Length: 5000000\r\n\r\n");
-    assert_true(wrote("HTTP/1.1 413") && t.call == NULL);
+    assert_true(wrote("HTTP/1.1 413") && t.call == nullptr);
 }
 
 static void an_upload_needs_a_share_of_the_memory(void **)
 {
     shared.config.limits.bodies_bytes_max = HTTP_UPLOAD_AHEAD_BYTES - 1;
     put(LARGE, "");
-    assert_true(wrote("HTTP/1.1 503") && t.call == NULL);
+    assert_true(wrote("HTTP/1.1 503") && t.call == nullptr);
 }
 
 /* Sends DATA on stream 1 within *window, and adds the server's updates to it. */
@@ -448,5 +448,5 @@ int main(void)
         TEST(an_upload_needs_a_share_of_the_memory),
         TEST(http2_holds_back_the_stream_and_not_the_connection),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -34,7 +34,7 @@ struct status link_hub_open(struct link_hub **out, struct uv_loop_s *, const str
                             struct errmsg *)
 {
     assert_int_equal(limits->send_queue_bytes, 0);
-    *out = NULL;
+    *out = nullptr;
     leader = (struct link){.events = *events};
     return status_ok();
 }
@@ -83,7 +83,7 @@ struct status link_send(struct link *l, const struct bytes *parts, size_t count)
     l->queued += parts->size;
     struct arena arena = {};
     struct message m;
-    assert_true(status_is_ok(message_decode(*parts, &arena, &m, NULL)));
+    assert_true(status_is_ok(message_decode(*parts, &arena, &m, nullptr)));
     if (m.type == MESSAGE_ITEMS) {
         assert_int_equal(m.items.offset, l->items[m.items.invocation.low]++);
     }
@@ -170,7 +170,7 @@ static struct upstream *connected(uv_loop_t *loop)
     const struct message hello = {
         .type = MESSAGE_HELLO,
         .hello = {.version_min = version_own.min, .version_max = version_own.max}};
-    assert_true(status_is_ok(upstream_open(&u, loop, NULL, (char *[]){address}, 1, &msg)));
+    assert_true(status_is_ok(upstream_open(&u, loop, nullptr, (char *[]){address}, 1, &msg)));
     assert_true(status_is_ok(message_encode(&hello, &encoded)));
     leader.events.on_open(leader.events.data, &leader);
     leader.events.on_message(leader.events.data, &leader, bytes_of(encoded.data, encoded.size));
@@ -192,7 +192,7 @@ static void a_backlog_of_requests_breaks_no_stream(void **)
     uv_loop_t loop;
     assert_int_equal(uv_loop_init(&loop), 0);
     struct upstream *u = connected(&loop);
-    call(u, &stream, bytes_of(NULL, 0));
+    call(u, &stream, bytes_of(nullptr, 0));
 
     leader.queued = LINK_SEND_QUEUE_BYTES_MAX - 4 * sizeof data;
     for (size_t i = 0; i < UPLOADS; i++) {
@@ -201,7 +201,7 @@ static void a_backlog_of_requests_breaks_no_stream(void **)
     struct stream_item item = {.data = bytes_of(data, sizeof data)};
     upstream_request_tell(&stream, &(struct message){.type = MESSAGE_ITEMS,
                                                      .items = {.items = &item, .items_count = 1}});
-    const bool goes_on = stream.to != NULL;
+    const bool goes_on = stream.to != nullptr;
 
     upstream_request_cancel(&stream);
     for (size_t i = 0; i < UPLOADS; i++) {
@@ -246,7 +246,7 @@ static void input_waits_for_a_slow_link_and_namespaces_take_turns(void **)
 
     /* A request passes the flood. The items get their turns, however busy the link stays. */
     const unsigned before = leader.items[0];
-    call(u, &upload, bytes_of(NULL, 0));
+    call(u, &upload, bytes_of(nullptr, 0));
     assert_non_null(upload.to);
     leader.on_sent(leader.sent_data);
     assert_true(leader.items[0] > before);
@@ -275,5 +275,5 @@ int main(void)
         cmocka_unit_test(a_backlog_of_requests_breaks_no_stream),
         cmocka_unit_test(input_waits_for_a_slow_link_and_namespaces_take_turns),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

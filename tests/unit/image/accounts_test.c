@@ -41,7 +41,7 @@ static void each_form_of_user_is_resolved(void **)
     for (size_t i = 0; i < countof(cases); i++) {
         struct account a;
         assert_true(
-            status_is_ok(accounts_resolve(cases[i].user, text(passwd), text(group), &a, NULL)));
+            status_is_ok(accounts_resolve(cases[i].user, text(passwd), text(group), &a, nullptr)));
         assert_int_equal(a.uid, cases[i].uid);
         assert_int_equal(a.gid, cases[i].gid);
         assert_string_equal(a.home, cases[i].home);
@@ -69,7 +69,7 @@ static void groups_are_limited(void **)
     for (int count = 1; count <= IMAGE_RUN_LIST_MAX + 1; count++) {
         assert_true(status_is_ok(buffer_printf(&groups, "g:x:%d:app\n", count)));
         assert_int_equal(
-            accounts_resolve("app", text(passwd), bytes_of(groups.data, groups.size), &a, NULL)
+            accounts_resolve("app", text(passwd), bytes_of(groups.data, groups.size), &a, nullptr)
                 .code,
             count <= IMAGE_RUN_LIST_MAX ? STATUS_OK : STATUS_LIMIT);
     }
@@ -83,5 +83,5 @@ int main(void)
         cmocka_unit_test(an_unknown_name_is_reported_with_its_file),
         cmocka_unit_test(groups_are_limited),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -69,5 +69,5 @@ int main(void)
         cmocka_unit_test(a_packed_file_leaves_a_placeholder),
         cmocka_unit_test(an_image_that_lacks_a_deleted_file_is_refused),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

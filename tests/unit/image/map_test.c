@@ -36,7 +36,7 @@ static struct image_built cut(const uint8_t *data, size_t size)
 {
     struct image_built b = {.fd = memfd_create("image", MFD_CLOEXEC), .bytes = size};
     assert_int_equal(write(b.fd, data, size), size);
-    assert_int_equal(image_cutting_run(&b, NULL).code, STATUS_OK);
+    assert_int_equal(image_cutting_run(&b, nullptr).code, STATUS_OK);
     return b;
 }
 
@@ -148,14 +148,14 @@ static void an_image_has_at_most_a_million_chunks(void **)
     static const uint8_t digests[IMAGE_CONTENT_LISTS_MAX * DIGEST_BYTES];
     struct image_lists l = {IMAGE_BYTES_MAX, IMAGE_CONTENT_CHUNKS_MAX,
                             bytes_of(digests, sizeof digests)};
-    assert_int_equal(image_lists_check(&l, NULL).code, STATUS_OK);
+    assert_int_equal(image_lists_check(&l, nullptr).code, STATUS_OK);
     l.content_chunks++;
-    assert_int_equal(image_lists_check(&l, NULL).code, STATUS_LIMIT);
+    assert_int_equal(image_lists_check(&l, nullptr).code, STATUS_LIMIT);
     l.content_chunks--;
     l.bytes++;
-    assert_int_equal(image_lists_check(&l, NULL).code, STATUS_LIMIT);
+    assert_int_equal(image_lists_check(&l, nullptr).code, STATUS_LIMIT);
     l = (struct image_lists){MAX + 1, 1, bytes_of(digests, DIGEST_BYTES)};
-    assert_int_equal(image_lists_check(&l, NULL).code, STATUS_INVALID);
+    assert_int_equal(image_lists_check(&l, nullptr).code, STATUS_INVALID);
 }
 
 static void a_saved_image_is_hashed_only_if_its_lists_are_damaged(void **)
@@ -167,15 +167,15 @@ static void a_saved_image_is_hashed_only_if_its_lists_are_damaged(void **)
     AUTO_CLOSE int dir = open(folder, O_RDONLY | O_CLOEXEC);
     data[0]++;
     assert_true(file_write_path(dir, IMAGE_SAVED_FILE, O_CREAT, 0600, bytes_of(data, NOISE_BYTES)));
-    assert_int_equal(image_saved_write(folder, &b, NULL).code, STATUS_OK);
-    assert_int_equal(image_saved_open(folder, &read, NULL).code, STATUS_OK);
+    assert_int_equal(image_saved_write(folder, &b, nullptr).code, STATUS_OK);
+    assert_int_equal(image_saved_open(folder, &read, nullptr).code, STATUS_OK);
     assert_memory_equal(read.content.chunks, b.content.chunks,
                         b.content.count * sizeof *b.content.chunks);
     image_built_close(&read);
 
     assert_true(file_write_path(dir, "content-lists", 0, 0, bytes_of("damage", 6)));
     read.digest = b.digest;
-    assert_int_equal(image_saved_open(folder, &read, NULL).code, STATUS_CORRUPT);
+    assert_int_equal(image_saved_open(folder, &read, nullptr).code, STATUS_CORRUPT);
     image_built_close(&read);
     image_built_close(&b);
     mem_free(data);
@@ -191,5 +191,5 @@ int main(void)
         cmocka_unit_test(sizes_in_a_list_must_be_in_range_and_add_up),
         cmocka_unit_test(an_image_has_at_most_a_million_chunks),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -71,7 +71,7 @@ static enum status_code build(struct fixture *f, const char *entry, struct image
                                         .originals = &f->originals};
     const struct status s = image_loose_build(&recipe, out, &f->msg);
     if (status_is_ok(s)) {
-        assert_int_equal(image_saved_write(folder, out, NULL).code, STATUS_OK);
+        assert_int_equal(image_saved_write(folder, out, nullptr).code, STATUS_OK);
     }
     return s.code;
 }
@@ -96,7 +96,8 @@ static void borrowed_prepare(struct fixture *f)
     folder_put(&f->folder, "user");
     file_put(&f->folder, "user/weights", f->weights, WEIGHTS_BYTES, 0600);
     assert_int_equal(
-        package_list_open(&f->originals, folder_path(&f->folder, "user", path), NULL, NULL).code,
+        package_list_open(&f->originals, folder_path(&f->folder, "user", path), nullptr, nullptr)
+            .code,
         STATUS_OK);
     folder_put(&f->folder, "tree");
     text_put(&f->folder, "tree/weights", "");
@@ -120,7 +121,8 @@ static void fetch(struct fixture *f)
     AUTO_CLOSE int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
     for (uint32_t i = 0; i < f->layer.content.count; i++) {
         assert_int_equal(
-            image_built_chunk(&f->layer, &f->layer.content.chunks[i], &data, NULL).code, STATUS_OK);
+            image_built_chunk(&f->layer, &f->layer.content.chunks[i], &data, nullptr).code,
+            STATUS_OK);
         assert_true(file_write(fd, bytes_of(data.data, data.size)));
     }
     buffer_close(&data);
@@ -147,7 +149,7 @@ static int unpack(struct fixture *f)
     image_file_path(f->node, &f->layer.digest, "erofs", path);
     AUTO_CLOSE int image = open(path, O_RDONLY | O_CLOEXEC);
     AUTO_CLOSE int links = directory_make(f, "links");
-    const struct erofs_unpacking how = {image, directory_make(f, "root"), links, admit, NULL};
+    const struct erofs_unpacking how = {image, directory_make(f, "root"), links, admit, nullptr};
     assert_int_equal(erofs_unpack(&how, &f->msg).code, STATUS_OK);
     return how.root;
 }
@@ -282,7 +284,7 @@ static enum status_code check(struct fixture *f)
 static enum image_check_pass first_pass(struct fixture *f)
 {
     struct image_check c = {};
-    assert_int_equal(image_check_step(&c, f->node, &f->layer.digest, f->layer.bytes, NULL).code,
+    assert_int_equal(image_check_step(&c, f->node, &f->layer.digest, f->layer.bytes, nullptr).code,
                      STATUS_OK);
     const enum image_check_pass pass = c.pass;
     image_check_close(&c);
@@ -332,7 +334,7 @@ static void packed_build(struct fixture *f, bool named_by_lists)
         (struct image_built){.fd = file_in_memory("image", bytes_of(f->weights, WEIGHTS_BYTES)),
                              .bytes = WEIGHTS_BYTES,
                              .named_by_lists = named_by_lists};
-    assert_int_equal(image_cutting_run(&f->layer, NULL).code, STATUS_OK);
+    assert_int_equal(image_cutting_run(&f->layer, nullptr).code, STATUS_OK);
 }
 
 static void a_node_verifies_weights_with_or_without_their_lists(void **state)
@@ -383,5 +385,5 @@ int main(void)
         TEST(a_node_verifies_an_imported_image_as_a_whole),
         TEST(lists_that_fit_a_changed_file_do_not_hide_the_change),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

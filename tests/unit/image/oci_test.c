@@ -32,7 +32,7 @@ static struct bytes text(const char *t)
 
 static void says(const struct errmsg *msg, const char *wanted)
 {
-    if (strstr(msg->text, wanted) == NULL) {
+    if (strstr(msg->text, wanted) == nullptr) {
         fail_msg("\"%s\" does not hold \"%s\"", msg->text, wanted);
     }
 }
@@ -192,7 +192,7 @@ static void a_configuration_is_read(void **)
     const char *json = "{\"architecture\": \"amd64\", \"os\": \"linux\", \"config\": {\"Env\": "
                        "[\"A=1\"], \"WorkingDir\": \"/w\", \"Entrypoint\": [\"e\"], \"Cmd\": "
                        "[\"c\", \"d\"]}, \"rootfs\": {\"diff_ids\": [\"sha256:" HEX "\"]}}";
-    assert_int_equal(oci_config_decode(text(json), &ARCHITECTURE_X86_64, &a, &c, NULL).code,
+    assert_int_equal(oci_config_decode(text(json), &ARCHITECTURE_X86_64, &a, &c, nullptr).code,
                      STATUS_OK);
     assert_int_equal(c.env_count, 1);
     assert_string_equal(c.env[0], "A=1");
@@ -221,7 +221,7 @@ static void a_docker_manifest_names_one_image(void **)
     struct docker_manifest m;
     struct errmsg msg;
     const char *one = "[{\"Config\": \"c.json\", \"Layers\": [\"a/layer.tar\", \"b\"]}]";
-    assert_int_equal(docker_manifest_decode(text(one), &a, &m, NULL).code, STATUS_OK);
+    assert_int_equal(docker_manifest_decode(text(one), &a, &m, nullptr).code, STATUS_OK);
     assert_string_equal(m.config, "c.json");
     assert_int_equal(m.layers_count, 2);
     assert_string_equal(m.layers[1], "b");
@@ -280,11 +280,11 @@ static void ports_and_signals_are_read(void **)
         struct oci_config c;
         (void)snprintf(json, sizeof json, "{\"architecture\": \"amd64\", \"config\": {\"%s\": %s}}",
                        cases[i].key, cases[i].value);
-        assert_int_equal(oci_config_decode(text(json), &ARCHITECTURE_X86_64, &a, &c, NULL).code,
+        assert_int_equal(oci_config_decode(text(json), &ARCHITECTURE_X86_64, &a, &c, nullptr).code,
                          STATUS_OK);
         assert_int_equal(image_run_http_port(&c.run), cases[i].port);
         assert_int_equal(c.run.stop_signal, cases[i].stop);
-        assert_string_equal(c.ignored != NULL ? c.ignored : "", cases[i].ignored);
+        assert_string_equal(c.ignored != nullptr ? c.ignored : "", cases[i].ignored);
         arena_close(&a);
     }
 }
@@ -334,5 +334,5 @@ int main(void)
         cmocka_unit_test(a_docker_manifest_names_one_image),
         cmocka_unit_test(too_much_json_is_refused),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -15,7 +15,7 @@
 /* The tool prints the text so many times, in pieces that split its lines. The caller frees. */
 static char *shown(enum tool_kind kind, const char *text, size_t times, bool failed)
 {
-    char *said = NULL;
+    char *said = nullptr;
     size_t size = 0;
     FILE *real = stderr;
     struct tool_output o;
@@ -52,7 +52,7 @@ static void warnings_of_package_tools_are_shown_once(void **)
 
 static void a_slow_tool_shows_its_earlier_and_later_output(void **)
 {
-    char *said = NULL;
+    char *said = nullptr;
     size_t size = 0;
     FILE *real = stderr;
     struct tool_output o;
@@ -104,5 +104,5 @@ int main(void)
         cmocka_unit_test(verbose_shows_everything),
         cmocka_unit_test(endless_output_keeps_its_end),
     };
-    return cmocka_run_group_tests_name("tool_output", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("tool_output", tests, nullptr, nullptr);
 }

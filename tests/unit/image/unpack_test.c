@@ -106,17 +106,17 @@ static void entry(struct fixture *f, unsigned type, unsigned mode, const char *p
     archive_entry_set_pathname(e, path);
     archive_entry_set_filetype(e, type);
     archive_entry_set_perm(e, (mode_t)mode);
-    archive_entry_set_size(e, data == NULL ? 0 : (int64_t)strlen(data));
+    archive_entry_set_size(e, data == nullptr ? 0 : (int64_t)strlen(data));
     if (type == AE_IFLNK) {
         archive_entry_set_symlink(e, link);
-    } else if (link != NULL) {
+    } else if (link != nullptr) {
         archive_entry_set_hardlink(e, link);
     }
     if (type == AE_IFCHR || type == AE_IFBLK) {
         archive_entry_set_rdev(e, 0x0103);
     }
     assert_int_equal(archive_write_header(f->a, e), ARCHIVE_OK);
-    if (data != NULL) {
+    if (data != nullptr) {
         assert_int_equal(archive_write_data(f->a, data, strlen(data)), (ssize_t)strlen(data));
     }
     archive_entry_free(e);
@@ -124,7 +124,7 @@ static void entry(struct fixture *f, unsigned type, unsigned mode, const char *p
 
 static void file(struct fixture *f, const char *path, const char *data)
 {
-    entry(f, AE_IFREG, 0644, path, NULL, data);
+    entry(f, AE_IFREG, 0644, path, nullptr, data);
 }
 
 static struct status unpack(struct fixture *f)
@@ -135,7 +135,7 @@ static struct status unpack(struct fixture *f)
     assert_true(fd >= 0);
     assert_int_equal(write(fd, f->bytes, f->used), (ssize_t)f->used);
     f->msg.text[0] = '\0';
-    struct status s = image_unpack_layer(&f->unpack, fd, NULL, &f->msg);
+    struct status s = image_unpack_layer(&f->unpack, fd, nullptr, &f->msg);
     (void)close(fd);
     return s;
 }
@@ -151,7 +151,7 @@ static void unpacks(struct fixture *f)
 static void refused(struct fixture *f, enum status_code code, const char *says)
 {
     assert_int_equal(unpack(f).code, code);
-    if (strstr(f->msg.text, says) == NULL) {
+    if (strstr(f->msg.text, says) == nullptr) {
         fail_msg("\"%s\" does not hold \"%s\"", f->msg.text, says);
     }
 }
@@ -191,12 +191,12 @@ static void links_are_followed_inside_the_root(void **state)
 {
     struct fixture *f = *state;
     layer(f);
-    entry(f, AE_IFLNK, 0777, "out", "../outside", NULL);
+    entry(f, AE_IFLNK, 0777, "out", "../outside", nullptr);
     file(f, "out/new", "x");
-    entry(f, AE_IFDIR, 0755, "out/b", NULL, NULL);
-    entry(f, AE_IFLNK, 0777, "absolute", "/../../outside/./b", NULL);
+    entry(f, AE_IFDIR, 0755, "out/b", nullptr, nullptr);
+    entry(f, AE_IFLNK, 0777, "absolute", "/../../outside/./b", nullptr);
     file(f, "absolute/deep/new", "y");
-    entry(f, AE_IFREG, 0644, "h", "absolute/deep/new", NULL);
+    entry(f, AE_IFREG, 0644, "h", "absolute/deep/new", nullptr);
     unpacks(f);
     file_holds(f->root, "outside/new", "x");
     file_holds(f->root, "outside/b/deep/new", "y");
@@ -209,12 +209,12 @@ static void links_of_lower_layers_lead_too(void **state)
     layer(f);
     file(f, "usr/lib/a", "1");
     file(f, "usr/lib/b", "1");
-    entry(f, AE_IFLNK, 0777, "lib", "usr/lib", NULL);
+    entry(f, AE_IFLNK, 0777, "lib", "usr/lib", nullptr);
     unpacks(f);
     layer(f);
     file(f, "lib/b", "2");
-    file(f, "lib/.wh.a", NULL);
-    file(f, "lib/.wh.b", NULL); /* of the lower layer's */
+    file(f, "lib/.wh.a", nullptr);
+    file(f, "lib/.wh.b", nullptr); /* of the lower layer's */
     unpacks(f);
     file_holds(f->root, "usr/lib/b", "2");
     assert_false(there(f, "usr/lib/a"));
@@ -224,13 +224,13 @@ static void links_that_lead_nowhere_are_refused(void **state)
 {
     struct fixture *f = *state;
     layer(f);
-    entry(f, AE_IFLNK, 0777, "a", "b/c", NULL);
-    entry(f, AE_IFLNK, 0777, "b", "a/d", NULL);
+    entry(f, AE_IFLNK, 0777, "a", "b/c", nullptr);
+    entry(f, AE_IFLNK, 0777, "b", "a/d", nullptr);
     file(f, "a/x", "1");
     refused(f, STATUS_INVALID, "is not in a directory of the image");
     layer(f);
     file(f, "f", "1");
-    entry(f, AE_IFLNK, 0777, "l", "f", NULL);
+    entry(f, AE_IFLNK, 0777, "l", "f", nullptr);
     file(f, "l/x", "1");
     refused(f, STATUS_INVALID, "is not in a directory of the image");
 }
@@ -239,7 +239,7 @@ static void a_file_replaces_a_link_and_does_not_follow_it(void **state)
 {
     struct fixture *f = *state;
     layer(f);
-    entry(f, AE_IFLNK, 0777, "f", "../outside/secret", NULL);
+    entry(f, AE_IFLNK, 0777, "f", "../outside/secret", nullptr);
     file(f, "f", "mine");
     unpacks(f);
     file_holds(f->root, "f", "mine");
@@ -249,9 +249,9 @@ static void a_folder_that_becomes_a_link_is_followed_inside(void **state)
 {
     struct fixture *f = *state;
     layer(f);
-    entry(f, AE_IFDIR, 0755, "d", NULL, NULL);
+    entry(f, AE_IFDIR, 0755, "d", nullptr, nullptr);
     file(f, "d/x", "1");
-    entry(f, AE_IFLNK, 0777, "d", "../outside", NULL);
+    entry(f, AE_IFLNK, 0777, "d", "../outside", nullptr);
     file(f, "d/secret", "2");
     unpacks(f);
     file_holds(f->root, "outside/secret", "2");
@@ -261,8 +261,8 @@ static void a_folder_replaces_a_link(void **state)
 {
     struct fixture *f = *state;
     layer(f);
-    entry(f, AE_IFLNK, 0777, "d", "../outside", NULL);
-    entry(f, AE_IFDIR, 0700, "d", NULL, NULL);
+    entry(f, AE_IFLNK, 0777, "d", "../outside", nullptr);
+    entry(f, AE_IFDIR, 0700, "d", nullptr, nullptr);
     file(f, "d/secret", "2");
     unpacks(f);
     file_holds(f->root, "d/secret", "2");
@@ -274,12 +274,12 @@ static void hard_links_stay_inside(void **state)
     static const char *const targets[] = {"../outside/secret", "missing", "l/secret", "."};
     for (size_t i = 0; i < countof(targets); i++) {
         layer(f);
-        entry(f, AE_IFLNK, 0777, "l", "../outside", NULL);
-        entry(f, AE_IFREG, 0644, "h", targets[i], NULL);
+        entry(f, AE_IFLNK, 0777, "l", "../outside", nullptr);
+        entry(f, AE_IFREG, 0644, "h", targets[i], nullptr);
         refused(f, STATUS_INVALID, "is a hard link to");
     }
     layer(f);
-    entry(f, AE_IFREG, 0644, "h", "/etc/passwd", NULL);
+    entry(f, AE_IFREG, 0644, "h", "/etc/passwd", nullptr);
     refused(f, STATUS_INVALID, "is a hard link to a missing file");
 }
 
@@ -288,8 +288,8 @@ static void a_hard_link_to_a_link_is_the_link(void **state)
     struct fixture *f = *state;
     struct stat st;
     layer(f);
-    entry(f, AE_IFLNK, 0777, "l", "../outside/secret", NULL);
-    entry(f, AE_IFREG, 0644, "h", "l", NULL);
+    entry(f, AE_IFLNK, 0777, "l", "../outside/secret", nullptr);
+    entry(f, AE_IFREG, 0644, "h", "l", nullptr);
     file(f, "h", "mine");
     unpacks(f);
     file_holds(f->root, "h", "mine");
@@ -303,8 +303,8 @@ static void hard_links_work(void **state)
     struct stat a, b;
     layer(f);
     file(f, "a", "both");
-    entry(f, AE_IFREG, 0644, "d/b", "./a", NULL);
-    entry(f, AE_IFREG, 0644, "a", "a", NULL);
+    entry(f, AE_IFREG, 0644, "d/b", "./a", nullptr);
+    entry(f, AE_IFREG, 0644, "a", "a", nullptr);
     unpacks(f);
     assert_int_equal(fstatat(f->root, "a", &a, 0), 0);
     assert_int_equal(fstatat(f->root, "d/b", &b, 0), 0);
@@ -318,12 +318,12 @@ static void devices_pipes_and_special_bits_are_left_out(void **state)
     struct fixture *f = *state;
     struct stat st;
     layer(f);
-    entry(f, AE_IFCHR, 0666, "null", NULL, NULL);
-    entry(f, AE_IFBLK, 0666, "disk", NULL, NULL);
-    entry(f, AE_IFIFO, 0666, "pipe", NULL, NULL);
-    entry(f, AE_IFREG, 06755, "su", NULL, "x");
-    entry(f, AE_IFDIR, 03777, "tmp", NULL, NULL);
-    entry(f, AE_IFREG, 0, "closed", NULL, "x");
+    entry(f, AE_IFCHR, 0666, "null", nullptr, nullptr);
+    entry(f, AE_IFBLK, 0666, "disk", nullptr, nullptr);
+    entry(f, AE_IFIFO, 0666, "pipe", nullptr, nullptr);
+    entry(f, AE_IFREG, 06755, "su", nullptr, "x");
+    entry(f, AE_IFDIR, 03777, "tmp", nullptr, nullptr);
+    entry(f, AE_IFREG, 0, "closed", nullptr, "x");
     unpacks(f);
     assert_false(there(f, "null") || there(f, "disk") || there(f, "pipe"));
     assert_int_equal(f->unpack.skipped, 3);
@@ -344,7 +344,7 @@ static void lower(struct fixture *f)
     file(f, "d/b", "1");
     file(f, "d/e/c", "1");
     file(f, "top", "1");
-    entry(f, AE_IFLNK, 0777, "link", "../outside", NULL);
+    entry(f, AE_IFLNK, 0777, "link", "../outside", nullptr);
     unpacks(f);
 }
 
@@ -420,10 +420,10 @@ static void repeated_whiteouts_cost_linear_time(void **state)
     layer(f);
     for (unsigned i = 0; i < FILES; i++) {
         (void)snprintf(path, sizeof path, "d/f%u", i);
-        file(f, path, NULL);
+        file(f, path, nullptr);
     }
     for (unsigned i = 0; i < FILES; i++) {
-        file(f, i % 2 == 0 ? "d/.wh..wh..opq" : ".wh.d", NULL);
+        file(f, i % 2 == 0 ? "d/.wh..wh..opq" : ".wh.d", nullptr);
     }
     entries_read = 0;
     unpacks(f);
@@ -525,7 +525,7 @@ static void the_last_block_may_be_cut_behind_the_data(void **state)
     for (ssize_t size = 512 + 9; size < 512 + 12; size++) {
         int fd = memfd_create("layer", MFD_CLOEXEC);
         assert_int_equal(write(fd, f->bytes, (size_t)size), size);
-        struct status s = image_unpack_layer(&f->unpack, fd, NULL, &f->msg);
+        struct status s = image_unpack_layer(&f->unpack, fd, nullptr, &f->msg);
         assert_int_equal(s.code, size < 512 + 10 ? STATUS_CORRUPT : STATUS_OK);
         (void)close(fd);
     }
@@ -556,7 +556,7 @@ static void what_is_no_archive_is_refused(void **state)
     struct fixture *f = *state;
     int fd = memfd_create("layer", MFD_CLOEXEC);
     assert_int_equal(write(fd, "this is not an archive at all", 29), 29);
-    assert_int_equal(image_unpack_layer(&f->unpack, fd, NULL, &f->msg).code, STATUS_CORRUPT);
+    assert_int_equal(image_unpack_layer(&f->unpack, fd, nullptr, &f->msg).code, STATUS_CORRUPT);
     (void)close(fd);
     layer(f);
     file(f, "a", "0123456789");
@@ -564,7 +564,7 @@ static void what_is_no_archive_is_refused(void **state)
     archive_write_free(f->a);
     fd = memfd_create("layer", MFD_CLOEXEC);
     assert_int_equal(write(fd, f->bytes, 515), 515); /* cut within the file */
-    assert_int_equal(image_unpack_layer(&f->unpack, fd, NULL, &f->msg).code, STATUS_CORRUPT);
+    assert_int_equal(image_unpack_layer(&f->unpack, fd, nullptr, &f->msg).code, STATUS_CORRUPT);
     (void)close(fd);
 }
 
@@ -598,5 +598,5 @@ int main(void)
         TEST(another_digest_is_refused),
         TEST(what_is_no_archive_is_refused),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -43,7 +43,7 @@ static void a_build_starts_from_the_image_or_the_default_base(void **)
     for (size_t i = 0; i < countof(rows); i++) {
         assert_true(loads(rows[i][0]));
         assert_string_equal(loaded.specs->build_from, rows[i][1]);
-        assert_int_equal(status_is_ok(packages_built_check(loaded.specs, NULL)), i == 0);
+        assert_int_equal(status_is_ok(packages_built_check(loaded.specs, nullptr)), i == 0);
     }
 }
 
@@ -109,7 +109,7 @@ static void an_error_names_its_line_and_key(void **)
         {STEPS "  - a\n  - {run: b, before_packages: yes}", "f:6: build.steps[1]: has before_"},
     };
     for (size_t i = 0; i < countof(rows); i++) {
-        if (loads(rows[i][0]) || strstr(msg.text, rows[i][1]) == NULL) {
+        if (loads(rows[i][0]) || strstr(msg.text, rows[i][1]) == nullptr) {
             fail_msg("%s gives: %s", rows[i][0], msg.text);
         }
     }
@@ -139,5 +139,5 @@ int main(void)
         cmocka_unit_test(an_error_names_its_line_and_key),
         cmocka_unit_test(steps_are_limited),
     };
-    return cmocka_run_group_tests(tests, NULL, arena_free);
+    return cmocka_run_group_tests(tests, nullptr, arena_free);
 }

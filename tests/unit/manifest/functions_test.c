@@ -114,5 +114,5 @@ int main(void)
         TEST(the_number_of_functions_is_bounded),
         TEST(out_of_memory_anywhere_is_reported),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

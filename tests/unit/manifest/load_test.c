@@ -452,7 +452,7 @@ static void wrong_secrets_are_named(void **)
     for (size_t i = 0; i < countof(rows); i++) {
         struct function_spec m;
         struct errmsg msg = {""};
-        if (status_is_ok(parse(rows[i][0], &m, &msg)) || strstr(msg.text, rows[i][1]) == NULL) {
+        if (status_is_ok(parse(rows[i][0], &m, &msg)) || strstr(msg.text, rows[i][1]) == nullptr) {
             fail_msg("\"%s\" does not hold \"%s\"", msg.text, rows[i][1]);
         }
     }
@@ -489,8 +489,8 @@ static void a_gpu_changes_the_defaults_but_no_explicit_value(void **)
                 {256, 64, 64, false, false},
                 {256, 64, 64, false, false}};
     struct manifest_functions m;
-    assert_int_equal(manifest_parse_all("f", bytes_of(text, strlen(text)), &arena, &m, NULL).code,
-                     STATUS_OK);
+    assert_int_equal(
+        manifest_parse_all("f", bytes_of(text, strlen(text)), &arena, &m, nullptr).code, STATUS_OK);
     for (size_t i = 0; i < countof(rows); i++) {
         assert_int_equal(m.specs[i].memory_bytes, rows[i].memory_mib << 20);
         assert_int_equal(m.specs[i].tmp_bytes, rows[i].tmp_mib << 20);
@@ -782,7 +782,7 @@ static void a_manifest_from_a_peer_is_checked_without_yaml(void **)
 
 static void a_pair_is_put_once(void **)
 {
-    struct text_pair *pairs = NULL;
+    struct text_pair *pairs = nullptr;
     size_t count = 0;
     assert_true(status_is_ok(text_pairs_put(&pairs, &count, "b", "1")));
     assert_true(status_is_ok(text_pairs_put(&pairs, &count, "a", "2")));
@@ -806,11 +806,11 @@ static void a_name_may_have_a_namespace(void **state)
 static void a_move_takes_the_anti_affinity_along(void **)
 {
     struct function_spec m = parsed(NAMED("f", "default/g"));
-    assert_true(status_is_ok(manifest_move(&m, "shop", &arena, NULL)));
+    assert_true(status_is_ok(manifest_move(&m, "shop", &arena, nullptr)));
     assert_string_equal(m.name, "shop/f");
     assert_string_equal(m.anti_affinity[0].text, "shop/g");
     m = parsed(NAMED("f", "a123456789b123456789c123456789d123456789e123456789f123456789"));
-    assert_int_equal(manifest_move(&m, "shop", &arena, NULL).code, STATUS_LIMIT);
+    assert_int_equal(manifest_move(&m, "shop", &arena, nullptr).code, STATUS_LIMIT);
     arena_close(&arena);
 }
 
@@ -869,5 +869,5 @@ int main(void)
         cmocka_unit_test(a_pair_is_put_once),
         cmocka_unit_test(a_name_may_have_a_namespace),
     };
-    return cmocka_run_group_tests(tests, NULL, arena_free);
+    return cmocka_run_group_tests(tests, nullptr, arena_free);
 }

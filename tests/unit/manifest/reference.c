@@ -56,8 +56,8 @@ static void default_print(const struct manifest_key *k)
     char number[UNIT_STRING_BYTES];
     if ((k->flags & KEY_REQUIRED) != 0) {
         printf("required");
-    } else if (k->default_help != NULL || k->default_text != NULL) {
-        printf("%s", k->default_help != NULL ? k->default_help : k->default_text);
+    } else if (k->default_help != nullptr || k->default_text != nullptr) {
+        printf("%s", k->default_help != nullptr ? k->default_help : k->default_text);
     } else if (k->kind == MANIFEST_NUMBER) {
         unit_format(k->unit, k->default_number, number);
         printf("%s", k->default_number == 0 && k->range.min > 0 ? "no limit" : number);
@@ -77,14 +77,14 @@ static void limits_print(const struct manifest_key *k)
     if (k->bytes_max != 0) {
         printf("%zu bytes", k->bytes_max);
     }
-    for (size_t i = 0; k->words != NULL && k->words[i] != NULL; i++) {
+    for (size_t i = 0; k->words != nullptr && k->words[i] != nullptr; i++) {
         printf("%s`%s`", i == 0 ? "" : ", ", k->words[i]);
     }
 }
 
 static void rows_print(const struct manifest_key *keys, const char *list)
 {
-    for (const struct manifest_key *k = keys; k->path != NULL; k++) {
+    for (const struct manifest_key *k = keys; k->path != nullptr; k++) {
         if ((k->flags & KEY_DERIVED) != 0) {
             continue;
         }

@@ -15,9 +15,9 @@ static void steps_are(const char *manifest, const char *expected, bool hold)
     char text[RELEASE_STEPS_TEXT_BYTES];
     size_t count;
     assert_int_equal(
-        manifest_parse("skep.yaml", bytes_of(manifest, strlen(manifest)), &a, &spec, NULL).code,
+        manifest_parse("skep.yaml", bytes_of(manifest, strlen(manifest)), &a, &spec, nullptr).code,
         STATUS_OK);
-    assert_int_equal(spec_release_steps(&spec, steps, &count, NULL).code, STATUS_OK);
+    assert_int_equal(spec_release_steps(&spec, steps, &count, nullptr).code, STATUS_OK);
     release_steps_format(steps, count, text);
     assert_string_equal(text, expected);
     assert_int_equal(spec.release_hold, hold);
@@ -38,7 +38,7 @@ static void a_step_is_a_percentage(void **)
     static const char *const wrong[] = {"", "%", "10", "0.1", "-1%", "0.05%", "101%", "10%%", "x%"};
     for (size_t k = 0; k < countof(wrong); k++) {
         uint32_t weight;
-        assert_int_equal(release_weight_parse(wrong[k], &weight, NULL).code, STATUS_INVALID);
+        assert_int_equal(release_weight_parse(wrong[k], &weight, nullptr).code, STATUS_INVALID);
     }
 }
 
@@ -70,5 +70,5 @@ int main(void)
         cmocka_unit_test(a_step_is_a_percentage),
         cmocka_unit_test(the_section_is_cut_from_the_text),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

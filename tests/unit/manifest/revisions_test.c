@@ -65,7 +65,7 @@ static void pins_make(struct world *w, const char *path, struct buffer *out)
 static void pinned_manifests_keep_their_revisions_and_fields(void **state)
 {
     glob_t files;
-    assert_int_equal(glob(PINNED_DIRECTORY "/*.yaml", 0, NULL, &files), 0);
+    assert_int_equal(glob(PINNED_DIRECTORY "/*.yaml", 0, nullptr, &files), 0);
     size_t revisions = 0, fields = 0;
     for (size_t i = 0; i < files.gl_pathc; i++) {
         struct buffer actual = {};
@@ -73,10 +73,10 @@ static void pinned_manifests_keep_their_revisions_and_fields(void **state)
         pins_make(*state, files.gl_pathv[i], &actual);
         AUTO_FILE FILE *f = fopen(files.gl_pathv[i], "re");
         assert_non_null(f);
-        while (fgets(line, sizeof line, f) != NULL) {
+        while (fgets(line, sizeof line, f) != nullptr) {
             bool revision = strncmp(line, "# revision ", 11) == 0;
             bool field = strncmp(line, "# show ", 7) == 0;
-            if ((revision || field) && strstr((const char *)actual.data, line) == NULL) {
+            if ((revision || field) && strstr((const char *)actual.data, line) == nullptr) {
                 fail_msg("%s pins\n%sbut gives\n%s", files.gl_pathv[i], line, actual.data);
             }
             revisions += revision;
@@ -95,5 +95,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(pinned_manifests_keep_their_revisions_and_fields,
                                         world_setup_led, world_teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -45,7 +45,7 @@ static void defaults_apply_only_to_new_revisions(void **)
     for (size_t i = 0; i < countof(rows); i++) {
         struct arena a = {};
         struct manifest_functions m;
-        assert_true(status_is_ok(parse(rows[i].keys, &a, &m, NULL)));
+        assert_true(status_is_ok(parse(rows[i].keys, &a, &m, nullptr)));
         struct function_spec *s = m.specs;
         if (s->root[0] == '\0') {
             assert_false(spec_root_wants_writable(s) || spec_runs_image_as_built(s) ||
@@ -78,5 +78,5 @@ int main(void)
         cmocka_unit_test(defaults_apply_only_to_new_revisions),
         cmocka_unit_test(a_writable_root_needs_an_image),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -42,16 +42,16 @@ static void expect_changes(struct function_spec before, struct function_spec aft
     assert_true(status_is_ok(manifest_diff(old, new, &arena, &c)));
     assert_true(status_is_ok(manifest_revision(&before, &x)));
     assert_true(status_is_ok(manifest_revision(&after, &y)));
-    assert_int_equal(c == NULL, digest_compare(&x, &y) == 0);
-    for (; c != NULL; c = c->next) {
+    assert_int_equal(c == nullptr, digest_compare(&x, &y) == 0);
+    for (; c != nullptr; c = c->next) {
         size_t used = strlen(text);
         (void)snprintf(text + used, sizeof text - used, "%s: %s -> %s;", c->path,
-                       c->before == NULL ? "-"
-                       : c->hidden       ? "?"
-                                         : c->before,
-                       c->after == NULL ? "-"
-                       : c->hidden      ? "?"
-                                        : c->after);
+                       c->before == nullptr ? "-"
+                       : c->hidden          ? "?"
+                                            : c->before,
+                       c->after == nullptr ? "-"
+                       : c->hidden         ? "?"
+                                           : c->after);
     }
     assert_string_equal(text, expected);
 }
@@ -98,7 +98,7 @@ static void sensitive_values_are_in_no_setting(void **)
         spec_of("env: {A: hush}\nschedules: [{name: a, cron: '@daily', payload: hush}]");
     unsigned hidden = 0;
     assert_true(status_is_ok(manifest_settings(&spec, &arena, &s)));
-    for (; s != NULL; s = s->next) {
+    for (; s != nullptr; s = s->next) {
         assert_null(strstr(s->value, "hush"));
         hidden += s->hidden;
     }
@@ -120,7 +120,7 @@ static unsigned confirmed(const char *stored, const char *guess, const char *sec
     manifest_settings_conceal(s, (const char *)digests.data);
     buffer_close(&digests);
     unsigned count = 0;
-    for (; s != NULL; s = s->next) {
+    for (; s != nullptr; s = s->next) {
         assert_true(s->hidden || s->value[0] != '\0');
         count += s->hidden && s->value[0] != '\0' && strcmp(s->path, MANIFEST_SETTING_CODE) != 0;
     }
@@ -153,7 +153,7 @@ static void out_of_memory_is_reported(void **)
 static void expect_row(const struct manifest_key *keys, size_t offset, const char *field)
 {
     unsigned rows = 0;
-    for (const struct manifest_key *k = keys; k->path != NULL; k++) {
+    for (const struct manifest_key *k = keys; k->path != nullptr; k++) {
         rows += k->offset == offset;
     }
     bool keyless = strcmp(field, "chunks") == 0 || strcmp(field, "package_bytes") == 0 ||
@@ -175,18 +175,19 @@ static void every_field_has_one_row(void **state)
 
 static void every_row_is_complete(const struct manifest_key *keys)
 {
-    for (const struct manifest_key *k = keys; k->path != NULL; k++) {
+    for (const struct manifest_key *k = keys; k->path != nullptr; k++) {
         bool listed = (k->flags & KEY_DERIVED) == 0;
-        bool bounded =
-            k->bytes_max != 0 || k->words != NULL || k->check != NULL || k->check_pair != NULL;
-        bool fits = k->get != NULL || k->size == 8 || (k->range.max | k->stored.max) <= UINT32_MAX;
-        if ((listed && k->help == NULL) || (k->kind == MANIFEST_NUMBER && !fits) ||
-            (k->kind == MANIFEST_PAIRS && k->check_pair == NULL) ||
+        bool bounded = k->bytes_max != 0 || k->words != nullptr || k->check != nullptr ||
+                       k->check_pair != nullptr;
+        bool fits =
+            k->get != nullptr || k->size == 8 || (k->range.max | k->stored.max) <= UINT32_MAX;
+        if ((listed && k->help == nullptr) || (k->kind == MANIFEST_NUMBER && !fits) ||
+            (k->kind == MANIFEST_PAIRS && k->check_pair == nullptr) ||
             (listed && k->kind != MANIFEST_NUMBER && k->kind != MANIFEST_RECORDS && !bounded)) {
             fail_msg("the row %s lacks help, a bound or a wide enough field", k->path);
         }
         if (k->kind == MANIFEST_RECORDS) {
-            assert_true(k->text_field == NULL || k->show_text != NULL);
+            assert_true(k->text_field == nullptr || k->show_text != nullptr);
             every_row_is_complete(k->entry);
         }
     }
@@ -214,5 +215,5 @@ int main(void)
         cmocka_unit_test(every_field_has_one_row),
         cmocka_unit_test(the_table_is_well_formed),
     };
-    return cmocka_run_group_tests(tests, NULL, arena_free);
+    return cmocka_run_group_tests(tests, nullptr, arena_free);
 }

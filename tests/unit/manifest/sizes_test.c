@@ -24,7 +24,8 @@ static struct function_spec deployed(const char *keys)
     struct arena a = {};
     struct manifest_functions m;
     (void)snprintf(text, sizeof text, "name: f\ncommand: [cat]\n%s\n", keys);
-    assert_true(status_is_ok(manifest_parse_all("f", bytes_of(text, strlen(text)), &a, &m, NULL)));
+    assert_true(
+        status_is_ok(manifest_parse_all("f", bytes_of(text, strlen(text)), &a, &m, nullptr)));
     struct function_spec spec = m.specs[0];
     spec_sizes_default(&spec, m.sizes_omitted[0]);
     spec_sizes_follow_gpus(&spec);
@@ -169,7 +170,7 @@ static void shares_and_mig_instances_are_parts_of_a_card(void **)
     assert_true(gpu_part_of_node(&node, &(struct text){"a"}, 1, 250) == 0.125);
     assert_true(gpu_part_of_node(&node, &(struct text){"b1"}, 1, 0) == 0.375);
     assert_true(gpu_part_of_node(&node, &(struct text){"gone"}, 1, 0) == 0);
-    assert_true(gpu_part_of_node(&(struct gpu_inventory){}, NULL, 0, 0) == 0);
+    assert_true(gpu_part_of_node(&(struct gpu_inventory){}, nullptr, 0, 0) == 0);
 }
 
 int main(void)
@@ -185,5 +186,5 @@ int main(void)
         cmocka_unit_test(stated_sizes_quotas_and_stored_revisions_do_not_follow_the_gpus),
         cmocka_unit_test(shares_and_mig_instances_are_parts_of_a_card),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

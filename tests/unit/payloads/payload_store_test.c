@@ -48,7 +48,7 @@ static void store_reopen(struct fixture *f)
 {
     struct errmsg msg = {""};
     payload_store_close(f->store);
-    f->store = NULL;
+    f->store = nullptr;
     f->config.folder = f->path;
     f->config.fault = inject;
     f->config.fault_data = f;
@@ -233,7 +233,7 @@ static bool count_one(void *data, const struct digest *digest, uint64_t bytes, i
 static void expect_holds(struct fixture *f, uint64_t count)
 {
     uint64_t sum[2] = {0, 0};
-    assert_true(status_is_ok(payload_store_each(f->store, count_one, sum, NULL)));
+    assert_true(status_is_ok(payload_store_each(f->store, count_one, sum, nullptr)));
     assert_int_equal(sum[0], count);
     assert_int_equal(payload_store_stats(f->store).count, count);
 }
@@ -318,7 +318,7 @@ static void a_full_store_refuses_until_something_is_deleted(void **state)
     assert_int_equal(put(f, "abcdef"), STATUS_LIMIT);
     assert_int_equal(put(f, "abcde"), STATUS_OK);
     assert_int_equal(put(f, "0123456789"), STATUS_OK);
-    assert_true(status_is_ok(payload_store_delete(f->store, &d, NULL)));
+    assert_true(status_is_ok(payload_store_delete(f->store, &d, nullptr)));
     assert_int_equal(put(f, "abcdef"), STATUS_OK);
     expect_holds(f, 2);
 }
@@ -397,7 +397,7 @@ static void a_crash_while_deleting_leaves_no_key(void **state)
     seal_on(f);
     assert_int_equal(put(f, "hello"), STATUS_OK);
     fault_set(f, PAYLOAD_STEP_UNLINK, 1, PAYLOAD_FAULT_CRASH);
-    assert_false(status_is_ok(payload_store_delete(f->store, &d, NULL)));
+    assert_false(status_is_ok(payload_store_delete(f->store, &d, nullptr)));
     store_reopen(f);
     assert_false(has_file(f, "hello", ".key"));
     assert_int_equal(get(f, "hello"), STATUS_CORRUPT);
@@ -502,7 +502,7 @@ static void a_name_tells_nothing_without_the_key(void **state)
     assert_true(payload_store_has(f->store, &d));
     assert_int_equal(get(f, "hello"), STATUS_OK);
     expect_holds(f, 1);
-    assert_true(status_is_ok(payload_store_delete(f->store, &d, NULL)));
+    assert_true(status_is_ok(payload_store_delete(f->store, &d, nullptr)));
     assert_int_equal(get(f, "hello"), STATUS_NOT_FOUND);
     store_reopen(f);
     assert_int_equal(payload_store_stats(f->store).bytes, 0);
@@ -515,11 +515,11 @@ static void payloads_of_before_are_renamed(void **state)
     seal_on(f);
     names_on(f, 7);
     assert_int_equal(put(f, "hello"), STATUS_OK);
-    assert_true(status_is_ok(payload_store_rename(f->store, NULL)));
+    assert_true(status_is_ok(payload_store_rename(f->store, nullptr)));
     assert_true(has_file(f, "hello", "")); /* An earlier program may come back. */
     payload_store_key_names(f->store);
     assert_int_equal(get(f, "hello"), STATUS_OK);
-    assert_true(status_is_ok(payload_store_rename(f->store, NULL)));
+    assert_true(status_is_ok(payload_store_rename(f->store, nullptr)));
     for (int round = 0; round < 2; round++) {
         assert_false(has_file(f, "hello", ""));
         assert_false(has_file(f, "hello", ".key"));
@@ -541,9 +541,9 @@ static void one_that_cannot_be_renamed_does_not_stop_the_others(void **state)
     names_on(f, 7);
     payload_store_key_names(f->store);
     fault_set(f, PAYLOAD_STEP_NAME, 1, ENOSPC);
-    assert_int_equal(payload_store_rename(f->store, NULL).code, STATUS_LIMIT);
+    assert_int_equal(payload_store_rename(f->store, nullptr).code, STATUS_LIMIT);
     assert_int_equal(has_file(f, "hello", "") + has_file(f, "world", ""), 1);
-    assert_true(status_is_ok(payload_store_rename(f->store, NULL)));
+    assert_true(status_is_ok(payload_store_rename(f->store, nullptr)));
     assert_int_equal(has_file(f, "hello", "") + has_file(f, "world", ""), 0);
     assert_int_equal(get(f, "hello"), STATUS_OK);
     assert_int_equal(get(f, "world"), STATUS_OK);
@@ -554,22 +554,22 @@ static void a_crash_while_renaming_loses_nothing(void **state)
     struct fixture *f = fixture_of(state);
     static const enum payload_step steps[] = {PAYLOAD_STEP_NAME, PAYLOAD_STEP_UNLINK};
     for (size_t i = 0; i < countof(steps); i++) {
-        f->config.sealing = (struct payload_sealing){.data = NULL};
+        f->config.sealing = (struct payload_sealing){.data = nullptr};
         seal_on(f);
         assert_int_equal(put(f, "hello"), STATUS_OK);
         names_on(f, 7);
         payload_store_key_names(f->store);
         fault_set(f, steps[i], 1, PAYLOAD_FAULT_CRASH);
-        assert_int_equal(payload_store_rename(f->store, NULL).code, STATUS_IO);
+        assert_int_equal(payload_store_rename(f->store, nullptr).code, STATUS_IO);
         store_reopen(f);
         assert_int_equal(get(f, "hello"), STATUS_OK);
         expect_holds(f, 1);
         payload_store_key_names(f->store);
-        assert_true(status_is_ok(payload_store_rename(f->store, NULL)));
+        assert_true(status_is_ok(payload_store_rename(f->store, nullptr)));
         assert_int_equal(get(f, "hello"), STATUS_OK);
         assert_false(has_file(f, "hello", ".key"));
         struct digest d = digest_of_text("hello");
-        assert_true(status_is_ok(payload_store_delete(f->store, &d, NULL)));
+        assert_true(status_is_ok(payload_store_delete(f->store, &d, nullptr)));
         store_reopen(f);
         assert_int_equal(payload_store_stats(f->store).bytes, 0);
     }
@@ -584,7 +584,7 @@ static void files_of_another_cluster_go(void **state)
     assert_int_equal(put(f, "hello"), STATUS_OK);
     names_on(f, 0); /* While there is no key, nothing is known of them. */
     assert_int_equal(get(f, "hello"), STATUS_UNAVAILABLE);
-    assert_true(status_is_ok(payload_store_each(f->store, NULL, NULL, NULL)));
+    assert_true(status_is_ok(payload_store_each(f->store, nullptr, nullptr, nullptr)));
     assert_int_equal(payload_store_stats(f->store).count, 1);
     names_on(f, 9);
     expect_holds(f, 0);
@@ -602,9 +602,9 @@ static void clearing_needs_no_key_and_goes_on_after_a_failure(void **state)
     f->config.sealing = (struct payload_sealing){.shred = toy_shred};
     store_reopen(f);
     fault_set(f, PAYLOAD_STEP_UNLINK, 1, EIO);
-    assert_int_equal(payload_store_clear(f->store, NULL).code, STATUS_IO);
+    assert_int_equal(payload_store_clear(f->store, nullptr).code, STATUS_IO);
     assert_int_equal(payload_store_stats(f->store).count, 2);
-    assert_true(status_is_ok(payload_store_clear(f->store, NULL)));
+    assert_true(status_is_ok(payload_store_clear(f->store, nullptr)));
     assert_false(has_file(f, "plain name", ".key"));
     store_reopen(f);
     assert_int_equal(payload_store_stats(f->store).count, 0);
@@ -616,9 +616,9 @@ static void deleting_removes_payload_and_key(void **state)
     struct digest d = digest_of_text("hello");
     seal_on(f);
     assert_int_equal(put(f, "hello"), STATUS_OK);
-    assert_true(status_is_ok(payload_store_delete(f->store, &d, NULL)));
-    assert_true(status_is_ok(payload_store_delete(f->store, &d, NULL)));
-    assert_true(status_is_ok(payload_store_sync(f->store, NULL)));
+    assert_true(status_is_ok(payload_store_delete(f->store, &d, nullptr)));
+    assert_true(status_is_ok(payload_store_delete(f->store, &d, nullptr)));
+    assert_true(status_is_ok(payload_store_sync(f->store, nullptr)));
     assert_false(has_file(f, "hello", ""));
     assert_false(has_file(f, "hello", ".key"));
     assert_false(payload_store_has(f->store, &d));
@@ -684,7 +684,7 @@ static void out_of_memory_at_every_allocation_changes_nothing(void **state)
 static void a_folder_without_a_parent_is_an_error(void **state)
 {
     struct fixture *f = fixture_of(state);
-    struct payload_store *store = NULL;
+    struct payload_store *store = nullptr;
     struct errmsg msg = {""};
     char path[PATH_BYTES];
     const struct payload_store_config config = {
@@ -728,5 +728,5 @@ int main(void)
         TEST(out_of_memory_at_every_allocation_changes_nothing),
         TEST(a_folder_without_a_parent_is_an_error),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -23,7 +23,7 @@ static char file[sizeof folder + 8];
 
 static int setup(void **)
 {
-    if (mkdtemp(folder) == NULL) {
+    if (mkdtemp(folder) == nullptr) {
         return -1;
     }
     (void)snprintf(file, sizeof file, "%s/file", folder);
@@ -60,7 +60,7 @@ static void put_file(const void *data, size_t size, mode_t mode)
 static void written_text_is_read_back(void **)
 {
     struct errmsg msg = {""};
-    char *text = NULL;
+    char *text = nullptr;
     assert_ok(pki_write(file, true, "first", &msg), &msg);
     assert_ok(pki_write(file, true, "second", &msg), &msg);
     assert_ok(pki_read(file, true, &text, &msg), &msg);
@@ -88,7 +88,7 @@ static void secret_open_to_others_is_refused(void **)
     for (size_t i = 0; i < countof(modes); i++) {
         put_file("key", 3, modes[i]);
         struct errmsg msg = {""};
-        char *text = NULL;
+        char *text = nullptr;
         assert_fails(pki_read(file, true, &text, &msg), STATUS_DENIED, &msg, "run 'chmod 600 ");
         assert_null(text);
         assert_ok(pki_read(file, false, &text, &msg), &msg);
@@ -99,7 +99,7 @@ static void secret_open_to_others_is_refused(void **)
 static void missing_file_and_folder_are_not_found(void **)
 {
     struct errmsg msg = {""};
-    char *text = NULL;
+    char *text = nullptr;
     assert_fails(pki_read(file, false, &text, &msg), STATUS_NOT_FOUND, &msg, file);
     assert_int_equal(pki_write("/nonexistent/x/y", false, "x", &msg).code, STATUS_NOT_FOUND);
 }
@@ -107,7 +107,7 @@ static void missing_file_and_folder_are_not_found(void **)
 static void what_is_no_file_is_refused(void **)
 {
     struct errmsg msg = {""};
-    char *text = NULL;
+    char *text = nullptr;
     assert_fails(pki_read(folder, false, &text, &msg), STATUS_INVALID, &msg, "not a file");
     assert_int_equal(mkfifo(file, 0600), 0);
     assert_fails(pki_read(file, true, &text, &msg), STATUS_INVALID, &msg, "not a file");
@@ -117,7 +117,7 @@ static void text_with_nul_is_refused(void **)
 {
     put_file("a\0b", 3, 0600);
     struct errmsg msg = {""};
-    char *text = NULL;
+    char *text = nullptr;
     assert_fails(pki_read(file, true, &text, &msg), STATUS_INVALID, &msg, "not a PEM text");
 }
 
@@ -126,13 +126,13 @@ static void size_limit_at_its_boundary(void **)
     char *big = calloc(1, PKI_PEM_BYTES_MAX + 2);
     assert_non_null(big);
     struct errmsg msg = {""};
-    char *text = NULL;
+    char *text = nullptr;
     memset(big, 'a', PKI_PEM_BYTES_MAX);
     assert_ok(pki_write(file, false, big, &msg), &msg);
     assert_ok(pki_read(file, false, &text, &msg), &msg);
     assert_string_equal(text, big);
     mem_free(text);
-    text = NULL;
+    text = nullptr;
     big[PKI_PEM_BYTES_MAX] = 'a';
     assert_fails(pki_write(file, false, big, &msg), STATUS_LIMIT, &msg, "over 16384 bytes");
     put_file(big, PKI_PEM_BYTES_MAX + 1, 0600);
@@ -159,7 +159,7 @@ static void failed_write_leaves_nothing_behind(void **)
     assert_int_equal(rmdir(file), 0);
     DIR *d = opendir(folder);
     assert_non_null(d);
-    for (struct dirent *e = readdir(d); e != NULL; e = readdir(d)) {
+    for (struct dirent *e = readdir(d); e != nullptr; e = readdir(d)) {
         assert_true(e->d_name[0] == '.');
     }
     (void)closedir(d);
@@ -169,7 +169,7 @@ static void out_of_memory_is_reported(void **)
 {
     put_file("x", 1, 0600);
     struct errmsg msg = {""};
-    char *text = NULL;
+    char *text = nullptr;
     mem_fault(0, 1);
     struct status s = pki_read(file, true, &text, &msg);
     assert_int_equal(mem_fault_clear(), 1);

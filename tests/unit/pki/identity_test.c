@@ -22,7 +22,7 @@ static void every_role_survives_the_round_trip(void **)
         char uri[IDENTITY_URI_BYTES];
         identity_format(&id, uri);
         struct identity back;
-        assert_int_equal(parse(uri, &back, NULL).code, STATUS_OK);
+        assert_int_equal(parse(uri, &back, nullptr).code, STATUS_OK);
         assert_string_equal(back.cluster.text, "c-1");
         assert_int_equal(back.role, role);
         assert_string_equal(back.name.text, "n.2_x");
@@ -47,7 +47,7 @@ static void longest_names_fit(void **)
     char uri[IDENTITY_URI_BYTES];
     identity_format(&id, uri);
     struct identity back;
-    assert_int_equal(parse(uri, &back, NULL).code, STATUS_OK);
+    assert_int_equal(parse(uri, &back, nullptr).code, STATUS_OK);
     assert_string_equal(back.name.text, id.name.text);
 }
 
@@ -91,9 +91,9 @@ static void nul_inside_is_refused(void **)
 {
     static const char uri[] = "skep://c/agent/n\0.evil";
     struct identity id;
-    assert_int_equal(identity_parse(uri, sizeof uri - 1, &id, NULL).code, STATUS_INVALID);
+    assert_int_equal(identity_parse(uri, sizeof uri - 1, &id, nullptr).code, STATUS_INVALID);
     static const char role[] = "skep://c/agent\0/n";
-    assert_int_equal(identity_parse(role, sizeof role - 1, &id, NULL).code, STATUS_INVALID);
+    assert_int_equal(identity_parse(role, sizeof role - 1, &id, nullptr).code, STATUS_INVALID);
 }
 
 static void names_over_the_limit_are_refused(void **)
@@ -101,14 +101,14 @@ static void names_over_the_limit_are_refused(void **)
     char uri[400] = "skep://c/agent/";
     memset(uri + strlen(uri), 'n', NAME_BYTES_MAX + 1);
     struct identity id;
-    assert_int_equal(parse(uri, &id, NULL).code, STATUS_INVALID);
+    assert_int_equal(parse(uri, &id, nullptr).code, STATUS_INVALID);
 }
 
 static void role_texts_parse_back(void **)
 {
     for (unsigned role = ROLE_SCHEDULER; role < ROLE_COUNT_; role++) {
         enum role back = ROLE_NONE;
-        assert_int_equal(role_parse(role_name((enum role)role), &back, NULL).code, STATUS_OK);
+        assert_int_equal(role_parse(role_name((enum role)role), &back, nullptr).code, STATUS_OK);
         assert_int_equal(back, role);
     }
     enum role untouched = ROLE_USER;
@@ -129,5 +129,5 @@ int main(void)
         cmocka_unit_test(names_over_the_limit_are_refused),
         cmocka_unit_test(role_texts_parse_back),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -22,7 +22,7 @@ void assert_ok(struct status s, const struct errmsg *msg)
 void assert_fails(struct status s, enum status_code code, const struct errmsg *msg,
                   const char *text)
 {
-    if (s.code != code || strstr(msg->text, text) == NULL) {
+    if (s.code != code || strstr(msg->text, text) == nullptr) {
         print_error("got %s \"%s\", expected %s \"...%s...\"\n", status_name(s.code), msg->text,
                     status_name(code), text);
     }
@@ -52,7 +52,7 @@ struct pair pair_sign(const struct pair *ca, enum role role, const char *name, i
 {
     struct pair p = {};
     struct errmsg msg = {""};
-    char *request = NULL;
+    char *request = nullptr;
     const struct identity id = identity_of(role, name);
     assert_ok(pki_request_create(&request, &p.key, &msg), &msg);
     assert_ok(pki_sign(ca->cert, ca->key, request, &id, now_s, valid_s, &p.cert, &msg), &msg);

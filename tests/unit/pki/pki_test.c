@@ -31,7 +31,7 @@ static int teardown(void **)
 
 static X509 *cert_of(const char *pem)
 {
-    X509 *cert = NULL;
+    X509 *cert = nullptr;
     struct errmsg msg = {""};
     assert_ok(x509_read("certificate", pem, &cert, &msg), &msg);
     return cert;
@@ -93,7 +93,7 @@ static void chain_passes_the_strict_check_for_its_purpose(void **)
         assert_int_equal(X509_STORE_add_cert(store, ca_cert), 1);
         for (int server = 0; server < 2; server++) {
             X509_STORE_CTX *ctx = X509_STORE_CTX_new();
-            assert_int_equal(X509_STORE_CTX_init(ctx, store, cert, NULL), 1);
+            assert_int_equal(X509_STORE_CTX_init(ctx, store, cert, nullptr), 1);
             (void)X509_STORE_CTX_set_purpose(ctx, server ? X509_PURPOSE_SSL_SERVER
                                                          : X509_PURPOSE_SSL_CLIENT);
             X509_STORE_CTX_set_time(ctx, 0, NOW_S);
@@ -115,7 +115,8 @@ static bool is_for_host(enum role role, const char *name, const char *host)
 {
     struct pair p = pair_sign(&ca, role, name, NOW_S, DAY_S);
     X509 *cert = cert_of(p.cert);
-    bool is = X509_check_host(cert, host, 0, 0, NULL) == 1 || X509_check_ip_asc(cert, host, 0) == 1;
+    bool is =
+        X509_check_host(cert, host, 0, 0, nullptr) == 1 || X509_check_ip_asc(cert, host, 0) == 1;
     X509_free(cert);
     pair_free(&p);
     return is;
@@ -137,7 +138,7 @@ static void only_web_is_for_a_host_and_only_for_its_own(void **)
 static void leaf_cannot_sign(void **)
 {
     struct pair leaf = pair_sign(&ca, ROLE_AGENT, "n1", NOW_S, DAY_S);
-    char *request = NULL, *key = NULL, *cert = NULL;
+    char *request = nullptr, *key = nullptr, *cert = nullptr;
     struct errmsg msg = {""};
     assert_ok(pki_request_create(&request, &key, &msg), &msg);
     const struct identity id = identity_of(ROLE_SCHEDULER, "evil");
@@ -151,24 +152,24 @@ static void leaf_cannot_sign(void **)
 
 static void names_in_the_request_are_ignored(void **)
 {
-    EVP_PKEY *key = EVP_PKEY_Q_keygen(NULL, NULL, "EC", "P-256");
+    EVP_PKEY *key = EVP_PKEY_Q_keygen(nullptr, nullptr, "EC", "P-256");
     X509_REQ *request = X509_REQ_new();
     assert_int_equal(X509_NAME_add_entry_by_NID(X509_REQ_get_subject_name(request), NID_commonName,
                                                 MBSTRING_UTF8, (const unsigned char *)"root", -1,
                                                 -1, 0),
                      1);
     STACK_OF(X509_EXTENSION) *extensions = sk_X509_EXTENSION_new_null();
-    sk_X509_EXTENSION_push(extensions, X509V3_EXT_nconf_nid(NULL, NULL, NID_subject_alt_name,
+    sk_X509_EXTENSION_push(extensions, X509V3_EXT_nconf_nid(nullptr, nullptr, NID_subject_alt_name,
                                                             "URI:skep://hive/scheduler/s1"));
-    sk_X509_EXTENSION_push(
-        extensions, X509V3_EXT_nconf_nid(NULL, NULL, NID_basic_constraints, "critical,CA:TRUE"));
+    sk_X509_EXTENSION_push(extensions, X509V3_EXT_nconf_nid(nullptr, nullptr, NID_basic_constraints,
+                                                            "critical,CA:TRUE"));
     assert_int_equal(X509_REQ_add_extensions(request, extensions), 1);
     assert_int_equal(X509_REQ_set_pubkey(request, key), 1);
     assert_true(X509_REQ_sign(request, key, EVP_sha256()) > 0);
     BIO *bio = BIO_new(BIO_s_mem());
     assert_int_equal(PEM_write_bio_X509_REQ(bio, request), 1);
     struct errmsg msg = {""};
-    char *pem = NULL, *cert_pem = NULL;
+    char *pem = nullptr, *cert_pem = nullptr;
     assert_ok(x509_text(bio, &pem, &msg), &msg);
 
     const struct identity id = identity_of(ROLE_USER, "ann");
@@ -191,15 +192,15 @@ static void names_in_the_request_are_ignored(void **)
 /* A request for someone else's public key, signed by one's own. */
 static void request_not_signed_by_its_key_is_denied(void **)
 {
-    EVP_PKEY *own = EVP_PKEY_Q_keygen(NULL, NULL, "EC", "P-256");
-    EVP_PKEY *other = EVP_PKEY_Q_keygen(NULL, NULL, "EC", "P-256");
+    EVP_PKEY *own = EVP_PKEY_Q_keygen(nullptr, nullptr, "EC", "P-256");
+    EVP_PKEY *other = EVP_PKEY_Q_keygen(nullptr, nullptr, "EC", "P-256");
     X509_REQ *request = X509_REQ_new();
     assert_int_equal(X509_REQ_set_pubkey(request, other), 1);
     assert_true(X509_REQ_sign(request, own, EVP_sha256()) > 0);
     BIO *bio = BIO_new(BIO_s_mem());
     assert_int_equal(PEM_write_bio_X509_REQ(bio, request), 1);
     struct errmsg msg = {""};
-    char *pem = NULL, *cert = NULL;
+    char *pem = nullptr, *cert = nullptr;
     assert_ok(x509_text(bio, &pem, &msg), &msg);
     const struct identity id = identity_of(ROLE_USER, "ann");
     assert_fails(pki_sign(ca.cert, ca.key, pem, &id, NOW_S, DAY_S, &cert, &msg), STATUS_DENIED,
@@ -213,14 +214,14 @@ static void request_not_signed_by_its_key_is_denied(void **)
 
 static void request_for_another_kind_of_key_is_refused(void **)
 {
-    EVP_PKEY *key = EVP_PKEY_Q_keygen(NULL, NULL, "EC", "P-384");
+    EVP_PKEY *key = EVP_PKEY_Q_keygen(nullptr, nullptr, "EC", "P-384");
     X509_REQ *request = X509_REQ_new();
     assert_int_equal(X509_REQ_set_pubkey(request, key), 1);
     assert_true(X509_REQ_sign(request, key, EVP_sha256()) > 0);
     BIO *bio = BIO_new(BIO_s_mem());
     assert_int_equal(PEM_write_bio_X509_REQ(bio, request), 1);
     struct errmsg msg = {""};
-    char *pem = NULL, *cert = NULL;
+    char *pem = nullptr, *cert = nullptr;
     assert_ok(x509_text(bio, &pem, &msg), &msg);
     const struct identity id = identity_of(ROLE_USER, "ann");
     assert_fails(pki_sign(ca.cert, ca.key, pem, &id, NOW_S, DAY_S, &cert, &msg), STATUS_INVALID,
@@ -242,7 +243,7 @@ static void garbage_is_no_request(void **)
     const struct identity id = identity_of(ROLE_USER, "ann");
     for (size_t i = 0; i < countof(texts); i++) {
         struct errmsg msg = {""};
-        char *cert = NULL;
+        char *cert = nullptr;
         assert_fails(pki_sign(ca.cert, ca.key, texts[i], &id, NOW_S, DAY_S, &cert, &msg),
                      STATUS_INVALID, &msg, "certificate request");
         assert_null(cert);
@@ -256,7 +257,7 @@ static void request_over_the_limit_is_refused(void **)
     assert_non_null(text);
     memset(text, 'A', PKI_PEM_BYTES_MAX + 1);
     struct errmsg msg = {""};
-    char *cert = NULL;
+    char *cert = nullptr;
     const struct identity id = identity_of(ROLE_USER, "ann");
     assert_fails(pki_sign(ca.cert, ca.key, text, &id, NOW_S, DAY_S, &cert, &msg), STATUS_LIMIT,
                  &msg, "over 16384 bytes");
@@ -265,7 +266,7 @@ static void request_over_the_limit_is_refused(void **)
 
 static void empty_name_or_role_is_not_signed(void **)
 {
-    char *request = NULL, *key = NULL, *cert = NULL;
+    char *request = nullptr, *key = nullptr, *cert = nullptr;
     struct errmsg msg = {""};
     assert_ok(pki_request_create(&request, &key, &msg), &msg);
     struct identity id = identity_of(ROLE_AGENT, "");
@@ -308,7 +309,7 @@ static void certificate_ends_with_its_ca(void **)
 
 static void expired_ca_signs_nothing(void **)
 {
-    char *request = NULL, *key = NULL, *cert = NULL;
+    char *request = nullptr, *key = nullptr, *cert = nullptr;
     struct errmsg msg = {""};
     assert_ok(pki_request_create(&request, &key, &msg), &msg);
     const struct identity id = identity_of(ROLE_AGENT, "n1");
@@ -321,7 +322,7 @@ static void expired_ca_signs_nothing(void **)
 static void foreign_ca_key_is_refused(void **)
 {
     struct pair other = pair_ca();
-    char *request = NULL, *key = NULL, *cert = NULL;
+    char *request = nullptr, *key = nullptr, *cert = nullptr;
     struct errmsg msg = {""};
     assert_ok(pki_request_create(&request, &key, &msg), &msg);
     const struct identity id = identity_of(ROLE_AGENT, "n1");
@@ -361,7 +362,7 @@ static int64_t renew(int64_t first_s, int64_t valid_s, struct identity *old, str
 {
     struct pair p = pair_sign(&ca, ROLE_USER, "ann", NOW_S, first_s);
     struct errmsg msg = {""};
-    char *request = NULL, *key = NULL, *cert = NULL;
+    char *request = nullptr, *key = nullptr, *cert = nullptr;
     assert_ok(pki_identity_of(p.cert, old, &msg), &msg);
     assert_ok(pki_request_create(&request, &key, &msg), &msg);
     assert_ok(pki_renew(ca.cert, ca.key, request, old, NOW_S + 5, valid_s, &cert, &msg), &msg);
@@ -387,7 +388,7 @@ static void a_first_certificate_is_of_the_family_that_was_drawn(void **)
     struct errmsg msg = {.text = ""};
     struct identity drawn = {.cluster = {"prod"}, .role = ROLE_AGENT, .name = {"n1"}}, fresh;
     assert_ok(pki_serial_draw(drawn.serial, &msg), &msg);
-    char *csr = NULL, *key = NULL, *cert = NULL;
+    char *csr = nullptr, *key = nullptr, *cert = nullptr;
     assert_ok(pki_request_create(&csr, &key, &msg), &msg);
     assert_ok(pki_renew(ca.cert, ca.key, csr, &drawn, NOW_S, DAY_S, &cert, &msg), &msg);
     assert_ok(pki_identity_of(cert, &fresh, &msg), &msg);
@@ -495,7 +496,7 @@ static void check_refuses_another_cas_certificate(void **)
 static void check_accepts_either_ca_of_a_bundle(void **)
 {
     struct pair other = pair_ca();
-    char *bundle = NULL;
+    char *bundle = nullptr;
     assert_true(asprintf(&bundle, "%s%s", other.cert, ca.cert) > 0);
     struct pair p = pair_sign(&ca, ROLE_AGENT, "n1", NOW_S, DAY_S);
     struct pair q = pair_sign(&other, ROLE_AGENT, "n1", NOW_S, DAY_S);
@@ -538,13 +539,13 @@ static void check_names_the_text_it_cannot_read(void **)
 static void key_behind_a_passphrase_is_refused(void **)
 {
     struct pair p = pair_sign(&ca, ROLE_AGENT, "n1", NOW_S, DAY_S);
-    EVP_PKEY *key = NULL;
+    EVP_PKEY *key = nullptr;
     struct errmsg msg = {""};
     assert_ok(x509_key_read("key", p.key, &key, &msg), &msg);
     BIO *bio = BIO_new(BIO_s_mem());
     assert_int_equal(
-        PEM_write_bio_PKCS8PrivateKey(bio, key, EVP_aes_128_cbc(), "pass", 4, NULL, NULL), 1);
-    char *pem = NULL;
+        PEM_write_bio_PKCS8PrivateKey(bio, key, EVP_aes_128_cbc(), "pass", 4, nullptr, nullptr), 1);
+    char *pem = nullptr;
     assert_ok(x509_text(bio, &pem, &msg), &msg);
     assert_fails(pki_check(ca.cert, p.cert, pem, NOW_S, &msg), STATUS_INVALID, &msg,
                  "protected by a passphrase");
@@ -573,18 +574,18 @@ static void too_many_certificates_are_refused(void **)
 /* A certificate with these URIs, signed by nobody in particular. */
 static char *cert_with_names(const char *names, int64_t serial)
 {
-    EVP_PKEY *key = EVP_PKEY_Q_keygen(NULL, NULL, "EC", "P-256");
+    EVP_PKEY *key = EVP_PKEY_Q_keygen(nullptr, nullptr, "EC", "P-256");
     X509 *cert = X509_new();
     assert_int_equal(X509_set_version(cert, 2), 1);
     assert_int_equal(ASN1_INTEGER_set_int64(X509_get_serialNumber(cert), serial), 1);
     assert_non_null(ASN1_TIME_set(X509_getm_notBefore(cert), NOW_S));
     assert_non_null(ASN1_TIME_set(X509_getm_notAfter(cert), NOW_S + DAY_S));
     assert_int_equal(X509_set_pubkey(cert, key), 1);
-    X509_EXTENSION *extension = X509V3_EXT_nconf_nid(NULL, NULL, NID_subject_alt_name, names);
+    X509_EXTENSION *extension = X509V3_EXT_nconf_nid(nullptr, nullptr, NID_subject_alt_name, names);
     assert_non_null(extension);
     assert_int_equal(X509_add_ext(cert, extension, -1), 1);
     assert_true(X509_sign(cert, key, EVP_sha256()) > 0);
-    char *pem = NULL;
+    char *pem = nullptr;
     struct errmsg msg = {""};
     assert_ok(x509_cert_text(cert, &pem, &msg), &msg);
     X509_EXTENSION_free(extension);

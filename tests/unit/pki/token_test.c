@@ -167,7 +167,7 @@ static void changed_character_is_noticed(void **)
 
 static void appended_characters_are_noticed(void **)
 {
-    char *text = NULL;
+    char *text = nullptr;
     assert_true(asprintf(&text, "%sAAAA", token) > 0);
     struct pki_token t;
     struct errmsg msg = {""};
@@ -211,7 +211,7 @@ static void text_over_the_limit_is_refused(void **)
 
 static struct status create(const char *const *to, size_t count, struct errmsg *msg)
 {
-    char *text = NULL;
+    char *text = nullptr;
     char id[SERIAL_STRING_BYTES];
     struct status s =
         pki_token_create(ca.cert, ca.key, &cluster, to, count, NOW_S, HOUR_S, &text, id, msg);
@@ -258,9 +258,9 @@ static void wrong_addresses_are_refused(void **)
 static void bundle_of_cas_travels_whole(void **)
 {
     struct pair other = pair_ca();
-    char *bundle = NULL;
+    char *bundle = nullptr;
     assert_true(asprintf(&bundle, "%s%s", ca.cert, other.cert) > 0);
-    char *text = NULL;
+    char *text = nullptr;
     char id[SERIAL_STRING_BYTES];
     struct errmsg msg = {""};
     assert_ok(
@@ -278,7 +278,7 @@ static void bundle_of_cas_travels_whole(void **)
 static void create_survives_oom(void **)
 {
     for (unsigned delay = 0;; delay++) {
-        char *text = NULL;
+        char *text = nullptr;
         char id[SERIAL_STRING_BYTES] = "before";
         struct errmsg msg = {""};
         mem_fault(delay, 1);

@@ -62,5 +62,5 @@ int main(void)
         cmocka_unit_test(only_logs_of_other_histories_conflict),
         cmocka_unit_test(the_line_keeps_its_form),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

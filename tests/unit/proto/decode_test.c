@@ -49,11 +49,12 @@ static void expect_message(struct bytes in, enum status_code code, const char *t
     memset(&out, 0x5a, sizeof out);
     before = out;
     assert_int_equal(message_decode(in, &a, &out, &msg).code, code);
-    if (strstr(msg.text, text) == NULL) {
+    if (strstr(msg.text, text) == nullptr) {
         fail_msg("\"%s\" does not hold \"%s\"", msg.text, text);
     }
     assert_memory_equal(&out, &before, sizeof out);
-    assert_int_not_equal(message_decode(in, &a, &out, NULL).code, STATUS_OK); /* msg may be NULL */
+    /* msg may be NULL */
+    assert_int_not_equal(message_decode(in, &a, &out, nullptr).code, STATUS_OK);
     arena_close(&a);
 }
 
@@ -125,7 +126,7 @@ static void an_absent_id_is_zero(void **)
     struct buffer in = {}, empty = {};
     wire_envelope(&in, VERSION, BODY_INVOKE, &empty);
     struct message m;
-    assert_int_equal(message_decode(whole(&in), &a, &m, NULL).code, STATUS_OK);
+    assert_int_equal(message_decode(whole(&in), &a, &m, nullptr).code, STATUS_OK);
     assert_true(id_is_zero(m.invoke.invocation));
     assert_true(id_is_zero(m.invoke.instance));
     assert_int_equal(m.invoke.payload.size, 0);
@@ -168,7 +169,7 @@ static void an_unknown_field_is_skipped(void **)
     wire_envelope(&in, VERSION, BODY_HELLO, &hello);
     wire_number(&in, 901, 12345);
     struct message m;
-    assert_int_equal(message_decode(whole(&in), &a, &m, NULL).code, STATUS_OK);
+    assert_int_equal(message_decode(whole(&in), &a, &m, nullptr).code, STATUS_OK);
     assert_int_equal(m.type, MESSAGE_HELLO);
     assert_int_equal(m.hello.version_min, 7);
     arena_close(&a);
@@ -183,7 +184,7 @@ static void an_unknown_field_of_a_command_is_unsupported_wherever_it_is(void **)
     struct command c = value_command(&a, COMMAND_DEPLOY), out;
     struct buffer plain = {}, top = {}, body = {}, spec = {}, deploy = {}, nested = {};
     assert_int_equal(command_encode(&c, &plain).code, STATUS_OK);
-    assert_int_equal(command_decode(whole(&plain), &a, &out, NULL).code, STATUS_OK);
+    assert_int_equal(command_decode(whole(&plain), &a, &out, nullptr).code, STATUS_OK);
 
     assert_int_equal(buffer_append(&top, plain.data, plain.size).code, STATUS_OK);
     wire_number(&top, 901, 1);
@@ -235,7 +236,7 @@ static void the_last_of_two_bodies_counts(void **)
     wire_envelope(&in, VERSION, BODY_HELLO, &empty);
     wire_bytes(&in, BODY_INVOKE, "", 0);
     struct message m;
-    assert_int_equal(message_decode(whole(&in), &a, &m, NULL).code, STATUS_OK);
+    assert_int_equal(message_decode(whole(&in), &a, &m, nullptr).code, STATUS_OK);
     assert_int_equal(m.type, MESSAGE_INVOKE);
     arena_close(&a);
     buffer_close(&in);
@@ -243,8 +244,9 @@ static void the_last_of_two_bodies_counts(void **)
 
 static void no_bytes_are_no_message(void **)
 {
-    expect_message(bytes_of(NULL, 0), STATUS_UNSUPPORTED, "form 0");
-    expect_command(bytes_of(NULL, 0), STATUS_UNSUPPORTED, "without a body that this build knows");
+    expect_message(bytes_of(nullptr, 0), STATUS_UNSUPPORTED, "form 0");
+    expect_command(bytes_of(nullptr, 0), STATUS_UNSUPPORTED,
+                   "without a body that this build knows");
 }
 
 static void garbage_is_invalid(void **)
@@ -257,8 +259,9 @@ static void garbage_is_invalid(void **)
     expect_state(bytes_of(garbage, sizeof garbage), STATUS_INVALID, "state of 11 bytes: malformed");
     struct arena a = {};
     struct function_spec spec;
-    assert_int_equal(function_spec_decode(bytes_of(garbage, sizeof garbage), &a, &spec, NULL).code,
-                     STATUS_INVALID);
+    assert_int_equal(
+        function_spec_decode(bytes_of(garbage, sizeof garbage), &a, &spec, nullptr).code,
+        STATUS_INVALID);
     arena_close(&a);
 }
 
@@ -275,7 +278,7 @@ static void every_message_cut_at_every_byte_is_refused(void **)
             uint8_t *cut = mem_must(mem_dup(out.data, size));
             struct arena into = {};
             struct message back;
-            struct status decoded = message_decode(bytes_of(cut, size), &into, &back, NULL);
+            struct status decoded = message_decode(bytes_of(cut, size), &into, &back, nullptr);
             assert_true(decoded.code == STATUS_INVALID || decoded.code == STATUS_UNSUPPORTED);
             arena_close(&into);
             mem_free(cut);
@@ -296,7 +299,7 @@ static void every_command_cut_at_every_byte_is_refused(void **)
             uint8_t *cut = mem_must(mem_dup(out.data, size));
             struct command back;
             struct arena into = {};
-            assert_int_not_equal(command_decode(bytes_of(cut, size), &into, &back, NULL).code,
+            assert_int_not_equal(command_decode(bytes_of(cut, size), &into, &back, nullptr).code,
                                  STATUS_OK);
             arena_close(&into);
             mem_free(cut);
@@ -319,7 +322,7 @@ static void a_state_cut_anywhere_is_refused_or_shorter(void **)
         uint8_t *cut = mem_must(mem_dup(out.data, size));
         struct arena into = {};
         struct state back;
-        struct status decoded = state_decode(bytes_of(cut, size), &into, &back, NULL);
+        struct status decoded = state_decode(bytes_of(cut, size), &into, &back, nullptr);
         refused += !status_is_ok(decoded);
         assert_true(!status_is_ok(decoded) || !state_equal(&s, &back));
         arena_close(&into);
@@ -339,7 +342,7 @@ static void a_list_of_the_limit_passes_and_one_more_does_not(void **)
     wire_envelope(&in, VERSION, BODY_RECORDS, &records);
     struct arena a = {};
     struct message m;
-    assert_int_equal(message_decode(whole(&in), &a, &m, NULL).code, STATUS_OK);
+    assert_int_equal(message_decode(whole(&in), &a, &m, nullptr).code, STATUS_OK);
     assert_int_equal(m.records.rows_count, CODEC_LIST_MAX);
     arena_close(&a);
     buffer_close(&in);
@@ -361,7 +364,7 @@ static void every_arena_too_small_is_a_limit(void **)
         struct status s = message_decode(whole(&out), &into, &back, &msg);
         passed = status_is_ok(s);
         assert_true(passed || s.code == STATUS_LIMIT);
-        assert_true(passed || strstr(msg.text, "too large") != NULL);
+        assert_true(passed || strstr(msg.text, "too large") != nullptr);
         arena_close(&into);
     }
     assert_true(passed);
@@ -425,5 +428,5 @@ int main(void)
         cmocka_unit_test(bad_commands_are_named),
         cmocka_unit_test(bad_states_are_named),
     };
-    return cmocka_run_group_tests_name("proto decoding", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("proto decoding", tests, nullptr, nullptr);
 }

@@ -68,7 +68,7 @@ static void instance_as_released(struct instance_report *report)
     report->probe = 0;
     report->holder = (struct id128){};
     report->background = false;
-    report->listeners = bytes_of(NULL, 0);
+    report->listeners = bytes_of(nullptr, 0);
 }
 
 static void message_is(enum message_type type, const char *hex)
@@ -152,12 +152,12 @@ static void message_is(enum message_type type, const char *hex)
     }
     if (type == MESSAGE_RESULT) {
         m.result.kind = m.result.hold_end = m.result.exit_code = 0;
-        m.result.log = m.result.revision = bytes_of(NULL, 0);
+        m.result.log = m.result.revision = bytes_of(nullptr, 0);
         m.result.offset = m.result.upload_bytes = 0;
     }
     assert_int_equal(message_encode(&m, &made).code, STATUS_OK);
     expect_bytes(&made, hex);
-    assert_int_equal(message_decode(bytes_of(golden.data, golden.size), &a, &back, NULL).code,
+    assert_int_equal(message_decode(bytes_of(golden.data, golden.size), &a, &back, nullptr).code,
                      STATUS_OK);
     assert_true(message_equal(&m, &back));
     arena_close(&a);
@@ -172,7 +172,7 @@ static void command_is(const struct command *c, const char *hex)
     struct command back;
     assert_int_equal(command_encode(c, &made).code, STATUS_OK);
     expect_bytes(&made, hex);
-    assert_int_equal(command_decode(bytes_of(made.data, made.size), &a, &back, NULL).code,
+    assert_int_equal(command_decode(bytes_of(made.data, made.size), &a, &back, nullptr).code,
                      STATUS_OK);
     assert_true(command_equal(c, &back));
     arena_close(&a);
@@ -189,7 +189,7 @@ static void a_hello_without_a_word_on_members_is_read(void **)
     struct arena a = {};
     struct message m;
     struct buffer before = bytes_from(golden_hello_before);
-    assert_int_equal(message_decode(bytes_of(before.data, before.size), &a, &m, NULL).code,
+    assert_int_equal(message_decode(bytes_of(before.data, before.size), &a, &m, nullptr).code,
                      STATUS_OK);
     assert_string_equal(m.hello.address, "address-6");
     assert_int_equal(m.hello.outside_index, 0);
@@ -203,7 +203,7 @@ static void a_hello_without_a_cluster_id_is_read(void **)
     struct arena a = {};
     struct message m;
     struct buffer before = bytes_from(golden_hello_without_id);
-    assert_int_equal(message_decode(bytes_of(before.data, before.size), &a, &m, NULL).code,
+    assert_int_equal(message_decode(bytes_of(before.data, before.size), &a, &m, nullptr).code,
                      STATUS_OK);
     assert_int_equal(m.hello.keys.size, 4);
     assert_int_equal(m.hello.cluster_count, 0);
@@ -236,7 +236,7 @@ static void a_result_that_cannot_be_final_is_read(void **)
     struct arena a = {};
     struct message m;
     struct buffer before = bytes_from(golden_result_before);
-    assert_int_equal(message_decode(bytes_of(before.data, before.size), &a, &m, NULL).code,
+    assert_int_equal(message_decode(bytes_of(before.data, before.size), &a, &m, nullptr).code,
                      STATUS_OK);
     assert_true(m.result.durable);
     assert_false(m.result.final);
@@ -254,7 +254,7 @@ static void a_registration_without_gpus_is_read(void **)
     struct arena a = {};
     struct message m;
     struct buffer before = bytes_from(golden_node_register_before);
-    assert_int_equal(message_decode(bytes_of(before.data, before.size), &a, &m, NULL).code,
+    assert_int_equal(message_decode(bytes_of(before.data, before.size), &a, &m, nullptr).code,
                      STATUS_OK);
     assert_int_equal(m.node_register.instances_count, 2);
     assert_int_equal(m.node_register.gpu_count, 0);
@@ -267,7 +267,7 @@ static void a_registration_without_a_word_on_images_is_read(void **)
     struct arena a = {};
     struct message m;
     struct buffer before = bytes_from(golden_node_register_images);
-    assert_int_equal(message_decode(bytes_of(before.data, before.size), &a, &m, NULL).code,
+    assert_int_equal(message_decode(bytes_of(before.data, before.size), &a, &m, nullptr).code,
                      STATUS_OK);
     assert_true(m.node_register.probe);
     assert_string_equal(m.node_register.no_images, "");
@@ -280,7 +280,7 @@ static void a_registration_without_a_clock_is_read(void **)
     struct arena a = {};
     struct message m;
     struct buffer before = bytes_from(golden_node_register_clock);
-    assert_int_equal(message_decode(bytes_of(before.data, before.size), &a, &m, NULL).code,
+    assert_int_equal(message_decode(bytes_of(before.data, before.size), &a, &m, nullptr).code,
                      STATUS_OK);
     assert_string_not_equal(m.node_register.address, "");
     assert_int_equal(m.node_register.unix_ms, 0);
@@ -293,7 +293,7 @@ static void a_registration_without_shares_is_read(void **)
     struct arena a = {};
     struct message m;
     struct buffer before = bytes_from(golden_node_register_shares);
-    assert_int_equal(message_decode(bytes_of(before.data, before.size), &a, &m, NULL).code,
+    assert_int_equal(message_decode(bytes_of(before.data, before.size), &a, &m, nullptr).code,
                      STATUS_OK);
     assert_int_not_equal(m.node_register.unix_ms, 0);
     assert_false(m.node_register.gpu[0].shared);
@@ -317,7 +317,7 @@ static void state_keeps_its_bytes(void **)
     struct state s = value_state_first(&a), back;
     assert_int_equal(state_encode(&s, &made).code, STATUS_OK);
     expect_bytes(&made, golden_state);
-    assert_int_equal(state_decode(bytes_of(golden.data, golden.size), &a, &back, NULL).code,
+    assert_int_equal(state_decode(bytes_of(golden.data, golden.size), &a, &back, nullptr).code,
                      STATUS_OK);
     assert_true(state_equal(&s, &back));
     arena_close(&a);
@@ -643,7 +643,7 @@ static void a_state_of_version_8_keeps_its_bytes(void **)
     struct state_binding binding = {.used_ms = 3, .reviewed_ms = 4, .reviewed_by = "b"};
     struct state_api_token token = {.reviewed_ms = 5, .reviewed_by = "c"};
     struct state_use use = {.binding = 6};
-    struct state_sso_user user = {"a", "b", "c", &text, 1, "d", "e", 2, 3, NULL};
+    struct state_sso_user user = {"a", "b", "c", &text, 1, "d", "e", 2, 3, nullptr};
     struct state_sso_nonce nonce = {digest, 4};
     struct state_sso sso = {&pair, 1, 7, &user, 1, &nonce, 1};
     struct state_inventory inventory = {bytes, "a", 2, true, 3, 4};
@@ -731,5 +731,5 @@ int main(void)
         cmocka_unit_test(a_state_of_version_8_keeps_its_bytes),
         cmocka_unit_test(a_plain_hello_is_as_the_specification_says),
     };
-    return cmocka_run_group_tests_name("proto golden bytes", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("proto golden bytes", tests, nullptr, nullptr);
 }

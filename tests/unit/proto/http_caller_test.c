@@ -28,10 +28,10 @@ static struct invoke invoke_of(const char *user, const char *request, bool body_
 static void expect(struct invoke v, const char *expected)
 {
     struct buffer out = {};
-    assert_int_equal(http_caller_write(&v, &out, NULL).code,
-                     expected != NULL ? STATUS_OK : STATUS_INVALID);
+    assert_int_equal(http_caller_write(&v, &out, nullptr).code,
+                     expected != nullptr ? STATUS_OK : STATUS_INVALID);
     assert_true(status_is_ok(buffer_append(&out, "", 1)));
-    assert_string_equal((const char *)out.data, expected != NULL ? expected : "");
+    assert_string_equal((const char *)out.data, expected != nullptr ? expected : "");
     buffer_close(&out);
 }
 
@@ -65,9 +65,9 @@ static void a_payload_that_servers_read_differently_is_refused(void **)
         "PRI * HTTP/2.0\r\n\r\n",
     };
     for (size_t k = 0; k < countof(requests); k++) {
-        expect(invoke_of("user/ada", requests[k], false), NULL);
+        expect(invoke_of("user/ada", requests[k], false), nullptr);
     }
-    expect(invoke_of("user/a\r\nb: c", GET "\r\n", false), NULL);
+    expect(invoke_of("user/a\r\nb: c", GET "\r\n", false), nullptr);
 }
 
 static void only_a_websocket_upgrades(void **)
@@ -92,9 +92,9 @@ static void the_runner_frames_the_chunks_of_an_upload(void **)
 {
     expect(invoke_of("user/ada", GET "Transfer-Encoding: Chunked\r\n\r\n", true),
            GET ADA "connection: close\r\ntransfer-encoding: chunked\r\n\r\n");
-    expect(invoke_of("user/ada", GET "\r\n", true), NULL);
-    expect(invoke_of("user/ada", GET "transfer-encoding: gzip, chunked\r\n\r\n", true), NULL);
-    expect(invoke_of("user/ada", GET "transfer-encoding: chunked\r\n\r\n0\r\n", true), NULL);
+    expect(invoke_of("user/ada", GET "\r\n", true), nullptr);
+    expect(invoke_of("user/ada", GET "transfer-encoding: gzip, chunked\r\n\r\n", true), nullptr);
+    expect(invoke_of("user/ada", GET "transfer-encoding: chunked\r\n\r\n0\r\n", true), nullptr);
 }
 
 static void the_header_counts_towards_a_frame(void **)
@@ -106,7 +106,8 @@ static void the_header_counts_towards_a_frame(void **)
         memcpy(request, GET "a:", sizeof GET "a:" - 1);
         memcpy(request + size - 4, (const uint8_t[]){'\r', '\n', '\r', '\n'}, 4);
         const struct invoke v = {.user = "user/ada", .payload = bytes_of(request, size)};
-        assert_int_equal(http_caller_write(&v, &out, NULL).code, over ? STATUS_INVALID : STATUS_OK);
+        assert_int_equal(http_caller_write(&v, &out, nullptr).code,
+                         over ? STATUS_INVALID : STATUS_OK);
         buffer_close(&out);
         mem_free(request);
     }
@@ -122,5 +123,5 @@ int main(void)
         cmocka_unit_test(the_runner_frames_the_chunks_of_an_upload),
         cmocka_unit_test(the_header_counts_towards_a_frame),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -12,7 +12,7 @@
 static struct log_search search_for(const char *text)
 {
     struct log_search s;
-    assert_int_equal(log_search_parse(text, &s, NULL).code, STATUS_OK);
+    assert_int_equal(log_search_parse(text, &s, nullptr).code, STATUS_OK);
     return s;
 }
 
@@ -47,7 +47,7 @@ static void a_match_is_found_at_any_place(void **)
 
 static void only_whole_lines_before_the_first_match_are_skipped(void **)
 {
-    const struct log_search s = search_for("key"), all = search_for(NULL);
+    const struct log_search s = search_for("key"), all = search_for(nullptr);
     assert_int_equal(log_search_skip(&s, bytes_of("a\nb\nc KEY\nd\n", 12)), 4);
     assert_int_equal(log_search_skip(&s, bytes_of("a\nb\nc ke", 8)), 4);
     assert_int_equal(log_search_skip(&s, bytes_of("key\nb\n", 6)), 0);
@@ -59,8 +59,8 @@ static void a_text_has_one_line_of_limited_length(void **)
     struct log_search s;
     char text[LOG_SEARCH_BYTES_MAX + 2] = "";
     memset(text, 'x', LOG_SEARCH_BYTES_MAX + 1);
-    assert_int_equal(log_search_parse(text, &s, NULL).code, STATUS_INVALID);
-    assert_int_equal(log_search_parse("a\nb", &s, NULL).code, STATUS_INVALID);
+    assert_int_equal(log_search_parse(text, &s, nullptr).code, STATUS_INVALID);
+    assert_int_equal(log_search_parse("a\nb", &s, nullptr).code, STATUS_INVALID);
     assert_true(matches(text + 1, text));
 }
 
@@ -92,5 +92,5 @@ int main(void)
         cmocka_unit_test(a_text_has_one_line_of_limited_length),
         cmocka_unit_test(the_last_matches_are_kept_within_both_limits),
     };
-    return cmocka_run_group_tests_name("log_search", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("log_search", tests, nullptr, nullptr);
 }

@@ -69,9 +69,9 @@ static void a_state_does_not_hold_more_than_its_version_has(void **)
     assert_int_equal(state_need(&s).version, 22);
     assert_int_equal(state_encode(&s, &bytes).code, STATUS_UNSUPPORTED);
     assert_int_equal(bytes.size, 0);
-    assert_int_equal(state_decode(bytes_of(too_much, sizeof too_much), &a, &s, NULL).code,
+    assert_int_equal(state_decode(bytes_of(too_much, sizeof too_much), &a, &s, nullptr).code,
                      STATUS_INVALID);
-    assert_int_equal(state_decode(bytes_of(later, sizeof later), &a, &s, NULL).code,
+    assert_int_equal(state_decode(bytes_of(later, sizeof later), &a, &s, nullptr).code,
                      STATUS_UNSUPPORTED);
     arena_close(&a);
 }
@@ -85,5 +85,5 @@ int main(void)
         cmocka_unit_test(a_command_of_a_later_version_is_not_read),
         cmocka_unit_test(a_state_does_not_hold_more_than_its_version_has),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -63,7 +63,7 @@ static void every_command_comes_back_with_every_field(void **)
         struct buffer out = {};
         struct command c = value_command(&a, (enum command_type)type), back;
         assert_int_equal(command_encode(&c, &out).code, STATUS_OK);
-        assert_int_equal(command_decode(whole(&out), &a, &back, NULL).code, STATUS_OK);
+        assert_int_equal(command_decode(whole(&out), &a, &back, nullptr).code, STATUS_OK);
         if (!command_equal(&c, &back)) {
             fail_msg("%s came back changed", command_type_name(c.type));
         }
@@ -78,7 +78,7 @@ static void a_state_comes_back_with_every_field(void **)
     struct buffer out = {};
     struct state s = value_state(&a), back;
     assert_int_equal(state_encode(&s, &out).code, STATUS_OK);
-    assert_int_equal(state_decode(whole(&out), &a, &back, NULL).code, STATUS_OK);
+    assert_int_equal(state_decode(whole(&out), &a, &back, nullptr).code, STATUS_OK);
     assert_true(state_equal(&s, &back));
     arena_close(&a);
     buffer_close(&out);
@@ -90,7 +90,7 @@ static void a_job_comes_back_with_every_field(void **)
     struct buffer out = {};
     struct state_job j = value_state_job(&a), back;
     assert_int_equal(state_job_encode(&j, &out).code, STATUS_OK);
-    assert_int_equal(state_job_decode(whole(&out), &a, &back, NULL).code, STATUS_OK);
+    assert_int_equal(state_job_decode(whole(&out), &a, &back, nullptr).code, STATUS_OK);
     assert_true(state_jobs_equal(&j, &back));
     arena_close(&a);
     buffer_close(&out);
@@ -102,7 +102,7 @@ static void a_spec_comes_back_and_encodes_the_same_each_time(void **)
     struct buffer out = {}, again = {};
     struct function_spec s = value_spec(&a), back;
     assert_int_equal(function_spec_encode(&s, &out).code, STATUS_OK);
-    assert_int_equal(function_spec_decode(whole(&out), &a, &back, NULL).code, STATUS_OK);
+    assert_int_equal(function_spec_decode(whole(&out), &a, &back, nullptr).code, STATUS_OK);
     assert_true(spec_equal(&s, &back));
     assert_int_equal(function_spec_encode(&back, &again).code, STATUS_OK);
     assert_true(bytes_equal(whole(&out), whole(&again)));
@@ -133,7 +133,7 @@ static void decoding_shares_no_bytes_with_its_input(void **)
     struct buffer out = {};
     struct message m = value_message(&a, MESSAGE_CALL_REPLY), back;
     assert_int_equal(message_encode(&m, &out).code, STATUS_OK);
-    assert_int_equal(message_decode(whole(&out), &a, &back, NULL).code, STATUS_OK);
+    assert_int_equal(message_decode(whole(&out), &a, &back, nullptr).code, STATUS_OK);
     memset(out.data, 0xee, out.size);
     assert_true(message_equal(&m, &back));
     arena_close(&a);
@@ -148,7 +148,7 @@ static void encoding_appends_to_what_is_there(void **)
     assert_int_equal(buffer_append(&out, "head", 4).code, STATUS_OK);
     assert_int_equal(message_encode(&m, &out).code, STATUS_OK);
     assert_memory_equal(out.data, "head", 4);
-    assert_int_equal(message_decode(bytes_of(out.data + 4, out.size - 4), &a, &back, NULL).code,
+    assert_int_equal(message_decode(bytes_of(out.data + 4, out.size - 4), &a, &back, nullptr).code,
                      STATUS_OK);
     assert_true(message_equal(&m, &back));
     arena_close(&a);
@@ -193,7 +193,7 @@ static void absent_texts_are_empty_after_decoding(void **)
     const struct message m = {.type = MESSAGE_QUERY};
     struct message back;
     assert_int_equal(message_encode(&m, &out).code, STATUS_OK);
-    assert_int_equal(message_decode(whole(&out), &a, &back, NULL).code, STATUS_OK);
+    assert_int_equal(message_decode(whole(&out), &a, &back, nullptr).code, STATUS_OK);
     assert_string_equal(back.query.what, "");
     assert_string_equal(back.query.name, "");
     arena_close(&a);
@@ -310,12 +310,12 @@ static void commands_and_states_without_memory_fail_cleanly(void **)
         struct command command_back;
         struct state state_back;
         mem_fault(n, 1);
-        struct status decoded = command_decode(whole(&command), &into, &command_back, NULL);
+        struct status decoded = command_decode(whole(&command), &into, &command_back, nullptr);
         command_done = mem_fault_clear() == 0;
         assert_int_equal(decoded.code, command_done ? STATUS_OK : STATUS_LIMIT);
         arena_close(&into);
         mem_fault(n, 1);
-        decoded = state_decode(whole(&snapshot), &into, &state_back, NULL);
+        decoded = state_decode(whole(&snapshot), &into, &state_back, nullptr);
         state_done = mem_fault_clear() == 0;
         assert_int_equal(decoded.code, state_done ? STATUS_OK : STATUS_LIMIT);
         arena_close(&into);
@@ -368,5 +368,5 @@ int main(void)
         cmocka_unit_test(commands_and_states_without_memory_fail_cleanly),
         cmocka_unit_test(copying_a_spec_without_memory_leaves_the_result),
     };
-    return cmocka_run_group_tests_name("proto round trip", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("proto round trip", tests, nullptr, nullptr);
 }

@@ -42,7 +42,7 @@ static void a_later_field_at_its_default_needs_nothing(void **)
         (struct command_spawn){.function = "f", .payload = bytes_of("", 0), .priority = 9}, 1, "");
     struct text none[1] = {};
     a_deploy_needs((struct function_spec){.gpu_model = "", .egress = none, .gpu_count = 1}, 1, "");
-    a_deploy_needs((struct function_spec){.gpu_model = NULL}, 1, "");
+    a_deploy_needs((struct function_spec){.gpu_model = nullptr}, 1, "");
 }
 
 static void it_is_found_wherever_it_is_nested(void **)
@@ -68,5 +68,5 @@ int main(void)
         cmocka_unit_test(a_later_field_at_its_default_needs_nothing),
         cmocka_unit_test(it_is_found_wherever_it_is_nested),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -58,11 +58,11 @@ static struct id128 some_id(unsigned *n)
 #define FILL_ID(name) m->name = some_id(n);
 #define FILL_DIGEST(name) m->name = some_digest(n);
 #define FILL_F(kind, name)                                                                         \
-    if ((n = counter_of(&fields, #name)) != NULL) {                                                \
+    if ((n = counter_of(&fields, #name)) != nullptr) {                                             \
         FILL_##kind(name)                                                                          \
     }
 #define FILL_L(type, name)                                                                         \
-    if ((n = counter_of(&fields, #name)) != NULL) {                                                \
+    if ((n = counter_of(&fields, #name)) != nullptr) {                                             \
         m->name = mem_must(arena_zalloc(a, ITEMS, sizeof m->name[0]));                             \
         m->name##_count = ITEMS;                                                                   \
         for (size_t i = 0; i < ITEMS; i++) {                                                       \
@@ -70,7 +70,7 @@ static struct id128 some_id(unsigned *n)
         }                                                                                          \
     }
 #define FILL_M(type, name)                                                                         \
-    if ((n = counter_of(&fields, #name)) != NULL) {                                                \
+    if ((n = counter_of(&fields, #name)) != nullptr) {                                             \
         m->name = mem_must(arena_zalloc(a, 1, sizeof *m->name));                                   \
         fill_##type(a, n, first, m->name);                                                         \
     }
@@ -108,7 +108,7 @@ static unsigned *counter_of(struct fields *f, const char *name)
     /* All other later fields are at the end of their type. */
     const bool inserted = strcmp(f->type, "function_spec") == 0 && strcmp(name, "server") == 0;
     if (f->first_left == 0 || inserted) {
-        return f->first ? NULL : &f->later_n;
+        return f->first ? nullptr : &f->later_n;
     }
     f->first_left--;
     return f->n;
@@ -140,7 +140,7 @@ COMMANDS(FILLER_BODY)
 
 static bool texts_equal(const char *x, const char *y)
 {
-    return strcmp(x == NULL ? "" : x, y == NULL ? "" : y) == 0;
+    return strcmp(x == nullptr ? "" : x, y == nullptr ? "" : y) == 0;
 }
 
 #define SAME_U32(name) same = same && x->name == y->name;
@@ -157,7 +157,7 @@ static bool texts_equal(const char *x, const char *y)
         same = same_##type(&x->name[i], &y->name[i]);                                              \
     }
 #define SAME_M(type, name)                                                                         \
-    same = same && x->name != NULL && y->name != NULL && same_##type(x->name, y->name);
+    same = same && x->name != nullptr && y->name != nullptr && same_##type(x->name, y->name);
 #define COMPARER(type, camel)                                                                      \
     static bool same_##type(const struct type *x, const struct type *y)                            \
     {                                                                                              \

@@ -79,5 +79,5 @@ int main(void)
         cmocka_unit_test(a_range_upside_down_is_refused),
         cmocka_unit_test(a_member_reads_the_version_of_the_cluster),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -31,7 +31,7 @@ void wire_envelope(struct buffer *out, uint64_t version, unsigned body,
 {
     wire_number(out, ENVELOPE_VERSION, version);
     if (body != 0) {
-        wire_bytes(out, body, content->data == NULL ? (const uint8_t *)"" : content->data,
+        wire_bytes(out, body, content->data == nullptr ? (const uint8_t *)"" : content->data,
                    content->size);
     }
 }

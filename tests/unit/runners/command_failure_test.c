@@ -75,8 +75,8 @@ static void a_text_that_does_not_fit_is_cut(void **)
 static void expect_interpreter(const void *head, size_t size, const char *name)
 {
     struct bytes out = {};
-    assert_int_equal(program_interpreter(bytes_of(head, size), &out), name != NULL);
-    if (name != NULL) {
+    assert_int_equal(program_interpreter(bytes_of(head, size), &out), name != nullptr);
+    if (name != nullptr) {
         assert_int_equal(out.size, strlen(name));
         assert_memory_equal(out.data, name, out.size);
     }
@@ -88,9 +88,9 @@ static void a_script_names_its_interpreter(void **)
     expect_interpreter("#!  /usr/bin/env python3\n", 25, "/usr/bin/env");
     expect_interpreter("#!/bin/sh\r\n", 11, "/bin/sh\r");
     expect_interpreter("#!/bin/sh", 9, "/bin/sh");
-    expect_interpreter("#!\n/bin/sh", 10, NULL);
-    expect_interpreter("#!", 2, NULL);
-    expect_interpreter("", 0, NULL);
+    expect_interpreter("#!\n/bin/sh", 10, nullptr);
+    expect_interpreter("#!", 2, nullptr);
+    expect_interpreter("", 0, nullptr);
 }
 
 static void a_program_names_its_loader(void **)
@@ -110,12 +110,12 @@ static void a_program_names_its_loader(void **)
     size_t size = sizeof file.head + sizeof file.parts + sizeof loader;
     expect_interpreter(&file, size, loader);
     for (size_t cut = 0; cut < size; cut++) {
-        expect_interpreter(&file, cut, NULL);
+        expect_interpreter(&file, cut, nullptr);
     }
     file.parts[1].p_offset = UINT64_MAX;
-    expect_interpreter(&file, size, NULL);
+    expect_interpreter(&file, size, nullptr);
     file.head.e_phoff = UINT64_MAX;
-    expect_interpreter(&file, size, NULL);
+    expect_interpreter(&file, size, nullptr);
 }
 
 int main(void)
@@ -127,5 +127,5 @@ int main(void)
         cmocka_unit_test(a_script_names_its_interpreter),
         cmocka_unit_test(a_program_names_its_loader),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -36,7 +36,7 @@ static void expect(const char *script, const char *words)
     (void)snprintf(command, sizeof command,
                    "export LC_ALL=C; mkdir -p to; cd to; (%s) 2>&1 | xargs", script);
     FILE *f = popen(command, "re");
-    assert_true(f != NULL && fgets(output, sizeof output, f) != NULL && pclose(f) == 0);
+    assert_true(f != nullptr && fgets(output, sizeof output, f) != nullptr && pclose(f) == 0);
     output[strcspn(output, "\n")] = '\0';
     assert_string_equal(output, words);
 }
@@ -51,8 +51,8 @@ static void owners_expect(const char *script, const char *words)
 static int top_make(void **)
 {
     const char *tmp = getenv("TMPDIR");
-    (void)snprintf(top, sizeof top, "%s/skep-copier-XXXXXX", tmp != NULL ? tmp : "/tmp");
-    assert_true(mkdtemp(top) != NULL && chdir(top) == 0);
+    (void)snprintf(top, sizeof top, "%s/skep-copier-XXXXXX", tmp != nullptr ? tmp : "/tmp");
+    assert_true(mkdtemp(top) != nullptr && chdir(top) == 0);
     (void)umask(022);
     expect("mkdir -p usr/bin etc ../from; ln -s /usr/bin bin; echo app:x:7:8::/: >etc/passwd;"
            "cd ../from; mkdir -p bin app/sub proc; echo one >bin/uv; ln bin/uv bin/uvx;"
@@ -75,9 +75,9 @@ static const char *request(struct exec_message m)
     static struct errmsg msg;
     char own[32];
     (void)snprintf(own, sizeof own, "%u:%u", geteuid(), getegid());
-    m.op = m.op != NULL ? m.op : "copy";
+    m.op = m.op != nullptr ? m.op : "copy";
     m.from = m.arg.count > 0 ? "from" : "";
-    m.user = geteuid() != 0 ? own : m.user != NULL ? m.user : "";
+    m.user = geteuid() != 0 ? own : m.user != nullptr ? m.user : "";
     AUTO_CLOSE int root = open("to", O_RDONLY | O_CLOEXEC);
     AUTO_CLOSE int input = file_in_memory("stream", bytes_of(stream.data, stream.size));
     buffer_close(&stream);
@@ -108,7 +108,7 @@ static void one_file_is_renamed_unless_the_destination_is_a_directory(void **)
     }
     expect("cat usr/bin/link new/link other/name etc/passwd", "one one one one");
     for (size_t i = 0; i < countof(paths); i++) {
-        entry_add("link", S_IFREG | 0644, "two\n", NULL);
+        entry_add("link", S_IFREG | 0644, "two\n", nullptr);
         assert_string_equal(COPY(.single = 1, .path = paths[i]), "");
     }
     expect("cat usr/bin/link new/link other/name etc/passwd", "two two two two");
@@ -131,14 +131,14 @@ static void new_files_and_parents_get_the_given_owner(void **)
     expect("stat -c %a usr/x/y usr/x/y/sub usr/x/y/a.md usr/bin/z", "755 750 750 755");
     owners_expect("stat -c %u:%g usr usr/x usr/x/y/link usr/bin/z", "0:0 7:8 7:8 7:7");
     assert_true(geteuid() != 0 ||
-                strstr(COPY(.path = "/", .user = "nobody"), "\"nobody\", which is not") != NULL);
+                strstr(COPY(.path = "/", .user = "nobody"), "\"nobody\", which is not") != nullptr);
 }
 
 static void a_stream_has_directories_files_and_links(void **)
 {
-    entry_add("dev/null", S_IFREG | 0600, "skipped", NULL);
-    entry_add("d", S_IFDIR | 0711, "", NULL);
-    entry_add("d/f", S_IFREG | 0600, "text\n", NULL);
+    entry_add("dev/null", S_IFREG | 0600, "skipped", nullptr);
+    entry_add("d", S_IFDIR | 0711, "", nullptr);
+    entry_add("d/f", S_IFREG | 0600, "text\n", nullptr);
     entry_add("d/g", S_IFREG | 0600, "", "d/f");
     entry_add("../l", S_IFLNK | 0777, "", "d/g");
     assert_string_equal(COPY(.path = "/"), "");
@@ -152,12 +152,12 @@ static void a_failure_names_its_path(void **)
                         "cannot copy /none: No such file or directory");
     assert_string_equal(COPY(.op = "mkdir", .path = "/etc/passwd/a"),
                         "cannot create /etc/passwd/a: Not a directory");
-    entry_add("usr", S_IFREG, "", NULL);
+    entry_add("usr", S_IFREG, "", nullptr);
     assert_string_equal(COPY(.path = "/"), "cannot write /usr: Is a directory");
-    entry_add("f", S_IFREG, "text", NULL);
+    entry_add("f", S_IFREG, "text", nullptr);
     stream.size--;
     assert_string_equal(COPY(.path = "/"), "cannot write /f: No data available");
-    entry_add("f", S_IFCHR, "", NULL);
+    entry_add("f", S_IFCHR, "", nullptr);
     assert_string_equal(COPY(.path = "/"), "f is not a file, directory or link");
 }
 
@@ -172,15 +172,15 @@ static void a_command_has_its_lists_within_those_of_the_runner(void **)
         (void)setenv("PYTHONPATH", STEP_OWN_LIST ":/site", 1);
         (void)setenv("LD_LIBRARY_PATH", STEP_OWN_LIST, 1);
         const int out = open("to/out", O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-        if (status_is_ok(command_setup(&m, NULL))) {
-            for (char **e = environ; *e != NULL; e++) {
+        if (status_is_ok(command_setup(&m, nullptr))) {
+            for (char **e = environ; *e != nullptr; e++) {
                 (void)dprintf(out, "%s\n", *e);
             }
             (void)dprintf(out, "ID=%u:%u\n", getuid(), getgid());
         }
         _exit(0);
     }
-    assert_int_equal(waitpid(pid, NULL, 0), pid);
+    assert_int_equal(waitpid(pid, nullptr, 0), pid);
     expect("grep -v 'HOME\\|ID' out | sort", "A=1 PATH=/packages:/own:/gpu PYTHONPATH=/site");
     owners_expect("grep 'HOME\\|ID' out", "HOME=/ ID=54321:7");
 }
@@ -198,7 +198,7 @@ static struct sources_digest digest_of_sources(const char *script, struct exec_w
     const struct exec_message m = {
         .from = "from", .path = "", .arg = sources, .exclude = WORDS("*.log")};
     AUTO_CLOSE int output = file_in_memory("digest", bytes_of("", 0));
-    assert_true(status_is_ok(copier_digest(&m, output, NULL)));
+    assert_true(status_is_ok(copier_digest(&m, output, nullptr)));
     assert_int_equal(file_read_at(output, d.text, sizeof d.text, 0), 2 * SHA256_DIGEST_SIZE);
     return d;
 }
@@ -256,5 +256,5 @@ int main(void)
         TEST(a_digest_tells_one_match_from_several),
         TEST(a_command_has_its_lists_within_those_of_the_runner),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -21,7 +21,7 @@ static void expect_args(const struct runner_recipe *r, const char *const *words)
     assert_string_equal(msg.text, "");
     assert_true(status_is_ok(s));
     size_t i = 0;
-    for (; words[i] != NULL; i++) {
+    for (; words[i] != nullptr; i++) {
         assert_non_null(args.items[i]);
         assert_string_equal(args.items[i], words[i]);
     }
@@ -43,17 +43,17 @@ static void expect_refused(const struct runner_recipe *r, enum status_code code,
 static void python_runs_isolated(void **)
 {
     static const char *const words[] = {
-        "/usr/bin/python3", "-I", "-B", "/opt/skep/skep_runner.py", "/app",
-        "thumb.py:resize",  NULL};
+        "/usr/bin/python3", "-I",   "-B", "/opt/skep/skep_runner.py", "/app",
+        "thumb.py:resize",  nullptr};
     expect_args(&(struct runner_recipe){.runtime = "python", .handler = "thumb.py:resize"}, words);
 }
 
 static void c_programs_are_below_app(void **)
 {
-    static const char *const words[] = {"/app/hello", NULL};
+    static const char *const words[] = {"/app/hello", nullptr};
     expect_args(&(struct runner_recipe){.runtime = "c", .handler = "./hello"}, words);
     expect_args(&(struct runner_recipe){.runtime = "c", .handler = "hello"}, words);
-    static const char *const deeper[] = {"/app/bin/..hello", NULL};
+    static const char *const deeper[] = {"/app/bin/..hello", nullptr};
     expect_args(&(struct runner_recipe){.runtime = "c", .handler = "bin/..hello"}, deeper);
 }
 
@@ -61,7 +61,7 @@ static void commands_stand_behind_the_runner(void **)
 {
     static const char *const command[] = {"./thumb", "-", ""};
     static const char *const words[] = {
-        "/opt/skep/skep-command-runner", "--", "./thumb", "-", "", NULL};
+        "/opt/skep/skep-command-runner", "--", "./thumb", "-", "", nullptr};
     expect_args(
         &(struct runner_recipe){.runtime = "command", .command = command, .command_count = 3},
         words);
@@ -103,17 +103,21 @@ static void refuses_what_does_not_go_together(void **)
 {
     static const char *const command[] = {"x"};
     static const char *const empty[] = {""};
-    expect_refused(&(struct runner_recipe){"python", "a.py:f", command, 1, NULL, NULL, NULL, false},
-                   STATUS_INVALID, "command: not allowed with runtime python");
     expect_refused(
-        &(struct runner_recipe){"command", "a.py:f", command, 1, NULL, NULL, NULL, false},
+        &(struct runner_recipe){"python", "a.py:f", command, 1, nullptr, nullptr, nullptr, false},
+        STATUS_INVALID, "command: not allowed with runtime python");
+    expect_refused(
+        &(struct runner_recipe){"command", "a.py:f", command, 1, nullptr, nullptr, nullptr, false},
         STATUS_INVALID, "handler: not allowed with a command");
-    expect_refused(&(struct runner_recipe){"command", "", empty, 1, NULL, NULL, NULL, false},
-                   STATUS_INVALID, "command: missing");
-    expect_refused(&(struct runner_recipe){"command", NULL, NULL, 0, NULL, NULL, NULL, false},
-                   STATUS_INVALID, "command: missing");
-    expect_refused(&(struct runner_recipe){"c", NULL, NULL, 0, NULL, NULL, NULL, false},
-                   STATUS_INVALID, "handler: missing");
+    expect_refused(
+        &(struct runner_recipe){"command", "", empty, 1, nullptr, nullptr, nullptr, false},
+        STATUS_INVALID, "command: missing");
+    expect_refused(
+        &(struct runner_recipe){"command", nullptr, nullptr, 0, nullptr, nullptr, nullptr, false},
+        STATUS_INVALID, "command: missing");
+    expect_refused(
+        &(struct runner_recipe){"c", nullptr, nullptr, 0, nullptr, nullptr, nullptr, false},
+        STATUS_INVALID, "handler: missing");
 }
 
 static void words_are_limited(void **)
@@ -122,10 +126,10 @@ static void words_are_limited(void **)
     for (size_t i = 0; i < RUNNER_ARGS_MAX; i++) {
         command[i] = "x";
     }
-    struct runner_recipe r = {"command", NULL, command, RUNNER_ARGS_MAX - 2,
-                              NULL,      NULL, NULL,    false};
+    struct runner_recipe r = {"command", nullptr, command, RUNNER_ARGS_MAX - 2,
+                              nullptr,   nullptr, nullptr, false};
     struct runner_args args;
-    assert_true(status_is_ok(runner_args_make(&r, &args, NULL)));
+    assert_true(status_is_ok(runner_args_make(&r, &args, nullptr)));
     assert_int_equal(args.count, RUNNER_ARGS_MAX);
     runner_args_close(&args);
     r.command_count++;
@@ -138,13 +142,13 @@ static void words_are_limited(void **)
     r.command_count = 2;
     expect_refused(&r, STATUS_LIMIT, "command: word 2 is over the limit of 4095 bytes");
     longest[RUNNER_ARG_BYTES_MAX - 1] = '\0';
-    assert_true(status_is_ok(runner_args_make(&r, &args, NULL)));
+    assert_true(status_is_ok(runner_args_make(&r, &args, nullptr)));
     runner_args_close(&args);
 
-    struct runner_recipe c = {"c", longest, NULL, 0, NULL, NULL, NULL, false};
-    assert_int_equal(runner_args_make(&c, &args, NULL).code, STATUS_LIMIT);
+    struct runner_recipe c = {"c", longest, nullptr, 0, nullptr, nullptr, nullptr, false};
+    assert_int_equal(runner_args_make(&c, &args, nullptr).code, STATUS_LIMIT);
     longest[RUNNER_ARG_BYTES_MAX - sizeof "/app/"] = '\0';
-    assert_true(status_is_ok(runner_args_make(&c, &args, NULL)));
+    assert_true(status_is_ok(runner_args_make(&c, &args, nullptr)));
     assert_int_equal(strlen(args.items[0]), RUNNER_ARG_BYTES_MAX - 1);
     runner_args_close(&args);
 }
@@ -155,7 +159,7 @@ static void out_of_memory_leaves_nothing(void **)
     for (unsigned n = 0; n < 7; n++) {
         struct runner_args args = {.count = 99};
         mem_fault(n, 1);
-        struct status s = runner_args_make(&r, &args, NULL);
+        struct status s = runner_args_make(&r, &args, nullptr);
         assert_int_equal(mem_fault_clear(), 1);
         assert_int_equal(s.code, STATUS_NOMEM);
         assert_int_equal(args.count, 99);
@@ -175,5 +179,5 @@ int main(void)
         cmocka_unit_test(words_are_limited),
         cmocka_unit_test(out_of_memory_leaves_nothing),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

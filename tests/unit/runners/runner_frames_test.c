@@ -36,7 +36,7 @@ static void both_ways(const struct runner_header *h, struct bytes golden)
     assert_memory_equal(out, golden.data, size);
     struct runner_header read = {};
     struct bytes data = {};
-    assert_true(status_is_ok(runner_packet_decode(golden, &read, &data, NULL)));
+    assert_true(status_is_ok(runner_packet_decode(golden, &read, &data, nullptr)));
     assert_memory_equal(&read, h, sizeof read);
     assert_true(bytes_equal(data, bytes_of("hi", 2)));
 }
@@ -87,21 +87,21 @@ static void expect_refused(struct bytes from, const char *text)
 
 static void refuses_malformed_packets(void **)
 {
-    expect_refused(bytes_of(NULL, 0), "packet of 0 bytes is shorter than its header");
+    expect_refused(bytes_of(nullptr, 0), "packet of 0 bytes is shorter than its header");
     struct bytes p = make(RUNNER_INVOKE, RUNNER_FLAG_FIRST, 1, "abc", 3);
     expect_refused(bytes_of(p.data, 23), "packet of 23 bytes is shorter than its header");
     expect_refused(bytes_of(p.data, p.size - 1), "packet says 3 data bytes and has 2");
     expect_refused(bytes_of(p.data, p.size + 1), "packet says 3 data bytes and has 4");
-    expect_refused(make(0, RUNNER_FLAG_FIRST, 1, NULL, 0), "packet has unknown type 0");
-    expect_refused(make(19, RUNNER_FLAG_FIRST, 1, NULL, 0), "packet has unknown type 19");
-    expect_refused(make(RUNNER_STOP, 64, 1, NULL, 0), "packet has unknown flags 0x40");
+    expect_refused(make(0, RUNNER_FLAG_FIRST, 1, nullptr, 0), "packet has unknown type 0");
+    expect_refused(make(19, RUNNER_FLAG_FIRST, 1, nullptr, 0), "packet has unknown type 19");
+    expect_refused(make(RUNNER_STOP, 64, 1, nullptr, 0), "packet has unknown flags 0x40");
     expect_refused(make(RUNNER_INVOKE, RUNNER_FLAG_NAMED, 1, packet, 16),
                    "packet of type 2 has no name");
     expect_refused(make(RUNNER_INVOKE, RUNNER_FLAG_NAMED | RUNNER_FLAG_FIRST, 1, packet, 15),
                    "packet of type 2 has no name");
     expect_refused(make(RUNNER_CANCEL, RUNNER_FLAG_NAMED | RUNNER_FLAG_FIRST, 1, packet, 16),
                    "packet of type 4 has no name");
-    (void)make(RUNNER_INVOKE, RUNNER_FLAG_FIRST, 1, NULL, 0);
+    (void)make(RUNNER_INVOKE, RUNNER_FLAG_FIRST, 1, nullptr, 0);
     packet[6] = 1;
     expect_refused(bytes_of(packet, sizeof packet),
                    "packet of 65536 data bytes is over the limit of 32768");
@@ -111,7 +111,7 @@ static void refuses_malformed_packets(void **)
 static bool take(struct runner_frames *f, struct bytes p, struct runner_frame *out)
 {
     bool complete = false;
-    assert_true(status_is_ok(runner_frames_take(f, p, out, &complete, NULL)));
+    assert_true(status_is_ok(runner_frames_take(f, p, out, &complete, nullptr)));
     return complete;
 }
 
@@ -125,7 +125,7 @@ static void round_trip_with(size_t size, struct id128 invocation, struct bytes t
     struct runner_frame sent = {RUNNER_INVOKE,        RUNNER_FLAG_ITEMS, STATUS_FAILED, 5, 6,
                                 bytes_of(data, size), invocation,        trace};
     struct runner_split split;
-    assert_true(status_is_ok(runner_split_init(&split, &sent, NULL)));
+    assert_true(status_is_ok(runner_split_init(&split, &sent, nullptr)));
     struct runner_frames f = {};
     struct runner_frame got = {};
     size_t packets = 0;
@@ -160,7 +160,7 @@ static void round_trip_with(size_t size, struct id128 invocation, struct bytes t
 
 static void round_trip(size_t size, struct id128 invocation)
 {
-    round_trip_with(size, invocation, bytes_of(NULL, 0));
+    round_trip_with(size, invocation, bytes_of(nullptr, 0));
 }
 
 static void a_trace_survives_with_data_of_all_sizes(void **)
@@ -250,7 +250,7 @@ static void a_frame_over_the_limit_is_dropped(void **)
     }
     bool complete = false;
     struct bytes p = make(RUNNER_INVOKE, 0, 1, block, 1);
-    assert_int_equal(runner_frames_take(&f, p, &out, &complete, NULL).code, STATUS_LIMIT);
+    assert_int_equal(runner_frames_take(&f, p, &out, &complete, nullptr).code, STATUS_LIMIT);
     assert_false(complete);
     assert_int_equal(f.open_count, 0);
     assert_int_equal(f.dropped_count, 1);
@@ -264,7 +264,7 @@ static void frames_may_interleave(void **)
     uint8_t begin = RUNNER_FLAG_FIRST | RUNNER_FLAG_MORE;
     assert_false(take(&f, make(RUNNER_INVOKE, begin, 1, "a", 1), &out));
     assert_false(take(&f, make(RUNNER_INVOKE, begin, 2, "x", 1), &out));
-    assert_true(take(&f, make(RUNNER_CANCEL, RUNNER_FLAG_FIRST, 1, NULL, 0), &out));
+    assert_true(take(&f, make(RUNNER_CANCEL, RUNNER_FLAG_FIRST, 1, nullptr, 0), &out));
     assert_int_equal(out.type, RUNNER_CANCEL);
     assert_true(take(&f, make(RUNNER_INVOKE, 0, 1, "b", 1), &out));
     assert_true(bytes_equal(out.data, bytes_of("ab", 2)));
@@ -316,7 +316,7 @@ static void the_oldest_unfinished_frame_makes_room(void **)
     assert_int_equal(f.dropped_count, 1);
     bool complete = false;
     struct bytes p = make(RUNNER_INVOKE, 0, 0, "b", 1);
-    assert_int_equal(runner_frames_take(&f, p, &out, &complete, NULL).code, STATUS_INVALID);
+    assert_int_equal(runner_frames_take(&f, p, &out, &complete, nullptr).code, STATUS_INVALID);
     for (uint64_t id = 1; id <= RUNNER_FRAMES_OPEN_MAX; id++) {
         assert_true(take(&f, make(RUNNER_INVOKE, 0, id, "b", 1), &out));
         assert_int_equal(out.id, id);
@@ -343,7 +343,7 @@ static void unfinished_frames_share_the_bytes_of_one(void **)
         }
     }
     /* The last one is whole. */
-    assert_true(take(&f, make(RUNNER_RESULT, 0, RUNNER_FRAMES_OPEN_MAX - 1, NULL, 0), &out));
+    assert_true(take(&f, make(RUNNER_RESULT, 0, RUNNER_FRAMES_OPEN_MAX - 1, nullptr, 0), &out));
     assert_int_equal(out.data.size, RUNNER_FRAME_BYTES_MAX);
     runner_frames_rest(&f);
     assert_null(f.last.data);
@@ -373,7 +373,7 @@ static void out_of_memory_drops_the_frame_and_no_other(void **)
     bool complete = false;
     struct bytes p = make(RUNNER_INVOKE, begin, 2, "b", 1);
     mem_fault(0, 1);
-    assert_int_equal(runner_frames_take(&f, p, &out, &complete, NULL).code, STATUS_NOMEM);
+    assert_int_equal(runner_frames_take(&f, p, &out, &complete, nullptr).code, STATUS_NOMEM);
     assert_int_equal(mem_fault_clear(), 1);
     assert_true(take(&f, make(RUNNER_INVOKE, 0, 1, "b", 1), &out));
     assert_true(bytes_equal(out.data, bytes_of("ab", 2)));
@@ -401,5 +401,5 @@ int main(void)
         cmocka_unit_test(an_unfinished_frame_can_be_dropped),
         cmocka_unit_test(out_of_memory_drops_the_frame_and_no_other),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

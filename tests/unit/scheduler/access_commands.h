@@ -71,7 +71,7 @@ static inline enum status_code join(const char *id, const char *name)
 static inline uint32_t rights(const char *user, const char *scope)
 {
     struct access_scope s;
-    assert_true(status_is_ok(access_scope_parse(scope, &s, NULL)));
+    assert_true(status_is_ok(access_scope_parse(scope, &s, nullptr)));
     return access_rights(access_user_find(&catalog.access, user), &s, now_ms);
 }
 

@@ -62,14 +62,14 @@ static enum status_code fresh_token(const char *by, const char *name, const char
 
 static uint32_t token_rights(const char *user)
 {
-    return access_token_rights(&catalog.access, access_token_find(&catalog.access, user), NULL,
+    return access_token_rights(&catalog.access, access_token_find(&catalog.access, user), nullptr,
                                now_ms);
 }
 
 static const char *token_scope(const char *user)
 {
     const struct access_token *k = access_token_find(&catalog.access, user);
-    return k == NULL ? "" : k->scope.text;
+    return k == nullptr ? "" : k->scope.text;
 }
 
 static void set(const char *key)
@@ -145,8 +145,8 @@ static void a_successor_namespace_gets_no_join_token_use_or_token_setting(void *
     IS(DENIED, join("1", "oleg"));
     IS(DENIED, join("2", "oleg"));
     assert_null(catalog.access.uses);
-    assert_null(catalog_setting_find(&catalog, "tenant.token.ci.running", NULL));
-    assert_non_null(catalog_setting_find(&catalog, "tenant.token.ci.x.running", NULL));
+    assert_null(catalog_setting_find(&catalog, "tenant.token.ci.running", nullptr));
+    assert_non_null(catalog_setting_find(&catalog, "tenant.token.ci.x.running", nullptr));
     IS(OK, join("3", "oleg"));
     assert_int_equal(rights("oleg", "a/f"), 0);
 }
@@ -222,7 +222,7 @@ static void removing_a_user_leaves_nothing_to_the_name(void **)
     SAID("1 binding; also revoked 1 API token (ci in a)");
     assert_true(access_user_revoked(&catalog, "olga"));
     assert_null(catalog.access.tokens);
-    assert_null(catalog_setting_find(&catalog, "tenant.olga.running", NULL));
+    assert_null(catalog_setting_find(&catalog, "tenant.olga.running", nullptr));
     IS(DENIED, join("1", "olga"));
     IS(OK, invite("alice", "2", "olga", ""));
     IS(OK, join_signed("2", "olga"));
@@ -242,7 +242,7 @@ static void an_api_token_has_no_more_than_its_creator(void **)
     SAID("restricts 1 API token (ci in a)");
     assert_int_equal(token_rights("token.ci"), 0);
     status_ignore(
-        access_refusal(&catalog.access, "token.ci", MAY(FUNCTION_CALL), NULL, now_ms, &said));
+        access_refusal(&catalog.access, "token.ci", MAY(FUNCTION_CALL), nullptr, now_ms, &said));
     SAID("its creator olga");
     IS(OK, grant("alice", "olga", "viewer", "a", 0));
     assert_int_equal(token_rights("token.ci"), MAY(FUNCTION_READ));
@@ -373,12 +373,12 @@ static void at_the_limit_the_oldest_token_user_is_released_without_its_settings(
     for (unsigned i = 0; i <= ACCESS_TOKEN_USERS_MAX; i++) {
         char name[16];
         (void)snprintf(name, sizeof name, "t%u", i);
-        assert_non_null(catalog_setting_find(&catalog, "tenant.token.t0.running", NULL));
+        assert_non_null(catalog_setting_find(&catalog, "tenant.token.t0.running", nullptr));
         IS(OK, fresh_token("olga", name, "a"));
         IS(OK, AS("olga", API_TOKEN_END, api_token_end, .name = name));
     }
     assert_int_equal(HASH_COUNT(catalog.access.token_users), ACCESS_TOKEN_USERS_MAX);
-    assert_null(catalog_setting_find(&catalog, "tenant.token.t0.running", NULL));
+    assert_null(catalog_setting_find(&catalog, "tenant.token.t0.running", nullptr));
 }
 
 static void a_temporary_owner_cannot_depose_a_lasting_owner(void **)
@@ -409,9 +409,9 @@ static void note_unchecked(void *data, const struct access_unchecked *found)
 {
     char *all = data;
     (void)snprintf(all + strlen(all), ERRMSG_BYTES_MAX - strlen(all), "%s ",
-                   found->binding != NULL ? found->binding->user->name
-                   : found->token != NULL ? found->token->user
-                                          : found->emergency->name);
+                   found->binding != nullptr ? found->binding->user->name
+                   : found->token != nullptr ? found->token->user
+                                             : found->emergency->name);
 }
 
 static void a_review_lists_what_was_granted_without_the_right(void **)
@@ -450,7 +450,7 @@ static void a_restore_keeps_token_users(void **)
                                   .short_name = "",
                                   .reviewed_by = ""};
     const struct state backup = {.api_tokens = &old, .api_tokens_count = 1};
-    assert_true(status_is_ok(catalog_restore(&catalog, &backup, &(struct command){}, NULL)));
+    assert_true(status_is_ok(catalog_restore(&catalog, &backup, &(struct command){}, nullptr)));
     IS(OK, fresh_token("olga", "ci", "a"));
     assert_string_equal(token_scope("token.a.ci"), "a");
 }
@@ -489,7 +489,7 @@ static void a_token_that_a_restore_left_out_has_one_successor(void **)
     const struct state backup = {.api_tokens = old, .api_tokens_count = 3};
     IS(OK, AS("", CLUSTER_VERSION, cluster_version, .version = VERSION_LATEST));
     IS(OK, fresh_token("olga", "early", "a"));
-    assert_true(status_is_ok(catalog_restore(&catalog, &backup, &(struct command){}, NULL)));
+    assert_true(status_is_ok(catalog_restore(&catalog, &backup, &(struct command){}, nullptr)));
     assert_int_equal(access_token_find(&catalog.access, "token.early")->since_ms, 5);
     IS(OK, fresh_token("olga", "ci", "a"));
     assert_int_equal(ci_since_ms(), 5);
@@ -529,5 +529,5 @@ int main(void)
         FINALIZED(only_its_creator_takes_over_the_invocations_of_an_expired_token),
         FINALIZED(a_token_that_a_restore_left_out_has_one_successor),
     };
-    return cmocka_run_group_tests_name("access_ends", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("access_ends", tests, nullptr, nullptr);
 }

@@ -90,7 +90,7 @@ static const char *holder(struct digest hash)
 static uint32_t token_rights(struct digest hash)
 {
     return access_token_rights(&catalog.access, access_token_shown(&catalog.access, &hash, now_ms),
-                               NULL, now_ms);
+                               nullptr, now_ms);
 }
 
 static const struct access_user *user(const char *name)
@@ -303,7 +303,7 @@ static void a_login_outlasts_its_namespace_if_the_user_has_another_role(void **)
 
 static void kim_count(void *count, const struct review_item *item)
 {
-    const char *name = item->binding != NULL ? item->binding->user->name : item->token->name;
+    const char *name = item->binding != nullptr ? item->binding->user->name : item->token->name;
     *(unsigned *)count += strcmp(name, "kim") == 0 && item->due_ms != 0;
 }
 
@@ -440,5 +440,5 @@ int main(void)
         ENFORCED(earlier_logins_of_one_name_never_become_one_user),
         FINALIZED(an_earlier_invitation_creates_a_user_but_takes_no_name),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -155,7 +155,7 @@ static void a_backup_keeps_the_switches(void **)
     struct state s = {};
     struct catalog restored = {};
     IS(OK, access_export(&catalog.access, &arena, &s).code);
-    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){}, NULL)));
+    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){}, nullptr)));
     assert_true(access_is_private(&restored.access, &space));
     assert_true(access_namespace_find(&restored.access, "a")->gvisor);
     assert_false(access_namespace_find(&restored.access, "ab")->is_private);
@@ -241,5 +241,5 @@ int main(void)
         ENFORCED(nobody_confirms_or_renews_their_own_while_another_can),
         ENFORCED(a_record_belongs_to_the_namespace_that_it_is_about),
     };
-    return cmocka_run_group_tests_name("access_owners", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("access_owners", tests, nullptr, nullptr);
 }

@@ -279,7 +279,7 @@ static struct setting *setting_find(const char *key)
             return s;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 /* ---- Steps. Each returns whether it changed anything. ---- */
@@ -400,7 +400,7 @@ static bool step_join(void)
         certificates_end(user);
         EACH(api_token, k, tokens)
         {
-            const bool survives = k->independent && token_find(k) != NULL;
+            const bool survives = k->independent && token_find(k) != nullptr;
             k->until_ms = k->creator == user && !survives ? 0 : k->until_ms;
         }
     }
@@ -439,13 +439,13 @@ static bool step_create_token(void)
     char key[TEXT_BYTES];
     (void)snprintf(key, sizeof key, "tenant.%s.running", token_find(k)->user);
     const struct setting *inherited = setting_find(key);
-    HOLDS(inherited == NULL || !inherited->exists || inherited->space == space_of[k->scope]);
+    HOLDS(inherited == nullptr || !inherited->exists || inherited->space == space_of[k->scope]);
     return true;
 }
 
 static const struct api_token *token_current(const struct api_token *k)
 {
-    while (k->newer != NULL) {
+    while (k->newer != nullptr) {
         k = k->newer;
     }
     return k;
@@ -454,8 +454,8 @@ static const struct api_token *token_current(const struct api_token *k)
 static bool step_rotate_token(void)
 {
     const struct api_token *old =
-        m.tokens_count == 0 ? NULL : token_current(&m.tokens[draw_recent(m.tokens_count)]);
-    if (old == NULL || old->until_ms <= m.now_ms) {
+        m.tokens_count == 0 ? nullptr : token_current(&m.tokens[draw_recent(m.tokens_count)]);
+    if (old == nullptr || old->until_ms <= m.now_ms) {
         return false;
     }
     char user[TEXT_BYTES];
@@ -680,14 +680,15 @@ static bool step_set(void)
 {
     struct setting s = {.space = draw_space(), .exists = true};
     (void)snprintf(s.key, sizeof s.key, "namespace.%s.running", scopes[s.space]);
-    const struct api_token *k = m.tokens_count == 0 ? NULL : &m.tokens[draw_recent(m.tokens_count)];
-    if (k != NULL && token_find(k) != NULL) {
+    const struct api_token *k =
+        m.tokens_count == 0 ? nullptr : &m.tokens[draw_recent(m.tokens_count)];
+    if (k != nullptr && token_find(k) != nullptr) {
         (void)snprintf(s.key, sizeof s.key, "tenant.%s.running", token_find(k)->user);
         s.space = space_of[k->scope];
     }
     HOLDS(AS(ADMIN, SETTING, setting, .key = s.key, .value = "1"));
     struct setting *known = setting_find(s.key);
-    *(known != NULL ? known : &m.settings[m.settings_count++]) = s;
+    *(known != nullptr ? known : &m.settings[m.settings_count++]) = s;
     return true;
 }
 
@@ -705,8 +706,8 @@ static bool step_restore_snapshot(void)
 {
     struct buffer snapshot = {};
     world_snapshot(follower, &snapshot);
-    HOLDS(status_is_ok(
-        core_restore(follower->core, follower->now, bytes_of(snapshot.data, snapshot.size), NULL)));
+    HOLDS(status_is_ok(core_restore(follower->core, follower->now,
+                                    bytes_of(snapshot.data, snapshot.size), nullptr)));
     buffer_close(&snapshot);
     return true;
 }
@@ -717,7 +718,7 @@ static void rights_check(unsigned scope)
 {
     const struct access *a = &catalog()->access;
     struct access_scope parsed;
-    HOLDS(status_is_ok(access_scope_parse(scopes[scope], &parsed, NULL)));
+    HOLDS(status_is_ok(access_scope_parse(scopes[scope], &parsed, nullptr)));
     for (unsigned user = 0; user < USERS; user++) {
         HOLDS(access_rights(access_user_find(a, users[user]), &parsed, m.now_ms) ==
               user_rights(user, scope, m.now_ms));
@@ -737,8 +738,8 @@ static void certificates_check(void)
     {
         const struct catalog_revoked *r = catalog_revoked_find(catalog(), "user", users[c->user]);
         const struct access_user *u = access_user_find(&catalog()->access, users[c->user]);
-        const bool accepted = (r == NULL || serial_is_of(c->who.serial, r->kept)) &&
-                              status_is_ok(access_certificate_check(u, &c->who, NULL));
+        const bool accepted = (r == nullptr || serial_is_of(c->who.serial, r->kept)) &&
+                              status_is_ok(access_certificate_check(u, &c->who, nullptr));
         HOLDS(accepted == c->valid);
     }
 }
@@ -748,12 +749,13 @@ static void contents_check(void)
     const struct catalog *c = catalog();
     for (unsigned space = SHOP; space < SPACES; space++) {
         HOLDS(access_has_namespace(&c->access, scopes[space]) == m.space[space].exists);
-        HOLDS((catalog_function_find(c, content_name(space)) != NULL) == m.space[space].function);
-        HOLDS((secrets_find(&c->secrets, content_name(space)) != NULL) == m.space[space].secret);
+        HOLDS((catalog_function_find(c, content_name(space)) != nullptr) ==
+              m.space[space].function);
+        HOLDS((secrets_find(&c->secrets, content_name(space)) != nullptr) == m.space[space].secret);
     }
     EACH(setting, s, settings)
     {
-        HOLDS((catalog_setting_find(c, s->key, NULL) != NULL) == s->exists);
+        HOLDS((catalog_setting_find(c, s->key, nullptr) != nullptr) == s->exists);
     }
 }
 
@@ -796,7 +798,7 @@ static void check(void)
     EACH(api_token, k, tokens)
     {
         k->until_ms = token_current(k)->until_ms == 0 ? 0 : k->until_ms;
-        HOLDS((token_find(k) != NULL) == (m.now_ms < k->until_ms));
+        HOLDS((token_find(k) != nullptr) == (m.now_ms < k->until_ms));
     }
     for (unsigned scope = 0; scope < SCOPES; scope++) {
         rights_check(scope);
@@ -893,7 +895,7 @@ static void rights_and_contents_follow_the_model(void **)
 int main(void)
 {
     const char *text = getenv("SKEP_NEW_SEED");
-    seed = random_state = text == NULL ? 1 : strtoull(text, NULL, 10);
+    seed = random_state = text == nullptr ? 1 : strtoull(text, nullptr, 10);
     const struct CMUnitTest tests[] = {cmocka_unit_test(rights_and_contents_follow_the_model)};
-    return cmocka_run_group_tests_name("access_random", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("access_random", tests, nullptr, nullptr);
 }

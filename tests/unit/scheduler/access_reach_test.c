@@ -210,7 +210,7 @@ static void whoever_reaches_a_namespace_is_listed(void **state)
 int main(void)
 {
     const char *text = getenv("SKEP_NEW_SEED");
-    seed = random_state = text == NULL ? 1 : strtoull(text, NULL, 10);
+    seed = random_state = text == nullptr ? 1 : strtoull(text, nullptr, 10);
     const struct CMUnitTest tests[] = {cmocka_unit_test(whoever_reaches_a_namespace_is_listed)};
-    return cmocka_run_group_tests_name("access_reach", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("access_reach", tests, nullptr, nullptr);
 }

@@ -18,7 +18,7 @@ static const struct access_token *value(uint8_t hash)
 
 static bool works(uint8_t hash)
 {
-    return access_token_rights(&catalog.access, value(hash), NULL, now_ms) != 0;
+    return access_token_rights(&catalog.access, value(hash), nullptr, now_ms) != 0;
 }
 
 static int setup_token(void **state)
@@ -40,7 +40,7 @@ static void both_values_are_one_user_until_the_overlap_ends(void **)
     assert_true(works(FIRST) && works(1));
     now_ms++;
     assert_true(!works(FIRST) && works(1));
-    assert_non_null(catalog_setting_find(&catalog, "tenant.token.ci.running", NULL));
+    assert_non_null(catalog_setting_find(&catalog, "tenant.token.ci.running", nullptr));
 }
 
 static void an_overlap_extends_no_value(void **)
@@ -126,5 +126,5 @@ int main(void)
         TEST(a_revocation_ends_all_values),
         TEST(a_snapshot_with_an_older_value_of_no_token_is_refused),
     };
-    return cmocka_run_group_tests_name("access_rotation", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("access_rotation", tests, nullptr, nullptr);
 }

@@ -259,5 +259,5 @@ int main(void)
         ENFORCED(neither_schedules_nor_tokens_pass_for_people),
         ENFORCED(a_token_needs_the_isolation_that_its_maker_needs),
     };
-    return cmocka_run_group_tests_name("access", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("access", tests, nullptr, nullptr);
 }

@@ -25,10 +25,10 @@ static inline int setup_latest(void **state)
 /* Returns the number of rows; -1 for an error. */
 static inline int query_as(struct world *w, uint64_t peer, struct query q)
 {
-    q.name = q.name == NULL ? "" : q.name;
+    q.name = q.name == nullptr ? "" : q.name;
     (void)pass(w, peer, &(struct message){.type = MESSAGE_QUERY, .request = 7, .query = q});
     const char *answer = strstr(w->text, "records 7 OK rows=");
-    return answer == NULL ? -1 : (int)strtol(strchr(answer, '=') + 1, NULL, 10);
+    return answer == nullptr ? -1 : (int)strtol(strchr(answer, '=') + 1, nullptr, 10);
 }
 #define ASK(w, ...) query_as(w, 1, (struct query){.what = __VA_ARGS__})
 
@@ -41,7 +41,7 @@ static inline void expect_row(const struct world *w, unsigned behind, const char
         for (end = row--; row > w->records && row[-1] != '\n'; row--) {
         }
     }
-    if (memmem(row, (size_t)(end - row), text, strlen(text)) == NULL) {
+    if (memmem(row, (size_t)(end - row), text, strlen(text)) == nullptr) {
         fail_msg("\"%s\" is not in %.*s", text, (int)(end - row), row);
     }
 }

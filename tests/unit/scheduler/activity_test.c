@@ -187,7 +187,7 @@ static void a_new_function_of_the_same_name_begins_empty(void **state)
     struct world *w = *state;
     end_call(w, "f", STATUS_FAILED, "no");
     world_run(w, STEP_MS + 50);
-    user_admin(w, 2, "function.delete", "f", NULL, NULL);
+    user_admin(w, 2, "function.delete", "f", nullptr, nullptr);
     world_deploy(w, "f", 1);
     RECENT(w, .name = "f");
     expect_row(w, 1, "calls=0");
@@ -200,7 +200,7 @@ static void it_begins_empty_also_while_the_old_instances_stop(void **state)
 {
     struct world *w = warm(state);
     end_call(w, "f", STATUS_FAILED, "no");
-    user_admin(w, 2, "function.delete", "f", NULL, NULL);
+    user_admin(w, 2, "function.delete", "f", nullptr, nullptr);
     assert_non_null(function_state_find(w->core, "f"));
     world_deploy(w, "f", 1);
     world_run(w, 100);
@@ -220,11 +220,11 @@ static void many_functions_are_summed_up_in_small_pages(void **state)
     }
     const struct query q = {.name = ""};
     struct table first = {.now = w->now};
-    assert_int_equal(ask_recent_functions(w->core, &q, &first, NULL).code, STATUS_OK);
+    assert_int_equal(ask_recent_functions(w->core, &q, &first, nullptr).code, STATUS_OK);
     size_t rows = 0;
     for (uint32_t page = 0; page < table_pages(&first); page++) {
         struct table t = {.now = w->now, .page = page, .pages = table_pages(&first)};
-        assert_int_equal(ask_recent_functions(w->core, &q, &t, NULL).code, STATUS_OK);
+        assert_int_equal(ask_recent_functions(w->core, &q, &t, nullptr).code, STATUS_OK);
         assert_in_range(t.count, 1, 1000);
         rows += t.count;
         arena_close(&t.arena);
@@ -275,7 +275,7 @@ static void wire_send(void *data, uint64_t peer, const struct message *m)
     struct arena a = {};
     struct message back;
     assert_int_equal(message_encode(m, &encoded).code, STATUS_OK);
-    assert_int_equal(message_decode(bytes_of(encoded.data, encoded.size), &a, &back, NULL).code,
+    assert_int_equal(message_decode(bytes_of(encoded.data, encoded.size), &a, &back, nullptr).code,
                      STATUS_OK);
     wire.bytes_max = encoded.size > wire.bytes_max ? encoded.size : wire.bytes_max;
     core_receive(wire.follower->core, wire.follower->now, FOLLOWER, &back);
@@ -290,7 +290,7 @@ static struct world *follower_connect(struct world *w)
     struct world *f = world_new(&(struct core_config){});
     f->now = w->now;
     world_snapshot(w, &state);
-    assert_int_equal(core_restore(f->core, f->now, bytes_of(state.data, state.size), NULL).code,
+    assert_int_equal(core_restore(f->core, f->now, bytes_of(state.data, state.size), nullptr).code,
                      STATUS_OK);
     buffer_close(&state);
     f->index = w->index;
@@ -357,7 +357,7 @@ static void a_congested_follower_gets_everything_again_in_parts(void **state)
     agent_close(w, 1);
     world_tick(w, STEP_MS - 100);
     for (unsigned k = 0; k < 20; k++) {
-        assert_true(k > 5 || activity_find(f->core, ACTIVITY_CLUSTER, "") == NULL);
+        assert_true(k > 5 || activity_find(f->core, ACTIVITY_CLUSTER, "") == nullptr);
         w->no_room = k < 5;
         world_tick(w, 0);
     }
@@ -401,7 +401,7 @@ static void a_copy_waits_for_a_catalog_that_is_behind(void **state)
     world_deploy(w, "new", 2);
     world_tick(w, 500);
     assert_non_null(activity_find(w->core, ACTIVITY_FUNCTION, "new"));
-    for (const struct activity *a = w->core->activities->all; a != NULL; a = a->hh.next) {
+    for (const struct activity *a = w->core->activities->all; a != nullptr; a = a->hh.next) {
         assert_string_not_equal(a->key.name.text, "gone");
     }
 }
@@ -439,8 +439,8 @@ static void a_restarted_scheduler_has_what_it_saved_without_error_texts(void **s
         assert_in_range(slices, 0, 5);
         assert_int_equal(core_activity_save(w->core, &saved, &more).code, STATUS_OK);
         if (slices == 0) { /* The next subject goes away. */
-            user_admin(w, 2, "function.delete", w->core->activities->save_next->key.name.text, NULL,
-                       NULL);
+            user_admin(w, 2, "function.delete", w->core->activities->save_next->key.name.text,
+                       nullptr, nullptr);
         }
     }
     assert_null(memmem(saved.data, saved.size, "tenant", strlen("tenant")));
@@ -519,5 +519,5 @@ int main(void)
         WITH(setup_latest, a_flush_divides_a_step_and_changes_no_figure),
         WITH(setup_latest, a_restarted_scheduler_has_what_it_saved_without_error_texts),
     };
-    return cmocka_run_group_tests_name("activity", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("activity", tests, nullptr, nullptr);
 }

@@ -38,31 +38,31 @@ static const struct command admit_n5 = {.type = COMMAND_NODE_ADMIT,
 static void an_action_answers_with_the_index_of_its_change(void **state)
 {
     struct world *w = *state;
-    user_admin(w, 7, "node.cordon", "n1", NULL, NULL);
+    user_admin(w, 7, "node.cordon", "n1", nullptr, nullptr);
     expect(w, "u1 reply 7 OK\n");
     assert_int_equal(w->last.index, w->index);
     assert_int_equal(catalog_node_find(core_catalog(w->core), "n1")->mode, NODE_MODE_CORDONED);
-    user_admin(w, 8, "node.drain", "n1", NULL, NULL);
+    user_admin(w, 8, "node.drain", "n1", nullptr, nullptr);
     assert_int_equal(catalog_node_find(core_catalog(w->core), "n1")->mode, NODE_MODE_DRAINING);
-    user_admin(w, 9, "node.uncordon", "n1", NULL, NULL);
+    user_admin(w, 9, "node.uncordon", "n1", nullptr, nullptr);
     assert_int_equal(catalog_node_find(core_catalog(w->core), "n1")->mode, NODE_MODE_NORMAL);
 }
 
 static void what_the_catalog_refuses_is_told(void **state)
 {
     struct world *w = *state;
-    user_admin(w, 7, "node.cordon", "n9", NULL, NULL);
+    user_admin(w, 7, "node.cordon", "n9", nullptr, nullptr);
     expect(w, "u1 reply 7 NOT_FOUND no node is named n9\n");
-    user_admin(w, 8, "node.remove", "n9", NULL, NULL);
+    user_admin(w, 8, "node.remove", "n9", nullptr, nullptr);
     expect(w, "u1 reply 8 NOT_FOUND no node is named n9\n");
-    user_admin(w, 9, "function.delete", "none", NULL, NULL);
+    user_admin(w, 9, "function.delete", "none", nullptr, nullptr);
     expect(w, "u1 reply 9 NOT_FOUND no function is named none\n");
 }
 
 static void an_unknown_action_is_invalid(void **state)
 {
     struct world *w = *state;
-    user_admin(w, 7, "node.explode", "n1", NULL, NULL);
+    user_admin(w, 7, "node.explode", "n1", nullptr, nullptr);
     expect(w, "u1 reply 7 INVALID no such action: node.explode\n");
 }
 
@@ -72,7 +72,7 @@ static void revoking_reaches_the_catalog_and_the_agents(void **state)
     user_admin(w, 7, "ca.revoke", "agent/n3", "reason", "stolen");
     expect(w, "a1 revocation agent/n3\nu1 reply 7 OK\n");
     assert_non_null(catalog_revoked_find(core_catalog(w->core), "agent", "n3"));
-    user_admin(w, 8, "ca.revoke", "", NULL, NULL);
+    user_admin(w, 8, "ca.revoke", "", nullptr, nullptr);
     expect(w, "u1 reply 8 INVALID name what to revoke: a certificate's serial, or role/name\n");
 }
 
@@ -83,7 +83,7 @@ static void a_setting_is_set_only_to_what_it_takes(void **state)
     user_admin(w, 7, "setting.set", "schedulers.dead_after", "value", "soon");
     expect(w, "u1 reply 7 INVALID schedulers.dead_after: \"soon\" is not a duration; write for "
               "example 300ms, 5s, 2m or 1h30m\n");
-    assert_null(catalog_setting_find(c, "schedulers.dead_after", NULL));
+    assert_null(catalog_setting_find(c, "schedulers.dead_after", nullptr));
     user_admin(w, 8, "setting.set", "schedulers.dead_after", "value", "1h");
     expect(w, "u1 reply 8 OK\n");
     assert_string_equal(catalog_setting_find(c, "schedulers.dead_after", ""), "1h");
@@ -94,7 +94,7 @@ static void a_rollback_goes_to_the_revision_before_or_to_a_prefix(void **state)
     struct world *w = *state;
     world_deploy(w, "f", 2);
     world_deploy(w, "f", 3);
-    user_admin(w, 7, "function.rollback", "f", NULL, NULL);
+    user_admin(w, 7, "function.rollback", "f", nullptr, nullptr);
     expect(
         w,
         "u1 reply 7 OK revision 02ab000000000000000000000000000000000000000000000000000000000000 "
@@ -114,7 +114,7 @@ static void a_rollback_goes_to_the_revision_before_or_to_a_prefix(void **state)
 static void rollbacks_that_name_no_single_revision_are_refused(void **state)
 {
     struct world *w = *state;
-    user_admin(w, 6, "function.rollback", "f", NULL, NULL);
+    user_admin(w, 6, "function.rollback", "f", nullptr, nullptr);
     expect(
         w,
         "u1 reply 6 NOT_FOUND function f has no earlier revision; see skep function history f\n");
@@ -124,7 +124,7 @@ static void rollbacks_that_name_no_single_revision_are_refused(void **state)
     user_admin(w, 8, "function.rollback", "f", "revision", "ff");
     expect(w,
            "u1 reply 8 NOT_FOUND function f has no such revision; see skep function history f\n");
-    user_admin(w, 9, "function.rollback", "none", NULL, NULL);
+    user_admin(w, 9, "function.rollback", "none", nullptr, nullptr);
     expect(w, "u1 reply 9 NOT_FOUND no function is named none\n");
 }
 
@@ -209,7 +209,7 @@ static void proposals_over_the_limit_are_refused(void **state)
         core_submit(w->core, w->now, &admit_n5, on_done, &seen);
     }
     assert_int_equal(seen.count, 0);
-    user_admin(w, 7, "node.cordon", "n1", NULL, NULL);
+    user_admin(w, 7, "node.cordon", "n1", nullptr, nullptr);
     expect(w, "u1 reply 7 LIMIT too many changes are in flight; try again\n");
     world_commit(w);
     assert_int_equal(seen.count, CORE_PENDING_MAX);
@@ -219,7 +219,7 @@ static void a_proposal_whose_fate_is_not_known_says_so(void **state)
 {
     struct world *w = *state;
     w->hold = true;
-    user_admin(w, 7, "node.cordon", "n1", NULL, NULL);
+    user_admin(w, 7, "node.cordon", "n1", nullptr, nullptr);
     core_proposed(w->core, w->now, w->pending[0].ticket, status_of(STATUS_UNKNOWN), 0);
     expect(w, "u1 reply 7 UNKNOWN leadership was lost; the change may or may not have happened\n");
     core_proposed(w->core, w->now, w->pending[0].ticket, status_ok(), 1); /* Once is enough. */
@@ -295,11 +295,11 @@ static void a_node_is_shown_in_each_of_its_states(void **state)
 {
     struct world *w = *state;
     node_is(w, "ready");
-    user_admin(w, 1, "node.cordon", "n1", NULL, NULL);
+    user_admin(w, 1, "node.cordon", "n1", nullptr, nullptr);
     node_is(w, "cordoned");
-    user_admin(w, 1, "node.drain", "n1", NULL, NULL);
+    user_admin(w, 1, "node.drain", "n1", nullptr, nullptr);
     node_is(w, "draining");
-    user_admin(w, 1, "node.uncordon", "n1", NULL, NULL);
+    user_admin(w, 1, "node.uncordon", "n1", nullptr, nullptr);
     agent_close(w, 1);
     node_is(w, "suspect");
     agent_open(w, 1);
@@ -364,7 +364,7 @@ static void have_gpus(struct world *w, struct gpu_inventory *i)
 static void beat_gpus(struct world *w, struct gpu_inventory *i)
 {
     const struct message beat = {.type = MESSAGE_HEARTBEAT,
-                                 .heartbeat = {.gpu = i, .gpu_count = i != NULL ? 1 : 0}};
+                                 .heartbeat = {.gpu = i, .gpu_count = i != nullptr ? 1 : 0}};
     core_receive(w->core, w->now, 102, &beat);
     forget_lines(w);
 }
@@ -414,7 +414,7 @@ static void a_heartbeat_without_gpus_leaves_them_and_one_with_them_replaces_them
     struct gpu_report g[] = {gpu_named("GPU-1"), gpu_named("GPU-2")};
     struct gpu_inventory i = {.state = GPU_STATE_OK, .gpus = g, .gpus_count = 2};
     have_gpus(w, &i);
-    beat_gpus(w, NULL);
+    beat_gpus(w, nullptr);
     user_query(w, 7, "gpus", "n2");
     expect(w, "u1 records 7 OK rows=2\n");
     i.gpus_count = 1;
@@ -578,7 +578,7 @@ static void a_name_stays_valid_while_something_of_it_is_kept(void **state)
 {
     struct world *w = *state;
     have_warm(w);
-    user_admin(w, 6, "function.delete", "f", NULL, NULL);
+    user_admin(w, 6, "function.delete", "f", nullptr, nullptr);
     agent_ended(w, 1, 1, STATUS_OK, "");
     forget_lines(w);
     assert_null(catalog_function_find(core_catalog(w->core), "f"));
@@ -682,7 +682,7 @@ static void a_state_goes_to_another_core_and_its_functions_run_there(void **stat
     const struct core_config config = {};
     struct world *other = world_new(&config);
     const struct bytes bytes = bytes_of(whole.data, whole.size);
-    assert_int_equal(core_restore(other->core, other->now, bytes, NULL).code, STATUS_OK);
+    assert_int_equal(core_restore(other->core, other->now, bytes, nullptr).code, STATUS_OK);
     buffer_close(&whole);
     other->index = w->index;
     assert_int_equal(catalog_digest(core_catalog(other->core)),
@@ -761,5 +761,5 @@ int main(void)
         LED(a_state_goes_to_another_core_and_its_functions_run_there),
         FRESH(a_bad_state_leaves_an_empty_core),
     };
-    return cmocka_run_group_tests_name("admin and query", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("admin and query", tests, nullptr, nullptr);
 }

@@ -55,5 +55,5 @@ int main(void)
         LED(an_agent_of_the_previous_release_gets_other_functions),
         LED(the_leader_knows_its_oldest_agent),
     };
-    return cmocka_run_group_tests_name("agent versions", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("agent versions", tests, nullptr, nullptr);
 }

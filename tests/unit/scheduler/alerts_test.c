@@ -41,7 +41,7 @@ static bool listed(struct world *w, const char *text)
     user_query(w, 70, "alerts", "");
     assert_non_null(strstr(w->text, "u1 records 70 OK"));
     forget_lines(w);
-    return strstr(w->records, text) != NULL;
+    return strstr(w->records, text) != nullptr;
 }
 
 static void expect_listed(struct world *w, const char *id, const char *text)
@@ -122,7 +122,7 @@ static void a_drained_node_may_go(void **state)
 {
     struct world *w = *state;
     lose_n2(w);
-    admin(w, "node.drain", "n2", NULL, NULL);
+    admin(w, "node.drain", "n2", nullptr, nullptr);
     expect_none(w);
 }
 
@@ -130,7 +130,7 @@ static void it_stays_taken_until_it_is_over_though_nobody_asks(void **state)
 {
     struct world *w = *state;
     lose_n2(w);
-    admin(w, "alert.take", "node_lost/n2", NULL, NULL);
+    admin(w, "alert.take", "node_lost/n2", nullptr, nullptr);
     run(w, LOST_MS);
     expect_listed(w, "node_lost/n2", "taken_by=user1 ");
     agent_up(w, 2);
@@ -149,7 +149,7 @@ static void what_is_not_there_cannot_be_taken(void **state)
         (void)snprintf(line, sizeof line,
                        "u1 reply 8 NOT_FOUND there is no alert \"%s\" now; see skep alerts\n",
                        ids[i]);
-        user_admin(w, 8, "alert.take", ids[i], NULL, NULL);
+        user_admin(w, 8, "alert.take", ids[i], nullptr, nullptr);
         expect(w, line);
     }
 }
@@ -158,7 +158,7 @@ static void a_follower_has_none_and_a_new_leader_finds_them_again(void **state)
 {
     struct world *w = *state;
     lose_n2(w);
-    admin(w, "alert.take", "node_lost/n2", NULL, NULL);
+    admin(w, "alert.take", "node_lost/n2", nullptr, nullptr);
     world_follow(w, "elsewhere:1");
     assert_int_equal(metric(w, "node_lost"), 0);
     world_lead(w, WORLD_TERM + 1);
@@ -184,7 +184,7 @@ static void those_beyond_the_limit_are_counted_and_hide_no_other_kind(void **sta
     }
     run(w, LOST_MS);
     assert_false(listed(w, "not listed"));
-    admin(w, "alert.take", "node_lost/far255", NULL, NULL);
+    admin(w, "alert.take", "node_lost/far255", nullptr, nullptr);
     admit(w, ALERTS_OF_KIND_MAX);
     core_memory(w->core, 1);
     run(w, LOST_MS); /* Several passes, each of several slices. */
@@ -235,7 +235,7 @@ static void a_breach_is_one_until_a_round_is_passed(void **state)
     agent_open(w, 2);
     agent_register(w, 2, &(struct node_register){.probe = true});
     for (uint64_t round = 1; round <= 2; round++) {
-        admin(w, "isolation.run", "n2", NULL, NULL);
+        admin(w, "isolation.run", "n2", nullptr, nullptr);
         run(w, 500);
         m.isolation_report.round = round;
         core_receive(w->core, w->now, 102, &m);
@@ -279,7 +279,7 @@ static void a_drain_is_one_when_it_has_waited_for_a_minute(void **state)
     w->spec.timeout_ms = HOUR_MS;
     warm_with(w, 0);
     user_call(w, 1, 7, "f", "long", 0);
-    admin(w, "node.drain", "n1", NULL, NULL);
+    admin(w, "node.drain", "n1", nullptr, nullptr);
     run(w, HALF_MINUTE_MS);
     assert_false(listed(w, "drain_waits"));
     run(w, MINUTE_MS);
@@ -297,7 +297,7 @@ static void what_can_never_fit_is_one_at_once(void **state)
     deploy_with(w, 0);
     run(w, 2000);
     expect_listed(w, "never_fits/f", "command=skep why f ");
-    admin(w, "function.delete", "f", NULL, NULL);
+    admin(w, "function.delete", "f", nullptr, nullptr);
     expect_none(w);
 }
 
@@ -380,7 +380,7 @@ static void dead_letters_are_one_until_they_are_gone(void **state)
     spawn(w, 7, "x");
     agent_durable_result(w, 1, 2, 1, 1, STATUS_FAILED, "no");
     expect_listed(w, "dead_letters/f", "command=skep dead redrive --function f ");
-    admin(w, "function.delete", "f", NULL, NULL);
+    admin(w, "function.delete", "f", nullptr, nullptr);
     expect_listed(w, "dead_letters/f", "command=skep dead purge --function f ");
     admin(w, "dead.purge", "", "function", "f");
     expect_none(w);
@@ -426,7 +426,7 @@ static void a_member_that_is_away_and_an_open_upgrade_are(void **state)
     assert_true(listed(w, "scheduler_away/s2"));
     members[1] = (struct core_member){"s2", "0.4", VERSION_22, true};
     core_members(w->core, w->now, members, 2);
-    user_admin(w, 8, "cluster.finalize", "", NULL, NULL);
+    user_admin(w, 8, "cluster.finalize", "", nullptr, nullptr);
     expect_none(w);
 }
 
@@ -454,5 +454,5 @@ int main(void)
         LED(a_clock_that_is_not_followed_is_one),
         LED(a_member_that_is_away_and_an_open_upgrade_are),
     };
-    return cmocka_run_group_tests_name("alerts", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("alerts", tests, nullptr, nullptr);
 }

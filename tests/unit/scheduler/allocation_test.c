@@ -85,10 +85,10 @@ static void paused_instances_are_not_spare_when_one_resumes(void **state)
     workload_call(l, ADD("large", .cpu = 1000, .timeout_ms = 60000));
     workload_run(l, 10000);
     struct function_state *large = function_state_find(c, "large");
-    struct instance *idle[2] = {NULL, NULL};
-    for (struct instance *i = large->claim.paused; i != NULL; i = i->paused_next) {
+    struct instance *idle[2] = {nullptr, nullptr};
+    for (struct instance *i = large->claim.paused; i != nullptr; i = i->paused_next) {
         if (i->inflight == 0 && l->world->now.mono_us - i->used_us > 5000000) {
-            idle[idle[0] != NULL] = i;
+            idle[idle[0] != nullptr] = i;
         }
     }
     assert_non_null(idle[1]);
@@ -287,7 +287,7 @@ static void a_rolling_update_ends_where_a_quota_admits_less_than_the_minimum(voi
     workload_run(l, 20000);
     assert_int_equal(api->starts, 4);
     assert_int_equal(HELD(api), 2);
-    user_admin(l->world, 1, "function.restart", "api", NULL, NULL);
+    user_admin(l->world, 1, "function.restart", "api", nullptr, nullptr);
     workload_run(l, 20000);
     assert_int_equal(api->starts, 6);
     assert_int_equal(HELD(api), 2);
@@ -466,7 +466,7 @@ static void a_draining_instance_counts_for_neither_min_nor_max(void **state)
     workload_spawn(l, api);
     workload_run(l, 500);
     agent_up(l->world, 2);
-    user_admin(l->world, 1, "node.drain", "n1", NULL, NULL);
+    user_admin(l->world, 1, "node.drain", "n1", nullptr, nullptr);
     workload_run(l, 30000);
     workload_call(l, api);
     workload_run(l, 500);
@@ -482,7 +482,7 @@ static void a_replaced_instance_does_not_serve_again(void **state)
     workload_spawn(l, api);
     workload_run(l, 500);
     agent_up(l->world, 2);
-    user_admin(l->world, 1, "node.drain", "n1", NULL, NULL);
+    user_admin(l->world, 1, "node.drain", "n1", nullptr, nullptr);
     workload_run(l, 20000);
     assert_int_equal(api->starts, 2);
     workload_call(l, api);
@@ -680,5 +680,5 @@ int main(void)
         LOADED(why_remembers_who_held_the_capacity_when_a_call_timed_out),
         LOADED(the_alert_names_the_function_whose_calls_time_out),
     };
-    return cmocka_run_group_tests_name("allocation", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("allocation", tests, nullptr, nullptr);
 }

@@ -58,7 +58,7 @@ static void a_row_that_stays_is_on_one_page_while_others_go(void **)
         for (size_t k = 0; k < t.count; k++) {
             assert_int_equal(t.rows[k].fields_count, 3);
             assert_string_equal(t.rows[k].fields[0].value, t.rows[k].fields[2].value);
-            seen[strtoul(t.rows[k].fields[0].value, NULL, 10)]++;
+            seen[strtoul(t.rows[k].fields[0].value, nullptr, 10)]++;
         }
         arena_close(&t.arena);
     }
@@ -99,7 +99,7 @@ static void a_row_takes_any_number_of_fields(void **)
     for (size_t row = 0; row < COUNT; row++) {
         assert_int_equal(t.rows[row].fields_count, widths[row]);
         for (size_t i = 0; i < widths[row]; i++) {
-            assert_int_equal(strtoul(t.rows[row].fields[i].value, NULL, 10), row * 1000 + i);
+            assert_int_equal(strtoul(t.rows[row].fields[i].value, nullptr, 10), row * 1000 + i);
         }
     }
     arena_close(&t.arena);
@@ -114,5 +114,5 @@ int main(void)
         cmocka_unit_test(a_page_that_is_too_large_has_no_pages),
         cmocka_unit_test(a_page_behind_the_last_is_empty),
     };
-    return cmocka_run_group_tests_name("answer table", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("answer table", tests, nullptr, nullptr);
 }

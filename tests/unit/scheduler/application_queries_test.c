@@ -49,7 +49,7 @@ static bool may_read_logs(uint64_t peer, const char *name)
 
 static void said(const char *text)
 {
-    if (strstr(w->text, text) == NULL) {
+    if (strstr(w->text, text) == nullptr) {
         fail_msg("\"%s\" does not hold \"%s\"", w->text, text);
     }
 }
@@ -122,8 +122,8 @@ static void a_deletion_takes_all_functions_or_none(void **)
     deploy("a/mail", "shop", "");
     delete_as(OLGA, "a/shop");
     said("OK 2 functions");
-    assert_true(find("a/cart") == NULL && find("a/mail") == NULL);
-    assert_true(find("a/shop") != NULL && find("cart") != NULL && find("a/page") != NULL);
+    assert_true(find("a/cart") == nullptr && find("a/mail") == nullptr);
+    assert_true(find("a/shop") != nullptr && find("cart") != nullptr && find("a/page") != nullptr);
 }
 
 static void secret_put(const char *name)
@@ -133,7 +133,7 @@ static void secret_put(const char *name)
 
 static bool has_secret(const char *name)
 {
-    return secrets_find(&core_catalog(w->core)->secrets, name) != NULL;
+    return secrets_find(&core_catalog(w->core)->secrets, name) != nullptr;
 }
 
 static void deploy_with_secret(const char *name, const char *application, const char *secret)
@@ -142,7 +142,7 @@ static void deploy_with_secret(const char *name, const char *application, const 
     w->spec.secrets = &use;
     w->spec.secrets_count = 1;
     deploy(name, application, "");
-    w->spec.secrets = NULL;
+    w->spec.secrets = nullptr;
     w->spec.secrets_count = 0;
 }
 
@@ -267,5 +267,5 @@ int main(void)
         WITH(setup_shop, a_name_alone_makes_no_function_internal),
         WITH(setup_shop, only_a_temporary_function_loses_its_suffix),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

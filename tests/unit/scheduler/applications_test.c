@@ -114,7 +114,7 @@ static void receive(struct app *a, uint64_t peer, const struct message *m)
     struct world *w = a->world;
     forget_lines(w);
     w->instances.count = w->invocations.count = 0;
-    if (message_caller(m) == NULL || core_admit_nested(w->core, w->now, peer, m)) {
+    if (message_caller(m) == nullptr || core_admit_nested(w->core, w->now, peer, m)) {
         core_receive(w->core, w->now, peer, m);
     }
 }
@@ -139,9 +139,9 @@ static void instance_step(struct app *a, unsigned n, const struct instance *i)
 
 static void attempt_step(struct app *a, unsigned n, const struct attempt *t)
 {
-    struct run *r = run_get(a, t->id), *parent = n == 0 ? NULL : run_get(a, attempt_parent(t));
+    struct run *r = run_get(a, t->id), *parent = n == 0 ? nullptr : run_get(a, attempt_parent(t));
     const unsigned own = version_of(&t->instance->side->id),
-                   above = parent == NULL ? 0 : parent->version;
+                   above = parent == nullptr ? 0 : parent->version;
     r->version = own != 0 ? own : above;
     if (a->world->now.mono_us - t->sent_us < a->work_ms * UINT64_C(1000)) {
         return;
@@ -157,12 +157,12 @@ static void attempt_step(struct app *a, unsigned n, const struct attempt *t)
                     .type = MESSAGE_CALL,
                     .request = NESTED_REQUEST | ++a->requests,
                     .call = {.function = names[n + 1], .caller = &from, .caller_count = 1}});
-    } else if (nested_parent_find(a->world->core, t->id, t->instance->id) == NULL) {
+    } else if (nested_parent_find(a->world->core, t->id, t->instance->id) == nullptr) {
         const bool fails = n == PRICE ? own == a->failing : r->failed;
         a->mixed += above != 0 && above != r->version;
         a->failed += n == 0 && fails;
         a->served[r->version] += n == 0 && !fails;
-        if (parent != NULL) {
+        if (parent != nullptr) {
             parent->failed = fails || (n == PRICE && own == a->breaking);
         }
         receive(a, AGENT,
@@ -181,10 +181,11 @@ static void function_step(struct app *a, unsigned n)
     struct id128 instances[RUNS_MAX], attempts[RUNS_MAX];
     size_t instances_count = 0, attempts_count = 0;
     const struct function_state *f = function_state_find(a->world->core, names[n]);
-    for (const struct instance *i = f == NULL ? NULL : f->instances; i != NULL; i = i->next) {
+    for (const struct instance *i = f == nullptr ? nullptr : f->instances; i != nullptr;
+         i = i->next) {
         instances[instances_count] = i->id;
         instances_count += i->state != INSTANCE_READY;
-        for (const struct attempt *t = i->attempts; t != NULL; t = t->next) {
+        for (const struct attempt *t = i->attempts; t != nullptr; t = t->next) {
             attempts[attempts_count++] = t->id;
         }
     }
@@ -241,7 +242,7 @@ static void admin(struct app *a, const char *action, const char *name, const cha
 static int setup(void **state)
 {
     struct app *a = mem_must(mem_zalloc(1, sizeof *a));
-    void *world = NULL;
+    void *world = nullptr;
     (void)world_setup_led(&world);
     struct world *w = a->world = world;
     w->unnamed = true;
@@ -373,7 +374,7 @@ static void a_version_of_which_one_function_was_rolled_back_gets_only_its_share(
     deploy(a, 2, 2, false);
     run_to_end(a, RELEASE_DONE);
     forget_lines(a->world);
-    user_admin(a->world, 1, "function.rollback", "price", NULL, NULL);
+    user_admin(a->world, 1, "function.rollback", "price", nullptr, nullptr);
     run(a, 2000);
     assert_int_equal(version_of(&function_of(a, PRICE)->current), 1);
     deploy(a, 2, 2, true);
@@ -461,7 +462,7 @@ static void user_ends(struct app *a, const char *action, const char *ending, enu
     a->work_ms = 1000;
     deploy(a, 2, 2, true);
     run(a, 4500);
-    admin(a, action, "price", NULL);
+    admin(a, action, "price", nullptr);
     assert_string_equal(release_state_name(record_of(a)), ending);
     run_to_end(a, end);
     run(a, 5000);
@@ -542,14 +543,14 @@ static void functions_go_back_to_one_deploy_although_it_never_served(void **stat
     struct app *a = *state;
     a->callers = 0;
     run(a, 130000);
-    admin(a, "node.cordon", "n1", NULL);
+    admin(a, "node.cordon", "n1", nullptr);
     for (unsigned version = 2; version <= 3; version++) {
         deploy(a, version, 0, false);
         run_to_end(a, RELEASE_DONE);
     }
     a->broken[0] = 3;
     a->callers = 1;
-    admin(a, "node.uncordon", "n1", NULL);
+    admin(a, "node.uncordon", "n1", nullptr);
     run(a, 20000);
     expect_version(a, 2);
 }
@@ -650,11 +651,11 @@ static void a_snapshot_keeps_a_release_that_is_ending(void **state)
     a->work_ms = 1000;
     deploy(a, 2, 2, true);
     run(a, 2000);
-    admin(a, "release.promote", "front", NULL);
+    admin(a, "release.promote", "front", nullptr);
     const uint64_t digest = catalog_digest(core_catalog(w->core));
     world_follow(w, "127.0.0.1:2");
     world_snapshot(w, &saved);
-    assert_int_equal(core_restore(w->core, w->now, bytes_of(saved.data, saved.size), NULL).code,
+    assert_int_equal(core_restore(w->core, w->now, bytes_of(saved.data, saved.size), nullptr).code,
                      STATUS_OK);
     buffer_close(&saved);
     assert_int_equal(catalog_digest(core_catalog(w->core)), digest);
@@ -696,5 +697,5 @@ int main(void)
         TEST(a_canary_that_was_tried_twice_does_not_prevent_a_rollback),
         TEST(a_snapshot_keeps_a_release_that_is_ending),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -60,7 +60,7 @@ static void setting_is(const struct world *w, const char *value)
 
 static bool is_admitted(const struct world *w, const char *node)
 {
-    return catalog_node_find(core_catalog(w->core), node) != NULL;
+    return catalog_node_find(core_catalog(w->core), node) != nullptr;
 }
 
 static void on_done(void *data, struct status s, const char *, uint64_t)
@@ -252,7 +252,7 @@ static void an_unknown_architecture_is_refused_and_decides_nothing(void **state)
 static void the_setting_changes_only_in_an_empty_cluster(void **state)
 {
     struct world *w = cluster_new(state, &ARCHITECTURE_X86_64);
-    assert_int_equal(setting_check(ARCHITECTURE_SETTING, "aarch64", NULL).code, STATUS_INVALID);
+    assert_int_equal(setting_check(ARCHITECTURE_SETTING, "aarch64", nullptr).code, STATUS_INVALID);
     assert_int_equal(set(w, "arm64").code, STATUS_OK);
     assert_int_equal(set(w, "").code, STATUS_OK);
     arrive(w, 1, "x86-64");
@@ -280,11 +280,11 @@ static const struct architecture *restored_into(const struct world *w, const cha
         .type = COMMAND_SETTING,
         .by = "",
         .command_setting = {.key = ARCHITECTURE_SETTING, .value = value}};
-    assert_int_equal(catalog_apply(&c, 1, &setting, NULL).code, STATUS_OK);
+    assert_int_equal(catalog_apply(&c, 1, &setting, nullptr).code, STATUS_OK);
     assert_int_equal(catalog_export(core_catalog(w->core), &a, &backup).code, STATUS_OK);
-    const struct status s = catalog_restore(&c, &backup, &(struct command){}, NULL);
+    const struct status s = catalog_restore(&c, &backup, &(struct command){}, nullptr);
     assert_true(status_is_ok(s) || s.code == STATUS_CONFLICT);
-    const struct architecture *result = status_is_ok(s) ? cluster_architecture_get(&c) : NULL;
+    const struct architecture *result = status_is_ok(s) ? cluster_architecture_get(&c) : nullptr;
     catalog_close(&c);
     arena_close(&a);
     return result;
@@ -329,5 +329,5 @@ int main(void)
         TEST(a_backup_of_arm64_needs_a_cluster_of_arm64),
         TEST(a_backup_without_the_setting_is_of_x86_64),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

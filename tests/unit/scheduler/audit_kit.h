@@ -24,9 +24,9 @@ static inline const struct audit_chain *chain(const struct world *w)
 static inline size_t times(const struct world *w, const char *text)
 {
     size_t count = 0;
-    for (const struct audit_segment *s = chain(w)->segments; s != NULL; s = s->next) {
+    for (const struct audit_segment *s = chain(w)->segments; s != nullptr; s = s->next) {
         const uint8_t *at = s->lines.data, *end = at + s->lines.size;
-        for (; (at = memmem(at, (size_t)(end - at), text, strlen(text))) != NULL; at++) {
+        for (; (at = memmem(at, (size_t)(end - at), text, strlen(text))) != nullptr; at++) {
             count++;
         }
     }

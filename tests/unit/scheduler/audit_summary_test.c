@@ -20,10 +20,10 @@
 static size_t times(const struct world *w, const char *text)
 {
     size_t count = 0;
-    for (const struct audit_segment *s = core_catalog(w->core)->audit.segments; s != NULL;
+    for (const struct audit_segment *s = core_catalog(w->core)->audit.segments; s != nullptr;
          s = s->next) {
         const uint8_t *at = s->lines.data, *end = at + s->lines.size;
-        for (; (at = memmem(at, (size_t)(end - at), text, strlen(text))) != NULL; at++) {
+        for (; (at = memmem(at, (size_t)(end - at), text, strlen(text))) != nullptr; at++) {
             count++;
         }
     }
@@ -40,7 +40,7 @@ static void pass(struct world *w, uint64_t ms)
 
 static void summary_ask(struct world *w)
 {
-    user_admin(w, 7, "evidence.begin", "", NULL, NULL);
+    user_admin(w, 7, "evidence.begin", "", nullptr, nullptr);
     pass(w, 0);
 }
 
@@ -100,7 +100,7 @@ static void a_failed_check_is_recorded_though_the_next_round_passes(void **state
     agent_open(w, 2);
     agent_register(w, 2, &(struct node_register){.probe = true});
     for (uint64_t round = 1; round <= 2; round++) {
-        user_admin(w, 7, "isolation.run", "n2", NULL, NULL);
+        user_admin(w, 7, "isolation.run", "n2", nullptr, nullptr);
         world_run(w, 500);
         m.isolation_report.round = round;
         core_receive(w->core, w->now, 102, &m);
@@ -136,5 +136,5 @@ int main(void)
         LED(a_failed_check_is_recorded_though_the_next_round_passes),
         LED(backups_are_absent_stored_or_overdue),
     };
-    return cmocka_run_group_tests_name("audit_summary", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("audit_summary", tests, nullptr, nullptr);
 }

@@ -70,7 +70,7 @@ static void a_log_of_version_5_records_each_change_with_its_outcome(void **state
 {
     struct world *w = *state;
     world_replay_as(w, VERSION_5);
-    user_admin(w, 7, "function.delete", "f", NULL, NULL);
+    user_admin(w, 7, "function.delete", "f", nullptr, nullptr);
     user_admin(w, 8, "setting.set", HOLD_SETTING, "value", "a free text");
     const struct command again = {.type = COMMAND_FUNCTION_DELETE,
                                   .by = "user/user2",
@@ -123,7 +123,7 @@ static void only_these_texts_of_commands_reach_a_record(void **)
         const struct command cmd = value_command(&a, (enum command_type)type);
         struct audit_record record;
         audit_record_of(&c, &cmd, &record);
-        if (record.action != NULL) {
+        if (record.action != nullptr) {
             const struct audit_entry e = audit_record_entry(&record, STATUS_OK);
             audit_chain_add(&c, &e);
         }
@@ -133,9 +133,9 @@ static void only_these_texts_of_commands_reach_a_record(void **)
     const char *all = (const char *)lines->data;
     assert_null(strchr(all, '?'));
     size_t reasons = 0;
-    for (const char *dash = strchr(all, '-'); dash != NULL; dash = strchr(dash + 1, '-')) {
+    for (const char *dash = strchr(all, '-'); dash != nullptr; dash = strchr(dash + 1, '-')) {
         const char *word = dash;
-        while (strchr("\"=, /", word[-1]) == NULL) {
+        while (strchr("\"=, /", word[-1]) == nullptr) {
             word--;
         }
         bool known = strncmp(word, "v-", 2) == 0;
@@ -235,7 +235,7 @@ static void without_files_only_reads_of_others_data_stop(void **state)
     expect(w, "u2 outcome 9 " STOPPED "no space\n");
     assert_true(admits(w, 1, 10));
     assert_true(core_admit(w->core, w->now, 2, &get));
-    audit_files_fail(w->core, NULL);
+    audit_files_fail(w->core, nullptr);
     fill(w, AUDIT_UNSTORED_BYTES_MAX);
     assert_false(admits(w, 2, 11));
     expect(w, "u2 outcome 11 " STOPPED "its files are not stored on a quorum of schedulers\n");
@@ -427,13 +427,13 @@ static void commands_that_change_nothing_are_counted(void **state)
     for (unsigned i = 0; i < ACTIONS * TRIES; i++) {
         char id[ID_STRING_BYTES];
         id_format(id_make(1, 2, i), INVOCATION_PREFIX, id);
-        user_admin(w, 9, actions[i % ACTIONS], id, NULL, NULL);
+        user_admin(w, 9, actions[i % ACTIONS], id, nullptr, nullptr);
     }
     assert_int_equal(records_since(w, before), ACTIONS * (AUDIT_REFUSED_OBJECTS_MAX + 1));
     assert_int_equal(times(w, "\"code\":\"NOT_FOUND\",\"count\":100}"), ACTIONS);
     before = chain(w)->number;
     for (unsigned i = 0; i < 51; i++) {
-        user_admin(w, 9, "node.cordon", "n1", NULL, NULL);
+        user_admin(w, 9, "node.cordon", "n1", nullptr, nullptr);
         user_admin(w, 9, "setting.set", HOLD_SETTING, "value", "why");
         world_deploy(w, "f", 2);
         apply(w, (struct command){
@@ -512,7 +512,7 @@ static void the_tokens_of_a_namespace_share_its_counts(void **state)
         struct audit_entry *e;
         count = audit_counts_take(w->core, &a, &e);
         for (size_t i = 0; i < count; i++) {
-            tokens += strstr(e[i].who, "token.") != NULL;
+            tokens += strstr(e[i].who, "token.") != nullptr;
             others += strcmp(e[i].who, "user/user2") == 0 && strcmp(e[i].object, "f") == 0;
         }
         arena_close(&a);
@@ -551,8 +551,8 @@ static void only_a_long_run_of_changes_is_counted_while_the_files_fall_behind(vo
 static void a_repeated_drain_is_recorded(void **state)
 {
     struct world *w = enforced(state);
-    user_admin(w, 9, "node.drain", "n1", NULL, NULL);
-    user_admin(w, 9, "node.drain", "n1", NULL, NULL);
+    user_admin(w, 9, "node.drain", "n1", nullptr, nullptr);
+    user_admin(w, 9, "node.drain", "n1", nullptr, nullptr);
     assert_int_equal(times(w, "node.drain"), 2);
 }
 
@@ -635,11 +635,11 @@ static void a_snapshot_brings_the_chain_and_refuses_a_changed_record(void **stat
     uint64_t digest = catalog_digest(core_catalog(w->core));
     world_snapshot(w, &snapshot);
     const struct bytes bytes = bytes_of(snapshot.data, snapshot.size);
-    assert_int_equal(core_restore(w->core, w->now, bytes, NULL).code, STATUS_OK);
+    assert_int_equal(core_restore(w->core, w->now, bytes, nullptr).code, STATUS_OK);
     assert_int_equal(catalog_digest(core_catalog(w->core)), digest);
     assert_int_equal(times(w, "cluster.finalize"), 1);
     *(char *)memmem(snapshot.data, snapshot.size, "cluster.finalize", 16) = 'C';
-    assert_int_equal(core_restore(w->core, w->now, bytes, NULL).code, STATUS_CORRUPT);
+    assert_int_equal(core_restore(w->core, w->now, bytes, nullptr).code, STATUS_CORRUPT);
     buffer_close(&snapshot);
 }
 
@@ -677,5 +677,5 @@ int main(void)
         TEST(the_state_holds_no_more_than_its_limit),
         TEST(a_snapshot_brings_the_chain_and_refuses_a_changed_record),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -112,7 +112,7 @@ static struct world *with_hold_sent(void **state, bool deploys_meanwhile)
                                    .heartbeat = {.volumes = &volumes, .volumes_count = 1}});
     world_run(w, 500);
     agent_reports(w, held_report(w, (struct id128){}));
-    if (strstr(w->text, "a1 invoke") == NULL) {
+    if (strstr(w->text, "a1 invoke") == nullptr) {
         fail_msg("the hold was not sent: %s", w->text);
     }
     return w;
@@ -184,5 +184,5 @@ int main(void)
         TEST(a_hold_that_gets_the_recorded_revision_needs_no_second_record),
         TEST(a_long_run_of_holds_is_counted_whatever_they_use),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

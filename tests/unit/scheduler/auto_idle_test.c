@@ -258,5 +258,5 @@ int main(void)
         cmocka_unit_test(a_restored_instance_may_stop_before_the_floor),
         cmocka_unit_test(a_slow_start_moves_the_next_prewarm_forward_at_once),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

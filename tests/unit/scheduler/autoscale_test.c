@@ -70,5 +70,5 @@ int main(void)
         cmocka_unit_test(starts_what_the_table_says),
         cmocka_unit_test(stops_as_the_table_says),
     };
-    return cmocka_run_group_tests_name("autoscale", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("autoscale", tests, nullptr, nullptr);
 }

@@ -60,9 +60,9 @@ static size_t commit_once(struct world *w)
         struct arena a = {};
         struct command cmd;
         const struct buffer *b = &batch[k].command;
-        assert_int_equal(command_decode(bytes_of(b->data, b->size), &a, &cmd, NULL).code,
+        assert_int_equal(command_decode(bytes_of(b->data, b->size), &a, &cmd, nullptr).code,
                          STATUS_OK);
-        status_ignore(core_apply(w->core, w->now, ++w->index, &cmd, NULL));
+        status_ignore(core_apply(w->core, w->now, ++w->index, &cmd, nullptr));
         core_proposed(w->core, w->now, batch[k].ticket, status_ok(), w->index);
         arena_close(&a);
         buffer_close(&batch[k].command);
@@ -82,7 +82,7 @@ static void drain(struct world *w, size_t max)
 static unsigned lines_with(struct world *w, const char *text)
 {
     unsigned count = 0;
-    for (const char *at = w->text; (at = strstr(at, text)) != NULL; at++) {
+    for (const char *at = w->text; (at = strstr(at, text)) != nullptr; at++) {
         count++;
     }
     forget_lines(w);
@@ -283,7 +283,7 @@ static void waiting_calls_time_out_over_several_ticks(void **state)
 static void the_calls_of_a_deleted_function_fail_over_several_rounds(void **state)
 {
     struct world *w = with_waiting_calls(state);
-    user_admin(w, 9000, "function.delete", "f", NULL, NULL);
+    user_admin(w, 9000, "function.delete", "f", nullptr, nullptr);
     assert_int_equal(lines_with(w, "NOT_FOUND"), DISPATCH_ENDS_MAX);
     world_tick(w, 50);
     assert_int_equal(lines_with(w, "NOT_FOUND"), 1);
@@ -309,7 +309,7 @@ static size_t search_checked(struct world *w, const struct job_search *s, const 
 {
     const struct job *found[PAGE];
     size_t count = job_search(w->core, s, first, found, PAGE), seen = 0;
-    for (const struct job *j = first; j != NULL && seen < PAGE;
+    for (const struct job *j = first; j != nullptr && seen < PAGE;
          j = s->newest ? j->hh.prev : j->hh.next) {
         char id[ID_STRING_BYTES];
         id_format(j->id, INVOCATION_PREFIX, id);
@@ -378,5 +378,5 @@ int main(void)
         LED(waits_for_outcomes_end_over_several_ticks),
         LED(searches_find_the_few_invocations_around_a_backlog),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -60,7 +60,7 @@ static struct world *held(void **state, enum builder_kind kind)
 
 static bool has_owner(struct world *w, uint64_t agent)
 {
-    return builder_owner_find(w->core, w->now, agent, instance_n(w, 1)) != NULL;
+    return builder_owner_find(w->core, w->now, agent, instance_n(w, 1)) != nullptr;
 }
 
 static void a_builder_acts_only_while_its_owner_calls(void **state)
@@ -135,11 +135,11 @@ static void a_builder_sends_only_what_a_deploy_in_its_namespace_needs(void **sta
         {.type = MESSAGE_HOLD_SAVE, .hold_save.function = "cart"},
     };
     for (size_t i = 0; i < countof(allowed); i++) {
-        assert_int_equal(builder_request_check(w->core, instance_n(w, 1), &allowed[i], NULL).code,
-                         STATUS_OK);
+        assert_int_equal(
+            builder_request_check(w->core, instance_n(w, 1), &allowed[i], nullptr).code, STATUS_OK);
     }
     for (size_t i = 0; i < countof(denied); i++) {
-        assert_int_equal(builder_request_check(w->core, instance_n(w, 1), &denied[i], NULL).code,
+        assert_int_equal(builder_request_check(w->core, instance_n(w, 1), &denied[i], nullptr).code,
                          STATUS_DENIED);
     }
 }
@@ -231,5 +231,5 @@ int main(void)
         TEST(a_builders_disk_grows),
         TEST(a_builder_sends_only_what_a_deploy_in_its_namespace_needs),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

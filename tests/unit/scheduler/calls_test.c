@@ -488,7 +488,7 @@ static void a_refused_attempt_of_a_deleted_function_is_not_found(void **state)
     struct world *w = *state;
     have_warm(w);
     user_call(w, 1, 7, "f", "x", 0);
-    user_admin(w, 8, "function.delete", "f", NULL, NULL);
+    user_admin(w, 8, "function.delete", "f", nullptr, nullptr);
     forget_lines(w);
     agent_result(w, 1, 2, 1, 1, STATUS_CONFLICT, "busy");
     expect(w, "u1 call_reply 7 NOT_FOUND the function was deleted\n");
@@ -684,7 +684,7 @@ static void a_follower_says_where_the_leader_is(void **state)
     user_query(w, 8, "functions", "");
     expect(w, "u1 records 8 NOT_LEADER rows=0 this scheduler is not the leader\n");
     assert_string_equal(w->last.leader, "127.0.0.1:2");
-    user_admin(w, 9, "node.cordon", "n1", NULL, NULL);
+    user_admin(w, 9, "node.cordon", "n1", nullptr, nullptr);
     expect(w, "u1 reply 9 NOT_LEADER this scheduler is not the leader\n");
     assert_string_equal(w->last.leader, "127.0.0.1:2");
 }
@@ -698,7 +698,7 @@ static void a_deleted_function_ends_its_queue_and_lets_the_rest_finish(void **st
     agent_ready(w, 1, 1);
     user_call(w, 1, 2, "g", "queued", 0);
     forget_lines(w);
-    user_admin(w, 3, "function.delete", "g", NULL, NULL);
+    user_admin(w, 3, "function.delete", "g", nullptr, nullptr);
     expect(w, "u1 call_reply 2 NOT_FOUND the function was deleted\nu1 reply 3 OK\n");
     user_call(w, 1, 4, "g", "", 0);
     expect(w, "u1 call_reply 4 NOT_FOUND no function is named g; see skep function list\n");
@@ -763,5 +763,5 @@ int main(void)
         LED(a_follower_says_where_the_leader_is),
         LED(a_deleted_function_ends_its_queue_and_lets_the_rest_finish),
     };
-    return cmocka_run_group_tests_name("calls", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("calls", tests, nullptr, nullptr);
 }

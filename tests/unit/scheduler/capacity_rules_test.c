@@ -73,7 +73,7 @@ static void model_outlasts(void (*start)(const char *name))
 {
     start(rival_deploy(6));
     stays_up("model");
-    user_calls("model", NULL);
+    user_calls("model", nullptr);
     assert_non_null(running("model"));
 }
 
@@ -111,7 +111,7 @@ static void a_minimum_that_is_replaced_in_place_keeps_its_capacity(void **)
     finish(running("model"));
     SIZED(6, "model", 2, .min = 1);
     settle_for(TURNS_MS);
-    user_calls("model", NULL);
+    user_calls("model", nullptr);
     assert_non_null(attempt_on("model", 2));
 }
 
@@ -137,7 +137,7 @@ static void a_higher_priority_waits_for_a_short_call_to_spare_a_minimum(void **)
     SIZED(5, "model", .min = 1);
     SIZED(5, "web");
     SIZED(5, "urgent", .priority = HIGH);
-    user_calls("web", NULL);
+    user_calls("web", nullptr);
     user_spawns("urgent");
     assert_int_equal(serving("model"), 1);
     finish(running("web"));
@@ -150,7 +150,7 @@ static void a_higher_priority_does_not_wait_for_a_long_call(void **)
     SIZED(5, "model", .min = 1);
     SIZED(5, "web");
     SIZED(5, "urgent", .priority = HIGH);
-    user_calls("web", NULL);
+    user_calls("web", nullptr);
     user_spawns("urgent");
     settle_for(TURNS_MS / 2);
     assert_non_null(running("urgent"));
@@ -215,14 +215,14 @@ static void large_job_meets(uint32_t units, const char *spread)
 
 static void a_further_instance_of_a_minimum_starts_elsewhere_for_a_large_job(void **)
 {
-    large_job_meets(3, NULL);
+    large_job_meets(3, nullptr);
     assert_non_null(running("large"));
     assert_int_equal(w->core->stats.instances_stopped, 1);
 }
 
 static void a_minimum_that_fits_nowhere_else_stays(void **)
 {
-    large_job_meets(6, NULL);
+    large_job_meets(6, nullptr);
     assert_int_equal(w->core->stats.instances_stopped, 0);
 }
 
@@ -326,9 +326,9 @@ static void an_update_of_a_caller_leaves_its_callee_a_place(void **)
 {
     SIZED(4, "child");
     SIZED(4, "parent", .min = 1, .calls = {{"child"}});
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
     SIZED(4, "parent", 2, .min = 1, .calls = {{"child"}});
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
     each_calls("parent", "child");
     assert_false(said("deadlock"));
     assert_non_null(running("child"));
@@ -338,9 +338,9 @@ static void a_callee_does_not_evict_an_extra_instance_in_vain(void **)
 {
     SIZED(6, "child");
     SIZED(3, "parent", .min = 1, .calls = {{"child"}});
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
     SIZED(2, "job");
-    user_calls("job", NULL);
+    user_calls("job", nullptr);
     SIZED(3, "parent", 2, .min = 1, .calls = {{"child"}});
     calls(attempt_on("parent", 1), "child");
     settle_for(5000);
@@ -380,8 +380,8 @@ static void the_newest_calling_parent_gets_the_error(void **)
 {
     SIZED(1, "child");
     SIZED(4, "parent", .calls = {{"child"}});
-    user_calls("parent", NULL);
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
+    user_calls("parent", nullptr);
     const struct attempt *older = child_outgrows_two_parents();
     assert_true(said("LIMIT deadlock: child cannot start"));
     assert_non_null(nested_parent_find(w->core, older->id, older->instance->id));
@@ -394,8 +394,8 @@ static void a_root_behind_a_stuck_middle_is_stuck_too(void **)
     SIZED(1, "leaf");
     SIZED(1, "middle", .calls = {{"leaf"}});
     SIZED(3, "root", .calls = {{"middle"}});
-    user_calls("root", NULL);
-    user_calls("root", NULL);
+    user_calls("root", nullptr);
+    user_calls("root", nullptr);
     SIZED(4, "leaf", 2);
     each_calls("root", "middle");
     assert_int_equal(instances("middle"), 1);
@@ -411,8 +411,8 @@ static void two_trees_do_not_wait_for_each_other(void **)
     SIZED(2, "middle2", .calls = {{"leaf"}});
     SIZED(3, "front1", .calls = {{"middle1"}});
     SIZED(3, "front2", .calls = {{"middle2"}});
-    user_calls("front1", NULL);
-    user_calls("front2", NULL);
+    user_calls("front1", nullptr);
+    user_calls("front2", nullptr);
     SIZED(4, "leaf", 2);
     calls(running("front1"), "middle1");
     calls(running("front2"), "middle2");
@@ -432,7 +432,7 @@ static void parents_leave_a_place_that_a_long_job_holds_now(void **)
     SIZED(2, "parent", .min = 3, .calls = {{"child"}});
     assert_int_equal(instances("parent"), 1);
     finish(running("job"));
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
     calls(running("parent"), "child");
     assert_non_null(running("child"));
 }
@@ -454,7 +454,7 @@ static void a_durable_tree_that_never_fits_gets_the_error(void **)
     user_spawns("parent");
     for (int k = 0; k < 4 && !said("deadlock"); k++) {
         calls(running("parent"), "child");
-        if (attempt_on("child", 0) != NULL) { /* An agent would cancel it with its parent. */
+        if (attempt_on("child", 0) != nullptr) { /* An agent would cancel it with its parent. */
             finish(running("child"));
         }
     }
@@ -515,12 +515,12 @@ int main(void)
         print_message("Scarce: %s of the %s\n", names[scarce], in_quota ? "quota" : "nodes");
         /* Waiting parents lend their CPU, and idle instances release it on their nodes. */
         if (scarce == QUOTA_CPU) {
-            failed += cmocka_run_group_tests(cpu, NULL, NULL);
-            failed += in_quota ? cmocka_run_group_tests(minimums, NULL, NULL) : 0;
+            failed += cmocka_run_group_tests(cpu, nullptr, nullptr);
+            failed += in_quota ? cmocka_run_group_tests(minimums, nullptr, nullptr) : 0;
         } else {
-            failed += cmocka_run_group_tests(minimums, NULL, NULL);
-            failed += in_quota ? 0 : cmocka_run_group_tests(nodes, NULL, NULL);
-            failed += cmocka_run_group_tests(trees, NULL, NULL);
+            failed += cmocka_run_group_tests(minimums, nullptr, nullptr);
+            failed += in_quota ? 0 : cmocka_run_group_tests(nodes, nullptr, nullptr);
+            failed += cmocka_run_group_tests(trees, nullptr, nullptr);
         }
     }
     return failed;

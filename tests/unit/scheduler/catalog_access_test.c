@@ -328,5 +328,5 @@ int main(void)
         TEST(revocations_over_the_limit_are_refused),
         TEST(the_oldest_revocation_makes_room_when_no_certificate_needs_it),
     };
-    return cmocka_run_group_tests_name("catalog_access", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("catalog_access", tests, nullptr, nullptr);
 }

@@ -54,7 +54,7 @@ static inline void refused(struct fixture *f, struct command cmd, enum status_co
     uint64_t index = f->catalog.index, time_ms = f->catalog.time_ms,
              digest = catalog_digest(&f->catalog);
     assert_int_equal(apply(f, cmd).code, code);
-    if (strstr(f->msg.text, text) == NULL) {
+    if (strstr(f->msg.text, text) == nullptr) {
         fail_msg("\"%s\" does not hold \"%s\"", f->msg.text, text);
     }
     assert_int_equal(f->catalog.index, f->index);

@@ -378,8 +378,8 @@ static void what_is_exported_imports_to_the_same_digest(void **state)
     /* And both go on the same way. */
     struct command next = deploy(f, "alpha", 9, 0);
     next.time_ms = 999999;
-    assert_int_equal(catalog_apply(&copy, f->index + 1, &next, NULL).code, STATUS_OK);
-    assert_int_equal(catalog_apply(&f->catalog, f->index + 1, &next, NULL).code, STATUS_OK);
+    assert_int_equal(catalog_apply(&copy, f->index + 1, &next, nullptr).code, STATUS_OK);
+    assert_int_equal(catalog_apply(&f->catalog, f->index + 1, &next, nullptr).code, STATUS_OK);
     assert_int_equal(catalog_digest(&copy), catalog_digest(&f->catalog));
     catalog_close(&copy);
     arena_close(&a);
@@ -390,7 +390,7 @@ static void a_function_and_a_namespace_of_one_name_keep_their_schedules_apart(vo
     struct fixture *f = *state;
     jobs_fired(&f->catalog.jobs, "a", "b", 1);
     jobs_fired(&f->catalog.jobs, "a/b", "c", 2);
-    jobs_schedules_keep(&f->catalog.jobs, "a", NULL);
+    jobs_schedules_keep(&f->catalog.jobs, "a", nullptr);
     struct arena a = {};
     struct state s;
     struct catalog copy = {};
@@ -455,7 +455,7 @@ static void corrupt(struct fixture *f, void (*change)(struct state *s, const cha
     struct catalog copy = {};
     struct errmsg msg = {.text = ""};
     assert_int_equal(catalog_import(&copy, &s, &msg).code, STATUS_CORRUPT);
-    if (strstr(msg.text, expected) == NULL) {
+    if (strstr(msg.text, expected) == nullptr) {
         fail_msg("\"%s\" does not hold \"%s\"", msg.text, expected);
     }
     struct catalog empty = {};
@@ -640,5 +640,5 @@ int main(void)
         TEST(the_same_commands_give_the_same_digest),
         TEST(expiring_nothing_is_fine_at_any_time),
     };
-    return cmocka_run_group_tests_name("catalog", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("catalog", tests, nullptr, nullptr);
 }

@@ -44,7 +44,7 @@ void test_put(struct server *s, uint64_t, uint64_t, const struct digest *digest,
               bool essential)
 {
     f.essential = essential;
-    (void)!status_is_ok(chunk_store_put(s->chunks, digest, data, NULL));
+    (void)!status_is_ok(chunk_store_put(s->chunks, digest, data, nullptr));
 }
 
 static int setup(void **state)
@@ -57,8 +57,8 @@ static int setup(void **state)
     assert_int_equal(uv_loop_init(&f.loop), 0);
     folder_open(&f.folder);
     folder_path(&f.folder, "chunks", f.path);
-    assert_int_equal(chunk_store_open(&f.server.chunks, f.path, 1 << 20, NULL).code, STATUS_OK);
-    assert_int_equal(chunk_pull_open(&f.server, NULL).code, STATUS_OK);
+    assert_int_equal(chunk_store_open(&f.server.chunks, f.path, 1 << 20, nullptr).code, STATUS_OK);
+    assert_int_equal(chunk_pull_open(&f.server, nullptr).code, STATUS_OK);
     assert_int_equal(digest_of(&data, 1, &f.chunk).code, STATUS_OK);
     test_put(&f.server, 0, 0, &f.chunk, data, false);
     digest_format(&f.chunk, hex);
@@ -155,7 +155,8 @@ static void a_damaged_chunk_comes_from_any_member(void **)
     struct buffer data = {};
     assert_true(complete_after(0));
     assert_int_equal(truncate(f.path, 1), 0);
-    assert_int_equal(chunk_store_get(f.server.chunks, &f.chunk, &data, NULL).code, STATUS_CORRUPT);
+    assert_int_equal(chunk_store_get(f.server.chunks, &f.chunk, &data, nullptr).code,
+                     STATUS_CORRUPT);
     buffer_close(&data);
     assert_false(complete_after(2));
     answer(1, STATUS_OK, "wrong");
@@ -208,7 +209,8 @@ static void an_unreadable_chunk_is_fetched_and_its_file_stays(void **)
     struct buffer data = {};
     assert_true(unlink(f.path) == 0 && mkdir(f.path, 0700) == 0);
     assert_true(complete_after(0));
-    assert_int_equal(chunk_store_get(f.server.chunks, &f.chunk, &data, NULL).code, STATUS_CORRUPT);
+    assert_int_equal(chunk_store_get(f.server.chunks, &f.chunk, &data, nullptr).code,
+                     STATUS_CORRUPT);
     buffer_close(&data);
     assert_false(complete_after(2));
     assert_int_equal(rmdir(f.path), 0);
@@ -227,5 +229,5 @@ int main(void)
         TEST(a_damaged_chunk_comes_from_any_member),
         TEST(a_chunk_is_lost_once_all_members_have_said_so),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

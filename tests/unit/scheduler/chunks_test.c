@@ -36,13 +36,13 @@ static int setup(void **state)
     f->server.loop = &f->loop;
     f->config.chunk_bytes_max = 16 << 20;
     f->server.config = &f->config;
-    assert_int_equal(chunk_pull_open(&f->server, NULL).code, STATUS_OK);
+    assert_int_equal(chunk_pull_open(&f->server, nullptr).code, STATUS_OK);
     folder_open(&f->folder);
     folder_path(&f->folder, "chunks", path);
-    assert_int_equal(chunk_store_open(&f->server.chunks, path, 16 << 20, NULL).code, STATUS_OK);
+    assert_int_equal(chunk_store_open(&f->server.chunks, path, 16 << 20, nullptr).code, STATUS_OK);
     const struct bytes data = bytes_of("code", 4);
     assert_int_equal(digest_of(&data, 1, &f->chunk).code, STATUS_OK);
-    assert_int_equal(chunk_store_put(f->server.chunks, &f->chunk, data, NULL).code, STATUS_OK);
+    assert_int_equal(chunk_store_put(f->server.chunks, &f->chunk, data, nullptr).code, STATUS_OK);
     f->world->spec.chunks = bytes_of(&f->chunk, sizeof f->chunk);
     world_deploy(f->world, "f", 2);
     *state = f;
@@ -203,7 +203,7 @@ static void what_was_put_lately_stays(void **state)
     const struct bytes data = bytes_of("new", 3);
     struct digest d;
     assert_int_equal(digest_of(&data, 1, &d).code, STATUS_OK);
-    assert_int_equal(chunk_store_put(f->server.chunks, &d, data, NULL).code, STATUS_OK);
+    assert_int_equal(chunk_store_put(f->server.chunks, &d, data, nullptr).code, STATUS_OK);
     collect(f);
     collector_run(f);
     assert_int_equal(f->server.collector.gc_index, f->world->index);
@@ -219,10 +219,10 @@ static enum status_code proof_of(struct fixture *f, const struct image_spec *spe
     owned.name = "shop/a";
     owned.space = "shop";
     assert_int_equal(image_proof_new(&owned, &p).code, STATUS_OK);
-    struct status s = image_proof_step(p, f->server.chunks, NULL);
+    struct status s = image_proof_step(p, f->server.chunks, nullptr);
     assert_false(image_proof_is_complete(p));
     if (status_is_ok(s)) {
-        s = image_proof_step(p, f->server.chunks, NULL);
+        s = image_proof_step(p, f->server.chunks, nullptr);
         assert_int_equal(image_proof_is_complete(p), status_is_ok(s));
     }
     image_proof_free(p);
@@ -235,7 +235,7 @@ static void an_image_must_have_the_digest_and_size_that_it_claims(void **state)
     struct digest list;
     const struct bytes data = bytes_of(&f->chunk, sizeof f->chunk);
     assert_int_equal(digest_of(&data, 1, &list).code, STATUS_OK);
-    assert_int_equal(chunk_store_put(f->server.chunks, &list, data, NULL).code, STATUS_OK);
+    assert_int_equal(chunk_store_put(f->server.chunks, &list, data, nullptr).code, STATUS_OK);
     struct image_spec spec = {
         .name = "a", .digest = f->chunk, .bytes = 4, .lists = bytes_of(&list, sizeof list)};
     assert_int_equal(proof_of(f, &spec), STATUS_OK);
@@ -257,12 +257,12 @@ static void only_the_last_chunk_of_an_image_may_be_short(void **state)
     struct image_spec spec = {.name = "a", .bytes = 4, .lists = bytes_of(&list, sizeof list)};
     for (size_t i = 0; i < 2; i++) {
         assert_int_equal(digest_of(&parts[i], 1, &chunks[i]).code, STATUS_OK);
-        assert_int_equal(chunk_store_put(f->server.chunks, &chunks[i], parts[i], NULL).code,
+        assert_int_equal(chunk_store_put(f->server.chunks, &chunks[i], parts[i], nullptr).code,
                          STATUS_OK);
     }
     assert_int_equal(digest_of(parts, 2, &spec.digest).code, STATUS_OK);
     assert_int_equal(digest_of(&data, 1, &list).code, STATUS_OK);
-    assert_int_equal(chunk_store_put(f->server.chunks, &list, data, NULL).code, STATUS_OK);
+    assert_int_equal(chunk_store_put(f->server.chunks, &list, data, nullptr).code, STATUS_OK);
     assert_int_equal(proof_of(f, &spec), STATUS_INVALID);
 }
 
@@ -282,7 +282,7 @@ static struct digest stored(struct fixture *f, struct bytes data)
 {
     struct digest d;
     assert_int_equal(digest_of(&data, 1, &d).code, STATUS_OK);
-    assert_int_equal(chunk_store_put(f->server.chunks, &d, data, NULL).code, STATUS_OK);
+    assert_int_equal(chunk_store_put(f->server.chunks, &d, data, nullptr).code, STATUS_OK);
     return d;
 }
 
@@ -359,7 +359,7 @@ static void name_by_lists(struct fixture *f, struct both_forms *b)
 {
     const struct image_map map = {IMAGE_BYTES, true, b->content, PARTS};
     b->content_list = list_stored(f, map);
-    b->spec.lists = bytes_of(NULL, 0);
+    b->spec.lists = bytes_of(nullptr, 0);
     assert_int_equal(image_name_of_map(&map, &b->spec.digest).code, STATUS_OK);
 }
 
@@ -414,7 +414,8 @@ static void the_text_that_names_a_layer_is_no_image_with_its_digest(void **state
     assert_int_equal(buffer_put_u64(&text, IMAGE_BYTES).code, STATUS_OK);
     assert_int_equal(buffer_put_u32(&text, PARTS).code, STATUS_OK);
     assert_int_equal(buffer_append(&text, &b->content_list, DIGEST_BYTES).code, STATUS_OK);
-    assert_int_equal(EVP_Digest(text.data, text.size, name.v, NULL, EVP_sha512_256(), NULL), 1);
+    assert_int_equal(EVP_Digest(text.data, text.size, name.v, nullptr, EVP_sha512_256(), nullptr),
+                     1);
     assert_memory_equal(&name, &b->spec.digest, sizeof name);
     struct image_chunk only = {stored(f, bytes_of(text.data, text.size)), 0, text.size};
     b->content_list = list_stored(f, (struct image_map){text.size, true, &only, 1});
@@ -435,8 +436,8 @@ static void a_shared_image_cannot_claim_a_digest(void **state)
     struct image_proof *p;
     b->spec.digest.v[0]++;
     assert_int_equal(image_proof_new(&b->spec, &p).code, STATUS_OK);
-    assert_int_equal(image_proof_step(p, f->server.chunks, NULL).code, STATUS_OK);
-    assert_int_equal(image_proof_step(p, f->server.chunks, NULL).code, STATUS_INVALID);
+    assert_int_equal(image_proof_step(p, f->server.chunks, nullptr).code, STATUS_OK);
+    assert_int_equal(image_proof_step(p, f->server.chunks, nullptr).code, STATUS_INVALID);
     image_proof_free(p);
     mem_free(b);
 }
@@ -541,7 +542,7 @@ static enum status_code upload_query(struct fixture *f, struct chunk_query query
 {
     const struct session user = {.handle = 1, .who = {.role = ROLE_USER, .name = {"ann"}}};
     query.function = "";
-    return open_uploads_query(&f->server, &user, &query, NULL).code;
+    return open_uploads_query(&f->server, &user, &query, nullptr).code;
 }
 
 static void a_reservation_counts_until_its_client_is_gone(void **state)
@@ -624,5 +625,5 @@ int main(void)
         CHUNKS(a_backup_keeps_only_its_own_chunks_until_it_ends),
         CHUNKS(what_was_put_lately_stays),
     };
-    return cmocka_run_group_tests_name("chunks", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("chunks", tests, nullptr, nullptr);
 }

@@ -63,7 +63,7 @@ static int setup(void **state)
                                    .by = "",
                                    .time_ms = 1,
                                    .command_deploy = {.spec = &spec, .revision = {{1}}}};
-    assert_int_equal(core_apply(w->core, w->now, 1, &deploy, NULL).code, STATUS_OK);
+    assert_int_equal(core_apply(w->core, w->now, 1, &deploy, nullptr).code, STATUS_OK);
     *state = w;
     return 0;
 }
@@ -161,5 +161,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(many_instances_of_one_function_cost_linear_time, setup,
                                         teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -57,7 +57,7 @@ static void own_clock_jumps(struct world *w, int64_t by_ms)
 static void runs(struct world *w, bool begun)
 {
     assert_null(strstr(w->text, "u1 reply"));
-    assert_int_equal(strstr(w->text, "a1 invoke") != NULL, begun);
+    assert_int_equal(strstr(w->text, "a1 invoke") != nullptr, begun);
 }
 
 static void why_is(struct world *w, const char *text)
@@ -120,7 +120,7 @@ static struct world *just_restarted(void **state, uint64_t ahead_ms)
     w->now.unix_ms = now.unix_ms + ahead_ms;
     w->index = index;
     assert_int_equal(
-        core_restore(w->core, w->now, bytes_of(snapshot.data, snapshot.size), NULL).code,
+        core_restore(w->core, w->now, bytes_of(snapshot.data, snapshot.size), nullptr).code,
         STATUS_OK);
     buffer_close(&snapshot);
     world_lead(w, WORLD_TERM);
@@ -139,7 +139,7 @@ static bool lists(struct world *w, const char *what, const char *text)
 {
     user_query(w, 70, what, "");
     forget_lines(w);
-    return strstr(w->records, text) != NULL;
+    return strstr(w->records, text) != nullptr;
 }
 
 static void a_jump_that_no_node_confirms_is_not_followed(void **state)
@@ -232,7 +232,7 @@ static void expect_done(void *, struct status s, const char *message, uint64_t)
 static void submit(struct world *w, struct command cmd)
 {
     cmd.by = "user/ann";
-    core_submit(w->core, w->now, &cmd, expect_done, NULL);
+    core_submit(w->core, w->now, &cmd, expect_done, nullptr);
     world_commit(w);
 }
 
@@ -347,8 +347,8 @@ static bool is_logged_in(struct world *w)
 
 static bool token_works(struct world *w)
 {
-    return access_token_shown(access_of(w), &FIRST, rights_ms(w)) != NULL ||
-           personal_token_shown(access_of(w), &FIRST, rights_ms(w)) != NULL;
+    return access_token_shown(access_of(w), &FIRST, rights_ms(w)) != nullptr ||
+           personal_token_shown(access_of(w), &FIRST, rights_ms(w)) != nullptr;
 }
 
 /* The wrong role keeps the token unused, and is checked after its expiry. */
@@ -360,7 +360,7 @@ static bool can_join(struct world *w)
                                 .by = "",
                                 .command_token_use = {.id = "j", .role = "user", .name = "x"}};
     assert_int_equal(core_apply(w->core, w->now, ++w->index, &use, &msg).code, STATUS_DENIED);
-    return strstr(msg.text, "is for role agent") != NULL;
+    return strstr(msg.text, "is for role agent") != nullptr;
 }
 
 /* Each lasts an hour. */
@@ -526,7 +526,7 @@ static void a_restore_takes_back_the_unconfirmed_clock_of_its_backup(void **stat
     struct catalog c = {.cluster_version = VERSION_LATEST};
     const struct command cmd = {.by = "", .command_restore = {.kind = RESTORE_SAME_CA}};
     assert_int_equal(catalog_export(core_catalog(w->core), &a, &backup).code, STATUS_OK);
-    assert_int_equal(catalog_restore(&c, &backup, &cmd, NULL).code, STATUS_OK);
+    assert_int_equal(catalog_restore(&c, &backup, &cmd, nullptr).code, STATUS_OK);
     assert_int_equal(c.access.tokens->until_ms, cluster_ms(w) + HOUR_MS);
     assert_int_equal(c.clock_ahead_ms, 0);
     catalog_close(&c);
@@ -671,5 +671,5 @@ int main(void)
         LED(a_clock_that_is_behind_alone_holds_nothing_up),
         LED(a_schedule_that_is_moved_counts_from_the_change),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

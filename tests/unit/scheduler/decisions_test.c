@@ -54,7 +54,7 @@ static bool shows(struct world *w, const char *query, const char *name, const ch
 {
     user_query(w, 99, query, name);
     forget_lines(w);
-    return strstr(w->records, text) != NULL;
+    return strstr(w->records, text) != nullptr;
 }
 
 struct census {
@@ -65,7 +65,7 @@ struct census {
 static void entry_count(void *data, const struct decision *e)
 {
     struct census *k = data;
-    k->count += memmem(e->text, sizeof e->text, k->text, strlen(k->text)) != NULL;
+    k->count += memmem(e->text, sizeof e->text, k->text, strlen(k->text)) != nullptr;
 }
 
 /* How many decisions hold the text in memory, shown or not. */
@@ -148,7 +148,7 @@ static void quotes_end_with_their_function(void **state)
     attempt_fails(w);
     decisions_of(w->core, w->now, ABOUT(.function = "f", .quotes = true),
                  "waited (cold: " INPUT ")");
-    admin(w, "function.delete", "f", NULL, NULL);
+    admin(w, "function.delete", "f", nullptr, nullptr);
     assert_true(shows(w, "why", "f", "decision=waited (cold) "));
     assert_int_equal(stored(w, INPUT), 0);
     assert_true(shows(w, "why", "f", "ended with FAILED"));
@@ -195,7 +195,7 @@ static void a_successor_has_nothing_of_a_deleted_function(void **state)
     run(w, 500);
     agent_ended(w, 1, 2, STATUS_CRASHED, "exit code 1: " INPUT);
     assert_true(shows(w, "function", "f", INPUT));
-    admin(w, "function.delete", "f", NULL, NULL);
+    admin(w, "function.delete", "f", nullptr, nullptr);
     world_deploy(w, "f", 2);
     assert_false(shows(w, "function", "f", "failed_"));
     assert_false(shows(w, "why", "f", "ended"));
@@ -221,7 +221,7 @@ static void a_late_event_does_not_reach_the_next_namespace(void **state)
     namespace_put(w, "shop");
     world_deploy(w, "shop/g", 2);
     events_add(w, "shop/g", 1);
-    admin(w, "function.delete", "shop/g", NULL, NULL);
+    admin(w, "function.delete", "shop/g", nullptr, nullptr);
     assert_int_equal(stored(w, "<shop/g>"), 1);
     apply(w, (struct command){.type = COMMAND_NAMESPACE_END,
                               .command_namespace_end = {.name = "shop"}});
@@ -238,7 +238,7 @@ static void a_raft_snapshot_may_hide_a_change_of_hands(void **state)
     world_follow(w, "127.0.0.1:2");
     world_snapshot(w, &snapshot);
     assert_int_equal(
-        core_restore(w->core, w->now, bytes_of(snapshot.data, snapshot.size), NULL).code,
+        core_restore(w->core, w->now, bytes_of(snapshot.data, snapshot.size), nullptr).code,
         STATUS_OK);
     buffer_close(&snapshot);
     assert_int_equal(stored(w, "<f>"), 0);
@@ -320,5 +320,5 @@ int main(void)
         LED(a_known_name_matches_only_as_a_whole),
         LED(a_start_time_is_a_date),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -43,7 +43,7 @@ static void secret_use(const char *name)
     static struct secret_use use;
     use = (struct secret_use){.name = name, .env = ""};
     w->spec.secrets = &use;
-    w->spec.secrets_count = name != NULL;
+    w->spec.secrets_count = name != nullptr;
 }
 
 static struct command spawn_command(const char *function)
@@ -81,19 +81,19 @@ static bool act(uint64_t peer, const char *action, const char *name)
 
 static void said(const char *text)
 {
-    if (strstr(w->text, text) == NULL) {
+    if (strstr(w->text, text) == nullptr) {
         fail_msg("\"%s\" does not hold \"%s\"", w->text, text);
     }
 }
 
 static bool has(const char *function)
 {
-    return catalog_function_find(core_catalog(w->core), function) != NULL;
+    return catalog_function_find(core_catalog(w->core), function) != nullptr;
 }
 
 static bool has_secret(const char *name)
 {
-    return secrets_find(&core_catalog(w->core)->secrets, name) != NULL;
+    return secrets_find(&core_catalog(w->core)->secrets, name) != nullptr;
 }
 
 static uint64_t jobs(void)
@@ -208,7 +208,7 @@ static void a_new_leader_begins_a_full_period_from_a_snapshot(void **)
     const uint64_t digest = catalog_digest(core_catalog(w->core));
     world_follow(w, "other:1");
     assert_int_equal(
-        core_restore(w->core, w->now, bytes_of(snapshot.data, snapshot.size), NULL).code,
+        core_restore(w->core, w->now, bytes_of(snapshot.data, snapshot.size), nullptr).code,
         STATUS_OK);
     buffer_close(&snapshot);
     assert_int_equal(catalog_digest(core_catalog(w->core)), digest);
@@ -335,5 +335,5 @@ int main(void)
         WITH(setup_leases, a_secret_stays_while_another_function_uses_it),
         WITH(setup_leases, leases_need_the_rights_of_their_deletions),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -113,8 +113,8 @@ static void a_rule_must_lie_within_one_of_the_ceiling(void **state)
 static void a_step_gets_what_both_settings_allow(void **)
 {
     struct setting_egress rules;
-    assert_true(
-        status_is_ok(setting_egress_parse("internet,10.0.0.7:443,192.168.0.1:80", &rules, NULL)));
+    assert_true(status_is_ok(
+        setting_egress_parse("internet,10.0.0.7:443,192.168.0.1:80", &rules, nullptr)));
     egress_ceiling_narrow(&(struct egress_ceiling){.value = "10.0.0.0/8:443,203.0.113.7:443"},
                           &rules);
     assert_int_equal(rules.count, 2);
@@ -132,25 +132,25 @@ static void expect_extended(const char *ceiling, const char *expected)
     struct buffer value = {};
     assert_int_equal(
         egress_ceiling_extend(&(struct egress_ceiling){.value = ceiling}, &spec, &added, &value),
-        expected != NULL);
-    if (expected != NULL) {
+        expected != nullptr);
+    if (expected != nullptr) {
         assert_int_equal(value.size, strlen(expected));
         assert_memory_equal(value.data, expected, value.size);
-        assert_int_equal(setting_check("namespace.a.egress", expected, NULL).code, STATUS_OK);
+        assert_int_equal(setting_check("namespace.a.egress", expected, nullptr).code, STATUS_OK);
     }
     buffer_close(&value);
 }
 
 static void the_advised_ceiling_is_valid_and_complete(void **)
 {
-    expect_extended(NULL,
+    expect_extended(nullptr,
                     "internet, 10.0.4.0/24:443/tcp, 10.0.0.5/32:5432/tcp, 10.0.0.5/32:6379/tcp");
     expect_extended("none", "10.0.0.5/32:5432/tcp, 10.0.0.5/32:6379/tcp");
     expect_extended("10.0.0.0/8:6379 10.0.0.5:5432",
                     "10.0.0.0/8:6379 10.0.0.5:5432, 10.0.0.5/32:6379/tcp");
     char nearly_full[240];
     (void)snprintf(nearly_full, sizeof nearly_full, "%230s", "internet");
-    expect_extended(nearly_full, NULL);
+    expect_extended(nearly_full, nullptr);
 }
 
 /* data: the cluster's only model; empty without GPUs. */
@@ -180,18 +180,18 @@ static void gpu_names_are_mapped(void **)
     for (size_t i = 0; i < countof(rows); i++) {
         struct gpu_name out;
         const struct gpu_names names = {rows[i][0], has_model, rows[i][1]};
-        assert_true(status_is_ok(setting_check(GPU_NAMES_SETTING, rows[i][0], NULL)));
-        assert_true(status_is_ok(gpu_names_map(&names, rows[i][2], &out, NULL)));
+        assert_true(status_is_ok(setting_check(GPU_NAMES_SETTING, rows[i][0], nullptr)));
+        assert_true(status_is_ok(gpu_names_map(&names, rows[i][2], &out, nullptr)));
         assert_string_equal(out.text, rows[i][3]);
     }
     struct gpu_name out;
     const struct gpu_names wordy = {
         "A=NVIDIA RTX PRO 6000 Blackwell Server,B=NVIDIA RTX PRO 6000 Blackwell Max-Q", has_model,
         ""};
-    assert_int_equal(gpu_names_map(&wordy, "A,B", &out, NULL).code, STATUS_LIMIT);
+    assert_int_equal(gpu_names_map(&wordy, "A,B", &out, nullptr).code, STATUS_LIMIT);
     static const char *const bad[] = {"T4", "T4=", "=L4", "T4=L4,A100", "T4=L4=A", "T4=L4,t4=any"};
     for (size_t i = 0; i < countof(bad); i++) {
-        assert_int_equal(setting_check(GPU_NAMES_SETTING, bad[i], NULL).code, STATUS_INVALID);
+        assert_int_equal(setting_check(GPU_NAMES_SETTING, bad[i], nullptr).code, STATUS_INVALID);
     }
 }
 
@@ -208,5 +208,5 @@ int main(void)
         cmocka_unit_test(the_advised_ceiling_is_valid_and_complete),
         cmocka_unit_test(gpu_names_are_mapped),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

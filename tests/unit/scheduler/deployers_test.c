@@ -19,7 +19,7 @@ static bool may_call(const struct world *w, unsigned revision)
         .enforced = true,
         .at_ms = w->now.unix_ms};
     assert_non_null(r.from);
-    return status_is_ok(access_caller_check(c, &r, &used, NULL));
+    return status_is_ok(access_caller_check(c, &r, &used, nullptr));
 }
 
 static unsigned deploy_as(struct world *w, const char *user, uint64_t right_ms)
@@ -32,7 +32,7 @@ static unsigned deploy_as(struct world *w, const char *user, uint64_t right_ms)
 static unsigned bindings_count(const struct world *w)
 {
     unsigned count = 0;
-    for (const struct access_binding *b = access_of(w)->bindings; b != NULL; b = b->hh.next) {
+    for (const struct access_binding *b = access_of(w)->bindings; b != nullptr; b = b->hh.next) {
         count += b->caller[0] != '\0';
     }
     return count;
@@ -89,7 +89,7 @@ static unsigned delegated_count(const struct world *w)
 {
     const struct access_binding *listed = access_of(w)->delegated;
     unsigned count = 0;
-    for (const struct access_binding *b = access_of(w)->bindings; b != NULL; b = b->hh.next) {
+    for (const struct access_binding *b = access_of(w)->bindings; b != nullptr; b = b->hh.next) {
         if (b->delegated) {
             assert_ptr_equal(listed, b);
             listed = listed->delegated_next;
@@ -142,11 +142,11 @@ static void a_restore_of_data_opens_no_private_namespace(void **state)
     struct access_binding *b, *after;
     (void)deploy_as(w, "olga", 0);
     OK(catalog_export(core_catalog(w->core), &a, &saved).code);
-    OK(catalog_import(&next, &saved, NULL).code);
+    OK(catalog_import(&next, &saved, nullptr).code);
     HASH_ITER(hh, next.access.bindings, b, after) {
         access_binding_end(&next.access, b);
     }
-    access_callers_adopt(&next, core_catalog(w->core), false, NULL);
+    access_callers_adopt(&next, core_catalog(w->core), false, nullptr);
     assert_int_equal(HASH_COUNT(next.access.bindings), 1);
     assert_string_equal(next.access.bindings->by, "olga");
     assert_false(access_binding_live(next.access.bindings, next.time_ms));
@@ -165,5 +165,5 @@ int main(void)
         WITH(setup_version_10, an_upgrade_ties_the_calls_to_their_deployer),
         WITH(setup_rights, a_restore_of_data_opens_no_private_namespace),
     };
-    return cmocka_run_group_tests_name("deployers", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("deployers", tests, nullptr, nullptr);
 }

@@ -42,7 +42,7 @@ static void on_send(void *data, uint64_t peer, const struct message *m)
         return;
     }
     const struct web_list *l = &m->web_list;
-    if (peer == GATEWAY && l->gateways != NULL) {
+    if (peer == GATEWAY && l->gateways != nullptr) {
         (void)snprintf(got.gateways, sizeof got.gateways, "%s", l->gateways);
     }
     got.lists++;
@@ -105,7 +105,7 @@ static enum status_code deploy(struct world *w, const char *name, const char *ho
     spec.web = true;
     spec.web_login = login;
     spec.web_hosts = &hosts;
-    spec.web_hosts_count = host != NULL;
+    spec.web_hosts_count = host != nullptr;
     spec.web_paths = &paths;
     spec.web_paths_count = 1;
     return apply(w, (struct command){
@@ -166,8 +166,8 @@ static void a_name_of_the_api_is_no_domain(void **state)
 {
     struct world *w = *state;
     ask(w, false, 0, "");
-    user_admin(w, 1, "domain.add", "api.test", NULL, NULL);
-    user_admin(w, 2, "domain.add", "f.fn.test", NULL, NULL);
+    user_admin(w, 1, "domain.add", "api.test", nullptr, nullptr);
+    user_admin(w, 2, "domain.add", "f.fn.test", nullptr, nullptr);
     assert_non_null(strstr(w->text, "reply 1 CONFLICT"));
     assert_non_null(strstr(w->text, "reply 2 CONFLICT"));
 }
@@ -237,9 +237,9 @@ static void the_domain_of_a_web_yaml_becomes_the_setting_by_a_restore(void **sta
     const struct command cmd = {.by = "", .command_restore = {.kind = RESTORE_OTHER_CA}};
     ask(w, false, 0, "");
     world_run(w, 1000);
-    assert_null(catalog_setting_find(core_catalog(w->core), "functions.domain", NULL));
+    assert_null(catalog_setting_find(core_catalog(w->core), "functions.domain", nullptr));
     assert_int_equal(catalog_export(core_catalog(w->core), &a, &s).code, STATUS_OK);
-    assert_int_equal(catalog_restore(&restored, &s, &cmd, NULL).code, STATUS_OK);
+    assert_int_equal(catalog_restore(&restored, &s, &cmd, nullptr).code, STATUS_OK);
     assert_string_equal(catalog_setting_find(&restored, "functions.domain", ""), "fn.test");
     catalog_close(&restored);
     arena_close(&a);
@@ -256,9 +256,9 @@ static void domains_survive_a_snapshot_and_a_restore(void **state)
     assert_int_equal(put(w, "a.test", "shop", "", 0), STATUS_OK);
     assert_int_not_equal(catalog_digest(core_catalog(w->core)), before);
     assert_int_equal(catalog_export(core_catalog(w->core), &a, &s).code, STATUS_OK);
-    assert_int_equal(catalog_import(&copy, &s, NULL).code, STATUS_OK);
+    assert_int_equal(catalog_import(&copy, &s, nullptr).code, STATUS_OK);
     assert_int_equal(catalog_digest(&copy), catalog_digest(core_catalog(w->core)));
-    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){}, NULL)));
+    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){}, nullptr)));
     assert_string_equal(domains_find(&copy, "a.test")->record.certificate, "chain");
     assert_string_equal(domains_find(&restored, "a.test")->record.key, "key");
     catalog_close(&copy);
@@ -270,7 +270,7 @@ static bool alerts_of_expiry(struct world *w)
 {
     world_run(w, 3000);
     user_query(w, 1, "alerts", "");
-    return strstr(w->records, "certificate_expires") != NULL;
+    return strstr(w->records, "certificate_expires") != nullptr;
 }
 
 static void the_alert_lasts_from_two_weeks_before_until_the_renewal(void **state)
@@ -297,12 +297,12 @@ static void without_a_token_only_http_reaches_only_public_functions(void **state
     const struct message query = {.type = MESSAGE_QUERY, .query = {.what = "whoami", .name = ""}};
     core_token_open(w->core, PUBLIC, &(struct identity){.role = ROLE_USER, .name = {PUBLIC_USER}},
                     &(struct digest){{1}});
-    assert_int_equal(deploy(w, "open", NULL, "/", "none"), STATUS_OK);
+    assert_int_equal(deploy(w, "open", nullptr, "/", "none"), STATUS_OK);
     assert_true(admits(w, "open", ITEM_KIND_HTTP));
     assert_false(admits(w, "open", ITEM_KIND_NONE));
     assert_false(admits(w, "f", ITEM_KIND_HTTP));
     assert_false(core_admit(w->core, w->now, PUBLIC, &query));
-    assert_int_equal(deploy(w, "open", NULL, "/", ""), STATUS_OK);
+    assert_int_equal(deploy(w, "open", nullptr, "/", ""), STATUS_OK);
     assert_false(admits(w, "open", ITEM_KIND_HTTP));
 }
 
@@ -312,7 +312,7 @@ static void a_function_is_public_only_once_its_private_revision_has_stopped_serv
     core_token_open(w->core, PUBLIC, &(struct identity){.role = ROLE_USER, .name = {PUBLIC_USER}},
                     &(struct digest){{1}});
     have_warm(w);
-    assert_int_equal(deploy(w, "f", NULL, "/", "none"), STATUS_OK);
+    assert_int_equal(deploy(w, "f", nullptr, "/", "none"), STATUS_OK);
     ask(w, false, 0, "");
     ask(w, false, got.index, "");
     world_run(w, 200);
@@ -332,7 +332,7 @@ static void reports_add_up_by_status(void **state)
                                  {.function = "gone", .status = 200, .count = 1}};
     const struct message m = {.type = MESSAGE_WEB_REPORT,
                               .web_report = {.counts = counts, .counts_count = 4}};
-    assert_int_equal(deploy(w, "site", NULL, "/", ""), STATUS_OK);
+    assert_int_equal(deploy(w, "site", nullptr, "/", ""), STATUS_OK);
     core_receive(w->core, w->now, GATEWAY, &m);
     core_receive(w->core, w->now, GATEWAY, &m);
     user_query(w, 1, "recent", "site");
@@ -365,7 +365,7 @@ static void a_custom_host_needs_a_role_in_the_whole_namespace(void **state)
     assert_false(core_admit(w->core, w->now, DEVELOPER, &m));
     assert_true(core_admit(w->core, w->now, OWNER, &m));
     assert_int_equal(deploy(w, "shop/a", "a.test", "/", ""), STATUS_OK);
-    assert_int_equal(deploy(w, "shop/a", NULL, "/", ""), STATUS_OK);
+    assert_int_equal(deploy(w, "shop/a", nullptr, "/", ""), STATUS_OK);
     assert_false(core_admit(w->core, w->now, DEVELOPER, &back));
     assert_true(core_admit(w->core, w->now, OWNER, &back));
 }
@@ -460,5 +460,5 @@ int main(void)
         TEST(an_automatic_rollback_gains_no_host_or_path),
         TEST(a_renewal_and_a_removal_are_recorded_with_the_namespace),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -41,7 +41,7 @@ static void beat(struct world *w, uint32_t held, const struct instance_usage *in
         .type = MESSAGE_HEARTBEAT,
         .heartbeat = {.sequence = 7,
                       .instances = (struct instance_usage *)(uintptr_t)instance,
-                      .instances_count = instance != NULL,
+                      .instances_count = instance != nullptr,
                       .results_kept = held + 1}};
     core_receive(w->core, w->now, AGENT_PEERS + 1, &m);
     forget_lines(w);
@@ -61,7 +61,7 @@ static void what_is_busy_serves_until_another_is_ready(void **state)
 {
     struct world *w = *state;
     have_busy(w);
-    drain(w, NULL, NULL);
+    drain(w, nullptr, nullptr);
     world_run(w, 50);
     expect(w, "a2 start i2 f\n");
     agent_result(w, 1, 2, 1, 1, STATUS_OK, "");
@@ -89,7 +89,7 @@ static void scaling_min_holds_through_a_drain(void **state)
     agent_ready(w, 1, 2);
     world_run(w, 5000);
     agent_up(w, 2);
-    drain(w, NULL, NULL);
+    drain(w, nullptr, nullptr);
     world_run(w, 1000);
     expect(w, "a2 start i3 g\na2 start i4 g\n");
     agent_ready(w, 2, 3);
@@ -108,7 +108,7 @@ static void what_nobody_needs_stops_at_once(void **state)
     have_warm(w);
     world_run(w, 2000);
     agent_up(w, 2);
-    drain(w, NULL, NULL);
+    drain(w, nullptr, nullptr);
     world_run(w, 50);
     expect(w, "a1 stop i1 the node is draining\n");
 }
@@ -119,7 +119,7 @@ static void a_start_on_the_node_is_taken_back(void **state)
     user_call(w, 1, 1, "f", "a", 0);
     expect(w, "a1 start i1 f\n");
     agent_up(w, 2);
-    drain(w, NULL, NULL);
+    drain(w, nullptr, nullptr);
     world_run(w, 50);
     expect(w, "a1 stop i1 the node is draining\na2 start i2 f\n");
 }
@@ -133,10 +133,10 @@ static void an_instance_that_starts_right_after_an_uncordon_stays(void **state)
     agent_register(w, 1, &(struct node_register){.processors = 1});
     forget_lines(w);
     have_warm(w);
-    drain(w, NULL, NULL);
+    drain(w, nullptr, nullptr);
     world_run(w, 100);
     agent_ended(w, 1, 1, STATUS_OK, "");
-    user_admin(w, 90, "node.uncordon", "n1", NULL, NULL);
+    user_admin(w, 90, "node.uncordon", "n1", nullptr, nullptr);
     forget_lines(w);
     user_call(w, 1, 2, "f", "a", 0);
     agent_ready(w, 1, 2);
@@ -148,7 +148,7 @@ static void nobody_waits_for_what_cannot_come(void **state)
 {
     struct world *w = *state;
     have_warm(w);
-    drain(w, NULL, NULL); /* There is no other node. */
+    drain(w, nullptr, nullptr); /* There is no other node. */
     world_run(w, 100);
     expect(w, "a1 stop i1 the node is draining\n");
 }
@@ -168,7 +168,7 @@ static void nobody_waits_long_for_room(void **state)
     user_call(w, 1, 2, "small", "", 0);
     agent_ready(w, 2, 2);
     forget_lines(w);
-    drain(w, NULL, NULL);
+    drain(w, nullptr, nullptr);
     world_run(w, 9000);
     expect(w, "");
     expect_wait(w, "no node fits it: 2 nodes: 1 cordoned or draining, 1 with too little CPU left");
@@ -216,7 +216,7 @@ static void now_means_now(void **state)
 {
     struct world *w = *state;
     have_busy(w);
-    drain(w, NULL, NULL);
+    drain(w, nullptr, nullptr);
     world_run(w, 1000);
     expect(w, "a2 start i2 f\n");
     drain(w, "now", "true"); /* also when it has begun */
@@ -247,7 +247,7 @@ static void without_a_deadline_the_last_timeout_is_waited_for(void **state)
 {
     struct world *w = *state;
     have_busy(w);
-    drain(w, NULL, NULL);
+    drain(w, nullptr, nullptr);
     world_run(w, 50);
     agent_ready(w, 2, 2);
     forget_lines(w);
@@ -275,10 +275,10 @@ static void a_node_is_drained_when_its_agent_holds_nothing(void **state)
 {
     struct world *w = *state;
     have_warm(w);
-    beat(w, 0, NULL);
+    beat(w, 0, nullptr);
     expect_node(w, "state=ready reason= instances=1");
     expect_node(w, "drained=false instances_left=0");
-    drain(w, NULL, NULL);
+    drain(w, nullptr, nullptr);
     world_run(w, 100);
     expect_node(w, "state=draining reason= instances=1");
     expect_node(w, "drained=false instances_left=1");
@@ -287,10 +287,10 @@ static void a_node_is_drained_when_its_agent_holds_nothing(void **state)
     expect_node(w, "drained=false instances_left=0"); /* What it said was before. */
     beat(w, 0, &usage);
     expect_node(w, "drained=false");
-    beat(w, 2, NULL);
+    beat(w, 2, nullptr);
     expect_node(w, "drained=false");
     expect_wait(w, "the agent holds results that are not acknowledged");
-    beat(w, 0, NULL);
+    beat(w, 0, nullptr);
     expect_node(w, "state=draining");
     expect_node(w, "drained=true instances_left=0");
     agent_close(w, 1);
@@ -302,7 +302,7 @@ static void a_new_leader_finds_out_for_itself(void **state)
     struct world *w = *state;
     drain(w, "deadline_ms", "1000");
     world_run(w, 50);
-    beat(w, 0, NULL);
+    beat(w, 0, nullptr);
     expect_node(w, "drained=true");
     world_follow(w, "");
     world_lead(w, WORLD_TERM);
@@ -331,14 +331,14 @@ static void host_asks(struct world *w, bool drains)
 {
     const struct admin a = {.name = "n1"};
     struct shutdown_change change;
-    assert_true(status_is_ok(drains ? shutdown_drain_begin(w->core, w->now, &a, &change, NULL)
-                                    : shutdown_drain_end(w->core, &a, &change, NULL)));
+    assert_true(status_is_ok(drains ? shutdown_drain_begin(w->core, w->now, &a, &change, nullptr)
+                                    : shutdown_drain_end(w->core, &a, &change, nullptr)));
     const struct command cmd = {
         .type = COMMAND_NODE_SET,
         .by = "agent/n1",
         .command_node_set = {.name = "n1", .mode = change.mode, .reason = change.reason}};
     if (change.needed) {
-        core_submit(w->core, w->now, &cmd, ignore, NULL);
+        core_submit(w->core, w->now, &cmd, ignore, nullptr);
     }
     world_run(w, 50);
     forget_lines(w);
@@ -349,7 +349,7 @@ static void a_host_that_returns_ends_its_own_drain(void **state)
     struct world *w = *state;
     host_asks(w, true);
     assert_string_equal(shutdown_drain_state(w->core, "n1"), "draining");
-    beat(w, 0, NULL);
+    beat(w, 0, nullptr);
     assert_string_equal(shutdown_drain_state(w->core, "n1"), "drained");
     host_asks(w, false);
     assert_string_equal(shutdown_drain_state(w->core, "n1"), "ready");
@@ -371,7 +371,7 @@ static void a_host_does_not_end_what_an_operator_began_meanwhile(void **state)
 {
     struct world *w = *state;
     host_asks(w, true);
-    drain(w, NULL, NULL);
+    drain(w, nullptr, nullptr);
     host_asks(w, false);
     expect_node(w, "state=draining");
     user_admin(w, 90, "node.cordon", "n1", "reason", "host shutdown");
@@ -388,7 +388,7 @@ static void a_host_cannot_postpone_a_deadline(void **state)
     have_busy(w);
     drain(w, "deadline_ms", "2000");
     world_run(w, 50);
-    assert_true(status_is_ok(shutdown_drain_begin(w->core, w->now, &a, &change, NULL)));
+    assert_true(status_is_ok(shutdown_drain_begin(w->core, w->now, &a, &change, nullptr)));
     world_run(w, 2100);
     assert_non_null(strstr(w->text, "a1 kill i1 the drain deadline of the node passed"));
     forget_lines(w);
@@ -418,5 +418,5 @@ int main(void)
         LED(a_cordon_outlasts_a_shutdown),
         LED(a_host_does_not_end_what_an_operator_began_meanwhile),
     };
-    return cmocka_run_group_tests_name("drain", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("drain", tests, nullptr, nullptr);
 }

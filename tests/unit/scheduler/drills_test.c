@@ -60,7 +60,7 @@ struct core_time __wrap_server_now(const struct server *)
 
 struct session *__wrap_members_session(struct server *, uint64_t member_id, bool)
 {
-    return member_id == member_id_of("s2") ? &s2 : NULL;
+    return member_id == member_id_of("s2") ? &s2 : nullptr;
 }
 
 void __wrap_session_send(struct server *, struct session *to, const struct message *m)
@@ -153,10 +153,11 @@ static void step(const char *target, const char *other)
                           {"hold_ms", "10000", 0},
                           {"target", target, 0},
                           {"target", other, 0}};
-    drills_request(&server, &user,
-                   &(struct message){.type = MESSAGE_ADMIN,
-                                     .request = 7,
-                                     .admin = {"exercise.step", id, args, other == NULL ? 4 : 5}});
+    drills_request(
+        &server, &user,
+        &(struct message){.type = MESSAGE_ADMIN,
+                          .request = 7,
+                          .admin = {"exercise.step", id, args, other == nullptr ? 4 : 5}});
 }
 
 static void confirm(struct session *from)
@@ -206,14 +207,14 @@ static void absent_and_silent_daemons_are_reported(void **)
 
 static void no_order_reaches_another_daemon(void **)
 {
-    step("scheduler/s2", NULL);
+    step("scheduler/s2", nullptr);
     world_commit(w);
     was_sent("reply DENIED\n");
 }
 
 static void a_stop_overtakes_a_step_that_waits_for_the_log(void **)
 {
-    step("agent/n1", NULL);
+    step("agent/n1", nullptr);
     stop();
     sent[0] = '\0';
     world_commit(w);
@@ -222,7 +223,7 @@ static void a_stop_overtakes_a_step_that_waits_for_the_log(void **)
 
 static void a_follower_spreads_a_stop_and_repeats_it_while_the_fault_may_last(void **)
 {
-    step("agent/n1", NULL);
+    step("agent/n1", nullptr);
     world_commit(w);
     confirm(&n1);
     world_follow(w, "");
@@ -290,5 +291,5 @@ int main(void)
         TEST(a_held_fault_ends_after_its_lease_without_a_leader),
         TEST(a_scheduler_obeys_only_its_leader),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

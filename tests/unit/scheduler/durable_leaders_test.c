@@ -107,7 +107,7 @@ static bool runs_again_after_n1_reports(struct world *w)
     struct instance_report i = report_n(w, 1, INSTANCE_READY);
     agent_register(w, 1, &(struct node_register){.instances = &i, .instances_count = 1});
     core_check(w->core);
-    return strstr(w->text, "a1 invoke") != NULL;
+    return strstr(w->text, "a1 invoke") != nullptr;
 }
 
 static void lead_after(struct world *w, uint64_t ms)
@@ -283,7 +283,7 @@ static void a_node_that_returns_after_the_deletion_gets_a_cancel(void **state)
 {
     struct world *w = retried_elsewhere(state);
     user_on_invocation(w, 8, "invocation.cancel", 2);
-    user_admin(w, 9, "function.delete", "f", NULL, NULL);
+    user_admin(w, 9, "function.delete", "f", nullptr, nullptr);
     assert_null(catalog_function_find(core_catalog(w->core), "f"));
     first_attempt_report(w);
     assert_non_null(strstr(w->text, "a1 cancel v2.1 i1 the invocation has finished\n"));
@@ -308,14 +308,14 @@ static void a_snapshot_holds_every_invocation(void **state)
     const struct core_config config = {};
     struct world *other = world_new(&config);
     const struct bytes bytes = bytes_of(whole.data, whole.size);
-    assert_int_equal(core_restore(other->core, other->now, bytes, NULL).code, STATUS_OK);
+    assert_int_equal(core_restore(other->core, other->now, bytes, nullptr).code, STATUS_OK);
     assert_int_equal(catalog_digest(core_catalog(other->core)),
                      catalog_digest(core_catalog(w->core)));
     other->index = w->index;
     core_check(other->core);
     for (size_t cut = 1; cut < whole.size; cut += 7) {
         const struct bytes part = bytes_of(whole.data, whole.size - cut);
-        assert_int_equal(core_restore(other->core, other->now, part, NULL).code, STATUS_CORRUPT);
+        assert_int_equal(core_restore(other->core, other->now, part, nullptr).code, STATUS_CORRUPT);
     }
     buffer_close(&whole);
     void *its_state = other;
@@ -335,7 +335,7 @@ static void a_snapshot_keeps_the_order_of_the_queue(void **state)
     const struct core_config config = {};
     struct world *other = world_new(&config);
     const struct bytes bytes = bytes_of(whole.data, whole.size);
-    assert_int_equal(core_restore(other->core, other->now, bytes, NULL).code, STATUS_OK);
+    assert_int_equal(core_restore(other->core, other->now, bytes, nullptr).code, STATUS_OK);
     other->index = w->index;
     world_lead(other, WORLD_TERM);
     agent_up(other, 1);
@@ -411,5 +411,5 @@ int main(void)
         LED(what_changes_while_a_snapshot_is_pinned_is_not_in_it),
         LED(payloads_are_dropped_when_nothing_names_them),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

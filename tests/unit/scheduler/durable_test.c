@@ -710,7 +710,7 @@ static void spawns_on_their_way_keep_no_change_waiting(void **state)
     w->hold = true;
     assert_true(fill(w, 1) > CORE_PENDING_MAX);
     forget_lines(w);
-    user_admin(w, 8, "node.cordon", "n1", NULL, NULL);
+    user_admin(w, 8, "node.cordon", "n1", nullptr, nullptr);
     expect(w, ""); /* It is on its way, too. */
 }
 
@@ -809,11 +809,11 @@ static void a_function_with_queued_work_is_not_deleted(void **state)
     struct world *w = warm(state);
     spawn(w, 7, "x");
     forget_lines(w);
-    user_admin(w, 8, "function.delete", "f", NULL, NULL);
+    user_admin(w, 8, "function.delete", "f", nullptr, nullptr);
     expect(w, "u1 reply 8 CONFLICT 1 durable invocations of f have not finished; wait for them or "
               "cancel them: skep cancel --function f\n");
     user_admin(w, 9, "invocation.cancel", "", "function", "f");
-    user_admin(w, 10, "function.delete", "f", NULL, NULL);
+    user_admin(w, 10, "function.delete", "f", nullptr, nullptr);
     assert_non_null(strstr(w->text, "u1 reply 10 OK"));
 }
 
@@ -900,5 +900,5 @@ int main(void)
         LED(a_function_with_queued_work_is_not_deleted),
         LED(a_flood_gives_back_what_another_function_needs),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

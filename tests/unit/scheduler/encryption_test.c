@@ -55,12 +55,12 @@ static bool shows(struct world *w, const char *what, const char *name, const cha
 {
     user_query(w, 70, what, name);
     forget_lines(w);
-    return strstr(w->records, text) != NULL;
+    return strstr(w->records, text) != nullptr;
 }
 
 static void expect_line(struct world *w, const char *text)
 {
-    if (strstr(w->text, text) == NULL) {
+    if (strstr(w->text, text) == nullptr) {
         fail_msg("no \"%s\" in: %s", text, w->text);
     }
 }
@@ -140,10 +140,10 @@ static void phi_code_waits_until_all_chunks_are_converted(void **state)
     key_add(w);
     require(w, "yes");
     report(w, true, 1);
-    assert_int_equal(encryption_admit_code(w->core, NULL).code, STATUS_DENIED);
-    assert_int_equal(encryption_admit_input(w->core, NULL).code, STATUS_OK);
+    assert_int_equal(encryption_admit_code(w->core, nullptr).code, STATUS_DENIED);
+    assert_int_equal(encryption_admit_input(w->core, nullptr).code, STATUS_OK);
     report(w, true, 0);
-    assert_int_equal(encryption_admit_code(w->core, NULL).code, STATUS_OK);
+    assert_int_equal(encryption_admit_code(w->core, nullptr).code, STATUS_OK);
 }
 
 static void phi_is_placed_only_on_a_node_that_encrypts(void **state)
@@ -259,5 +259,5 @@ int main(void)
         TEST(phi_waits_for_its_directory_to_be_declared),
         TEST(the_setting_stops_an_instance_that_writes_phi_to_a_plain_directory),
     };
-    return cmocka_run_group_tests_name("encryption", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("encryption", tests, nullptr, nullptr);
 }

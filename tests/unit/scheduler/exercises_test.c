@@ -40,7 +40,7 @@ static enum status_code begin(struct world *w, uint64_t n, const char *name, con
                                                .name = name,
                                                .function = function,
                                                .targets = n1,
-                                               .targets_count = function == NULL,
+                                               .targets_count = function == nullptr,
                                                .every_ms = HOUR_MS});
 }
 
@@ -110,9 +110,9 @@ static void one_run_is_open_at_a_time_except_in_other_namespaces(void **state)
     world_deploy(w, "shop/a", 1);
     world_deploy(w, "shop/b", 1);
     world_deploy(w, "bank/a", 1);
-    assert_int_equal(begin(w, 1, "x", NULL), STATUS_OK);
-    assert_int_equal(begin(w, 1, "x", NULL), STATUS_OK); /* a repeated request */
-    assert_int_equal(begin(w, 2, "x", NULL), STATUS_CONFLICT);
+    assert_int_equal(begin(w, 1, "x", nullptr), STATUS_OK);
+    assert_int_equal(begin(w, 1, "x", nullptr), STATUS_OK); /* a repeated request */
+    assert_int_equal(begin(w, 2, "x", nullptr), STATUS_CONFLICT);
     said("exercise x of user/otto is running");
     assert_int_equal(begin(w, 2, "x", "shop/a"), STATUS_CONFLICT);
     assert_int_equal(end(w, 1, EXERCISE_PASSED, 1), STATUS_OK);
@@ -120,7 +120,7 @@ static void one_run_is_open_at_a_time_except_in_other_namespaces(void **state)
     assert_int_equal(begin(w, 2, "x", "shop/a"), STATUS_OK);
     assert_int_equal(begin(w, 3, "x", "shop/b"), STATUS_CONFLICT);
     assert_int_equal(begin(w, 3, "x", "bank/a"), STATUS_OK);
-    assert_int_equal(begin(w, 4, "x", NULL), STATUS_CONFLICT);
+    assert_int_equal(begin(w, 4, "x", nullptr), STATUS_CONFLICT);
 }
 
 static void a_step_is_committed_once_and_only_for_frozen_targets(void **state)
@@ -128,7 +128,7 @@ static void a_step_is_committed_once_and_only_for_frozen_targets(void **state)
     struct world *w = *state;
     agent_up(w, 2);
     assert_int_equal(step(w, 1, "net.cut", 1000), STATUS_CONFLICT);
-    assert_int_equal(begin(w, 1, "x", NULL), STATUS_OK);
+    assert_int_equal(begin(w, 1, "x", nullptr), STATUS_OK);
     assert_int_equal(step(w, 1, "net.cut", DRILL_HOLD_MS_MAX + 1), STATUS_INVALID);
     assert_int_equal(step(w, 1, "net.cut", DRILL_HOLD_MS_MAX), STATUS_OK);
     world_lead(w, WORLD_TERM + 1);
@@ -144,10 +144,10 @@ static void a_run_is_abandoned_within_five_seconds_of_its_fault(void **state)
     struct world *w = *state;
     char run[ID_STRING_BYTES];
     id_format(RUN(1), EXERCISE_RUN_PREFIX, run);
-    assert_int_equal(begin(w, 1, "x", NULL), STATUS_OK);
+    assert_int_equal(begin(w, 1, "x", nullptr), STATUS_OK);
     for (int i = 0; i < 10; i++) {
         world_run(w, EXERCISE_RENEW_MS);
-        user_admin(w, 7, "exercise.renew", run, NULL, NULL);
+        user_admin(w, 7, "exercise.renew", run, nullptr, nullptr);
     }
     assert_int_equal(step(w, 1, "net.cut", 20000), STATUS_OK);
     world_run(w, 20000 + EXERCISE_LEASE_MS - 200);
@@ -164,7 +164,7 @@ static void a_run_is_abandoned_within_five_seconds_of_its_fault(void **state)
 static void a_new_leader_gives_the_conductor_time_to_renew(void **state)
 {
     struct world *w = *state;
-    assert_int_equal(begin(w, 1, "x", NULL), STATUS_OK);
+    assert_int_equal(begin(w, 1, "x", nullptr), STATUS_OK);
     world_follow(w, "");
     world_run(w, 2 * EXERCISE_LEASE_MS);
     world_lead(w, WORLD_TERM + 1);
@@ -188,21 +188,21 @@ static void a_run_of_a_function_is_short(void **state)
 static void the_setting_stops_and_forbids_all(void **state)
 {
     struct world *w = *state;
-    assert_int_equal(begin(w, 1, "x", NULL), STATUS_OK);
+    assert_int_equal(begin(w, 1, "x", nullptr), STATUS_OK);
     assert_int_equal(step(w, 1, "node.drain", 60000), STATUS_OK);
     allow(w, "no");
     assert_int_equal(verdict_of(w, 1), EXERCISE_STOPPED);
     assert_int_equal(mode_of_n1(w), NODE_MODE_NORMAL);
-    assert_int_equal(begin(w, 2, "x", NULL), STATUS_DENIED);
+    assert_int_equal(begin(w, 2, "x", nullptr), STATUS_DENIED);
     allow(w, "yes");
-    assert_int_equal(begin(w, 2, "x", NULL), STATUS_OK);
+    assert_int_equal(begin(w, 2, "x", nullptr), STATUS_OK);
 }
 
 static void a_follower_takes_a_stop_and_commits_it_when_it_leads(void **state)
 {
     struct world *w = *state;
     bool of_cluster = false;
-    assert_int_equal(begin(w, 1, "x", NULL), STATUS_OK);
+    assert_int_equal(begin(w, 1, "x", nullptr), STATUS_OK);
     world_follow(w, "");
     assert_int_equal(
         exercise_runs_take_stop(w->core, w->now, 1, (struct id128){}, &of_cluster, &msg).code,
@@ -219,19 +219,19 @@ static void a_follower_takes_a_stop_and_commits_it_when_it_leads(void **state)
 static void only_a_verdict_ends_the_overdue_alert(void **state)
 {
     struct world *w = *state;
-    assert_int_equal(begin(w, 1, "x", NULL), STATUS_OK);
+    assert_int_equal(begin(w, 1, "x", nullptr), STATUS_OK);
     assert_int_equal(end(w, 1, EXERCISE_PASSED, 1), STATUS_OK);
     w->now.unix_ms += HOUR_MS + HOUR_MS / 10;
-    assert_int_equal(begin(w, 2, "x", NULL), STATUS_OK);
+    assert_int_equal(begin(w, 2, "x", nullptr), STATUS_OK);
     assert_int_equal(end(w, 2, EXERCISE_NOT_MEASURED, 1), STATUS_OK);
     user_query(w, 8, "alerts", "");
     expect_records(w, "exercise_overdue");
-    assert_int_equal(begin(w, 3, "x", NULL), STATUS_OK);
+    assert_int_equal(begin(w, 3, "x", nullptr), STATUS_OK);
     assert_int_equal(end(w, 3, EXERCISE_FAILED, 1), STATUS_OK);
     user_query(w, 8, "alerts", "");
     expect_records(w, "exercise_failed");
     assert_null(strstr(w->records, "exercise_overdue"));
-    user_admin(w, 9, "exercise.forget", "x", NULL, NULL);
+    user_admin(w, 9, "exercise.forget", "x", nullptr, nullptr);
     user_query(w, 8, "alerts", "");
     assert_null(strstr(w->records, "exercise_"));
 }
@@ -244,7 +244,7 @@ static const char *standing(const struct world *w)
 static bool alerts_have(struct world *w, const char *text)
 {
     user_query(w, 8, "alerts", "");
-    return strstr(w->records, text) != NULL;
+    return strstr(w->records, text) != nullptr;
 }
 
 /* A run that names one subject as failed, or else as passed. */
@@ -252,7 +252,7 @@ static void run_judges(struct world *w, uint64_t n, uint32_t verdict, const char
 {
     struct text named = {subject};
     const bool failed = verdict == EXERCISE_FAILED;
-    assert_int_equal(begin(w, n, "x", NULL), STATUS_OK);
+    assert_int_equal(begin(w, n, "x", nullptr), STATUS_OK);
     assert_int_equal(
         change(w,
                (struct command_exercise){.change = EXERCISE_END,
@@ -292,11 +292,11 @@ static void a_failure_stands_until_its_subject_passes(void **state)
     run_judges(w, 60, EXERCISE_FAILED, "check check-1 of f");
     run_judges(w, 7, EXERCISE_PASSED, EXERCISE_PLATFORM);
     assert_string_equal(standing(w), "failed");
-    user_admin(w, 7, "function.delete", "f", NULL, NULL);
+    user_admin(w, 7, "function.delete", "f", nullptr, nullptr);
     assert_string_equal(standing(w), "passed (platform only)");
 
     /* An older command names no subject. */
-    assert_int_equal(begin(w, 8, "x", NULL), STATUS_OK);
+    assert_int_equal(begin(w, 8, "x", nullptr), STATUS_OK);
     assert_int_equal(end(w, 8, EXERCISE_FAILED, 1), STATUS_OK);
     run_judges(w, 9, EXERCISE_NOT_MEASURED, EXERCISE_PLATFORM);
     assert_string_equal(standing(w), "failed");
@@ -320,7 +320,7 @@ static void an_unattended_refusal_raises_an_alert_until_a_verdict(void **state)
     assert_int_equal(refuse(w, 2, true), STATUS_OK);
     assert_int_equal(refuse(w, 3, false), STATUS_OK);
     assert_true(alerts_have(w, "exercise x could not run: no key"));
-    assert_int_equal(begin(w, 4, "x", NULL), STATUS_OK);
+    assert_int_equal(begin(w, 4, "x", nullptr), STATUS_OK);
     assert_int_equal(refuse(w, 5, true), STATUS_CONFLICT);
     assert_int_equal(end(w, 4, EXERCISE_PASSED, 1), STATUS_OK);
     assert_false(alerts_have(w, "exercise_"));
@@ -329,7 +329,7 @@ static void an_unattended_refusal_raises_an_alert_until_a_verdict(void **state)
 static void a_timer_that_never_runs_becomes_overdue(void **state)
 {
     struct world *w = *state;
-    user_admin(w, 7, "exercise.schedule", "x", NULL, NULL);
+    user_admin(w, 7, "exercise.schedule", "x", nullptr, nullptr);
     assert_string_equal(standing(w), "never run");
     const struct command_exercise again = {
         .change = EXERCISE_SCHEDULE, .name = "x", .unattended = true};
@@ -347,7 +347,7 @@ static void a_timer_outlasts_its_function(void **state)
 {
     struct world *w = *state;
     user_admin(w, 7, "exercise.schedule", "x", "function", "f");
-    user_admin(w, 7, "function.delete", "f", NULL, NULL);
+    user_admin(w, 7, "function.delete", "f", nullptr, nullptr);
     assert_non_null(exercise_named(catalog(w), "x", "f"));
     struct command_exercise refusal = {
         .change = EXERCISE_REFUSE, .run = RUN(1), .name = "x", .function = "f", .why = "gone"};
@@ -360,7 +360,7 @@ static void a_timer_outlasts_its_function(void **state)
 static void only_a_verdict_ends_the_alert_of_an_abandoned_run(void **state)
 {
     struct world *w = *state;
-    assert_int_equal(begin(w, 1, "x", NULL), STATUS_OK);
+    assert_int_equal(begin(w, 1, "x", nullptr), STATUS_OK);
     world_run(w, EXERCISE_LEASE_MS + 300);
     assert_int_equal(verdict_of(w, 1), EXERCISE_ABANDONED);
     run_judges(w, 2, EXERCISE_NOT_MEASURED, EXERCISE_PLATFORM);
@@ -372,7 +372,7 @@ static void only_a_verdict_ends_the_alert_of_an_abandoned_run(void **state)
 static void a_run_that_a_scheduler_has_stopped_is_abandoned(void **state)
 {
     struct world *w = *state;
-    assert_int_equal(begin(w, 1, "x", NULL), STATUS_OK);
+    assert_int_equal(begin(w, 1, "x", nullptr), STATUS_OK);
     w->now.unix_ms += 2 * (uint64_t)EXERCISE_LEASE_MS;
     exercise_runs_stop(w->core, w->now, RUN(1), "scheduler/s2");
     world_run(w, 300);
@@ -390,7 +390,7 @@ static void a_held_fault_ends_with_its_release_or_its_lease(void **state)
                                     .targets_count = 1,
                                     .hold_ms = 1000,
                                     .most_ms = DRILL_HELD_MS_MAX + 1};
-    assert_int_equal(begin(w, 1, "x", NULL), STATUS_OK);
+    assert_int_equal(begin(w, 1, "x", nullptr), STATUS_OK);
     assert_int_equal(change(w, held), STATUS_INVALID);
     held.most_ms--;
     assert_int_equal(change(w, held), STATUS_OK);
@@ -424,22 +424,23 @@ static void a_namespace_displaces_only_its_own_records(void **state)
     assert_non_null(exercise_of_run(catalog(w), RUN(1)));
     assert_null(exercise_of_run(catalog(w), RUN(2)));
     assert_non_null(exercise_of_run(catalog(w), RUN(3)));
-    user_admin(w, 7, "function.delete", "shop/a", NULL, NULL);
+    user_admin(w, 7, "function.delete", "shop/a", nullptr, nullptr);
     assert_null(exercise_of_run(catalog(w), RUN(3)));
 }
 
 static void a_snapshot_keeps_a_run_and_a_backup_abandons_it(void **state)
 {
     struct world *w = *state;
-    assert_int_equal(begin(w, 1, "x", NULL), STATUS_OK);
+    assert_int_equal(begin(w, 1, "x", nullptr), STATUS_OK);
     assert_int_equal(step(w, 1, "node.drain", 1000), STATUS_OK);
     struct buffer bytes = {};
     world_snapshot(w, &bytes);
     void *other;
     (void)world_setup(&other);
     struct world *copy = other;
-    assert_int_equal(core_restore(copy->core, w->now, bytes_of(bytes.data, bytes.size), NULL).code,
-                     STATUS_OK);
+    assert_int_equal(
+        core_restore(copy->core, w->now, bytes_of(bytes.data, bytes.size), nullptr).code,
+        STATUS_OK);
     assert_int_equal(catalog_digest(catalog(copy)), catalog_digest(catalog(w)));
     assert_int_equal(verdict_of(copy, 1), EXERCISE_RUNNING);
     assert_int_not_equal(catalog_node_find(catalog(copy), "n1")->until_ms, 0);
@@ -447,11 +448,11 @@ static void a_snapshot_keeps_a_run_and_a_backup_abandons_it(void **state)
     struct state all;
     struct catalog restored = {};
     assert_int_equal(catalog_export(catalog(w), &arena, &all).code, STATUS_OK);
-    assert_true(status_is_ok(catalog_restore(&restored, &all, &(struct command){}, NULL)));
+    assert_true(status_is_ok(catalog_restore(&restored, &all, &(struct command){}, nullptr)));
     assert_int_equal(exercise_of_run(&restored, RUN(1))->verdict, EXERCISE_ABANDONED);
     struct text bad = {"n1"};
     all.exercises[0].targets = &bad;
-    assert_int_equal(catalog_import(&restored, &all, NULL).code, STATUS_CORRUPT);
+    assert_int_equal(catalog_import(&restored, &all, nullptr).code, STATUS_CORRUPT);
     arena_close(&arena);
     buffer_close(&bytes);
     (void)world_teardown(&other);
@@ -460,7 +461,7 @@ static void a_snapshot_keeps_a_run_and_a_backup_abandons_it(void **state)
 static void the_audit_record_has_the_digest_of_the_report(void **state)
 {
     struct world *w = *state;
-    assert_int_equal(begin(w, 1, "x", NULL), STATUS_OK);
+    assert_int_equal(begin(w, 1, "x", nullptr), STATUS_OK);
     const struct command cmd = {
         .type = COMMAND_EXERCISE,
         .command_exercise = {
@@ -495,7 +496,7 @@ static void an_author_exercises_only_functions_of_their_namespace(void **state)
     args[1].value = "f";
     assert_false(core_admit(w->core, w->now, 1, &m));
     /* The record decides, whatever function the request names. */
-    assert_int_equal(begin(w, 1, "x", NULL), STATUS_OK);
+    assert_int_equal(begin(w, 1, "x", nullptr), STATUS_OK);
     args[1].value = "shop/a";
     m.admin = (struct admin){"exercise.step", run, args, 2};
     assert_false(core_admit(w->core, w->now, 1, &m));
@@ -573,7 +574,7 @@ static void who_could_grant_root_before_the_permission_still_can(void **state)
 static void a_drain_ends_by_itself(void **state)
 {
     struct world *w = *state;
-    assert_int_equal(begin(w, 1, "x", NULL), STATUS_OK);
+    assert_int_equal(begin(w, 1, "x", nullptr), STATUS_OK);
     assert_int_equal(step(w, 1, "node.drain", 2000), STATUS_OK);
     world_run(w, 1000);
     assert_int_equal(step(w, 2, "node.drain", 60000), STATUS_OK); /* prolongs nothing */
@@ -591,9 +592,9 @@ static void a_drain_ends_by_itself(void **state)
 static void an_operators_cordon_outlasts_the_drain(void **state)
 {
     struct world *w = *state;
-    assert_int_equal(begin(w, 1, "x", NULL), STATUS_OK);
+    assert_int_equal(begin(w, 1, "x", nullptr), STATUS_OK);
     assert_int_equal(step(w, 1, "node.drain", 1000), STATUS_OK);
-    user_admin(w, 7, "node.cordon", "n1", NULL, NULL);
+    user_admin(w, 7, "node.cordon", "n1", nullptr, nullptr);
     assert_int_equal(step(w, 2, "node.drain", 1000), STATUS_OK);
     world_run(w, 1000 + 2 * EXERCISE_LEASE_MS);
     assert_int_equal(verdict_of(w, 1), EXERCISE_ABANDONED);
@@ -732,5 +733,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(who_could_grant_root_before_the_permission_still_can, setup,
                                         world_teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -33,7 +33,7 @@ static const char *function_of(const char *space)
 /* LIMIT, with the text in msg, if the last request was refused. */
 static enum status_code answer(struct world *w)
 {
-    const bool refused = strstr(w->text, " LIMIT ") != NULL;
+    const bool refused = strstr(w->text, " LIMIT ") != nullptr;
     (void)snprintf(msg.text, sizeof msg.text, "%.200s", w->text);
     forget_lines(w);
     return refused ? STATUS_LIMIT : STATUS_OK;
@@ -60,7 +60,7 @@ static struct id128 invocation_put(struct world *w, const char *space, struct co
 {
     s.function = function_of(space);
     s.invocation = (struct id128){1, w->index + 1};
-    s.tenant = s.tenant != NULL ? s.tenant : "user1";
+    s.tenant = s.tenant != nullptr ? s.tenant : "user1";
     s.key = s.schedule = "";
     s.priority = SPAWN_PRIORITY_DEFAULT;
     s.ttl_ms = HOUR_MS;
@@ -106,7 +106,7 @@ static enum status_code outcome_ask(struct world *w, const char *space, unsigned
 {
     static struct id128 invocation;
     if (n == 0) {
-        invocation = invocation_put(w, space, (struct command_spawn){.tenant = NULL});
+        invocation = invocation_put(w, space, (struct command_spawn){.tenant = nullptr});
     }
     const struct message m = {.type = MESSAGE_OUTCOME_QUERY,
                               .request = 100 + n,
@@ -136,8 +136,8 @@ static enum status_code add_named_metrics(struct world *w, const char *space, un
 {
     assert_int_equal(add_function(w, space, n), STATUS_OK);
     struct function_state *f = function_state_find(w->core, name_of(space, "/", n));
-    usage_started(w->core, w->now, f, NULL);
-    return f->usage->named != NULL ? STATUS_OK : STATUS_LIMIT;
+    usage_started(w->core, w->now, f, nullptr);
+    return f->usage->named != nullptr ? STATUS_OK : STATUS_LIMIT;
 }
 
 /* ---- What must be so before shop begins ---- */
@@ -232,51 +232,51 @@ static const struct resource {
     void (*prepare)(struct world *w);
 } resources[] = {
     {"open calls", add_call, "shop/n0 has reached its limit of open calls (100000,",
-     "calls used=100000 limit=100000", NULL},
+     "calls used=100000 limit=100000", nullptr},
     {"bytes of open calls", add_call, "limit of open calls (100,",
      "call_bytes used=1000 limit=1000", little_memory_for_calls},
-    {"spawns being committed", add_spawn, "shop has reached its limit of uncommitted work", NULL,
+    {"spawns being committed", add_spawn, "shop has reached its limit of uncommitted work", nullptr,
      few_spawns_in_flight},
     {"bytes of spawns being committed", add_spawn, "shop has reached its limit of uncommitted work",
-     NULL, nothing_commits},
+     nullptr, nothing_commits},
     {"stored invocations", add_spawn, "shop has reached its limit of stored invocations",
      "invocation_bytes used=157", little_memory},
     {"tenants", add_tenant, "shop has reached its limit of tenants",
-     "tenants used=60000 limit=60000", NULL},
+     "tenants used=60000 limit=60000", nullptr},
     {"payload files", add_payload_file, "shop has reached its share of limits.payloads",
      "payload_file_bytes used=53", default_payload_store},
     {"requests that wait for an outcome", add_waiter, "shop has reached its limit of requests",
-     "outcome_waits used=100000 limit=100000", NULL},
-    {"requests that read an outcome", add_reading, "too many queries", NULL, nothing_commits},
-    {"scheduled spawns", NULL, NULL, NULL, flood_schedules},
+     "outcome_waits used=100000 limit=100000", nullptr},
+    {"requests that read an outcome", add_reading, "too many queries", nullptr, nothing_commits},
+    {"scheduled spawns", nullptr, nullptr, nullptr, flood_schedules},
     {"functions", add_function, "shop would have 10000 functions", "functions used=9999 limit=9999",
-     NULL},
+     nullptr},
     {"specifications", add_large_function, "bytes of function specifications",
-     "spec_bytes used=267", NULL},
+     "spec_bytes used=267", nullptr},
     {"code", upload, "shop would have 8126464 bytes of code",
-     "code_bytes used=7864320 limit=7864320", NULL},
-    {"changes being committed", add_change, "too many changes are in flight", NULL,
+     "code_bytes used=7864320 limit=7864320", nullptr},
+    {"changes being committed", add_change, "too many changes are in flight", nullptr,
      nothing_commits},
     {"secrets", add_secret, "shop would have 10001 secrets", "secrets used=10000 limit=10000",
-     NULL},
+     nullptr},
     {"bytes of secrets", add_large_secret, "bytes of secrets",
-     "secret_bytes used=67108864 limit=67108864", NULL},
+     "secret_bytes used=67108864 limit=67108864", nullptr},
     {"API tokens", add_api_token, "shop would have 10001 API tokens",
-     "api_tokens used=10000 limit=10000", NULL},
+     "api_tokens used=10000 limit=10000", nullptr},
     {"bindings", add_binding, "shop would have 50000 bindings", "bindings used=49999 limit=49999",
-     NULL},
+     nullptr},
     {"join tokens", add_join_token, "shop would have 1001 join tokens",
-     "join_tokens used=1000 limit=1000", NULL},
-    {"functions with their own metrics", add_named_metrics, "", NULL, NULL},
-    {"alerts", NULL, NULL, NULL, flood_alerts},
-    {"decisions", NULL, NULL, NULL, flood_decisions},
+     "join_tokens used=1000 limit=1000", nullptr},
+    {"functions with their own metrics", add_named_metrics, "", nullptr, nullptr},
+    {"alerts", nullptr, nullptr, nullptr, flood_alerts},
+    {"decisions", nullptr, nullptr, nullptr, flood_decisions},
 };
 
 /* ---- The test ---- */
 
 static void expect_line(const struct world *w, const char *text)
 {
-    if (strstr(w->text, text) == NULL) {
+    if (strstr(w->text, text) == nullptr) {
         fail_msg("\"%s\" is not in:\n%s", text, w->text);
     }
 }
@@ -286,7 +286,7 @@ static unsigned bank_runs(struct world *w, const char *payload)
 {
     char tail[32];
     (void)snprintf(tail, sizeof tail, ".1 i1 %s\n", payload);
-    for (unsigned waited = 0; strstr(w->text, tail) == NULL && waited < 2000; waited += 50) {
+    for (unsigned waited = 0; strstr(w->text, tail) == nullptr && waited < 2000; waited += 50) {
         world_run(w, 50);
     }
     expect_line(w, tail);
@@ -294,7 +294,7 @@ static unsigned bank_runs(struct world *w, const char *payload)
     while (at[-1] != 'v') {
         at--;
     }
-    const unsigned invocation = (unsigned)strtoul(at, NULL, 10);
+    const unsigned invocation = (unsigned)strtoul(at, nullptr, 10);
     (strcmp(payload, "call") == 0 ? agent_result : agent_durable_result)(w, 1, invocation, 1, 1,
                                                                          STATUS_OK, "ok");
     return invocation;
@@ -351,7 +351,7 @@ static void exhaust(struct world *w, const struct resource *r)
 {
     (void)fill(w, "shop", r->add);
     said(r->refusal);
-    if (r->usage != NULL) {
+    if (r->usage != nullptr) {
         user_query(w, 1, "namespace_usage", "shop");
         expect_records(w, r->usage);
         user_query(w, 1, "alerts", "");
@@ -400,10 +400,10 @@ static void shop_exhausts_a_resource_and_bank_works(void **state)
     world_deploy(w, function_of("bank"), 1);
     w->spec.cpu_millis = WORLD_CPU / 10;
 
-    if (r->prepare != NULL) {
+    if (r->prepare != nullptr) {
         r->prepare(w);
     }
-    if (r->add != NULL) {
+    if (r->add != nullptr) {
         exhaust(w, r);
     }
     bank_works(w);
@@ -422,5 +422,5 @@ int main(void)
                                        .test_func = shop_exhausts_a_resource_and_bank_works,
                                        .initial_state = &rows[i]};
     }
-    return cmocka_run_group_tests_name("exhaustion", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("exhaustion", tests, nullptr, nullptr);
 }

@@ -12,7 +12,7 @@ static void calls(struct world *w, unsigned count, enum status_code code)
 {
     for (unsigned k = 0; k < count; k++) {
         assert_true(call(w, OLGA, 1, "a/f"));
-        if (strstr(w->text, "invoke") == NULL) {
+        if (strstr(w->text, "invoke") == nullptr) {
             world_run(w, 50);
             agent_ready(w, 1, w->instances.count);
         }
@@ -35,11 +35,11 @@ static void deploy(struct world *w, unsigned revision)
 static void expect_alert(struct world *w, const char *command)
 {
     assert_true(ask(w, OLGA, "functions", "a/f"));
-    assert_int_equal(strstr(w->records, "health=calls_fail") != NULL, command != NULL);
+    assert_int_equal(strstr(w->records, "health=calls_fail") != nullptr, command != nullptr);
     assert_null(strstr(w->records, "own words"));
     assert_true(ask(w, ALICE, "alerts", ""));
-    assert_int_equal(strstr(w->records, "calls_fail/a/f") != NULL, command != NULL);
-    expect_records(w, command == NULL ? "" : command);
+    assert_int_equal(strstr(w->records, "calls_fail/a/f") != nullptr, command != nullptr);
+    expect_records(w, command == nullptr ? "" : command);
 }
 
 static void a_revision_that_fails_its_calls_names_the_rollback(void **state)
@@ -48,14 +48,14 @@ static void a_revision_that_fails_its_calls_names_the_rollback(void **state)
     calls(w, 3, STATUS_OK);
     deploy(w, 3);
     calls(w, 2, STATUS_FAILED);
-    expect_alert(w, NULL);
+    expect_alert(w, nullptr);
     calls(w, 1, STATUS_FAILED);
     expect_alert(w, ROLLBACK_TO("01"));
     expect_records(
         w, "3 of its last 3 calls failed, the last with FAILED; that began with revision 03ab");
     assert_int_equal(catalog_function_find(core_catalog(w->core), "a/f")->current.v[0], 3);
     user_admin(w, 7, "function.rollback", "a/f", "revision", "01ab");
-    expect_alert(w, NULL);
+    expect_alert(w, nullptr);
 }
 
 static void a_developer_learns_of_it_without_traffic(void **state)
@@ -76,7 +76,7 @@ static void a_developer_learns_of_it_without_traffic(void **state)
         assert_null(strstr(w->records, "rollback"));
     }
     world_tick(w, 24 * 3600 * 1000);
-    expect_alert(w, NULL);
+    expect_alert(w, nullptr);
 }
 
 static void successes_clear_it(void **state)
@@ -86,9 +86,9 @@ static void successes_clear_it(void **state)
     calls(w, 4, STATUS_OK);
     expect_alert(w, "skep logs a/f");
     calls(w, 1, STATUS_OK);
-    expect_alert(w, NULL);
+    expect_alert(w, nullptr);
     calls(w, 1, STATUS_FAILED);
-    expect_alert(w, NULL);
+    expect_alert(w, nullptr);
 }
 
 static void lucky_calls_do_not_clear_it(void **state)
@@ -101,7 +101,7 @@ static void lucky_calls_do_not_clear_it(void **state)
     calls(w, 7, STATUS_OK);
     expect_alert(w, "18 of its last 37 calls failed");
     calls(w, 2, STATUS_OK);
-    expect_alert(w, NULL);
+    expect_alert(w, nullptr);
 }
 
 static void a_revision_that_has_worked_is_not_blamed(void **state)
@@ -111,7 +111,7 @@ static void a_revision_that_has_worked_is_not_blamed(void **state)
     deploy(w, 3);
     calls(w, 10, STATUS_OK);
     calls(w, 3, STATUS_FAILED);
-    expect_alert(w, NULL);
+    expect_alert(w, nullptr);
     world_run(w, 10000);
     expect_alert(w, "skep logs a/f");
 }
@@ -121,7 +121,7 @@ static void nor_is_one_whose_predecessor_failed_too(void **state)
     struct world *w = *state;
     calls(w, 3, STATUS_FAILED);
     deploy(w, 3);
-    expect_alert(w, NULL);
+    expect_alert(w, nullptr);
     calls(w, 3, STATUS_FAILED);
     expect_alert(w, "skep logs a/f");
 }
@@ -140,7 +140,7 @@ static void after_a_fix_that_fails_too_the_rollback_skips_the_broken_revision(vo
 static void calls_that_were_canceled_do_not_count(void **state)
 {
     calls(*state, 5, STATUS_CANCELED);
-    expect_alert(*state, NULL);
+    expect_alert(*state, nullptr);
 }
 
 static void the_retries_of_one_invocation_count_once(void **state)
@@ -158,7 +158,7 @@ static void the_retries_of_one_invocation_count_once(void **state)
         agent_durable_result(w, 1, 3, attempt, 2, STATUS_FAILED, "own words");
         world_run(w, 20000);
     }
-    expect_alert(w, NULL);
+    expect_alert(w, nullptr);
 }
 
 /* No two failures follow each other. */
@@ -178,18 +178,18 @@ static void a_share_that_fails_for_two_minutes_raises_it(void **state)
     deploy(w, 3);
     calls(w, 10, STATUS_OK);
     minute(w, 3, 57);
-    expect_alert(w, NULL);
+    expect_alert(w, nullptr);
     minute(w, 3, 57);
     expect_alert(w, "3 of 60 calls failed in a minute, the last with FAILED");
     minute(w, 3, 58);
-    expect_alert(w, NULL);
+    expect_alert(w, nullptr);
     minute(w, 2, 2);
     minute(w, 3, 10);
-    expect_alert(w, NULL);
+    expect_alert(w, nullptr);
     minute(w, 3, 10);
     expect_alert(w, "skep logs a/f");
     deploy(w, 4);
-    expect_alert(w, NULL);
+    expect_alert(w, nullptr);
 }
 
 static void only_who_may_read_the_error_gets_its_quote(void **state)
@@ -268,5 +268,5 @@ int main(void)
         TEST(a_quote_is_one_line_of_whole_characters),
         TEST(health_is_the_worst_that_is_true),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

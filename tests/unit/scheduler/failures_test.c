@@ -279,7 +279,7 @@ static void deploys_and_rollbacks_name_their_user_also_after_a_restore(void **st
     world_snapshot(w, &snapshot);
     world_follow(w, "");
     assert_int_equal(
-        core_restore(w->core, w->now, bytes_of(snapshot.data, snapshot.size), NULL).code,
+        core_restore(w->core, w->now, bytes_of(snapshot.data, snapshot.size), nullptr).code,
         STATUS_OK);
     assert_int_equal(catalog_digest(core_catalog(w->core)), digest);
     buffer_close(&snapshot);
@@ -341,5 +341,5 @@ int main(void)
         WITH(setup_latest, a_function_keeps_its_last_changes),
         WITH(setup_latest, lists_select_a_namespace),
     };
-    return cmocka_run_group_tests_name("failures", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("failures", tests, nullptr, nullptr);
 }

@@ -21,12 +21,12 @@ static void there_is_no_place_without_a_described_node_or_without_asking(void **
 {
     struct yard_function *f = yard_function("f", 0, 0);
     assert_string_equal(yard_where(f), "nowhere");
-    struct fleet_node *silent = fleet_node_add(yard_fleet(), "silent", NULL);
+    struct fleet_node *silent = fleet_node_add(yard_fleet(), "silent", nullptr);
     assert_string_equal(yard_where(f), "nowhere");
     fleet_node_remove(yard_fleet(), silent);
     (void)yard_node("a");
     assert_string_equal(yard_where(f), "a");
-    fleet_group_ask(yard_fleet(), f->group, NULL, NULL, NULL);
+    fleet_group_ask(yard_fleet(), f->group, nullptr, nullptr, nullptr);
     assert_string_equal(yard_where(f), "nowhere");
 }
 
@@ -338,7 +338,7 @@ static void instances_move_with_the_label_of_their_node(void **)
 static void shun(struct yard_function *f, struct text *name)
 {
     f->spec.anti_affinity = name;
-    f->spec.anti_affinity_count = name != NULL;
+    f->spec.anti_affinity_count = name != nullptr;
     yard_ask(f);
 }
 
@@ -355,7 +355,7 @@ static void anti_affinity_is_hard_and_holds_both_ways(void **)
     yard_stop(other);
     assert_string_equal(yard_start(f)->node->name, "a");
     assert_string_equal(yard_where(g), "nowhere");
-    shun(f, NULL);
+    shun(f, nullptr);
     assert_string_equal(yard_where(g), "a");
 }
 
@@ -420,5 +420,5 @@ int main(void)
         YARD_TEST(the_own_name_allows_one_of_each_revision_a_node),
         YARD_TEST(a_description_that_changes_nothing_is_no_gain),
     };
-    return cmocka_run_group_tests_name("fleet_choose", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("fleet_choose", tests, nullptr, nullptr);
 }

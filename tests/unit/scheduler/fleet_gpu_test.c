@@ -9,8 +9,8 @@
 
 static bool is_of_kind(struct gpu_report g, const char *model, uint64_t memory)
 {
-    g.parent = g.profile == NULL ? "" : "GPU-1";
-    g.profile = g.profile == NULL ? "" : g.profile;
+    g.parent = g.profile == nullptr ? "" : "GPU-1";
+    g.profile = g.profile == nullptr ? "" : g.profile;
     return gpu_is_of_kind(&g,
                           &(struct function_spec){.gpu_model = model, .gpu_memory_bytes = memory});
 }
@@ -41,7 +41,7 @@ static void a_model_is_asked_for_by_its_words(void **)
         {"Tesla T4", "any", true},
         {"T4", "T4", true},
         {"T4", "", true},
-        {"T4", NULL, true},
+        {"T4", nullptr, true},
         {"", "T4", false},
     };
     for (size_t i = 0; i < countof(rows); i++) {
@@ -209,7 +209,7 @@ static void with_each_policy(void (*test)(unsigned nodes))
         for (unsigned nodes = 3; nodes <= 60; nodes *= 20) {
             fleet_policy_set(yard_fleet(), (enum fleet_policy)policy);
             test(nodes);
-            (void)yard_clear(NULL);
+            (void)yard_clear(nullptr);
         }
     }
 }
@@ -412,5 +412,5 @@ int main(void)
         YARD_TEST(the_rest_of_a_device_is_worth_its_best_filling),
         YARD_TEST(the_mix_keeps_what_is_frequent_among_more_shapes_than_it_can_count),
     };
-    return cmocka_run_group_tests_name("fleet_gpu", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("fleet_gpu", tests, nullptr, nullptr);
 }

@@ -145,7 +145,7 @@ static bool is_free(const struct node *n, size_t i, const struct function *f)
         }
     }
     return is_device(n, i) && millis <= 1000 && g->memory_bytes >= f->spec.gpu_memory_bytes &&
-           (f->spec.gpu_model == NULL || f->spec.gpu_model == g->model);
+           (f->spec.gpu_model == nullptr || f->spec.gpu_model == g->model);
 }
 
 static uint32_t failing_gpus(const struct node *n, const struct function *f)
@@ -155,7 +155,7 @@ static uint32_t failing_gpus(const struct node *n, const struct function *f)
         const bool free = is_free(n, i, f);
         devices += is_device(n, i);
         all += free;
-        clean += free && n->reports[i].dirty == NULL;
+        clean += free && n->reports[i].dirty == nullptr;
     }
     const bool whole_only = f->spec.gpu_share_millis > 0 && devices > 0 && !n->inventory.shared;
     const uint32_t shared = (uint32_t)whole_only << FLEET_CHECK_GPU_SHARED;
@@ -185,13 +185,14 @@ static uint32_t failing(const struct node *n, const struct function *f)
     const bool fails[FLEET_CHECKS] = {
         [FLEET_CHECK_READY] = !n->facts.ready,
         [FLEET_CHECK_MODE] = n->facts.mode != NODE_MODE_NORMAL,
-        [FLEET_CHECK_RESERVED] = n->facts.reserved_for != NULL && !is_own(n, f),
-        [FLEET_CHECK_CONFINED] = n->facts.reserved_for == NULL && f->reach == FLEET_REACH_OWN_ONLY,
-        [FLEET_CHECK_VERSION] = s->spread != NULL && n->facts.reads == VERSION_OLDEST,
+        [FLEET_CHECK_RESERVED] = n->facts.reserved_for != nullptr && !is_own(n, f),
+        [FLEET_CHECK_CONFINED] =
+            n->facts.reserved_for == nullptr && f->reach == FLEET_REACH_OWN_ONLY,
+        [FLEET_CHECK_VERSION] = s->spread != nullptr && n->facts.reads == VERSION_OLDEST,
         [FLEET_CHECK_LABELS] = s->require_count > 0 && !has_label(n, f->require),
         [FLEET_CHECK_NETWORK] = s->egress_count > 0 && !n->facts.egress,
-        [FLEET_CHECK_GVISOR] = s->isolation != NULL && !n->facts.gvisor,
-        [FLEET_CHECK_IMAGES] = s->image != NULL && n->facts.no_images,
+        [FLEET_CHECK_GVISOR] = s->isolation != nullptr && !n->facts.gvisor,
+        [FLEET_CHECK_IMAGES] = s->image != nullptr && n->facts.no_images,
         [FLEET_CHECK_CPU] = cpu > n->facts.cpu_millis,
         [FLEET_CHECK_MEMORY] = memory > n->facts.memory_bytes,
         [FLEET_CHECK_ANTI_AFFINITY] = clash,
@@ -221,7 +222,7 @@ static struct crowds crowds_of(const struct world *w, const struct function *f)
     struct crowds c = {};
     for (size_t i = 0; f->spread < KEYS && i < w->scene->nodes; i++) {
         const char *value = w->nodes[i].values[f->spread];
-        if (value != NULL) {
+        if (value != nullptr) {
             c.by_value[value[0] - 'a'] += instances_on(&w->nodes[i], f);
         }
     }
@@ -233,7 +234,8 @@ static uint64_t crowd_on(const struct node *n, const struct function *f, const s
     if (f->spread >= KEYS) {
         return f->spread == KEYS ? instances_on(n, f) : 0;
     }
-    return n->values[f->spread] == NULL ? UINT64_MAX : c->by_value[n->values[f->spread][0] - 'a'];
+    return n->values[f->spread] == nullptr ? UINT64_MAX
+                                           : c->by_value[n->values[f->spread][0] - 'a'];
 }
 
 struct rank {
@@ -277,13 +279,13 @@ static int rank_compare(const struct rank *a, const struct rank *b, size_t parts
 static const struct node *scan(const struct world *w, const struct function *f,
                                const struct crowds *crowds, struct rank *best_rank)
 {
-    const struct node *best = NULL;
+    const struct node *best = nullptr;
     for (const struct node *n = w->nodes; n < w->nodes + w->scene->nodes; n++) {
         if (failing(n, f) != 0) {
             continue;
         }
         const struct rank rank = rank_of(w, n, f, crowds);
-        const int order = best == NULL ? -1 : rank_compare(&rank, best_rank, RANK_PARTS);
+        const int order = best == nullptr ? -1 : rank_compare(&rank, best_rank, RANK_PARTS);
         if (order < 0 || (order == 0 && strcmp(n->name, best->name) < 0)) {
             best = n;
             *best_rank = rank;
@@ -311,7 +313,7 @@ static void gpus_draw(struct world *w, struct node *n)
                                 .profile = "",
                                 .memory_bytes = 16 * (model + 1),
                                 .health = one_in(w, 20) ? GPU_HEALTH_FAILED : GPU_HEALTH_OK,
-                                .dirty = one_in(w, 15) ? "a process" : NULL};
+                                .dirty = one_in(w, 15) ? "a process" : nullptr};
     }
 }
 
@@ -329,8 +331,8 @@ static void node_describe(struct world *w, struct node *n)
     n->facts.no_images = one_in(w, 8);
     n->facts.egress = !one_in(w, 3);
     for (size_t k = 0; k < KEYS; k++) {
-        n->values[k] = one_in(w, 8) ? NULL : letters[draw(w, values_of[k])];
-        if (n->values[k] != NULL) {
+        n->values[k] = one_in(w, 8) ? nullptr : letters[draw(w, values_of[k])];
+        if (n->values[k] != nullptr) {
             n->labels[n->facts.labels_count++] = (struct pair){keys[k], n->values[k], 0};
         }
     }
@@ -384,9 +386,9 @@ static void wishes_draw(struct world *w, struct function *f)
     f->spec.prefer_count = one_in(w, rarely) ? 1 + draw(w, 2) : 0;
     f->spec.anti_affinity_count = one_in(w, 2 * rarely);
     f->spec.egress_count = one_in(w, 2 * rarely);
-    f->spec.isolation = one_in(w, 2 * rarely) ? "gvisor" : NULL;
-    f->spec.image = f->image < IMAGES ? "debian" : NULL;
-    f->spec.spread = f->spread < KEYS ? keys[f->spread] : f->spread == KEYS ? "node" : NULL;
+    f->spec.isolation = one_in(w, 2 * rarely) ? "gvisor" : nullptr;
+    f->spec.image = f->image < IMAGES ? "debian" : nullptr;
+    f->spec.spread = f->spread < KEYS ? keys[f->spread] : f->spread == KEYS ? "node" : nullptr;
 }
 
 static void ask(struct world *w, struct function *f)
@@ -403,7 +405,7 @@ static void ask(struct world *w, struct function *f)
     if (w->scene->asks_gpus && !one_in(w, 4)) {
         f->spec.gpu_count = one_in(w, 4) ? 2 + (uint32_t)draw(w, 4) : 1;
         f->spec.gpu_share_millis = f->spec.gpu_count == 1 && !one_in(w, 3) ? shares[draw(w, 6)] : 0;
-        f->spec.gpu_model = one_in(w, 3) ? models[draw(w, MODELS)] : NULL;
+        f->spec.gpu_model = one_in(w, 3) ? models[draw(w, MODELS)] : nullptr;
         f->spec.gpu_memory_bytes = one_in(w, 4) ? 20 : 0;
     }
     if (w->scene->reserves) {
@@ -417,7 +419,7 @@ static void ask(struct world *w, struct function *f)
     }
     const struct digest revision = digest_of(f->number, f->revision),
                         image = digest_of(f->image, 0);
-    fleet_group_ask(w->fleet, f->group, &f->spec, &revision, f->image < IMAGES ? &image : NULL);
+    fleet_group_ask(w->fleet, f->group, &f->spec, &revision, f->image < IMAGES ? &image : nullptr);
 }
 
 static void take(struct world *w, struct function *f, struct node *n, uint32_t devices)
@@ -452,7 +454,7 @@ static uint32_t devices_checked(const struct node *n, const struct function *f, 
     uint32_t devices = 0;
     for (size_t i = 0; i < f->spec.gpu_count; i++) {
         assert_true(gpus[i] < n->inventory.gpus_count && (devices >> gpus[i] & 1) == 0);
-        assert_true(is_free(n, gpus[i], f) && n->reports[gpus[i]].dirty == NULL);
+        assert_true(is_free(n, gpus[i], f) && n->reports[gpus[i]].dirty == nullptr);
         devices |= 1U << gpus[i];
     }
     return devices;
@@ -464,8 +466,8 @@ static void place(struct world *w, struct function *f)
     struct rank best_rank = {};
     struct fleet_choice choice;
     const struct node *best = scan(w, f, &crowds, &best_rank);
-    assert_int_equal(fleet_choose(w->fleet, f->group, w->now_us, &choice), best != NULL);
-    if (best == NULL) {
+    assert_int_equal(fleet_choose(w->fleet, f->group, w->now_us, &choice), best != nullptr);
+    if (best == nullptr) {
         w->refused++;
         return;
     }
@@ -532,7 +534,7 @@ static void step(struct world *w)
     } else if (what < 92) {
         disturb(w, n, f);
     } else {
-        assert_int_equal(fleet_failing(f->group, n->node, NULL, 0), failing(n, f));
+        assert_int_equal(fleet_failing(f->group, n->node, nullptr, 0), failing(n, f));
     }
 }
 
@@ -625,7 +627,7 @@ static void equal_calls_give_equal_decisions_at_other_addresses(void **)
     }
     for (size_t i = 0; i < OBSTACLES; i += 3) {
         mem_free(obstacles[i]);
-        obstacles[i] = NULL;
+        obstacles[i] = nullptr;
     }
     assert_int_equal(play(&gpus, 6, SHORT), first);
     for (size_t i = 0; i < OBSTACLES; i++) {
@@ -644,5 +646,5 @@ int main(void)
         cmocka_unit_test(so_they_are_where_nodes_come_into_the_lists_and_leave_them),
         cmocka_unit_test(equal_calls_give_equal_decisions_at_other_addresses),
     };
-    return cmocka_run_group_tests_name("fleet_random", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("fleet_random", tests, nullptr, nullptr);
 }

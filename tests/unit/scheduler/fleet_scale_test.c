@@ -98,7 +98,7 @@ static void what_fits_nowhere_looks_only_at_nodes_that_have_gained(void **)
 {
     nodes_add();
     struct yard_function *f = yard_function("f", 60000, 1), *load = yard_function("load", 5000, 1);
-    struct yard_instance *last = NULL;
+    struct yard_instance *last = nullptr;
     for (unsigned i = 0; i < NODES; i++) {
         last = yard_report(load, nodes[i], 0);
     }
@@ -123,5 +123,5 @@ int main(void)
         YARD_TEST(few_nodes_with_gpus_are_weighed),
         YARD_TEST(what_fits_nowhere_looks_only_at_nodes_that_have_gained),
     };
-    return cmocka_run_group_tests_name("fleet_scale", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("fleet_scale", tests, nullptr, nullptr);
 }

@@ -22,7 +22,7 @@ static struct yard_function *function_with(const char *name, uint64_t disk_bytes
     struct yard_function *f = yard_function(name, 10, 10);
     f->spec.disk_bytes = disk_bytes;
     f->spec.volumes = volume;
-    f->spec.volumes_count = volume != NULL;
+    f->spec.volumes_count = volume != nullptr;
     yard_ask(f);
     return f;
 }
@@ -30,7 +30,7 @@ static struct yard_function *function_with(const char *name, uint64_t disk_bytes
 static void scratch_disks_are_counted_until_their_instances_end(void **)
 {
     struct yard_node *old = yard_node("old"), *n = node_with("n", &empty);
-    struct yard_function *f = function_with("f", 50, NULL);
+    struct yard_function *f = function_with("f", 50, nullptr);
     assert_int_equal(yard_failing(f, old), FAILS(DISK));
     struct yard_instance *first = yard_start(f);
     (void)yard_start(f);
@@ -46,7 +46,7 @@ static void a_cache_counts_once_at_its_real_size_and_only_while_mounted(void **)
     static struct volume_use small = {.cache = "weights", .bytes = 20};
     static struct volume_use grown = {.cache = "weights", .bytes = 101};
     struct yard_node *n = node_with("n", &filled);
-    struct yard_function *whole = function_with("whole", 100, NULL);
+    struct yard_function *whole = function_with("whole", 100, nullptr);
     struct yard_function *f = function_with("f", 0, &small);
     assert_string_equal(yard_where(whole), "n");
     (void)yard_start(f);
@@ -61,12 +61,12 @@ static void a_cache_counts_once_at_its_real_size_and_only_while_mounted(void **)
 static void a_namespace_leaves_a_quarter_where_there_are_others(void **)
 {
     struct yard_node *n = node_with("n", &empty);
-    struct yard_function *greedy = function_with("a/greedy", 76, NULL);
+    struct yard_function *greedy = function_with("a/greedy", 76, nullptr);
     fleet_disks_share(yard_fleet(), true);
     assert_int_equal(yard_failing(greedy, n), FAILS(DISK_SHARE));
-    struct yard_instance *first = yard_start(function_with("a/f", 75, NULL));
-    assert_int_equal(yard_failing(function_with("a/g", 1, NULL), n), FAILS(DISK_SHARE));
-    assert_string_equal(yard_where(function_with("b/f", 18, NULL)), "n");
+    struct yard_instance *first = yard_start(function_with("a/f", 75, nullptr));
+    assert_int_equal(yard_failing(function_with("a/g", 1, nullptr), n), FAILS(DISK_SHARE));
+    assert_string_equal(yard_where(function_with("b/f", 18, nullptr)), "n");
     yard_stop(first);
     assert_string_equal(yard_where(greedy), "nowhere");
     fleet_disks_share(yard_fleet(), false);
@@ -174,5 +174,5 @@ int main(void)
         YARD_TEST(a_directory_is_required_for_the_namespace_and_the_access),
         YARD_TEST(phi_writes_only_to_a_directory_that_is_declared_encrypted),
     };
-    return cmocka_run_group_tests_name("fleet volumes", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("fleet volumes", tests, nullptr, nullptr);
 }

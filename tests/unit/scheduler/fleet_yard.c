@@ -15,7 +15,7 @@ static struct {
 
 struct fleet *yard_fleet(void)
 {
-    if (yard.fleet == NULL) {
+    if (yard.fleet == nullptr) {
         yard.fleet = fleet_new();
     }
     return yard.fleet;
@@ -24,25 +24,25 @@ struct fleet *yard_fleet(void)
 int yard_clear(void **)
 {
     fleet_check(yard_fleet());
-    for (struct yard_node *n = yard.nodes; n != NULL; n = n->next) {
+    for (struct yard_node *n = yard.nodes; n != nullptr; n = n->next) {
         n->facts.ready = false;
         yard_describe(n);
     }
-    for (struct yard_instance *i; (i = yard.instances) != NULL; mem_free(i)) {
+    for (struct yard_instance *i; (i = yard.instances) != nullptr; mem_free(i)) {
         yard.instances = i->next;
         yard_stop(i);
     }
-    for (struct yard_function *f; (f = yard.functions) != NULL; mem_free(f)) {
+    for (struct yard_function *f; (f = yard.functions) != nullptr; mem_free(f)) {
         yard.functions = f->next;
         fleet_group_free(yard.fleet, f->group);
     }
-    for (struct yard_node *n; (n = yard.nodes) != NULL; mem_free(n)) {
+    for (struct yard_node *n; (n = yard.nodes) != nullptr; mem_free(n)) {
         yard.nodes = n->next;
         fleet_node_remove(yard.fleet, n->node);
         mem_free(n->inventory.gpus);
     }
     fleet_free(yard.fleet);
-    yard.fleet = NULL;
+    yard.fleet = nullptr;
     return 0;
 }
 
@@ -186,13 +186,13 @@ struct yard_instance *yard_load(struct yard_node *n, uint32_t cpu_millis, uint64
 
 void yard_stop(struct yard_instance *i)
 {
-    if (i->hold != NULL) {
+    if (i->hold != nullptr) {
         fleet_give(yard.fleet, i->hold);
-        i->hold = NULL;
+        i->hold = nullptr;
     }
 }
 
 uint32_t yard_failing(const struct yard_function *f, const struct yard_node *n)
 {
-    return fleet_failing(f->group, n->node, NULL, 0);
+    return fleet_failing(f->group, n->node, nullptr, 0);
 }

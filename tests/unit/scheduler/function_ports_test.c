@@ -150,14 +150,14 @@ static void ports_survive_a_snapshot_and_a_restore(void **state)
     deploy(w, "b");
     erase(w, "a");
     assert_int_equal(catalog_export(core_catalog(w->core), &a, &s).code, STATUS_OK);
-    assert_int_equal(catalog_import(&copy, &s, NULL).code, STATUS_OK);
+    assert_int_equal(catalog_import(&copy, &s, nullptr).code, STATUS_OK);
     assert_int_equal(catalog_digest(&copy), catalog_digest(core_catalog(w->core)));
     port_table_release(&copy.ports, permanent("b"), 1);
     assert_int_not_equal(catalog_digest(&copy), catalog_digest(core_catalog(w->core)));
-    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){}, NULL)));
+    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){}, nullptr)));
     assert_int_equal(port_table_find(&restored.ports, range, "b"), 8502);
     assert_true(
-        status_is_ok(port_table_choose(&restored.ports, range, permanent("c"), 0, &port, NULL)));
+        status_is_ok(port_table_choose(&restored.ports, range, permanent("c"), 0, &port, nullptr)));
     assert_int_equal(port, 8503);
     catalog_close(&copy);
     catalog_close(&restored);
@@ -169,20 +169,20 @@ static void another_function_gets_a_freed_port_only_after_its_rest(void **)
     struct port_table t = {};
     const struct port_range range = {8501, 1};
     uint32_t port = 0;
-    assert_int_equal(port_table_put(&t, "shop/a", 8501, 1, NULL).code, STATUS_OK);
-    assert_int_equal(port_table_put(&t, "b", 8501, 1, NULL).code, STATUS_CONFLICT);
-    assert_int_equal(port_table_put(&t, "b", 443, 1, NULL).code, STATUS_INVALID);
+    assert_int_equal(port_table_put(&t, "shop/a", 8501, 1, nullptr).code, STATUS_OK);
+    assert_int_equal(port_table_put(&t, "b", 8501, 1, nullptr).code, STATUS_CONFLICT);
+    assert_int_equal(port_table_put(&t, "b", 443, 1, nullptr).code, STATUS_INVALID);
     port_table_release(&t, permanent("shop/a"), 5);
-    assert_int_equal(port_table_choose(&t, range, permanent("shop/a"), 5, &port, NULL).code,
+    assert_int_equal(port_table_choose(&t, range, permanent("shop/a"), 5, &port, nullptr).code,
                      STATUS_OK);
     port_table_forget_namespace(&t, "shop");
-    assert_int_equal(port_table_choose(&t, range, permanent("shop/a"), 5, &port, NULL).code,
+    assert_int_equal(port_table_choose(&t, range, permanent("shop/a"), 5, &port, nullptr).code,
                      STATUS_LIMIT);
     assert_int_equal(
-        port_table_choose(&t, range, permanent("b"), PORT_REST_MS + 4, &port, NULL).code,
+        port_table_choose(&t, range, permanent("b"), PORT_REST_MS + 4, &port, nullptr).code,
         STATUS_LIMIT);
     assert_int_equal(
-        port_table_choose(&t, range, permanent("b"), PORT_REST_MS + 5, &port, NULL).code,
+        port_table_choose(&t, range, permanent("b"), PORT_REST_MS + 5, &port, nullptr).code,
         STATUS_OK);
     port_table_close(&t);
 }
@@ -191,8 +191,9 @@ static void another_function_gets_a_freed_port_only_after_its_rest(void **)
 static uint32_t choice(const struct port_table *t, const char *function, const char *run_owner)
 {
     uint32_t port = 0;
-    const struct status s = port_table_choose(
-        t, (struct port_range){8501, 2}, (struct port_user){function, run_owner}, 9, &port, NULL);
+    const struct status s =
+        port_table_choose(t, (struct port_range){8501, 2}, (struct port_user){function, run_owner},
+                          9, &port, nullptr);
     return status_is_ok(s) ? port : 0;
 }
 
@@ -201,20 +202,20 @@ static void a_finished_run_leaves_its_ports_to_the_next_run_of_its_owner(void **
     struct port_table first = {}, t = {};
     struct arena a = {};
     struct state exported = {};
-    assert_int_equal(port_table_put(&first, "shop/api-r1", 8501, 1, NULL).code, STATUS_OK);
-    assert_int_equal(port_table_put(&first, "shop/page-r1", 8502, 1, NULL).code, STATUS_OK);
+    assert_int_equal(port_table_put(&first, "shop/api-r1", 8501, 1, nullptr).code, STATUS_OK);
+    assert_int_equal(port_table_put(&first, "shop/page-r1", 8502, 1, nullptr).code, STATUS_OK);
     assert_int_equal(choice(&first, "shop/page-r2", "user/ann"), 0);
     port_table_release(&first, (struct port_user){"shop/api-r1", "user/ann"}, 5);
     port_table_release(&first, (struct port_user){"shop/page-r1", "user/ann"}, 5);
     assert_int_equal(port_table_export(&first, &a, &exported).code, STATUS_OK);
-    assert_int_equal(port_table_import(&t, &exported, NULL).code, STATUS_OK);
+    assert_int_equal(port_table_import(&t, &exported, nullptr).code, STATUS_OK);
 
     assert_int_equal(choice(&t, "shop/page-r2", "user/ann"), 8502);
     assert_int_equal(choice(&t, "shop/api-r2", "user/ann"), 8501);
     assert_int_equal(choice(&t, "shop/page-r2", "user/bob"), 0);
     assert_int_equal(choice(&t, "lab/page-r2", "user/ann"), 0);
     assert_int_equal(choice(&t, "shop/page", ""), 0);
-    assert_int_equal(port_table_put(&t, "shop/page-r2", 8502, 9, NULL).code, STATUS_OK);
+    assert_int_equal(port_table_put(&t, "shop/page-r2", 8502, 9, nullptr).code, STATUS_OK);
     assert_int_equal(choice(&t, "shop/page-r3", "user/ann"), 8501);
     port_table_forget_namespace(&t, "shop");
     assert_int_equal(choice(&t, "shop/page-r3", "user/ann"), 0);
@@ -296,15 +297,16 @@ static void the_settings_refuse_bad_values(void **)
                                   "65535-65536", "8501-",     "-8501", "8501-8502x"};
     const char *const hosts[] = {"a b/c", "*", "*.com", "a.test:443", "1.2.3", "Upper.test"};
     for (size_t i = 0; i < countof(ranges); i++) {
-        assert_int_equal(setting_check(FUNCTIONS_PORTS_SETTING, ranges[i], NULL).code,
+        assert_int_equal(setting_check(FUNCTIONS_PORTS_SETTING, ranges[i], nullptr).code,
                          STATUS_INVALID);
     }
     for (size_t i = 0; i < countof(hosts); i++) {
-        assert_int_equal(setting_check(GATEWAY_NAMES_SETTING, hosts[i], NULL).code, STATUS_INVALID);
+        assert_int_equal(setting_check(GATEWAY_NAMES_SETTING, hosts[i], nullptr).code,
+                         STATUS_INVALID);
     }
-    assert_int_equal(setting_check(FUNCTIONS_PORTS_SETTING, "2000-2999", NULL).code, STATUS_OK);
-    assert_int_equal(setting_check(GATEWAY_NAMES_SETTING, "box, *.a.test,::2,1.2.3.4", NULL).code,
-                     STATUS_OK);
+    assert_int_equal(setting_check(FUNCTIONS_PORTS_SETTING, "2000-2999", nullptr).code, STATUS_OK);
+    assert_int_equal(
+        setting_check(GATEWAY_NAMES_SETTING, "box, *.a.test,::2,1.2.3.4", nullptr).code, STATUS_OK);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
@@ -323,5 +325,5 @@ int main(void)
         TEST(some_functions_get_no_port),
         TEST(the_settings_refuse_bad_values),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -23,8 +23,8 @@ static void a_root_gets_no_data_of_a_private_namespace_by_any_request(void **sta
     hidden_becomes_private(w);
     for (size_t n = 0; n < countof(questions) * countof(names); n++) {
         (void)ask(w, NOBODY, questions[n % countof(questions)], names[n / countof(questions)]);
-        if (strstr(w->records, "hidden-error") != NULL ||
-            strstr(w->records, "hidden-key") != NULL) {
+        if (strstr(w->records, "hidden-error") != nullptr ||
+            strstr(w->records, "hidden-key") != nullptr) {
             fail_msg("%s: %s", questions[n % countof(questions)], w->records);
         }
     }
@@ -165,7 +165,7 @@ static void no_instance_id_leads_around_a_private_namespace(void **state)
     assert_false(read_log(w, NOBODY, "", forgotten));
     assert_false(read_log(w, NOBODY, "hidden/f", forgotten));
     assert_false(read_log(w, NOBODY, "a/f", instance_n(w, 1)));
-    assert_int_equal(core_may_follow(w->core, w->now, NOBODY, "hidden/f", NULL).code,
+    assert_int_equal(core_may_follow(w->core, w->now, NOBODY, "hidden/f", nullptr).code,
                      STATUS_DENIED);
 }
 
@@ -224,5 +224,5 @@ int main(void)
         WITH(setup_report, an_outsider_deploys_no_caller_of_a_private_function),
         WITH(setup, the_narrowest_binding_has_its_use_noted_once_a_day),
     };
-    return cmocka_run_group_tests_name("gate_private", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("gate_private", tests, nullptr, nullptr);
 }

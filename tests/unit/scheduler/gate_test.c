@@ -42,9 +42,9 @@ static void the_core_runs_its_own_handlers_and_refuses_the_servers(void **state)
         assert_true(pass(w, ALICE, &r.m));
         bool of_server =
             strncmp(handlers[n], "SERVER(", 7) == 0 || strncmp(handlers[n], "LOCAL(", 6) == 0;
-        bool refused = strstr(w->text, "no such question") != NULL ||
-                       strstr(w->text, "no such action") != NULL;
-        if (strstr(w->text, "u1 re") == NULL || refused != of_server) {
+        bool refused = strstr(w->text, "no such question") != nullptr ||
+                       strstr(w->text, "no such action") != nullptr;
+        if (strstr(w->text, "u1 re") == nullptr || refused != of_server) {
             fail_msg("%s: %s", row->name, w->text);
         }
     }
@@ -58,7 +58,7 @@ static void a_follower_runs_no_handler_of_the_core(void **state)
         struct any r;
         const struct access_row *row = any_fill(&r, n, "a/f", "");
         (void)pass(w, ALICE, &r.m);
-        if (strstr(w->text, " 7 NOT_LEADER") == NULL) {
+        if (strstr(w->text, " 7 NOT_LEADER") == nullptr) {
             fail_msg("%s: %s", row->name, w->text);
         }
     }
@@ -70,7 +70,7 @@ static void answer_of(struct world *w, const struct message *m, const char *name
 {
     bool passed = pass(w, OLGA, m);
     (void)snprintf(out, size, "%d %.4000s%.4000s", passed, w->text, w->records);
-    for (char *at; name[0] != '\0' && (at = strstr(out, name)) != NULL;) {
+    for (char *at; name[0] != '\0' && (at = strstr(out, name)) != nullptr;) {
         memset(at, '#', strlen(name));
     }
 }
@@ -100,13 +100,13 @@ static void what_is_of_another_namespace_is_as_what_is_not_there(void **state)
         static char answers[2][8100];
         bool all_of = n / REQUESTS == countof(pairs); /* --function */
         const char *const *pair = pairs[all_of ? 0 : n / REQUESTS];
-        const struct access_row *row = NULL;
+        const struct access_row *row = nullptr;
         for (size_t k = 0; k < 2; k++) {
             struct any r;
             row = any_fill(&r, n % REQUESTS, all_of ? "" : pair[k], all_of ? pair[k] : "a/f");
             if (r.m.type == MESSAGE_LOGS) { /* As it returns once no agent has named a function. */
-                status_ignore(id_parse(pair[k], INSTANCE_PREFIX, &r.m.logs.instance, NULL));
-                status_ignore(id_parse(pair[k], INVOCATION_PREFIX, &r.m.logs.invocation, NULL));
+                status_ignore(id_parse(pair[k], INSTANCE_PREFIX, &r.m.logs.instance, nullptr));
+                status_ignore(id_parse(pair[k], INVOCATION_PREFIX, &r.m.logs.invocation, nullptr));
             }
             answer_of(w, &r.m, pair[2 + k], answers[k], sizeof answers[k]);
         }
@@ -114,7 +114,7 @@ static void what_is_of_another_namespace_is_as_what_is_not_there(void **state)
         size_t from = row->object == OBJECT_OWN || row->object == OBJECT_INVOCATION ||
                       row->object == OBJECT_REDRIVE;
         if (strcmp(answers[0] + from, answers[1] + from) != 0 ||
-            strstr(answers[0], "hidden") != NULL) {
+            strstr(answers[0], "hidden") != nullptr) {
             fail_msg("%s of %s:\n%s\n%s", row->name, pair[0], answers[0], answers[1]);
         }
     }
@@ -130,7 +130,7 @@ static void no_list_tells_of_another_namespace(void **state)
                                         "v", "f",   "cluster", "log.read a", "log.read"};
     for (size_t n = 0; n < countof(questions) * countof(names); n++) {
         (void)ask(w, OLGA, questions[n % countof(questions)], names[n / countof(questions)]);
-        if (strstr(w->text, "hidden") != NULL || strstr(w->records, "hidden") != NULL) {
+        if (strstr(w->text, "hidden") != nullptr || strstr(w->records, "hidden") != nullptr) {
             fail_msg("%s: %s%s", questions[n % countof(questions)], w->text, w->records);
         }
     }
@@ -144,8 +144,8 @@ static void an_operator_sees_states_but_no_words_of_functions(void **state)
     grant(w, "nobody", "operator", "cluster");
     for (size_t n = 0; n < 2 * countof(questions); n++) {
         (void)ask(w, NOBODY, questions[n / 2], n % 2 == 0 ? "" : "hidden/f");
-        if (strstr(w->records, "hidden-error") != NULL ||
-            strstr(w->records, "hidden-key") != NULL) {
+        if (strstr(w->records, "hidden-error") != nullptr ||
+            strstr(w->records, "hidden-key") != nullptr) {
             fail_msg("%s: %s", questions[n / 2], w->records);
         }
     }
@@ -498,7 +498,7 @@ static void a_certificate_that_is_no_longer_accepted_can_finish_its_calls(void *
 static bool alerts_have(struct world *w, const char *id)
 {
     assert_true(ask(w, ALICE, "alerts", ""));
-    return strstr(w->records, id) != NULL;
+    return strstr(w->records, id) != nullptr;
 }
 
 static void an_emergency_and_a_lowered_mode_stay_alerts(void **state)
@@ -575,11 +575,11 @@ static void why_a_start_failed_is_told_to_readers_of_the_log_alone(void **state)
     for (size_t n = 0; n < countof(names) * countof(questions); n++) {
         const char *what = questions[n / countof(names)], *name = names[n % countof(names)];
         (void)ask(w, NOBODY, what, name);
-        if (strstr(w->records, "last-words") != NULL) {
+        if (strstr(w->records, "last-words") != nullptr) {
             fail_msg("%s: %s", what, w->records);
         }
         (void)ask(w, ALICE, what, name);
-        told += strstr(w->records, "last-words") != NULL;
+        told += strstr(w->records, "last-words") != nullptr;
     }
     assert_in_range(told, 8, 20);
 }
@@ -816,5 +816,5 @@ int main(void)
         WITH(setup, an_own_invocation_does_not_look_gone_when_a_binding_ends),
         WITH(setup, an_output_above_the_askers_limit_is_left_out),
     };
-    return cmocka_run_group_tests_name("gate", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("gate", tests, nullptr, nullptr);
 }

@@ -198,7 +198,7 @@ static inline const struct access_row *any_fill(struct any *r, size_t n, const c
     } else if (m->type == MESSAGE_SECRET_PUT) {
         m->secret_put.name = name;
     } else if (m->type == MESSAGE_OUTCOME_QUERY) {
-        status_ignore(id_parse(name, INVOCATION_PREFIX, &m->outcome_query.invocation, NULL));
+        status_ignore(id_parse(name, INVOCATION_PREFIX, &m->outcome_query.invocation, nullptr));
     }
     const struct access_row *row = access_row_of(m);
     assert_non_null(row);

@@ -19,11 +19,11 @@
 static void hosts_expect(const struct catalog *c, struct gateway_claim claim, const char *wanted)
 {
     struct host_list out;
-    claim.gateway = claim.gateway != NULL ? claim.gateway : "box";
+    claim.gateway = claim.gateway != nullptr ? claim.gateway : "box";
     claim.domain = "";
     claim.own = "198.51.100.1";
-    claim.certified = claim.certified != NULL ? claim.certified : "";
-    assert_int_equal(gateway_hosts_list(c, &claim, &out, NULL).code, STATUS_OK);
+    claim.certified = claim.certified != nullptr ? claim.certified : "";
+    assert_int_equal(gateway_hosts_list(c, &claim, &out, nullptr).code, STATUS_OK);
     assert_string_equal(out.text, wanted);
 }
 
@@ -51,13 +51,14 @@ static void an_operator_adds_names(void **)
     const struct command scheduler = {.type = COMMAND_SCHEDULER_PUT,
                                       .by = "",
                                       .command_scheduler_put = {"box", "192.0.2.7:7400"}};
-    assert_true(status_is_ok(catalog_apply(&c, 1, &scheduler, NULL)));
-    assert_true(status_is_ok(catalog_setting_put(&c, "gateways.names", "a.test, fd00:0::1", NULL)));
-    assert_true(status_is_ok(catalog_setting_put(&c, "functions.domain", "fn.test", NULL)));
+    assert_true(status_is_ok(catalog_apply(&c, 1, &scheduler, nullptr)));
+    assert_true(
+        status_is_ok(catalog_setting_put(&c, "gateways.names", "a.test, fd00:0::1", nullptr)));
+    assert_true(status_is_ok(catalog_setting_put(&c, "functions.domain", "fn.test", nullptr)));
     hosts_expect(&c, (struct gateway_claim){.peer = "10.0.0.2:1", .addresses = ""},
                  "a.test,fd00::1,192.0.2.7," OWN ",*.fn.test");
     assert_int_equal(
-        gateway_hosts_list(&c, &(struct gateway_claim){.domain = "b.test"}, &out, NULL).code,
+        gateway_hosts_list(&c, &(struct gateway_claim){.domain = "b.test"}, &out, nullptr).code,
         STATUS_DENIED);
     catalog_close(&c);
 }
@@ -66,11 +67,11 @@ static void the_names_of_one_gateway_are_in_no_other_certificate(void **)
 {
     struct catalog c = {};
     struct gateway_claim claim = {.peer = "10.0.0.2:1", .addresses = "10.0.0.2"};
-    assert_true(status_is_ok(catalog_setting_put(&c, "gateway.w2.names", "203.0.113.2", NULL)));
+    assert_true(status_is_ok(catalog_setting_put(&c, "gateway.w2.names", "203.0.113.2", nullptr)));
     hosts_expect(&c, claim, "10.0.0.2," OWN);
-    assert_true(status_is_ok(catalog_setting_put(&c, "gateway.box.names", "203.0.113.1", NULL)));
+    assert_true(status_is_ok(catalog_setting_put(&c, "gateway.box.names", "203.0.113.1", nullptr)));
     hosts_expect(&c, claim, "203.0.113.1,10.0.0.2," OWN);
-    assert_true(status_is_ok(catalog_setting_put(&c, "gateways.names", "a.test", NULL)));
+    assert_true(status_is_ok(catalog_setting_put(&c, "gateways.names", "a.test", nullptr)));
     hosts_expect(&c, claim, "a.test,203.0.113.1,10.0.0.2," OWN);
     catalog_close(&c);
 }
@@ -82,7 +83,7 @@ static void a_gateway_that_is_named_by_an_address_follows_its_machine(void **)
         .type = COMMAND_SCHEDULER_PUT, .by = "", .command_scheduler_put = {"box", "10.0.0.3:7400"}};
     struct gateway_claim claim = {
         .gateway = "10.0.0.2", .peer = "127.0.0.1:1", .addresses = "172.17.0.1,10.0.0.3"};
-    assert_true(status_is_ok(catalog_apply(&c, 1, &scheduler, NULL)));
+    assert_true(status_is_ok(catalog_apply(&c, 1, &scheduler, nullptr)));
     hosts_expect(&c, claim, "10.0.0.3,172.17.0.1,10.0.0.2," OWN);
     claim.peer = "10.0.0.4:1";
     claim.addresses = "10.0.0.4";
@@ -100,19 +101,20 @@ static void the_certificate_is_no_identity_and_belongs_to_one_gateway(void **)
     char *ca, *ca_key, *other, *other_key, *csr, *key, *cert;
     struct https_terms read;
     struct identity id;
-    assert_true(status_is_ok(pki_ca_create(&(struct name){"c"}, NOW_S, 999, &ca, &ca_key, NULL)));
     assert_true(
-        status_is_ok(pki_ca_create(&(struct name){"c"}, NOW_S, 999, &other, &other_key, NULL)));
-    assert_true(status_is_ok(pki_request_create(&csr, &key, NULL)));
-    assert_true(status_is_ok(https_sign(ca, ca_key, csr, &terms, &cert, NULL)));
-    assert_true(status_is_ok(https_read(ca, cert, &terms.gateway, NOW_S, &read, NULL)));
+        status_is_ok(pki_ca_create(&(struct name){"c"}, NOW_S, 999, &ca, &ca_key, nullptr)));
+    assert_true(
+        status_is_ok(pki_ca_create(&(struct name){"c"}, NOW_S, 999, &other, &other_key, nullptr)));
+    assert_true(status_is_ok(pki_request_create(&csr, &key, nullptr)));
+    assert_true(status_is_ok(https_sign(ca, ca_key, csr, &terms, &cert, nullptr)));
+    assert_true(status_is_ok(https_read(ca, cert, &terms.gateway, NOW_S, &read, nullptr)));
     assert_string_equal(read.hosts.text, terms.hosts.text);
-    assert_int_equal(pki_identity_of(cert, &id, NULL).code, STATUS_INVALID);
-    assert_int_equal(https_read(ca, cert, &(struct name){"w2"}, NOW_S, &read, NULL).code,
+    assert_int_equal(pki_identity_of(cert, &id, nullptr).code, STATUS_INVALID);
+    assert_int_equal(https_read(ca, cert, &(struct name){"w2"}, NOW_S, &read, nullptr).code,
                      STATUS_DENIED);
-    assert_int_equal(https_read(other, cert, &terms.gateway, NOW_S, &read, NULL).code,
+    assert_int_equal(https_read(other, cert, &terms.gateway, NOW_S, &read, nullptr).code,
                      STATUS_DENIED);
-    assert_int_equal(https_read(ca, cert, &terms.gateway, NOW_S + 61, &read, NULL).code,
+    assert_int_equal(https_read(ca, cert, &terms.gateway, NOW_S + 61, &read, nullptr).code,
                      STATUS_DENIED);
     char *const texts[] = {ca, ca_key, other, other_key, csr, key, cert};
     for (size_t i = 0; i < countof(texts); i++) {
@@ -129,5 +131,5 @@ int main(void)
         cmocka_unit_test(a_gateway_that_is_named_by_an_address_follows_its_machine),
         cmocka_unit_test(the_certificate_is_no_identity_and_belongs_to_one_gateway),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

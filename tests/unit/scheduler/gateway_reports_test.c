@@ -190,5 +190,5 @@ int main(void)
         WITH(setup_gateway, a_stall_is_an_outage_until_the_next_success),
         WITH(setup_gateway, a_namespace_displaces_only_its_own_ids),
     };
-    return cmocka_run_group_tests_name("gateway_reports", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("gateway_reports", tests, nullptr, nullptr);
 }

@@ -248,10 +248,10 @@ static void the_end_of_a_drain_does_not_open_an_instance_on_a_failed_gpu(void **
     have_gpus(1);
     have_instances(1);
     (void)send_get();
-    user_admin(w, ++requests, "node.drain", "n2", NULL, NULL);
+    user_admin(w, ++requests, "node.drain", "n2", nullptr, nullptr);
     world_run(w, 100);
     gpu_becomes(1, GPU_HEALTH_FAILED);
-    user_admin(w, ++requests, "node.uncordon", "n2", NULL, NULL);
+    user_admin(w, ++requests, "node.uncordon", "n2", nullptr, nullptr);
     world_run(w, 100);
     assert_int_equal(place_of(send_get()), 0);
 }
@@ -585,7 +585,7 @@ static void a_drain_ends_an_instance_on_a_degraded_gpu(void **)
     have_gpus(1);
     have_instances(1);
     gpu_becomes(1, GPU_HEALTH_DEGRADED);
-    user_admin(w, ++requests, "node.drain", "n2", NULL, NULL);
+    user_admin(w, ++requests, "node.drain", "n2", nullptr, nullptr);
     world_run(w, 40000);
     assert_true(said("a2 stop i1 the node is draining\n"));
 }
@@ -626,5 +626,5 @@ int main(void)
         TEST(a_canary_on_a_degraded_gpu_outlives_a_silence_of_its_node),
         TEST(a_drain_ends_an_instance_on_a_degraded_gpu),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -208,7 +208,7 @@ static void one_start_ends_one_attempt_however_long_its_device_is_checked(void *
 static void a_dirty_device_makes_no_instance_without_one_give_way(void **state)
 {
     struct world *w = *state;
-    user_admin(w, 7, "node.cordon", "n1", NULL, NULL);
+    user_admin(w, 7, "node.cordon", "n1", nullptr, nullptr);
     have_gpus(w, 2);
     gpus[0].dirty = gpus[1].dirty = "1 process that is no instance's";
     beat(w, 2);
@@ -243,5 +243,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(why_names_only_holders_of_gpus_while_gpus_are_lacking,
                                         world_setup_led, world_teardown),
     };
-    return cmocka_run_group_tests_name("gpus", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("gpus", tests, nullptr, nullptr);
 }

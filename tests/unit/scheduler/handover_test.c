@@ -218,8 +218,8 @@ static void a_stop_waits_no_longer_than_the_setting(void **state)
     world_tick(w, 1);
     assert_true(shutdown_step(w->core, w->now, false));
     assert_non_null(strstr(w->text, "u1 call_reply 7 UNKNOWN the scheduler stopped"));
-    assert_int_equal(setting_check(STOP_TIMEOUT_SETTING, "1h", NULL).code, STATUS_OK);
-    assert_int_equal(setting_check(STOP_TIMEOUT_SETTING, "3601s", NULL).code, STATUS_INVALID);
+    assert_int_equal(setting_check(STOP_TIMEOUT_SETTING, "1h", nullptr).code, STATUS_OK);
+    assert_int_equal(setting_check(STOP_TIMEOUT_SETTING, "3601s", nullptr).code, STATUS_INVALID);
 }
 
 static void a_hurried_stop_cancels_and_answers_running_calls(void **state)
@@ -331,5 +331,5 @@ int main(void)
         LED(running_calls_wait_longer_for_such_an_agent),
         LED(a_registration_cancels_only_the_leaders_own_calls_without_a_caller),
     };
-    return cmocka_run_group_tests_name("handover", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("handover", tests, nullptr, nullptr);
 }

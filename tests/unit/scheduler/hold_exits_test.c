@@ -109,7 +109,7 @@ static void the_output_of_a_hold_is_evicted_when_space_is_needed(void **state)
     result_send(w, have_entry_point(w));
     world_snapshot(w, &snapshot);
     assert_int_equal(
-        core_restore(other->core, w->now, bytes_of(snapshot.data, snapshot.size), NULL).code,
+        core_restore(other->core, w->now, bytes_of(snapshot.data, snapshot.size), nullptr).code,
         STATUS_OK);
     assert_int_equal(core_catalog(other->core)->jobs.sum, core_catalog(w->core)->jobs.sum);
     buffer_close(&snapshot);
@@ -135,5 +135,5 @@ int main(void)
         TEST(full_stores_cost_a_hold_only_its_output),
         TEST(the_output_of_a_hold_is_evicted_when_space_is_needed),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -30,14 +30,14 @@ static int setup(void **state)
 /* The agent starts, confirms or stops a held instance. */
 static void agent_obey(const struct instance *i)
 {
-    struct instance_report r = {.instance = i->id,
-                                .function = i->function->name,
-                                .state =
-                                    i->state == INSTANCE_STOPPING ? INSTANCE_ENDED : INSTANCE_READY,
-                                .concurrency = 2,
-                                .hold = HOLD_EXEC,
-                                .holder = i->attempts != NULL ? i->attempts->id : (struct id128){},
-                                .message = ""};
+    struct instance_report r = {
+        .instance = i->id,
+        .function = i->function->name,
+        .state = i->state == INSTANCE_STOPPING ? INSTANCE_ENDED : INSTANCE_READY,
+        .concurrency = 2,
+        .hold = HOLD_EXEC,
+        .holder = i->attempts != nullptr ? i->attempts->id : (struct id128){},
+        .message = ""};
     core_receive(l->world->core, l->world->now, AGENT,
                  &(struct message){.type = MESSAGE_INSTANCE_EVENT,
                                    .term = WORLD_TERM,
@@ -48,7 +48,7 @@ static void agent_obey(const struct instance *i)
 static void run_s(unsigned seconds)
 {
     for (unsigned ms = 0; ms < seconds * 1000; ms += STEP_MS) {
-        for (const struct instance *i = l->world->core->instances, *next; i != NULL; i = next) {
+        for (const struct instance *i = l->world->core->instances, *next; i != nullptr; i = next) {
             next = i->hh.next;
             if (i->function->hold != HOLD_NONE && !instance_takes_held_calls(i)) {
                 agent_obey(i);
@@ -79,7 +79,7 @@ static unsigned listed(const char *text)
 {
     unsigned count = 0;
     user_query(l->world, 1, "sandboxes", "");
-    for (const char *at = l->world->records; (at = strstr(at, text)) != NULL; at++) {
+    for (const char *at = l->world->records; (at = strstr(at, text)) != nullptr; at++) {
         count++;
     }
     return count;
@@ -101,7 +101,7 @@ static void a_hold_above_the_share_ends_after_its_notice(void **)
     user_query(l->world, 1, "why", "ai/box");
     expect_records(l->world, "may end in 60 s");
     assert_null(strstr(l->world->records, "shop"));
-    for (const struct instance *i = l->world->core->instances; i != NULL; i = i->hh.next) {
+    for (const struct instance *i = l->world->core->instances; i != nullptr; i = i->hh.next) {
         const struct call poll = {.function = "ai/box", .hold = i->attempts->id, .instance = i->id};
         core_receive(
             l->world->core, l->world->now, 1,
@@ -332,7 +332,7 @@ static void a_drain_and_a_timeout_are_announced(void **)
     user_admin(l->world, 1, "node.drain", "n1", "deadline_ms", "120000");
     run_s(20);
     assert_int_equal(listed("notice=its node is draining ends_in_ms=100000"), 1);
-    user_admin(l->world, 1, "node.uncordon", "n1", NULL, NULL);
+    user_admin(l->world, 1, "node.uncordon", "n1", nullptr, nullptr);
     AFTER(810, 1, 0);
     run_s(10);
     assert_int_equal(listed("notice=it reaches its timeout"), 1);
@@ -373,5 +373,5 @@ int main(void)
         TEST(a_drain_and_a_timeout_are_announced),
         TEST(holds_start_while_work_is_held),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -158,7 +158,7 @@ static void whoever_asks_is_told_how_to_free_it(void **state)
 /* The state of a cluster with a warm function, work that waits, and a schedule whose time comes. */
 static void saved(struct buffer *out)
 {
-    struct world *w = NULL;
+    struct world *w = nullptr;
     struct schedule_spec every = {.name = "tick", .cron = "@every 10s"};
     assert_int_equal(world_setup_led((void **)&w), 0);
     w->spec.schedules = &every;
@@ -207,7 +207,7 @@ static void a_restored_state_is_held_from_its_first_moment(void **state)
     world_snapshot(w, &snapshot);
     world_follow(w, "");
     assert_int_equal(
-        core_restore(w->core, w->now, bytes_of(snapshot.data, snapshot.size), NULL).code,
+        core_restore(w->core, w->now, bytes_of(snapshot.data, snapshot.size), nullptr).code,
         STATUS_OK);
     core_role(w->core, w->now, true, WORLD_TERM, "s1", "127.0.0.1:1");
     agent_register_empty(w, 1);
@@ -251,5 +251,5 @@ int main(void)
         EMPTY(a_restored_state_is_held_from_its_first_moment),
         EMPTY(without_a_hold_it_goes_on_at_once),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -23,7 +23,7 @@ enum { AGENT = 101 };
 
 static void has(struct world *w, const char *text)
 {
-    if (strstr(w->text, text) == NULL) {
+    if (strstr(w->text, text) == nullptr) {
         fail_msg("no \"%s\" in:\n%s", text, w->text);
     }
     forget_lines(w);
@@ -80,8 +80,8 @@ static void held_call(struct world *w, uint64_t user, unsigned hold, unsigned in
 static void only_the_owner_reaches_the_instance_and_only_by_its_hold(void **state)
 {
     struct world *w = *state;
-    have_held(w, 1, NULL);
-    have_held(w, 2, NULL);
+    have_held(w, 1, nullptr);
+    have_held(w, 2, nullptr);
     held_call(w, 2, 1, 1);
     has(w, "u2 call_reply 8 NOT_FOUND you have no sandbox");
     held_call(w, 1, 1, 2);
@@ -95,7 +95,7 @@ static void only_the_owner_reaches_the_instance_and_only_by_its_hold(void **stat
 static void a_new_leader_gives_no_hold_a_second_instance(void **state)
 {
     struct world *w = *state;
-    have_held(w, 1, NULL);
+    have_held(w, 1, nullptr);
     world_follow(w, "");
     core_role(w->core, w->now, true, WORLD_TERM + 1, "s1", "127.0.0.1:1");
     core_receive(
@@ -113,7 +113,7 @@ static void a_new_leader_gives_no_hold_a_second_instance(void **state)
 static void a_new_leader_waits_for_a_slow_node(void **state)
 {
     struct world *w = *state;
-    have_held(w, 1, NULL);
+    have_held(w, 1, nullptr);
     world_follow(w, "");
     core_role(w->core, w->now, true, WORLD_TERM + 1, "s1", "127.0.0.1:1");
     w->alive[1] = false;
@@ -181,7 +181,7 @@ static void tags_are_bounded(void **state)
 {
     struct world *w = *state;
     char id[ID_STRING_BYTES], tags[HOLD_TAGS_BYTES_MAX + 2] = "";
-    have_held(w, 1, NULL);
+    have_held(w, 1, nullptr);
     id_format(invocation_n(w, 1), INVOCATION_PREFIX, id);
     memset(tags, 'x', HOLD_TAGS_BYTES_MAX + 1);
     user_admin(w, 1, "sandbox.tag", id, "tags", tags);
@@ -237,10 +237,10 @@ static void leaving_sandboxes_count_against_the_quota(void **state)
     struct world *w = *state;
     user_admin(w, 1, "setting.set", "namespace.default.cpu", "value", "200m");
     has(w, "u1 reply 1 OK");
-    have_held(w, 1, NULL);
-    have_held(w, 2, NULL);
+    have_held(w, 1, nullptr);
+    have_held(w, 2, nullptr);
     world_deploy(w, "f", 2);
-    hold_spawn(w, NULL);
+    hold_spawn(w, nullptr);
     world_run(w, 3000);
     assert_null(strstr(w->text, "a1 start"));
     user_on_invocation(w, 8, "invocation.cancel", 1);
@@ -257,7 +257,7 @@ static void why_tells_a_waiting_shell_from_its_function(void **state)
     world_deploy(w, "f", 2);
     world_run(w, 100);
     agent_ready(w, 1, 1);
-    hold_spawn(w, NULL);
+    hold_spawn(w, nullptr);
     world_run(w, 1000);
     user_query(w, 2, "why", "f");
     expect_records(w, "Minimums: a sandbox or shell needs its own instance, and f keeps the last");
@@ -296,7 +296,7 @@ static void node_report(struct world *w, uint64_t term, struct instance_report *
                                                 .volumes = &volumes,
                                                 .volumes_count = 1,
                                                 .instances = instance,
-                                                .instances_count = instance != NULL}};
+                                                .instances_count = instance != nullptr}};
     core_receive(w->core, w->now, AGENT, &m);
 }
 
@@ -308,7 +308,7 @@ static struct world *with_volume(void **state)
     agent_close(w, 1);
     agent_open(w, 1);
     w->alive[1] = true;
-    node_report(w, WORLD_TERM, NULL);
+    node_report(w, WORLD_TERM, nullptr);
     w->spec.volumes = &volume;
     w->spec.volumes_count = 1;
     world_deploy(w, "f", 2);
@@ -325,7 +325,7 @@ static void options_spawn(struct world *w, const char *key, struct hold_options 
 
 static void customer_spawn(struct world *w, const char *name)
 {
-    options_spawn(w, NULL, (struct hold_options){.subdirectory = name});
+    options_spawn(w, nullptr, (struct hold_options){.subdirectory = name});
 }
 
 static void is_ready(struct world *w, unsigned instance)
@@ -339,7 +339,7 @@ static void a_hold_with_options_gets_only_the_instance_that_was_started_for_it(v
     struct world *w = with_volume(state);
     customer_spawn(w, "ann");
     has(w, "a1 start i1 f /v/ann\n");
-    hold_spawn(w, NULL);
+    hold_spawn(w, nullptr);
     has(w, "a1 start i2 f\n");
     customer_spawn(w, "bob");
     has(w, "a1 start i3 f /v/bob\n");
@@ -356,7 +356,7 @@ static void a_dedicated_instance_ends_with_its_hold(void **state)
     struct world *w = with_volume(state);
     customer_spawn(w, "ann");
     user_on_invocation(w, 8, "invocation.cancel", 1);
-    hold_spawn(w, NULL);
+    hold_spawn(w, nullptr);
     is_ready(w, 1);
     assert_null(strstr(w->text, "invoke"));
     has(w, "a1 stop i1 its sandbox has ended\na1 start i2 f\n");
@@ -398,9 +398,9 @@ static void options_are_checked(void **state)
         customer_spawn(w, wrong[k]);
         has(w, "INVALID subdirectory");
     }
-    options_spawn(w, NULL, (struct hold_options){.image = "base"});
+    options_spawn(w, nullptr, (struct hold_options){.image = "base"});
     has(w, "DENIED only a build step");
-    options_spawn(w, NULL, (struct hold_options){.saved = "work"});
+    options_spawn(w, nullptr, (struct hold_options){.saved = "work"});
     has(w, "INVALID a held handler");
     options_spawn(w, "k", (struct hold_options){.subdirectory = "ann"});
     options_spawn(w, "k", (struct hold_options){.subdirectory = "bob"});
@@ -490,12 +490,12 @@ static void revision_spawn(struct world *w, const char *key, const char *revisio
 static void each_hold_gets_the_revision_that_it_names(void **state)
 {
     struct world *w = with_canary(state);
-    revision_spawn(w, NULL, "03");
+    revision_spawn(w, nullptr, "03");
     has(w, "a1 start i2 f /new/x\n");
-    hold_spawn(w, NULL);
+    hold_spawn(w, nullptr);
     world_run(w, 300);
     has(w, "a1 start i3 f\n");
-    revision_spawn(w, NULL, "02ab");
+    revision_spawn(w, nullptr, "02ab");
     has(w, "a1 start i4 f /v/x\n");
     world_run(w, 1000);
     expect(w, "");
@@ -510,9 +510,9 @@ static void each_hold_gets_the_revision_that_it_names(void **state)
 static void a_hold_names_only_the_current_or_the_canary_revision(void **state)
 {
     struct world *w = with_canary(state);
-    revision_spawn(w, NULL, "01");
+    revision_spawn(w, nullptr, "01");
     has(w, "NOT_FOUND revision 01 is neither the current revision of f nor its canary");
-    revision_spawn(w, NULL, "0");
+    revision_spawn(w, nullptr, "0");
     has(w, "INVALID revision 0 is ambiguous");
     revision_spawn(w, "a", "02");
     revision_spawn(w, "a", "02ab");
@@ -524,7 +524,7 @@ static void a_hold_names_only_the_current_or_the_canary_revision(void **state)
 static void a_waiting_hold_ends_with_its_revision(void **state)
 {
     struct world *w = with_canary(state);
-    revision_spawn(w, NULL, "03");
+    revision_spawn(w, nullptr, "03");
     has(w, "a1 start i2 f /new/x\n");
     user_admin(w, 8, "release.abort", "f", "reason", "");
     is_ready(w, 2);
@@ -539,7 +539,7 @@ static void a_waiting_hold_ends_with_its_revision(void **state)
 static void a_hold_of_the_canary_outlasts_its_promotion(void **state)
 {
     struct world *w = with_canary(state);
-    revision_spawn(w, NULL, "03");
+    revision_spawn(w, nullptr, "03");
     user_admin(w, 8, "release.promote", "f", "reason", "");
     world_run(w, 5000);
     user_query(w, 9, "functions", "f");
@@ -551,7 +551,7 @@ static void a_hold_of_the_canary_outlasts_its_promotion(void **state)
 static void a_hold_is_told_of_a_canary(void **state)
 {
     struct world *w = with_canary(state);
-    revision_spawn(w, NULL, "02");
+    revision_spawn(w, nullptr, "02");
     is_ready(w, 2);
     held_report(w, 2, invocation_n(w, 1));
     user_outcome(w, 1, 8, 1, 0);
@@ -562,7 +562,7 @@ static void a_hold_is_told_of_a_canary(void **state)
 static void a_hold_is_not_told_of_a_staged_deploy(void **state)
 {
     struct world *w = with_volume(state);
-    have_held(w, 1, NULL);
+    have_held(w, 1, nullptr);
     const struct command deploy = {.type = COMMAND_DEPLOY,
                                    .time_ms = w->now.unix_ms,
                                    .command_deploy = {.spec = &w->spec,
@@ -701,7 +701,7 @@ static void a_new_leader_that_pauses_still_waits_for_the_reports(void **state)
 static void a_pause_does_not_fail_the_start_of_an_instance(void **state)
 {
     struct world *w = held_under_a_leader_that_pauses(state);
-    hold_spawn(w, NULL);
+    hold_spawn(w, nullptr);
     world_run(w, 100);
     has(w, "a1 start i2");
     world_tick(w, LONG_PAUSE_MS);
@@ -715,7 +715,7 @@ static void a_pause_does_not_fail_the_start_of_an_instance(void **state)
 static void a_hold_that_ended_while_its_agent_was_away_keeps_its_cause(void **state)
 {
     struct world *w = *state;
-    have_held(w, 1, NULL);
+    have_held(w, 1, nullptr);
     struct attempt_report finished = {.invocation = invocation_n(w, 1),
                                       .attempt = 1,
                                       .attempt_term = WORLD_TERM,
@@ -747,7 +747,7 @@ static void a_hold_that_ended_while_its_agent_was_away_keeps_its_cause(void **st
 static void a_lost_hold_ends_although_the_log_refused_its_end_at_first(void **state)
 {
     struct world *w = *state;
-    have_held(w, 1, NULL);
+    have_held(w, 1, nullptr);
     w->propose_code = STATUS_UNAVAILABLE;
     agent_event(w, 1, 1, INSTANCE_ENDED, STATUS_CRASHED, "killed");
     world_run(w, 2000);
@@ -898,5 +898,5 @@ int main(void)
         TEST(a_restored_hold_ends_if_its_node_stays_away),
         TEST(a_restored_hold_goes_on_if_its_node_still_runs_it),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -159,5 +159,5 @@ int main(void)
         LED(no_port_opens_while_a_gateway_is_away),
         LED(a_new_agent_gets_the_list_before_its_first_heartbeat),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -29,17 +29,17 @@ static const char *userinfo;
 
 static void option(const char *key, const char *value)
 {
-    assert_true(status_is_ok(sso_options_put(&options, key, value, NULL)));
+    assert_true(status_is_ok(sso_options_put(&options, key, value, nullptr)));
 }
 
 static json_t *load(const char *quoted)
 {
     char plain[1024];
     (void)snprintf(plain, sizeof plain, "%s", quoted);
-    for (char *c = strchr(plain, '\''); c != NULL; c = strchr(c, '\'')) {
+    for (char *c = strchr(plain, '\''); c != nullptr; c = strchr(c, '\'')) {
         *c = '"';
     }
-    json_t *value = json_loads(plain, 0, NULL);
+    json_t *value = json_loads(plain, 0, nullptr);
     assert_non_null(value);
     return value;
 }
@@ -74,7 +74,8 @@ static enum status_code verify(void)
                                          .keys = bytes_of(keys.data, keys.size),
                                          .nonce = "n",
                                          .now_s = NOW_S,
-                                         .userinfo = userinfo != NULL ? userinfo_fetch : NULL};
+                                         .userinfo =
+                                             userinfo != nullptr ? userinfo_fetch : nullptr};
     id_token_close(&token);
     return id_token_verify(bytes_of(text.data, text.size), &rules, &token, &said).code;
 }
@@ -83,9 +84,9 @@ static enum status_code verify(void)
 static void expect(const char *cause)
 {
     const enum status_code code = verify();
-    if (cause == NULL ? code != STATUS_OK
-                      : code != STATUS_DENIED || strstr(said.text, cause) == NULL) {
-        fail_msg("expected %s, got %s: %s", cause == NULL ? "success" : cause, status_name(code),
+    if (cause == nullptr ? code != STATUS_OK
+                         : code != STATUS_DENIED || strstr(said.text, cause) == nullptr) {
+        fail_msg("expected %s, got %s: %s", cause == nullptr ? "success" : cause, status_name(code),
                  said.text);
     }
 }
@@ -101,7 +102,7 @@ static void rsa_and_ec_signatures_are_accepted(void **)
     static const char *const algs[] = {"RS256", "RS512", "PS256", "ES256"};
     for (size_t i = 0; i < countof(algs); i++) {
         sign_with(algs[i][0] == 'E' ? ec : rsa, algs[i], json_object());
-        expect(NULL);
+        expect(nullptr);
         assert_string_equal(token.user.text, "ann_shop");
         assert_string_equal(token.subject, "7");
         assert_string_equal(token.strength, "acr:phr;amr:hwk,pin");
@@ -117,25 +118,25 @@ static void each_bad_claim_is_named(void **)
         {"{'iss':null}", "iss"},
         {"{'aud':'skep2'}", "aud \"skep2\""},
         {"{'aud':[]}", "aud"},
-        {"{'aud':['skep']}", NULL},
+        {"{'aud':['skep']}", nullptr},
         {"{'aud':['other','skep']}", "azp"},
-        {"{'aud':['other','skep'],'azp':'skep'}", NULL},
+        {"{'aud':['other','skep'],'azp':'skep'}", nullptr},
         {"{'azp':'other'}", "azp"},
         {"{'nonce':'m'}", "nonce"},
         {"{'nonce':null}", "nonce"},
-        {"{'exp':99940}", NULL},
+        {"{'exp':99940}", nullptr},
         {"{'exp':99939}", "expired 61 s ago"},
         {"{'exp':'100600'}", "no time in exp"},
-        {"{'iat':99700}", NULL},
+        {"{'iat':99700}", nullptr},
         {"{'iat':99699}", "301 s ago (iat)"},
         {"{'iat':100061}", "in the future"},
         {"{'iat':null}", "no time in iat"},
         {"{'nbf':100061}", "nbf"},
-        {"{'auth_time':96340}", NULL},
+        {"{'auth_time':96340}", nullptr},
         {"{'auth_time':96339}", "maximum age is 1h"},
         {"{'auth_time':null}", "no time in auth_time"},
-        {"{'acr':'phrh'}", NULL},
-        {"{'acr':['pwd','phr']}", NULL},
+        {"{'acr':'phrh'}", nullptr},
+        {"{'acr':['pwd','phr']}", nullptr},
         {"{'acr':'ph'}", "weaker than demanded"},
         {"{'acr':'phr,phrh'}", "weaker than demanded"},
         {"{'acr':null,'amr':['phr']}", "weaker than demanded"},
@@ -143,9 +144,9 @@ static void each_bad_claim_is_named(void **)
         {"{'sub':''}", "sub"},
         {"{'sub':7}", "sub"},
         {"{'preferred_username':null}", "--name-claim"},
-        {"{'preferred_username':'a/b'}", NULL},
-        {"{'groups':'sre'}", NULL},
-        {"{'groups':null}", NULL},
+        {"{'preferred_username':'a/b'}", nullptr},
+        {"{'groups':'sre'}", nullptr},
+        {"{'groups':null}", nullptr},
         {"{'groups':{}}", "neither a string nor an array"},
         {"{'groups':null,'_claim_names':{'groups':'src1'}}", "because of its size"},
     };
@@ -162,7 +163,7 @@ static void other_claims_can_be_chosen(void **)
     option("strong", "c1");
     expect_of("{'email':'a@b.c','acrs':['c1'],'email_verified':false}", "not verified");
     expect_of("{'email':'a@b.c'}", "acrs must be one of c1");
-    expect_of("{'email':'a@b.c','acrs':['c1'],'realm':{'roles':['x','y']}}", NULL);
+    expect_of("{'email':'a@b.c','acrs':['c1'],'realm':{'roles':['x','y']}}", nullptr);
     assert_string_equal(token.user.text, "a_b.c");
     assert_int_equal(token.groups_count, 2);
 }
@@ -171,31 +172,31 @@ static void userinfo_adds_the_claims_of_the_same_account(void **)
 {
     userinfo =
         "{\"sub\":\"s\",\"preferred_username\":\"Ida\",\"groups\":[\"x\",\"y\"],\"acr\":\"phr\"}";
-    expect_of("{'sub':'s','preferred_username':null,'groups':null}", NULL);
+    expect_of("{'sub':'s','preferred_username':null,'groups':null}", nullptr);
     assert_string_equal(token.user.text, "ida");
     assert_int_equal(token.groups_count, 2);
     expect_of("{'sub':'t','preferred_username':null}", "another account");
     expect_of("{'sub':'s','groups':null,'acr':null}", "weaker than demanded");
     userinfo = "";
-    expect_of("{'sub':'s','groups':null}", NULL);
+    expect_of("{'sub':'s','groups':null}", nullptr);
     assert_true(token.groups_unknown);
-    expect_of("{'sub':'s'}", NULL);
+    expect_of("{'sub':'s'}", nullptr);
     assert_false(token.groups_unknown);
-    userinfo = NULL;
+    userinfo = nullptr;
 }
 
 static void only_a_verified_address_is_kept(void **)
 {
-    expect_of("{'email':'a@b.c'}", NULL);
+    expect_of("{'email':'a@b.c'}", nullptr);
     assert_string_equal(token.email, "");
-    expect_of("{'email':'a+x@b.c','email_verified':true,'preferred_username':null}", NULL);
+    expect_of("{'email':'a+x@b.c','email_verified':true,'preferred_username':null}", nullptr);
     assert_string_equal(token.email, "a+x@b.c");
     assert_null(strchr(token.user.text, '+'));
 }
 
 static void unsigned_and_symmetric_tokens_are_refused(void **)
 {
-    cjose_jwk_t *secret = cjose_jwk_create_oct_random(256, NULL);
+    cjose_jwk_t *secret = cjose_jwk_create_oct_random(256, nullptr);
     sign_with(secret, "HS256", json_object());
     expect("alg \"HS256\"");
     (void)cjose_jwk_release(secret);
@@ -213,14 +214,14 @@ static void unsigned_and_symmetric_tokens_are_refused(void **)
 
 static void only_a_published_and_strong_key_counts(void **)
 {
-    cjose_jwk_t *other = cjose_jwk_create_EC_random(CJOSE_JWK_EC_P_256, NULL);
-    cjose_jwk_t *weak = cjose_jwk_create_RSA_random(1024, NULL, 0, NULL);
+    cjose_jwk_t *other = cjose_jwk_create_EC_random(CJOSE_JWK_EC_P_256, nullptr);
+    cjose_jwk_t *weak = cjose_jwk_create_RSA_random(1024, nullptr, 0, nullptr);
     sign_with(other, "ES256", json_object());
     keys.size = 0;
     signer_keys(ec, &keys);
     expect("wrong signature");
     assert_string_equal(token.user.text, "");
-    assert_true(cjose_jwk_set_kid(other, "old", 3, NULL));
+    assert_true(cjose_jwk_set_kid(other, "old", 3, nullptr));
     sign_with(other, "ES256", json_object());
     keys.size = 0;
     signer_keys(ec, &keys);
@@ -238,7 +239,7 @@ static void groups_and_bytes_are_bounded(void **)
         (void)json_array_append_new(groups, json_string("g"));
     }
     sign_with(ec, "ES256", json_pack("{sO}", "groups", groups));
-    expect(NULL);
+    expect(nullptr);
     (void)json_array_append_new(groups, json_string("g"));
     sign_with(ec, "ES256", json_pack("{so}", "groups", groups));
     expect("more than 2048 groups");
@@ -278,10 +279,10 @@ int main(void)
         TEST(only_a_published_and_strong_key_counts),
         TEST(groups_and_bytes_are_bounded),
     };
-    rsa = cjose_jwk_create_RSA_random(2048, NULL, 0, NULL);
-    ec = cjose_jwk_create_EC_random(CJOSE_JWK_EC_P_256, NULL);
-    CHECK(rsa != NULL && ec != NULL && cjose_jwk_set_kid(ec, "new", 3, NULL));
-    const int failed = cmocka_run_group_tests(tests, NULL, NULL);
+    rsa = cjose_jwk_create_RSA_random(2048, nullptr, 0, nullptr);
+    ec = cjose_jwk_create_EC_random(CJOSE_JWK_EC_P_256, nullptr);
+    CHECK(rsa != nullptr && ec != nullptr && cjose_jwk_set_kid(ec, "new", 3, nullptr));
+    const int failed = cmocka_run_group_tests(tests, nullptr, nullptr);
     (void)cjose_jwk_release(rsa);
     (void)cjose_jwk_release(ec);
     return failed;

@@ -132,7 +132,7 @@ static void the_end_of_an_overbooking_does_not_prolong_a_drain(void **state)
     agent_up(w, 2); /* Both replacements start there, and never become ready. */
     agent_up(w, 3);
     world_run(w, 1000);
-    user_admin(w, 9, "node.drain", "n1", NULL, NULL);
+    user_admin(w, 9, "node.drain", "n1", nullptr, nullptr);
     agent_result(w, 1, 3, 1, 1, STATUS_OK, "");
     agent_ended(w, 1, 1, STATUS_OK, "");
     world_run(w, w->spec.startup_timeout_ms + START_GUARD_MS - 5000);
@@ -229,5 +229,5 @@ int main(void)
         TEST(a_quota_counts_the_cpu_of_idle_instances),
         TEST(idle_instances_beyond_the_cpu_are_adopted),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -97,7 +97,7 @@ static void schedulers_hold(uint64_t first_gib, uint64_t second_gib, uint64_t th
 static bool space_ask(uint64_t peer, struct query q)
 {
     q.what = "image_space";
-    q.name = q.name != NULL ? q.name : "a/g";
+    q.name = q.name != nullptr ? q.name : "a/g";
     return pass(w, peer, &(struct message){.type = MESSAGE_QUERY, .request = 7, .query = q});
 }
 
@@ -108,10 +108,10 @@ static const char *answer_to(struct query q)
     size_t count = 0;
     assert_true(space_ask(OLGA, q));
     assert_non_null(strstr(w->text, "records 7 OK"));
-    if (strstr(w->records, "refusal=") != NULL) {
+    if (strstr(w->records, "refusal=") != nullptr) {
         return w->records;
     }
-    for (const char *at = w->records; (at = strstr(at, "@sha256:0")) != NULL; at++) {
+    for (const char *at = w->records; (at = strstr(at, "@sha256:0")) != nullptr; at++) {
         numbers[count++] = at[strlen("@sha256:0")];
     }
     numbers[count] = '\0';
@@ -130,7 +130,7 @@ static const char *before_upload(uint64_t next_gib, uint64_t total_gib)
 
 static void expect_part(const char *text, const char *part)
 {
-    if (strstr(text, part) == NULL) {
+    if (strstr(text, part) == nullptr) {
         fail_msg("\"%s\" lacks \"%s\"", text, part);
     }
 }
@@ -275,7 +275,7 @@ static void only_a_deployer_drops_and_a_rollback_then_says_why_it_fails(void **)
     expect_part(drop(NOBODY, "a/g", 2), "DENIED");
     expect_part(drop(OLGA, "a/g", 2), "reply 7 OK");
     assert_null(images_find(&core_catalog(w->core)->images, ref_n(2)));
-    user_admin(w, 8, "function.rollback", "a/g", NULL, NULL);
+    user_admin(w, 8, "function.rollback", "a/g", nullptr, nullptr);
     expect_part(w->text, "dropped because the namespace's quota was full");
 }
 
@@ -393,5 +393,5 @@ int main(void)
                                         setup_latest, world_teardown),
         TEST(a_layer_may_exceed_32_gib),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -30,7 +30,7 @@ static const struct catalog_image *image_n(unsigned n)
 {
     const struct digest d = digest_n(n);
     const struct catalog_image *i = core_catalog(w->core)->images.images;
-    while (i != NULL && digest_compare(&i->spec.digest, &d) != 0) {
+    while (i != nullptr && digest_compare(&i->spec.digest, &d) != 0) {
         i = i->hh.next;
     }
     return i;
@@ -43,7 +43,7 @@ static const char *stored(void)
     size_t size = 0;
     for (unsigned n = 1; n < 10; n++) {
         text[size] = (char)('0' + n);
-        size += image_n(n) != NULL;
+        size += image_n(n) != nullptr;
     }
     text[size] = '\0';
     return text;
@@ -113,7 +113,7 @@ static unsigned starts_from(uint64_t peer, const char *function, const char *nam
 {
     const struct catalog_image *i;
     return status_is_ok(
-               image_rights_saved(w->core, peer_find(w->core, peer), function, name, &i, NULL))
+               image_rights_saved(w->core, peer_find(w->core, peer), function, name, &i, nullptr))
                ? i->spec.digest.v[0]
                : 0;
 }
@@ -124,7 +124,7 @@ static bool deletes(uint64_t peer, const char *name, const char *owner)
     (void)pass(w, peer,
                &(struct message){
                    .type = MESSAGE_ADMIN, .request = 7, .admin = {"saved.delete", name, &arg, 1}});
-    return strstr(w->text, "reply 7 OK") != NULL;
+    return strstr(w->text, "reply 7 OK") != nullptr;
 }
 
 static bool hits(uint64_t peer, const char *space, unsigned n)
@@ -134,7 +134,7 @@ static bool hits(uint64_t peer, const char *space, unsigned n)
     digest_format(&key, hex);
     (void)snprintf(name, sizeof name, "%s/" LAYER_STEP_NAME BUILD_KEY_MARK "%s", space, hex);
     (void)ask(w, peer, "image", name);
-    return strstr(w->records, hex) != NULL;
+    return strstr(w->records, hex) != nullptr;
 }
 
 static enum status_code deploy_on(unsigned n)
@@ -442,7 +442,7 @@ static void a_lost_chunk_affects_all_images_above_it(void **)
     assert_int_equal(starts_from(IVY, "a/f", "x"), 0);
     assert_true(ask(w, IVY, "saved", ""));
     expect_records(w, "incomplete=true");
-    w->core->member_health.lost_revisions = NULL;
+    w->core->member_health.lost_revisions = nullptr;
 }
 
 static void a_step_on_an_uploaded_image_does_not_count_as_built(void **)
@@ -548,8 +548,9 @@ static void only_its_owner_reaches_the_files_of_a_saved_sandbox(void **)
     assert_int_equal(step_in("a", 4, 2), STATUS_NOT_FOUND);
     assert_int_equal(put_on(saved_spec("ian", "y"), 4, 2), STATUS_NOT_FOUND);
     assert_int_equal(put_on(saved_spec("ian", "y"), 2, BASE), STATUS_EXISTS);
-    assert_int_equal(image_rights_resolve(w->core, NULL, "a/f", image_n(2)->pin, &found, NULL).code,
-                     STATUS_NOT_FOUND);
+    assert_int_equal(
+        image_rights_resolve(w->core, nullptr, "a/f", image_n(2)->pin, &found, nullptr).code,
+        STATUS_NOT_FOUND);
     assert_true(ask(w, ALICE, "images", ""));
     assert_null(strstr(w->records, LAYER_SAVED_NAME));
     struct image_spec keyed = saved_spec("ivy", "y");
@@ -722,9 +723,9 @@ static void the_layers_of_another_function_need_their_digest(void **)
     assert_int_equal(put_on((struct image_spec){.name = "packages.files", .space = "a"}, 3, 0),
                      STATUS_OK);
     for (unsigned n = 2; n <= 3; n++) {
-        assert_int_equal(images_resolve_for(t, "a/g", image_n(n)->spec.name, &found, NULL).code,
+        assert_int_equal(images_resolve_for(t, "a/g", image_n(n)->spec.name, &found, nullptr).code,
                          STATUS_INVALID);
-        assert_int_equal(images_resolve_for(t, "a/g", image_n(n)->pin, &found, NULL).code,
+        assert_int_equal(images_resolve_for(t, "a/g", image_n(n)->pin, &found, nullptr).code,
                          STATUS_OK);
     }
 }
@@ -749,11 +750,11 @@ static void saves_leave_space_in_a_store_that_is_smaller_than_the_quota(void **)
     struct image_spec next = image_n(2)->spec;
     uploads_store(w->core, KIB, 4 * KIB);
     next.digest = digest_n(3);
-    assert_int_equal(uploads_save_check(w->core, &next, NULL).code, STATUS_OK); /* replaces x */
+    assert_int_equal(uploads_save_check(w->core, &next, nullptr).code, STATUS_OK); /* replaces x */
     next.saved_name = "y";
-    assert_int_equal(uploads_save_check(w->core, &next, NULL).code, STATUS_LIMIT);
+    assert_int_equal(uploads_save_check(w->core, &next, nullptr).code, STATUS_LIMIT);
     uploads_store(w->core, KIB, 6 * KIB);
-    assert_int_equal(uploads_save_check(w->core, &next, NULL).code, STATUS_OK);
+    assert_int_equal(uploads_save_check(w->core, &next, nullptr).code, STATUS_OK);
 }
 
 int main(void)
@@ -789,5 +790,5 @@ int main(void)
         WITH(setup_stacks, a_collection_between_two_steps_keeps_the_finished_ones),
         WITH(setup_stacks, saves_leave_space_in_a_store_that_is_smaller_than_the_quota),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -89,9 +89,9 @@ static struct status collect(struct fixture *f, uint64_t grace_ms)
 
 static const struct catalog_image *resolve(struct fixture *f, const char *text)
 {
-    const struct catalog_image *i = NULL;
+    const struct catalog_image *i = nullptr;
     struct status s = images_resolve(&f->catalog.images, text, &i, &f->msg);
-    return status_is_ok(s) ? i : NULL;
+    return status_is_ok(s) ? i : nullptr;
 }
 
 static void a_name_means_what_was_put_last(void **state)
@@ -201,12 +201,12 @@ static void a_snapshot_keeps_images_and_their_order(void **state)
     status_ignore(collect(f, 7));
     assert_int_equal(catalog_export(&f->catalog, &a, &exported).code, STATUS_OK);
     assert_int_equal(state_encode(&exported, &frame).code, STATUS_OK);
-    assert_int_equal(state_decode(bytes_of(frame.data, frame.size), &a, &decoded, NULL).code,
+    assert_int_equal(state_decode(bytes_of(frame.data, frame.size), &a, &decoded, nullptr).code,
                      STATUS_OK);
-    assert_int_equal(catalog_import(&other, &decoded, NULL).code, STATUS_OK);
+    assert_int_equal(catalog_import(&other, &decoded, nullptr).code, STATUS_OK);
     assert_true(catalog_digest(&other) == catalog_digest(&f->catalog));
     const struct catalog_image *newest;
-    assert_int_equal(images_resolve(&other.images, "a", &newest, NULL).code, STATUS_OK);
+    assert_int_equal(images_resolve(&other.images, "a", &newest, nullptr).code, STATUS_OK);
     assert_string_equal(newest->ref, ref("a", 1));
     status_ignore(put(f, "a", 2));
     assert_true(catalog_digest(&other) != catalog_digest(&f->catalog));
@@ -221,7 +221,7 @@ static void names_of_images_are_read(void **)
     char text[IMAGE_REF_BYTES];
     const struct digest d = {{0xab, 1}};
     image_ref_format("py3.11", &d, text);
-    assert_int_equal(image_ref_parse(text, &r, NULL).code, STATUS_OK);
+    assert_int_equal(image_ref_parse(text, &r, nullptr).code, STATUS_OK);
     assert_true(r.pinned);
     assert_string_equal(r.name.text, "py3.11");
     assert_int_equal(digest_compare(&r.digest, &d), 0);
@@ -229,7 +229,7 @@ static void names_of_images_are_read(void **)
         "",         "A",       "a@",       "a@sha256:", "a@sha256:12",
         "a@md5:00", "default", "a:latest", "a/b/c",     "@sha256:00"};
     for (size_t i = 0; i < countof(wrong); i++) {
-        assert_int_not_equal(image_ref_parse(wrong[i], &r, NULL).code, STATUS_OK);
+        assert_int_not_equal(image_ref_parse(wrong[i], &r, nullptr).code, STATUS_OK);
     }
 }
 
@@ -269,11 +269,11 @@ static void a_function_gets_its_namespaces_image_before_the_shared_one(void **st
     assert_int_equal(put_in(f, "shop", "a", 1).code, STATUS_OK);
     assert_int_equal(put(f, "a", 2).code, STATUS_OK);
     assert_int_equal(put_in(f, "none", "a", 3).code, STATUS_NOT_FOUND);
-    assert_int_equal(images_resolve_for(t, "shop/f", "a", &i, NULL).code, STATUS_OK);
+    assert_int_equal(images_resolve_for(t, "shop/f", "a", &i, nullptr).code, STATUS_OK);
     assert_string_equal(i->pin, ref("a", 1));
-    assert_int_equal(images_resolve_for(t, "f", "a", &i, NULL).code, STATUS_OK);
+    assert_int_equal(images_resolve_for(t, "f", "a", &i, nullptr).code, STATUS_OK);
     assert_string_equal(i->pin, ref("a", 2));
-    assert_int_equal(images_resolve_for(t, "f", "shop/a", &i, NULL).code, STATUS_NOT_FOUND);
+    assert_int_equal(images_resolve_for(t, "f", "shop/a", &i, nullptr).code, STATUS_NOT_FOUND);
     assert_int_equal(deploy(f, "f", 1, ref("a", 1)).code, STATUS_NOT_FOUND);
     assert_int_equal(deploy(f, "f", 1, resolve(f, "shop/a")->ref).code, STATUS_NOT_FOUND);
     assert_int_equal(collect(f, 0).code, STATUS_OK);
@@ -367,7 +367,7 @@ static int built_from(struct fixture *f, const char *name, uint8_t key)
 {
     const struct catalog_image *i =
         images_find_built(&f->catalog.images, name, &(struct digest){{key}});
-    return i != NULL ? i->spec.digest.v[0] : 0;
+    return i != nullptr ? i->spec.digest.v[0] : 0;
 }
 
 static void a_key_names_the_layer_that_its_namespace_built_last(void **state)
@@ -444,5 +444,5 @@ int main(void)
         TEST(the_quota_bounds_a_namespace_and_its_images_end_with_it),
         TEST(a_namespace_at_its_count_leaves_images_to_the_others),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -26,7 +26,7 @@ static void on_done(void *, struct status s, const char *message, uint64_t)
 static void submit(struct world *w, struct command cmd)
 {
     cmd.by = "user/a";
-    core_submit(w->core, w->now, &cmd, on_done, NULL);
+    core_submit(w->core, w->now, &cmd, on_done, nullptr);
     world_commit(w);
 }
 
@@ -106,7 +106,7 @@ static void report(struct world *w, uint64_t term, enum hold_kind hold, bool bus
 static void expect_listed(struct world *w, const char *what, const char *text, bool listed)
 {
     user_query(w, 1, what, "");
-    if ((strstr(w->records, text) != NULL) != listed) {
+    if ((strstr(w->records, text) != nullptr) != listed) {
         fail_msg("%s: %s", text, w->records);
     }
 }
@@ -124,16 +124,16 @@ static void expect_use(struct world *w, const char *how, const char *answer)
                  &(struct message){.type = MESSAGE_HEARTBEAT,
                                    .heartbeat = {.volumes = &v, .volumes_count = 1}});
     (void)snprintf(row, sizeof row, "volume=data namespace=default function=f revision=%s",
-                   how != NULL ? how : "");
-    expect_listed(w, "shared_volumes", row, how != NULL);
-    expect_listed(w, "secrets", "used_by=f", how != NULL);
-    expect_listed(w, "caches", "used_by=\n", how == NULL);
-    expect_listed(w, "images", "in_use=true", how != NULL);
-    user_admin(w, 2, "image.gc", "", NULL, NULL);
+                   how != nullptr ? how : "");
+    expect_listed(w, "shared_volumes", row, how != nullptr);
+    expect_listed(w, "secrets", "used_by=f", how != nullptr);
+    expect_listed(w, "caches", "used_by=\n", how == nullptr);
+    expect_listed(w, "images", "in_use=true", how != nullptr);
+    user_admin(w, 2, "image.gc", "", nullptr, nullptr);
     for (size_t k = 0; k < countof(deletions); k++) {
         forget_lines(w);
-        user_admin(w, 3, deletions[k][0], deletions[k][1], NULL, NULL);
-        if (strstr(w->text, answer) == NULL) {
+        user_admin(w, 3, deletions[k][0], deletions[k][1], nullptr, nullptr);
+        if (strstr(w->text, answer) == nullptr) {
             fail_msg("%s: %s", deletions[k][1], w->text);
         }
     }
@@ -159,7 +159,7 @@ static void a_revision_that_serves_until_its_successor_starts_counts(void **stat
     }
     assert_non_null(secret_version_find(secrets_find(&core_catalog(w->core)->secrets, "db"), 1));
     replace(w);
-    expect_use(w, NULL, "reply 3 OK");
+    expect_use(w, nullptr, "reply 3 OK");
 }
 
 static void running_work_counts_after_any_number_of_deploys(void **state)
@@ -172,7 +172,7 @@ static void running_work_counts_after_any_number_of_deploys(void **state)
         deploy(w, &w->spec, n);
     }
     agent_result(w, 1, 1, 1, 1, STATUS_OK, "");
-    expect_use(w, NULL, "reply 3 OK");
+    expect_use(w, nullptr, "reply 3 OK");
 }
 
 static void a_new_leader_waits_to_hear_of_a_sandbox(void **state)
@@ -217,7 +217,7 @@ static void a_call_of_a_deleted_function_may_use_any_volume(void **state)
 {
     struct world *w = *state;
     report(w, WORLD_TERM, HOLD_NONE, true);
-    user_admin(w, 2, "function.delete", "f", NULL, NULL);
+    user_admin(w, 2, "function.delete", "f", nullptr, nullptr);
     expect_listed(w, "shared_volumes", "volume=* namespace=default function=f", true);
     agent_result(w, 1, 1, 1, 1, STATUS_OK, "");
     expect_listed(w, "shared_volumes", "volume=", false);
@@ -235,5 +235,5 @@ int main(void)
         TEST(work_on_a_lost_node_counts_while_it_may_resume),
         TEST(a_call_of_a_deleted_function_may_use_any_volume),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -25,7 +25,7 @@ static void node_report(struct world *w, uint64_t term, struct instance_report *
                                                 .cpu_millis = WORLD_CPU,
                                                 .memory_bytes = 2048 * MIB,
                                                 .instances = r,
-                                                .instances_count = r != NULL}};
+                                                .instances_count = r != nullptr}};
     core_receive(w->core, w->now, AGENT, &m);
     world_commit(w);
 }
@@ -38,7 +38,7 @@ static int setup(void **state)
     world_lead(w, WORLD_TERM);
     user_open(w, 1);
     agent_open(w, 1);
-    node_report(w, WORLD_TERM, NULL);
+    node_report(w, WORLD_TERM, nullptr);
     w->spec.memory_bytes = 256 * MIB;
     w->spec.queue_max = 10;
     spec_sizes_default(&w->spec, SIZE_MEMORY | SIZE_CPU);
@@ -139,5 +139,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(the_leader_applies_quotas_whatever_the_client_sends, setup,
                                         world_teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -394,7 +394,7 @@ static void a_drain_waits_for_the_background_work_of_a_registration(void **state
     agent_close(w, 1);
     agent_open(w, 1);
     agent_register(w, 1, &(struct node_register){.instances = &report, .instances_count = 1});
-    user_admin(w, 9, "node.drain", "n1", NULL, NULL);
+    user_admin(w, 9, "node.drain", "n1", nullptr, nullptr);
     world_run(w, 3000);
     assert_null(strstr(w->text, " i1"));
     background_tell(w, INSTANCE_READY, false);
@@ -511,7 +511,7 @@ static void a_rollback_makes_the_old_instances_serve_again(void **state)
     struct world *w = *state;
     have_warm(w);
     world_deploy(w, "f", 2);
-    user_admin(w, 5, "function.rollback", "f", NULL, NULL);
+    user_admin(w, 5, "function.rollback", "f", nullptr, nullptr);
     forget_lines(w);
     user_call(w, 1, 2, "f", "", 0);
     expect(w, "a1 invoke v2.1 i1 \n");
@@ -572,7 +572,7 @@ static void instances_are_found_by_function_and_id(void **state)
     assert_int_equal(id_compare(found[0], instance_n(w, 2)), 0); /* newest first */
     assert_int_equal(core_function_instances(w->core, "f", found, 1), 1);
     assert_int_equal(core_function_instances(w->core, "none", found, 4), 0);
-    const char *node = NULL;
+    const char *node = nullptr;
     assert_int_equal(core_instance_peer(w->core, instance_n(w, 1), &node), 101);
     assert_string_equal(node, "n1");
     assert_int_equal(core_instance_peer(w->core, (struct id128){1, 2}, &node), 0);
@@ -595,7 +595,7 @@ static void use_revision(const struct function_spec *changed)
     user_call(w, 1, 1, "f", "x", 500);
     user_spawn(w, 1, 2, &(struct spawn){.payload = bytes_of("x", 1)});
     world_run(w, 200);
-    if (strstr(w->text, "start i2") != NULL) {
+    if (strstr(w->text, "start i2") != nullptr) {
         agent_ready(w, 1, 2);
     }
     world_run(w, 2000);
@@ -696,5 +696,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_deploy_at_the_functions_own_index_is_followed,
                                         world_setup_led, world_teardown),
     };
-    return cmocka_run_group_tests_name("instances", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("instances", tests, nullptr, nullptr);
 }

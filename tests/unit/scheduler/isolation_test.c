@@ -64,7 +64,7 @@ static const struct catalog_node *node_1(struct world *w)
 
 static void run_now(struct world *w)
 {
-    user_admin(w, 7, "isolation.run", "n1", NULL, NULL);
+    user_admin(w, 7, "isolation.run", "n1", nullptr, nullptr);
     world_run(w, 100);
 }
 
@@ -104,13 +104,13 @@ static void the_setting_changes_the_interval_and_turns_it_off(void **state)
 static void a_round_is_run_when_it_is_asked_for(void **state)
 {
     struct world *w = *state;
-    user_admin(w, 7, "isolation.run", "n1", NULL, NULL);
+    user_admin(w, 7, "isolation.run", "n1", nullptr, nullptr);
     expect(w, "u1 reply 7 OK 1 nodes\n");
     world_run(w, 100);
     expect(w, "a1 isolation_check 1 cell\n");
-    user_admin(w, 8, "isolation.run", "", NULL, NULL);
+    user_admin(w, 8, "isolation.run", "", nullptr, nullptr);
     expect(w, "u1 reply 8 OK 1 nodes\n");
-    user_admin(w, 9, "isolation.run", "n9", NULL, NULL);
+    user_admin(w, 9, "isolation.run", "n9", nullptr, nullptr);
     expect(w, "u1 reply 9 NOT_FOUND no node is named n9; see skep node list\n");
 }
 
@@ -129,7 +129,7 @@ static void an_agent_without_a_probe_is_not_asked(void **state)
 {
     struct world *w = *state;
     agent_up(w, 2);
-    user_admin(w, 7, "isolation.run", "n2", NULL, NULL);
+    user_admin(w, 7, "isolation.run", "n2", nullptr, nullptr);
     expect(w, "u1 reply 7 UNAVAILABLE the node's agent has no isolation probe\n");
     world_run(w, 61000);
     expect(w, "a1 isolation_check 1 cell\n");
@@ -138,19 +138,19 @@ static void an_agent_without_a_probe_is_not_asked(void **state)
 static void draining_and_lost_nodes_are_left_alone_and_cordoned_ones_are_not(void **state)
 {
     struct world *w = *state;
-    user_admin(w, 7, "node.drain", "n1", NULL, NULL);
+    user_admin(w, 7, "node.drain", "n1", nullptr, nullptr);
     forget_lines(w);
     world_run(w, 61000);
     expect(w, "");
-    user_admin(w, 8, "isolation.run", "n1", NULL, NULL);
+    user_admin(w, 8, "isolation.run", "n1", nullptr, nullptr);
     expect(w, "u1 reply 8 UNAVAILABLE the node is draining\n");
-    user_admin(w, 9, "node.cordon", "n1", NULL, NULL);
+    user_admin(w, 9, "node.cordon", "n1", nullptr, nullptr);
     forget_lines(w);
     world_run(w, 100);
     expect(w, "a1 isolation_check 1 cell\n");
     agent_close(w, 1);
     world_run(w, 4000);
-    user_admin(w, 10, "isolation.run", "n1", NULL, NULL);
+    user_admin(w, 10, "isolation.run", "n1", nullptr, nullptr);
     expect(w, "u1 reply 10 UNAVAILABLE the node is not connected\n");
 }
 
@@ -200,7 +200,7 @@ static void an_uncordon_holds_until_the_next_failure(void **state)
     run_now(w);
     report(w, 1, 1, ISOLATION_BREACHED);
     world_run(w, 100);
-    user_admin(w, 8, "node.uncordon", "n1", NULL, NULL);
+    user_admin(w, 8, "node.uncordon", "n1", nullptr, nullptr);
     world_run(w, 1000);
     assert_int_equal(node_1(w)->mode, NODE_MODE_NORMAL);
     assert_string_equal(node_1(w)->reason, "");
@@ -227,7 +227,7 @@ static void a_failure_on_a_draining_node_leaves_it_draining(void **state)
 {
     struct world *w = *state;
     run_now(w);
-    user_admin(w, 8, "node.drain", "n1", NULL, NULL);
+    user_admin(w, 8, "node.drain", "n1", nullptr, nullptr);
     report(w, 1, 1, ISOLATION_BREACHED);
     world_run(w, 200);
     assert_int_equal(node_1(w)->mode, NODE_MODE_DRAINING);
@@ -345,7 +345,7 @@ static void the_reason_is_part_of_the_replicated_state(void **state)
     struct state s;
     struct catalog copy = {};
     assert_int_equal(catalog_export(core_catalog(w->core), &a, &s).code, STATUS_OK);
-    assert_int_equal(catalog_import(&copy, &s, NULL).code, STATUS_OK);
+    assert_int_equal(catalog_import(&copy, &s, nullptr).code, STATUS_OK);
     assert_string_equal(catalog_node_find(&copy, "n1")->reason, "a new disk");
     catalog_close(&copy);
     arena_close(&a);
@@ -374,5 +374,5 @@ int main(void)
         LED(an_earlier_round_is_shown_and_does_nothing),
         LED(the_reason_is_part_of_the_replicated_state),
     };
-    return cmocka_run_group_tests_name("scheduler isolation", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("scheduler isolation", tests, nullptr, nullptr);
 }

@@ -19,7 +19,7 @@ static void run_s(struct workload *l, unsigned seconds, uint64_t mib)
     while (seconds-- > 0) {
         struct instance_usage usages[INSTANCES_MAX];
         struct message m = {.type = MESSAGE_HEARTBEAT, .heartbeat.instances = usages};
-        for (const struct instance *i = w->core->instances; i != NULL; i = i->hh.next) {
+        for (const struct instance *i = w->core->instances; i != nullptr; i = i->hh.next) {
             assert_true(m.heartbeat.instances_count < INSTANCES_MAX);
             usages[m.heartbeat.instances_count++] =
                 (struct instance_usage){.instance = i->id, .memory_bytes = mib << 20};
@@ -307,5 +307,5 @@ int main(void)
         TEST(a_deploy_keeps_the_rhythm_and_a_deletion_ends_it),
         TEST(a_deploy_of_the_same_revision_changes_the_rule_and_keeps_the_instance),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

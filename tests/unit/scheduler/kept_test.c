@@ -142,5 +142,5 @@ int main(void)
         cmocka_unit_test(what_ends_too_late_can_be_read_for_an_hour),
         cmocka_unit_test(version_1_keeps_its_rule),
     };
-    return cmocka_run_group_tests_name("how long invocations are kept", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("how long invocations are kept", tests, nullptr, nullptr);
 }

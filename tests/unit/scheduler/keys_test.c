@@ -232,5 +232,5 @@ int main(void)
         cmocka_unit_test(keys_travel_in_snapshots),
         cmocka_unit_test(each_field_of_a_key_is_in_the_digest),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

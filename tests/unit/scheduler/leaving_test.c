@@ -159,7 +159,7 @@ static void replace_beside_a_reservation(uint64_t job_bytes)
     user_spawn(w, 2, 2, &(struct spawn){.function = "g"});
     world_run(w, 35000);
     assert_non_null(function_state_find(w->core, "g")->claim.reserved);
-    user_admin(w, 9, "function.restart", "f", NULL, NULL);
+    user_admin(w, 9, "function.restart", "f", nullptr, nullptr);
     for (unsigned k = 0; k < 150 && !said("stop i1 evicted for its replacement"); k++) {
         world_run(w, 100);
     }
@@ -280,7 +280,7 @@ static void fair_sharing_does_not_pause_the_only_ready_instance_while_others_sta
     user_admin(w, 9, "function.scale", "f", "min", "2");
     world_run(w, 100);
     assert_int_equal(function()->side->starting, 1);
-    user_admin(w, 9, "node.cordon", "n2", NULL, NULL);
+    user_admin(w, 9, "node.cordon", "n2", nullptr, nullptr);
     w->spec.memory_bytes = WORLD_MEMORY / 2;
     w->spec.scale_min = 0;
     const struct command shop = {.type = COMMAND_NAMESPACE_PUT,
@@ -325,14 +325,14 @@ static void a_load_that_has_passed_starts_no_instance(void **)
     for (unsigned k = 0; k < 7; k++) {
         open[k] = send_get();
     }
-    user_admin(w, 9, "node.cordon", "n1", NULL, NULL);
+    user_admin(w, 9, "node.cordon", "n1", nullptr, nullptr);
     for (unsigned k = 0; k < 100; k++) {
         world_run(w, 100);
     }
     for (unsigned k = 0; k < 7; k++) {
         result_send(open[k]->id, open[k]->instance->id, STATUS_OK);
     }
-    user_admin(w, 9, "node.uncordon", "n1", NULL, NULL);
+    user_admin(w, 9, "node.uncordon", "n1", nullptr, nullptr);
     for (unsigned k = 0; k < 60; k++) {
         world_run(w, 100);
     }
@@ -356,7 +356,7 @@ static void a_drain_ends_a_websocket_after_the_timeout(void **)
     serve(2, 1, 1);
     const struct id128 socket = stream_begin(send_get(), UPGRADED)->id;
     world_run(w, 2 * TIMEOUT_MS);
-    user_admin(w, 9, "node.drain", "n1", NULL, NULL);
+    user_admin(w, 9, "node.drain", "n1", nullptr, nullptr);
     world_run(w, TIMEOUT_MS - 1000);
     assert_non_null(attempt_find(w->core, socket));
     world_run(w, GRACE_MS + 2000);
@@ -433,5 +433,5 @@ int main(void)
         TEST(a_new_leader_counts_and_ends_the_connections_that_it_finds),
         TEST(why_promises_no_grace_period_behind_the_call_of_a_former_leader),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

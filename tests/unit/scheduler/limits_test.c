@@ -121,7 +121,7 @@ static bool override_fits(enum scale_bound bound, uint32_t value)
 {
     struct scale_overrides all = {.count = 0};
     const struct scale_override override = {.bound = bound, .value = value};
-    return status_is_ok(scale_overrides_put(&all, &override, 1, NULL));
+    return status_is_ok(scale_overrides_put(&all, &override, 1, nullptr));
 }
 
 static void limits_of_version_7_stay(void **)
@@ -189,5 +189,5 @@ int main(void)
         cmocka_unit_test(limits_of_version_8_stay),
         cmocka_unit_test(limits_of_version_20_stay),
     };
-    return cmocka_run_group_tests_name("limits of the state", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("limits of the state", tests, nullptr, nullptr);
 }

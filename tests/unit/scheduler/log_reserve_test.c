@@ -94,5 +94,5 @@ int main(void)
         TEST(a_snapshot_or_free_space_renews_the_reserve),
         TEST(a_full_follower_that_the_quorum_needs_gets_only_deletions),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -45,7 +45,7 @@ static enum status_code put(struct log_store *s, struct stored_log log)
 static uint64_t count_of(const struct log_store *s, const char *function)
 {
     const struct log_function *f = log_store_find_function(s, function);
-    return f == NULL ? 0 : f->count;
+    return f == nullptr ? 0 : f->count;
 }
 
 static bool skips_none(const void *, const struct log_entry *)
@@ -200,5 +200,5 @@ int main(void)
         cmocka_unit_test(only_a_longer_log_of_the_same_origin_replaces_one),
         cmocka_unit_test(malformed_logs_are_refused),
     };
-    return cmocka_run_group_tests_name("log_store", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("log_store", tests, nullptr, nullptr);
 }

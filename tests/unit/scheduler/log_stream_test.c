@@ -43,7 +43,7 @@ static void on_tell(void *data, const struct log_data *answer)
 {
     struct fixture *f = data;
     struct log_data d = *answer;
-    if (d.message != NULL) {
+    if (d.message != nullptr) {
         assert_true(status_is_ok(buffer_append(&f->notes, d.message, strlen(d.message))));
     }
     (void)log_cursor_take(&f->cursor, &d);
@@ -125,7 +125,7 @@ static void run(struct fixture *f)
 /* As under a new leader. */
 static void request(struct fixture *f, struct logs r)
 {
-    if (f->stream != NULL) {
+    if (f->stream != nullptr) {
         log_stream_free(f->stream);
     }
     r.selector = "f";
@@ -154,7 +154,7 @@ static void expect_lines(const struct fixture *f, size_t first)
 
 static bool noted(const struct fixture *f, const char *text)
 {
-    return f->notes.size > 0 && memmem(f->notes.data, f->notes.size, text, strlen(text)) != NULL;
+    return f->notes.size > 0 && memmem(f->notes.data, f->notes.size, text, strlen(text)) != nullptr;
 }
 
 static bool done(const struct fixture *f)
@@ -330,5 +330,5 @@ int main(void)
         T(logs_that_a_node_deleted_are_reported_where_they_matter),
         T(instances_of_a_deleted_function_are_not_shown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

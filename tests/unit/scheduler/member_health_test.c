@@ -153,7 +153,7 @@ static void equal_disks_do_not_pass_leadership_around(void **)
 static bool alerts(struct world *w, const char *text)
 {
     user_query(w, 1, "alerts", "");
-    return strstr(w->records, text) != NULL;
+    return strstr(w->records, text) != nullptr;
 }
 
 static void the_disk_alert_comes_before_refusals(void **state)
@@ -193,5 +193,5 @@ int main(void)
         TEST(the_disk_alert_comes_before_refusals),
         TEST(missing_and_lost_data_raise_alerts),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

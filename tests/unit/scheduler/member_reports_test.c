@@ -98,8 +98,8 @@ static int setup(void **state)
     folder_open(&f.folder);
     f.config.data = f.folder.path;
     folder_path(&f.folder, "chunks", path);
-    assert_int_equal(chunk_store_open(&f.server.chunks, path, 1 << 20, NULL).code, STATUS_OK);
-    assert_int_equal(chunk_pull_open(&f.server, NULL).code, STATUS_OK);
+    assert_int_equal(chunk_store_open(&f.server.chunks, path, 1 << 20, nullptr).code, STATUS_OK);
+    assert_int_equal(chunk_pull_open(&f.server, nullptr).code, STATUS_OK);
     world_follow(f.world, "");
     assert_int_equal(transfers_after(SETTLE_MS), 0);
     world_lead(f.world, WORLD_TERM + 1);
@@ -142,5 +142,5 @@ int main(void)
         TEST(a_new_leader_that_cannot_store_entries_does_not_wait),
         TEST(a_failed_transfer_is_repeated_after_a_pause),
     };
-    return cmocka_run_group_tests_name("member reports", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("member reports", tests, nullptr, nullptr);
 }

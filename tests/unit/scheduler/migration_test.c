@@ -34,7 +34,7 @@ static void apply(struct world *w, struct command cmd)
 /* Replaces the world in *state with a follower that has replayed an empty log of that version. */
 static struct world *stored_empty(void **state, uint32_t version)
 {
-    if (*state != NULL) {
+    if (*state != nullptr) {
         (void)world_teardown(state);
     }
     struct world *w = *state = world_new_empty(&(struct core_config){});
@@ -212,8 +212,8 @@ static void expect_retained(struct world *w, uint64_t began_ms)
     assert_int_equal(jobs(w)->retention_began_ms, began_ms);
     world_run(w, 500);
     const struct job *done = jobs_find(jobs(w), result), *waits = jobs_find(jobs(w), delayed);
-    assert_true(done != NULL && done->state == INVOCATION_DONE);
-    assert_true(waits != NULL && waits->state == INVOCATION_QUEUED && waits->delayed);
+    assert_true(done != nullptr && done->state == INVOCATION_DONE);
+    assert_true(waits != nullptr && waits->state == INVOCATION_QUEUED && waits->delayed);
     assert_int_equal(done->end_ms, began_ms + r.kept_ms);
     assert_int_equal(waits->end_ms, began_ms + r.kept_ms - r.end_ms);
 
@@ -266,7 +266,7 @@ static void a_snapshot_carries_the_start_of_retention(void **state)
     struct world *w = after_migration(state, &snapshot, &digest);
     const uint64_t began_ms = w->now.unix_ms - HOUR_MS;
     assert_int_equal(
-        core_restore(w->core, w->now, bytes_of(snapshot.data, snapshot.size), NULL).code,
+        core_restore(w->core, w->now, bytes_of(snapshot.data, snapshot.size), nullptr).code,
         STATUS_OK);
     buffer_close(&snapshot);
     assert_int_equal(catalog_digest(core_catalog(w->core)), digest);
@@ -317,5 +317,5 @@ int main(void)
         TEST(a_snapshot_carries_the_start_of_retention),
         TEST(a_backup_carries_the_start_of_retention),
     };
-    return cmocka_run_group_tests_name("migration", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("migration", tests, nullptr, nullptr);
 }

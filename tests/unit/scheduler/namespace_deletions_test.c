@@ -48,7 +48,7 @@ static void delete_function(struct world *w)
 static void ask(struct world *w, uint64_t ms)
 {
     forget_lines(w);
-    user_admin(w, REQUEST, "namespace.delete", "team", NULL, NULL);
+    user_admin(w, REQUEST, "namespace.delete", "team", nullptr, nullptr);
     world_run(w, ms);
 }
 
@@ -59,7 +59,7 @@ static bool exists(const struct world *w)
 
 static void said(const struct world *w, const char *text)
 {
-    if (strstr(w->text, text) == NULL) {
+    if (strstr(w->text, text) == nullptr) {
         fail_msg("\"%s\" does not hold \"%s\"", w->text, text);
     }
 }
@@ -79,7 +79,7 @@ static void register_in(struct world *w, unsigned node, uint64_t term, struct in
                                                 .cpu_millis = WORLD_CPU,
                                                 .memory_bytes = WORLD_MEMORY,
                                                 .instances = r,
-                                                .instances_count = r != NULL}};
+                                                .instances_count = r != nullptr}};
     core_receive(w->core, w->now, AGENT_PEERS + node, &m);
 }
 
@@ -170,7 +170,7 @@ static void a_function_that_is_being_deleted_does_not_hide_its_instance(void **s
     user_call(w, 2, 1, "team/api", "long", 0);
     agent_ready(w, 1, 1);
     w->hold = true;
-    user_admin(w, 1, "function.delete", "team/api", NULL, NULL);
+    user_admin(w, 1, "function.delete", "team/api", nullptr, nullptr);
     ask(w, 0);
     w->hold = false;
     world_run(w, LONG_MS);
@@ -244,8 +244,8 @@ static void settings_and_recorded_uses_end_with_the_namespace(void **state)
     delete_function(w);
     ask(w, 0);
     for (size_t i = 0; i < 4; i++) {
-        assert_null(catalog_setting_find(c, ending[i], NULL));
-        assert_non_null(catalog_setting_find(c, staying[i], NULL));
+        assert_null(catalog_setting_find(c, ending[i], nullptr));
+        assert_non_null(catalog_setting_find(c, staying[i], nullptr));
     }
     assert_null(c->access.uses);
 }
@@ -357,5 +357,5 @@ int main(void)
         TEST(a_waiting_deletion_ends_with_the_leadership),
         TEST(settings_and_recorded_uses_end_with_the_namespace),
     };
-    return cmocka_run_group_tests_name("deleting namespaces", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("deleting namespaces", tests, nullptr, nullptr);
 }

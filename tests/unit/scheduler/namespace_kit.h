@@ -50,7 +50,7 @@ static inline int setup(void **state)
 
 static inline void said(const char *text)
 {
-    if (strstr(msg.text, text) == NULL) {
+    if (strstr(msg.text, text) == nullptr) {
         fail_msg("\"%s\" does not hold \"%s\"", msg.text, text);
     }
 }
@@ -157,7 +157,8 @@ static inline unsigned fill(struct world *w, const char *space,
 /* Has the leader judge another chunk for a store that holds STORE_CHUNKS. space NULL: an image. */
 static inline enum status_code upload(struct world *w, const char *space, unsigned n)
 {
-    const struct upload chunk = {1, space == NULL ? "" : name_of(space, "/", n), CHUNK_BYTES_MAX};
+    const struct upload chunk = {1, space == nullptr ? "" : name_of(space, "/", n),
+                                 CHUNK_BYTES_MAX};
     uploads_store(w->core, stored_chunks * CHUNK_BYTES_MAX, STORE_CHUNKS * CHUNK_BYTES_MAX);
     const enum status_code code = uploads_admit(w->core, w->now, &chunk, &msg).code;
     stored_chunks += code == STATUS_OK;

@@ -213,7 +213,7 @@ static void uploads_without_a_deploy_leave_capacity_and_are_collected(void **sta
     user_query(w, 1, "alerts", "");
     expect_records(w, "kind=namespace_full object=shop");
     assert_int_equal(fill(w, "bank", upload), 7);
-    assert_int_equal(upload(w, NULL, 0), STATUS_OK); /* An image. */
+    assert_int_equal(upload(w, nullptr, 0), STATUS_OK); /* An image. */
     assert_int_equal(catalog(w)->images.collect_before_ms, w->now.unix_ms - UPLOADS_GRACE_MS);
 
     world_tick(w, 2 * UPLOADS_GRACE_MS);
@@ -227,7 +227,7 @@ static void a_long_import_or_restore_keeps_its_chunks(void **state)
     const uint64_t began_ms = w->now.unix_ms;
     stored_chunks = STORE_CHUNKS / 2;
     for (unsigned n = 0; n < 6; n++) {
-        assert_int_equal(upload(w, NULL, n), STATUS_OK);
+        assert_int_equal(upload(w, nullptr, n), STATUS_OK);
         world_tick(w, HOUR_MS / 2);
     }
     assert_int_equal(upload(w, "shop", 0), STATUS_OK);
@@ -275,7 +275,7 @@ static void an_upload_cannot_be_charged_to_another_namespace(void **state)
     core_token_open(w->core, 1, &who, &hash);
     assert_int_equal(fill(w, "bank", upload), 30);
     said("namespace shop");
-    assert_int_equal(upload(w, NULL, 0), STATUS_LIMIT);
+    assert_int_equal(upload(w, nullptr, 0), STATUS_LIMIT);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, world_teardown)
@@ -302,5 +302,5 @@ int main(void)
         TEST(deployed_code_counts_once_under_a_new_leader),
         TEST(an_upload_cannot_be_charged_to_another_namespace),
     };
-    return cmocka_run_group_tests_name("limits of namespaces", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("limits of namespaces", tests, nullptr, nullptr);
 }

@@ -28,7 +28,7 @@ static struct text callees[] = {{"child"}, {"parent"}, {"shop/child"}};
 
 static void said(struct world *w, const char *text)
 {
-    if (strstr(w->text, text) == NULL) {
+    if (strstr(w->text, text) == nullptr) {
         fail_msg("\"%s\" is not in:\n%s", text, w->text);
     }
     forget_lines(w);
@@ -122,7 +122,7 @@ static void set(struct world *w, const char *key, const char *value)
 
 static void not_said(const struct world *w, const char *text)
 {
-    if (strstr(w->text, text) != NULL) {
+    if (strstr(w->text, text) != nullptr) {
         fail_msg("\"%s\" is in:\n%s", text, w->text);
     }
 }
@@ -232,7 +232,7 @@ static void a_child_starts_on_its_parents_draining_node(void **state)
 {
     struct world *w = *state;
     parents_run(w, 1);
-    user_admin(w, 8, "node.drain", "n1", NULL, NULL);
+    user_admin(w, 8, "node.drain", "n1", nullptr, nullptr);
     user_call(w, 1, 9, "child", "", 0);
     world_run(w, DEADLOCK_MS);
     not_said(w, "start");
@@ -418,8 +418,8 @@ static void a_new_leader_cancels_the_children_of_a_canceled_parent(void **state)
     user_on_invocation(w, 8, "invocation.cancel", 1);
     world_follow(w, "");
     world_snapshot(w, &snapshot);
-    assert_true(
-        status_is_ok(core_restore(w->core, w->now, bytes_of(snapshot.data, snapshot.size), NULL)));
+    assert_true(status_is_ok(
+        core_restore(w->core, w->now, bytes_of(snapshot.data, snapshot.size), nullptr)));
     buffer_close(&snapshot);
     assert_int_equal(state_of(w, 2), INVOCATION_QUEUED);
     world_lead(w, WORLD_TERM + 1);
@@ -952,5 +952,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_deploy_and_a_rollback_need_the_right_to_call,
                                         setup_enforced, world_teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -8,7 +8,7 @@ struct need __wrap_function_spec_need(const struct function_spec *f);
 
 struct need __wrap_function_spec_need(const struct function_spec *f)
 {
-    return f->spread != NULL && f->spread[0] != '\0'
+    return f->spread != nullptr && f->spread[0] != '\0'
                ? (struct need){.version = VERSION_LATEST, .what = "placement.spread"}
                : (struct need){.version = 1, .what = ""};
 }

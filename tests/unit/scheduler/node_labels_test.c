@@ -139,7 +139,7 @@ static void bad_labels_are_refused(void **state)
     struct world *w = *state;
     user_admin(w, 7, "node.label", "n9", "zone", "a");
     expect(w, "u1 reply 7 NOT_FOUND no node is named n9; see skep node list\n");
-    user_admin(w, 7, "node.label", "n1", NULL, NULL);
+    user_admin(w, 7, "node.label", "n1", nullptr, nullptr);
     expect(w, "u1 reply 7 INVALID give labels: KEY=VALUE, or KEY- to remove one\n");
     struct pair pairs[] = {zone_a, {.key = "rack", .value = "a b"}};
     const struct command two = {
@@ -167,9 +167,9 @@ static void labels_survive_a_snapshot_and_a_backup_restore(void **state)
     struct state s;
     struct catalog copy = {}, restored = {.cluster_version = VERSION_LATEST};
     assert_int_equal(catalog_export(core_catalog(w->core), &a, &s).code, STATUS_OK);
-    assert_int_equal(catalog_import(&copy, &s, NULL).code, STATUS_OK);
+    assert_int_equal(catalog_import(&copy, &s, nullptr).code, STATUS_OK);
     assert_int_equal(catalog_digest(&copy), catalog_digest(core_catalog(w->core)));
-    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){}, NULL)));
+    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){}, nullptr)));
     assert_true(label_key_recorded(&copy, "data") && label_key_recorded(&restored, "data"));
     assert_int_equal(catalog_node_find(&restored, "n1")->labels_count, 1);
     assert_null(catalog_node_find(&restored, "n2"));
@@ -267,5 +267,5 @@ int main(void)
         TEST(an_instance_stays_when_the_label_returns_in_time),
         TEST(a_new_leader_moves_a_misplaced_instance),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

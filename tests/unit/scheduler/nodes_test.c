@@ -16,7 +16,7 @@
 
 static void set_mode(struct world *w, const char *action)
 {
-    user_admin(w, 50, action, "n1", NULL, NULL);
+    user_admin(w, 50, action, "n1", nullptr, nullptr);
     expect(w, "u1 reply 50 OK\n");
 }
 
@@ -558,7 +558,7 @@ static void a_removed_node_is_lost_at_once_and_forgotten_when_it_goes(void **sta
     have_warm(w);
     user_call(w, 1, 2, "f", "", 0);
     forget_lines(w);
-    user_admin(w, 3, "node.remove", "n1", NULL, NULL);
+    user_admin(w, 3, "node.remove", "n1", nullptr, nullptr);
     expect(w, "a1 cancel v2.1 i1 the caller is gone\n"
               "u1 call_reply 2 UNKNOWN node n1 was lost (removed by an operator); the call may "
               "have been done\n"
@@ -734,13 +734,13 @@ static void a_start_elsewhere_is_told_who_has_the_image(void **state)
     register_at(w, 1, "10.0.0.1:7401", 1);
     register_at(w, 2, "10.0.0.2:7401", 1);
     deploy_with_image(w);
-    user_admin(w, 3, "node.cordon", "n2", NULL, NULL);
+    user_admin(w, 3, "node.cordon", "n2", nullptr, nullptr);
     forget_lines(w);
     user_call(w, 1, 1, "p", "", 0);
     expect(w, "a1 start i1 p\n");
     agent_ready(w, 1, 1);
-    user_admin(w, 4, "node.cordon", "n1", NULL, NULL);
-    user_admin(w, 5, "node.uncordon", "n2", NULL, NULL);
+    user_admin(w, 4, "node.cordon", "n1", nullptr, nullptr);
+    user_admin(w, 5, "node.uncordon", "n2", nullptr, nullptr);
     forget_lines(w);
     user_call(w, 1, 2, "p", "", 0);
     expect(w, "a2 start i2 p image from n1=10.0.0.1:7401\n");
@@ -801,7 +801,7 @@ static void a_node_that_finds_the_log_busy_is_admitted_later(void **state)
     struct world *w = *state;
     w->hold = true;
     for (unsigned k = 0; k < CORE_PENDING_MAX; k++) {
-        user_admin(w, k + 1, "node.uncordon", "n1", NULL, NULL);
+        user_admin(w, k + 1, "node.uncordon", "n1", nullptr, nullptr);
     }
     agent_open(w, 2);
     agent_register_empty(w, 2);
@@ -922,5 +922,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(nodes_that_fall_silent_together_are_lost_together,
                                         world_setup_led, world_teardown),
     };
-    return cmocka_run_group_tests_name("nodes", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("nodes", tests, nullptr, nullptr);
 }

@@ -154,5 +154,5 @@ int main(void)
         TEST(ignored_errors_replace_no_instance),
         TEST(timeouts_are_not_ignored),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

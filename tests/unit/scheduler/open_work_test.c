@@ -28,7 +28,7 @@ static void require(const struct world *w, bool holds, const char *claim)
 
 static void has(const struct world *w, const char *text)
 {
-    require(w, strstr(w->text, text) != NULL, text);
+    require(w, strstr(w->text, text) != nullptr, text);
 }
 
 static void run(struct world *w, uint64_t ms)
@@ -189,7 +189,7 @@ static void unbind(struct world *w)
 {
     const struct access_holding *h;
     HASH_FIND_STR(access_user_find(access_of(w), "kim")->holdings, "shop", h);
-    OK(AS(w, "olga", BINDING_END, binding_end, h != NULL ? h->bindings->id : 0));
+    OK(AS(w, "olga", BINDING_END, binding_end, h != nullptr ? h->bindings->id : 0));
 }
 
 static void narrow_role(struct world *w)
@@ -293,11 +293,11 @@ static const struct way ways[] = {
     WAY(certificate, revoke_name, "was revoked"),
     WAY(certificate, revoke_serial, "was revoked", true),
     WAY(certificate, expire, "has expired", true),
-    WAY(certificate, revoke_other_machine, NULL),
-    WAY(certificate, renew, NULL),
+    WAY(certificate, revoke_other_machine, nullptr),
+    WAY(certificate, renew, nullptr),
     WAY(binding, unbind, "lacks"),
     WAY(binding, expire, "lacks"),
-    WAY(binding, make_private, NULL),
+    WAY(binding, make_private, nullptr),
     WAY(custom_role, narrow_role, "lacks"),
     WAY(cluster_role, make_private, "shop is private"),
     WAY(opening, unbind, "shop is private"),
@@ -306,7 +306,7 @@ static const struct way ways[] = {
     WAY(unenforced, make_private, "kim"),
     WAY(unenforced, suspend, "kim is suspended"),
     WAY(unenforced, remove_user, "was revoked"),
-    WAY(unenforced, unbind, NULL),
+    WAY(unenforced, unbind, nullptr),
     WAY(api_token, revoke_token, "was revoked"),
     WAY(api_token, recreate_token, "was revoked"),
     WAY(api_token, expire, "has expired"),
@@ -314,20 +314,20 @@ static const struct way ways[] = {
     WAY(api_token, remove_user, "was revoked"),
     WAY(api_token, suspend, "its creator kim"),
     WAY(api_token, unbind, "its creator kim"),
-    WAY(api_token, rotate_with_overlap, NULL),
+    WAY(api_token, rotate_with_overlap, nullptr),
     WAY(personal_token, end_personal_token, "was revoked", true),
     WAY(personal_token, expire, "has expired", true),
     WAY(personal_token, revoke_serial, "was revoked", true),
     WAY(personal_token, remove_user, "was revoked"),
     WAY(personal_token, suspend, "kim is suspended"),
-    WAY(personal_token, revoke_other_machine, NULL),
+    WAY(personal_token, revoke_other_machine, nullptr),
     WAY(sso_certificate, expire, "login has expired"),
     WAY(sso_certificate, log_out, "current login"),
     WAY(sso_certificate, sso_off, "current login"),
     WAY(sso_certificate, unlink_user, "was revoked"),
     WAY(sso_certificate, leave_group, "lacks"),
     WAY(sso_certificate, unmap_group, "lacks"),
-    WAY(sso_certificate, log_in_again, NULL),
+    WAY(sso_certificate, log_in_again, nullptr),
     WAY(sso_token, expire, "has expired"),
     WAY(sso_token, log_out, "was revoked", true),
     WAY(sso_token, leave_group, "lacks"),
@@ -449,9 +449,9 @@ enum { SETS_SECRET = 1, CHANGES_LEADER = 2, WITHOUT_OPENER = 4, VARIANTS = 8 };
 static void expect_end(struct world *w, const struct work *k, const char *reason)
 {
     const char *end = strstr(w->text, "a1 cancel v1.1 i1"), *secret = strstr(w->text, "db=new");
-    require(w, end != NULL, "a cancel");
+    require(w, end != nullptr, "a cancel");
     /* A stream's instance goes on to serve other callers. */
-    require(w, secret == NULL || (k->hold == HOLD_NONE && secret > end), "no new secret");
+    require(w, secret == nullptr || (k->hold == HOLD_NONE && secret > end), "no new secret");
     if (k->hold == HOLD_NONE) {
         has(w, "DENIED the stream was ended");
     } else {
@@ -487,7 +487,7 @@ static void combination_run(const struct way *y, const struct work *k, unsigned 
     y->give(w, is_short ? SHORT_MS : LONG_MS);
     work_open(w, k);
     run(w, SHORT_MS - 2000);
-    require(w, strstr(w->text, "cancel") == NULL, "no early end");
+    require(w, strstr(w->text, "cancel") == nullptr, "no early end");
     if ((variant & CHANGES_LEADER) != 0) {
         world_follow(w, "127.0.0.1:2");
     }
@@ -505,12 +505,13 @@ static void combination_run(const struct way *y, const struct work *k, unsigned 
     }
     world_tick(w, 50);
     run(w, RIGHTS_END_MS - STEP_MS);
-    if (y->reason != NULL) {
+    if (y->reason != nullptr) {
         expect_end(w, k, y->reason);
     } else {
         run(w, 2000);
-        require(w, strstr(w->text, "cancel") == NULL && strstr(w->text, "kill") == NULL, "no end");
-        require(w, (variant & SETS_SECRET) == 0 || strstr(w->text, "i1 db=new") != NULL,
+        require(w, strstr(w->text, "cancel") == nullptr && strstr(w->text, "kill") == nullptr,
+                "no end");
+        require(w, (variant & SETS_SECRET) == 0 || strstr(w->text, "i1 db=new") != nullptr,
                 "the secret");
     }
     (void)world_teardown(&state);
@@ -539,7 +540,7 @@ static void the_lanes_of_an_upload_end_with_its_right(void **)
         require(w, gate_may_upload(w->core, w->now, OWNER), "lanes");
         y->change(w);
         run(w, SHORT_MS + 2000);
-        const bool lasts = y->reason == NULL || y->change == make_private || y->give == opening;
+        const bool lasts = y->reason == nullptr || y->change == make_private || y->give == opening;
         require(w, gate_may_upload(w->core, w->now, OWNER) == lasts, lasts ? "lanes" : "no lanes");
         (void)world_teardown(&state);
     }
@@ -808,5 +809,5 @@ int main(void)
         TEST(a_secret_waits_only_for_the_routed_streams_before_it),
         TEST(each_version_waits_its_own_time_for_a_routed_stream),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

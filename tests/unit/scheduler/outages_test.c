@@ -121,7 +121,7 @@ static bool is_stranded(struct world *w, const char *nodes)
                  &(struct message){.type = MESSAGE_QUERY,
                                    .request = 9,
                                    .query = {.what = "stranded", .name = "", .node = nodes}});
-    return strstr(w->records, "name=f") != NULL;
+    return strstr(w->records, "name=f") != nullptr;
 }
 
 static void a_function_is_stranded_without_another_node(void **state)
@@ -147,5 +147,5 @@ int main(void)
         TEST(a_slow_first_answer_counts_only_after_an_outage),
         TEST(a_function_is_stranded_without_another_node),
     };
-    return cmocka_run_group_tests_name("outages", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("outages", tests, nullptr, nullptr);
 }

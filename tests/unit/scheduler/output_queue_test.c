@@ -41,7 +41,7 @@ static bool put(struct world *w, uint64_t peer, struct part_put p)
     forget_lines(w);
     payload_parts_put(w->core, w->now, peer, &m);
     world_commit(w);
-    return strstr(w->text, "reply 7 OK") != NULL;
+    return strstr(w->text, "reply 7 OK") != nullptr;
 }
 
 /* Both return how many of these parts are stored. */
@@ -136,7 +136,7 @@ static void an_output_beyond_the_reserve_preempts_newer_outputs(void **state)
 static void the_reserve_lies_within_the_share_of_a_namespace(void **state)
 {
     struct world *w = *state;
-    user_admin(w, 9, "namespace.create", "team", NULL, NULL);
+    user_admin(w, 9, "namespace.create", "team", nullptr, nullptr);
     world_deploy(w, "team/g", 3);
     assert_int_equal(output(w, OLDER, 1), 1);
     assert_int_equal(output(w, NEWER, 12), 8);
@@ -158,5 +158,5 @@ int main(void)
         TEST(an_output_beyond_the_reserve_preempts_newer_outputs),
         TEST(the_reserve_lies_within_the_share_of_a_namespace),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -93,7 +93,7 @@ static void calls_and_other_namespaces_go_on(void **state)
     struct world *w = blocked(state);
     user_call(w, 1, 9, "f", "call", 0);
     expect(w, "a1 invoke v4.1 i1 call\n");
-    user_admin(w, 9, "namespace.create", "team", NULL, NULL);
+    user_admin(w, 9, "namespace.create", "team", nullptr, nullptr);
     world_deploy(w, "team/g", 3);
     user_spawn(w, 1, 9, &(struct spawn){.function = "team/g"});
     forget_lines(w);
@@ -218,7 +218,7 @@ static void the_oldest_evictable_outputs_go_when_space_is_needed(void **state)
 static void another_namespace_evicts_only_from_full_stores(void **state)
 {
     struct world *w = with_evictable(state);
-    user_admin(w, 9, "namespace.create", "team", NULL, NULL);
+    user_admin(w, 9, "namespace.create", "team", nullptr, nullptr);
     world_deploy(w, "team/g", 3);
     forget_lines(w);
     uint64_t used = core_catalog(w->core)->jobs.file_bytes;
@@ -239,7 +239,7 @@ static void releases_survive_a_snapshot(void **state)
     release(w, 3, "");
     world_snapshot(w, &snapshot);
     assert_int_equal(
-        core_restore(other->core, w->now, bytes_of(snapshot.data, snapshot.size), NULL).code,
+        core_restore(other->core, w->now, bytes_of(snapshot.data, snapshot.size), nullptr).code,
         STATUS_OK);
     buffer_close(&snapshot);
     assert_int_equal(core_catalog(other->core)->jobs.sum, core_catalog(w->core)->jobs.sum);
@@ -313,5 +313,5 @@ int main(void)
         LED(a_functions_outputs_are_released_together),
         LED(a_dead_letter_keeps_its_output_until_it_is_redriven),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -63,7 +63,7 @@ static void member_open(struct member *m, struct name id)
     assert_non_null(m->config.data);
     /* A server that stops starts no work on files. */
     m->server = (struct server){.config = &m->config, .core = m->world->core, .stopping = true};
-    assert_int_equal(audit_files_open(&m->server, NULL).code, STATUS_OK);
+    assert_int_equal(audit_files_open(&m->server, nullptr).code, STATUS_OK);
     assert_int_equal(mkdir(m->server.audit->folder, 0700), 0);
 }
 
@@ -126,7 +126,7 @@ static int teardown(void **)
 /* The leader's log has the record once, with its detail, and nobody owes it any more. */
 static void expect_recorded(void)
 {
-    audit_owed_hand(leader.server.audit, NULL);
+    audit_owed_hand(leader.server.audit, nullptr);
     world_run(leader.world, 200);
     const struct buffer *lines = &audit_files_chain(leader.server.audit)->segments->lines;
     const uint8_t *at = memmem(lines->data, lines->size, DETAIL, strlen(DETAIL));
@@ -162,7 +162,7 @@ static void a_leader_without_its_state_keeps_the_record_over_a_restart(void **)
 {
     follower_sees(member_id_of("s2"), 900);
     audit_files_close(&leader.server);
-    assert_int_equal(audit_files_open(&leader.server, NULL).code, STATUS_OK);
+    assert_int_equal(audit_files_open(&leader.server, nullptr).code, STATUS_OK);
     replay(&leader);
     world_lead(leader.world, WORLD_TERM);
     expect_recorded();
@@ -177,5 +177,5 @@ int main(void)
         TEST(a_leader_that_has_its_state_and_is_not_ready_keeps_the_record),
         TEST(a_leader_without_its_state_keeps_the_record_over_a_restart),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -16,7 +16,7 @@ enum { AGENT = 101, OTHER_AGENT = 102, LAST = 5, LARGE = PART_BYTES + LAST };
 
 static void said(struct world *w, const char *text)
 {
-    if (strstr(w->text, text) == NULL) {
+    if (strstr(w->text, text) == nullptr) {
         fail_msg("\"%s\" is not in:\n%s", text, w->text);
     }
     core_check(w->core);
@@ -239,7 +239,7 @@ static void an_abandoned_upload_is_deleted(void **state)
     ask(w, 1, drop);
     assert_int_equal(table(w)->file_bytes, 0);
     upload(w, "c", 30);
-    user_admin(w, 9, "function.delete", "f", NULL, NULL);
+    user_admin(w, 9, "function.delete", "f", nullptr, nullptr);
     assert_int_equal(jobs_uploads_count(table(w)), 0);
     core_check(w->core);
 }
@@ -381,7 +381,7 @@ static void a_snapshot_holds_uploads_and_a_backup_does_not(void **state)
 static void parts_count_against_the_share_of_their_namespace(void **state)
 {
     struct world *w = *state;
-    user_admin(w, 9, "namespace.create", "team", NULL, NULL);
+    user_admin(w, 9, "namespace.create", "team", nullptr, nullptr);
     world_deploy(w, "team/g", 3);
     w->core->config.payload_files_bytes_max = 5 * PART_BYTES;
     for (uint8_t n = 1; n <= 4; n++) {
@@ -404,7 +404,7 @@ static void a_payload_that_can_never_fit_is_refused_for_good(void **state)
         ask(w, 1, m);
         said(w, n <= 4 ? "7 OK" : "INVALID the payload is larger than the 20 MiB that namespace");
     }
-    user_admin(w, 9, "namespace.create", "team", NULL, NULL);
+    user_admin(w, 9, "namespace.create", "team", nullptr, nullptr);
     world_deploy(w, "team/g", 3);
     ask(w, 1, part("a", 5, 5));
     said(w, "INVALID the payload is larger than the 15 MiB that namespace default can store");
@@ -443,5 +443,5 @@ int main(void)
         TEST(a_payload_that_can_never_fit_is_refused_for_good),
         TEST(unfinished_uploads_are_limited),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -17,7 +17,7 @@ static void take_all(struct pending_shares *s, const char *user, size_t bytes, s
     *t = (struct taken){};
     for (;;) {
         struct pending_share *share = pending_shares_take(s, user, bytes);
-        if (share == NULL) {
+        if (share == nullptr) {
             return;
         }
         assert_true(t->count < TAKEN_MAX);
@@ -80,5 +80,5 @@ int main(void)
         cmocka_unit_test(each_gets_as_much_as_is_left),
         cmocka_unit_test(bytes_are_shared_alike),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -191,5 +191,5 @@ int main(void)
         cmocka_unit_test(a_peak_keeps_machines_but_adds_none),
         cmocka_unit_test(too_many_peaks_keep_machines_longer),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -122,7 +122,7 @@ static void machines_that_are_all_faulty_are_replaced_ever_more_rarely(void **)
     ask("why", "pool/gpu");
     expect_records(provider.world, "new machines were faulty, 3 times in a row");
     healthy_gpus[0].health = GPU_HEALTH_OK;
-    admin("pool.resume", "gpu", NULL, 0);
+    admin("pool.resume", "gpu", nullptr, 0);
     run_minutes(2);
     assert_int_equal(model->starts, 1);
 }
@@ -151,5 +151,5 @@ int main(void)
         TEST(machines_that_are_all_faulty_are_replaced_ever_more_rarely),
         TEST(a_faulty_successor_does_not_displace_a_machine_that_serves),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

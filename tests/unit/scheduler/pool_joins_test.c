@@ -46,7 +46,7 @@ static struct command move(const struct fixture *f, const char *name, enum machi
                             .command_machine_move = {.name = name,
                                                      .pool = "cpu",
                                                      .state = state,
-                                                     .moves = m == NULL ? 0 : m->moves,
+                                                     .moves = m == nullptr ? 0 : m->moves,
                                                      .id = "",
                                                      .why = ""}};
 }
@@ -275,12 +275,12 @@ static void a_snapshot_keeps_uses_and_certificates(void **state)
     struct state s;
     struct catalog copy = {};
     assert_int_equal(catalog_export(&f->catalog, &a, &s).code, STATUS_OK);
-    assert_int_equal(catalog_import(&copy, &s, NULL).code, STATUS_OK);
+    assert_int_equal(catalog_import(&copy, &s, nullptr).code, STATUS_OK);
     assert_int_equal(catalog_digest(&copy), catalog_digest(&f->catalog));
     assert_int_equal(catalog_token_find(&copy, "t")->uses, 3);
     assert_true(is_refused(&copy, FIRST + 1) && !is_refused(&copy, FIRST + 2));
     s.pool_certificates[1].family = FIRST;
-    assert_int_equal(catalog_import(&copy, &s, NULL).code, STATUS_CORRUPT);
+    assert_int_equal(catalog_import(&copy, &s, nullptr).code, STATUS_CORRUPT);
     arena_close(&a);
 }
 
@@ -341,5 +341,5 @@ int main(void)
             world_teardown),
         cmocka_unit_test(a_single_revocation_replaces_the_entry_of_its_name),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

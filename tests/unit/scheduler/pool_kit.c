@@ -45,7 +45,7 @@ static void order_run(const char *pool, const char *id, const char *verb, const 
     char listed[MACHINES_MAX][2 * WORD_BYTES];
     size_t count = 1;
     const char *error = strncmp(pool, "full", 4) == 0 ? "quota" : provider.error;
-    if (strcmp(verb, "add") == 0 && error != NULL) {
+    if (strcmp(verb, "add") == 0 && error != nullptr) {
         args[count++] = (struct pair){.key = "error", .value = error};
         provider.refused++;
     } else if (strcmp(verb, "add") == 0) {
@@ -100,8 +100,8 @@ static void machine_step(unsigned k)
         core_agent_speaks(provider.world->core, FIRST_PEER + k, VERSION_LATEST);
         struct message hello = {
             .type = MESSAGE_NODE_REGISTER, .term = WORLD_TERM, .node_register = provider.offer};
-        hello.node_register.gpu_count = provider.offer.gpu != NULL;
-        hello.node_register.volumes_count = provider.offer.volumes != NULL;
+        hello.node_register.gpu_count = provider.offer.gpu != nullptr;
+        hello.node_register.volumes_count = provider.offer.volumes != nullptr;
         receive(FIRST_PEER + k, &hello);
     }
     receive(FIRST_PEER + k, &(struct message){.type = MESSAGE_HEARTBEAT,
@@ -112,7 +112,7 @@ static void machine_step(unsigned k)
                                                             .encryption = provider.offer.encryption,
                                                             .no_cells = provider.offer.no_cells,
                                                             .gpu = m->gpu,
-                                                            .gpu_count = m->gpu != NULL}});
+                                                            .gpu_count = m->gpu != nullptr}});
 }
 
 void node_add(void)
@@ -136,7 +136,7 @@ const struct catalog *catalog(void)
 void run(uint64_t ms)
 {
     for (uint64_t passed = 0; passed < ms; passed += POLL_MS) {
-        for (const struct catalog_pool *p = catalog()->pools; p != NULL; p = p->hh.next) {
+        for (const struct catalog_pool *p = catalog()->pools; p != nullptr; p = p->hh.next) {
             orders_run(p->name);
         }
         for (unsigned k = 0; k < provider.added; k++) {

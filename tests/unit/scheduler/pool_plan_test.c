@@ -52,7 +52,7 @@ static void finish(void)
 static int setup(void **)
 {
     fleet = fleet_new();
-    machine = fleet_node_add(fleet, "n", NULL);
+    machine = fleet_node_add(fleet, "n", nullptr);
     fleet_node_describe(fleet, machine,
                         &(struct fleet_facts){.cpu_millis = 4000, .memory_bytes = 4000});
     group = fleet_group_new(fleet, "f");
@@ -60,7 +60,7 @@ static int setup(void **)
     plan_open(&plan, fleet);
     for (; plan.pools_count < 2; plan.pools_count++) {
         plan.pools[plan.pools_count] = (struct plan_pool){
-            .template = plan_node_add(&plan, NULL, machine, true), .max = 4 * NODES};
+            .template = plan_node_add(&plan, nullptr, machine, true), .max = 4 * NODES};
     }
     return 0;
 }
@@ -152,5 +152,5 @@ int main(void)
         TEST(resting_instances_count_as_spare_ones),
         TEST(shares_fill_the_gpus_that_they_have_opened),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

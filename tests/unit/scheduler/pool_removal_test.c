@@ -11,12 +11,12 @@
 static uint32_t nodes_of(const char *name)
 {
     uint32_t count = 0;
-    for (const struct node *n = provider.world->core->nodes; n != NULL; n = n->hh.next) {
+    for (const struct node *n = provider.world->core->nodes; n != nullptr; n = n->hh.next) {
         const struct instance *i = n->instances;
-        while (i != NULL && strcmp(i->function->name, name) != 0) {
+        while (i != nullptr && strcmp(i->function->name, name) != 0) {
             i = i->node_next;
         }
-        count += i != NULL;
+        count += i != nullptr;
     }
     return count;
 }
@@ -221,7 +221,7 @@ static void a_refused_option_removes_no_machine(void **)
     pool_set("cpu", "option", "typo=large");
     run(15 * 60000);
     assert_true(counts("cpu").serving == 1 && api->starts == 1 && provider.refused == 1);
-    provider.error = NULL;
+    provider.error = nullptr;
     pool_set("cpu", "option", "typo=");
     run(SETTLED_MS);
     expect_steady("cpu", 1);
@@ -349,7 +349,7 @@ static void denied_is_retried_every_ten_minutes(void **)
     assert_int_equal(provider.refused, 2);
     ask("alerts", "");
     expect_records(provider.world, "pool_provider_fails");
-    provider.error = NULL;
+    provider.error = nullptr;
     run(10 * 60000);
     expect_steady("cpu", 1);
     ask("alerts", "");
@@ -382,5 +382,5 @@ int main(void)
         TEST(a_late_refusal_does_not_block_corrected_options),
         TEST(denied_is_retried_every_ten_minutes),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

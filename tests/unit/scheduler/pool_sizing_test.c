@@ -150,7 +150,7 @@ static void parents_that_lend_their_cpu_bring_no_machine(void **)
     pool_set("cpu", "max", "10");
     expect_steady("cpu", 1);
     const struct function_state *f = function_state_find(provider.world->core, "parent");
-    for (struct instance *i = f->instances; i != NULL; i = i->next) {
+    for (struct instance *i = f->instances; i != nullptr; i = i->next) {
         idle_cpu_take_back(provider.world->core, i);
     }
     world_run(provider.world, 1000);
@@ -175,7 +175,7 @@ static void a_drain_does_not_turn_a_waiting_parent_into_load(void **)
     i->waiting = 1;
     idle_cpu_lend(c, i);
     assert_float_equal(load_after_a_while(), 0, 0.01);
-    user_admin(provider.world, 900, "node.drain", i->node->name, NULL, NULL);
+    user_admin(provider.world, 900, "node.drain", i->node->name, nullptr, nullptr);
     assert_float_equal(load_after_a_while(), 0, 0.01);
     assert_int_equal(i->node->mode, NODE_MODE_DRAINING);
     i->waiting = 0;
@@ -197,7 +197,7 @@ static void a_drain_does_not_turn_a_replaced_revision_into_load(void **)
                              .command_deploy = {.spec = &spec, .revision = world_revision(200)}};
     assert_true(status_is_ok(world_apply(w, &deploy)));
     const double before = load_after_a_while();
-    user_admin(w, 900, "node.drain", i->node->name, NULL, NULL);
+    user_admin(w, 900, "node.drain", i->node->name, nullptr, nullptr);
     assert_float_equal(load_after_a_while(), before, 0.01);
     assert_int_equal(i->node->mode, NODE_MODE_DRAINING);
 }
@@ -337,9 +337,9 @@ static void image_use(void)
 static unsigned spares_prepared_for(const char *function)
 {
     unsigned count = 0;
-    for (const struct node *n = provider.world->core->nodes; n != NULL; n = n->hh.next) {
-        const struct prefetch_order *o = n->instances == NULL ? n->prefetches : NULL;
-        for (; o != NULL; o = o->next) {
+    for (const struct node *n = provider.world->core->nodes; n != nullptr; n = n->hh.next) {
+        const struct prefetch_order *o = n->instances == nullptr ? n->prefetches : nullptr;
+        for (; o != nullptr; o = o->next) {
             count += o->is_for_spare && strcmp(o->function.text, function) == 0;
         }
     }
@@ -383,8 +383,8 @@ static void a_spare_machine_fetches_one_function_until_it_gets_an_instance(void 
     run(2000);
     assert_int_equal(spares_prepared_for("model"), 1);
     assert_int_equal(spares_prepared_for("later"), 0);
-    for (const struct node *n = provider.world->core->nodes; n != NULL; n = n->hh.next) {
-        assert_true(n->instances == NULL || n->prefetches == NULL);
+    for (const struct node *n = provider.world->core->nodes; n != nullptr; n = n->hh.next) {
+        assert_true(n->instances == nullptr || n->prefetches == nullptr);
     }
 }
 
@@ -609,5 +609,5 @@ int main(void)
         TEST(a_trial_instance_brings_no_machine),
         TEST(a_census_of_many_functions_takes_several_rounds),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

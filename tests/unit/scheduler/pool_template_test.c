@@ -159,7 +159,7 @@ static void a_pool_adds_the_machines_that_placement_needs(void **state)
             run(SETTLED_MS);
         }
         ask("alerts", "");
-        const bool never = strstr(provider.world->records, "never_fits/work") != NULL;
+        const bool never = strstr(provider.world->records, "never_fits/work") != nullptr;
         if (provider.added != (needed > 0 ? needed : 1) || never != (needed == 0) ||
             counts("cpu").all != needed ||
             workload_held(provider.load, work) != (needed > 0 ? INSTANCES : 0)) {
@@ -203,7 +203,7 @@ static void resume_tries_a_corrected_machine_image(void **state)
     size_options_bring_one_machine_for_what_they_cannot_say(state);
     provider.offer.volumes = &volumes;
     expect_steady("cpu", 0);
-    admin("pool.resume", "cpu", NULL, 0);
+    admin("pool.resume", "cpu", nullptr, 0);
     expect_steady("cpu", 5);
 
     /* The template keeps nothing of a directory's use. */
@@ -231,5 +231,5 @@ int main(void)
         TEST(resume_tries_a_corrected_machine_image),
         TEST(a_change_of_max_does_not_doubt_the_size),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -21,7 +21,7 @@ enum { MINUTE_MS = 60000 };
 
 static void says(struct world *w, const char *text)
 {
-    if (strstr(w->text, text) == NULL) {
+    if (strstr(w->text, text) == nullptr) {
         fail_msg("no \"%s\" in\n%s", text, w->text);
     }
     forget_lines(w);
@@ -47,7 +47,7 @@ static struct catalog *catalog(const struct world *w)
 static enum machine_state state_of(const struct world *w, const char *name)
 {
     const struct catalog_machine *m = catalog_machine_find(catalog(w), name);
-    return m == NULL ? MACHINE_GONE : m->state;
+    return m == nullptr ? MACHINE_GONE : m->state;
 }
 
 static enum status_code move(struct world *w, const char *name, enum machine_state to,
@@ -201,7 +201,7 @@ static void an_uncordon_takes_a_leaving_machine_back(void **state)
     assert_int_equal(admit(w, MACHINE), STATUS_OK);
     assert_int_equal(move(w, MACHINE, MACHINE_LEAVING, 2), STATUS_OK);
     assert_int_equal(catalog_node_mode(catalog(w), MACHINE), NODE_MODE_DRAINING);
-    user_admin(w, 1, "node.uncordon", MACHINE, NULL, NULL);
+    user_admin(w, 1, "node.uncordon", MACHINE, nullptr, nullptr);
     assert_int_equal(move(w, MACHINE, MACHINE_REMOVING, 3), STATUS_CONFLICT);
     assert_int_equal(state_of(w, MACHINE), MACHINE_JOINED);
 }
@@ -288,7 +288,7 @@ static void a_list_with_a_bad_name_is_a_provider_error(void **state)
 static struct world *with_external_node(void **state)
 {
     struct world *w = with_pool(state, "none");
-    assert_int_equal(pools_external_check(catalog(w), "cpu", "n2", NULL).code, STATUS_OK);
+    assert_int_equal(pools_external_check(catalog(w), "cpu", "n2", nullptr).code, STATUS_OK);
     pools_external_join(catalog(w), "cpu", "n2");
     agent_up(w, 2);
     assert_int_equal(state_of(w, "n2"), MACHINE_JOINED);
@@ -322,10 +322,10 @@ static void an_external_node_is_removed_when_it_was_lost_for_an_hour(void **stat
 static void deleting_an_external_pool_drains_and_removes_its_nodes(void **state)
 {
     struct world *w = with_external_node(state);
-    user_admin(w, 1, "pool.delete", "cpu", NULL, NULL);
+    user_admin(w, 1, "pool.delete", "cpu", nullptr, nullptr);
     world_run(w, 3000);
     assert_int_equal(catalog_node_mode(catalog(w), "n2"), NODE_MODE_DRAINING);
-    assert_int_equal(pools_external_check(catalog(w), "cpu", "n3", NULL).code, STATUS_CONFLICT);
+    assert_int_equal(pools_external_check(catalog(w), "cpu", "n3", nullptr).code, STATUS_CONFLICT);
     const struct message empty = {.type = MESSAGE_HEARTBEAT, .heartbeat = {.results_kept = 1}};
     core_receive(w->core, w->now, core_node_peer(w->core, "n2"), &empty);
     w->alive[2] = false;
@@ -340,10 +340,10 @@ static void a_pool_has_a_limit_of_machines(void **state)
     for (int i = 0; i < POOL_MACHINES_MAX; i++) {
         char name[16];
         (void)snprintf(name, sizeof name, "m%d", i);
-        assert_int_equal(pools_external_check(catalog(w), "cpu", name, NULL).code, STATUS_OK);
+        assert_int_equal(pools_external_check(catalog(w), "cpu", name, nullptr).code, STATUS_OK);
         pools_external_join(catalog(w), "cpu", name);
     }
-    assert_int_equal(pools_external_check(catalog(w), "cpu", "n9", NULL).code, STATUS_LIMIT);
+    assert_int_equal(pools_external_check(catalog(w), "cpu", "n9", nullptr).code, STATUS_LIMIT);
 }
 
 /* ---- Snapshots and backups ---- */
@@ -370,7 +370,7 @@ static void a_snapshot_and_the_digest_have_pools_and_machines(void **state)
     catalog(w)->pools->failures++;
     assert_true(moved != digest && catalog_digest(catalog(w)) != moved);
     world_follow(w, "");
-    assert_int_equal(core_restore(w->core, w->now, bytes_of(saved.data, saved.size), NULL).code,
+    assert_int_equal(core_restore(w->core, w->now, bytes_of(saved.data, saved.size), nullptr).code,
                      STATUS_OK);
     assert_int_equal(catalog_digest(catalog(w)), digest);
     buffer_close(&saved);
@@ -428,5 +428,5 @@ int main(void)
         TEST(a_snapshot_and_the_digest_have_pools_and_machines),
         TEST(a_restored_pool_is_paused_and_adopts_the_nodes_that_come_back),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

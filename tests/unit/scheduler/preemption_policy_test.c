@@ -155,5 +155,5 @@ int main(void)
         cmocka_unit_test(an_attempt_that_outlives_the_mean_is_expected_to_run_long),
         cmocka_unit_test(one_long_attempt_rules_out_backfill),
     };
-    return cmocka_run_group_tests_name("preemption_policy", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("preemption_policy", tests, nullptr, nullptr);
 }

@@ -164,7 +164,7 @@ static void a_durable_attempt_of_lower_priority_gives_way_and_uses_no_retry(void
     forget_lines(w);
     world_run(w, 5000); /* Its next call would end the attempt again. */
     expect(w, "");
-    user_admin(w, 7, "function.delete", "high", NULL, NULL);
+    user_admin(w, 7, "function.delete", "high", nullptr, nullptr);
     world_run(w, 50);
     forget_lines(w);
     agent_ended(w, 1, 2, STATUS_OK, "");
@@ -278,7 +278,7 @@ static void room_in_parts_is_kept_for_whom_it_is_made(void **state)
 static void free_room_goes_to_the_most_urgent(void **state)
 {
     struct world *w = *state;
-    user_admin(w, 7, "node.cordon", "n1", NULL, NULL);
+    user_admin(w, 7, "node.cordon", "n1", nullptr, nullptr);
     deploy(w, "low", 2, WORLD_CPU, 1);
     deploy(w, "high", 3, WORLD_CPU, 9);
     user_call(w, 1, 1, "low", "", 0);
@@ -298,7 +298,7 @@ static void a_deleted_function_leaves_nothing_reserved(void **state)
     have_called(w, "low", 1, 1);
     deploy(w, "high", 3, WORLD_CPU, 9);
     user_call(w, 1, 9, "high", "", 0);
-    user_admin(w, 7, "function.delete", "high", NULL, NULL);
+    user_admin(w, 7, "function.delete", "high", nullptr, nullptr);
     agent_result(w, 1, 1, 1, 1, STATUS_OK, "");
     world_run(w, 100);
     forget_lines(w);
@@ -452,5 +452,5 @@ int main(void)
         LED(instances_of_the_revision_before_are_spare_down_to_scaling_min),
         LED(an_idle_instance_that_keeps_another_away_gives_way),
     };
-    return cmocka_run_group_tests_name("room", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("room", tests, nullptr, nullptr);
 }

@@ -48,7 +48,7 @@ static void report(unsigned node, unsigned revision, enum prefetch_state state)
 static void expect_line(struct world *w, const char *line)
 {
     w->text[w->size] = '\0';
-    if (strstr(w->text, line) == NULL) {
+    if (strstr(w->text, line) == nullptr) {
         fail_msg("no \"%s\" in:\n%s", line, w->text);
     }
 }
@@ -357,7 +357,7 @@ static void a_drain_outwaits_the_fetch_of_the_replacement(void **state)
     have_full(w, 1);
     agent_up(w, 2);
     nodes = 2;
-    user_admin(w, 7, "node.drain", "n1", NULL, NULL);
+    user_admin(w, 7, "node.drain", "n1", nullptr, nullptr);
     run(w, 1000);
     expect_line(w, "a2 start i2 f");
     start_fetch(w, w->spec.startup_timeout_ms / 1000 + 300);
@@ -387,5 +387,5 @@ int main(void)
         LED(images_are_held_for_a_bounded_time),
         LED(a_drain_outwaits_the_fetch_of_the_replacement),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -48,9 +48,9 @@ static struct backup_spec bucket(const char *to, enum backup_origin origin)
 
 static enum status_code spec_apply(struct world *w, struct backup_spec *k)
 {
-    return apply(w,
-                 (struct command){.type = COMMAND_BACKUP_SCHEDULE,
-                                  .command_backup_schedule = {.spec = k, .spec_count = k != NULL}})
+    return apply(w, (struct command){.type = COMMAND_BACKUP_SCHEDULE,
+                                     .command_backup_schedule = {.spec = k,
+                                                                 .spec_count = k != nullptr}})
         .code;
 }
 
@@ -94,7 +94,7 @@ static bool alerts(struct world *w, const char *text)
     forget_lines(w);
     user_query(w, 70, "alerts", "");
     assert_non_null(strstr(w->text, "u1 records 70 OK"));
-    return strstr(w->records, text) != NULL;
+    return strstr(w->records, text) != nullptr;
 }
 
 /* Another scheduler, which has only the replicated state, and does not lead yet. */
@@ -107,7 +107,7 @@ static struct world *successor(struct world *w)
     report(next, ""); /* A starting scheduler reports before it has any state. */
     world_snapshot(w, &snapshot);
     assert_int_equal(
-        core_restore(next->core, next->now, bytes_of(snapshot.data, snapshot.size), NULL).code,
+        core_restore(next->core, next->now, bytes_of(snapshot.data, snapshot.size), nullptr).code,
         STATUS_OK);
     buffer_close(&snapshot);
     assert_int_equal(catalog_digest(core_catalog(next->core)),
@@ -146,8 +146,8 @@ static void a_section_does_not_replace_the_schedule_of_a_command(void **state)
         .type = COMMAND_BACKUP_SCHEDULE, .by = "scheduler/s1", .time_ms = w->now.unix_ms};
     assert_int_equal(world_apply(w, &removal).code, STATUS_CONFLICT);
     assert_string_equal(core_catalog(w->core)->backup->to, "s3://one");
-    assert_int_equal(spec_apply(w, NULL), STATUS_OK);
-    assert_int_equal(spec_apply(w, NULL), STATUS_NOT_FOUND);
+    assert_int_equal(spec_apply(w, nullptr), STATUS_OK);
+    assert_int_equal(spec_apply(w, nullptr), STATUS_NOT_FOUND);
     assert_int_equal(spec_apply(w, &section), STATUS_OK);
 }
 
@@ -199,7 +199,7 @@ static struct world *restored_from(struct world *w, const char *own_target)
     struct buffer b = {};
     struct world *next = empty_world();
     lead(next);
-    if (own_target != NULL) {
+    if (own_target != nullptr) {
         schedule(next, own_target);
     }
     backup_of(w, false, &b);
@@ -215,10 +215,10 @@ static struct world *restored_from(struct world *w, const char *own_target)
 static void a_restored_schedule_is_overdue_until_it_is_set_or_ended(void **state)
 {
     schedule(*state, "s3://one");
-    struct world *next = restored_from(*state, NULL);
+    struct world *next = restored_from(*state, nullptr);
     assert_int_equal(core_catalog(next->core)->backup->origin, BACKUP_BY_RESTORE);
     assert_true(alerts(next, "backups to s3://one have not resumed since the restore"));
-    assert_int_equal(spec_apply(next, NULL), STATUS_OK);
+    assert_int_equal(spec_apply(next, nullptr), STATUS_OK);
     assert_false(alerts(next, "backup_"));
     world_end(next);
 }
@@ -397,7 +397,7 @@ static void a_restore_does_not_bring_the_old_number_of_schedulers(void **state)
 {
     schedulers_change(*state, "123", true);
     schedulers_change(*state, "3", false);
-    struct world *next = restored_from(*state, NULL);
+    struct world *next = restored_from(*state, nullptr);
     schedulers_change(next, "1", true);
     assert_false(lacks_redundancy(next, 1));
     world_end(next);
@@ -425,5 +425,5 @@ int main(void)
         LED(removed_schedulers_are_missed_until_fewer_are_expected),
         LED(a_restore_does_not_bring_the_old_number_of_schedulers),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

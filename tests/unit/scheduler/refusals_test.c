@@ -195,5 +195,5 @@ int main(void)
         LED(done_work_whose_output_never_comes_is_done_again),
         LED(a_new_leader_does_not_do_over_what_waits_for_its_output),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

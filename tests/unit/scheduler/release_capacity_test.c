@@ -31,17 +31,17 @@ static void the_old_revision_scales_during_a_release(void **state)
     struct kit *k = *state;
     kit_release(k, 2, true);
     kit_run(k, 500);
-    assert_int_equal(kit_instances(k, 1, NULL), 0);
+    assert_int_equal(kit_instances(k, 1, nullptr), 0);
     k->callers = 10;
     kit_expect_share(k, 1, 2, 100);
-    assert_true(kit_instances(k, 1, NULL) >= 8);
+    assert_true(kit_instances(k, 1, nullptr) >= 8);
     kit_admin(k, "release.promote", "step", "true");
     kit_run(k, 1000);
-    assert_in_range(kit_instances(k, 2, NULL), 4, 6);
+    assert_in_range(kit_instances(k, 2, nullptr), 4, 6);
     k->callers = 0;
     kit_run(k, 2 * MINUTE_MS + 5000);
-    assert_int_equal(kit_instances(k, 1, NULL), 0);
-    assert_int_equal(kit_instances(k, 2, NULL), 1);
+    assert_int_equal(kit_instances(k, 1, nullptr), 0);
+    assert_int_equal(kit_instances(k, 2, nullptr), 1);
 }
 
 static void on_a_full_cluster_old_instances_make_room(void **state)
@@ -49,7 +49,7 @@ static void on_a_full_cluster_old_instances_make_room(void **state)
     struct kit *k = *state;
     k->world->spec.cpu_millis = WORLD_CPU / 4;
     kit_serving(state, 10, 20);
-    assert_int_equal(kit_instances(k, 10, NULL), 4);
+    assert_int_equal(kit_instances(k, 10, nullptr), 4);
     k->ready_min = UINT32_MAX;
     kit_release(k, 2, false);
     kit_run_until(k, RELEASE_SHIFTING, 0, 5000);
@@ -98,7 +98,7 @@ static void pool_serve(struct kit *k)
     core_receive(w->core, w->now, 1, &ask);
     if (sscanf(w->records, "order=%63s", order) == 1) {
         struct pair args[] = {{.key = "order", .value = order}, {.key = "id", .value = "i-1"}};
-        if (m != NULL && strstr(w->records, "do=list") != NULL) {
+        if (m != nullptr && strstr(w->records, "do=list") != nullptr) {
             (void)snprintf(listed, sizeof listed, "%s booting", m->name);
             args[1] = (struct pair){.key = "machine", .value = listed};
         }
@@ -182,8 +182,8 @@ static void a_canary_that_never_fits_holds_up_no_start_of_the_old_revision(void 
     k->world->spec.cpu_millis = 2 * WORLD_CPU;
     kit_release(k, 2, false);
     kit_run(k, 1000);
-    kit_call(k, NULL);
-    assert_int_equal(kit_instances(k, 1, NULL), 1);
+    kit_call(k, nullptr);
+    assert_int_equal(kit_instances(k, 1, nullptr), 1);
     kit_run_until(k, RELEASE_BACK, 0, 11000);
     assert_non_null(strstr(kit_record(k)->reason, "it never fits"));
 }
@@ -225,7 +225,7 @@ static void a_drain_replaces_the_canary_first(void **state)
     kit_run(k, 500);
     agent_up(k->world, 2);
     k->ready_min = UINT32_MAX;
-    user_admin(k->world, 1, "node.drain", "n1", NULL, NULL);
+    user_admin(k->world, 1, "node.drain", "n1", nullptr, nullptr);
     kit_run(k, 1000);
     assert_int_equal(kit_instances(k, 2, "n1"), 0);
     assert_int_equal(kit_instances(k, 2, "n2"), 1);
@@ -241,7 +241,7 @@ static void a_drain_waits_for_the_old_revision_though_the_canary_never_fits(void
     kit_release(k, 2, true);
     kit_run(k, 500);
     k->revisions[1].broken = true;
-    user_admin(k->world, 1, "node.drain", "n1", NULL, NULL);
+    user_admin(k->world, 1, "node.drain", "n1", nullptr, nullptr);
     kit_run(k, 1000);
     assert_int_equal(kit_instances(k, 1, "n1"), 1);
     assert_int_equal(kit_stats(k).calls_ok + kit_stats(k).running + kit_stats(k).queued,
@@ -254,10 +254,10 @@ static void a_restart_replaces_the_canary_first(void **state)
     kit_release(k, 2, true);
     kit_run(k, 500);
     k->ready_min = UINT32_MAX;
-    kit_admin(k, "function.restart", NULL, NULL);
+    kit_admin(k, "function.restart", nullptr, nullptr);
     kit_run(k, 1000);
     assert_int_equal(k->revisions[2].starts, 2);
-    assert_int_equal(kit_instances(k, 2, NULL), 1);
+    assert_int_equal(kit_instances(k, 2, nullptr), 1);
     assert_int_equal(k->ready_min, 1);
     kit_expect_status(k, "state=held");
 }
@@ -268,14 +268,14 @@ static void a_restart_fails_while_the_canary_does_not_start_again(void **state)
     kit_release(k, 2, true);
     kit_run(k, 500);
     k->revisions[2].broken = true;
-    kit_admin(k, "function.restart", NULL, NULL);
+    kit_admin(k, "function.restart", nullptr, nullptr);
     kit_run(k, 5000);
     user_query(k->world, 1, "function", "f");
     expect_records(k->world, "restart=failed");
     expect_records(k->world, "restart_why=the canary revision fails");
-    assert_int_equal(kit_instances(k, 2, NULL), 1);
+    assert_int_equal(kit_instances(k, 2, nullptr), 1);
     k->revisions[2].broken = false;
-    kit_admin(k, "function.restart", NULL, NULL);
+    kit_admin(k, "function.restart", nullptr, nullptr);
     kit_run(k, 1000);
     user_query(k->world, 1, "function", "f");
     expect_records(k->world, "restart=finished");
@@ -301,5 +301,5 @@ int main(void)
         KIT_TEST(a_restart_replaces_the_canary_first),
         KIT_TEST(a_restart_fails_while_the_canary_does_not_start_again),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

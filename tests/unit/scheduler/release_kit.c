@@ -30,7 +30,7 @@ static struct function_state *state_of(const struct kit *k)
 
 void kit_apply(struct kit *k, struct command cmd, enum status_code expected)
 {
-    cmd.by = cmd.by == NULL ? "user/alice" : cmd.by;
+    cmd.by = cmd.by == nullptr ? "user/alice" : cmd.by;
     cmd.time_ms = k->world->now.unix_ms;
     assert_int_equal(world_apply(k->world, &cmd).code, expected);
 }
@@ -38,7 +38,7 @@ void kit_apply(struct kit *k, struct command cmd, enum status_code expected)
 int kit_setup(void **state)
 {
     struct kit *k = mem_must(mem_zalloc(1, sizeof *k));
-    void *world = NULL;
+    void *world = nullptr;
     (void)world_setup(&world);
     struct world *w = k->world = world;
     world_lead(w, WORLD_TERM);
@@ -50,7 +50,7 @@ int kit_setup(void **state)
     w->spec.scale_max = 16;
     w->spec.queue_max = 1000;
     w->spec.idle_ms = 60000;
-    assert_int_equal(kit_deploy(k, 1, NULL, false).code, STATUS_OK);
+    assert_int_equal(kit_deploy(k, 1, nullptr, false).code, STATUS_OK);
     *state = k;
     return 0;
 }
@@ -68,7 +68,7 @@ struct status kit_deploy(struct kit *k, unsigned revision, const uint32_t *steps
 {
     struct release_step all[RELEASE_STEPS_MAX + 1];
     size_t count = 0;
-    for (; steps != NULL && (count == 0 || steps[count] != 0); count++) {
+    for (; steps != nullptr && (count == 0 || steps[count] != 0); count++) {
         all[count].weight = steps[count];
     }
     k->world->spec.name = "f";
@@ -110,7 +110,7 @@ void kit_admin(struct kit *k, const char *action, const char *key, const char *v
 struct kit *kit_serving(void **state, unsigned revision, uint32_t callers)
 {
     struct kit *k = *state;
-    assert_int_equal(kit_deploy(k, revision, NULL, false).code, STATUS_OK);
+    assert_int_equal(kit_deploy(k, revision, nullptr, false).code, STATUS_OK);
     k->callers = callers;
     kit_run(k, 1000);
     return k;
@@ -171,17 +171,17 @@ static void attempt_step(struct kit *k, struct character *ch, const struct attem
     const bool fails = (ch->fails_every != 0 && ch->ended % ch->fails_every == 0) ||
                        (k->seed >> 33) % 1000 < ch->fails_milli;
     ch->failed += fails;
-    event_add(a->instance, MESSAGE_RESULT)->result =
-        (struct result){.invocation = a->id,
-                        .attempt = a->attempt,
-                        .attempt_term = a->attempt_term,
-                        .durable = a->job != NULL,
-                        .instance = a->instance->id,
-                        .code = !fails                  ? STATUS_OK
-                                : ch->code != STATUS_OK ? ch->code
-                                                        : STATUS_FAILED,
-                        .output = bytes_of(ch->output, ch->output == NULL ? 0 : strlen(ch->output)),
-                        .message = fails ? "KeyError: 'id'" : ""};
+    event_add(a->instance, MESSAGE_RESULT)->result = (struct result){
+        .invocation = a->id,
+        .attempt = a->attempt,
+        .attempt_term = a->attempt_term,
+        .durable = a->job != nullptr,
+        .instance = a->instance->id,
+        .code = !fails                  ? STATUS_OK
+                : ch->code != STATUS_OK ? ch->code
+                                        : STATUS_FAILED,
+        .output = bytes_of(ch->output, ch->output == nullptr ? 0 : strlen(ch->output)),
+        .message = fails ? "KeyError: 'id'" : ""};
 }
 
 static void agents_step(struct kit *k)
@@ -189,17 +189,17 @@ static void agents_step(struct kit *k)
     struct world *w = k->world;
     uint32_t ready = 0;
     events.count = 0;
-    for (const struct instance *i = state_of(k)->instances; i != NULL; i = i->next) {
+    for (const struct instance *i = state_of(k)->instances; i != nullptr; i = i->next) {
         struct character *ch = &k->revisions[i->side->id.v[0]];
         ready += i->state == INSTANCE_READY;
         if (i->state != INSTANCE_READY || ch->exits) {
             instance_step(ch, i);
             continue;
         }
-        for (const struct attempt *a = i->attempts; a != NULL; a = a->next) {
+        for (const struct attempt *a = i->attempts; a != nullptr; a = a->next) {
             attempt_step(k, ch, a);
         }
-        for (const struct foreign *n = i->foreigners; n != NULL; n = n->next) {
+        for (const struct foreign *n = i->foreigners; n != nullptr; n = n->next) {
             event_add(i, MESSAGE_RESULT)->result = (struct result){.invocation = n->invocation,
                                                                    .attempt = n->attempt,
                                                                    .instance = i->id,
@@ -224,7 +224,7 @@ void kit_run(struct kit *k, uint64_t ms)
         w->hold = k->lag_ms != 0 && k->passed_ms % k->lag_ms != 0;
         forget(w);
         for (uint64_t n = state_of(k)->calls.count; n < k->callers; n++) {
-            kit_call(k, NULL);
+            kit_call(k, nullptr);
         }
         for (uint64_t n = state_of(k)->jobs->queued; n < k->backlog; n++) {
             user_spawn(w, 1, ++k->requests, &(struct spawn){.function = "f"});
@@ -262,15 +262,15 @@ void kit_change_leader(struct kit *k)
     static struct instance_report instances[REPORTS_MAX];
     static struct attempt_report attempts[EVENTS_MAX];
     struct node_register r = {.instances = instances, .attempts = attempts};
-    for (const struct instance *i = state_of(k)->instances; i != NULL; i = i->next) {
+    for (const struct instance *i = state_of(k)->instances; i != nullptr; i = i->next) {
         assert_true(r.instances_count < REPORTS_MAX);
         instances[r.instances_count++] = report_of(i, i->state);
-        for (const struct attempt *a = i->attempts; a != NULL; a = a->next) {
+        for (const struct attempt *a = i->attempts; a != nullptr; a = a->next) {
             attempts[r.attempts_count++] = (struct attempt_report){.invocation = a->id,
                                                                    .attempt = a->attempt,
                                                                    .instance = i->id,
                                                                    .attempt_term = a->attempt_term,
-                                                                   .durable = a->job != NULL};
+                                                                   .durable = a->job != nullptr};
         }
     }
     forget(k->world);
@@ -278,7 +278,7 @@ void kit_change_leader(struct kit *k)
     struct buffer saved = {}; /* The new leader knows only the replicated state. */
     world_snapshot(k->world, &saved);
     assert_int_equal(
-        core_restore(k->world->core, k->world->now, bytes_of(saved.data, saved.size), NULL).code,
+        core_restore(k->world->core, k->world->now, bytes_of(saved.data, saved.size), nullptr).code,
         STATUS_OK);
     buffer_close(&saved);
     world_lead(k->world, WORLD_TERM);
@@ -312,16 +312,16 @@ struct core_stats kit_stats(const struct kit *k)
 uint32_t kit_instances(const struct kit *k, unsigned revision, const char *node)
 {
     uint32_t count = 0;
-    for (const struct instance *i = state_of(k)->instances; i != NULL; i = i->next) {
+    for (const struct instance *i = state_of(k)->instances; i != nullptr; i = i->next) {
         count += i->state != INSTANCE_STOPPING && i->side->id.v[0] == revision &&
-                 (node == NULL || strcmp(i->node->name, node) == 0);
+                 (node == nullptr || strcmp(i->node->name, node) == 0);
     }
     return count;
 }
 
 void kit_expect(const struct kit *k, const char *text)
 {
-    if (strstr(k->world->text, text) == NULL) {
+    if (strstr(k->world->text, text) == nullptr) {
         fail_msg("\"%s\" is not among the lines:\n%s", text, k->world->text);
     }
 }

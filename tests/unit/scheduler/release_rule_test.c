@@ -449,7 +449,7 @@ static struct summary releases_play(struct scenario s, uint32_t releases)
         sum.cost_max = w.cost > sum.cost_max ? w.cost : sum.cost_max;
         total_ms += w.now_ms;
     }
-    w.s = NULL;
+    w.s = nullptr;
     sum.mean_s = (uint32_t)(total_ms / releases / 1000);
     print_message("%g/s, steps %u,%u, old %u/%u/%u, canary %u/%u/%u: %u of %u rolled back, "
                   "mean %u s, at most %u requests\n",
@@ -599,5 +599,5 @@ int main(void)
         cmocka_unit_test(a_revision_without_a_good_response_costs_at_most_ten_requests),
         cmocka_unit_test(long_streams_and_slow_successes_pass_if_both_sides_have_them),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -37,7 +37,7 @@ static void a_good_revision_goes_through_its_steps(void **state)
     assert_int_equal(kit_current(k), 2);
     assert_int_equal(kit_function(k)->index, index);
     kit_run(k, 1000);
-    assert_int_equal(kit_instances(k, 1, NULL), 0);
+    assert_int_equal(kit_instances(k, 1, nullptr), 0);
     assert_int_equal(kit_stats(k).calls_ok + kit_stats(k).running + kit_stats(k).queued,
                      kit_stats(k).calls);
     assert_int_equal(kit_stats(k).releases_promoted, 1);
@@ -64,7 +64,7 @@ static void an_instance_that_fails_its_probe_is_replaced_on_either_side(void **s
         instance_health_note_probe(c, k->world->now, i, 503);
         kit_run(k, 3000);
         assert_null(instance_find(c, id));
-        assert_true(kit_instances(k, 1, NULL) > 0 && kit_instances(k, 2, NULL) > 0);
+        assert_true(kit_instances(k, 1, nullptr) > 0 && kit_instances(k, 2, nullptr) > 0);
     }
     kit_expect_status(k, "open=true");
 }
@@ -114,7 +114,7 @@ static void a_held_release_waits_at_each_step(void **state)
     kit_admin(k, "release.promote", "revision", "02ab");
     kit_expect(k, "reply 1 OK");
     assert_int_equal(kit_current(k), 2);
-    kit_admin(k, "release.abort", NULL, NULL);
+    kit_admin(k, "release.abort", nullptr, nullptr);
     kit_expect(k, "CONFLICT f has no open release");
 }
 
@@ -187,7 +187,7 @@ static void expect_cheap_rollback(struct kit *k, unsigned old, uint64_t limit_ms
     assert_int_equal(kit_record(k)->cause, RELEASE_CAUSE_FAILURES);
     assert_in_range(k->revisions[2].sent, 3, 10);
     assert_int_equal(kit_current(k), old);
-    assert_int_equal(kit_instances(k, 2, NULL), 0);
+    assert_int_equal(kit_instances(k, 2, nullptr), 0);
 }
 
 static void a_failing_revision_is_rolled_back_with_its_reason(void **state)
@@ -202,7 +202,7 @@ static void a_failing_revision_is_rolled_back_with_its_reason(void **state)
     expect_records(k->world, "was rolled back because ");
     user_query(k->world, 1, "alerts", "");
     expect_records(k->world, "release_rolled_back");
-    assert_int_equal(kit_deploy(k, 3, NULL, false).code, STATUS_OK);
+    assert_int_equal(kit_deploy(k, 3, nullptr, false).code, STATUS_OK);
     user_query(k->world, 1, "alerts", "");
     assert_null(strstr(k->world->records, "release_rolled_back"));
 }
@@ -288,7 +288,7 @@ static void a_single_failure_delays_the_step_and_then_ends_the_release(void **st
     k->revisions[2].fails_every = 1;
     kit_release(k, 2, false);
     kit_run(k, 500);
-    kit_call(k, NULL);
+    kit_call(k, nullptr);
     kit_run(k, 2 * MINUTE_MS);
     kit_expect_status(k, "more seconds, because 1 of 1 invocations failed on the canary revision");
     kit_run_until(k, RELEASE_BACK, 0, 10 * MINUTE_MS);
@@ -354,7 +354,7 @@ static void an_attempt_that_fails_after_an_abort_and_a_leader_change_is_retried(
     kit_run(k, 500);
     user_spawn(k->world, 1, 1, &(struct spawn){.function = "f"});
     kit_run(k, 100);
-    kit_admin(k, "release.abort", NULL, NULL);
+    kit_admin(k, "release.abort", nullptr, nullptr);
     kit_change_leader(k);
     kit_run(k, 3000);
     assert_int_equal(k->revisions[2].failed, 1);
@@ -369,9 +369,9 @@ static void an_attempt_that_outlasts_two_releases_is_retried(void **state)
     kit_run(k, 500);
     user_spawn(k->world, 1, 1, &(struct spawn){.function = "f"});
     kit_run(k, 100);
-    kit_admin(k, "release.abort", NULL, NULL);
+    kit_admin(k, "release.abort", nullptr, nullptr);
     kit_release(k, 3, true);
-    kit_admin(k, "release.abort", NULL, NULL);
+    kit_admin(k, "release.abort", nullptr, nullptr);
     kit_change_leader(k);
     kit_run(k, 3000);
     assert_int_equal(k->revisions[2].failed, 1);
@@ -398,12 +398,12 @@ static void an_earlier_release_excuses_no_failure_of_a_plain_rollout(void **stat
 {
     struct kit *k = *state;
     kit_release(k, 2, true);
-    kit_admin(k, "release.abort", NULL, NULL);
-    assert_int_equal(kit_deploy(k, 2, NULL, false).code, STATUS_OK);
-    kit_call(k, NULL);
+    kit_admin(k, "release.abort", nullptr, nullptr);
+    assert_int_equal(kit_deploy(k, 2, nullptr, false).code, STATUS_OK);
+    kit_call(k, nullptr);
     kit_run(k, 500);
     k->revisions[2].fails_every = 1;
-    assert_int_equal(kit_deploy(k, 3, NULL, false).code, STATUS_OK);
+    assert_int_equal(kit_deploy(k, 3, nullptr, false).code, STATUS_OK);
     user_spawn(k->world, 1, 1, &(struct spawn){.function = "f"});
     kit_run(k, 1000);
     assert_int_equal(k->revisions[2].failed, 1);
@@ -429,7 +429,7 @@ static void a_new_leader_resumes_each_step(void **state)
     kit_run_until(k, RELEASE_DONE, 1, 6000);
     kit_change_leader(k);
     kit_run(k, 1000);
-    assert_int_equal(kit_instances(k, 1, NULL), 0);
+    assert_int_equal(kit_instances(k, 1, nullptr), 0);
 }
 
 /* ---- Alerts ---- */
@@ -443,7 +443,7 @@ static void http_errors_after_a_plain_deploy_raise_an_alert(void **state)
     (void)kit_serving(state, 1, 2);
     user_query(k->world, 1, "function", "f");
     expect_records(k->world, "calls_fail=false");
-    assert_int_equal(kit_deploy(k, 2, NULL, false).code, STATUS_OK);
+    assert_int_equal(kit_deploy(k, 2, nullptr, false).code, STATUS_OK);
     kit_run(k, 1000);
     user_query(k->world, 1, "alerts", "");
     expect_records(k->world, "the last with an HTTP status of 500 or more; that began with");
@@ -453,10 +453,10 @@ static void the_alert_names_the_rollback_also_after_an_aborted_fix(void **state)
 {
     struct kit *k = kit_serving(state, 1, 2);
     k->revisions[2].fails_every = 1;
-    assert_int_equal(kit_deploy(k, 2, NULL, false).code, STATUS_OK);
+    assert_int_equal(kit_deploy(k, 2, nullptr, false).code, STATUS_OK);
     kit_run(k, 1000);
     kit_release(k, 3, true);
-    kit_admin(k, "release.abort", NULL, NULL);
+    kit_admin(k, "release.abort", nullptr, nullptr);
     user_query(k->world, 1, "alerts", "");
     expect_records(k->world, "skep function rollback f --revision 01");
 }
@@ -473,7 +473,7 @@ static void a_second_release_takes_the_place_of_the_first(void **state)
     const uint32_t sent = k->revisions[2].sent;
     kit_expect_share(k, 1, 3, 100);
     assert_int_equal(k->revisions[2].sent, sent);
-    assert_int_equal(kit_instances(k, 2, NULL), 0);
+    assert_int_equal(kit_instances(k, 2, nullptr), 0);
 }
 
 static void failures_of_a_superseded_canary_are_not_the_old_revisions(void **state)
@@ -482,7 +482,7 @@ static void failures_of_a_superseded_canary_are_not_the_old_revisions(void **sta
     k->revisions[2] = (struct character){.fails_every = 1, .ms = 500};
     kit_release(k, 2, true);
     kit_run(k, 500);
-    kit_call(k, NULL);
+    kit_call(k, nullptr);
     kit_release(k, 3, true);
     kit_run(k, 1000);
     assert_int_equal(k->revisions[2].failed, 1);
@@ -494,7 +494,7 @@ static void a_rollback_without_a_revision_ends_the_release(void **state)
     struct kit *k = kit_serving(state, 10, 4);
     kit_release(k, 2, true);
     kit_run(k, 1000);
-    kit_admin(k, "function.rollback", NULL, NULL);
+    kit_admin(k, "function.rollback", nullptr, nullptr);
     assert_int_equal(kit_current(k), 10);
     kit_expect_status(k, "cause=user reason=the function was rolled back");
     user_query(k->world, 1, "alerts", "");
@@ -506,7 +506,7 @@ static void a_deleted_function_takes_its_release_along(void **state)
     struct kit *k = kit_serving(state, 1, 4);
     kit_release(k, 2, true);
     kit_call(k, "02");
-    kit_admin(k, "function.delete", NULL, NULL);
+    kit_admin(k, "function.delete", nullptr, nullptr);
     kit_expect(k, "CONFLICT the revision that the call names has stopped serving");
     kit_run(k, KIT_STEP_MS);
     kit_release(k, 3, true);
@@ -524,7 +524,7 @@ static void a_named_revision_gets_the_call_and_no_blame(void **state)
     for (uint32_t n = 0; n < 20; n++) {
         kit_call(k, "02ab");
         kit_call(k, "01");
-        kit_call(k, NULL);
+        kit_call(k, nullptr);
     }
     kit_run(k, 3000);
     assert_int_equal(k->revisions[2].failed, 20);
@@ -546,7 +546,7 @@ static void a_call_that_waits_for_the_canary_holds_up_no_other(void **state)
     kit_release(k, 2, false);
     kit_call(k, "02");
     const uint64_t ok = kit_stats(k).calls_ok;
-    kit_call(k, NULL);
+    kit_call(k, nullptr);
     kit_run(k, 100);
     assert_int_equal(kit_stats(k).calls_ok, ok + 1);
     kit_run_until(k, RELEASE_BACK, 0, 3000);
@@ -604,5 +604,5 @@ int main(void)
         KIT_TEST(a_call_that_waits_for_the_canary_holds_up_no_other),
         KIT_TEST(calls_that_name_a_revision_are_bounded),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

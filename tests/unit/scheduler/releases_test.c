@@ -17,7 +17,7 @@
 static void move(struct kit *k, struct command_release_move m, enum status_code expected)
 {
     m.name = "f";
-    m.reason = m.reason == NULL ? "" : m.reason;
+    m.reason = m.reason == nullptr ? "" : m.reason;
     kit_apply(k,
               (struct command){
                   .type = COMMAND_RELEASE_MOVE, .by = "scheduler", .command_release_move = m},
@@ -89,7 +89,7 @@ static void a_plain_deploy_ends_the_release(void **state)
     } rows[] = {{2, 1, RELEASE_SUPERSEDED}, {3, 4, RELEASE_SUPERSEDED}, {5, 5, RELEASE_DONE}};
     for (size_t n = 0; n < countof(rows); n++) {
         kit_release(k, rows[n].canary, false);
-        assert_int_equal(kit_deploy(k, rows[n].deployed, NULL, false).code, STATUS_OK);
+        assert_int_equal(kit_deploy(k, rows[n].deployed, nullptr, false).code, STATUS_OK);
         assert_int_equal(kit_record(k)->state, rows[n].state);
         assert_int_equal(kit_current(k), rows[n].deployed);
         assert_int_equal(revision(k, rows[n].canary)->rolled_back, rows[n].state != RELEASE_DONE);
@@ -99,14 +99,14 @@ static void a_plain_deploy_ends_the_release(void **state)
 static void failed_canaries_displace_neither_the_current_revision_nor_its_rollback(void **state)
 {
     struct kit *k = *state;
-    kit_call(k, NULL);
+    kit_call(k, nullptr);
     kit_run(k, 500);
-    assert_int_equal(kit_deploy(k, 2, NULL, false).code, STATUS_OK);
+    assert_int_equal(kit_deploy(k, 2, nullptr, false).code, STATUS_OK);
     for (unsigned n = 3; n < 3 + 2 * CATALOG_REVISIONS_MAX; n++) {
         kit_release(k, n, false);
         end(k, RELEASE_BACK);
     }
-    user_admin(k->world, 1, "function.rollback", "f", NULL, NULL);
+    user_admin(k->world, 1, "function.rollback", "f", nullptr, nullptr);
     assert_int_equal(kit_current(k), 1);
 }
 
@@ -114,21 +114,21 @@ static void a_canary_of_an_earlier_revision_stays_the_target_of_a_rollback(void 
 {
     struct kit *k = *state;
     for (unsigned n = 1; n <= 3; n++) {
-        assert_int_equal(kit_deploy(k, n, NULL, false).code, STATUS_OK);
-        kit_call(k, NULL);
+        assert_int_equal(kit_deploy(k, n, nullptr, false).code, STATUS_OK);
+        kit_call(k, nullptr);
         kit_run(k, 500);
     }
     kit_release(k, 2, true);
-    user_admin(k->world, 1, "release.abort", "f", NULL, NULL);
+    user_admin(k->world, 1, "release.abort", "f", nullptr, nullptr);
     kit_release(k, 2, true);
     kit_release(k, 4, true);
     end(k, RELEASE_BACK);
-    user_admin(k->world, 1, "function.rollback", "f", NULL, NULL);
+    user_admin(k->world, 1, "function.rollback", "f", nullptr, nullptr);
     assert_int_equal(kit_current(k), 2);
 
     kit_release(k, 1, true); /* A promotion is a deploy, and rolls nothing back. */
     end(k, RELEASE_DONE);
-    user_admin(k->world, 1, "function.rollback", "f", NULL, NULL);
+    user_admin(k->world, 1, "function.rollback", "f", nullptr, nullptr);
     assert_int_equal(kit_current(k), 2);
 }
 
@@ -138,8 +138,8 @@ static void a_canary_is_credited_only_the_bytes_that_it_displaces(void **state)
     k->world->spec.prefer = &(struct pair){.key = "zone", .value = "a"};
     k->world->spec.prefer_count = 1;
     for (unsigned n = 2; n <= 3; n++) { /* Both are larger than the canaries, and are kept. */
-        assert_int_equal(kit_deploy(k, n, NULL, false).code, STATUS_OK);
-        kit_call(k, NULL);
+        assert_int_equal(kit_deploy(k, n, nullptr, false).code, STATUS_OK);
+        kit_call(k, nullptr);
         kit_run(k, 500);
     }
     k->world->spec.prefer_count = 0;
@@ -166,7 +166,7 @@ static void a_canary_cannot_change_who_calls_or_how_inputs_are_kept(void **state
     k->world->spec.web = true;
     assert_int_equal(kit_deploy(k, 2, steps, false).code, STATUS_CONFLICT);
     k->world->spec.web_login = "none";
-    assert_int_equal(kit_deploy(k, 2, NULL, false).code, STATUS_OK);
+    assert_int_equal(kit_deploy(k, 2, nullptr, false).code, STATUS_OK);
     k->world->spec.web_login = "";
     assert_int_equal(kit_deploy(k, 3, steps, false).code, STATUS_CONFLICT);
 }
@@ -179,7 +179,7 @@ static void a_promotion_obeys_the_required_isolation(void **state)
               (struct command){.type = COMMAND_SETTING,
                                .command_setting = {.key = "isolation.required", .value = "gvisor"}},
               STATUS_OK);
-    user_admin(k->world, 1, "release.promote", "f", NULL, NULL);
+    user_admin(k->world, 1, "release.promote", "f", nullptr, nullptr);
     kit_expect(k, "DENIED isolation: gvisor is required");
     end(k, RELEASE_DONE);
     assert_int_equal(kit_record(k)->cause, RELEASE_CAUSE_CONFLICT);
@@ -194,7 +194,7 @@ static void a_rollback_aborts_whatever_isolation_is_required(void **state)
               (struct command){.type = COMMAND_SETTING,
                                .command_setting = {.key = "isolation.required", .value = "gvisor"}},
               STATUS_OK);
-    user_admin(k->world, 1, "function.rollback", "f", NULL, NULL);
+    user_admin(k->world, 1, "function.rollback", "f", nullptr, nullptr);
     assert_int_equal(kit_record(k)->state, RELEASE_BACK);
     user_admin(k->world, 1, "function.rollback", "f", "revision", "02");
     kit_expect(k, "DENIED isolation: gvisor is required");
@@ -250,11 +250,11 @@ static void a_snapshot_and_a_backup_keep_the_release(void **state)
     struct state s;
     struct catalog copy = {}, restored = {.index = 1};
     assert_int_equal(catalog_export(c, &a, &s).code, STATUS_OK);
-    assert_int_equal(catalog_import(&copy, &s, NULL).code, STATUS_OK);
+    assert_int_equal(catalog_import(&copy, &s, nullptr).code, STATUS_OK);
     assert_int_equal(catalog_digest(&copy), catalog_digest(c));
     catalog_function_find(&copy, "f")->release->steps[1].weight++;
     assert_int_not_equal(catalog_digest(&copy), catalog_digest(c));
-    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){}, NULL)));
+    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){}, nullptr)));
     assert_int_equal(catalog_canary(catalog_function_find(&restored, "f"))->id.v[0], 2);
 
     struct state_release bad[] = {*kit_record(k), *kit_record(k), *kit_record(k), *kit_record(k)};
@@ -264,7 +264,7 @@ static void a_snapshot_and_a_backup_keep_the_release(void **state)
     bad[3].figures_count = 1;
     for (size_t n = 0; n < countof(bad); n++) {
         s.functions[0].release = &bad[n];
-        assert_int_equal(catalog_import(&copy, &s, NULL).code, STATUS_CORRUPT);
+        assert_int_equal(catalog_import(&copy, &s, nullptr).code, STATUS_CORRUPT);
     }
     catalog_close(&copy);
     catalog_close(&restored);
@@ -276,7 +276,7 @@ static void the_audit_log_has_each_move(void **state)
     struct kit *k = *state;
     kit_release(k, 2, true);
     kit_run(k, 500);
-    user_admin(k->world, 1, "release.abort", "f", NULL, NULL);
+    user_admin(k->world, 1, "release.abort", "f", nullptr, nullptr);
     kit_release(k, 3, false);
     end(k, RELEASE_DONE);
     const struct buffer *lines = &core_catalog(k->world->core)->audit.segments->lines;
@@ -317,5 +317,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_rollback_aborts_whatever_isolation_is_required, kit_setup,
                                         kit_teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -11,7 +11,7 @@ static void set(const char *key, const char *value, const char *reply)
 {
     forget_lines(provider.world);
     user_admin(provider.world, 1, "setting.set", key, "value", value);
-    if (strstr(provider.world->text, reply) == NULL) {
+    if (strstr(provider.world->text, reply) == nullptr) {
         fail_msg("\"%s\" lacks \"%s\"", provider.world->text, reply);
     }
 }
@@ -179,7 +179,7 @@ static void force_moves_a_node_in_one_step(void **)
     assert_string_equal(owner("own0"), "web");
     assert_string_equal(reserved_nodes_of(catalog(), "ml"), "n1,n7");
     admin("setting.set", "namespace.default.nodes", args, 2);
-    assert_null(catalog_setting_find(catalog(), "namespace.web.nodes", NULL));
+    assert_null(catalog_setting_find(catalog(), "namespace.web.nodes", nullptr));
 }
 
 static void a_node_can_be_reserved_before_it_joins(void **)
@@ -281,5 +281,5 @@ int main(void)
         CASE(snapshots_of_others_are_deleted),
         CASE(a_reservation_ends_with_its_namespace),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -48,7 +48,7 @@ static void have_idle(struct world *w, unsigned count)
 static void restart(struct world *w)
 {
     forget_lines(w);
-    user_admin(w, 7, "function.restart", "f", NULL, NULL);
+    user_admin(w, 7, "function.restart", "f", nullptr, nullptr);
     assert_non_null(strstr(w->text, "u1 reply 7 OK"));
     forget_lines(w);
 }
@@ -221,7 +221,7 @@ static void the_memory_snapshot_is_deleted_and_taken_again(void **state)
     snapshot_tell(w, w->now.unix_ms);
     world_run(w, 100);
     forget_lines(w);
-    user_admin(w, 7, "function.restart", "f", NULL, NULL);
+    user_admin(w, 7, "function.restart", "f", nullptr, nullptr);
     world_run(w, 50);
     assert_non_null(strstr(w->text, " delete r9\n"));
     assert_non_null(strstr(w->text, "a1 start i1 f\n"));
@@ -240,7 +240,7 @@ static void the_state_keeps_a_restart(void **state)
     struct state s;
     struct catalog copy = {};
     assert_true(status_is_ok(catalog_export(core_catalog(w->core), &a, &s)));
-    assert_true(status_is_ok(catalog_import(&copy, &s, NULL)));
+    assert_true(status_is_ok(catalog_import(&copy, &s, nullptr)));
     assert_int_equal(catalog_digest(&copy), catalog_digest(core_catalog(w->core)));
     const struct catalog_function *f = catalog_function_find(&copy, "f");
     assert_in_range(f->restart_finished_ms, 1, f->restarted_ms - 1);
@@ -251,7 +251,7 @@ static void the_state_keeps_a_restart(void **state)
 static void it_needs_a_function(void **state)
 {
     struct world *w = *state;
-    user_admin(w, 8, "function.restart", "other", NULL, NULL);
+    user_admin(w, 8, "function.restart", "other", nullptr, nullptr);
     assert_non_null(strstr(w->text, "u1 reply 8 NOT_FOUND"));
     forget_lines(w);
 }
@@ -272,5 +272,5 @@ int main(void)
         TEST(the_state_keeps_a_restart),
         cmocka_unit_test_setup_teardown(it_needs_a_function, world_setup_led, world_teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -331,5 +331,5 @@ int main(void)
         TEST(bad_inputs_cause_no_loop_of_new_snapshots),
         TEST(the_alert_is_for_faults_and_does_not_quote_the_function),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

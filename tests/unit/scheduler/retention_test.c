@@ -49,7 +49,7 @@ static void apply_at(struct world *w, uint64_t time_ms, struct command c, enum s
 {
     c.time_ms = time_ms;
     c.by = "";
-    assert_int_equal(core_apply(w->core, w->now, ++w->index, &c, NULL).code, code);
+    assert_int_equal(core_apply(w->core, w->now, ++w->index, &c, nullptr).code, code);
 }
 
 static void fails_at(struct world *w, uint64_t time_ms, struct id128 id)
@@ -63,9 +63,9 @@ static void fails_at(struct world *w, uint64_t time_ms, struct id128 id)
 static void the_setting_has_bounds(void **)
 {
     struct errmsg msg = {.text = ""};
-    assert_int_equal(setting_check(RETENTION_SETTING, "10s", NULL).code, STATUS_OK);
-    assert_int_equal(setting_check(RETENTION_SETTING, "7d", NULL).code, STATUS_OK);
-    assert_int_equal(setting_check(RETENTION_SETTING, "9999ms", NULL).code, STATUS_INVALID);
+    assert_int_equal(setting_check(RETENTION_SETTING, "10s", nullptr).code, STATUS_OK);
+    assert_int_equal(setting_check(RETENTION_SETTING, "7d", nullptr).code, STATUS_OK);
+    assert_int_equal(setting_check(RETENTION_SETTING, "9999ms", nullptr).code, STATUS_INVALID);
     assert_int_equal(setting_check(RETENTION_SETTING, "168h1ms", &msg).code, STATUS_INVALID);
     assert_string_equal(msg.text,
                         "retention.payloads: 168h1ms is not between 10s and 168h, 7 days");
@@ -141,7 +141,7 @@ static void more_are_cut_than_one_command_takes(void **state)
     }
     world_raise(w, VERSION_5);
     world_run(w, 200);
-    for (const struct job *j = jobs(w)->jobs; j != NULL; j = j->hh.next) {
+    for (const struct job *j = jobs(w)->jobs; j != nullptr; j = j->hh.next) {
         assert_int_equal(j->end_ms - now_ms, 161 * HOUR_MS);
     }
 }
@@ -158,11 +158,11 @@ static void the_oldest_comes_first_after_a_snapshot(void **state)
     apply_at(w, first->created_ms, purge, STATUS_OK);
     const struct id128 third = spawn_long(w, 3, DAY_MS)->id;
     world_snapshot(w, &snapshot);
-    void *other = NULL;
+    void *other = nullptr;
     assert_int_equal(world_setup(&other), 0);
     struct world *o = other;
     assert_int_equal(
-        core_restore(o->core, w->now, bytes_of(snapshot.data, snapshot.size), NULL).code,
+        core_restore(o->core, w->now, bytes_of(snapshot.data, snapshot.size), nullptr).code,
         STATUS_OK);
     const struct job *oldest = jobs_oldest(jobs(o)), *newest = jobs_find(jobs(o), third);
     assert_ptr_equal(oldest, jobs_find(jobs(o), second));
@@ -241,7 +241,7 @@ static void a_marker_is_in_no_list(void **state)
     assert_non_null(strstr(w->text, "u1 records 10 NOT_FOUND"));
     assert_int_equal(core_stats(w->core).jobs, 0);
     assert_int_equal(core_stats(w->core).jobs_done, 0);
-    user_admin(w, 11, "function.delete", "f", NULL, NULL);
+    user_admin(w, 11, "function.delete", "f", nullptr, nullptr);
     assert_true(catalog_is_empty(core_catalog(w->core)));
     assert_int_equal(jobs(w)->markers_count, 1);
 }
@@ -273,13 +273,13 @@ static uint32_t markers_after(struct world *w, const char *text,
     for (size_t i = 0; i < parts.count; i++) {
         assert_true(status_is_ok(buffer_append(&all, parts.items[i].data, parts.items[i].size)));
     }
-    void *other = NULL;
+    void *other = nullptr;
     assert_int_equal(world_setup(&other), 0);
     struct world *o = other;
-    assert_int_equal(core_restore(o->core, w->now, bytes_of(all.data, all.size), NULL).code,
+    assert_int_equal(core_restore(o->core, w->now, bytes_of(all.data, all.size), nullptr).code,
                      STATUS_OK);
     uint32_t count = jobs(o)->markers_count;
-    assert_int_equal(memmem(all.data, all.size, text, strlen(text)) != NULL, count);
+    assert_int_equal(memmem(all.data, all.size, text, strlen(text)) != nullptr, count);
     assert_int_equal(jobs(o)->retention_ms, jobs(w)->retention_ms);
     assert_int_equal(world_teardown(&other), 0);
     parts_close(&parts);
@@ -352,7 +352,7 @@ static void a_survey_judges_each_report_once(void **)
 {
     struct survey s = {.time_ms = 1};
     for (const char *peer = "a\0b\0c\0d\0e\0"; *peer != '\0'; peer += 2) {
-        survey_expect(&s, peer, NULL);
+        survey_expect(&s, peer, nullptr);
     }
     survey_expect(&s, "f", "it is away");
     report(&s, "a", 100, "", "");
@@ -377,7 +377,7 @@ static void many_who_are_away_hide_no_finding(void **)
     for (int i = 0; i <= SURVEY_ROWS_MAX; i++) {
         survey_expect(&s, "away", "it is away");
     }
-    survey_expect(&s, "z", NULL);
+    survey_expect(&s, "z", nullptr);
     report(&s, "z", 101, "", "");
     survey_end(&s);
     survey_rows(&s, &t);
@@ -423,5 +423,5 @@ int main(void)
         cmocka_unit_test(many_who_are_away_hide_no_finding),
         LED(what_is_found_is_an_alert_until_it_is_gone),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

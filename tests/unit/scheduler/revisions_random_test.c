@@ -93,7 +93,7 @@ static const struct catalog_function *function(const struct run *r)
 
 static unsigned current(const struct run *r)
 {
-    return function(r) == NULL ? 0 : function(r)->current.v[0];
+    return function(r) == nullptr ? 0 : function(r)->current.v[0];
 }
 
 /* ---- What the core sends ---- */
@@ -106,13 +106,13 @@ static struct cell *cell_find(struct run *r, struct id128 id)
             return &r->cells[k];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void on_invoke(struct run *r, const struct invoke *m)
 {
     struct cell *c = cell_find(r, m->instance);
-    HOLDS(r, c != NULL && c->running_count < CONCURRENCY);
+    HOLDS(r, c != nullptr && c->running_count < CONCURRENCY);
     HOLDS(r, r->revisions[c->revision].allowed);
     r->revisions[c->revision].invoked = true;
     c->running[c->running_count++] = (struct attempt_report){
@@ -127,18 +127,18 @@ static void on_send(void *data, uint64_t peer, const struct message *m)
     struct cell *c;
     if (m->type == MESSAGE_START) {
         c = cell_find(r, (struct id128){});
-        HOLDS(r, c != NULL);
+        HOLDS(r, c != nullptr);
         *c = (struct cell){.id = m->start.instance,
                            .node = (unsigned)peer,
                            .revision = m->start.revision.v[0],
                            .state = INSTANCE_STARTING};
-    } else if (m->type == MESSAGE_STOP && (c = cell_find(r, m->stop.instance)) != NULL) {
+    } else if (m->type == MESSAGE_STOP && (c = cell_find(r, m->stop.instance)) != nullptr) {
         c->state = INSTANCE_STOPPING;
         c->killed = c->killed || m->stop.kill;
     } else if (m->type == MESSAGE_INVOKE) {
         on_invoke(r, &m->invoke);
     } else if (m->type == MESSAGE_REPLY && peer == USER) {
-        r->warned = strstr(m->reply.message, "; none of its instances") != NULL;
+        r->warned = strstr(m->reply.message, "; none of its instances") != nullptr;
     } else if (m->type == MESSAGE_RECORDS && m->records.rows_count == 1) {
         for (size_t k = 0; k < m->records.rows[0].fields_count; k++) {
             const struct pair *p = &m->records.rows[0].fields[k];
@@ -182,9 +182,9 @@ static void apply(struct run *r, const struct command *cmd)
         HOLDS(r, !r->revisions[current(r)].served);
         seen.automatic++;
     }
-    status_ignore(core_apply(r->core, r->now, ++r->index, cmd, NULL));
-    for (const struct catalog_revision *k = back ? catalog_current(function(r))->next : NULL;
-         k != NULL; k = k->next) {
+    status_ignore(core_apply(r->core, r->now, ++r->index, cmd, nullptr));
+    for (const struct catalog_revision *k = back ? catalog_current(function(r))->next : nullptr;
+         k != nullptr; k = k->next) {
         r->revisions[k->id.v[0]].rolled_back = true;
     }
 }
@@ -195,7 +195,7 @@ static void commit(struct run *r)
         struct arena a = {};
         struct command cmd;
         const struct bytes encoded = bytes_of(r->pending[k].data, r->pending[k].size);
-        assert_int_equal(command_decode(encoded, &a, &cmd, NULL).code, STATUS_OK);
+        assert_int_equal(command_decode(encoded, &a, &cmd, nullptr).code, STATUS_OK);
         apply(r, &cmd);
         core_proposed(r->core, r->now, r->tickets[k], status_ok(), r->index);
         arena_close(&a);
@@ -355,8 +355,8 @@ static void deploy(struct run *r)
     const struct command cmd = {.type = COMMAND_DEPLOY,
                                 .time_ms = r->now.unix_ms,
                                 .command_deploy = {.spec = &spec, .revision = digest_n(n)}};
-    if (function(r) != NULL &&
-        catalog_revision_find(function(r), &cmd.command_deploy.revision) == NULL) {
+    if (function(r) != nullptr &&
+        catalog_revision_find(function(r), &cmd.command_deploy.revision) == nullptr) {
         r->revisions[n].served = r->revisions[n].invoked = false; /* The history dropped it. */
     }
     apply(r, &cmd);
@@ -367,7 +367,7 @@ static void roll_back(struct run *r, struct pair *revision)
     const struct admin admin = {.action = "function.rollback",
                                 .name = "f",
                                 .args = revision,
-                                .args_count = revision != NULL};
+                                .args_count = revision != nullptr};
     receive(r, USER,
             (struct message){.type = MESSAGE_ADMIN, .request = ++r->request, .admin = admin});
     commit(r);
@@ -394,7 +394,7 @@ static void roll_back_plainly(struct run *r)
         }
         fits[k->id.v[0]] = !m->rolled_back;
     }
-    roll_back(r, NULL);
+    roll_back(r, nullptr);
     unsigned to = current(r);
     HOLDS(r, to == from ? !some_served : fits[to]);
     HOLDS(r, to == from || (r->warned ? !some_served : r->revisions[to].ready));
@@ -432,7 +432,7 @@ static void lead(struct run *r)
                                  .random = on_random,
                                  .admitted = on_admitted};
     struct core *next = mem_must(core_new(&env, &(struct core_config){}));
-    if (r->core != NULL) {
+    if (r->core != nullptr) {
         struct parts parts = {};
         struct buffer all = {};
         struct core_pin *pin = mem_must(core_pin(r->core));
@@ -442,7 +442,8 @@ static void lead(struct run *r)
             assert_true(
                 status_is_ok(buffer_append(&all, parts.items[k].data, parts.items[k].size)));
         }
-        assert_true(status_is_ok(core_restore(next, r->now, bytes_of(all.data, all.size), NULL)));
+        assert_true(
+            status_is_ok(core_restore(next, r->now, bytes_of(all.data, all.size), nullptr)));
         HOLDS(r, catalog_digest(core_catalog(next)) == catalog_digest(core_catalog(r->core)));
         parts_close(&parts);
         buffer_close(&all);
@@ -486,7 +487,7 @@ static void step(struct run *r)
 static void only_the_right_revision_answers(void **)
 {
     const char *text = getenv("SKEP_NEW_SEED");
-    uint64_t first = text == NULL ? 0 : strtoull(text, NULL, 10) * RUNS;
+    uint64_t first = text == nullptr ? 0 : strtoull(text, nullptr, 10) * RUNS;
     for (uint64_t n = 0; n < RUNS; n++) {
         struct run *r = mem_must(mem_zalloc(1, sizeof *r));
         r->seed = r->random = first + n;
@@ -513,5 +514,5 @@ static void only_the_right_revision_answers(void **)
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(only_the_right_revision_answers)};
-    return cmocka_run_group_tests_name("revisions_random", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("revisions_random", tests, nullptr, nullptr);
 }

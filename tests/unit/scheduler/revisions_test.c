@@ -36,13 +36,13 @@ static void expect_no_alert(struct world *w, const char *kind)
 static unsigned next_start(struct world *w, unsigned *ms)
 {
     unsigned waited = 0;
-    for (; strstr(w->text, " start i") == NULL; waited += 50) {
+    for (; strstr(w->text, " start i") == nullptr; waited += 50) {
         assert_true(waited < 60000);
         world_run(w, 50);
     }
     unsigned node = (unsigned)(strstr(w->text, " start i")[-1] - '0');
     forget_lines(w);
-    if (ms != NULL) {
+    if (ms != nullptr) {
         *ms = waited;
     }
     return node;
@@ -50,7 +50,7 @@ static unsigned next_start(struct world *w, unsigned *ms)
 
 static unsigned start_fails(struct world *w)
 {
-    unsigned node = next_start(w, NULL);
+    unsigned node = next_start(w, nullptr);
     agent_ended(w, node, w->instances.count, STATUS_FAILED, "no database");
     return node;
 }
@@ -61,7 +61,7 @@ static void serve(struct world *w, unsigned revision)
     world_deploy(w, "f", revision);
     forget_lines(w);
     user_call(w, 1, 1, "f", "", 0);
-    unsigned node = next_start(w, NULL);
+    unsigned node = next_start(w, nullptr);
     agent_ready(w, node, w->instances.count);
     agent_result(w, node, w->invocations.count, 1, w->instances.count, STATUS_OK, "");
     world_run(w, 1100);
@@ -92,7 +92,7 @@ static void lead_anew(struct world *w, struct instance_report *reports, size_t c
 static unsigned roll_back(struct world *w)
 {
     forget_lines(w);
-    user_admin(w, 7, "function.rollback", "f", NULL, NULL);
+    user_admin(w, 7, "function.rollback", "f", nullptr, nullptr);
     return function(w)->current.v[0];
 }
 
@@ -119,7 +119,7 @@ static void a_rollback_skips_what_never_served_under_any_leader(void **state)
     fail_once(w, 3);
     world_deploy(w, "f", 4);
     serve(w, 5);
-    lead_anew(w, NULL, 0);
+    lead_anew(w, nullptr, 0);
     ask(w, "history", "state=failed");
     expect_records(w, "state=untried");
     expect_records(w, "state=served rolled_back=false rollback_target=true");
@@ -129,7 +129,7 @@ static void a_rollback_skips_what_never_served_under_any_leader(void **state)
 static void a_rollback_to_an_untried_revision_warns_and_a_failed_one_is_refused(void **state)
 {
     struct world *w = *state;
-    user_admin(w, 1, "function.delete", "f", NULL, NULL);
+    user_admin(w, 1, "function.delete", "f", nullptr, nullptr);
     fail_once(w, 2);
     world_deploy(w, "f", 3);
     serve(w, 4);
@@ -144,7 +144,7 @@ static void an_instance_that_was_ready_before_its_revision_returned_counts(void 
     struct world *w = *state;
     w->spec.scale_min = 1;
     world_deploy(w, "f", 2);
-    (void)next_start(w, NULL);
+    (void)next_start(w, nullptr);
     world_deploy(w, "f", 3);
     agent_ready(w, 1, 1);
     ask(w, "history", "current=false state=untried");
@@ -180,7 +180,7 @@ static void a_migration_keeps_earlier_rollbacks(void **state)
     world_run(w, 200);
     assert_int_equal(function(w)->index, index);
     serve(w, 4);
-    lead_anew(w, NULL, 0);
+    lead_anew(w, nullptr, 0);
     assert_int_equal(roll_back(w), 2);
     assert_int_equal(roll_back(w), 1);
 }
@@ -191,7 +191,7 @@ static void a_record_that_was_refused_is_proposed_again(void **state)
     w->spec.scale_min = 1;
     world_deploy(w, "f", 2);
     w->propose_code = STATUS_LIMIT;
-    agent_ready(w, next_start(w, NULL), 1);
+    agent_ready(w, next_start(w, nullptr), 1);
     world_run(w, 100);
     ask(w, "function", "rollout=running");
     w->propose_code = STATUS_OK;
@@ -207,7 +207,7 @@ static void a_new_leader_undoes_a_revision_that_never_started(void **state)
     serve(w, 2);
     w->spec.priority = 0;
     world_deploy(w, "f", 3);
-    lead_anew(w, NULL, 0);
+    lead_anew(w, nullptr, 0);
     user_call(w, 1, 1, "f", "", 60000);
     for (int k = 0; k < 3; k++) {
         (void)start_fails(w);
@@ -221,7 +221,7 @@ static void a_new_leader_keeps_a_revision_that_served(void **state)
     struct world *w = *state;
     serve(w, 2);
     serve(w, 3);
-    lead_anew(w, NULL, 0);
+    lead_anew(w, nullptr, 0);
     for (int k = 0; k < 4; k++) {
         user_call(w, 1, 1, "f", "", 60000);
         (void)start_fails(w);
@@ -239,9 +239,9 @@ static void finish_beside_a_long_call(struct world *w)
     w->spec.timeout_ms = 600000;
     world_deploy(w, "f", 2);
     user_call(w, 1, 1, "f", "long", 0);
-    agent_ready(w, next_start(w, NULL), 1);
+    agent_ready(w, next_start(w, nullptr), 1);
     world_deploy(w, "f", 3);
-    agent_ready(w, next_start(w, NULL), 2);
+    agent_ready(w, next_start(w, nullptr), 2);
     world_run(w, 1100);
     agent_ended(w, 1, 2, STATUS_OK, "");
     world_run(w, 100);
@@ -306,14 +306,14 @@ static void a_rollout_on_a_full_node_runs_while_idle_instances_are_replaced(void
     world_deploy(w, "f", 3);
     for (unsigned started = 3; started <= 4; started++) {
         const char *stop;
-        for (unsigned ms = 0; (stop = strstr(w->text, " stop i")) == NULL; ms += 50) {
+        for (unsigned ms = 0; (stop = strstr(w->text, " stop i")) == nullptr; ms += 50) {
             assert_true(ms < 60000);
             world_run(w, 50);
             user_query(w, 99, "function", "f");
             assert_null(strstr(w->records, "rollout=waiting"));
         }
         agent_ended(w, 1, (unsigned)(stop[strlen(" stop i")] - '0'), STATUS_OK, "");
-        (void)next_start(w, NULL);
+        (void)next_start(w, nullptr);
         agent_ready(w, 1, started);
     }
     world_run(w, 200);
@@ -329,7 +329,7 @@ static void a_call_outlives_a_start_that_fails_on_one_node(void **state)
     user_call(w, 1, 1, "f", "a", 0);
     assert_int_equal(start_fails(w), 1);
     expect(w, "");
-    assert_int_equal(next_start(w, NULL), 2);
+    assert_int_equal(next_start(w, nullptr), 2);
     agent_ready(w, 2, 2);
     expect(w, "a2 invoke v1.1 i2 a\n");
     ask(w, "why", "a start failed on n1, so the next start goes to another node");
@@ -349,7 +349,7 @@ static void failures_on_one_node_undo_no_deploy_while_another_is_untried(void **
     world_run(w, 100);
     ask(w, "function", "start=starting");
     assert_int_equal(function(w)->current.v[0], 3);
-    assert_int_equal(next_start(w, NULL), 2);
+    assert_int_equal(next_start(w, nullptr), 2);
     for (unsigned n = 5; n <= 7; n++) {
         agent_ended(w, 2, n, STATUS_FAILED, "no library");
     }
@@ -375,7 +375,7 @@ static void starts_that_fail_after_a_rotation_name_the_secret(void **state)
     w->spec.secrets_count = 1;
     w->spec.scale_min = 1;
     world_deploy(w, "f", 2);
-    agent_ready(w, next_start(w, NULL), 1);
+    agent_ready(w, next_start(w, nullptr), 1);
     world_run(w, 1000);
     secret_set(w, "bad");
     world_run(w, 50);
@@ -401,7 +401,7 @@ static void a_fetch_shows_its_progress_and_outlasts_the_leaders_timeout(void **s
 {
     struct world *w = *state;
     user_call(w, 1, 1, "f", "a", 600000);
-    (void)next_start(w, NULL);
+    (void)next_start(w, nullptr);
     struct instance_report r = report_n(w, 1, INSTANCE_STARTING);
     const struct message m = {
         .type = MESSAGE_INSTANCE_EVENT, .term = WORLD_TERM, .instance_event = {.report = &r}};
@@ -419,7 +419,7 @@ static void the_other_ports_of_a_starting_server_are_named(void **state)
 {
     struct world *w = *state;
     user_call(w, 1, 1, "f", "a", 600000);
-    (void)next_start(w, NULL);
+    (void)next_start(w, nullptr);
     struct instance_report r = report_n(w, 1, INSTANCE_STARTING);
     const struct message m = {
         .type = MESSAGE_INSTANCE_EVENT, .term = WORLD_TERM, .instance_event = {.report = &r}};
@@ -479,7 +479,7 @@ static void a_crash_loop_backs_off_until_an_instance_lasts(void **state)
     ask(w, "alerts", "alert=crash_loop/f");
     ask(w, "functions", "health=crash_loop");
     ask(w, "why", "10 instances in a row exited within 30 s");
-    (void)next_start(w, NULL);
+    (void)next_start(w, nullptr);
     agent_ready(w, 1, w->instances.count);
     world_run(w, 30000);
     expect_no_alert(w, "crash_loop");
@@ -551,5 +551,5 @@ int main(void)
         LED(the_backoff_resumes_when_the_call_has_crashed),
         LED(instances_that_crash_together_count_once),
     };
-    return cmocka_run_group_tests_name("revisions", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("revisions", tests, nullptr, nullptr);
 }

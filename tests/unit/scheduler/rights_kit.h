@@ -57,7 +57,7 @@ static inline enum status_code grant_for(struct world *w, const char *user, cons
 static inline enum status_code revoke(struct world *w, const char *user)
 {
     enum status_code code = STATUS_NOT_FOUND;
-    for (const struct access_binding *b = access_of(w)->bindings; b != NULL;) {
+    for (const struct access_binding *b = access_of(w)->bindings; b != nullptr;) {
         const bool fits =
             strcmp(b->user->name, user) == 0 && strncmp(b->scope.text, "vault", 5) == 0;
         if (fits) {
@@ -74,7 +74,7 @@ static inline bool is_listed(struct world *w, const char *user)
     char field[2 * NAME_BYTES_MAX];
     (void)snprintf(field, sizeof field, "user=%s ", user);
     assert_true(ask(w, VERA, "access_who", "function.call vault/f"));
-    return strstr(w->records, field) != NULL;
+    return strstr(w->records, field) != nullptr;
 }
 
 /* The subject is the name. */
@@ -101,7 +101,7 @@ static inline void token_open(struct world *w, uint64_t peer, const char *name, 
     const struct personal_token *own = personal_token_shown(access_of(w), &hash, 0);
     struct identity who = {.role = ROLE_USER};
     (void)snprintf(who.name.text, sizeof who.name.text, "%s", name);
-    who = own != NULL ? personal_token_identity(own) : who;
+    who = own != nullptr ? personal_token_identity(own) : who;
     core_token_open(w->core, peer, &who, &hash);
 }
 
@@ -155,7 +155,7 @@ static inline bool spare_delete(struct world *w, void (*meanwhile)(void))
                                        .admin = {.action = "namespace.delete", .name = "spare"}}));
     for (unsigned ms = 0; ms <= DELETION_WAIT_MS && access_has_namespace(access_of(w), "spare");
          ms += 500) {
-        if (meanwhile != NULL) {
+        if (meanwhile != nullptr) {
             meanwhile();
         }
         world_run(w, 500);

@@ -62,10 +62,10 @@ static void a_namespace_stays_while_a_node_offers_it_a_directory(void **state)
 {
     struct world *w = *state;
     directory_offer(w, true);
-    assert_false(spare_delete(w, NULL));
+    assert_false(spare_delete(w, nullptr));
     assert_non_null(strstr(w->text, "node n1 offers its directory data to namespace spare"));
     directory_offer(w, false);
-    assert_true(spare_delete(w, NULL));
+    assert_true(spare_delete(w, nullptr));
 }
 
 static void an_outsider_who_moves_a_domain_opens_the_namespace(void **state)
@@ -173,13 +173,13 @@ static void a_node_that_the_leader_has_not_seen_may_offer_a_directory(void **sta
     world_snapshot(*state, &snapshot);
     (void)world_teardown(state);
     struct world *w = *state = world_new(&(struct core_config){});
-    OK(core_restore(w->core, w->now, bytes_of(snapshot.data, snapshot.size), NULL).code);
+    OK(core_restore(w->core, w->now, bytes_of(snapshot.data, snapshot.size), nullptr).code);
     w->index = core_catalog(w->core)->index;
     buffer_close(&snapshot);
     person_open(w, ALICE, "alice");
     world_lead(w, WORLD_TERM + 1);
     world_run(w, 60000);
-    assert_false(spare_delete(w, NULL));
+    assert_false(spare_delete(w, nullptr));
     assert_non_null(strstr(w->text, "node n1 has not reported to this leader"));
 }
 
@@ -200,5 +200,5 @@ int main(void)
         WITH(setup_rights, a_namespace_that_requires_gvisor_has_no_image_quota),
         WITH(setup_rights, a_personal_token_creates_no_certificate_and_a_pages_token_only_browses),
     };
-    return cmocka_run_group_tests_name("rights", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("rights", tests, nullptr, nullptr);
 }

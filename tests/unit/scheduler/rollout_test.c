@@ -217,7 +217,7 @@ static void code_that_was_deleted_serves_nobody(void **state)
     w->spec.concurrency = 2;
     have_idle(w, 1);
     user_call(w, 1, 2, "f", "long", 0);
-    user_admin(w, 3, "function.delete", "f", NULL, NULL);
+    user_admin(w, 3, "function.delete", "f", nullptr, nullptr);
     world_deploy(w, "f", 2);
     forget_lines(w);
     user_call(w, 1, 4, "f", "for another function", 0);
@@ -532,7 +532,7 @@ static void a_deploy_on_its_way_is_not_undone(void **state)
     fail_next(w, 2, STATUS_FAILED);
     fail_next(w, 3, STATUS_FAILED);
     w->hold = true;
-    user_admin(w, 3, "function.delete", "other", NULL, NULL); /* any change of a function */
+    user_admin(w, 3, "function.delete", "other", nullptr, nullptr); /* any change of a function */
     fail_next(w, 4, STATUS_FAILED);
     world_run(w, 100);
     assert_int_equal(w->pending_count, 1);
@@ -576,5 +576,5 @@ int main(void)
         LED(a_deploy_is_undone_when_the_old_instances_are_too_few),
         LED(a_deploy_on_its_way_is_not_undone),
     };
-    return cmocka_run_group_tests_name("handover", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("handover", tests, nullptr, nullptr);
 }

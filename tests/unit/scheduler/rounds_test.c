@@ -68,5 +68,5 @@ int main(void)
         TEST(a_record_waits_for_an_expensive_round),
         TEST(thousands_of_awake_functions_halve_the_rounds),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

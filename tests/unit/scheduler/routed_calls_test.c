@@ -343,5 +343,5 @@ int main(void)
         TEST(a_listed_call_keeps_its_granted_slot),
         TEST(a_canceled_call_in_a_granted_slot_counts_as_canceled),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -92,14 +92,14 @@ static void env_withdraw(void *data, void *)
 static void env_relay(void *data, void *, const struct call *call, unsigned)
 {
     assert_false(id_is_zero(call->claims));
-    ((struct bench *)data)->call = NULL;
+    ((struct bench *)data)->call = nullptr;
     note(data, "relay");
 }
 
 static void env_deliver(void *data, void *, const struct message *m)
 {
     struct bench *b = data;
-    b->call = m->type == MESSAGE_CALL_REPLY ? NULL : b->call;
+    b->call = m->type == MESSAGE_CALL_REPLY ? nullptr : b->call;
     note(b, m->type == MESSAGE_CALL_REPLY ? status_name(status_from_wire(m->call_reply.code))
                                           : "delivered");
 }
@@ -227,7 +227,7 @@ static int setup(void **state)
 static int teardown(void **state)
 {
     struct bench *b = *state;
-    if (b->call != NULL) {
+    if (b->call != nullptr) {
         router_call_cancel(b->router, b->call);
     }
     router_free(b->router);
@@ -534,7 +534,7 @@ static void child_expect(struct bench *b, struct caller caller, const char *word
     }
     expect(b, words);
     router_call_cancel(b->router, b->call);
-    b->call = NULL;
+    b->call = nullptr;
     b->text[0] = '\0';
 }
 
@@ -657,7 +657,7 @@ static void failures_beyond_the_limit_wait_for_a_leader_as_sums(void **state)
     for (unsigned k = 0; k < CALLS; k++) {
         start(b, 0);
         router_call_answer(b->router, b->now, b->call, &no_leader);
-        b->call = NULL;
+        b->call = nullptr;
     }
     assert_int_equal(report(b, true).failed, 0);
     b->has_leader = true;
@@ -902,5 +902,5 @@ int main(void)
         TEST(a_session_without_a_cookie_leaves_a_dead_instance),
         TEST(the_leader_decides_for_a_node_that_the_gateway_has_lost),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -35,7 +35,7 @@ static void on_send(void *, uint64_t, const struct message *m)
     seen.reply_code = m->type == MESSAGE_REPLY ? m->reply.code : seen.reply_code;
     const struct bytes given = m->type == MESSAGE_REPLY        ? m->reply.detail
                                : m->type == MESSAGE_CALL_REPLY ? m->call_reply.output
-                                                               : bytes_of(NULL, 0);
+                                                               : bytes_of(nullptr, 0);
     if (given.size > 0) {
         (void)snprintf(link_text, sizeof link_text, "%.*s", (int)given.size,
                        (const char *)given.data);
@@ -185,12 +185,12 @@ static void ports_are_distinct_numbers_up_to_a_limit(void **)
     static const char *const wrong[] = {"0", "65536", "080", "80,", ",80", "80,80", "80 ", "-1"};
     struct sandbox_ports ports;
     for (size_t i = 0; i < countof(wrong); i++) {
-        assert_int_equal(sandbox_ports_parse(wrong[i], &ports, NULL).code, STATUS_INVALID);
+        assert_int_equal(sandbox_ports_parse(wrong[i], &ports, nullptr).code, STATUS_INVALID);
     }
     char list[(SANDBOX_PORTS_MAX + 1) * sizeof "65535,"] = "65535";
     for (unsigned count = 2; count <= SANDBOX_PORTS_MAX + 1; count++) {
         (void)snprintf(list + strlen(list), sizeof list - strlen(list), ",%u", count);
-        assert_int_equal(sandbox_ports_parse(list, &ports, NULL).code,
+        assert_int_equal(sandbox_ports_parse(list, &ports, nullptr).code,
                          count <= SANDBOX_PORTS_MAX ? STATUS_OK : STATUS_INVALID);
     }
     assert_int_equal(ports.count, SANDBOX_PORTS_MAX);
@@ -209,5 +209,5 @@ int main(void)
         cmocka_unit_test(a_mask_hides_the_secret_in_either_case),
         cmocka_unit_test(ports_are_distinct_numbers_up_to_a_limit),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

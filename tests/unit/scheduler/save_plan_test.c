@@ -76,7 +76,7 @@ static void the_leader_chooses_the_namespace_and_key_of_a_step(void **state)
     w->spec.builds_for = "site";
     struct hold_save m = held(w, "skep.step-0123456789ab");
     m.build_key = bytes_of(&key, sizeof key);
-    assert_int_equal(save_plan_make(w->core, 1, &m, &plan, NULL).code, STATUS_OK);
+    assert_int_equal(save_plan_make(w->core, 1, &m, &plan, nullptr).code, STATUS_OK);
     assert_int_equal(digest_of((struct bytes[]){bytes_of("site", 4), m.build_key}, 2, &scoped).code,
                      STATUS_OK);
     struct image_run run, found = {.uid = 33};
@@ -99,7 +99,7 @@ static void a_phi_save_starts_only_in_phi_functions(void **state)
     w->spec.data_class = "phi";
     struct hold_save m = held(w, "p");
     m.name = "draft";
-    assert_int_equal(save_plan_make(w->core, 1, &m, &plan, NULL).code, STATUS_OK);
+    assert_int_equal(save_plan_make(w->core, 1, &m, &plan, nullptr).code, STATUS_OK);
     const struct image_spec packed = {.digest = key,
                                       .bytes = 4096,
                                       .content_lists = bytes_of(&key, sizeof key),
@@ -115,8 +115,8 @@ static void a_phi_save_starts_only_in_phi_functions(void **state)
     world_deploy(w, "p", 3);
     const struct peer *owner = peer_find(w->core, 1);
     const struct catalog_image *i;
-    assert_int_equal(image_rights_saved(w->core, owner, "g", "draft", &i, NULL).code, STATUS_OK);
-    assert_int_equal(image_rights_saved(w->core, owner, "p", "draft", &i, NULL).code,
+    assert_int_equal(image_rights_saved(w->core, owner, "g", "draft", &i, nullptr).code, STATUS_OK);
+    assert_int_equal(image_rights_saved(w->core, owner, "p", "draft", &i, nullptr).code,
                      STATUS_DENIED);
 }
 
@@ -127,7 +127,7 @@ static void a_save_keeps_the_package_layers_that_came_with_its_root(void **state
     struct image_run run, found = {.user = ""};
     struct hold_save m = held(w, "f");
     m.name = "first";
-    assert_int_equal(save_plan_make(w->core, 1, &m, &plan, NULL).code, STATUS_OK);
+    assert_int_equal(save_plan_make(w->core, 1, &m, &plan, nullptr).code, STATUS_OK);
     const struct image_spec packed = {.digest = key,
                                       .bytes = 4096,
                                       .content_lists = bytes_of(&key, sizeof key),
@@ -154,7 +154,7 @@ static void a_save_keeps_the_package_layers_that_came_with_its_root(void **state
     arena_close(&plan.arena);
 
     m.name = "second";
-    assert_int_equal(save_plan_make(w->core, 1, &m, &plan, NULL).code, STATUS_OK);
+    assert_int_equal(save_plan_make(w->core, 1, &m, &plan, nullptr).code, STATUS_OK);
     assert_int_equal(plan.image.saved_layers_count, 1);
     arena_close(&plan.arena);
 }
@@ -191,5 +191,5 @@ int main(void)
         TEST(a_save_keeps_the_package_layers_that_came_with_its_root),
         cmocka_unit_test(stacks_stay_shallow_without_copying_a_large_layer),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -26,7 +26,7 @@ static void scale_with(struct world *w, struct pair *args, size_t count)
 
 static void said(struct world *w, const char *text)
 {
-    if (strstr(w->text, text) == NULL) {
+    if (strstr(w->text, text) == nullptr) {
         fail_msg("no \"%s\" in:\n%s", text, w->text);
     }
     forget_lines(w);
@@ -81,7 +81,7 @@ static void overrides_outlive_deploys_and_rollbacks_and_max_wins(void **state)
     shows(w, "effective_min=1 effective_max=1");
     user_admin(w, 8, "function.rollback", "f", "revision", "01");
     shows(w, "effective_min=0 effective_max=1");
-    user_admin(w, 8, "function.delete", "f", NULL, NULL);
+    user_admin(w, 8, "function.delete", "f", nullptr, nullptr);
     world_deploy(w, "f", 3);
     shows(w, "effective_min=3");
 }
@@ -95,7 +95,7 @@ static void a_new_leader_ends_an_override_from_a_raft_snapshot(void **state)
     world_snapshot(w, &bytes);
     SCALE(w, ARG("reset", "true"));
     world_follow(w, "");
-    assert_int_equal(core_restore(w->core, w->now, bytes_of(bytes.data, bytes.size), NULL).code,
+    assert_int_equal(core_restore(w->core, w->now, bytes_of(bytes.data, bytes.size), nullptr).code,
                      STATUS_OK);
     buffer_close(&bytes);
     assert_int_equal(catalog_digest(core_catalog(w->core)), digest);
@@ -261,5 +261,5 @@ int main(void)
         CASE(a_buffer_stays_within_max_and_free_capacity),
         CASE(bad_values_are_refused),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -188,7 +188,7 @@ static void run_now(struct world *w, const char *schedule, const char *answer)
 {
     forget_lines(w);
     user_admin(w, 7, "schedule.run", "f", "schedule", schedule);
-    if (strstr(w->text, answer) == NULL) {
+    if (strstr(w->text, answer) == nullptr) {
         fail_msg("no \"%s\" in:\n%s", answer, w->text);
     }
 }
@@ -259,7 +259,7 @@ static void a_run_on_request_drops_no_missed_time(void **state)
 
 static void has(struct world *w, const char *text)
 {
-    if (strstr(w->text, text) == NULL) {
+    if (strstr(w->text, text) == nullptr) {
         fail_msg("no \"%s\" in:\n%s", text, w->text);
     }
     forget_lines(w);
@@ -329,5 +329,5 @@ int main(void)
         LED(a_run_on_request_is_scheduled_for_the_second_of_the_request),
         LED(a_log_of_version_19_stores_no_scheduled_time),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

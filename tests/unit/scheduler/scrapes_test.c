@@ -30,7 +30,7 @@ static bool may_scrape(struct world *w, uint64_t peer)
     const struct message m = scrape_of(w, "a/llm", 2);
     const bool admitted = core_admit(w->core, w->now, peer, &m);
     (void)ask(w, peer, "metrics_targets", "");
-    assert_int_equal(strstr(w->records, "function=a/llm") != NULL, admitted);
+    assert_int_equal(strstr(w->records, "function=a/llm") != nullptr, admitted);
     return admitted;
 }
 
@@ -97,5 +97,5 @@ int main(void)
         WITH(setup, the_path_is_that_of_the_instances_own_revision),
         WITH(setup, an_absent_agent_is_not_asked),
     };
-    return cmocka_run_group_tests_name("scrapes", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("scrapes", tests, nullptr, nullptr);
 }

@@ -267,5 +267,5 @@ int main(void)
         LED(without_room_an_outdated_one_gives_way),
         LED(lists_tell_who_uses_which_version),
     };
-    return cmocka_run_group_tests_name("rotation", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("rotation", tests, nullptr, nullptr);
 }

@@ -31,8 +31,8 @@ static struct command deploy(struct fixture *f, const char *function, const char
 {
     static struct secret_use use;
     use = (struct secret_use){.name = secret, .version = version, .env = env};
-    f->spec =
-        (struct function_spec){.name = function, .secrets = &use, .secrets_count = secret != NULL};
+    f->spec = (struct function_spec){
+        .name = function, .secrets = &use, .secrets_count = secret != nullptr};
     return (struct command){
         .type = COMMAND_DEPLOY,
         .command_deploy = {.spec = &f->spec, .revision = {{(uint8_t)f->index}}}};
@@ -42,7 +42,7 @@ static void expect_secret(const struct catalog *c, const char *function, const c
 {
     struct secret_value values[MANIFEST_SECRETS_MAX];
     const struct function_spec *spec = &catalog_current(catalog_function_find(c, function))->spec;
-    assert_int_equal(secrets_resolve(&c->secrets, spec, values, NULL).code, STATUS_OK);
+    assert_int_equal(secrets_resolve(&c->secrets, spec, values, nullptr).code, STATUS_OK);
     assert_true(bytes_equal(values[0].value, bytes_of(text, strlen(text))));
 }
 
@@ -107,7 +107,7 @@ static void what_is_used_is_not_deleted(void **state)
         .command_function_rollback = {
             .name = "f", .revision = catalog_function_find(&f->catalog, "f")->current}};
     refused(f, drop("db"), STATUS_CONFLICT, "function f uses secret db");
-    APPLY(f, deploy(f, "f", NULL, 0, ""));
+    APPLY(f, deploy(f, "f", nullptr, 0, ""));
     APPLY(f, drop("db"));
     assert_int_equal(f->catalog.secrets.bytes, 0);
     refused(f, back, STATUS_NOT_FOUND, "there is no secret db");
@@ -183,14 +183,14 @@ static void a_snapshot_and_a_backup_bring_them(void **state)
     APPLY(f, put("db", "two"));
     APPLY(f, deploy(f, "f", "db", 0, ""));
     assert_int_equal(catalog_export(&f->catalog, &a, &s).code, STATUS_OK);
-    assert_int_equal(catalog_import(&copy, &s, NULL).code, STATUS_OK);
+    assert_int_equal(catalog_import(&copy, &s, nullptr).code, STATUS_OK);
     assert_int_equal(catalog_digest(&copy), catalog_digest(&f->catalog));
     expect_secret(&copy, "f", "two");
-    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){}, NULL)));
+    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){}, nullptr)));
     expect_secret(&restored, "f", "two");
     assert_int_equal(secret_version_find(secrets_find(&restored.secrets, "db"), 0)->index, 1);
     s.secrets[0].versions[1].version = 1;
-    assert_int_equal(catalog_import(&copy, &s, NULL).code, STATUS_CORRUPT);
+    assert_int_equal(catalog_import(&copy, &s, nullptr).code, STATUS_CORRUPT);
     catalog_close(&restored);
     arena_close(&a);
 }
@@ -209,5 +209,5 @@ int main(void)
         TEST(all_values_have_so_many_bytes),
         TEST(a_snapshot_and_a_backup_bring_them),
     };
-    return cmocka_run_group_tests_name("secrets", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("secrets", tests, nullptr, nullptr);
 }

@@ -262,5 +262,5 @@ int main(void)
         cmocka_unit_test(a_step_keeps_its_bytes_and_skips_unknown_values),
         cmocka_unit_test(a_failed_copy_leaves_the_series_unchanged),
     };
-    return cmocka_run_group_tests_name("series", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("series", tests, nullptr, nullptr);
 }

@@ -34,7 +34,7 @@ static void probe_report(unsigned n, uint32_t result)
 static bool has_alert(void)
 {
     user_query(w, 9, "alerts", "");
-    return strstr(w->records, "instance_unhealthy") != NULL;
+    return strstr(w->records, "instance_unhealthy") != nullptr;
 }
 
 static struct attempt *post_head(void)
@@ -251,5 +251,5 @@ int main(void)
         TEST(a_caller_who_gives_up_counts_only_while_no_other_gets_a_body),
         TEST(records_tell_whether_a_routed_stream_has_a_body),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

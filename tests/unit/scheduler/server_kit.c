@@ -22,7 +22,7 @@ struct function_state *function(void)
 
 bool said(const char *text)
 {
-    return memmem(w->text, w->size, text, strlen(text)) != NULL;
+    return memmem(w->text, w->size, text, strlen(text)) != nullptr;
 }
 
 void serve(unsigned revision, unsigned first, unsigned count)
@@ -50,7 +50,7 @@ struct attempt *send_as(const char *payload, struct id128 instance, uint64_t ses
                                        .session = session}};
     core_receive(w->core, w->now, 1, &m);
     struct attempt *a = w->core->attempts;
-    while (a != NULL && a->request != requests) {
+    while (a != nullptr && a->request != requests) {
         a = a->hh.next;
     }
     assert_non_null(a);
@@ -65,7 +65,7 @@ struct attempt *send_get(void)
 
 unsigned place_of(const struct attempt *a)
 {
-    for (unsigned n = 1; a->instance != NULL && n <= w->instances.count; n++) {
+    for (unsigned n = 1; a->instance != nullptr && n <= w->instances.count; n++) {
         if (id_compare(instance_n(w, n), a->instance->id) == 0) {
             return n;
         }

@@ -81,7 +81,7 @@ static void cpu_use(uint64_t millis, unsigned ms)
 {
     for (unsigned at = 0; at < ms; at += 200) {
         world_run(w, 100);
-        for (const struct instance *i = function()->instances; i != NULL; i = i->next) {
+        for (const struct instance *i = function()->instances; i != nullptr; i = i->next) {
             struct instance_usage usage = {.instance = i->id,
                                            .cpu_us = i->usage.cpu_us + millis * 200};
             core_receive(
@@ -503,5 +503,5 @@ int main(void)
         TEST(without_the_key_a_named_instance_means_nothing),
         TEST(a_session_keeps_its_instance_when_others_come),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -33,7 +33,7 @@ static void refused(const char *key, const char *value, const char *why)
 static void each_setting_takes_its_values(void **)
 {
     taken("functions.domain", "fn.example.com");
-    assert_int_equal(setting_check("functions.domain", "https://x", NULL).code, STATUS_INVALID);
+    assert_int_equal(setting_check("functions.domain", "https://x", nullptr).code, STATUS_INVALID);
     taken("backup.since", "2027-01-31T08:30:00Z");
     taken("builder.egress", "none");
     taken("builder.egress", "internet, 10.0.0.5:443");
@@ -65,7 +65,7 @@ static void another_value_is_refused_with_what_it_takes(void **)
     refused("namespace.ml.nodes", "n1,n2,n1", "namespace.ml.nodes: n1 is listed twice");
     refused("builder.nodes", "build", "builder.nodes: write a label of the nodes, as KEY=VALUE");
     refused("images.builder", "yes", "images.builder: write required or optional");
-    assert_int_equal(setting_check("builder.env.SKEP_BUILDER", "x", NULL).code, STATUS_INVALID);
+    assert_int_equal(setting_check("builder.env.SKEP_BUILDER", "x", nullptr).code, STATUS_INVALID);
     refused("isolation.required", "none", "isolation.required: \"none\" is not cell or gvisor");
     refused("tenant.batch.running", "-1",
             "tenant.batch.running: \"-1\" is not a whole number; write for example 10");
@@ -110,7 +110,7 @@ static void the_policy_of_placement_is_one_of_three(void **)
 {
     static const char *const names[] = {"room", "fgd", "best-fit"};
     for (size_t i = 0; i < countof(names); i++) {
-        assert_int_equal(setting_check(POLICY_SETTING, names[i], NULL).code, STATUS_OK);
+        assert_int_equal(setting_check(POLICY_SETTING, names[i], nullptr).code, STATUS_OK);
         written_is(POLICY_SETTING, names[i], names[i]);
     }
     refused(POLICY_SETTING, "best", "placement.policy: \"best\" is not room, fgd or best-fit");
@@ -118,11 +118,11 @@ static void the_policy_of_placement_is_one_of_three(void **)
 
 static void weights_and_quotas_are_checked(void **)
 {
-    assert_int_equal(setting_check("namespace.a.weight", "1000", NULL).code, STATUS_OK);
-    assert_int_equal(setting_check("namespace.a.cpu", "1.5", NULL).code, STATUS_OK);
-    assert_int_equal(setting_check("namespace.a.memory", "24Gi", NULL).code, STATUS_OK);
-    assert_int_equal(setting_check("namespace.a.cpu", "much", NULL).code, STATUS_INVALID);
-    assert_int_equal(setting_check("namespace.a.gpus", "-1", NULL).code, STATUS_INVALID);
+    assert_int_equal(setting_check("namespace.a.weight", "1000", nullptr).code, STATUS_OK);
+    assert_int_equal(setting_check("namespace.a.cpu", "1.5", nullptr).code, STATUS_OK);
+    assert_int_equal(setting_check("namespace.a.memory", "24Gi", nullptr).code, STATUS_OK);
+    assert_int_equal(setting_check("namespace.a.cpu", "much", nullptr).code, STATUS_INVALID);
+    assert_int_equal(setting_check("namespace.a.gpus", "-1", nullptr).code, STATUS_INVALID);
     refused("namespace.a.weight", "0", "namespace.a.weight: 0 is not between 1 and 1000");
     refused("namespace.a.weight", "1001", "namespace.a.weight: 1001 is not between 1 and 1000");
     refused("placement.reclaim_after", "0s",
@@ -185,11 +185,11 @@ static uint64_t default_ms(const char *key)
 
 static void the_shown_defaults_are_those_that_hold(void **)
 {
-    for (size_t i = 0; setting_key(i) != NULL; i++) {
-        const char *value = NULL;
-        assert_true(status_is_ok(setting_default(setting_key(i), &value, NULL)));
-        if (strstr(setting_key(i), "NAME") == NULL &&
-            strstr("auto never unlimited", value) == NULL) {
+    for (size_t i = 0; setting_key(i) != nullptr; i++) {
+        const char *value = nullptr;
+        assert_true(status_is_ok(setting_default(setting_key(i), &value, nullptr)));
+        if (strstr(setting_key(i), "NAME") == nullptr &&
+            strstr("auto never unlimited", value) == nullptr) {
             taken(setting_key(i), value);
         }
     }
@@ -214,5 +214,5 @@ int main(void)
         cmocka_unit_test(the_shown_defaults_are_those_that_hold),
         cmocka_unit_test(a_rate_is_that_of_a_second),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

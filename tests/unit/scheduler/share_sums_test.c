@@ -86,5 +86,5 @@ int main(void)
         cmocka_unit_test(only_surplus_instances_up_to_the_level_count),
         cmocka_unit_test(the_largest_share_is_added_and_removed),
     };
-    return cmocka_run_group_tests_name("share_sums", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("share_sums", tests, nullptr, nullptr);
 }

@@ -18,7 +18,7 @@ enum { HOUR_MS = 3600000, MARGIN_MS = 200, GATEWAY = 10, KEY = 77 };
 
 static void says(const struct world *w, const char *text)
 {
-    if (strstr(w->text, text) == NULL) {
+    if (strstr(w->text, text) == nullptr) {
         fail_msg("no \"%s\" in:\n%s", text, w->text);
     }
 }
@@ -197,5 +197,5 @@ int main(void)
         TEST(an_idle_instance_stays_for_the_spread_of_a_minimum),
         TEST(a_lost_node_keeps_its_route_until_a_deploy),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

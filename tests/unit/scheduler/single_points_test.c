@@ -45,7 +45,7 @@ static void expect_points(struct world *w, const char *expected)
     const struct single_point *list = single_points_find(w->core, &facts, &a);
     single_points_name(list, names, sizeof names);
     single_points_describe(list, clause);
-    (void)snprintf(first_what, sizeof first_what, "%s", list != NULL ? list->what : "");
+    (void)snprintf(first_what, sizeof first_what, "%s", list != nullptr ? list->what : "");
     arena_close(&a);
     assert_string_equal(names, expected);
 }
@@ -63,7 +63,7 @@ static void volumes_report(struct world *w, unsigned node, struct directory_repo
     d.name = SHARED_DIRECTORY;
     d.namespaces = &any;
     d.namespaces_count = 1;
-    d.problem = d.problem != NULL ? d.problem : "";
+    d.problem = d.problem != nullptr ? d.problem : "";
     struct volume_inventory v = {.why = "", .directories = &d, .directories_count = 1};
     register_anew(w, node, &(struct node_register){.volumes = &v, .volumes_count = 1});
 }
@@ -183,9 +183,9 @@ static void an_nfs_server_counts_only_inside_the_cluster(void **state)
 
 static void a_cordoned_node_is_no_redundancy(void **state)
 {
-    user_admin(*state, 7, "node.cordon", "n1", NULL, NULL);
+    user_admin(*state, 7, "node.cordon", "n1", nullptr, nullptr);
     expect_points(*state, "");
-    user_admin(*state, 8, "node.cordon", "n2", NULL, NULL);
+    user_admin(*state, 8, "node.cordon", "n2", nullptr, nullptr);
     expect_points(*state, "nodes=h3");
 }
 
@@ -255,5 +255,5 @@ int main(void)
         TEST(the_summary_counts_functions_without_their_names),
         TEST(a_long_summary_ends_between_clauses),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -105,7 +105,7 @@ static bool is_planned(struct world *w, bool idle_auto)
     agent_ended(w, 1, 1, STATUS_CRASHED, "");
     assert_null(strstr(w->text, "snapshot_keep"));
     agent_ended(w, 1, 2, STATUS_CRASHED, "");
-    return strstr(w->text, "a1 snapshot_keep") != NULL;
+    return strstr(w->text, "a1 snapshot_keep") != nullptr;
 }
 
 static void a_plan_follows_the_last_instance_of_a_node(void **state)
@@ -132,7 +132,7 @@ static bool is_unloaded_after(struct world *w, uint64_t uses)
                               .heartbeat = {.snapshots = &all, .snapshots_count = 1}};
     forget_lines(w);
     core_receive(w->core, w->now, 101, &m);
-    return strstr(w->text, "a1 snapshot_keep") != NULL;
+    return strstr(w->text, "a1 snapshot_keep") != nullptr;
 }
 
 static void a_superseded_snapshot_is_unloaded_once_per_use_and_leader(void **state)
@@ -165,5 +165,5 @@ int main(void)
         LED(a_superseded_snapshot_is_unloaded_once_per_use_and_leader),
         LED(a_fixed_idle_time_has_no_plan),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

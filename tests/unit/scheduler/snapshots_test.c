@@ -87,7 +87,7 @@ static void a_node_s_word_counts_until_its_next_one(void **state)
     expect_records(w, "state=offered why= memory_bytes=4096 stored_bytes=1024");
     user_query(w, 5, "snapshot", "g");
     expect_records(w, "key_sandbox=cell key_kernel=6.1.0 key_gpu_driver=535");
-    tell(w, 1, NULL, 0);
+    tell(w, 1, nullptr, 0);
     forget_lines(w);
     user_query(w, 6, "snapshots", "g");
     user_query(w, 7, "snapshot", "g");
@@ -104,7 +104,7 @@ static void a_successor_reads_no_text_of_a_deleted_function(void **state)
     tell_one(w, 1, "g", 2, SNAPSHOT_QUARANTINED, "an instance exited: its words");
     user_query(w, 3, "snapshots", "g");
     expect_records(w, "why=an instance exited: its words ");
-    user_admin(w, 4, "function.delete", "g", NULL, NULL);
+    user_admin(w, 4, "function.delete", "g", nullptr, nullptr);
     world_deploy(w, "g", 3);
     user_query(w, 5, "snapshots", "g");
     assert_null(strstr(w->records, "its words"));
@@ -231,9 +231,9 @@ static void a_start_elsewhere_is_told_who_has_the_snapshot(void **state)
     struct world *w = *state;
     agent_up(w, 3);
     offer(w, 2, "10.0.0.2:7401");
-    offer(w, 3, NULL);
-    user_admin(w, 7, "node.cordon", "n2", NULL, NULL);
-    user_admin(w, 8, "node.cordon", "n3", NULL, NULL);
+    offer(w, 3, nullptr);
+    user_admin(w, 7, "node.cordon", "n2", nullptr, nullptr);
+    user_admin(w, 8, "node.cordon", "n3", nullptr, nullptr);
     forget_lines(w);
     user_call(w, 1, 1, "g", "", 0);
     expect(w, "a1 start i1 g from n2=10.0.0.2:7401\n");
@@ -269,7 +269,7 @@ static void each_node_says_why_a_start_would_be_cold(void **state)
     user_query(w, 3, "snapshot_why", "g");
     expect_records(w, "node=n1 start=from memory sandbox=cell why=\n");
     expect_records(w, "start=cold sandbox= why=the node's agent has not reported on snapshots");
-    tell(w, 2, NULL, 0);
+    tell(w, 2, nullptr, 0);
     user_query(w, 3, "snapshot_why", "g");
     expect_records(
         w, "start=cold sandbox= why=no snapshot yet: the first start on the node creates it");
@@ -315,7 +315,7 @@ static void an_order_is_answered_when_all_nodes_have(void **state)
     struct world *w = *state;
     tell_one(w, 1, "g", 2, SNAPSHOT_OFFERED, "");
     tell_one(w, 2, "g", 2, SNAPSHOT_OFFERED, "");
-    user_admin(w, 7, "snapshot.verify", "g", NULL, NULL);
+    user_admin(w, 7, "snapshot.verify", "g", nullptr, nullptr);
     expect(w, "a1 snapshot_order 1 verify r2\na2 snapshot_order 2 verify r2\n");
     answer(w, 2, 2, STATUS_OK, "");
     answer(w, 1, 2, STATUS_OK, ""); /* not its own */
@@ -331,7 +331,7 @@ static void a_failure_names_the_node(void **state)
     struct world *w = *state;
     tell_one(w, 1, "g", 2, SNAPSHOT_OFFERED, "");
     tell_one(w, 2, "g", 2, SNAPSHOT_OFFERED, "");
-    user_admin(w, 7, "snapshot.verify", "g", NULL, NULL);
+    user_admin(w, 7, "snapshot.verify", "g", nullptr, nullptr);
     answer(w, 2, 2, STATUS_CORRUPT, "piece 3 is damaged");
     expect(w, "a1 snapshot_order 1 verify r2\na2 snapshot_order 2 verify r2\n");
     answer(w, 1, 1, STATUS_OK, "");
@@ -355,16 +355,16 @@ static void each_action_concerns_what_it_can(void **state)
                                         report("f", 1, SNAPSHOT_OFFERED, "")};
     tell(w, 1, reports, 3);
     expect(w, "a1 snapshot_keep\n");
-    user_admin(w, 7, "snapshot.verify", "g", NULL, NULL);
+    user_admin(w, 7, "snapshot.verify", "g", nullptr, nullptr);
     expect(w, "a1 snapshot_order 1 verify r1\n");
-    user_admin(w, 8, "snapshot.renew", "g", NULL, NULL);
+    user_admin(w, 8, "snapshot.renew", "g", nullptr, nullptr);
     expect(w, "a1 snapshot_order 2 renew r2\n");
-    user_admin(w, 9, "snapshot.delete", "g", NULL, NULL);
+    user_admin(w, 9, "snapshot.delete", "g", nullptr, nullptr);
     expect(w, "a1 snapshot_order 3 delete r1\na1 snapshot_order 4 delete r2\n");
-    user_admin(w, 10, "snapshot.verify", "none", NULL, NULL);
+    user_admin(w, 10, "snapshot.verify", "none", nullptr, nullptr);
     expect(w, "u1 reply 10 NOT_FOUND no node has such a memory snapshot of none; see skep snapshot "
               "list\n");
-    user_admin(w, 11, "snapshot.paint", "g", NULL, NULL);
+    user_admin(w, 11, "snapshot.paint", "g", nullptr, nullptr);
     expect(w, "u1 reply 11 INVALID no such action: snapshot.paint\n");
 }
 
@@ -372,14 +372,14 @@ static void silence_and_lost_leadership_leave_the_outcome_open(void **state)
 {
     struct world *w = *state;
     tell_one(w, 1, "g", 2, SNAPSHOT_OFFERED, "");
-    user_admin(w, 7, "snapshot.renew", "g", NULL, NULL);
+    user_admin(w, 7, "snapshot.renew", "g", nullptr, nullptr);
     forget_lines(w);
     world_run(w, CORE_SNAPSHOT_ORDER_MS - 100);
     forget_lines(w); /* isolation checks */
     world_run(w, 200);
     expect(w, "u1 reply 7 UNKNOWN node n1: it did not answer; it may have been done (1 of 1 "
               "failed)\n");
-    user_admin(w, 8, "snapshot.renew", "g", NULL, NULL);
+    user_admin(w, 8, "snapshot.renew", "g", nullptr, nullptr);
     forget_lines(w);
     world_follow(w, "");
     expect(w, "u1 reply 8 UNKNOWN node n1: leadership was lost; it may have been done (1 of 1 "
@@ -430,7 +430,7 @@ static void a_deploy_starts_nothing_if_a_node_has_the_snapshot(void **state)
 static void a_deploy_evicts_nothing_for_its_snapshot(void **state)
 {
     struct world *w = *state;
-    user_admin(w, 2, "node.cordon", "n2", NULL, NULL);
+    user_admin(w, 2, "node.cordon", "n2", nullptr, nullptr);
     w->spec.memory_bytes = WORLD_MEMORY;
     w->spec.priority = 9;
     have_warm(w);
@@ -467,5 +467,5 @@ int main(void)
         TEST(a_deploy_starts_nothing_if_a_node_has_the_snapshot),
         TEST(a_deploy_evicts_nothing_for_its_snapshot),
     };
-    return cmocka_run_group_tests_name("snapshots", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("snapshots", tests, nullptr, nullptr);
 }

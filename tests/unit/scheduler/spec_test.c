@@ -59,11 +59,11 @@ static void expect_as(const struct function_spec *s, enum manifest_age age, enum
 {
     struct errmsg msg = {.text = ""};
     enum status_code got = function_spec_check(s, age, &msg).code;
-    if (got != code || strstr(msg.text, text) == NULL) {
+    if (got != code || strstr(msg.text, text) == nullptr) {
         fail_msg("%s \"%s\", expected %s \"%s\"", status_name(got), msg.text, status_name(code),
                  text);
     }
-    assert_int_equal(function_spec_check(s, age, NULL).code, code);
+    assert_int_equal(function_spec_check(s, age, nullptr).code, code);
 }
 
 static void expect(const struct function_spec *s, enum status_code code, const char *text)
@@ -524,5 +524,5 @@ int main(void)
         cmocka_unit_test(environment_is_held_to_its_limits),
         cmocka_unit_test(required_labels_are_held_to_their_limits),
     };
-    return cmocka_run_group_tests_name("spec", tests, fill, NULL);
+    return cmocka_run_group_tests_name("spec", tests, fill, nullptr);
 }

@@ -73,10 +73,10 @@ static void rights_follow_the_groups_of_the_last_login(void **)
     assert_int_equal(rights("bob", "ab"), 0);
     IS(OK, token("bob", "ci", "invoker", "a"));
     const struct access_token *k = access_token_find(&catalog.access, "token.ci");
-    assert_int_not_equal(access_token_rights(&catalog.access, k, NULL, now_ms), 0);
+    assert_int_not_equal(access_token_rights(&catalog.access, k, nullptr, now_ms), 0);
     IS(OK, login("bob", "1", "a team"));
     assert_int_equal(rights("bob", "a"), 0);
-    assert_int_equal(access_token_rights(&catalog.access, k, NULL, now_ms), 0);
+    assert_int_equal(access_token_rights(&catalog.access, k, nullptr, now_ms), 0);
 }
 
 static void unmapping_and_suspension_act_at_once(void **)
@@ -250,5 +250,5 @@ int main(void)
         TEST(a_bad_option_changes_nothing),
         TEST(no_group_imitates_the_name_of_another),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -141,5 +141,5 @@ int main(void)
         LED(waiting_for_a_decision_is_the_queue_s_part),
         LED(a_durable_invocation_s_wait_is_in_the_journal),
     };
-    return cmocka_run_group_tests_name("starts", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("starts", tests, nullptr, nullptr);
 }

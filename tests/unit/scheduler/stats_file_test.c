@@ -33,7 +33,7 @@ static int file_setup(void **state)
     folder_open(&f.folder);
     f.config.data = f.folder.path;
     assert_int_equal(uv_loop_init(&f.loop), 0);
-    assert_int_equal(stats_file_open(&f.server, NULL).code, STATUS_OK);
+    assert_int_equal(stats_file_open(&f.server, nullptr).code, STATUS_OK);
     return 0;
 }
 
@@ -93,5 +93,5 @@ int main(void)
         TEST(a_low_disk_delays_the_write),
         TEST(a_stop_on_a_low_disk_writes_nothing),
     };
-    return cmocka_run_group_tests_name("stats_file", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("stats_file", tests, nullptr, nullptr);
 }

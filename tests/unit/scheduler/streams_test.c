@@ -353,5 +353,5 @@ int main(void)
         UPLOAD(an_upload_is_not_run_again_after_the_first_credit),
         TEST(only_an_upload_that_streams_has_a_first_credit),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

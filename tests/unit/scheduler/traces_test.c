@@ -14,7 +14,7 @@
 
 static void said(struct world *w, const char *text)
 {
-    if (strstr(w->text, text) == NULL) {
+    if (strstr(w->text, text) == nullptr) {
         fail_msg("\"%s\" is not in:\n%s", text, w->text);
     }
     forget_lines(w);
@@ -97,7 +97,7 @@ static void a_leader_from_a_snapshot_has_the_context(void **state)
     world_snapshot(w, &whole);
     struct world *other = world_new(&(struct core_config){});
     assert_int_equal(
-        core_restore(other->core, other->now, bytes_of(whole.data, whole.size), NULL).code,
+        core_restore(other->core, other->now, bytes_of(whole.data, whole.size), nullptr).code,
         STATUS_OK);
     other->index = w->index;
     world_lead(other, WORLD_TERM);
@@ -120,5 +120,5 @@ int main(void)
         LED(each_attempt_has_the_context_of_the_first_spawn),
         LED(a_leader_from_a_snapshot_has_the_context),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -65,7 +65,7 @@ static void a_middle_takes_the_last_running_attempt_to_end_a_deadlock(void **)
     DEPLOY("front", .memory = 600, .calls = {{"middle"}});
     DEPLOY("job", .calls = {{"large"}});
     user_spawns("job");
-    user_calls("front", NULL);
+    user_calls("front", nullptr);
     (void)awaits(running("front"), "middle", 0);
     assert_null(attempt_on("middle", 0));
     calls(running("job"), "large");
@@ -81,7 +81,7 @@ static void a_middle_leaves_the_last_running_attempt_to_its_own_waiting_leaf(voi
     DEPLOY("front", .memory = 600, .calls = {{"middle"}});
     DEPLOY("job", .calls = {{"large"}});
     user_spawns("job");
-    user_calls("front", NULL);
+    user_calls("front", nullptr);
     DEPLOY("large", 2, .memory = 600);
     (void)awaits(running("front"), "middle", 0);
     (void)awaits(running("job"), "large", 0);
@@ -96,9 +96,9 @@ static void a_first_parent_in_the_only_place_of_its_child_gets_the_error(void **
     DEPLOY("parent", .memory = 400, .calls = {{"child"}});
     DEPLOY("kept", .memory = 300, .min = 1);
     settle();
-    user_calls("busy", NULL);
+    user_calls("busy", nullptr);
     node_add(2);
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
     finish(running("busy"));
     calls(running("parent"), "child");
     assert_true(said("deadlock: child cannot start"));
@@ -111,10 +111,10 @@ static void parents_expect_an_idle_middle_to_stay_on_its_node(void **)
     DEPLOY("leaf", .memory = 900);
     DEPLOY("middle", .memory = 200, .calls = {{"leaf"}});
     DEPLOY("parent", .memory = 300, .calls = {{"middle"}});
-    user_calls("middle", NULL);
+    user_calls("middle", nullptr);
     finish(running("middle"));
-    user_calls("parent", NULL);
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
+    user_calls("parent", nullptr);
     calls(running("parent"), "middle");
     calls(running("middle"), "leaf");
     assert_non_null(running("leaf"));
@@ -124,7 +124,7 @@ static void an_idle_minimum_of_an_ancestor_yields_to_the_first_child(void **)
 {
     DEPLOY("child", .memory = 100);
     DEPLOY("parent", .memory = 300, .min = 2, .calls = {{"child"}});
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
     assert_int_equal(instances("parent"), 2);
     DEPLOY("child", 2, .memory = 500);
     calls(running("parent"), "child");
@@ -137,8 +137,8 @@ static void a_child_does_not_wait_for_the_capacity_of_its_own_parent(void **)
     DEPLOY("child", .memory = 600, .priority = 8);
     DEPLOY("parent", .memory = 300, .calls = {{"child"}});
     DEPLOY("busy", .memory = 300, .priority = HIGH);
-    user_calls("parent", NULL);
-    user_calls("busy", NULL);
+    user_calls("parent", nullptr);
+    user_calls("busy", nullptr);
     calls(running("parent"), "child");
     assert_null(running("parent")->instance->paused_for);
 }
@@ -152,7 +152,7 @@ static void old_instances_do_not_keep_the_capacity_of_the_callee_for_an_unmet_mi
     DEPLOY("parent", 2, .memory = 400, .min = 3, .calls = {{"child"}});
     settle();
     assert_int_equal(instances("parent"), 1);
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
     calls(attempt_on("parent", 2), "child");
     assert_non_null(running("child"));
 }
@@ -165,13 +165,13 @@ static void a_small_cpu_quota_does_not_give_the_memory_of_a_leaf_to_a_middle(voi
     DEPLOY("leaf", .cpu = 500, .memory = 60);
     DEPLOY("middle", .cpu = 500, .memory = 100, .calls = {{"leaf"}});
     DEPLOY("front", .cpu = 500, .memory = 50, .min = 1, .calls = {{"middle"}});
-    user_calls("front", NULL);
+    user_calls("front", nullptr);
     calls(running("front"), "middle");
     assert_non_null(running("middle"));
     assert_false(headroom_allows(
         &(struct headroom_check){.core = w->core,
                                  .function = function_state_find(w->core, "middle")},
-        NULL));
+        nullptr));
     calls(running("middle"), "leaf");
     assert_non_null(running("leaf"));
 }
@@ -181,7 +181,7 @@ static void a_parent_is_replaced_although_its_callee_runs_on_the_quota_that_it_l
     set("namespace.default.cpu", "500m");
     DEPLOY("child", .cpu = 500);
     DEPLOY("parent", .cpu = 250, .min = 1, .calls = {{"child"}});
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
     calls(running("parent"), "child");
     DEPLOY("parent", 2, .cpu = 250, .min = 1, .calls = {{"child"}});
     for (int k = 0; k < 4; k++) {
@@ -200,9 +200,9 @@ static void a_parent_is_replaced_although_the_callee_of_another_borrows_its_quot
     DEPLOY("other", .cpu = 500);
     DEPLOY("parent", .cpu = 1000, .min = 1, .calls = {{"child"}});
     DEPLOY("front", .calls = {{"other"}});
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
     calls(running("parent"), "child");
-    user_calls("front", NULL);
+    user_calls("front", nullptr);
     calls(running("front"), "other");
     assert_non_null(running("other"));
     DEPLOY("parent", 2, .cpu = 1000, .min = 1, .calls = {{"child"}});
@@ -217,7 +217,7 @@ static void a_parent_is_replaced_in_place_while_its_callee_is_busy(void **)
     DEPLOY("leaf", .memory = 300, .min = 1);
     DEPLOY("middle", .memory = 300, .calls = {{"leaf"}});
     DEPLOY("front", .memory = 300, .min = 1, .calls = {{"middle"}});
-    user_calls("middle", NULL);
+    user_calls("middle", nullptr);
     assert_non_null(running("middle"));
     DEPLOY("front", 2, .memory = 300, .min = 1, .calls = {{"middle"}});
     for (int k = 0; k < 4; k++) {
@@ -232,7 +232,7 @@ static void the_replacement_of_a_parent_does_not_evict_a_callee_that_starts(void
     slow = 7;
     DEPLOY("child", 7, .cpu = 500);
     DEPLOY("parent", .cpu = 250, .min = 1, .calls = {{"child"}});
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
     calls(running("parent"), "child");
     DEPLOY("parent", 2, .cpu = 250, .min = 1, .calls = {{"child"}});
     settle();
@@ -246,7 +246,7 @@ static void busy_parents_at_their_quota_are_replaced_one_by_one(void **)
     DEPLOY("child", .memory = 100);
     DEPLOY("parent", .memory = 200, .calls = {{"child"}});
     for (int k = 0; k < 3; k++) {
-        user_calls("parent", NULL);
+        user_calls("parent", nullptr);
     }
     DEPLOY("parent", 2, .memory = 200, .calls = {{"child"}});
     settle();
@@ -295,12 +295,12 @@ static void interruptions_that_do_not_help_do_not_put_off_the_error(void **)
     DEPLOY("child", .memory = 100);
     DEPLOY("large", .memory = 600, .calls = {{"child"}});
     DEPLOY("small", .max = SMALL, .calls = {{"child"}});
-    user_calls("large", NULL);
+    user_calls("large", nullptr);
     for (unsigned k = 0; k < SMALL; k++) {
         user_spawns("small");
     }
     DEPLOY("child", 2, .memory = 500);
-    for (const struct instance *i = function_state_find(w->core, "small")->instances; i != NULL;
+    for (const struct instance *i = function_state_find(w->core, "small")->instances; i != nullptr;
          i = i->next) {
         call_send(i->attempts, "child");
     }
@@ -314,10 +314,10 @@ static void busy_descendants_count_against_a_new_parent(void **)
     DEPLOY("leaf", .memory = 500);
     DEPLOY("middle", .memory = 200, .calls = {{"leaf"}});
     DEPLOY("front", .memory = 300, .calls = {{"middle"}});
-    user_calls("middle", NULL);
-    user_calls("middle", NULL);
+    user_calls("middle", nullptr);
+    user_calls("middle", nullptr);
     assert_int_equal(instances("middle"), 2);
-    user_calls("front", NULL);
+    user_calls("front", nullptr);
     assert_int_equal(instances("front"), 0);
     calls(running("middle"), "leaf");
     assert_non_null(running("leaf"));
@@ -328,7 +328,7 @@ static void a_child_on_lent_cpu_stays_between_the_waits_of_its_parent(void **)
     set("namespace.default.cpu", "100m");
     DEPLOY("child", .cpu = 100, .idle_ms = LONG_MS);
     DEPLOY("parent", .cpu = 100, .calls = {{"child"}});
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
     calls(running("parent"), "child");
     const struct id128 first = running("child")->instance->id;
     result_send(running("child"));
@@ -348,12 +348,12 @@ static void further_idle_descendants_count_against_a_new_parent(void **)
     DEPLOY("leaf", .memory = 500);
     DEPLOY("middle", .memory = 200, .idle_ms = LONG_MS, .calls = {{"leaf"}});
     DEPLOY("front", .memory = 300, .calls = {{"middle"}});
-    user_calls("middle", NULL);
-    user_calls("middle", NULL);
+    user_calls("middle", nullptr);
+    user_calls("middle", nullptr);
     finish(running("middle"));
     finish(running("middle"));
     assert_int_equal(instances("middle"), 2);
-    user_calls("front", NULL);
+    user_calls("front", nullptr);
     settle();
     assert_non_null(running("front"));
     assert_int_equal(instances("middle"), 1);
@@ -364,13 +364,13 @@ static void first_parent_runs(void)
 {
     DEPLOY("child", .memory = 500);
     DEPLOY("parent", .memory = 300, .calls = {{"child"}});
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
 }
 
 static void second_parent_waits(void)
 {
     assert_int_equal(instances("other"), 1);
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
     assert_int_equal(instances("parent"), 1);
 }
 
@@ -378,7 +378,7 @@ static void a_higher_priority_in_the_way_does_not_waive_headroom(void **)
 {
     first_parent_runs();
     DEPLOY("other", .memory = 300, .priority = HIGH);
-    user_calls("other", NULL);
+    user_calls("other", nullptr);
     second_parent_waits();
 }
 
@@ -397,10 +397,10 @@ static void a_large_child_runs_on_the_quota_that_two_parents_lend(void **)
     DEPLOY("small", .cpu = 50);
     DEPLOY("large", .cpu = 350);
     DEPLOY("parent", .cpu = 250, .min = 1, .calls = {{"small"}, {"large"}});
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
     calls(running("parent"), "small");
     assert_true(running("parent")->instance->cpu_lent);
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
     each_calls("parent", "large");
     assert_non_null(running("large"));
 }
@@ -411,9 +411,9 @@ static void each_busy_callee_counts_against_the_quota_of_a_root(void **)
     DEPLOY("leaf", .memory = 300);
     DEPLOY("middle", .memory = 100, .calls = {{"leaf"}});
     DEPLOY("root", .memory = 100, .calls = {{"middle"}});
-    user_calls("middle", NULL);
-    user_calls("middle", NULL);
-    user_calls("root", NULL);
+    user_calls("middle", nullptr);
+    user_calls("middle", nullptr);
+    user_calls("root", nullptr);
     assert_int_equal(instances("middle"), 2);
     assert_int_equal(instances("root"), 0);
     finish(running("middle"));
@@ -427,11 +427,11 @@ static void a_replaced_parent_counts_against_the_quota_while_it_runs(void **)
     set("namespace.default.memory", "100");
     DEPLOY("child", .memory = 30);
     DEPLOY("parent", .memory = 30, .calls = {{"child"}});
-    user_calls("parent", NULL);
-    user_admin(w, ++requests, "function.restart", "parent", NULL, NULL);
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
+    user_admin(w, ++requests, "function.restart", "parent", nullptr, nullptr);
+    user_calls("parent", nullptr);
     assert_true(running("parent")->instance->leaving.closed);
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
     assert_int_equal(instances("parent"), 2);
     calls(running("parent"), "child");
     assert_non_null(running("child"));
@@ -486,8 +486,8 @@ static void a_minimum_of_a_lower_priority_is_no_deadlock(void **)
     DEPLOY("shop/child", .memory = 600, .priority = HIGH - 1);
     DEPLOY("parent", .memory = 300, .priority = HIGH, .calls = {{"shop/child"}});
     DEPLOY("busy", .memory = 300, .priority = HIGH, .idle_ms = 1);
-    user_calls("parent", NULL);
-    user_calls("busy", NULL);
+    user_calls("parent", nullptr);
+    user_calls("busy", nullptr);
     DEPLOY("kept", .memory = 300, .min = 1);
     settle();
     assert_int_equal(instances("kept"), 1);
@@ -500,11 +500,11 @@ static void a_draining_node_that_the_child_may_use_is_no_deadlock(void **)
     DEPLOY("parent", .memory = 600, .calls = {{"child"}});
     DEPLOY("busy", .memory = 600);
     DEPLOY("lasting");
-    user_calls("busy", NULL);
-    user_calls("lasting", NULL); /* It keeps the drain from ending. */
+    user_calls("busy", nullptr);
+    user_calls("lasting", nullptr); /* It keeps the drain from ending. */
     node_add(2);
-    user_calls("parent", NULL);
-    user_admin(w, ++requests, "node.drain", "n1", NULL, NULL);
+    user_calls("parent", nullptr);
+    user_admin(w, ++requests, "node.drain", "n1", nullptr, nullptr);
     child_waits_for_busy("child");
 }
 
@@ -513,16 +513,16 @@ static void an_idle_instance_that_is_being_replaced_is_no_deadlock(void **)
     DEPLOY("child", .memory = 500);
     DEPLOY("parent", .memory = 300, .calls = {{"child"}});
     DEPLOY("other", 2, .memory = 300, .priority = HIGH);
-    user_calls("parent", NULL);
-    user_calls("other", NULL);
+    user_calls("parent", nullptr);
+    user_calls("other", nullptr);
     finish(running("other"));
     slow = 2;
-    user_admin(w, ++requests, "function.restart", "other", NULL, NULL);
+    user_admin(w, ++requests, "function.restart", "other", nullptr, nullptr);
     calls(running("parent"), "child");
     assert_int_equal(instances("other"), 2);
     assert_int_equal(instances("child"), 0);
     assert_false(said("deadlock"));
-    user_admin(w, ++requests, "function.delete", "other", NULL, NULL);
+    user_admin(w, ++requests, "function.delete", "other", nullptr, nullptr);
     settle();
     assert_non_null(running("child"));
 }
@@ -533,7 +533,7 @@ static void why_names_a_caller_without_a_parent_as_an_instance(void **)
 {
     DEPLOY("child");
     DEPLOY("parent", .calls = {{"child"}});
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
     calls(&(struct attempt){.instance = running("parent")->instance}, "child");
     user_query(w, 9, "why", "parent");
     expect_records(w, "decision=an instance waits for children: v-");
@@ -583,5 +583,5 @@ int main(void)
         TEST(an_idle_instance_that_is_being_replaced_is_no_deadlock),
         TEST(why_names_a_caller_without_a_parent_as_an_instance),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

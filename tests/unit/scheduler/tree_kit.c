@@ -30,9 +30,9 @@ void deploy(struct function f)
     spec.idle_ms = f.idle_ms != 0 ? f.idle_ms : LONG_MS;
     spec.timeout_ms = f.timeout_ms != 0 ? f.timeout_ms : spec.timeout_ms;
     spec.gpu_count = f.gpus;
-    spec.spread = f.spread != NULL ? f.spread : spec.spread;
+    spec.spread = f.spread != nullptr ? f.spread : spec.spread;
     spec.calls = f.calls;
-    spec.calls_count = (size_t)(f.calls[0].text != NULL) + (f.calls[1].text != NULL);
+    spec.calls_count = (size_t)(f.calls[0].text != nullptr) + (f.calls[1].text != nullptr);
     apply((struct command){
         .type = COMMAND_DEPLOY,
         .command_deploy = {.spec = &spec,
@@ -91,7 +91,7 @@ int setup(void **state)
 
 void receive(uint64_t peer, struct message m)
 {
-    if (message_caller(&m) == NULL || core_admit_nested(w->core, w->now, peer, &m)) {
+    if (message_caller(&m) == nullptr || core_admit_nested(w->core, w->now, peer, &m)) {
         core_receive(w->core, w->now, peer, &m);
     }
     world_commit(w);
@@ -100,11 +100,11 @@ void receive(uint64_t peer, struct message m)
 bool agents_step(void)
 {
     const struct instance *i = w->core->instances;
-    while (i != NULL && i->state != INSTANCE_STOPPING &&
+    while (i != nullptr && i->state != INSTANCE_STOPPING &&
            (i->state != INSTANCE_STARTING || i->side->id.v[0] == slow)) {
         i = i->hh.next;
     }
-    if (i == NULL) {
+    if (i == nullptr) {
         return false;
     }
     const bool starts = i->state == INSTANCE_STARTING, fails = starts && i->side->id.v[0] == broken;
@@ -153,10 +153,10 @@ void leader_change(void)
     static struct attempt_report attempts[WORLD_AGENTS_MAX][REPORTS_MAX];
     struct node_register nodes[WORLD_AGENTS_MAX];
     unsigned count = 0;
-    for (const struct node *n = w->core->nodes; n != NULL; n = n->hh.next, count++) {
+    for (const struct node *n = w->core->nodes; n != nullptr; n = n->hh.next, count++) {
         struct node_register *r = &nodes[count];
         *r = (struct node_register){.instances = reports[count], .attempts = attempts[count]};
-        for (const struct instance *i = n->instances; i != NULL; i = i->node_next) {
+        for (const struct instance *i = n->instances; i != nullptr; i = i->node_next) {
             const struct function_spec *spec = &i->function->current->spec;
             const struct attempt *a = i->attempts;
             assert_true(r->instances_count < REPORTS_MAX);
@@ -169,13 +169,13 @@ void leader_change(void)
                                          .memory_bytes = spec->memory_bytes,
                                          .concurrency = 1,
                                          .message = ""};
-            if (a != NULL) {
+            if (a != nullptr) {
                 r->attempts[r->attempts_count++] =
                     (struct attempt_report){.invocation = a->id,
                                             .attempt = a->attempt,
                                             .instance = i->id,
                                             .attempt_term = a->attempt_term,
-                                            .durable = a->job != NULL};
+                                            .durable = a->job != nullptr};
             }
         }
     }
@@ -188,7 +188,7 @@ void leader_change(void)
 
 bool said(const char *text)
 {
-    return strstr(w->text, text) != NULL;
+    return strstr(w->text, text) != nullptr;
 }
 
 uint32_t instances(const char *name)
@@ -199,16 +199,17 @@ uint32_t instances(const char *name)
 const struct attempt *attempt_on(const char *name, unsigned revision)
 {
     const struct instance *i = function_state_find(w->core, name)->instances;
-    while (i != NULL && (i->attempts == NULL || (revision != 0 && i->side->id.v[0] != revision))) {
+    while (i != nullptr &&
+           (i->attempts == nullptr || (revision != 0 && i->side->id.v[0] != revision))) {
         i = i->next;
     }
-    return i == NULL ? NULL : i->attempts;
+    return i == nullptr ? nullptr : i->attempts;
 }
 
 const struct attempt *running(const char *name)
 {
     const struct attempt *a = attempt_on(name, 0);
-    if (a == NULL) {
+    if (a == nullptr) {
         fail_msg("%s does not run:\n%s", name, w->text);
     }
     return a;
@@ -251,7 +252,7 @@ void calls(const struct attempt *parent, const char *name)
 
 void each_calls(const char *parent, const char *name)
 {
-    for (const struct instance *i = function_state_find(w->core, parent)->instances; i != NULL;
+    for (const struct instance *i = function_state_find(w->core, parent)->instances; i != nullptr;
          i = i->next) {
         call_send(i->attempts, name);
     }
@@ -295,7 +296,7 @@ void result_send_as(const struct attempt *a, enum status_code code)
                                                       .result = {.invocation = a->id,
                                                                  .attempt = a->attempt,
                                                                  .attempt_term = a->attempt_term,
-                                                                 .durable = a->job != NULL,
+                                                                 .durable = a->job != nullptr,
                                                                  .instance = a->instance->id,
                                                                  .code = code,
                                                                  .message = ""}});
@@ -315,8 +316,8 @@ void finish(const struct attempt *a)
 void kept_scales_to_a_second_node(void)
 {
     node_add(2);
-    user_calls("kept", NULL);
-    user_calls("kept", NULL);
+    user_calls("kept", nullptr);
+    user_calls("kept", nullptr);
     finish(running("kept"));
     finish(running("kept"));
     assert_int_equal(instances("kept"), 2);
@@ -325,15 +326,15 @@ void kept_scales_to_a_second_node(void)
 void start_on(unsigned node)
 {
     settle();
-    user_admin(w, ++requests, node == 2 ? "node.cordon" : "node.uncordon", "n1", NULL, NULL);
-    user_admin(w, ++requests, node == 1 ? "node.cordon" : "node.uncordon", "n2", NULL, NULL);
+    user_admin(w, ++requests, node == 2 ? "node.cordon" : "node.uncordon", "n1", nullptr, nullptr);
+    user_admin(w, ++requests, node == 1 ? "node.cordon" : "node.uncordon", "n2", nullptr, nullptr);
     world_commit(w);
 }
 
 void scale_out(const char *name, int count)
 {
     for (int k = 0; k < count; k++) {
-        user_calls(name, NULL);
+        user_calls(name, nullptr);
     }
     for (int k = 0; k < count; k++) {
         finish(running(name));

@@ -9,14 +9,14 @@ static void parents_that_push_a_minimum_into_the_place_of_their_child_do_not_han
     DEPLOY("kept", .memory = 300, .min = 1);
     DEPLOY("child", .memory = 600);
     DEPLOY("parent", .memory = 300, .calls = {{"child"}});
-    user_calls("parent", NULL);
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
+    user_calls("parent", nullptr);
     kept_scales_to_a_second_node();
-    user_calls("parent", NULL);
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
+    user_calls("parent", nullptr);
     assert_int_equal(instances("parent"), 3);
     each_calls("parent", "child");
-    assert_true(attempt_on("child", 0) != NULL || said("deadlock"));
+    assert_true(attempt_on("child", 0) != nullptr || said("deadlock"));
 }
 
 static void a_parent_evicts_others_beside_a_minimum_that_must_not_move(void **)
@@ -27,7 +27,7 @@ static void a_parent_evicts_others_beside_a_minimum_that_must_not_move(void **)
     kept_scales_to_a_second_node();
     DEPLOY("child", .memory = 800);
     DEPLOY("parent", .memory = 600, .calls = {{"child"}});
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
     assert_non_null(running("parent"));
     calls(running("parent"), "child");
     assert_non_null(running("child"));
@@ -41,14 +41,14 @@ static void a_parent_moves_an_idle_minimum_rather_than_interrupt_work(void **)
     DEPLOY("busy", .memory = 700, .priority = HIGH);
     user_spawns("low");
     node_add(2);
-    user_calls("busy", NULL);
-    user_calls("kept", NULL);
-    user_calls("kept", NULL);
+    user_calls("busy", nullptr);
+    user_calls("kept", nullptr);
+    user_calls("kept", nullptr);
     finish(running("kept"));
     world_run(w, 60000); /* The idle instance becomes spare. */
     DEPLOY("child", .memory = 100);
     DEPLOY("parent", .memory = 200, .calls = {{"child"}});
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
     assert_true(said("evicted for parent"));
     assert_false(said("preempted"));
 }
@@ -62,13 +62,13 @@ static void a_child_that_only_minimums_keep_out_waits_for_a_node(void **)
     DEPLOY("filler", .memory = 540, .min = 1);
     DEPLOY("child", .memory = 950);
     DEPLOY("parent", .memory = 80, .calls = {{"child"}});
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
     kept_scales_to_a_second_node();
-    user_calls("small", NULL);
-    user_calls("small", NULL);
+    user_calls("small", nullptr);
+    user_calls("small", nullptr);
     finish(running("small"));
     finish(running("small"));
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
     assert_int_equal(instances("parent"), 2);
     each_calls("parent", "child");
     assert_false(said("deadlock"));
@@ -83,14 +83,14 @@ static void a_parent_evicts_many_minimums_at_once(void **)
     settle();
     node_add(2);
     for (int k = 0; k < 40; k++) {
-        user_calls("kept", NULL);
+        user_calls("kept", nullptr);
     }
     for (int k = 0; k < 20; k++) {
         finish(running("kept"));
     }
     DEPLOY("child", .memory = 50);
     DEPLOY("parent", .memory = 600, .calls = {{"child"}});
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
     assert_string_equal(running("parent")->instance->node->name, "n1");
 }
 
@@ -106,7 +106,7 @@ static void one_plan_does_not_evict_all_ready_instances_beside_a_start(void **)
     slow = 2;
     scale_out("kept", 3);
     DEPLOY("large", .memory = 700);
-    user_calls("large", NULL);
+    user_calls("large", nullptr);
     assert_true(function_serving(function_state_find(w->core, "kept")) > 0);
     slow = 0;
     settle();
@@ -125,7 +125,7 @@ static void one_eviction_frees_the_quota_and_a_node(void **)
     DEPLOY("large", .memory = 700);
     const struct function_state *kept = function_state_find(w->core, "kept");
     const struct id128 other = kept->instances->next->id;
-    user_calls("large", NULL);
+    user_calls("large", nullptr);
     assert_non_null(running("large"));
     assert_int_equal(function_serving(kept), 1);
     assert_memory_equal(&kept->instances->id, &other, sizeof other);
@@ -157,11 +157,11 @@ static void parents_scale_out_although_a_minimum_has_the_cpu_of_their_middle(voi
     const uint32_t cpu = (uint32_t)w->core->nodes->cpu_millis;
     a_middle_idles_on_n1(100, cpu / 2);
     DEPLOY("kept", .cpu = cpu / 4 * 3, .min = 1);
-    user_calls("kept", NULL);
+    user_calls("kept", nullptr);
     node_add(2);
     DEPLOY("parent", .memory = 100, .calls = {{"child"}});
-    user_calls("parent", NULL);
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
+    user_calls("parent", nullptr);
     assert_int_equal(instances("parent"), 2);
     assert_int_equal(instances("child"), 1);
 }
@@ -180,5 +180,5 @@ int main(void)
         TEST(a_parent_reaches_its_minimum_beside_an_idle_middle),
         TEST(parents_scale_out_although_a_minimum_has_the_cpu_of_their_middle),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

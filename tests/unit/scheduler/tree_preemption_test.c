@@ -20,7 +20,7 @@ static void tree_deploy(uint32_t child_memory, uint32_t child_priority)
 static uint32_t parents_for_three_calls(void)
 {
     for (int k = 0; k < 3; k++) {
-        user_calls("parent", NULL);
+        user_calls("parent", nullptr);
     }
     return instances("parent");
 }
@@ -109,8 +109,8 @@ static void a_second_function_waits_for_the_first_tree(void **)
 {
     tree_deploy(800, HIGH);
     DEPLOY("second", .memory = 200, .priority = LOW, .calls = {{"child"}});
-    user_calls("parent", NULL);
-    user_calls("second", NULL);
+    user_calls("parent", nullptr);
+    user_calls("second", nullptr);
     assert_int_equal(instances("second"), 0);
     tree_finishes();
     settle();
@@ -137,7 +137,7 @@ static void a_leaf_does_not_spare_a_minimum_to_wait_for_its_grandparent(void **)
     DEPLOY("middle", .memory = 600, .priority = MEDIUM, .calls = {{"leaf"}});
     DEPLOY("parent", .memory = 600, .priority = MEDIUM, .calls = {{"middle"}});
     settle();
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
     calls(running("parent"), "middle");
     calls(running("middle"), "leaf");
     settle_for(10000);
@@ -173,7 +173,7 @@ static void a_child_gets_capacity_or_the_error_once_its_cpu_quota_is_raised(void
     assert_true(parents_for_three_calls() > 0);
     set("namespace.default.cpu", "1");
     each_calls("parent", "child");
-    assert_true(attempt_on("child", 0) != NULL || said("deadlock"));
+    assert_true(attempt_on("child", 0) != nullptr || said("deadlock"));
 }
 
 static void a_parent_is_interrupted_after_the_child_has_grown(void **)
@@ -206,7 +206,7 @@ static void a_busy_parent_that_the_child_outranks_does_not_keep_the_first_parent
     tree_deploy(800, HIGH);
     DEPLOY("small");
     DEPLOY("web", .memory = 100, .priority = MEDIUM, .calls = {{"small"}});
-    user_calls("web", NULL);
+    user_calls("web", nullptr);
     assert_int_equal(parents_for_three_calls(), 1);
 }
 
@@ -223,7 +223,7 @@ static void a_function_that_the_child_does_not_outrank_counts_against_further_pa
 {
     tree_deploy(600, HIGH);
     DEPLOY("busy", .memory = 200, .priority = HIGH);
-    user_calls("busy", NULL);
+    user_calls("busy", nullptr);
     assert_int_equal(parents_for_three_calls(), 1);
     tree_finishes();
 }
@@ -233,8 +233,8 @@ static void child_waits_beside_a_busy_function(uint32_t min)
     DEPLOY("busy", .memory = 400, .min = min, .priority = HIGH);
     DEPLOY("child", .memory = 100);
     DEPLOY("parent", .memory = 300, .calls = {{"child"}});
-    user_calls("busy", NULL);
-    user_calls("parent", NULL);
+    user_calls("busy", nullptr);
+    user_calls("parent", nullptr);
     DEPLOY("child", 2, .memory = 500);
     calls(running("parent"), "child");
 }
@@ -262,13 +262,13 @@ static void a_child_waits_for_the_cpu_of_a_busy_higher_minimum(void **)
 {
     DEPLOY("child", .memory = 600);
     DEPLOY("parent", .memory = 600, .calls = {{"child"}});
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
     node_add(2);
     start_on(2);
     DEPLOY("busy", .cpu = (uint32_t)w->core->nodes->cpu_millis, .min = 1, .max = 1,
            .priority = HIGH);
     start_on(0);
-    user_calls("busy", NULL);
+    user_calls("busy", nullptr);
     calls(running("parent"), "child");
     assert_int_equal(instances("child"), 0);
     assert_false(said("deadlock"));
@@ -283,7 +283,7 @@ static void a_canary_that_the_child_outranks_does_not_keep_the_first_parent_wait
     DEPLOY("child", .memory = 800, .priority = HIGH);
     DEPLOY("parent", .memory = 200, .calls = {{"child"}});
     settle();
-    user_calls("kept", NULL);
+    user_calls("kept", nullptr);
     user_calls("kept", "02");
     assert_int_equal(instances("kept"), 2);
     assert_int_equal(parents_for_three_calls(), 1);
@@ -294,8 +294,8 @@ static void a_child_that_would_not_fit_without_its_parent_stays_queued(void **)
     DEPLOY("busy", .memory = 400, .min = 1, .priority = HIGH);
     DEPLOY("child", .memory = 700);
     DEPLOY("parent", .memory = 400, .calls = {{"child"}});
-    user_calls("busy", NULL);
-    user_calls("parent", NULL);
+    user_calls("busy", nullptr);
+    user_calls("parent", nullptr);
     calls(running("parent"), "child");
     assert_false(said("deadlock"));
     node_add(2);
@@ -311,9 +311,9 @@ static void a_busy_minimum_that_the_leaf_will_outrank_is_no_deadlock(void **)
     DEPLOY("root", .memory = 200, .priority = HIGH - 1, .calls = {{"middle"}});
     DEPLOY("small");
     DEPLOY("web", .memory = 200, .priority = HIGH, .calls = {{"small"}});
-    user_calls("busy", NULL);
-    user_calls("root", NULL);
-    user_calls("web", NULL);
+    user_calls("busy", nullptr);
+    user_calls("root", nullptr);
+    user_calls("web", nullptr);
     calls(running("root"), "middle");
     assert_int_equal(instances("middle"), 0);
     assert_false(said("deadlock"));
@@ -348,5 +348,5 @@ int main(void)
         TEST(a_child_that_would_not_fit_without_its_parent_stays_queued),
         TEST(a_busy_minimum_that_the_leaf_will_outrank_is_no_deadlock),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

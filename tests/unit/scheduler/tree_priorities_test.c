@@ -19,7 +19,7 @@ static void awaited_children_pass_a_hold_by_priority(void **)
     DEPLOY("child", .max = 1);
     DEPLOY("parent", .calls = {{"child"}});
     user_spawns("parent");
-    user_calls("child", NULL);
+    user_calls("child", nullptr);
     set("work.hold", "migration");
     const struct id128 low = awaits(running("parent"), "child", 1);
     const struct id128 high = awaits(running("parent"), "child", 2);
@@ -35,11 +35,11 @@ static void a_minimum_stays_when_lent_quota_is_taken_back(void **)
     DEPLOY("child", .cpu = 100, .max = 1);
     DEPLOY("parent", .cpu = 100, .min = 1, .priority = HIGH, .calls = {{"child"}});
     DEPLOY("other", .cpu = 100);
-    user_calls("parent", NULL);
-    user_calls("other", NULL);
-    user_calls("other", NULL);
+    user_calls("parent", nullptr);
+    user_calls("other", nullptr);
+    user_calls("other", nullptr);
     calls(running("parent"), "child");
-    user_calls("child", NULL);
+    user_calls("child", nullptr);
     finish(running("child"));
     world_run(w, 1500);
     assert_false(instance_is_leaving(running("parent")->instance));
@@ -54,10 +54,10 @@ static void child_passes_a_grant_of_the_quota(void)
     DEPLOY("parent", .memory = 300, .calls = {{"child"}});
     DEPLOY("idle", .memory = 300);
     DEPLOY("large", .memory = 900, .priority = HIGH);
-    user_calls("parent", NULL);
-    user_calls("idle", NULL);
+    user_calls("parent", nullptr);
+    user_calls("idle", nullptr);
     finish(running("idle"));
-    user_calls("large", NULL);
+    user_calls("large", nullptr);
     assert_true(running("parent")->function->space->scope.granted);
     calls(running("parent"), "child");
 }
@@ -84,12 +84,12 @@ static void the_child_of_a_paused_parent_evicts_despite_a_grant_of_the_quota(voi
     DEPLOY("parent", .cpu = 100, .memory = 300, .calls = {{"child"}});
     DEPLOY("idle", .cpu = 400, .priority = 1);
     DEPLOY("large", .cpu = 400, .memory = 900, .priority = HIGH);
-    user_calls("parent", NULL);
-    user_calls("idle", NULL);
-    user_calls("idle", NULL);
+    user_calls("parent", nullptr);
+    user_calls("idle", nullptr);
+    user_calls("idle", nullptr);
     finish(running("idle"));
     finish(running("idle"));
-    user_calls("large", NULL);
+    user_calls("large", nullptr);
     assert_true(running("parent")->function->space->scope.granted);
     assert_int_equal(instances("idle"), 1);
     calls(running("parent"), "child");
@@ -106,8 +106,8 @@ static void a_minimum_counts_against_a_parent_whose_child_is_in_another_namespac
     DEPLOY("shop/kept", .memory = 300, .min = 1);
     DEPLOY("shop/child", .memory = 300);
     DEPLOY("parent", .memory = 300, .priority = HIGH, .calls = {{"shop/child"}});
-    user_calls("parent", NULL);
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
+    user_calls("parent", nullptr);
     assert_int_equal(instances("parent") + instances("shop/kept"), 2);
 }
 
@@ -117,7 +117,7 @@ static void a_callee_does_not_start_its_minimum_in_the_grant_of_a_higher_priorit
     DEPLOY("child", .memory = 200, .priority = 1, .min = 3);
     DEPLOY("parent", .memory = 100, .priority = HIGH, .calls = {{"child"}});
     DEPLOY("large", .memory = 600, .priority = 6);
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
     calls(running("parent"), "child");
     user_call(w, 1, ++requests, "large", "", LONG_MS);
     for (unsigned k = 0; k < 20; k++) {
@@ -135,9 +135,9 @@ static void a_callee_with_more_instances_keeps_those_that_its_parents_need(void 
     DEPLOY("child", .memory = 200, .priority = 1, .min = 3);
     DEPLOY("parent", .memory = 100, .priority = HIGH, .calls = {{"child"}});
     DEPLOY("large", .memory = 800, .priority = 6);
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
     (void)awaits(running("parent"), "child", 0);
-    user_calls("large", NULL);
+    user_calls("large", nullptr);
     assert_int_equal(w->core->stats.instances_stopped, 0);
 }
 
@@ -146,10 +146,10 @@ static void the_own_calls_of_a_callee_preempt_a_parent_of_a_lower_priority(void 
     DEPLOY("child", .memory = 600, .priority = 8);
     DEPLOY("parent", .memory = 300, .calls = {{"child"}});
     DEPLOY("busy", .memory = 300, .priority = HIGH);
-    user_calls("parent", NULL);
-    user_calls("busy", NULL);
+    user_calls("parent", nullptr);
+    user_calls("busy", nullptr);
     calls(running("parent"), "child");
-    user_calls("child", NULL);
+    user_calls("child", nullptr);
     assert_non_null(running("parent")->instance->paused_for);
 }
 
@@ -161,10 +161,10 @@ static void child_passes_a_claim_that_has_not_paused_its_parent(void)
     DEPLOY("parent", .memory = 300, .calls = {{"child"}});
     DEPLOY("idle", .memory = 300);
     DEPLOY("large", .memory = 900, .priority = HIGH);
-    user_calls("parent", NULL);
-    user_calls("idle", NULL);
+    user_calls("parent", nullptr);
+    user_calls("idle", nullptr);
     finish(running("idle"));
-    user_calls("large", NULL);
+    user_calls("large", nullptr);
     const struct function_state *parent = function_state_find(w->core, "parent");
     struct function_state *child = function_state_find(w->core, "child");
     child->awaited = (struct awaited){.waits = 1, .until_us = w->now.mono_us + 1};
@@ -208,7 +208,7 @@ static void a_deploy_goes_on_if_woken_instances_take_its_cpu(void **)
 {
     DEPLOY("deployed", .cpu = WORLD_CPU);
     DEPLOY("woken", .cpu = 100);
-    user_calls("woken", NULL);
+    user_calls("woken", nullptr);
     struct function_state *f = function_state_find(w->core, "deployed");
     f->replacing = true;
     claim_grant(f, &running("woken")->instance->node->scope, (struct resources){}, 0);
@@ -222,7 +222,7 @@ static void a_child_does_not_borrow_the_quota_that_was_freed_for_another(void **
     DEPLOY("child", .cpu = 100);
     DEPLOY("parent", .cpu = 300, .calls = {{"child"}});
     DEPLOY("urgent", .cpu = 200, .priority = HIGH);
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
     calls(running("parent"), "child");
     const struct function_state *child = function_state_find(w->core, "child");
     assert_true(quota_allows(w->core, child));
@@ -239,11 +239,11 @@ static void a_function_whose_start_was_evicted_waits_a_second(void **)
     DEPLOY("high", .memory = 600);
     settle();
     node_add(2);
-    user_admin(w, 9, "node.cordon", "n2", NULL, NULL);
+    user_admin(w, 9, "node.cordon", "n2", nullptr, nullptr);
     world_commit(w);
     user_call(w, 1, ++requests, "high", "", LONG_MS);
     world_run(w, STEP_MS);
-    user_admin(w, 9, "node.uncordon", "n2", NULL, NULL);
+    user_admin(w, 9, "node.uncordon", "n2", nullptr, nullptr);
     world_commit(w);
     const struct function_state *low = function_state_find(w->core, "low");
     assert_int_equal(low->side->starting, 0);
@@ -291,9 +291,9 @@ static void a_minimum_is_evicted_for_a_child_only_once_that_is_called(void **)
     DEPLOY("child", .memory = 600);
     DEPLOY("small", .memory = 150, .min = 1, .calls = {{"shop/other"}});
     DEPLOY("urgent", .memory = 300, .priority = HIGH, .calls = {{"child"}});
-    user_calls("shop/busy", NULL);
-    user_calls("shop/busy", NULL);
-    user_calls("urgent", NULL);
+    user_calls("shop/busy", nullptr);
+    user_calls("shop/busy", nullptr);
+    user_calls("urgent", nullptr);
     assert_int_equal(w->core->stats.instances_stopped, 0);
     finish(running("shop/busy"));
     calls(running("urgent"), "child");
@@ -346,5 +346,5 @@ int main(void)
         TEST(a_minimum_is_evicted_for_a_child_only_once_that_is_called),
         TEST(a_leaf_that_is_not_awaited_yet_spares_the_caller_of_its_parent),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -27,7 +27,7 @@ static void admin(const char *action, const char *key)
 static void canaries_fill_the_node(void)
 {
     application_deploy(1, 1, 200, false);
-    user_calls("front", NULL);
+    user_calls("front", nullptr);
     application_deploy(2, 2, 200, true);
     DEPLOY("other", .memory = 400, .min = 1, .priority = HIGH);
     settle();
@@ -46,7 +46,7 @@ static void an_idle_canary_yields_to_a_child_of_the_old_side(void **)
 static void an_idle_canary_yields_also_while_it_is_promoted(void **)
 {
     canaries_fill_the_node();
-    admin("release.promote", NULL);
+    admin("release.promote", nullptr);
     calls(running("front"), "leaf");
     assert_non_null(attempt_on("leaf", 1));
     finish(running("leaf"));
@@ -62,8 +62,8 @@ static void an_awaited_old_side_starts_before_its_canary(void **)
     DEPLOY("child", .memory = 300);
     DEPLOY("parent", .memory = 300, .calls = {{"child"}});
     DEPLOY("busy", .memory = 600, .priority = HIGH, .idle_ms = 1);
-    user_calls("parent", NULL);
-    user_calls("busy", NULL);
+    user_calls("parent", nullptr);
+    user_calls("busy", nullptr);
     DEPLOY("child", 2, .memory = 300, .canary = true);
     calls(running("parent"), "child");
     settle(); /* If the sides took turns, it would now be the canary's. */
@@ -77,7 +77,7 @@ static void a_canary_does_not_count_against_the_quota_of_a_first_child(void **)
 {
     set("namespace.default.memory", "60");
     application_deploy(1, 1, 30, false);
-    user_calls("front", NULL);
+    user_calls("front", nullptr);
     application_deploy(2, 1, 30, true);
     user_calls("front", "02");
     assert_non_null(attempt_on("front", 2));
@@ -90,7 +90,7 @@ static void a_child_of_the_old_side_evicts_by_its_inherited_priority_beside_a_ca
     DEPLOY("child", .memory = 300);
     DEPLOY("parent", .memory = 300, .priority = HIGH, .calls = {{"child"}});
     DEPLOY("other", .memory = 300, .min = 1);
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
     DEPLOY("child", 2, .memory = 300, .canary = true);
     user_calls("child", "02");
     assert_int_equal(instances("other"), 1);
@@ -104,7 +104,7 @@ static void a_canary_root_runs_without_its_leaf(void)
 {
     DEPLOY("leaf", 1, .memory = 200, .application = 1);
     DEPLOY("front", 1, .calls = {{"leaf"}}, .application = 1, .functions = 2);
-    user_calls("front", NULL);
+    user_calls("front", nullptr);
     DEPLOY("leaf", 2, .memory = 200, .application = 2, .canary = true);
     DEPLOY("front", 2, .memory = 400, .calls = {{"leaf"}}, .application = 2, .functions = 2,
            .canary = true);
@@ -139,11 +139,11 @@ static void a_busy_old_side_does_not_hide_a_deadlock_of_a_spawned_canary(void **
 static void a_canary_child_waits_for_work_that_ends(void **)
 {
     DEPLOY("other", .memory = 200, .priority = HIGH, .idle_ms = 1);
-    user_calls("other", NULL);
+    user_calls("other", nullptr);
     DEPLOY("leaf", 1, .memory = 350, .min = 2, .application = 1);
     DEPLOY("front", 1, .memory = 400, .priority = HIGH, .calls = {{"leaf"}}, .application = 1,
            .functions = 2);
-    user_calls("front", NULL);
+    user_calls("front", nullptr);
     DEPLOY("leaf", 2, .memory = 150, .min = 2, .application = 2, .canary = true);
     DEPLOY("front", 1, .memory = 400, .priority = HIGH, .calls = {{"leaf"}}, .application = 2,
            .functions = 2, .canary = true);
@@ -174,10 +174,10 @@ static void an_idle_old_side_does_not_hide_a_deadlock_at_scaling_max(void **)
 static void a_release_ends_beside_an_instance_of_an_unchanged_member(void **)
 {
     application_deploy(1, 1, 100, false);
-    user_calls("front", NULL);
+    user_calls("front", nullptr);
     calls(running("front"), "leaf");
     application_deploy(2, 1, 100, true);
-    admin("release.promote", NULL);
+    admin("release.promote", nullptr);
     core_check(w->core);
     settle();
     assert_string_equal(release_state_name(&function_of("front")->release->record), "promoting");
@@ -190,7 +190,7 @@ static void a_rollback_includes_a_function_whose_starts_had_failed(void **)
 {
     broken = 11;
     application_deploy(1, 11, 100, false);
-    user_calls("leaf", NULL);
+    user_calls("leaf", nullptr);
     application_deploy(2, 12, 100, false);
     assert_int_equal(function_of("leaf")->current.v[0], 12);
     admin("function.rollback", "application");
@@ -222,7 +222,7 @@ static void why_names_scaling_max_for_children_of_the_old_side(void **)
 {
     DEPLOY("leaf", .max = 1, .application = 1);
     DEPLOY("front", .calls = {{"leaf"}}, .application = 1, .functions = 2);
-    user_calls("front", NULL);
+    user_calls("front", nullptr);
     DEPLOY("leaf", 2, .max = 1, .application = 2, .canary = true);
     DEPLOY("front", 2, .calls = {{"leaf"}}, .application = 2, .functions = 2, .canary = true);
     calls(attempt_on("front", 1), "leaf");
@@ -249,5 +249,5 @@ int main(void)
         TEST(an_adopted_root_keeps_the_side_of_its_children),
         TEST(why_names_scaling_max_for_children_of_the_old_side),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -35,8 +35,8 @@ static struct id128 parent_awaits_the_busy_model(uint32_t retries)
 static void timeout_send(const struct attempt *a)
 {
     const struct nested_parent *p;
-    while ((p = nested_parent_find(w->core, a->id, a->instance->id)) != NULL) {
-        if (p->waits->call != NULL) {
+    while ((p = nested_parent_find(w->core, a->id, a->instance->id)) != nullptr) {
+        if (p->waits->call != nullptr) {
             calls_fail_queued(w->core, w->now, p->waits->call, STATUS_CANCELED, "");
         } else {
             outcomes_fail_waiter(w->core, p->waits->waiter, STATUS_CANCELED, "");
@@ -59,7 +59,7 @@ static void expect_parent(uint32_t failures, const char *message)
     struct state_job s;
     jobs_content(&w->core->catalog.jobs, parent, &a, &s);
     const char *cause = strstr(s.message, "its children");
-    assert_string_equal(cause != NULL ? cause : "", message);
+    assert_string_equal(cause != nullptr ? cause : "", message);
     assert_int_equal(parent->failures, failures);
     arena_close(&a);
 }
@@ -247,7 +247,7 @@ static void the_timeout_of_a_call_names_its_queued_children(void **)
 {
     model_is_busy();
     DEPLOY("parent", .timeout_ms = TIMEOUT_MS, .calls = {{"model"}});
-    user_calls("parent", NULL);
+    user_calls("parent", nullptr);
     calls(running("parent"), "model");
     timeout_send(running("parent"));
     assert_true(said("TIMEOUT ; its children were queued\n"));
@@ -314,5 +314,5 @@ int main(void)
         TEST(the_timeout_of_a_call_names_its_queued_children),
         TEST(fewer_parents_run_after_their_calls_were_queued),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -218,7 +218,7 @@ static void gpu_node_register(struct world *w, struct instance_report *instance)
                    &(struct node_register){.gpu = &inventory,
                                            .gpu_count = 1,
                                            .instances = instance,
-                                           .instances_count = instance != NULL});
+                                           .instances_count = instance != nullptr});
     forget_lines(w);
 }
 
@@ -233,7 +233,7 @@ static void gpu_report_send(struct world *w, const char *dirty)
 static void have_gpu_node(struct world *w)
 {
     agent_open(w, 2);
-    gpu_node_register(w, NULL);
+    gpu_node_register(w, nullptr);
     w->spec.gpu_count = 1;
     w->spec.idle_ms = 3600000;
     w->spec.startup_timeout_ms = 600000;
@@ -448,5 +448,5 @@ int main(void)
         TEST(the_wait_ends_when_the_node_is_lost),
         TEST(the_trial_waits_for_a_gpu_that_a_snapshot_gives_back),
     };
-    return cmocka_run_group_tests_name("trial_starts", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("trial_starts", tests, nullptr, nullptr);
 }

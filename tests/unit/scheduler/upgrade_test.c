@@ -103,12 +103,12 @@ static void finalize_raises_it_once(void **state)
     struct world *w = *state;
     members_are(w, new2, new3);
     version_is(w, OLD);
-    user_admin(w, 5, "cluster.finalize", "", NULL, NULL);
+    user_admin(w, 5, "cluster.finalize", "", nullptr, nullptr);
     expect(w, "u1 reply 5 OK the cluster has version 22 (it had 21)\n");
     assert_int_equal(w->last.index, w->index);
     version_is(w, NEW);
     members_are(w, new2, new3);
-    user_admin(w, 6, "cluster.finalize", "", NULL, NULL);
+    user_admin(w, 6, "cluster.finalize", "", nullptr, nullptr);
     expect(w, "u1 reply 6 OK nothing to do: the cluster has version 22, the highest that its "
               "schedulers support\n");
     assert_int_equal(w->last.index, 0);
@@ -118,11 +118,11 @@ static void finalize_names_those_who_are_not_ready(void **state)
 {
     struct world *w = *state;
     members_are(w, old2, old3);
-    user_admin(w, 5, "cluster.finalize", "", NULL, NULL);
+    user_admin(w, 5, "cluster.finalize", "", nullptr, nullptr);
     expect(w, "u1 reply 5 CONFLICT the cluster keeps version 21: upgrade scheduler s2 (Skep 0.3), "
               "upgrade scheduler s3 (Skep 0.3) first\n");
     members_are(w, away2, unheard3);
-    user_admin(w, 6, "cluster.finalize", "", NULL, NULL);
+    user_admin(w, 6, "cluster.finalize", "", nullptr, nullptr);
     expect(w, "u1 reply 6 CONFLICT the cluster keeps version 21: check that scheduler s2 is "
               "connected, check that scheduler s3 is connected first\n");
     version_is(w, OLD);
@@ -133,9 +133,9 @@ static void it_is_raised_once_at_a_time(void **state)
     struct world *w = *state;
     members_are(w, new2, new3);
     w->hold = true;
-    user_admin(w, 5, "cluster.finalize", "", NULL, NULL);
+    user_admin(w, 5, "cluster.finalize", "", nullptr, nullptr);
     assert_int_equal(core_version_needed(w->core), NEW); /* No earlier build is let in. */
-    user_admin(w, 6, "cluster.finalize", "", NULL, NULL);
+    user_admin(w, 6, "cluster.finalize", "", nullptr, nullptr);
     expect(w, "u1 reply 6 CONFLICT the cluster's version is being raised already\n");
     world_follow(w, "");
     core_proposed(w->core, w->now, w->pending[0].ticket, status_of(STATUS_UNKNOWN), 0);
@@ -279,7 +279,7 @@ static void a_snapshot_carries_it(void **state)
     const struct core_config config = {};
     struct world *other = world_new_empty(&config);
     assert_int_equal(
-        core_restore(other->core, other->now, bytes_of(whole.data, whole.size), NULL).code,
+        core_restore(other->core, other->now, bytes_of(whole.data, whole.size), nullptr).code,
         STATUS_OK);
     version_is(other, NEW);
     buffer_close(&whole);
@@ -325,5 +325,5 @@ int main(void)
         LED(it_never_falls),
         LED(a_snapshot_carries_it),
     };
-    return cmocka_run_group_tests_name("the cluster's version", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("the cluster's version", tests, nullptr, nullptr);
 }

@@ -48,7 +48,7 @@ void __wrap_session_reply(struct server *, struct session *, uint64_t request,
 void __wrap_session_reply_detail(struct server *s, uint64_t, uint64_t request, struct status status,
                                  const char *text, uint64_t, struct bytes)
 {
-    __wrap_session_reply(s, NULL, request, status.code, text);
+    __wrap_session_reply(s, nullptr, request, status.code, text);
 }
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
@@ -64,11 +64,11 @@ static int setup_server(void **state)
     f.server.replica = five_members_new();
     assert_int_equal(uv_loop_init(&f.loop), 0);
     f.server.loop = f.server.chunk_lookups.loop = &f.loop;
-    assert_int_equal(chunk_queue_open(&f.server, NULL).code, STATUS_OK);
-    assert_int_equal(chunk_pull_open(&f.server, NULL).code, STATUS_OK);
+    assert_int_equal(chunk_queue_open(&f.server, nullptr).code, STATUS_OK);
+    assert_int_equal(chunk_pull_open(&f.server, nullptr).code, STATUS_OK);
     folder_open(&f.folder);
     assert_int_equal(chunk_store_open(&f.server.chunks, folder_path(&f.folder, "chunks", path),
-                                      f.config.chunk_bytes_max, NULL)
+                                      f.config.chunk_bytes_max, nullptr)
                          .code,
                      STATUS_OK);
     return 0;
@@ -77,8 +77,8 @@ static int setup_server(void **state)
 static void threads_finish(void)
 {
     const struct server *s = &f.server;
-    while (s->proofs.running != NULL || s->chunk_lookups.batch_count > 0 ||
-           (s->collector.sweep != NULL && s->collector.sweep->running)) {
+    while (s->proofs.running != nullptr || s->chunk_lookups.batch_count > 0 ||
+           (s->collector.sweep != nullptr && s->collector.sweep->running)) {
         (void)uv_run(&f.loop, UV_RUN_ONCE);
     }
 }
@@ -247,7 +247,7 @@ static enum status_code deploy_begin(struct world *, const char *space, unsigned
 static void a_majority_gets_the_code(struct world *w)
 {
     f.server.outbound[2] = (struct outbound){.used = true, .member_id = 2};
-    for (struct deploy_job *job = f.server.deploys; job != NULL; job = job->hh.next) {
+    for (struct deploy_job *job = f.server.deploys; job != nullptr; job = job->hh.next) {
         job->peers[2].have = job->digests.count;
     }
     deploys_tick(&f.server, 0);
@@ -324,7 +324,7 @@ static struct digest list_of_one(struct digest chunk, bool by_content)
         image_map_list(&(struct image_map){BYTES, by_content, &only, 1}, 0, &list).code, STATUS_OK);
     const struct bytes data = bytes_of(list.data, list.size);
     assert_int_equal(digest_of(&data, 1, &d).code, STATUS_OK);
-    assert_int_equal(chunk_store_put(f.server.chunks, &d, data, NULL).code, STATUS_OK);
+    assert_int_equal(chunk_store_put(f.server.chunks, &d, data, nullptr).code, STATUS_OK);
     buffer_close(&list);
     return d;
 }
@@ -496,7 +496,8 @@ static struct digest chunk_put_at(unsigned n, uint64_t unix_ms)
     const struct chunk_put put = chunk_n("shop", n);
     const struct timespec at = {.tv_sec = (time_t)(unix_ms / 1000)};
     char hex[DIGEST_STRING_BYTES], name[128], path[PATH_BYTES];
-    assert_int_equal(chunk_store_put(f.server.chunks, &put.digest, put.data, NULL).code, STATUS_OK);
+    assert_int_equal(chunk_store_put(f.server.chunks, &put.digest, put.data, nullptr).code,
+                     STATUS_OK);
     digest_format(&put.digest, hex);
     (void)snprintf(name, sizeof name, "chunks/%.2s/%s", hex, hex + 2);
     assert_int_equal(
@@ -533,7 +534,7 @@ static void an_upload_from_before_a_clock_step_back_keeps_its_chunks(void **stat
 {
     struct world *w = *state;
     const struct chunk_query begin = {.upload = 1, .function = ""};
-    assert_int_equal(open_uploads_query(&f.server, &f.user, &begin, NULL).code, STATUS_OK);
+    assert_int_equal(open_uploads_query(&f.server, &f.user, &begin, nullptr).code, STATUS_OK);
     w->now.unix_ms -= STEP_MS;
     chunk_collector_request(&f.server);
     expect_new_chunk_to_stay(w);
@@ -560,5 +561,5 @@ int main(void)
         TEST(a_clock_step_back_lowers_the_cutoff_of_a_waiting_order),
         TEST(an_upload_from_before_a_clock_step_back_keeps_its_chunks),
     };
-    return cmocka_run_group_tests_name("uploads", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("uploads", tests, nullptr, nullptr);
 }

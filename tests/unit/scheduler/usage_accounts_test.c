@@ -96,7 +96,7 @@ static int setup_big(void **state)
         .state = GPU_STATE_OK, .gpus = big.gpus, .gpus_count = 2, .shared = true};
     user_admin(w, 1, "node.remove", "n1", "force", "yes");
     agent_open(w, 2);
-    big_register(w, NULL, 0);
+    big_register(w, nullptr, 0);
     w->spec.cpu_millis = 1500;
     w->spec.memory_bytes = BIG_BYTES;
     w->spec.gpu_count = 1;
@@ -111,9 +111,9 @@ static struct ledger_amounts committed(const struct world *w, unsigned months_ag
     const struct ledger_month *m =
         usage_ledger_find(w->core->catalog.usage, ledger_month_of(w->now.unix_ms) - months_ago);
     struct ledger_amounts sum = {};
-    for (const struct ledger_namespace *n = m == NULL ? NULL : m->namespaces; n != NULL;
+    for (const struct ledger_namespace *n = m == nullptr ? nullptr : m->namespaces; n != nullptr;
          n = n->hh.next) {
-        for (const struct ledger_function *f = n->functions; f != NULL; f = f->hh.next) {
+        for (const struct ledger_function *f = n->functions; f != nullptr; f = f->hh.next) {
             ledger_amounts_add(&sum, &f->amounts);
         }
     }
@@ -192,7 +192,7 @@ static void a_deleted_function_stays_and_a_refused_call_does_not_count(void **st
     usage_ended(w->core, w->now, function_state_find(w->core, "g"),
                 &(struct usage_end){.code = STATUS_LIMIT, .refused = true});
     run_seconds(w, 3);
-    user_admin(w, 2, "function.delete", "g", NULL, NULL);
+    user_admin(w, 2, "function.delete", "g", nullptr, nullptr);
     run_seconds(w, 2);
     agent_ended(w, 2, 1, STATUS_OK, "");
     assert_null(function_state_find(w->core, "g"));
@@ -207,9 +207,9 @@ static void the_end_of_a_month_divides_an_instance(void **state)
     struct world *w = *state;
     w->now.mono_us += (DECEMBER_2023_MS - 100000 - w->now.unix_ms) * 1000;
     w->now.unix_ms = DECEMBER_2023_MS - 100000;
-    big_register(w, NULL, 0);
+    big_register(w, nullptr, 0);
     run_seconds(w, 15);
-    big_register(w, NULL, 0);
+    big_register(w, nullptr, 0);
     big_start(w, "g");
     run_seconds(w, 115);
     flush(w);
@@ -500,5 +500,5 @@ int main(void)
         WITH(setup, a_new_namespace_inherits_nothing_and_operators_keep_the_old),
         WITH(setup_latest, a_bad_question_names_its_field),
     };
-    return cmocka_run_group_tests_name("usage_accounts", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("usage_accounts", tests, nullptr, nullptr);
 }

@@ -29,11 +29,11 @@ static uint64_t calls_of(const struct usage_ledger *l, uint32_t month, const cha
 {
     const struct ledger_month *m = usage_ledger_find(l, month);
     uint64_t calls = 0;
-    for (const struct ledger_namespace *n = m == NULL ? NULL : m->namespaces; n != NULL;
+    for (const struct ledger_namespace *n = m == nullptr ? nullptr : m->namespaces; n != nullptr;
          n = n->hh.next) {
         for (const struct ledger_function *f = n->functions;
-             f != NULL && strcmp(n->owner.name.text, space) == 0; f = f->hh.next) {
-            const bool wanted = function == NULL || strcmp(f->name.text, function) == 0;
+             f != nullptr && strcmp(n->owner.name.text, space) == 0; f = f->hh.next) {
+            const bool wanted = function == nullptr || strcmp(f->name.text, function) == 0;
             calls += wanted ? f->amounts.values[LEDGER_CALLS] : 0;
         }
     }
@@ -46,10 +46,10 @@ static size_t expect_same_after_snapshot(const struct usage_ledger *l, uint64_t 
     struct arena a = {.bytes_max = SIZE_MAX / 2};
     struct state state = {.cluster_version = VERSION_LATEST, .time_ms = now_ms}, back;
     struct buffer encoded = {};
-    struct usage_ledger *copy = NULL;
+    struct usage_ledger *copy = nullptr;
     assert_int_equal(usage_ledger_export(l, &a, &state).code, STATUS_OK);
     assert_int_equal(state_encode(&state, &encoded).code, STATUS_OK);
-    assert_int_equal(state_decode(bytes_of(encoded.data, encoded.size), &a, &back, NULL).code,
+    assert_int_equal(state_decode(bytes_of(encoded.data, encoded.size), &a, &back, nullptr).code,
                      STATUS_OK);
     usage_ledger_import(&copy, &back);
     assert_int_equal(usage_ledger_digest(copy, 1), usage_ledger_digest(l, 1));
@@ -83,19 +83,19 @@ static void a_month_is_deleted_by_cluster_time_after_13_more(void **)
                           .time_ms = JANUARY_2027_MS,
                           .by = "scheduler",
                           .command_usage = {UINT64_MAX, months, 2}};
-    assert_int_equal(catalog_apply(&c, 1, &cmd, NULL).code, STATUS_OK);
+    assert_int_equal(catalog_apply(&c, 1, &cmd, nullptr).code, STATUS_OK);
     assert_int_equal(c.usage->counted_ms, JANUARY_2027_MS);
     assert_null(usage_ledger_find(c.usage, JANUARY_2027 + 1));
     struct command other = {.type = COMMAND_LEASE_TERM,
                             .time_ms = ledger_month_begin_ms(JANUARY_2027 + 14) - 1,
                             .by = ""};
-    assert_int_equal(catalog_apply(&c, 2, &other, NULL).code, STATUS_OK);
+    assert_int_equal(catalog_apply(&c, 2, &other, nullptr).code, STATUS_OK);
     assert_int_equal(calls_of(c.usage, JANUARY_2027, "ml", "f"), 2);
     other.time_ms++;
-    assert_int_equal(catalog_apply(&c, 3, &other, NULL).code, STATUS_OK);
+    assert_int_equal(catalog_apply(&c, 3, &other, nullptr).code, STATUS_OK);
     assert_int_equal(c.usage->functions, 0);
     cmd.command_usage.months_count = 1;
-    assert_int_equal(catalog_apply(&c, 4, &cmd, NULL).code, STATUS_OK);
+    assert_int_equal(catalog_apply(&c, 4, &cmd, nullptr).code, STATUS_OK);
     assert_int_equal(c.usage->functions, 0);
     catalog_close(&c);
 }
@@ -103,13 +103,13 @@ static void a_month_is_deleted_by_cluster_time_after_13_more(void **)
 static void endless_names_cost_only_their_own_namespace_its_detail(void **)
 {
     enum { NAMES = 10 * LEDGER_NAMED_SHARED };
-    struct usage_ledger *l = NULL;
+    struct usage_ledger *l = nullptr;
     char name[32];
     for (unsigned k = 0; k < NAMES; k++) {
         (void)snprintf(name, sizeof name, "flood/f%u", k);
         calls_add(&l, JANUARY_2027, name, 1, 1);
     }
-    assert_int_equal(calls_of(l, JANUARY_2027, "flood", NULL), NAMES);
+    assert_int_equal(calls_of(l, JANUARY_2027, "flood", nullptr), NAMES);
     assert_int_equal(calls_of(l, JANUARY_2027, "flood", ""), NAMES - LEDGER_NAMED_SHARED);
     for (unsigned k = 0; k < LEDGER_NAMED_SHARED / 2; k++) {
         (void)snprintf(name, sizeof name, "ml/f%u", k);
@@ -127,7 +127,7 @@ static void endless_names_cost_only_their_own_namespace_its_detail(void **)
 static void a_month_is_bounded_and_loses_no_call(void **)
 {
     enum { NAMESPACES = LEDGER_NAMESPACES_MAX + 3, EACH = LEDGER_NAMED_ASSURED + 1 };
-    struct usage_ledger *l = NULL;
+    struct usage_ledger *l = nullptr;
     char name[32];
     for (unsigned k = 0; k < NAMESPACES * EACH; k++) {
         (void)snprintf(name, sizeof name, "n%u/f%u", k / EACH, k % EACH);
@@ -143,7 +143,7 @@ static void a_month_is_bounded_and_loses_no_call(void **)
 
 static void invalid_names_count_as_unnamed_and_sums_saturate(void **)
 {
-    struct usage_ledger *l = NULL;
+    struct usage_ledger *l = nullptr;
     struct usage_function functions[] = {{.name = "=1+1", .calls = UINT64_MAX},
                                          {.name = "a/b", .calls = 2}};
     struct usage_namespace spaces[] = {{"ml", 1, functions, 2}, {"M L", 1, functions + 1, 1}};
@@ -156,7 +156,7 @@ static void invalid_names_count_as_unnamed_and_sums_saturate(void **)
 
 static void a_ledger_is_taken_in_parts(void **)
 {
-    struct usage_ledger *from = NULL, *to = NULL;
+    struct usage_ledger *from = nullptr, *to = nullptr;
     char name[32];
     for (unsigned k = 0; k < 100; k++) {
         (void)snprintf(name, sizeof name, "n%u/f%u", k % 3, k);
@@ -179,7 +179,7 @@ static void a_ledger_is_taken_in_parts(void **)
 
 static void a_restore_counts_nothing_twice(void **)
 {
-    struct usage_ledger *backup = NULL, *own = NULL;
+    struct usage_ledger *backup = nullptr, *own = nullptr;
     calls_add(&backup, JANUARY_2027, "ml/f", 1, 5);
     calls_add(&backup, JANUARY_2027, "f", 0, 70);
     calls_add(&own, JANUARY_2027, "ml/f", 1, 5); /* The cluster went on after its backup. */
@@ -187,9 +187,9 @@ static void a_restore_counts_nothing_twice(void **)
     calls_add(&own, JANUARY_2027, "trial", 0, 1);
     calls_add(&own, JANUARY_2027 - 1, "new/f", 9, 3);
     usage_ledger_restore(&backup, own, JANUARY_2027_MS);
-    assert_int_equal(calls_of(backup, JANUARY_2027, "ml", NULL), 6);
-    assert_int_equal(calls_of(backup, JANUARY_2027, "default", NULL), 70);
-    assert_int_equal(calls_of(backup, JANUARY_2027 - 1, "new", NULL), 3);
+    assert_int_equal(calls_of(backup, JANUARY_2027, "ml", nullptr), 6);
+    assert_int_equal(calls_of(backup, JANUARY_2027, "default", nullptr), 70);
+    assert_int_equal(calls_of(backup, JANUARY_2027 - 1, "new", nullptr), 3);
     (void)expect_same_after_snapshot(backup, JANUARY_2027_MS);
     usage_ledger_free(&backup);
     usage_ledger_free(&own);
@@ -202,7 +202,7 @@ static void all_months_of_many_functions_stay_small(void **)
     const struct ledger_amounts busy = {
         {1000000, month_ms, month_ms / 2, 8 * month_ms, 4 * month_ms, month_ms, month_ms / 2}};
     for (unsigned functions = 1000; functions <= CATALOG_FUNCTIONS_MAX; functions *= 10) {
-        struct usage_ledger *l = NULL;
+        struct usage_ledger *l = nullptr;
         char name[48];
         for (unsigned k = 0; k < LEDGER_MONTHS * functions; k++) {
             (void)snprintf(name, sizeof name, "team-%u/function-name-%u", k % functions / 50,
@@ -224,7 +224,7 @@ static uint64_t machine_ms_of(struct usage_ledger *l, uint32_t month, const char
 
 static void machine_time_is_split_by_month_and_counted_once(void **)
 {
-    struct usage_ledger *l = NULL, *restored = NULL;
+    struct usage_ledger *l = nullptr, *restored = nullptr;
     usage_ledger_add_machine(&l, "gpu", JANUARY_2027_MS - 10, JANUARY_2027_MS + 5);
     usage_ledger_add_machine(&l, "gpu", JANUARY_2027_MS, JANUARY_2027_MS + 2);
     (void)expect_same_after_snapshot(l, JANUARY_2027_MS + 5);
@@ -240,7 +240,7 @@ static void machine_time_is_split_by_month_and_counted_once(void **)
 
 static void further_pools_share_a_record(void **)
 {
-    struct usage_ledger *l = NULL;
+    struct usage_ledger *l = nullptr;
     for (unsigned k = 0; k < POOL_LEDGER_NAMED_MAX + 2; k++) {
         char name[16];
         (void)snprintf(name, sizeof name, "p%u", k);
@@ -266,5 +266,5 @@ int main(void)
         cmocka_unit_test(machine_time_is_split_by_month_and_counted_once),
         cmocka_unit_test(further_pools_share_a_record),
     };
-    return cmocka_run_group_tests_name("usage_ledger", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("usage_ledger", tests, nullptr, nullptr);
 }

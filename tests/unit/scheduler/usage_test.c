@@ -28,7 +28,7 @@ static const struct usage_row *row_of(const struct world *w, const char *name)
             return &rows[i];
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void end_one(struct world *w, const char *name, enum status_code code, uint64_t took_us)
@@ -89,12 +89,12 @@ static void those_beyond_the_limit_are_added_up_until_a_place_is_free(void **sta
         (void)snprintf(name, sizeof name, "g%u", i);
         world_deploy(w, name, 1);
         end_one(w, name, STATUS_OK, 1);
-        assert_true((row_of(w, USAGE_OTHERS) != NULL) == (i >= USAGE_NAMED_MAX));
+        assert_true((row_of(w, USAGE_OTHERS) != nullptr) == (i >= USAGE_NAMED_MAX));
     }
     assert_int_equal(usage_rows(w->core, rows), USAGE_NAMED_MAX + 1);
     assert_int_equal(row_of(w, USAGE_OTHERS)->totals.calls[USAGE_OK], 2);
     world_tick(w, WINDOW_MS);
-    while (w->core->usages.active != NULL) {
+    while (w->core->usages.active != nullptr) {
         world_tick(w, 0);
     }
     assert_int_equal(row_of(w, "g0")->totals.calls[USAGE_OK], 1);
@@ -230,5 +230,5 @@ int main(void)
         LED(without_memory_nothing_is_counted),
         cmocka_unit_test(percentiles_are_a_sixteenth_off_at_most),
     };
-    return cmocka_run_group_tests_name("usage", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("usage", tests, nullptr, nullptr);
 }

@@ -9,7 +9,7 @@ constexpr uint64_t MIB = UINT64_C(1) << 20;
 
 static void report(struct world *w, struct directory_report d)
 {
-    d.name = d.name != NULL ? d.name : SHARED_DIRECTORY;
+    d.name = d.name != nullptr ? d.name : SHARED_DIRECTORY;
     d.problem = "";
     struct volume_inventory v = {.why = "", .directories = &d, .directories_count = 1};
     core_receive(w->core, w->now, AGENT,
@@ -36,7 +36,7 @@ static bool alerts_have(struct world *w, uint64_t peer, bool redacted, const cha
                               .request = ++next_request,
                               .query = {.what = "alerts", .name = "", .redacted = redacted}};
     assert_true(pass(w, peer, &m));
-    return strstr(w->records, text) != NULL;
+    return strstr(w->records, text) != nullptr;
 }
 
 static void the_alert_names_the_largest_volume_but_not_in_a_support_bundle(void **state)
@@ -89,5 +89,5 @@ int main(void)
         TEST(a_deleted_namespace_is_named_by_its_directory),
         TEST(a_directory_that_can_fill_the_disk_has_an_alert),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -79,7 +79,7 @@ static void report(const char *inventory, const char *id, enum vuln_severity sev
 {
     struct vuln_match m = match(id, severity);
     assert_int_equal(
-        report_send(inventory, (struct vuln_report){.matches = &m, .matches_count = id != NULL}),
+        report_send(inventory, (struct vuln_report){.matches = &m, .matches_count = id != nullptr}),
         STATUS_OK);
 }
 
@@ -94,7 +94,7 @@ static const struct state_finding *finding(const char *space, const char *id)
 {
     const struct catalog_finding *f =
         finding_find(finding_space_find(catalog.vulns, space), id, "pillow");
-    return f == NULL ? NULL : &f->record;
+    return f == nullptr ? nullptr : &f->record;
 }
 
 static uint64_t time_to_fix(const char *id)
@@ -145,7 +145,7 @@ static void deadlines_follow_severity_and_settings(void **)
     assert_int_equal(time_to_fix("M"), 30 * DAY);
     assert_int_equal(time_to_fix("L"), 90 * DAY);
     assert_int_equal(time_to_fix("X"), DAY);
-    assert_true(status_is_ok(catalog_setting_put(&catalog, "vuln.low", "48h", NULL)));
+    assert_true(status_is_ok(catalog_setting_put(&catalog, "vuln.low", "48h", nullptr)));
     assert_int_equal(time_to_fix("L"), 2 * DAY);
 }
 
@@ -169,7 +169,7 @@ static void a_new_image_keeps_the_clock_until_the_package_is_gone(void **)
     now_ms += 3 * DAY;
     assert_int_equal(state_of(""), FINDING_OVERDUE);
     image_put(3, CURED);
-    report(CURED, NULL, 0);
+    report(CURED, nullptr, 0);
     assert_int_equal(state_of(""), FINDING_OVERDUE);
     scan_end();
     assert_int_equal(state_of(""), FINDING_FIXED);
@@ -180,7 +180,7 @@ static void an_old_image_counts_while_a_function_uses_it(void **)
 {
     deploy(1, catalog.images.images->ref, HEAD);
     image_put(2, CURED);
-    report(CURED, NULL, 0);
+    report(CURED, nullptr, 0);
     scan_end();
     assert_int_equal(state_of(""), FINDING_OPEN);
     deploy(2, "", HEAD);
@@ -204,7 +204,7 @@ static void a_partial_report_closes_nothing(void **)
     assert_int_equal(report_send(OLD, (struct vuln_report){.offset = 500}), STATUS_CONFLICT);
     scan_end();
     assert_int_equal(state_of(""), FINDING_OPEN);
-    report(OLD, NULL, 0);
+    report(OLD, nullptr, 0);
     scan_end();
     assert_int_equal(state_of(""), FINDING_WITHDRAWN);
 }
@@ -309,7 +309,7 @@ static void a_snapshot_and_a_backup_keep_findings(void **)
     assert_true(status_is_ok(state_decode(bytes_of(bytes.data, bytes.size), &a, &s, &said)));
     assert_true(status_is_ok(catalog_import(&copy, &s, &said)));
     assert_int_equal(catalog_digest(&copy), catalog_digest(&catalog));
-    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){}, NULL)));
+    assert_true(status_is_ok(catalog_restore(&restored, &s, &(struct command){}, nullptr)));
     assert_int_equal(vulns_digest(&restored, 1), vulns_digest(&catalog, 1));
     copy.vulns->spaces->closed->record.found_ms++;
     assert_int_not_equal(catalog_digest(&copy), catalog_digest(&catalog));
@@ -349,7 +349,7 @@ static void a_finding_stays_while_an_earlier_revision_may_serve(void **)
         .command_revision_record = {.name = "f", .revision = {{1}}, .proof = PROOF_SERVED}};
     assert_int_equal(apply(record), STATUS_OK);
     deploy(2, "", CURED);
-    report(CURED, NULL, 0);
+    report(CURED, nullptr, 0);
     scan_end();
     assert_int_equal(state_of("default"), FINDING_OPEN);
     record.command_revision_record.finished_order =
@@ -386,5 +386,5 @@ int main(void)
         TEST(inventories_go_with_their_revisions),
         TEST(a_snapshot_and_a_backup_keep_findings),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -208,5 +208,5 @@ int main(void)
         TEST(a_full_wave_neither_stops_nor_skews_a_spread),
         TEST(the_fetches_of_one_function_leave_the_wave_to_others),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

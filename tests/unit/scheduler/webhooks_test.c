@@ -49,14 +49,14 @@ static void posts_serve(struct world *w)
     static struct webhook_post post;
     if (webhook_posts_take(w->core, w->now, WEBHOOK_HEARTBEAT, &post)) {
         far.heartbeats++;
-        webhook_posts_report(w->core, w->now, &post, NULL);
+        webhook_posts_report(w->core, w->now, &post, nullptr);
     }
     if (!webhook_posts_take(w->core, w->now, WEBHOOK_ALERTS, &post)) {
         return;
     }
     far.tries++;
     far.last = post;
-    for (size_t i = 0; i < post.count && far.failure == NULL && !far.hangs; i++) {
+    for (size_t i = 0; i < post.count && far.failure == nullptr && !far.hangs; i++) {
         const size_t used = strlen(far.notices);
         (void)snprintf(far.notices + used, sizeof far.notices - used, "%c%s\n",
                        post.notices[i].ended ? '-' : '+', post.notices[i].id);
@@ -213,20 +213,20 @@ static void a_gateway_that_leaves_or_is_removed_or_revoked_is_forgotten(void **s
     assert_null(k->gateways);
     gateway_down(w);
     gateway_up(w);
-    admin(w, "gateway.remove", "w1", NULL, NULL, "71 CONFLICT");
-    admin(w, "gateway.remove", "w9", NULL, NULL, "71 NOT_FOUND");
+    admin(w, "gateway.remove", "w1", nullptr, nullptr, "71 CONFLICT");
+    admin(w, "gateway.remove", "w9", nullptr, nullptr, "71 NOT_FOUND");
     gateway_down(w);
     admin(w, "gateway.remove", "w1", "temporary", "yes", "71 OK");
     assert_null(k->revoked);
     gateway_up(w);
     gateway_down(w);
-    admin(w, "gateway.remove", "w1", NULL, NULL, "71 OK");
+    admin(w, "gateway.remove", "w1", nullptr, nullptr, "71 OK");
     assert_non_null(catalog_revoked_find(k, "web", "w1"));
     struct command admit = {.type = COMMAND_GATEWAY, .command_gateway.name = "w1"};
     assert_int_equal(apply(w, admit).code, STATUS_DENIED);
     admit.command_gateway.name = "w2";
     assert_int_equal(apply(w, admit).code, STATUS_OK);
-    admin(w, "ca.revoke", "web/w2", NULL, NULL, "71 OK");
+    admin(w, "ca.revoke", "web/w2", nullptr, nullptr, "71 OK");
     assert_null(k->gateways);
 }
 
@@ -262,7 +262,7 @@ static void the_heartbeat_needs_a_leader_and_a_gateway_if_there_is_any(void **st
     gateway_down(w);
     assert_int_equal(heartbeats_in(w, 60), 0);
     expect_answer(w, "webhooks", "", "name=heartbeat state=withheld");
-    admin(w, "gateway.remove", "w1", NULL, NULL, "71 OK");
+    admin(w, "gateway.remove", "w1", nullptr, nullptr, "71 OK");
     assert_int_equal(heartbeats_in(w, 2), 1);
     world_follow(w, "elsewhere:1");
     assert_int_equal(heartbeats_in(w, 60), 0);
@@ -300,7 +300,7 @@ static void failed_posts_are_retried_in_order_and_raise_an_alert(void **state)
     assert_int_equal(core_stats(w->core).alert_posts_failed, far.tries);
     expect_answer(w, "alerts", "", "alert=webhook_fails/alerts");
     expect_answer(w, "webhooks", "", "state=failing accepted_ms=0 queued=2 why=the receiver");
-    far.failure = NULL;
+    far.failure = nullptr;
     run(w, 45);
     expect_notices("+webhook_fails/alerts\n+node_lost/n2\n-node_lost/n2\n-webhook_fails/alerts\n");
     expect_answer(w, "webhooks", "", "name=alerts state=ok");
@@ -329,7 +329,7 @@ static void a_new_leader_posts_what_the_last_could_not(void **state)
     const struct webhook_post stale = far.last;
     far.hangs = false;
     leader_change(w);
-    webhook_posts_report(w->core, w->now, &stale, NULL);
+    webhook_posts_report(w->core, w->now, &stale, nullptr);
     run(w, 10);
     expect_notices("+node_lost/n2\n");
 }
@@ -341,8 +341,8 @@ static void a_new_url_hears_the_open_alerts(void **state)
     admin(w, "webhook.set", "alerts", "url", URL "2", "71 OK");
     run(w, 3);
     expect_notices("+node_lost/n2\n+node_lost/n2\n");
-    admin(w, "webhook.remove", "alerts", NULL, NULL, "71 OK");
-    admin(w, "webhook.remove", "alerts", NULL, NULL, "71 NOT_FOUND");
+    admin(w, "webhook.remove", "alerts", nullptr, nullptr, "71 OK");
+    admin(w, "webhook.remove", "alerts", nullptr, nullptr, "71 NOT_FOUND");
     node_return(w);
     run(w, 10);
     expect_notices("");
@@ -369,7 +369,7 @@ static void a_storm_crowds_out_neither_the_cluster_nor_another_team(void **state
 {
     static struct alert_notice next[ALERT_NOTICES_MAX];
     struct world *w = *state;
-    struct alert_queue q = {.entries = NULL};
+    struct alert_queue q = {.entries = nullptr};
     for (unsigned i = 0; i < 10; i++) {
         storm(w, &q, 1, 200);
     }
@@ -401,7 +401,7 @@ static void blocked_minimums_count_for_their_namespace(void **state)
 {
     static struct alert_notice next[ALERT_NOTICES_MAX];
     struct world *w = *state;
-    struct alert_queue q = {.entries = NULL};
+    struct alert_queue q = {.entries = nullptr};
     alert_raise(
         w->core, w->now,
         &(struct alert_found){.kind = ALERT_MINIMUMS_BLOCK, .object = "ml/f", .command = ""},
@@ -494,7 +494,7 @@ static void a_bad_url_is_refused_without_being_repeated(void **state)
     admin(w, "webhook.set", "alerts", "url", url, "71 OK");
     url[WEBHOOK_URL_BYTES_MAX] = 'a';
     admin(w, "webhook.set", "alerts", "url", url, "71 LIMIT");
-    assert_int_equal(webhook_check(URL, "text", NULL).code, STATUS_INVALID);
+    assert_int_equal(webhook_check(URL, "text", nullptr).code, STATUS_INVALID);
 }
 
 static void a_snapshot_has_gateways_urls_and_posted_alerts(void **state)
@@ -506,7 +506,7 @@ static void a_snapshot_has_gateways_urls_and_posted_alerts(void **state)
     gateway_up(w);
     node_lose(w);
     assert_true(status_is_ok(catalog_export(core_catalog(w->core), &a, &s)));
-    assert_true(status_is_ok(catalog_import(&copy, &s, NULL)));
+    assert_true(status_is_ok(catalog_import(&copy, &s, nullptr)));
     assert_int_equal(catalog_digest(&copy), catalog_digest(core_catalog(w->core)));
     assert_true(catalog_has_gateway(&copy, "w1"));
     assert_string_equal(copy.webhooks.of[WEBHOOK_HEARTBEAT].url, URL);
@@ -524,7 +524,7 @@ static void a_paused_url_gets_nothing_until_its_pause_ends(void **state)
     admin(w, "setting.set", HOLD_SETTING, "value", "restored", "71 OK");
     node_lose(w);
     assert_int_equal(far.tries, 0);
-    assert_int_equal(webhook_posts_test(w->core, WEBHOOK_ALERTS, &far.last, NULL).code,
+    assert_int_equal(webhook_posts_test(w->core, WEBHOOK_ALERTS, &far.last, nullptr).code,
                      STATUS_CONFLICT);
     admin(w, "setting.set", HOLD_SETTING, "value", "", "71 OK");
     run(w, 3);
@@ -560,5 +560,5 @@ int main(void)
         TEST(a_snapshot_has_gateways_urls_and_posted_alerts),
         TEST(a_paused_url_gets_nothing_until_its_pause_ends),
     };
-    return cmocka_run_group_tests_name("webhooks", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("webhooks", tests, nullptr, nullptr);
 }

@@ -128,19 +128,19 @@ static void random_entries_are_seen_as_in_a_plain_list(void **)
     uint64_t now = 0;
     for (int step = 0; step < 20000; step++) {
         size_t k = (size_t)rand_r(&seed) % ENTRIES;
-        if (entries[k].next == NULL) {
+        if (entries[k].next == nullptr) {
             wheel_add(&wheel, &entries[k],
                       now + (uint64_t)rand_r(&seed) % (3 * (uint64_t)ROUND_US));
         } else if (rand_r(&seed) % 4 == 0) {
             wheel_remove(&entries[k]);
         }
         now += (uint64_t)rand_r(&seed) % (2 * WHEEL_SLOT_US);
-        for (struct wheel_entry *e = wheel_expired(&wheel, now); e != NULL;
+        for (struct wheel_entry *e = wheel_expired(&wheel, now); e != nullptr;
              e = wheel_expired(&wheel, now)) {
             assert_true(e->deadline_us <= now);
         }
         for (size_t i = 0; i < ENTRIES && step % 64 == 0; i++) {
-            assert_true(entries[i].next == NULL || entries[i].deadline_us + WHEEL_SLOT_US > now);
+            assert_true(entries[i].next == nullptr || entries[i].deadline_us + WHEEL_SLOT_US > now);
         }
     }
 }
@@ -153,7 +153,7 @@ static void what_is_collected_is_neither_early_nor_late(void **)
     uint64_t now = 0;
     for (int step = 0; step < 5000; step++) {
         struct wheel_entry *e = &entries[(size_t)rand_r(&seed) % ENTRIES];
-        uint64_t before = e->next == NULL ? UINT64_MAX : e->deadline_us;
+        uint64_t before = e->next == nullptr ? UINT64_MAX : e->deadline_us;
         uint64_t span = step % 2 == 0 ? 3 * (uint64_t)ROUND_US : 2 * WHEEL_SLOT_US;
         uint64_t deadline = step % 7 == 0 ? 0 : now + (uint64_t)rand_r(&seed) % span;
         wheel_advance(&wheel, e, deadline);
@@ -161,12 +161,12 @@ static void what_is_collected_is_neither_early_nor_late(void **)
         now += step % 1000 == 999 ? 2 * ROUND_US : (uint64_t)rand_r(&seed) % (2 * WHEEL_SLOT_US);
         struct wheel_entry due;
         wheel_collect(&wheel, now, &due);
-        for (e = wheel_next(&due); e != NULL; e = wheel_next(&due)) {
+        for (e = wheel_next(&due); e != nullptr; e = wheel_next(&due)) {
             assert_true(e->deadline_us <= now);
         }
         size_t late = 0;
         for (size_t i = 0; i < ENTRIES; i++) {
-            late += entries[i].next != NULL && entries[i].deadline_us <= now;
+            late += entries[i].next != nullptr && entries[i].deadline_us <= now;
         }
         assert_int_equal(late, 0);
     }
@@ -186,5 +186,5 @@ int main(void)
         cmocka_unit_test_setup(random_entries_are_seen_as_in_a_plain_list, start_at_zero),
         cmocka_unit_test_setup(what_is_collected_is_neither_early_nor_late, start_at_zero),
     };
-    return cmocka_run_group_tests_name("wheel", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("wheel", tests, nullptr, nullptr);
 }

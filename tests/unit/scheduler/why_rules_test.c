@@ -27,7 +27,7 @@ static const char *ask(struct workload *l, const char *what, const char *name)
 static void expect_first(struct workload *l, const char *name, const char *text)
 {
     const char *first = strstr(ask(l, "why", name), "decision=");
-    if (first == NULL || strncmp(first + strlen("decision="), text, strlen(text)) != 0) {
+    if (first == nullptr || strncmp(first + strlen("decision="), text, strlen(text)) != 0) {
         fail_msg("\"%s\" does not begin:\n%s", text, l->world->records);
     }
 }
@@ -176,7 +176,7 @@ static void only_the_alert_names_the_minimums(void **state)
 static void the_quota_frees_one_node_whatever_the_sizes(void **)
 {
     for (uint32_t round = 0; round < 12; round++) {
-        void *fixture = NULL;
+        void *fixture = nullptr;
         (void)workload_setup(&fixture);
         struct workload *l = fixture;
         agent_up(l->world, 2);
@@ -257,5 +257,5 @@ int main(void)
         LOADED(a_namespace_that_holds_more_gets_no_alert),
         LOADED(the_alert_stays_between_the_turns_of_a_large_cluster),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

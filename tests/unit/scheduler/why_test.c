@@ -38,7 +38,7 @@ static void every_failing_check_is_told_by_groups_of_nodes(void **state)
     struct pair zone = {.key = "zone", .value = "a"};
     node_in_zone(w, 2, "a");
     node_in_zone(w, 3, "b");
-    user_admin(w, 7, "node.cordon", "n2", NULL, NULL);
+    user_admin(w, 7, "node.cordon", "n2", nullptr, nullptr);
     w->spec.require = &zone;
     w->spec.require_count = 1;
     w->spec.cpu_millis = WORLD_CPU;
@@ -141,5 +141,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_cluster_without_nodes_is_told_to_start_one, world_setup,
                                         world_teardown),
     };
-    return cmocka_run_group_tests_name("why", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("why", tests, nullptr, nullptr);
 }

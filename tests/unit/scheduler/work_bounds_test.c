@@ -68,7 +68,7 @@ static int setup(void **state)
 
 static bool said(const struct world *w, const char *text)
 {
-    return strstr(w->text, text) != NULL;
+    return strstr(w->text, text) != nullptr;
 }
 
 static void expect_said(const struct world *w, const char *text)
@@ -82,7 +82,7 @@ static bool shows(struct world *w, const char *what, const char *name, const cha
 {
     user_query(w, 99, what, name);
     forget_lines(w);
-    return strstr(w->records, text) != NULL;
+    return strstr(w->records, text) != nullptr;
 }
 
 static const struct job_namespace *stored(const struct world *w, const char *function)
@@ -116,7 +116,7 @@ static bool spawns(struct world *w, uint64_t user, const char *function, size_t 
 static struct id128 put(struct world *w, struct command_spawn s)
 {
     s.invocation = (struct id128){1, w->index + 1};
-    s.tenant = s.tenant != NULL ? s.tenant : "user1";
+    s.tenant = s.tenant != nullptr ? s.tenant : "user1";
     s.key = s.schedule = "";
     s.priority = SPAWN_PRIORITY_DEFAULT;
     s.ttl_ms = HOUR_MS;
@@ -265,7 +265,7 @@ static void a_namespace_leaves_memory_for_others(void **state)
     world_snapshot(w, &state_bytes);
     world_follow(w, "");
     assert_true(status_is_ok(
-        core_restore(w->core, w->now, bytes_of(state_bytes.data, state_bytes.size), NULL)));
+        core_restore(w->core, w->now, bytes_of(state_bytes.data, state_bytes.size), nullptr)));
     buffer_close(&state_bytes);
     world_lead(w, WORLD_TERM + 1);
     assert_false(spawns(w, 1, "shop/f", sizeof large));
@@ -568,5 +568,5 @@ int main(void)
         ALONE(why_names_the_limit_that_holds_work_back),
         ALONE(why_names_scaling_max_for_a_call),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -36,7 +36,7 @@ static void apply(struct workload *l, struct command cmd)
 int workload_setup(void **state)
 {
     struct workload *l = mem_must(mem_zalloc(1, sizeof *l));
-    void *world = NULL;
+    void *world = nullptr;
     (void)world_setup_led(&world);
     l->world = world;
     l->revisions = 1;
@@ -144,7 +144,7 @@ static void attempt_end(struct events *e, const struct attempt *a)
         (struct result){.invocation = a->id,
                         .attempt = a->attempt,
                         .attempt_term = a->attempt_term,
-                        .durable = a->job != NULL,
+                        .durable = a->job != nullptr,
                         .instance = a->instance->id,
                         .message = ""};
 }
@@ -155,13 +155,13 @@ static void agents_step(struct workload *l, struct load *load)
     struct world *w = l->world;
     uint32_t endless = load->long_attempts;
     e.count = 0;
-    for (const struct instance *i = state_of(l, load)->instances; i != NULL; i = i->next) {
+    for (const struct instance *i = state_of(l, load)->instances; i != nullptr; i = i->next) {
         if (i->state != INSTANCE_READY) {
             instance_step(&e, load, i);
             continue;
         }
-        for (const struct attempt *a = i->attempts; a != NULL; a = a->next) {
-            if (a->job != NULL && endless > 0) {
+        for (const struct attempt *a = i->attempts; a != nullptr; a = a->next) {
+            if (a->job != nullptr && endless > 0) {
                 endless--;
             } else if (w->now.mono_us - a->sent_us >= or_else(load->ms, 300) * UINT64_C(1000)) {
                 attempt_end(&e, a);
@@ -197,7 +197,7 @@ void workload_run(struct workload *l, uint64_t ms)
 uint32_t workload_held(const struct workload *l, const struct load *load)
 {
     uint32_t count = 0;
-    for (const struct instance *i = state_of(l, load)->instances; i != NULL; i = i->next) {
+    for (const struct instance *i = state_of(l, load)->instances; i != nullptr; i = i->next) {
         count += i->state != INSTANCE_STOPPING;
     }
     return count;

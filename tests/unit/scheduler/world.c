@@ -104,15 +104,16 @@ static void note_call_reply(struct world *w, const struct message *m)
     w->last.retry_after_ms = r->retry_after_ms;
     w->last.instance = r->instance;
     int used =
-        snprintf(w->last.start, sizeof w->last.start, "%s", r->origin == NULL ? "" : r->origin);
+        snprintf(w->last.start, sizeof w->last.start, "%s", r->origin == nullptr ? "" : r->origin);
     for (size_t k = 0; k < r->phases_count; k++) {
         used += snprintf(w->last.start + used, sizeof w->last.start - (size_t)used, " %s=%llu",
                          r->phases[k].name, (unsigned long long)r->phases[k].us);
     }
-    (void)snprintf(w->last.node, sizeof w->last.node, "%s", r->node == NULL ? "" : r->node);
-    (void)snprintf(w->last.leader, sizeof w->last.leader, "%s", r->leader == NULL ? "" : r->leader);
+    (void)snprintf(w->last.node, sizeof w->last.node, "%s", r->node == nullptr ? "" : r->node);
+    (void)snprintf(w->last.leader, sizeof w->last.leader, "%s",
+                   r->leader == nullptr ? "" : r->leader);
     note(w, "call_reply %llu %s %s%.*s\n", (unsigned long long)m->request,
-         status_name((enum status_code)r->code), r->message == NULL ? "" : r->message,
+         status_name((enum status_code)r->code), r->message == nullptr ? "" : r->message,
          (int)r->output.size, r->output.size > 0 ? (const char *)r->output.data : "");
 }
 
@@ -133,7 +134,7 @@ static void note_outcome(struct world *w, const struct message *m)
     if (!digest_is_zero(&o->canary)) {
         note(w, " (canary r%u)", o->canary.v[0]);
     }
-    if (o->stalled != NULL && o->stalled[0] != '\0') {
+    if (o->stalled != nullptr && o->stalled[0] != '\0') {
         note(w, " (%s: %s)", o->stalled, o->stalled_why);
     }
     note(w, " v%u %s %s %s%.*s\n", number_of(&w->invocations, o->invocation), states[o->state],
@@ -174,8 +175,8 @@ static void note_prefetch(struct world *w, const struct prefetch *p)
     note(w, "prefetch %s r%u ", p->function, p->revision.v[0]);
     if (p->images_count > 0) {
         const char *source = p->sources[0].key;
-        note(w, "images=%zu%s%s\n", p->images_count, source != NULL ? " from " : "",
-             source != NULL ? source : "");
+        note(w, "images=%zu%s%s\n", p->images_count, source != nullptr ? " from " : "",
+             source != nullptr ? source : "");
     } else {
         note(w, "%s\n", p->hold_ms > 0 ? "renew" : "release");
     }
@@ -224,7 +225,7 @@ static void note_isolation_check(struct world *w, const struct isolation_check *
 static void note_log_data(struct world *w, const struct log_data *d)
 {
     note(w, "log_data %s %s\n", status_name((enum status_code)d->code),
-         d->message == NULL ? "" : d->message);
+         d->message == nullptr ? "" : d->message);
 }
 
 static void on_send(void *data, uint64_t peer, const struct message *m)
@@ -261,7 +262,7 @@ static void on_send(void *data, uint64_t peer, const struct message *m)
     case MESSAGE_REPLY:
         w->last.index = m->reply.index;
         (void)snprintf(w->last.leader, sizeof w->last.leader, "%s",
-                       m->reply.leader == NULL ? "" : m->reply.leader);
+                       m->reply.leader == nullptr ? "" : m->reply.leader);
         note(w, "reply %llu %s%s%s\n", (unsigned long long)m->request,
              status_name((enum status_code)m->reply.code), m->reply.message[0] == '\0' ? "" : " ",
              m->reply.message);
@@ -269,7 +270,7 @@ static void on_send(void *data, uint64_t peer, const struct message *m)
     case MESSAGE_RECORDS:
         keep_records(w, &m->records);
         (void)snprintf(w->last.leader, sizeof w->last.leader, "%s",
-                       m->records.leader == NULL ? "" : m->records.leader);
+                       m->records.leader == nullptr ? "" : m->records.leader);
         note(w, "records %llu %s rows=%zu%s%s\n", (unsigned long long)m->request,
              status_name((enum status_code)m->records.code), m->records.rows_count,
              m->records.message[0] == '\0' ? "" : " ", m->records.message);
@@ -386,7 +387,7 @@ void forget_lines(struct world *w)
 
 void expect_records(struct world *w, const char *text)
 {
-    if (strstr(w->records, text) == NULL) {
+    if (strstr(w->records, text) == nullptr) {
         fail_msg("\"%s\" is not among the records:\n%s", text, w->records);
     }
 }
@@ -484,9 +485,9 @@ void world_commit(struct world *w)
         struct command cmd;
         struct pending_proposal p = w->pending[k];
         assert_int_equal(
-            command_decode(bytes_of(p.command.data, p.command.size), &a, &cmd, NULL).code,
+            command_decode(bytes_of(p.command.data, p.command.size), &a, &cmd, nullptr).code,
             STATUS_OK);
-        status_ignore(core_apply(w->core, w->now, ++w->index, &cmd, NULL));
+        status_ignore(core_apply(w->core, w->now, ++w->index, &cmd, nullptr));
         core_proposed(w->core, w->now, p.ticket, status_ok(), w->index);
         arena_close(&a);
         buffer_close(&p.command);
@@ -503,7 +504,7 @@ static void commit_unless_held(struct world *w)
 
 struct status world_apply(struct world *w, const struct command *cmd)
 {
-    struct status s = core_apply(w->core, w->now, ++w->index, cmd, NULL);
+    struct status s = core_apply(w->core, w->now, ++w->index, cmd, nullptr);
     commit_unless_held(w);
     return s;
 }
@@ -599,8 +600,8 @@ void user_call(struct world *w, uint64_t user, uint64_t request, const char *fun
 void user_spawn(struct world *w, uint64_t user, uint64_t request, const struct spawn *spawn)
 {
     struct message m = {.type = MESSAGE_SPAWN, .request = request, .spawn = *spawn};
-    m.spawn.function = m.spawn.function == NULL ? "f" : m.spawn.function;
-    m.spawn.key = m.spawn.key == NULL ? "" : m.spawn.key;
+    m.spawn.function = m.spawn.function == nullptr ? "f" : m.spawn.function;
+    m.spawn.key = m.spawn.key == nullptr ? "" : m.spawn.key;
     receive(w, user, &m);
 }
 
@@ -618,7 +619,7 @@ void user_on_invocation(struct world *w, uint64_t request, const char *action, u
 {
     char id[ID_STRING_BYTES];
     id_format(invocation_n(w, invocation), INVOCATION_PREFIX, id);
-    user_admin(w, request, action, id, NULL, NULL);
+    user_admin(w, request, action, id, nullptr, nullptr);
 }
 
 void user_admin(struct world *w, uint64_t request, const char *action, const char *name,
@@ -628,7 +629,8 @@ void user_admin(struct world *w, uint64_t request, const char *action, const cha
     const struct message m = {
         .type = MESSAGE_ADMIN,
         .request = request,
-        .admin = {.action = action, .name = name, .args = &arg, .args_count = key == NULL ? 0 : 1}};
+        .admin = {
+            .action = action, .name = name, .args = &arg, .args_count = key == nullptr ? 0 : 1}};
     receive(w, 1, &m);
 }
 

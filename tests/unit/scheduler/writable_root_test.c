@@ -70,7 +70,7 @@ static bool deploy_warns(struct world *w)
                               .request = 9,
                               .query = {.what = "function_fit", .name = "f", .after = text}};
     core_receive(w->core, w->now, 1, &m);
-    const bool warns = strstr(w->records, "writable_root_why=n1: " WHY) != NULL;
+    const bool warns = strstr(w->records, "writable_root_why=n1: " WHY) != nullptr;
     expect_records(w, "fits=node");
     return warns;
 }
@@ -167,5 +167,5 @@ int main(void)
                                         world_teardown),
         cmocka_unit_test_setup_teardown(the_key_waits_for_a_capable_node, setup, world_teardown),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

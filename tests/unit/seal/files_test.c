@@ -34,8 +34,8 @@ static int setup(void **)
 {
     ring = keyring_new();
     (void)snprintf(folder + sizeof folder - 7, 7, "XXXXXX");
-    if (ring == NULL || mkdtemp(folder) == NULL || !status_is_ok(keyring_put(ring, 1, &one)) ||
-        !status_is_ok(keyring_put(ring, 2, &two))) {
+    if (ring == nullptr || mkdtemp(folder) == nullptr ||
+        !status_is_ok(keyring_put(ring, 1, &one)) || !status_is_ok(keyring_put(ring, 2, &two))) {
         return -1;
     }
     (void)snprintf(file, sizeof file, "%s/file", folder);
@@ -121,7 +121,7 @@ static void a_snapshot_opens_whole(void **)
     struct buffer expected = joined(&plain), sealed = sealed_snapshot(1), got = {};
     struct snapshot_head head;
     assert_true(snapshot_is_sealed(whole(&sealed)));
-    assert_true(status_is_ok(snapshot_head_read(whole(&sealed), &head, NULL)));
+    assert_true(status_is_ok(snapshot_head_read(whole(&sealed), &head, nullptr)));
     assert_true(bytes_equal(head.wrapped_keys, wrapped));
     assert_int_equal(head.key_id, 1);
     assert_int_equal(head.parts, 3);
@@ -153,7 +153,7 @@ static void two_snapshots_of_one_state_share_nothing(void **)
 static struct bytes part_at(const struct buffer *sealed, size_t part)
 {
     struct snapshot_head head;
-    assert_true(status_is_ok(snapshot_head_read(whole(sealed), &head, NULL)));
+    assert_true(status_is_ok(snapshot_head_read(whole(sealed), &head, nullptr)));
     struct reader r = reader_of(head.rest);
     for (size_t i = 0; i < part; i++) {
         (void)reader_blob(&r, UINT32_MAX);
@@ -377,11 +377,11 @@ static void a_shredded_key_is_overwritten_and_gone(void **)
     seal_payload("payload", &data, &key);
     put_file(file, key.data, key.size);
     assert_int_equal(link(file, other), 0);
-    assert_true(status_is_ok(payload_key_shred(file, NULL)));
+    assert_true(status_is_ok(payload_key_shred(file, nullptr)));
     assert_int_equal(access(file, F_OK), -1);
     assert_int_equal(get_file(other, left, sizeof left), key.size);
     assert_memory_not_equal(left, key.data, key.size);
-    assert_true(status_is_ok(payload_key_shred(file, NULL)));
+    assert_true(status_is_ok(payload_key_shred(file, nullptr)));
     buffer_close(&data);
     buffer_close(&key);
 }
@@ -394,7 +394,7 @@ static void a_shredded_key_is_no_later_version(void **)
     seal_payload("payload", &data, &key);
     put_file(file, key.data, key.size);
     assert_int_equal(link(file, other), 0);
-    assert_true(status_is_ok(payload_key_shred(file, NULL)));
+    assert_true(status_is_ok(payload_key_shred(file, nullptr)));
     assert_int_equal(get_file(other, left, sizeof left), sizeof left);
     assert_int_equal(
         payload_open(ring, &digest_a, whole(&data), bytes_of(left, sizeof left), &plain).code,
@@ -425,16 +425,16 @@ static void only_a_file_is_shredded(void **)
 static struct cluster_key *key_at(const char *path)
 {
     char from[PATH_MAX];
-    struct cluster_key *c = NULL;
+    struct cluster_key *c = nullptr;
     struct errmsg msg = {.text = ""};
     (void)snprintf(from, sizeof from, "file:%s", path);
-    assert_true(status_is_ok(cluster_key_open(from, NULL, &c, &msg)));
+    assert_true(status_is_ok(cluster_key_open(from, nullptr, &c, &msg)));
     return c;
 }
 
 static struct cluster_key *new_key(const char *path)
 {
-    assert_true(status_is_ok(cluster_key_create(path, NULL)));
+    assert_true(status_is_ok(cluster_key_create(path, nullptr)));
     return key_at(path);
 }
 
@@ -469,15 +469,15 @@ static void a_wrapped_key_opens_under_its_cluster_key_alone(void **)
 static void a_key_file_open_to_others_is_refused(void **)
 {
     char from[PATH_MAX];
-    struct cluster_key *c = NULL;
+    struct cluster_key *c = nullptr;
     struct errmsg msg = {.text = ""};
-    assert_true(status_is_ok(cluster_key_create(file, NULL)));
+    assert_true(status_is_ok(cluster_key_create(file, nullptr)));
     (void)snprintf(from, sizeof from, "file:%s", file);
     assert_int_equal(chmod(file, 0640), 0);
-    assert_int_equal(cluster_key_open(from, NULL, &c, &msg).code, STATUS_DENIED);
+    assert_int_equal(cluster_key_open(from, nullptr, &c, &msg).code, STATUS_DENIED);
     assert_non_null(strstr(msg.text, "chmod 600"));
     assert_int_equal(chmod(file, 0400), 0);
-    assert_true(status_is_ok(cluster_key_open(from, NULL, &c, &msg)));
+    assert_true(status_is_ok(cluster_key_open(from, nullptr, &c, &msg)));
     cluster_key_free(c);
 }
 
@@ -506,11 +506,11 @@ static void what_is_not_a_key_file_is_refused(void **)
     char from[PATH_MAX];
     (void)snprintf(from, sizeof from, "file:%s", file);
     for (size_t i = 0; i < countof(texts); i++) {
-        struct cluster_key *c = NULL;
+        struct cluster_key *c = nullptr;
         struct errmsg msg = {.text = ""};
         put_file(file, texts[i], strlen(texts[i]));
         assert_int_equal(chmod(file, 0600), 0);
-        assert_int_equal(cluster_key_open(from, NULL, &c, &msg).code, STATUS_INVALID);
+        assert_int_equal(cluster_key_open(from, nullptr, &c, &msg).code, STATUS_INVALID);
         assert_non_null(strstr(msg.text, "does not hold a cluster key"));
         assert_null(strstr(msg.text, "00112233"));
     }
@@ -518,17 +518,17 @@ static void what_is_not_a_key_file_is_refused(void **)
 
 static void a_credential_is_read_from_systemds_folder(void **)
 {
-    struct cluster_key *c = NULL, *from_file = new_key(file);
+    struct cluster_key *c = nullptr, *from_file = new_key(file);
     struct errmsg msg = {.text = ""};
     (void)unsetenv("CREDENTIALS_DIRECTORY");
-    assert_int_equal(cluster_key_open("credential:file", NULL, &c, &msg).code, STATUS_NOT_FOUND);
+    assert_int_equal(cluster_key_open("credential:file", nullptr, &c, &msg).code, STATUS_NOT_FOUND);
     assert_non_null(strstr(msg.text, "LoadCredential"));
     assert_int_equal(setenv("CREDENTIALS_DIRECTORY", folder, 1), 0);
     assert_int_equal(chmod(file, 0440), 0); /* as an access list makes it look */
-    assert_true(status_is_ok(cluster_key_open("credential:file", NULL, &c, &msg)));
+    assert_true(status_is_ok(cluster_key_open("credential:file", nullptr, &c, &msg)));
     assert_string_equal(cluster_key_fingerprint(c), cluster_key_fingerprint(from_file));
     cluster_key_free(c);
-    assert_int_equal(cluster_key_open("credential:none", NULL, &c, &msg).code, STATUS_NOT_FOUND);
+    assert_int_equal(cluster_key_open("credential:none", nullptr, &c, &msg).code, STATUS_NOT_FOUND);
     (void)unsetenv("CREDENTIALS_DIRECTORY");
     cluster_key_free(from_file);
 }
@@ -555,10 +555,10 @@ static void the_keys_file_holds_what_was_written_last(void **)
 {
     struct buffer got = {};
     struct stat st;
-    assert_int_equal(keys_file_read(file, &got, NULL).code, STATUS_NOT_FOUND);
-    assert_true(status_is_ok(keys_file_write(file, bytes_of("first", 5), NULL)));
-    assert_true(status_is_ok(keys_file_write(file, bytes_of("second", 6), NULL)));
-    assert_true(status_is_ok(keys_file_read(file, &got, NULL)));
+    assert_int_equal(keys_file_read(file, &got, nullptr).code, STATUS_NOT_FOUND);
+    assert_true(status_is_ok(keys_file_write(file, bytes_of("first", 5), nullptr)));
+    assert_true(status_is_ok(keys_file_write(file, bytes_of("second", 6), nullptr)));
+    assert_true(status_is_ok(keys_file_read(file, &got, nullptr)));
     assert_true(bytes_equal(whole(&got), bytes_of("second", 6)));
     assert_int_equal(stat(file, &st), 0);
     assert_int_equal(st.st_mode & 07777, 0600);
@@ -580,7 +580,7 @@ static void a_damaged_keys_file_is_told_from_a_foreign_one(void **)
     uint8_t bytes[128];
     struct buffer got = {};
     struct errmsg msg = {.text = ""};
-    assert_true(status_is_ok(keys_file_write(file, bytes_of("content", 7), NULL)));
+    assert_true(status_is_ok(keys_file_write(file, bytes_of("content", 7), nullptr)));
     size_t size = get_file(file, bytes, sizeof bytes);
     for (size_t i = 0; i < size; i++) {
         bytes[i] ^= 1;
@@ -626,5 +626,5 @@ int main(void)
         T(a_keys_file_that_cannot_be_replaced_leaves_no_temporary),
         T(a_damaged_keys_file_is_told_from_a_foreign_one),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -283,7 +283,7 @@ static void *find_all(void *data)
             return k;
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static void keys_are_found_while_others_are_added(void **)
@@ -292,7 +292,7 @@ static void keys_are_found_while_others_are_added(void **)
     pthread_t thread;
     void *wrong = k;
     assert_true(status_is_ok(keyring_put(k, 1, &one)));
-    assert_int_equal(pthread_create(&thread, NULL, find_all, k), 0);
+    assert_int_equal(pthread_create(&thread, nullptr, find_all, k), 0);
     for (uint32_t id = 2; id <= KEYRING_KEYS_MAX; id++) {
         assert_true(status_is_ok(keyring_put(k, id, &two)));
     }
@@ -306,13 +306,13 @@ static void keys_are_found_while_others_are_added(void **)
 static int without_locked_memory(void)
 {
     const struct rlimit none = {0, 0};
-    void *page = mmap(NULL, 1, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    void *page = mmap(nullptr, 1, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     struct seal_key found;
     if (setrlimit(RLIMIT_MEMLOCK, &none) != 0 || (geteuid() == 0 && setuid(NOBODY) != 0)) {
         return 1; /* Root may lock whatever the limit says. */
     }
     struct keyring *k = keyring_new();
-    if (k == NULL || page == MAP_FAILED || keyring_locked(k) != (mlock(page, 1) == 0)) {
+    if (k == nullptr || page == MAP_FAILED || keyring_locked(k) != (mlock(page, 1) == 0)) {
         return 2;
     }
     if (!status_is_ok(keyring_put(k, 1, &one)) || !status_is_ok(keyring_find(k, 1, &found)) ||
@@ -355,5 +355,5 @@ int main(void)
         cmocka_unit_test(keys_are_found_while_others_are_added),
         cmocka_unit_test(a_keyring_whose_memory_cannot_be_locked_says_so_and_works),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -39,5 +39,5 @@ int main(void)
         cmocka_unit_test(fewer_than_47_bits_are_refused),
         cmocka_unit_test(the_end_is_within_the_kernel_and_the_format),
     };
-    return cmocka_run_group_tests_name("snapshot_address_space", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("snapshot_address_space", tests, nullptr, nullptr);
 }

@@ -125,7 +125,7 @@ static bool b_is(struct kit *k, int memory)
 {
     struct snapshot_content c = SNAPSHOT_CONTENT_NONE;
     struct errmsg msg = {""};
-    struct status s = snapshot_store_get(k->store, &name_b, NULL, &c, &msg);
+    struct status s = snapshot_store_get(k->store, &name_b, nullptr, &c, &msg);
     assert_string_equal(msg.text, "");
     assert_true(status_is_ok(s));
     bool same = kit_same(c.memory_fd, memory);
@@ -170,7 +170,7 @@ static void a_killed_agent_leaves_whole_snapshots(void **state)
             assert_in_range(step, 0, STEPS_MAX);
             scene_set(k);
             snapshot_store_close(k->store);
-            k->store = NULL;
+            k->store = nullptr;
             pid_t pid = fork();
             assert_true(pid >= 0);
             if (pid == 0) {
@@ -208,7 +208,7 @@ static void a_full_disk_leaves_whole_snapshots(void **state)
             happened = fault.left == 0 && (fault.stays || !fault.armed);
             fault.armed = false;
             assert_true(s.code == STATUS_OK || s.code == STATUS_LIMIT);
-            assert_true(status_is_ok(s) || strstr(msg.text, "No space left on device") != NULL);
+            assert_true(status_is_ok(s) || strstr(msg.text, "No space left on device") != nullptr);
             whole_or_none(k, scene);
             kit_reopen(k, scene->bytes_max);
             whole_or_none(k, scene);
@@ -230,7 +230,7 @@ static void out_of_memory_leaves_whole_snapshots(void **state)
             struct status s = scenes[i].act(k, &msg);
             happened = mem_fault_clear() > 0;
             assert_true(s.code == STATUS_OK || s.code == STATUS_NOMEM);
-            assert_true(status_is_ok(s) || strstr(msg.text, "out of memory") != NULL);
+            assert_true(status_is_ok(s) || strstr(msg.text, "out of memory") != nullptr);
             whole_or_none(k, &scenes[i]);
         }
     }
@@ -246,11 +246,11 @@ static void get_and_open_survive_oom(void **state)
         struct snapshot_content c = SNAPSHOT_CONTENT_NONE;
         assert_in_range(step, 0, STEPS_MAX);
         mem_fault(step, 1);
-        struct status s = snapshot_store_get(k->store, &name_a, NULL, &c, &msg);
+        struct status s = snapshot_store_get(k->store, &name_a, nullptr, &c, &msg);
         happened = mem_fault_clear() > 0;
         /* A working set that cannot be read is none. */
         assert_true(s.code == STATUS_OK || (happened && s.code == STATUS_NOMEM));
-        assert_true(status_is_ok(s) || strstr(msg.text, "out of memory") != NULL);
+        assert_true(status_is_ok(s) || strstr(msg.text, "out of memory") != nullptr);
         snapshot_content_close(&c);
     }
     happened = true;
@@ -258,7 +258,7 @@ static void get_and_open_survive_oom(void **state)
         struct errmsg msg = {""};
         assert_in_range(step, 0, 10 * STEPS_MAX);
         snapshot_store_close(k->store);
-        k->store = NULL;
+        k->store = nullptr;
         mem_fault(step, 1);
         struct status s = kit_open(k, (uint64_t)16 * KIT_MIB, true, &msg);
         happened = mem_fault_clear() > 0;
@@ -303,5 +303,5 @@ int main(void)
         CRASH_TEST(out_of_memory_leaves_whole_snapshots),
         CRASH_TEST(get_and_open_survive_oom),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -38,7 +38,7 @@ static void each_change_is_named(void **)
     };
     for (size_t i = 0; i < countof(cases); i++) {
         const char *what = credentials_changed(cases[i][0], cases[i][1], ids);
-        assert_string_equal(what != NULL ? what : "nothing", cases[i][2]);
+        assert_string_equal(what != nullptr ? what : "nothing", cases[i][2]);
     }
 }
 
@@ -48,5 +48,5 @@ int main(void)
         cmocka_unit_test(the_first_credentials_pass),
         cmocka_unit_test(each_change_is_named),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

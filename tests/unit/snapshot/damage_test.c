@@ -43,11 +43,11 @@ static void expect_refused(struct kit *k, const struct digest *name, enum status
 {
     struct snapshot_content c = SNAPSHOT_CONTENT_NONE;
     struct errmsg msg = {""};
-    assert_int_equal(snapshot_store_get(k->store, name, NULL, &c, &msg).code, code);
+    assert_int_equal(snapshot_store_get(k->store, name, nullptr, &c, &msg).code, code);
     assert_memory_equal(msg.text, path, strlen(path));
     assert_int_equal(c.memory_fd, -1);
     msg.text[0] = '\0';
-    assert_int_equal(snapshot_store_verify(k->store, name, NULL, &msg).code, code);
+    assert_int_equal(snapshot_store_verify(k->store, name, nullptr, &msg).code, code);
     assert_memory_equal(msg.text, path, strlen(path));
 }
 
@@ -63,7 +63,7 @@ static void damage_all(struct kit *k, const struct digest *name, struct file *f)
             f->data[at] ^= 0x10;
             struct snapshot_content c = SNAPSHOT_CONTENT_NONE;
             struct errmsg msg = {""};
-            struct status s = snapshot_store_get(k->store, name, NULL, &c, &msg);
+            struct status s = snapshot_store_get(k->store, name, nullptr, &c, &msg);
             /* The head tells of another version and of another secret. */
             assert_true(s.code == STATUS_CORRUPT || s.code == STATUS_DENIED ||
                         s.code == STATUS_UNSUPPORTED);
@@ -90,9 +90,9 @@ static void damage_is_told(void **state)
     struct kit *k = *state;
     int memory = noise(1);
     struct digest a = kit_put_all(k, "a", fcntl(memory, F_DUPFD_CLOEXEC, 0));
-    kit_file(k, ".manifest", NULL, f.path);
+    kit_file(k, ".manifest", nullptr, f.path);
     damage_all(k, &a, &f);
-    kit_file(k, ".chunks", NULL, f.path);
+    kit_file(k, ".chunks", nullptr, f.path);
     damage_all(k, &a, &f);
     kit_expect(k, &a, "a", memory);
     (void)close(memory);
@@ -105,7 +105,7 @@ static void a_store_opens_with_a_damaged_manifest(void **state)
     struct kit *k = *state;
     struct errmsg msg = {""};
     struct digest a = kit_put_all(k, "a", noise(1));
-    kit_file(k, ".manifest", NULL, f.path);
+    kit_file(k, ".manifest", nullptr, f.path);
     int memory = noise(2);
     struct digest b = kit_put_all(k, "b", fcntl(memory, F_DUPFD_CLOEXEC, 0));
     file_read(&f);
@@ -127,17 +127,17 @@ static void a_damaged_chunk_is_written_anew(void **state)
     struct errmsg msg = {""};
     int memory = noise(1);
     struct digest a = kit_put_all(k, "a", fcntl(memory, F_DUPFD_CLOEXEC, 0));
-    kit_file(k, ".chunks", NULL, f.path);
+    kit_file(k, ".chunks", nullptr, f.path);
     (void)kit_put_all(k, "b", fcntl(memory, F_DUPFD_CLOEXEC, 0));
     file_read(&f);
     f.data[f.size / 2] ^= 1;
     file_write(&f, f.data, f.size);
-    assert_int_equal(snapshot_store_verify(k->store, &a, NULL, &msg).code, STATUS_CORRUPT);
+    assert_int_equal(snapshot_store_verify(k->store, &a, nullptr, &msg).code, STATUS_CORRUPT);
     struct digest c = kit_put_all(k, "c", fcntl(memory, F_DUPFD_CLOEXEC, 0));
     kit_expect(k, &c, "c", memory);
     kit_reopen(k, (uint64_t)64 * KIT_MIB);
     kit_expect(k, &c, "c", memory);
-    assert_int_equal(snapshot_store_verify(k->store, &a, NULL, &msg).code, STATUS_CORRUPT);
+    assert_int_equal(snapshot_store_verify(k->store, &a, nullptr, &msg).code, STATUS_CORRUPT);
     (void)close(memory);
 }
 
@@ -148,8 +148,8 @@ static void exchanged_files_do_not_open(void **state)
     struct kit *k = *state;
     struct digest names[2] = {kit_put_all(k, "a", noise(1))};
     char chunks[PATH_BYTES];
-    kit_file(k, ".manifest", NULL, a.path);
-    kit_file(k, ".chunks", NULL, chunks);
+    kit_file(k, ".manifest", nullptr, a.path);
+    kit_file(k, ".chunks", nullptr, chunks);
     names[1] = kit_put_all(k, "b", noise(2));
     for (size_t i = 0; i < 2; i++) {
         kit_file(k, suffixes[i], a.path, b.path);
@@ -180,7 +180,7 @@ static void an_earlier_snapshot_does_not_come_back(void **state)
     static struct file old, now;
     struct kit *k = *state;
     struct digest a = kit_put_all(k, "a", noise(1));
-    kit_file(k, ".manifest", NULL, old.path);
+    kit_file(k, ".manifest", nullptr, old.path);
     file_read(&old);
     int memory = noise(2);
     (void)kit_put_all(k, "a", fcntl(memory, F_DUPFD_CLOEXEC, 0));
@@ -188,7 +188,7 @@ static void an_earlier_snapshot_does_not_come_back(void **state)
     kit_reopen(k, (uint64_t)64 * KIT_MIB);
     assert_int_equal(access(old.path, F_OK), -1);
     kit_expect(k, &a, "a", memory);
-    kit_file(k, ".manifest", NULL, now.path);
+    kit_file(k, ".manifest", nullptr, now.path);
     file_write(&now, old.data, old.size);
     expect_refused(k, &a, STATUS_CORRUPT, now.path);
     (void)close(memory);
@@ -202,7 +202,7 @@ static void an_index_that_cannot_be_used_is_told(void **state)
     struct errmsg msg = {""};
     (void)kit_put_all(k, "a", noise(1));
     snapshot_store_close(k->store);
-    k->store = NULL;
+    k->store = nullptr;
     (void)snprintf(f.path, sizeof f.path, "%s/index", k->path);
     file_read(&f);
 
@@ -247,7 +247,7 @@ static void the_disk_tells_nothing(void **state)
     assert_int_equal(pwrite(memory, content, sizeof content, 100), (ssize_t)sizeof content);
     (void)kit_put_all(k, "revision-x", memory);
     for (size_t i = 0; i < countof(suffixes); i++) {
-        kit_file(k, suffixes[i], NULL, f.path);
+        kit_file(k, suffixes[i], nullptr, f.path);
         file_read(&f);
         for (size_t n = 0; n < countof(words); n++) {
             assert_null(memmem(f.data, f.size, words[n], strlen(words[n])));
@@ -274,7 +274,7 @@ static void foreign_files_are_left_alone(void **state)
     assert_true(file_is(&k->folder, "outside"));
 
     struct digest a = kit_put_all(k, "a", noise(1));
-    kit_file(k, ".chunks", NULL, f.path);
+    kit_file(k, ".chunks", nullptr, f.path);
     file_read(&f);
     folder_path(&k->folder, "outside", path);
     assert_int_equal(rename(f.path, path), 0);
@@ -295,5 +295,5 @@ int main(void)
         DAMAGE_TEST(the_disk_tells_nothing),
         DAMAGE_TEST(foreign_files_are_left_alone),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

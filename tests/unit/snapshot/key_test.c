@@ -89,7 +89,7 @@ static void a_difference_is_told_in_words(void **)
     assert_string_equal(
         msg.text,
         "code: it was created from revision ba7816bf8f01 and the function is now ca7816bf8f01");
-    assert_true(snapshot_key_differs(&some, &now, NULL));
+    assert_true(snapshot_key_differs(&some, &now, nullptr));
 }
 
 static void other_texts_are_refused(void **)
@@ -176,5 +176,5 @@ int main(void)
         cmocka_unit_test(limits_hold),
         cmocka_unit_test(encode_survives_oom),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -22,7 +22,7 @@ void kit_reopen(struct kit *k, uint64_t bytes_max)
 {
     struct errmsg msg = {""};
     snapshot_store_close(k->store);
-    k->store = NULL;
+    k->store = nullptr;
     struct status s = kit_open(k, bytes_max, false, &msg);
     assert_string_equal(msg.text, "");
     assert_true(status_is_ok(s));
@@ -86,7 +86,7 @@ struct status kit_put(struct kit *k, const char *code, int memory_fd, struct dig
                                        .facts = &facts,
                                        .state = bytes_of(code, strlen(code)),
                                        .memory_fd = memory_fd};
-    return snapshot_store_put(k->store, &made, NULL, name, msg);
+    return snapshot_store_put(k->store, &made, nullptr, name, msg);
 }
 
 struct digest kit_put_all(struct kit *k, const char *code, int memory_fd)
@@ -119,7 +119,7 @@ void kit_expect(struct kit *k, const struct digest *name, const char *code, int 
 {
     struct snapshot_content c = SNAPSHOT_CONTENT_NONE;
     struct errmsg msg = {""};
-    struct status s = snapshot_store_get(k->store, name, NULL, &c, &msg);
+    struct status s = snapshot_store_get(k->store, name, nullptr, &c, &msg);
     assert_string_equal(msg.text, "");
     assert_true(status_is_ok(s));
     assert_true(bytes_equal(bytes_of(c.state.data, c.state.size), bytes_of(code, strlen(code))));
@@ -140,12 +140,12 @@ static size_t files_find(const struct kit *k, const char *suffix, const char *ot
     size_t found = 0;
     DIR *dir = opendir(k->path);
     assert_non_null(dir);
-    for (struct dirent *d = readdir(dir); d != NULL; d = readdir(dir)) {
+    for (struct dirent *d = readdir(dir); d != nullptr; d = readdir(dir)) {
         char path[PATH_BYTES];
         size_t size = strlen(d->d_name);
         (void)snprintf(path, sizeof path, "%s/%s", k->path, d->d_name);
         if (size >= strlen(suffix) && strcmp(d->d_name + size - strlen(suffix), suffix) == 0 &&
-            (other == NULL || strcmp(path, other) != 0)) {
+            (other == nullptr || strcmp(path, other) != 0)) {
             found++;
             memcpy(out, path, sizeof path);
         }
@@ -162,7 +162,7 @@ void kit_file(const struct kit *k, const char *suffix, const char *other, char o
 size_t kit_files(const struct kit *k, const char *suffix)
 {
     char path[PATH_BYTES];
-    return files_find(k, suffix, NULL, path);
+    return files_find(k, suffix, nullptr, path);
 }
 
 uint64_t kit_disk_bytes(const struct kit *k)
@@ -170,7 +170,7 @@ uint64_t kit_disk_bytes(const struct kit *k)
     uint64_t bytes = 0;
     DIR *dir = opendir(k->path);
     assert_non_null(dir);
-    for (struct dirent *d = readdir(dir); d != NULL; d = readdir(dir)) {
+    for (struct dirent *d = readdir(dir); d != nullptr; d = readdir(dir)) {
         struct stat st;
         if (d->d_type == DT_REG && strcmp(d->d_name, "index") != 0) {
             assert_int_equal(fstatat(dirfd(dir), d->d_name, &st, 0), 0);

@@ -90,5 +90,5 @@ static void only_other_programs_make_another_key(void **)
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(only_other_programs_make_another_key)};
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

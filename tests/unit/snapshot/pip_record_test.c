@@ -18,7 +18,7 @@ static void expect(const char *lines, const char *const *paths)
 static void paths_are_seen_from_the_site(void **)
 {
     static const char *const paths[] = {
-        SITE "/numpy/__init__.py", "/usr/local/bin/f2py", "/opt/f2py", "/bin/up", "", NULL};
+        SITE "/numpy/__init__.py", "/usr/local/bin/f2py", "/opt/f2py", "/bin/up", "", nullptr};
     expect("numpy/__init__.py,sha256=aGk,17\n"
            "../../../bin/f2py,,\n"
            "/opt/f2py,,\n"
@@ -29,7 +29,8 @@ static void paths_are_seen_from_the_site(void **)
 
 static void quoted_paths_have_commas_quotes_and_lines(void **)
 {
-    static const char *const paths[] = {SITE "/a,b", SITE "/a\"b", SITE "/a\nb", SITE "/end", NULL};
+    static const char *const paths[] = {SITE "/a,b", SITE "/a\"b", SITE "/a\nb", SITE "/end",
+                                        nullptr};
     expect("\"a,b\",,\n\"a\"\"b\",,\n\"a\nb\",,\nend", paths);
 }
 
@@ -51,5 +52,5 @@ int main(void)
         cmocka_unit_test(quoted_paths_have_commas_quotes_and_lines),
         cmocka_unit_test(a_path_without_room_is_empty),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -23,7 +23,7 @@ static void program_put(const struct folder *f, const char *machine, const char 
 {
     char path[PATH_BYTES];
     (void)snprintf(path, sizeof path, "%s/%s", machine, name);
-    for (char *slash = strchr(path, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
+    for (char *slash = strchr(path, '/'); slash != nullptr; slash = strchr(slash + 1, '/')) {
         *slash = '\0';
         if (!file_is(f, path)) {
             folder_put(f, path);
@@ -213,7 +213,7 @@ static void of_many_small_files_not_all_are_read(void **)
     }
     expect_same(&f, true);
     program_put(&f, "one", "usr/local/lib/one-more.js", "1");
-    packaged_put(&f, "two", "usr/local/lib/one-more.js", "1", time(NULL) - 1);
+    packaged_put(&f, "two", "usr/local/lib/one-more.js", "1", time(nullptr) - 1);
     expect_same(&f, false);
     folder_close(&f);
 }
@@ -284,5 +284,5 @@ int main(void)
         cmocka_unit_test(without_memory_there_is_no_sum),
         cmocka_unit_test(a_machine_without_any_has_a_sum),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -212,7 +212,7 @@ static struct buffer drafts_encode(struct snapshot_draft drafts[SAMPLE_PROCESSES
 {
     struct buffer out = {};
     for (size_t i = 0; i < SAMPLE_PROCESSES; i++) {
-        CHECK(status_is_ok(snapshot_draft_encode(&drafts[i], &out, NULL)));
+        CHECK(status_is_ok(snapshot_draft_encode(&drafts[i], &out, nullptr)));
         snapshot_draft_close(&drafts[i]);
     }
     return out;

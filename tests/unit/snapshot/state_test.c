@@ -208,7 +208,7 @@ static const char *damage(struct snapshot_header *h, int n)
     switch (n) {
         DAMAGES(CASE)
     default:
-        return NULL;
+        return nullptr;
     }
 }
 
@@ -218,12 +218,12 @@ static void damaged_states_are_refused(void **)
         struct buffer b = sample_state();
         struct errmsg msg = {""};
         const char *said = damage((struct snapshot_header *)(void *)b.data, i);
-        if (said == NULL) {
+        if (said == nullptr) {
             assert_true(i > 40);
             buffer_close(&b);
             return;
         }
-        if (check(&b, &msg) == STATUS_OK || strstr(msg.text, said) == NULL) {
+        if (check(&b, &msg) == STATUS_OK || strstr(msg.text, said) == nullptr) {
             fail_msg("damage %d: \"%s\" instead of \"%s\"", i, msg.text, said);
         }
         buffer_close(&b);
@@ -332,5 +332,5 @@ int main(void)
         cmocka_unit_test(encoding_survives_out_of_memory),
         cmocka_unit_test(a_machine_has_facts),
     };
-    return cmocka_run_group_tests_name("snapshot_state", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("snapshot_state", tests, nullptr, nullptr);
 }

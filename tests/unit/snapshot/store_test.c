@@ -46,13 +46,13 @@ static void zeros_are_holes_and_the_memory_is_sealed(void **state)
     struct errmsg msg = {""};
     struct stat st;
     struct digest name = kit_put_all(k, "a", sparse_memory(1));
-    assert_true(status_is_ok(snapshot_store_get(k->store, &name, NULL, &c, &msg)));
+    assert_true(status_is_ok(snapshot_store_get(k->store, &name, nullptr, &c, &msg)));
     assert_int_equal(fstat(c.memory_fd, &st), 0);
     assert_int_equal(st.st_size, 8 * KIT_MIB + 4096);
     assert_int_equal(st.st_blocks * 512, KIT_CHUNK + 2 * getpagesize());
     assert_int_equal(pwrite(c.memory_fd, "x", 1, 0), -1);
     assert_int_equal(ftruncate(c.memory_fd, 0), -1);
-    void *map = mmap(NULL, 4096, PROT_READ | PROT_WRITE, MAP_PRIVATE, c.memory_fd, 0);
+    void *map = mmap(nullptr, 4096, PROT_READ | PROT_WRITE, MAP_PRIVATE, c.memory_fd, 0);
     assert_true(map != MAP_FAILED); /* What a restore does. */
     assert_int_equal(munmap(map, 4096), 0);
     snapshot_content_close(&c);
@@ -61,7 +61,7 @@ static void zeros_are_holes_and_the_memory_is_sealed(void **state)
 static void facts_are_listed(void **state)
 {
     struct kit *k = *state;
-    struct snapshot_info *list = NULL;
+    struct snapshot_info *list = nullptr;
     size_t count = 0;
     struct digest name = kit_put_all(k, "a", sparse_memory(1));
     (void)kit_put_all(k, "b", sparse_memory(1));
@@ -179,7 +179,7 @@ static void a_quarantine_keeps_its_record(void **state)
     assert_string_equal(info.reason, "it crashed twice");
     assert_int_equal(info.quarantined_ms, 1700000001000);
     assert_int_equal(stored(k), 0);
-    assert_int_equal(snapshot_store_get(k->store, &a, NULL, &c, &msg).code, STATUS_DENIED);
+    assert_int_equal(snapshot_store_get(k->store, &a, nullptr, &c, &msg).code, STATUS_DENIED);
     assert_string_equal(msg.text, "in quarantine: it crashed twice");
     int memory = noise(2, 1);
     (void)kit_put_all(k, "a", fcntl(memory, F_DUPFD_CLOEXEC, 0));
@@ -195,11 +195,11 @@ static void unknown_ones_are_not_found(void **state)
     struct snapshot_content c = SNAPSHOT_CONTENT_NONE;
     struct digest name = {{1}};
     assert_int_equal(snapshot_store_find(k->store, &name, &info).code, STATUS_NOT_FOUND);
-    assert_int_equal(snapshot_store_get(k->store, &name, NULL, &c, &msg).code, STATUS_NOT_FOUND);
+    assert_int_equal(snapshot_store_get(k->store, &name, nullptr, &c, &msg).code, STATUS_NOT_FOUND);
     assert_non_null(strstr(msg.text, "/snapshots: there is no snapshot 010000000000"));
     assert_int_equal(snapshot_store_delete(k->store, &name, &msg).code, STATUS_NOT_FOUND);
     assert_int_equal(snapshot_store_quarantine(k->store, &name, "", &msg).code, STATUS_NOT_FOUND);
-    assert_int_equal(snapshot_store_verify(k->store, &name, NULL, &msg).code, STATUS_NOT_FOUND);
+    assert_int_equal(snapshot_store_verify(k->store, &name, nullptr, &msg).code, STATUS_NOT_FOUND);
     snapshot_store_touch(k->store, &name);
 }
 
@@ -213,13 +213,13 @@ static void a_canceled_put_and_get_leave_nothing(void **state)
     const struct snapshot_facts facts = {.function = {"f"}, .node = {"n"}};
     int memory = noise(1, 1);
     const struct snapshot_made made = {.key = &key, .facts = &facts, .memory_fd = memory};
-    assert_int_equal(snapshot_store_put(k->store, &made, &cancel, NULL, &msg).code,
+    assert_int_equal(snapshot_store_put(k->store, &made, &cancel, nullptr, &msg).code,
                      STATUS_CANCELED);
     assert_int_equal(stored(k), 0);
     struct digest name = kit_put_all(k, "a", memory);
     assert_int_equal(snapshot_store_get(k->store, &name, &cancel, &c, &msg).code, STATUS_CANCELED);
     assert_int_equal(c.memory_fd, -1);
-    assert_true(status_is_ok(snapshot_store_verify(k->store, &name, NULL, &msg)));
+    assert_true(status_is_ok(snapshot_store_verify(k->store, &name, nullptr, &msg)));
 }
 
 static void a_folder_has_one_store(void **state)
@@ -253,7 +253,7 @@ static void a_working_set_comes_with_its_snapshot(void **state)
     assert_int_equal(kit_disk_bytes(k), stored(k));
     kit_reopen(k, (uint64_t)64 * KIT_MIB);
     assert_int_equal(kit_disk_bytes(k), stored(k));
-    assert_true(status_is_ok(snapshot_store_get(k->store, &name, NULL, &c, &msg)));
+    assert_true(status_is_ok(snapshot_store_get(k->store, &name, nullptr, &c, &msg)));
     assert_int_equal(c.ranges_count, 3);
     assert_memory_equal(c.ranges, set, sizeof set);
     snapshot_content_close(&c);
@@ -282,8 +282,8 @@ static void snapshots_outlive_a_rotation(void **state)
     for (int i = 0; i < 2; i++) {
         kit_expect(k, &before, "before", memory);
         kit_expect(k, &after, "after", memory);
-        assert_true(status_is_ok(snapshot_store_verify(k->store, &before, NULL, &msg)));
-        assert_true(status_is_ok(snapshot_store_verify(k->store, &after, NULL, &msg)));
+        assert_true(status_is_ok(snapshot_store_verify(k->store, &before, nullptr, &msg)));
+        assert_true(status_is_ok(snapshot_store_verify(k->store, &after, nullptr, &msg)));
         kit_reopen(k, (uint64_t)64 * KIT_MIB);
     }
     k->older.id[0] = '\0';
@@ -337,7 +337,7 @@ static struct status chunk_take(struct snapshot_fetch *f, uint32_t number, struc
 /* Fetches what is missing; answers how many chunks that was. */
 static size_t fetch_all(struct pair *p, const struct digest *name)
 {
-    struct snapshot_fetch *f = NULL;
+    struct snapshot_fetch *f = nullptr;
     struct buffer bytes = {};
     struct errmsg msg = {""};
     uint32_t number = 0;
@@ -381,7 +381,7 @@ static void agents_fetch_what_they_lack(void **state)
 static void a_fetched_snapshot_keeps_its_secret(void **state)
 {
     struct pair p;
-    struct snapshot_fetch *f = NULL;
+    struct snapshot_fetch *f = nullptr;
     struct buffer manifest = {};
     struct errmsg msg = {""};
     int memory = noise(1, 1);
@@ -390,7 +390,7 @@ static void a_fetched_snapshot_keeps_its_secret(void **state)
     rotate(&p.to);
     assert_int_equal(fetch_all(&p, &a), 5);
     kit_reopen(&p.to, (uint64_t)64 * KIT_MIB);
-    assert_true(status_is_ok(snapshot_store_verify(p.to.store, &a, NULL, &msg)));
+    assert_true(status_is_ok(snapshot_store_verify(p.to.store, &a, nullptr, &msg)));
     kit_expect(&p.to, &a, "a", memory);
     assert_true(status_is_ok(snapshot_store_delete(p.to.store, &a, &msg)));
     p.to.older.id[0] = '\0';
@@ -406,7 +406,7 @@ static void a_fetched_snapshot_keeps_its_secret(void **state)
 static void what_arrives_is_checked(void **state)
 {
     struct pair p;
-    struct snapshot_fetch *f = NULL;
+    struct snapshot_fetch *f = nullptr;
     struct buffer manifest = {}, chunk = {};
     struct errmsg msg = {""};
     pair_open(&p, *state);
@@ -458,12 +458,12 @@ static void *worker_run(void *arg)
         struct errmsg msg = {""};
         struct snapshot_content c = SNAPSHOT_CONTENT_NONE;
         w->fine = status_is_ok(kit_put(w->kit, code, w->memory, &name, &msg)) &&
-                  status_is_ok(snapshot_store_get(w->kit->store, &name, NULL, &c, &msg)) &&
+                  status_is_ok(snapshot_store_get(w->kit->store, &name, nullptr, &c, &msg)) &&
                   kit_same(c.memory_fd, w->memory) &&
                   status_is_ok(snapshot_store_delete(w->kit->store, &name, &msg));
         snapshot_content_close(&c);
     }
-    return NULL;
+    return nullptr;
 }
 
 static void threads_share_a_store(void **state)
@@ -478,10 +478,10 @@ static void threads_share_a_store(void **state)
         workers[i] =
             (struct worker){.kit = k, .number = i, .memory = open(path, O_RDONLY | O_CLOEXEC)};
         assert_true(workers[i].memory >= 0);
-        assert_int_equal(pthread_create(&workers[i].thread, NULL, worker_run, &workers[i]), 0);
+        assert_int_equal(pthread_create(&workers[i].thread, nullptr, worker_run, &workers[i]), 0);
     }
     for (unsigned i = 0; i < WORKERS; i++) {
-        assert_int_equal(pthread_join(workers[i].thread, NULL), 0);
+        assert_int_equal(pthread_join(workers[i].thread, nullptr), 0);
         assert_true(workers[i].fine);
         (void)close(workers[i].memory);
     }
@@ -502,8 +502,8 @@ ssize_t __wrap_pwrite(int fd, const void *data, size_t size, off_t at);
 ssize_t __wrap_pwrite(int fd, const void *data, size_t size, off_t at)
 {
     struct kit *k = meanwhile.kit;
-    if (k != NULL && meanwhile.left-- == 0) {
-        meanwhile.kit = NULL;
+    if (k != nullptr && meanwhile.left-- == 0) {
+        meanwhile.kit = nullptr;
         meanwhile.name = kit_put_all(k, "b", meanwhile.memory);
     }
     return __real_pwrite(fd, data, size, at);
@@ -576,7 +576,7 @@ static void a_large_snapshot_opens_with_direct_reads_and_without(void **state)
     kit_noise(memory, 0, bytes, 1);
     kit_reopen(k, (uint64_t)256 * KIT_MIB);
     const struct digest name = kit_put_all(k, "a", fcntl(memory, F_DUPFD_CLOEXEC, 0));
-    kit_file(k, ".chunks", NULL, pack);
+    kit_file(k, ".chunks", nullptr, pack);
     const int probe = open(pack, O_RDONLY | O_DIRECT | O_CLOEXEC);
     kit_expect(k, &name, "a", memory);
     assert_true(probe < 0 || direct_reads >= bytes / KIT_CHUNK);
@@ -612,5 +612,5 @@ int main(void)
         STORE_TEST(threads_share_a_store),
         STORE_TEST(two_puts_bring_the_same_chunk_at_once),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

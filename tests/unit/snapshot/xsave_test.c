@@ -29,7 +29,7 @@ static void the_last_component_decides(void **)
 
 static bool cut(uint64_t all, uint64_t in_use, uint64_t *features, uint32_t *bytes)
 {
-    static _Alignas(8) uint8_t area[AREA_BYTES];
+    static alignas(8) uint8_t area[AREA_BYTES];
     memcpy(area + FEATURES_AT, &all, sizeof all);
     memcpy(area + IN_USE_AT, &in_use, sizeof in_use);
     return xsave_cut(area, sizeof area, features, bytes);
@@ -54,5 +54,5 @@ int main(void)
         cmocka_unit_test(the_last_component_decides),
         cmocka_unit_test(what_must_be_asked_for_is_left_out),
     };
-    return cmocka_run_group_tests_name("snapshot_xsave", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("snapshot_xsave", tests, nullptr, nullptr);
 }
