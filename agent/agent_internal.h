@@ -41,7 +41,7 @@
 
 enum cluster_key_state { CLUSTER_KEY_UNKNOWN, CLUSTER_KEY_ABSENT, CLUSTER_KEY_PRESENT };
 
-struct encryption {
+struct agent_encryption_state {
     enum cluster_key_state key; /* as the last leader said */
     bool moved;                 /* the stores are in the mounted vault */
     struct plaintext *plaintext;
@@ -58,7 +58,7 @@ struct agent {
     struct agent_core *core;
     struct pair labels[CONFIG_LABELS_MAX];
     struct vault vault;
-    struct encryption encryption;
+    struct agent_encryption_state encryption;
     struct repair *repair; /* NULL once the agent is stopping */
     struct disk_budget *budget;
     struct disk_owners owners;

@@ -15,7 +15,7 @@ struct agent_metrics {
 };
 
 /* A number of agent_counts that is a series. */
-struct row {
+struct agent_metric_row {
     struct metric_def def;
     const char *label, *value; /* or NULL */
     size_t offset;
@@ -37,7 +37,7 @@ struct row {
 #define DISK_BYTES {"skep_agent_disk_bytes", "Data in the disk budget.", 1, nullptr, 0}, "kind"
 #define INSTANCES {"skep_agent_instances", "Live instances.", 1, nullptr, 0}, "state"
 
-static const struct row rows[] = {
+static const struct agent_metric_row rows[] = {
     {STARTS, "begun", COUNTER(core.starts)},
     {STARTS, "failed", COUNTER(core.starts_failed)},
     {STARTS, "refused", COUNTER(core.starts_refused)},
@@ -200,7 +200,7 @@ static const struct metric_def run_def = {"skep_agent_run_seconds",
 static void rows_register(struct agent_metrics *s)
 {
     for (size_t i = 0; i < countof(rows); i++) {
-        const struct row *r = &rows[i];
+        const struct agent_metric_row *r = &rows[i];
         struct metric_label label = {r->label, r->value};
         struct metric_labels labels = {&label, r->label != nullptr ? 1 : 0};
         void *at = (uint8_t *)&s->counts + r->offset;

@@ -774,7 +774,7 @@ static void drill_take(struct agent *a, uint64_t peer, const struct message *m)
 }
 
 /* Messages of all other types are the core's. */
-static const struct route {
+static const struct dispatch_route {
     enum message_type type;
     void (*take)(struct agent *a, uint64_t peer, const struct message *m);
 } routes[] = {

@@ -16,7 +16,7 @@ static bool stores_are_idle(const struct agent *a)
  * nothing starts, so a prepared filesystem counts. */
 static const char *why_plain(struct agent *a)
 {
-    struct encryption *e = &a->encryption;
+    struct agent_encryption_state *e = &a->encryption;
     const struct vault *v = &a->vault;
     if (e->moved || (v->mounted && repair_fault(a) != nullptr) || v->host_method != nullptr) {
         return nullptr;
@@ -70,7 +70,7 @@ struct status encryption_open(struct agent *a, struct errmsg *msg)
 
 void encryption_tick(struct agent *a)
 {
-    struct encryption *e = &a->encryption;
+    struct agent_encryption_state *e = &a->encryption;
     if (e->key == CLUSTER_KEY_PRESENT && !e->moved && stores_are_idle(a)) {
         vault_mount(&a->vault);
         if (a->vault.mounted && !status_is_ok(encryption_move(a, &a->vault.why))) {

@@ -55,7 +55,7 @@ enum {
 
 #define INSTALLED_DATA "/var/lib/skep/agent"
 
-struct options {
+struct agent_options {
     char *config;
     char *cell;
     char *runners;
@@ -89,7 +89,7 @@ static int usage(const char *what)
 
 /* ---- Running ---- */
 
-struct daemon {
+struct agent_daemon {
     uv_loop_t loop;
     struct agent *agent;
     uv_signal_t terminate;
@@ -100,7 +100,7 @@ struct daemon {
 
 static void on_stopped(void *data)
 {
-    struct daemon *d = data;
+    struct agent_daemon *d = data;
     uv_close((uv_handle_t *)&d->terminate, nullptr);
     uv_close((uv_handle_t *)&d->interrupt, nullptr);
 }
@@ -108,7 +108,7 @@ static void on_stopped(void *data)
 /* A second signal ends the wait. */
 static void on_exit_step(uv_timer_t *timer)
 {
-    struct daemon *d = timer->data;
+    struct agent_daemon *d = timer->data;
     if (agent_may_stop(d->agent, d->signals > 1)) {
         uv_close((uv_handle_t *)timer, nullptr);
         agent_stop(d->agent, on_stopped, d);
@@ -117,7 +117,7 @@ static void on_exit_step(uv_timer_t *timer)
 
 static void on_signal(uv_signal_t *handle, int number)
 {
-    struct daemon *d = handle->data;
+    struct agent_daemon *d = handle->data;
     if (d->signals++ > 0) {
         return;
     }
@@ -127,7 +127,7 @@ static void on_signal(uv_signal_t *handle, int number)
     CHECK(uv_timer_start(&d->exit_step, on_exit_step, 0, AGENT_EXIT_STEP_MS) == 0);
 }
 
-static void signals_open(struct daemon *d)
+static void signals_open(struct agent_daemon *d)
 {
     CHECK(uv_signal_init(&d->loop, &d->terminate) == 0);
     CHECK(uv_signal_init(&d->loop, &d->interrupt) == 0);
@@ -195,7 +195,7 @@ static const char *find_optional(const char *const places[2], char out[PATH_BYTE
     return status_is_ok(find_beside(nullptr, places, 2, out, nullptr)) ? out : nullptr;
 }
 
-static struct status paths_find(const struct options *o, const struct agent_config *config,
+static struct status paths_find(const struct agent_options *o, const struct agent_config *config,
                                 struct places *p, struct agent_paths *out, struct errmsg *msg)
 {
     static const char *const checkpoints[] = {"skep-checkpoint", "../libexec/skep/skep-checkpoint"};
@@ -240,7 +240,7 @@ static struct status machine_check(const struct agent_config *config, struct err
 }
 
 /* Only a first start, or a changed configuration, needs disk space. */
-static struct status open_with_space(struct daemon *d, const struct agent_config *config,
+static struct status open_with_space(struct agent_daemon *d, const struct agent_config *config,
                                      const struct agent_paths *paths, struct errmsg *msg)
 {
     for (;;) {
@@ -258,7 +258,7 @@ static struct status open_with_space(struct daemon *d, const struct agent_config
     }
 }
 
-static int run_daemon(const struct options *o, const struct agent_config *config)
+static int run_daemon(const struct agent_options *o, const struct agent_config *config)
 {
     struct errmsg msg = {};
     struct places places;
@@ -272,7 +272,7 @@ static int run_daemon(const struct options *o, const struct agent_config *config
     if (!status_is_ok(machine_check(config, &msg))) {
         return fail(&msg);
     }
-    struct daemon d = {};
+    struct agent_daemon d = {};
     int rc = uv_loop_init(&d.loop);
     CHECK(rc == 0);
     struct status s = open_with_space(&d, config, &paths, &msg);
@@ -288,7 +288,7 @@ static int run_daemon(const struct options *o, const struct agent_config *config
     return status_is_ok(s) ? EXIT_DONE : fail(&msg);
 }
 
-static int main_run(const struct options *o)
+static int main_run(const struct agent_options *o)
 {
     if (o->config == nullptr) {
         return usage("--config is missing");
@@ -333,7 +333,7 @@ static struct status join_into(struct config_edit *e, const struct join_request 
     return s;
 }
 
-static struct status join_and_write(const struct options *o, const struct pki_token *token,
+static struct status join_and_write(const struct agent_options *o, const struct pki_token *token,
                                     struct errmsg *msg)
 {
     char data[PATH_BYTES_MAX];
@@ -370,7 +370,7 @@ static struct status join_and_write(const struct options *o, const struct pki_to
     return s;
 }
 
-static int main_join(const struct options *o)
+static int main_join(const struct agent_options *o)
 {
     if (o->token_file == nullptr || o->data == nullptr || o->config_out == nullptr) {
         return usage("join needs --token-file, --data and --config-out");
@@ -443,7 +443,7 @@ static int stop_instances(const char *folder)
     return status_is_ok(s) ? EXIT_DONE : fail(&msg);
 }
 
-static int main_stop_instances(const struct options *o)
+static int main_stop_instances(const struct agent_options *o)
 {
     if (o->data != nullptr) {
         return stop_instances(o->data);
@@ -463,7 +463,7 @@ static int main_stop_instances(const struct options *o)
 
 /* ---- Looking at the machine ---- */
 
-static int main_walls(const struct options *o)
+static int main_walls(const struct agent_options *o)
 {
     struct errmsg msg = {};
     struct agent_config *config = nullptr;
@@ -475,7 +475,7 @@ static int main_walls(const struct options *o)
     return all ? EXIT_DONE : EXIT_FAILED;
 }
 
-static int main_firewall(const struct options *)
+static int main_firewall(const struct agent_options *)
 {
     struct firewall_block block;
     firewall_look(&block);
@@ -488,7 +488,7 @@ static int main_firewall(const struct options *)
 }
 
 /* Exits with 0 whenever it prints a report. */
-static int run_check(const struct options *o, const struct agent_config *config)
+static int run_check(const struct agent_options *o, const struct agent_config *config)
 {
     struct errmsg msg = {};
     struct places places;
@@ -518,7 +518,7 @@ static int run_check(const struct options *o, const struct agent_config *config)
     return printed ? EXIT_DONE : EXIT_FAILED;
 }
 
-static int main_check(const struct options *o)
+static int main_check(const struct agent_options *o)
 {
     struct errmsg msg = {};
     struct agent_config *config;
@@ -532,13 +532,13 @@ static int main_check(const struct options *o)
 
 static const struct {
     const char *verb;
-    int (*main)(const struct options *o);
+    int (*main)(const struct agent_options *o);
 } verbs[] = {
     {"run", main_run},     {"join", main_join},   {"stop-instances", main_stop_instances},
     {"walls", main_walls}, {"check", main_check}, {"firewall", main_firewall},
 };
 
-static int dispatch(poptContext context, const struct options *o)
+static int dispatch(poptContext context, const struct agent_options *o)
 {
     if (o->version != 0) {
         (void)printf("skep-agent %s\n", build_version);
@@ -559,7 +559,7 @@ static int dispatch(poptContext context, const struct options *o)
     return usage("unknown command");
 }
 
-static void options_close(struct options *o)
+static void options_close(struct agent_options *o)
 {
     char **const texts[] = {&o->config, &o->cell, &o->runners,   &o->token_file,
                             &o->name,   &o->data, &o->config_out};
@@ -573,7 +573,7 @@ int main(int argc, const char **argv)
     /* nng's threads may still be freeing connections when main returns: OpenSSL stays usable. */
     (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
     allocator_keep_buffers(4 * PAYLOAD_BYTES_MAX);
-    struct options o = {};
+    struct agent_options o = {};
     const struct poptOption table[] = {
         {"config", 'c', POPT_ARG_STRING, &o.config, 0, "the agent's configuration file", "FILE"},
         {"cell", 0, POPT_ARG_STRING, &o.cell, 0,

@@ -30,26 +30,26 @@ struct backoff {
     uint64_t due_ms, pause_ms;
 };
 
-struct findings {
+struct repair_findings {
     int disk_error;        /* of disk_probe_damage, or ENOSPC */
     int vault_error;       /* of disk_probe_damage */
     const char *recreated; /* a directory that was missing; NULL: none */
 };
 
 /* The thread owns this while it works. */
-struct check {
+struct repair_check {
     uv_work_t work;
     const char *data, *stores; /* They are the same pointer until the vault is mounted. */
     struct buffer volumes;     /* of struct volume_mount; afterwards only the damaged volumes */
     bool makes_vault;
     int vault_fd;
     struct errmsg vault_why;
-    struct findings found;
+    struct repair_findings found;
 };
 
 struct repair {
     struct agent *agent;
-    struct check check;
+    struct repair_check check;
     bool checking;
     char fault[FAULT_BYTES]; /* empty: none */
     int vault_error;         /* It stays until the vault is replaced. */
@@ -73,13 +73,13 @@ static bool backoff_take(struct backoff *b, uint64_t now_ms, uint64_t pause_ms_m
 
 /* ---- On any thread ---- */
 
-static struct findings storage_check(const char *data, const char *stores)
+static struct repair_findings storage_check(const char *data, const char *stores)
 {
     const struct {
         const char *parent, *name;
     } directories[] = {{stores, "code"}, {stores, "images"}, {data, "instances"}, {data, "ended"}};
-    struct findings f = {.disk_error = disk_probe_damage(data),
-                         .vault_error = stores != data ? disk_probe_damage(stores) : 0};
+    struct repair_findings f = {.disk_error = disk_probe_damage(data),
+                                .vault_error = stores != data ? disk_probe_damage(stores) : 0};
     if (f.disk_error == 0 && disk_probe_is_full(data)) {
         f.disk_error = ENOSPC;
     }
@@ -95,7 +95,7 @@ static struct findings storage_check(const char *data, const char *stores)
 
 static void on_work(uv_work_t *work)
 {
-    struct check *c = &((struct repair *)work->data)->check;
+    struct repair_check *c = &((struct repair *)work->data)->check;
     struct volume_mount volume;
     size_t damaged_bytes = 0;
     for (size_t at = 0; at < c->volumes.size; at += sizeof volume) {
@@ -114,7 +114,8 @@ static void on_work(uv_work_t *work)
 
 /* ---- On the loop ---- */
 
-static void fault_describe(const struct repair *r, const struct findings *f, char out[FAULT_BYTES])
+static void fault_describe(const struct repair *r, const struct repair_findings *f,
+                           char out[FAULT_BYTES])
 {
     const char *data = r->agent->config->data;
     out[0] = '\0';
@@ -134,7 +135,7 @@ static void fault_describe(const struct repair *r, const struct findings *f, cha
     }
 }
 
-static void findings_take(struct repair *r, const struct findings *f)
+static void findings_take(struct repair *r, const struct repair_findings *f)
 {
     struct agent *a = r->agent;
     char fault[FAULT_BYTES];
@@ -169,7 +170,7 @@ static bool stores_are_idle(const struct agent *a)
 static void vault_replace(struct repair *r)
 {
     struct agent *a = r->agent;
-    struct check *c = &r->check;
+    struct repair_check *c = &r->check;
     if (!stores_are_idle(a) ||
         !status_is_ok(vault_take(&a->vault, fd_steal(&c->vault_fd), &r->vault_why))) {
         return;
@@ -184,7 +185,7 @@ static void vault_replace(struct repair *r)
 static void check_take(struct repair *r)
 {
     struct agent *a = r->agent;
-    struct check *c = &r->check;
+    struct repair_check *c = &r->check;
     struct volume_mount volume;
     if (c->makes_vault && a->vault.mounted) {
         r->vault_why = c->vault_why;
@@ -256,11 +257,11 @@ void repair_tick(struct agent *a)
         return;
     }
     r->checking = true;
-    r->check = (struct check){.work = {.data = r},
-                              .data = a->config->data,
-                              .stores = vault_directory(&a->vault),
-                              .makes_vault = vault_is_due(r),
-                              .vault_fd = -1};
+    r->check = (struct repair_check){.work = {.data = r},
+                                     .data = a->config->data,
+                                     .stores = vault_directory(&a->vault),
+                                     .makes_vault = vault_is_due(r),
+                                     .vault_fd = -1};
     (void)!status_is_ok(volume_store_mounts(a->volumes, &r->check.volumes));
     CHECK(uv_queue_work(a->loop, &r->check.work, on_work, on_work_done) == 0);
 }
@@ -273,7 +274,7 @@ const char *repair_fault(const struct agent *a)
 bool repair_check(struct agent *a)
 {
     if (a->repair != nullptr && repair_fault(a) == nullptr) {
-        const struct findings f = storage_check(a->config->data, vault_directory(&a->vault));
+        const struct repair_findings f = storage_check(a->config->data, vault_directory(&a->vault));
         findings_take(a->repair, &f);
     }
     return repair_fault(a) != nullptr;

@@ -13,7 +13,7 @@
 /* ---- The command's name ---- */
 
 /* Places in argv; 0: there is none. Options may stand before and between the two words. */
-struct words {
+struct command_words {
     int noun, verb;
 };
 
@@ -32,9 +32,9 @@ bool parse_wants_next(const char *word)
     return false;
 }
 
-static struct words words_find(int argc, char *const *argv)
+static struct command_words words_find(int argc, char *const *argv)
 {
-    struct words w = {};
+    struct command_words w = {};
     for (int i = 1; i < argc && w.verb == 0 && strcmp(argv[i], "--") != 0; i++) {
         if (argv[i][0] == '-' && argv[i][1] != '\0') {
             i += parse_wants_next(argv[i]);
@@ -66,7 +66,7 @@ static bool wants_help(int argc, char *const *argv)
 }
 
 /* NULL: the words name no command. A group's name alone, or with --help, asks for its commands. */
-static const struct verb_row *command_find(int argc, char *const *argv, struct words *w)
+static const struct verb_row *command_find(int argc, char *const *argv, struct command_words *w)
 {
     const char *noun = argv[w->noun], *verb = w->verb == 0 ? nullptr : argv[w->verb];
     const struct verb_row *v = syntax_find(noun, verb);
@@ -121,7 +121,7 @@ static int refuse_verb(const char *noun, const char *word)
 }
 
 /* The words name no command: prints help, or what may have been meant. */
-static int parse_other(int argc, char **argv, struct words w)
+static int parse_other(int argc, char **argv, struct command_words w)
 {
     bool help = wants_help(argc, argv),
          known = w.noun != 0 && syntax_first(argv[w.noun]) != nullptr;
@@ -400,7 +400,7 @@ int parse_open(struct parsed *p, int argc, char **argv)
 {
     static char help[] = "--help";
     *p = (struct parsed){.cli = {.options = {.agents = 1, .check_index = -1}}};
-    struct words w = words_find(argc, argv);
+    struct command_words w = words_find(argc, argv);
     /* help WORDS means --help WORDS. At the end, --help could become the value of an option. */
     while (w.noun != 0 && strcmp(argv[w.noun], "help") == 0) {
         argv[w.noun] = help;

@@ -56,7 +56,7 @@ void finding_error(struct finding *f, const char *where, const char *why)
 
 /* ---- The search ---- */
 
-struct search {
+struct leftovers_search {
     const struct leftovers *l;
     struct finding *f;
     dev_t device;
@@ -68,14 +68,14 @@ struct search {
     size_t depth;
 };
 
-static void failed(struct search *s)
+static void failed(struct leftovers_search *s)
 {
     if (errno != ENOENT) {
         finding_error(s->f, s->path, strerror(errno));
     }
 }
 
-static void file_search(struct search *s, int folder, const char *name)
+static void file_search(struct leftovers_search *s, int folder, const char *name)
 {
     const struct leftovers *l = s->l;
     AUTO_CLOSE int fd = openat(folder, name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
@@ -103,7 +103,7 @@ static void file_search(struct search *s, int folder, const char *name)
     }
 }
 
-static void folder_enter(struct search *s, DIR *folder)
+static void folder_enter(struct leftovers_search *s, DIR *folder)
 {
     if (folder == nullptr) {
         failed(s);
@@ -113,7 +113,7 @@ static void folder_enter(struct search *s, DIR *folder)
     s->folders[s->depth++] = folder;
 }
 
-static bool is_skipped(const struct search *s, const char *name)
+static bool is_skipped(const struct leftovers_search *s, const char *name)
 {
     bool skipped = strcmp(name, ".") == 0 || strcmp(name, "..") == 0;
     for (const char *const *k = s->l->skip; s->depth == 1 && *k != nullptr; k++) {
@@ -123,7 +123,7 @@ static bool is_skipped(const struct search *s, const char *name)
 }
 
 /* A folder of the daemon's own may be a file system of its own; what is mounted deeper is not. */
-static void entry_search(struct search *s, const char *name)
+static void entry_search(struct leftovers_search *s, const char *name)
 {
     int folder = dirfd(s->folders[s->depth - 1]);
     size_t size = s->sizes[s->depth - 1];
@@ -147,7 +147,7 @@ static void entry_search(struct search *s, const char *name)
 
 void leftovers_search(const struct leftovers *l, const char *folder, struct finding *f)
 {
-    struct search s = {.l = l, .f = f, .piece = mem_alloc(PIECE_BYTES)};
+    struct leftovers_search s = {.l = l, .f = f, .piece = mem_alloc(PIECE_BYTES)};
     (void)snprintf(s.path, sizeof s.path, "%s", folder);
     if (s.piece == nullptr) {
         finding_error(f, folder, "out of memory");

@@ -52,14 +52,14 @@ bool log_enabled(enum log_level level)
     return level >= sink.level;
 }
 
-struct line {
+struct log_line_writer {
     char *out;
     size_t size; /* room for text; the newline and "..." are kept back */
     size_t used;
     bool cut;
 };
 
-static void put_char(struct line *l, char c)
+static void put_char(struct log_line_writer *l, char c)
 {
     if (l->used < l->size) {
         l->out[l->used++] = c;
@@ -68,15 +68,15 @@ static void put_char(struct line *l, char c)
     }
 }
 
-static void put_text(struct line *l, const char *text)
+static void put_text(struct log_line_writer *l, const char *text)
 {
     for (; *text != '\0'; text++) {
         put_char(l, *text);
     }
 }
 
-__attribute__((format(printf, 2, 3))) static void put_format(struct line *l, const char *format,
-                                                             ...)
+__attribute__((format(printf, 2, 3))) static void put_format(struct log_line_writer *l,
+                                                             const char *format, ...)
 {
     char small[64];
     va_list args;
@@ -87,7 +87,7 @@ __attribute__((format(printf, 2, 3))) static void put_format(struct line *l, con
 }
 
 /* Whole or not at all, so that a cut line ends between two characters. */
-static void put_bytes(struct line *l, const char *bytes, size_t size)
+static void put_bytes(struct log_line_writer *l, const char *bytes, size_t size)
 {
     if (l->cut || size > l->size - l->used) {
         l->cut = true;
@@ -104,7 +104,7 @@ static bool high_control(const char *text, size_t size)
 }
 
 /* Bytes that are not UTF-8 become \u00NN: a line is valid JSON whatever a peer calls itself. */
-static void put_quoted(struct line *l, const char *text)
+static void put_quoted(struct log_line_writer *l, const char *text)
 {
     put_char(l, '"');
     while (*text != '\0') {
@@ -140,7 +140,7 @@ static bool plain(const char *text)
     return true;
 }
 
-static void put_string(struct line *l, enum log_format format, const char *text)
+static void put_string(struct log_line_writer *l, enum log_format format, const char *text)
 {
     if (text == nullptr) {
         text = "";
@@ -152,7 +152,7 @@ static void put_string(struct line *l, enum log_format format, const char *text)
     }
 }
 
-static void put_key(struct line *l, enum log_format format, const char *key)
+static void put_key(struct log_line_writer *l, enum log_format format, const char *key)
 {
     if (format == LOG_FORMAT_JSON) {
         put_text(l, l->used > 1 ? "," : "");
@@ -165,7 +165,7 @@ static void put_key(struct line *l, enum log_format format, const char *key)
     }
 }
 
-static void put_field(struct line *l, enum log_format format, const struct log_field *f)
+static void put_field(struct log_line_writer *l, enum log_format format, const struct log_field *f)
 {
     put_key(l, format, f->key);
     switch (f->kind) {
@@ -186,8 +186,8 @@ static void put_field(struct line *l, enum log_format format, const struct log_f
 
 /* A JSON line that does not fit ends before the field that would break it, so that it stays valid
  * JSON. */
-static void put_fields(struct line *l, enum log_format format, const struct log_field *fields,
-                       size_t count)
+static void put_fields(struct log_line_writer *l, enum log_format format,
+                       const struct log_field *fields, size_t count)
 {
     for (size_t i = 0; i < count && !l->cut; i++) {
         size_t before = l->used;
@@ -206,7 +206,7 @@ size_t log_line(char *out, size_t out_size, enum log_format format, uint64_t uni
     if (out_size <= sizeof tail + 2) {
         return 0;
     }
-    struct line l = {out, out_size - sizeof tail - 2, 0, false};
+    struct log_line_writer l = {out, out_size - sizeof tail - 2, 0, false};
     time_t seconds = (time_t)(unix_us / 1000000);
     struct tm tm = {};
     (void)gmtime_r(&seconds, &tm);

@@ -14,7 +14,7 @@ enum { HASH_BUCKETS_MIN = 64 };
 struct metrics {
     struct family *families[METRICS_FAMILIES_MAX];
     size_t families_count;
-    struct series **hash;
+    struct metric_series **hash;
     size_t hash_mask;
     size_t series_count;
     size_t series_max;
@@ -35,7 +35,7 @@ struct status metrics_open(struct metrics **out, size_t series_max)
         buckets *= 2;
     }
     struct metrics *m = mem_zalloc(1, sizeof *m + sizeof(uint64_t));
-    struct series **hash = mem_zalloc(buckets, sizeof(struct series *));
+    struct metric_series **hash = mem_zalloc(buckets, sizeof(struct metric_series *));
     if (m == nullptr || hash == nullptr) {
         mem_free(m);
         mem_free(hash);
@@ -48,7 +48,7 @@ struct status metrics_open(struct metrics **out, size_t series_max)
     return status_ok();
 }
 
-static void series_free(struct series *s)
+static void series_free(struct metric_series *s)
 {
     mem_free(s->labels);
     mem_free(s);
@@ -60,8 +60,8 @@ void metrics_free(struct metrics *m)
         return;
     }
     for (size_t i = 0; i < m->families_count; i++) {
-        for (struct series *s = m->families[i]->first; s != nullptr;) {
-            struct series *next = s->next;
+        for (struct metric_series *s = m->families[i]->first; s != nullptr;) {
+            struct metric_series *next = s->next;
             series_free(s);
             s = next;
         }
@@ -127,10 +127,10 @@ static uint64_t hash_of(const struct family *f, const char *labels)
     return hash;
 }
 
-static struct series *series_find(const struct metrics *m, const struct family *f, uint64_t hash,
-                                  const char *labels)
+static struct metric_series *series_find(const struct metrics *m, const struct family *f,
+                                         uint64_t hash, const char *labels)
 {
-    for (struct series *s = m->hash[hash & m->hash_mask]; s != nullptr; s = s->hash_next) {
+    for (struct metric_series *s = m->hash[hash & m->hash_mask]; s != nullptr; s = s->hash_next) {
         if (s->hash == hash && s->family == f && strcmp(s->labels, labels) == 0) {
             return s;
         }
@@ -138,10 +138,10 @@ static struct series *series_find(const struct metrics *m, const struct family *
     return nullptr;
 }
 
-static struct series *series_make(struct family *f, uint64_t hash, const char *labels)
+static struct metric_series *series_make(struct family *f, uint64_t hash, const char *labels)
 {
     size_t counts = f->kind == METRIC_DISTRIBUTION ? f->def->bounds_count + 1 : 0;
-    struct series *s = mem_zalloc(1, sizeof *s + counts * sizeof(uint64_t));
+    struct metric_series *s = mem_zalloc(1, sizeof *s + counts * sizeof(uint64_t));
     char *text = mem_strdup(labels);
     if (s == nullptr || text == nullptr) {
         mem_free(s);
@@ -158,7 +158,7 @@ static struct series *series_make(struct family *f, uint64_t hash, const char *l
     return s;
 }
 
-static void series_insert(struct metrics *m, struct series *s)
+static void series_insert(struct metrics *m, struct metric_series *s)
 {
     struct family *f = s->family;
     s->previous = f->last;
@@ -168,16 +168,16 @@ static void series_insert(struct metrics *m, struct series *s)
         f->first = s;
     }
     f->last = s;
-    struct series **bucket = &m->hash[s->hash & m->hash_mask];
+    struct metric_series **bucket = &m->hash[s->hash & m->hash_mask];
     s->hash_next = *bucket;
     *bucket = s;
     m->series_count++;
 }
 
-static void series_remove(struct metrics *m, struct series *s)
+static void series_remove(struct metrics *m, struct metric_series *s)
 {
     struct family *f = s->family;
-    struct series **at = &m->hash[s->hash & m->hash_mask];
+    struct metric_series **at = &m->hash[s->hash & m->hash_mask];
     while (*at != s) {
         CHECK(*at != nullptr); /* it is of this registry, and is removed once */
         at = &(*at)->hash_next;
@@ -198,14 +198,14 @@ static void series_remove(struct metrics *m, struct series *s)
 }
 
 /* The series, made when there is none; NULL when it cannot be made, which is counted. */
-static struct series *series_get(struct metrics *m, const struct metric_def *def,
-                                 enum metric_kind kind, struct metric_labels labels)
+static struct metric_series *series_get(struct metrics *m, const struct metric_def *def,
+                                        enum metric_kind kind, struct metric_labels labels)
 {
     char text[METRICS_LABELS_TEXT_BYTES];
     metrics_labels_format(labels, text);
     struct family *f = family_get(m, def, kind);
     uint64_t hash = f == nullptr ? 0 : hash_of(f, text);
-    struct series *s = f == nullptr ? nullptr : series_find(m, f, hash, text);
+    struct metric_series *s = f == nullptr ? nullptr : series_find(m, f, hash, text);
     if (s != nullptr) {
         return s;
     }
@@ -223,28 +223,28 @@ static struct series *series_get(struct metrics *m, const struct metric_def *def
 struct counter *metrics_counter(struct metrics *m, const struct metric_def *def,
                                 struct metric_labels labels)
 {
-    struct series *s = series_get(m, def, METRIC_COUNTER, labels);
+    struct metric_series *s = series_get(m, def, METRIC_COUNTER, labels);
     return s == nullptr ? &m->sink_counter : &s->counter;
 }
 
 struct gauge *metrics_gauge(struct metrics *m, const struct metric_def *def,
                             struct metric_labels labels)
 {
-    struct series *s = series_get(m, def, METRIC_GAUGE, labels);
+    struct metric_series *s = series_get(m, def, METRIC_GAUGE, labels);
     return s == nullptr ? &m->sink_gauge : &s->gauge;
 }
 
 struct distribution *metrics_distribution(struct metrics *m, const struct metric_def *def,
                                           struct metric_labels labels)
 {
-    struct series *s = series_get(m, def, METRIC_DISTRIBUTION, labels);
+    struct metric_series *s = series_get(m, def, METRIC_DISTRIBUTION, labels);
     return s == nullptr ? &m->sink_distribution : &s->distribution;
 }
 
 void metrics_counter_callback(struct metrics *m, const struct metric_def *def,
                               struct metric_labels labels, uint64_t (*fn)(void *data), void *data)
 {
-    struct series *s = series_get(m, def, METRIC_COUNTER, labels);
+    struct metric_series *s = series_get(m, def, METRIC_COUNTER, labels);
     if (s != nullptr) {
         s->read_counter = fn;
         s->data = data;
@@ -254,7 +254,7 @@ void metrics_counter_callback(struct metrics *m, const struct metric_def *def,
 void metrics_gauge_callback(struct metrics *m, const struct metric_def *def,
                             struct metric_labels labels, double (*fn)(void *data), void *data)
 {
-    struct series *s = series_get(m, def, METRIC_GAUGE, labels);
+    struct metric_series *s = series_get(m, def, METRIC_GAUGE, labels);
     if (s != nullptr) {
         s->read_gauge = fn;
         s->data = data;
@@ -262,7 +262,7 @@ void metrics_gauge_callback(struct metrics *m, const struct metric_def *def,
 }
 
 #define SERIES_OF(handle, member)                                                                  \
-    ((struct series *)(void *)((char *)(handle) - offsetof(struct series, member)))
+    ((struct metric_series *)(void *)((char *)(handle) - offsetof(struct metric_series, member)))
 
 void metrics_remove_counter(struct metrics *m, struct counter *c)
 {

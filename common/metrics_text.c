@@ -123,7 +123,7 @@ static struct status print_line(struct buffer *out, const char *name, const char
                          bare ? "" : "}", number);
 }
 
-static struct status print_distribution(const struct series *s, struct buffer *out)
+static struct status print_distribution(const struct metric_series *s, struct buffer *out)
 {
     const struct metric_def *def = s->family->def;
     const char *comma = s->labels[0] == '\0' ? "" : ",";
@@ -144,7 +144,7 @@ static struct status print_distribution(const struct series *s, struct buffer *o
     return print_line(out, def->name, "_count", s->labels, number);
 }
 
-static struct status print_series(const struct series *s, struct buffer *out)
+static struct status print_series(const struct metric_series *s, struct buffer *out)
 {
     const struct metric_def *def = s->family->def;
     char number[NUMBER_STRING_BYTES];
@@ -181,7 +181,7 @@ static struct status print_head(const struct family *f, struct buffer *out)
 struct status metrics_family_print(const struct family *f, struct buffer *out)
 {
     TRY(print_head(f, out));
-    for (const struct series *s = f->first; s != nullptr; s = s->next) {
+    for (const struct metric_series *s = f->first; s != nullptr; s = s->next) {
         TRY(print_series(s, out));
     }
     return status_ok();

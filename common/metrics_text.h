@@ -8,10 +8,10 @@
 
 enum metric_kind { METRIC_COUNTER, METRIC_GAUGE, METRIC_DISTRIBUTION };
 
-struct series {
+struct metric_series {
     struct family *family;
-    struct series *next, *previous; /* of the family */
-    struct series *hash_next;
+    struct metric_series *next, *previous; /* of the family */
+    struct metric_series *hash_next;
     uint64_t hash;
     char *labels; /* a="x",b="y": escaped, sorted by name; empty without labels */
     uint64_t (*read_counter)(void *data);
@@ -25,7 +25,7 @@ struct series {
 struct family {
     const struct metric_def *def;
     enum metric_kind kind;
-    struct series *first, *last;
+    struct metric_series *first, *last;
 };
 
 /* Every byte of a value may need two, and a name, ="", and a comma are around it. */

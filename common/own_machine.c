@@ -120,14 +120,14 @@ struct directory_source own_machine_source_parse(const char *mountinfo, const ch
 }
 
 /* A walk along a path, one name at a time. */
-struct walk {
+struct own_path_walk {
     char done[PATH_MAX]; /* without links; "" is the root */
     char rest[PATH_MAX];
     unsigned links;
     bool is_remote; /* It has passed a filesystem that is not local. */
 };
 
-static void walk_up(struct walk *w)
+static void walk_up(struct own_path_walk *w)
 {
     char *slash = strrchr(w->done, '/');
     if (slash != nullptr) {
@@ -136,7 +136,7 @@ static void walk_up(struct walk *w)
 }
 
 /* Puts the target of a link in the place of the last name. False: too long, or a loop. */
-static bool link_follow(struct walk *w)
+static bool link_follow(struct own_path_walk *w)
 {
     char target[PATH_MAX];
     const ssize_t size = readlink(w->done, target, sizeof target);
@@ -158,7 +158,7 @@ static bool link_follow(struct walk *w)
 }
 
 /* Reads links only on local filesystems, since another filesystem may never answer. */
-static bool walk_step(struct walk *w, const char *mountinfo)
+static bool walk_step(struct own_path_walk *w, const char *mountinfo)
 {
     const char *name = w->rest + strspn(w->rest, "/");
     const size_t size = strcspn(name, "/"), used = strlen(w->done);
@@ -180,7 +180,7 @@ static bool walk_step(struct walk *w, const char *mountinfo)
 
 struct directory_source own_machine_source_follow(const char *mountinfo, const char *path)
 {
-    struct walk w = {.links = 0};
+    struct own_path_walk w = {.links = 0};
     (void)snprintf(w.rest, sizeof w.rest, "%s", path);
     while (w.rest[0] != '\0') {
         if (!walk_step(&w, mountinfo)) {

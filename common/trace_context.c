@@ -79,13 +79,13 @@ static bool parent_parse(struct bytes text, uint8_t out[TRACE_PARENT_BYTES])
 
 /* ---- tracestate ---- */
 
-struct entry {
+struct tracestate_entry {
     struct bytes text; /* KEY=VALUE; empty once it is dropped */
     size_t key_size;
 };
 
-struct entries {
-    struct entry all[ENTRIES_MAX];
+struct tracestate_entries {
+    struct tracestate_entry all[ENTRIES_MAX];
     size_t count;
     size_t bytes; /* of the entries that are not dropped, each with a comma */
 };
@@ -112,13 +112,13 @@ static bool value_is_valid(struct bytes value)
     return value.size > 0 && value.size <= VALUE_BYTES_MAX;
 }
 
-static void entry_drop(struct entries *list, struct entry *e)
+static void entry_drop(struct tracestate_entries *list, struct tracestate_entry *e)
 {
     list->bytes -= e->text.size > 0 ? e->text.size + 1 : 0;
     e->text.size = 0;
 }
 
-static bool entry_add(struct entries *list, struct bytes text)
+static bool entry_add(struct tracestate_entries *list, struct bytes text)
 {
     const uint8_t *equals = memchr(text.data, '=', text.size);
     if (equals == nullptr || list->count == ENTRIES_MAX) {
@@ -128,10 +128,10 @@ static bool entry_add(struct entries *list, struct bytes text)
     if (!key_is_valid(key) || !value_is_valid(bytes_of(equals + 1, text.size - key.size - 1))) {
         return false;
     }
-    struct entry *added = &list->all[list->count++];
-    *added = (struct entry){text, key.size};
+    struct tracestate_entry *added = &list->all[list->count++];
+    *added = (struct tracestate_entry){text, key.size};
     list->bytes += text.size + 1;
-    for (const struct entry *e = list->all; e < added; e++) {
+    for (const struct tracestate_entry *e = list->all; e < added; e++) {
         if (bytes_equal(bytes_of(e->text.data, e->key_size), key)) {
             entry_drop(list, added);
         }
@@ -139,7 +139,7 @@ static bool entry_add(struct entries *list, struct bytes text)
     return true;
 }
 
-static bool entries_read(struct entries *list, struct bytes header)
+static bool entries_read(struct tracestate_entries *list, struct bytes header)
 {
     for (size_t at = 0; at < header.size;) {
         const uint8_t *comma = memchr(header.data + at, ',', header.size - at);
@@ -154,7 +154,7 @@ static bool entries_read(struct entries *list, struct bytes header)
 }
 
 /* Drops entries over that size, from the end, until the rest fits. */
-static void entries_shorten(struct entries *list, size_t size)
+static void entries_shorten(struct tracestate_entries *list, size_t size)
 {
     for (size_t i = list->count; i > 0 && list->bytes > TRACE_STATE_BYTES_MAX + 1; i--) {
         if (list->all[i - 1].text.size > size) {
@@ -166,7 +166,7 @@ static void entries_shorten(struct entries *list, size_t size)
 static size_t state_parse(const struct bytes *headers, size_t count,
                           uint8_t out[TRACE_STATE_BYTES_MAX])
 {
-    struct entries list;
+    struct tracestate_entries list;
     list.count = list.bytes = 0;
     for (size_t i = 0; i < count; i++) {
         if (!entries_read(&list, headers[i])) {
@@ -176,7 +176,7 @@ static size_t state_parse(const struct bytes *headers, size_t count,
     entries_shorten(&list, LONG_ENTRY_BYTES);
     entries_shorten(&list, 0);
     size_t size = 0;
-    for (const struct entry *e = list.all; e < list.all + list.count; e++) {
+    for (const struct tracestate_entry *e = list.all; e < list.all + list.count; e++) {
         if (e->text.size > 0 && size > 0) {
             out[size++] = ',';
         }

@@ -144,7 +144,7 @@ static bool is_digit(char c)
 /* ---- Reading ---- */
 
 /* What is left of the text; numbers and names are taken from its start. */
-struct reader {
+struct units_reader {
     enum unit unit;
     const char *at, *end;
 };
@@ -158,7 +158,7 @@ static size_t blank_size(const char *at, const char *end)
     return end - at >= 2 && memcmp(at, "\xc2\xa0", 2) == 0 ? 2 : 0;
 }
 
-static void skip_blanks(struct reader *r)
+static void skip_blanks(struct units_reader *r)
 {
     for (size_t size; (size = blank_size(r->at, r->end)) > 0;) {
         r->at += size;
@@ -172,7 +172,7 @@ static bool digit_put(uint64_t *number, char digit)
 }
 
 /* Digits in groups, as 1_000, and a fraction of number / *scale. LIMIT: too large; INVALID. */
-static enum status_code take_number(struct reader *r, uint64_t *whole, uint64_t *fraction,
+static enum status_code take_number(struct units_reader *r, uint64_t *whole, uint64_t *fraction,
                                     uint64_t *scale)
 {
     const char *from = r->at;
@@ -214,7 +214,7 @@ static const struct suffix *suffix_in(const struct suffix *all, size_t max, cons
 }
 
 /* The unit's name at the start, up to the next digit, blank or slash; NULL: it is none. */
-static const struct suffix *take_suffix(struct reader *r)
+static const struct suffix *take_suffix(struct units_reader *r)
 {
     const char *from = r->at;
     while (r->at < r->end && !is_digit(*r->at) && *r->at != '/' && blank_size(r->at, r->end) == 0) {
@@ -227,7 +227,7 @@ static const struct suffix *take_suffix(struct reader *r)
 
 /* A number and its unit. What is finer than the unit counts is refused, but for bytes: 1.1Gi is
  * none of them. *last: the unit before it, of which this must be a part; 0: the first. */
-static enum status_code take_part(struct reader *r, uint64_t *last, uint64_t *value)
+static enum status_code take_part(struct units_reader *r, uint64_t *last, uint64_t *value)
 {
     uint64_t whole, fraction, scale;
     enum status_code code = take_number(r, &whole, &fraction, &scale);
@@ -251,7 +251,7 @@ static enum status_code take_part(struct reader *r, uint64_t *last, uint64_t *va
 }
 
 /* One part; of a duration several, as 1h30m. */
-static enum status_code take_amount(struct reader *r, uint64_t *value)
+static enum status_code take_amount(struct units_reader *r, uint64_t *value)
 {
     uint64_t last = 0;
     enum status_code code = take_part(r, &last, value);
@@ -266,7 +266,7 @@ static enum status_code take_amount(struct reader *r, uint64_t *value)
 }
 
 /* "/s", "/min", "/15m": the rate a second, to the nearest billionth. */
-static enum status_code take_period(struct reader *r, uint64_t *value)
+static enum status_code take_period(struct units_reader *r, uint64_t *value)
 {
     if (r->at == r->end || *r->at != '/') {
         return STATUS_INVALID;
@@ -324,12 +324,12 @@ struct status unit_parse(enum unit unit, const char *text, size_t size, uint64_t
                          struct errmsg *msg)
 {
     CHECK((size_t)unit < countof(units));
-    struct reader r = {unit, text, text + size};
+    struct units_reader r = {unit, text, text + size};
     enum status_code code = size > UNIT_TEXT_BYTES_MAX ? STATUS_INVALID : STATUS_OK;
     uint64_t value = 0;
     skip_blanks(&r);
     if (code == STATUS_OK && r.at < r.end && *r.at == '0') { /* None needs no unit. */
-        struct reader zero = {unit, r.at + 1, r.end};
+        struct units_reader zero = {unit, r.at + 1, r.end};
         skip_blanks(&zero);
         if (zero.at == zero.end) {
             *out = 0;

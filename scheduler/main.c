@@ -25,14 +25,14 @@
 
 enum { EXIT_USAGE = 2, SIGNALS = 2 };
 
-struct daemon {
+struct scheduler_daemon {
     struct server *server;
     uv_signal_t signals[SIGNALS];
 };
 
 static void on_stopped(void *data)
 {
-    struct daemon *d = data;
+    struct scheduler_daemon *d = data;
     LOG_INFO("stopped");
     for (int i = 0; i < SIGNALS; i++) {
         uv_close((uv_handle_t *)&d->signals[i], nullptr);
@@ -48,7 +48,7 @@ static void on_fatal(void *, const char *why)
 
 static void on_signal(uv_signal_t *signal, int number)
 {
-    struct daemon *d = signal->data;
+    struct scheduler_daemon *d = signal->data;
     LOG_INFO("stopping", LOG_INT("signal", number));
     server_stop(d->server);
 }
@@ -57,7 +57,7 @@ static int run(const struct scheduler_config *config)
 {
     descriptors_raise();
     static uv_loop_t loop; /* Threads of what could not start may wake it until the very end. */
-    struct daemon d = {.server = nullptr};
+    struct scheduler_daemon d = {.server = nullptr};
     struct errmsg msg = {.text = ""};
     if (uv_loop_init(&loop) != 0) {
         LOG_ERROR("cannot start", LOG_STR("why", "cannot create the event loop"));
@@ -89,7 +89,7 @@ static int run(const struct scheduler_config *config)
     return EXIT_SUCCESS;
 }
 
-struct options {
+struct scheduler_options {
     char *config;
     char *token_file, *name, *address, *data, *config_out, *cluster_key;
     int version, yes, payloads;
@@ -108,7 +108,7 @@ static int usage(const char *what)
     return EXIT_USAGE;
 }
 
-static int main_join(const struct options *o)
+static int main_join(const struct scheduler_options *o)
 {
     if (o->token_file == nullptr || o->name == nullptr || o->address == nullptr ||
         o->data == nullptr || o->config_out == nullptr) {
@@ -129,7 +129,7 @@ static int main_join(const struct options *o)
     return EXIT_SUCCESS;
 }
 
-static int main_recover(const struct options *o, bool wipe)
+static int main_recover(const struct scheduler_options *o, bool wipe)
 {
     if (o->config == nullptr) {
         return usage("recover and wipe need --config FILE");
@@ -150,7 +150,7 @@ static int main_recover(const struct options *o, bool wipe)
     return EXIT_SUCCESS;
 }
 
-static int main_run(const struct options *o)
+static int main_run(const struct scheduler_options *o)
 {
     if (o->config == nullptr) {
         return usage("--config FILE is required");
@@ -170,7 +170,7 @@ static int main_run(const struct options *o)
     return code;
 }
 
-static int dispatch(poptContext context, const struct options *o)
+static int dispatch(poptContext context, const struct scheduler_options *o)
 {
     if (o->version != 0) {
         (void)printf("skep-scheduler %s\n", build_version);
@@ -195,7 +195,7 @@ int main(int argc, const char **argv)
     /* nng's threads may still be freeing connections when main returns: OpenSSL stays usable. */
     (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
     allocator_keep_buffers(4 * PAYLOAD_BYTES_MAX);
-    struct options o = {.config = nullptr};
+    struct scheduler_options o = {.config = nullptr};
     const struct poptOption table[] = {
         {"config", 'c', POPT_ARG_STRING, &o.config, 0, "configuration of the scheduler", "FILE"},
         {"token-file", 0, POPT_ARG_STRING, &o.token_file, 0,

@@ -23,7 +23,7 @@ enum {
     LARGEST_MILLIS = 1200 /* function big beside what function warm keeps */
 };
 
-static uint64_t now_of(const struct agent *a)
+static uint64_t now_of(const struct sim_agent *a)
 {
     return world_now(a->world) + a->clock_offset_us;
 }
@@ -33,7 +33,7 @@ static uint64_t now_of(const struct agent *a)
 static void on_deadline(struct world *w, void *data, uint64_t epoch);
 
 /* A timer fires a little late. */
-static void arm(struct agent *a)
+static void arm(struct sim_agent *a)
 {
     uint64_t next_us = agent_core_next_us(a->core);
     if (next_us == NEVER_US || next_us >= a->armed_us) {
@@ -48,7 +48,7 @@ static void arm(struct agent *a)
 
 static void on_deadline(struct world *w, void *data, uint64_t epoch)
 {
-    struct agent *a = data;
+    struct sim_agent *a = data;
     if (a->core == nullptr || a->endpoint->epoch != epoch) {
         return;
     }
@@ -61,13 +61,13 @@ static void on_deadline(struct world *w, void *data, uint64_t epoch)
     arm(a);
 }
 
-static uint32_t results_kept(const struct agent *a)
+static uint32_t results_kept(const struct sim_agent *a)
 {
     const struct agent_core_stats stats = agent_core_stats(a->core);
     return (uint32_t)(1 + stats.results_kept + stats.results_held);
 }
 
-static void beat(struct agent *a)
+static void beat(struct sim_agent *a)
 {
     struct instance_usage usages[USAGES_MAX];
     size_t count = 0;
@@ -100,7 +100,7 @@ static void beat(struct agent *a)
 
 static void on_beat(struct world *w, void *data, uint64_t epoch)
 {
-    struct agent *a = data;
+    struct sim_agent *a = data;
     if (a->core == nullptr || a->endpoint->epoch != epoch) {
         return;
     }
@@ -112,7 +112,7 @@ static void on_beat(struct world *w, void *data, uint64_t epoch)
     world_after(w, HEARTBEAT_US + world_below(w, 20 * MS_US), on_beat, a, epoch);
 }
 
-bool agent_exits(struct agent *a)
+bool agent_exits(struct sim_agent *a)
 {
     const enum agent_exit step = agent_core_exit(a->core, now_of(a));
     if (step == AGENT_EXIT_NOTIFY) {
@@ -129,7 +129,7 @@ bool agent_exits(struct agent *a)
 
 /* ---- The core's environment ---- */
 
-static bool send_as_is(struct agent *a, uint64_t peer, const struct message *m)
+static bool send_as_is(struct sim_agent *a, uint64_t peer, const struct message *m)
 {
     a->encode.size = 0;
     struct status encoded = message_encode(m, &a->encode);
@@ -139,12 +139,12 @@ static bool send_as_is(struct agent *a, uint64_t peer, const struct message *m)
 
 /* A result of an attempt that another node runs, or that nobody ever heard of. Of durable work it
  * says that it failed: whose a success of before its time is a leader cannot know. */
-static void lie_about_result(struct agent *a, uint64_t peer)
+static void lie_about_result(struct sim_agent *a, uint64_t peer)
 {
     struct world *w = a->world;
     struct message m = {.type = MESSAGE_RESULT};
     uint8_t nonsense[OUTPUT_BYTES] = {1};
-    const struct agent *other = &w->agents->each[world_below(w, w->agents->count)];
+    const struct sim_agent *other = &w->agents->each[world_below(w, w->agents->count)];
     const struct instance_run *i = other->instances;
     while (i != nullptr && (i->gone || i->runs == nullptr)) {
         i = i->next;
@@ -175,7 +175,7 @@ static void lie_about_result(struct agent *a, uint64_t peer)
 
 static void on_writable(struct world *w, void *data, uint64_t epoch)
 {
-    struct agent *a = data;
+    struct sim_agent *a = data;
     if (a->core == nullptr || a->endpoint->epoch != epoch) {
         return;
     }
@@ -189,7 +189,7 @@ static void on_writable(struct world *w, void *data, uint64_t epoch)
 
 static bool env_send(void *data, uint64_t peer, const struct message *m)
 {
-    struct agent *a = data;
+    struct sim_agent *a = data;
     struct world *w = a->world;
     if (m->type == MESSAGE_RESULT && !w->calm && world_bug(w, SIMULATION_BUG_DROP_RESULT, 50)) {
         return true;
@@ -229,7 +229,7 @@ static bool env_send(void *data, uint64_t peer, const struct message *m)
 }
 
 /* Work that is begun was asked for by somebody: the leader of the message's term. */
-static void check_obeyed(const struct agent *a)
+static void check_obeyed(const struct sim_agent *a)
 {
     if (a->sender != nullptr) {
         checks_obeyed(a->world->checks, a->name, a->number, a->sender->number, a->sender_term);
@@ -238,7 +238,7 @@ static void check_obeyed(const struct agent *a)
 
 static struct status env_start(void *data, const struct start *s, struct errmsg *msg)
 {
-    struct agent *a = data;
+    struct sim_agent *a = data;
     check_obeyed(a);
     return instance_begin(a, s, msg);
 }
@@ -250,7 +250,7 @@ static void env_stop(void *data, struct id128 instance, bool kill)
 
 static struct status env_invoke(void *data, const struct invoke *i, struct errmsg *msg)
 {
-    struct agent *a = data;
+    struct sim_agent *a = data;
     check_obeyed(a);
     return instance_invoke(a, i, msg);
 }
@@ -273,18 +273,18 @@ static bool env_answer(void *data, struct id128 instance, const struct runner_an
 
 static uint64_t env_unix_ms(void *data)
 {
-    const struct agent *a = data;
+    const struct sim_agent *a = data;
     return world_unix_ms(a->world);
 }
 
 static uint64_t env_random(void *data)
 {
-    return world_random(((struct agent *)data)->world);
+    return world_random(((struct sim_agent *)data)->world);
 }
 
 static void env_lead(void *data, uint64_t peer, uint64_t term, const struct lead *l)
 {
-    struct agent *a = data;
+    struct sim_agent *a = data;
     a->endpoint->followed = peer;
     a->term_heard = term;
     world_trace(a->world, "%s obeys %s in term %llu", a->name, l->leader, (unsigned long long)term);
@@ -295,7 +295,7 @@ static void env_lead(void *data, uint64_t peer, uint64_t term, const struct lead
 
 static void on_opened(void *data, uint64_t handle, struct endpoint *peer)
 {
-    struct agent *a = data;
+    struct sim_agent *a = data;
     struct status opened = peer->role == ROLE_WEB
                                ? agent_core_gateway_open(a->core, handle)
                                : agent_core_peer_open(a->core, now_of(a), handle);
@@ -308,7 +308,7 @@ static void on_opened(void *data, uint64_t handle, struct endpoint *peer)
 
 static void on_closed(void *data, uint64_t handle)
 {
-    struct agent *a = data;
+    struct sim_agent *a = data;
     agent_core_gateway_close(a->core, now_of(a), handle);
     agent_core_peer_close(a->core, now_of(a), handle);
     arm(a);
@@ -316,7 +316,7 @@ static void on_closed(void *data, uint64_t handle)
 
 static void on_message(void *data, uint64_t handle, struct endpoint *peer, struct bytes payload)
 {
-    struct agent *a = data;
+    struct sim_agent *a = data;
     struct message m;
     struct errmsg msg = {.text = ""};
     arena_reset(&a->decode);
@@ -377,7 +377,7 @@ static void ready_late(struct world *, void *data, uint64_t)
     }
 }
 
-void agent_instance_ready(struct agent *a, const struct instance_run *i)
+void agent_instance_ready(struct sim_agent *a, const struct instance_run *i)
 {
     if (agent_paused(a)) {
         world_at(a->world, a->endpoint->paused_until_us, ready_late, (void *)i, 0);
@@ -394,7 +394,7 @@ static void ended_late(struct world *, void *data, uint64_t code)
     agent_instance_ended(i->agent, i, (enum status_code)code, "seen late");
 }
 
-void agent_instance_ended(struct agent *a, const struct instance_run *i, enum status_code code,
+void agent_instance_ended(struct sim_agent *a, const struct instance_run *i, enum status_code code,
                           const char *message)
 {
     if (agent_paused(a)) {
@@ -405,7 +405,7 @@ void agent_instance_ended(struct agent *a, const struct instance_run *i, enum st
     }
 }
 
-void agent_item(struct agent *a, const struct items *m)
+void agent_item(struct sim_agent *a, const struct items *m)
 {
     agent_core_item(a->core, now_of(a), m);
     arm(a);
@@ -413,14 +413,14 @@ void agent_item(struct agent *a, const struct items *m)
 
 void agent_ask(const struct run *r, const struct runner_ask *ask)
 {
-    struct agent *a = r->owner->agent;
+    struct sim_agent *a = r->owner->agent;
     const struct attempt_report of = {
         .invocation = r->invocation, .attempt = r->attempt, .instance = r->owner->id};
     agent_core_ask(a->core, now_of(a), &of, ask);
     arm(a);
 }
 
-bool agent_result(struct agent *a, const struct result *r)
+bool agent_result(struct sim_agent *a, const struct result *r)
 {
     if (a->core == nullptr) {
         return false;
@@ -432,7 +432,7 @@ bool agent_result(struct agent *a, const struct result *r)
 
 /* ---- Life ---- */
 
-static void adopt_runs(struct agent *a, struct instance_run *i)
+static void adopt_runs(struct sim_agent *a, struct instance_run *i)
 {
     struct run *r;
     DL_FOREACH(i->runs, r) {
@@ -455,7 +455,7 @@ static void adopt_runs(struct agent *a, struct instance_run *i)
     }
 }
 
-uint32_t agent_gpus_named(const struct agent *a, const struct start *s)
+uint32_t agent_gpus_named(const struct sim_agent *a, const struct start *s)
 {
     uint32_t bits = 0;
     for (size_t k = 0; k < a->inventory.gpus_count; k++) {
@@ -477,7 +477,7 @@ static size_t gpus_held(const struct instance_run *i, struct text out[static AGE
     return count;
 }
 
-static void adopt(struct agent *a)
+static void adopt(struct sim_agent *a)
 {
     struct instance_run *i;
     for (i = a->instances; i != nullptr; i = i->next) {
@@ -514,7 +514,7 @@ static void adopt(struct agent *a)
     }
 }
 
-void agent_start(struct agent *a)
+void agent_start(struct sim_agent *a)
 {
     struct world *w = a->world;
     CHECK(a->core == nullptr);
@@ -562,7 +562,7 @@ void agent_start(struct agent *a)
     world_after(w, world_between(w, 1, HEARTBEAT_US), on_beat, a, a->endpoint->epoch);
 }
 
-static void down(struct agent *a, bool silently)
+static void down(struct sim_agent *a, bool silently)
 {
     world_disturb(a->world);
     network_down(a->world->network, a->endpoint, silently);
@@ -571,13 +571,13 @@ static void down(struct agent *a, bool silently)
     a->core = nullptr;
 }
 
-void agent_crash(struct agent *a)
+void agent_crash(struct sim_agent *a)
 {
     world_trace(a->world, "%s crashes", a->name);
     down(a, false);
 }
 
-void agent_lose(struct agent *a)
+void agent_lose(struct sim_agent *a)
 {
     world_trace(a->world, "%s is lost", a->name);
     if (a->core != nullptr) {
@@ -592,26 +592,26 @@ void agent_lose(struct agent *a)
     }
 }
 
-void agent_retire(struct agent *a)
+void agent_retire(struct sim_agent *a)
 {
     a->retired = a->endpoint->revoked = true;
     agent_lose(a);
 }
 
-bool agent_paused(const struct agent *a)
+bool agent_paused(const struct sim_agent *a)
 {
     return endpoint_paused(a->world->network, a->endpoint);
 }
 
-void agent_pause(struct agent *a, uint64_t for_us)
+void agent_pause(struct sim_agent *a, uint64_t for_us)
 {
     network_pause(a->world->network, a->endpoint, for_us);
 }
 
-struct agent *agents_add(struct agents *all, const char *name)
+struct sim_agent *agents_add(struct agents *all, const char *name)
 {
     CHECK(all->count < AGENTS_MAX);
-    struct agent *a = &all->each[all->count];
+    struct sim_agent *a = &all->each[all->count];
     const struct endpoint_events events = {
         .data = a, .opened = on_opened, .closed = on_closed, .message = on_message};
     a->world = all->world;
@@ -626,7 +626,7 @@ void agents_start_large(struct agents *all)
     static struct text everyone = {"*"};
     static struct directory_report directory = {
         .name = LARGE_DIRECTORY, .namespaces = &everyone, .namespaces_count = 1, .problem = ""};
-    struct agent *a = agents_add(all, "large");
+    struct sim_agent *a = agents_add(all, "large");
     a->cpu_millis = 256000;
     a->memory_bytes = UINT64_C(1) << 40;
     a->volumes = (struct volume_inventory){
@@ -638,9 +638,9 @@ void agents_start_large(struct agents *all)
     agent_start(a);
 }
 
-struct agent *agents_find(struct agents *all, const char *name)
+struct sim_agent *agents_find(struct agents *all, const char *name)
 {
-    for (struct agent *a = all->each; a < all->each + all->count; a++) {
+    for (struct sim_agent *a = all->each; a < all->each + all->count; a++) {
         if (strcmp(a->name, name) == 0) {
             return a;
         }
@@ -655,7 +655,7 @@ struct agents *agents_new(struct world *w, uint32_t count)
     for (uint32_t i = 0; i < count; i++) {
         char name[16];
         (void)snprintf(name, sizeof name, "n%u", i + 1);
-        struct agent *a = agents_add(all, name);
+        struct sim_agent *a = agents_add(all, name);
         a->cpu_millis = (uint32_t)world_between(w, 8, 20) * 100;
         /* Each function fits somewhere, also while one node drains. */
         bool large = i == 0 || (i == 2 && world_has(w, FEATURE_BROKEN_DEPLOYS));
@@ -678,7 +678,7 @@ struct agents *agents_new(struct world *w, uint32_t count)
 void agents_free(struct agents *all)
 {
     for (uint32_t i = 0; i < all->count; i++) {
-        struct agent *a = &all->each[i];
+        struct sim_agent *a = &all->each[i];
         agent_core_free(a->core);
         instances_free(a);
         arena_close(&a->decode);

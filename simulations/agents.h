@@ -15,7 +15,7 @@
 
 enum { AGENT_LABELS_MAX = 3, AGENT_GPUS_MAX = 4 };
 
-struct agent;
+struct sim_agent;
 
 struct errand;
 
@@ -26,7 +26,7 @@ struct run {
     struct id128 invocation;
     uint32_t attempt;
     uint64_t attempt_term;
-    struct request *call;
+    struct client_request *call;
     uint32_t hop;
     struct errand *errand;
     uint64_t began_us, deadline_us;
@@ -49,7 +49,7 @@ struct run {
 /* A simulated instance; it stays in memory after its end, so that events may name it. */
 struct instance_run {
     struct instance_run *prev, *next; /* of its machine, oldest first, gone ones too */
-    struct agent *agent;
+    struct sim_agent *agent;
     struct id128 id;
     struct digest revision;
     const struct function *function;
@@ -73,7 +73,7 @@ struct instance_run {
     struct run *runs; /* whose results the agent has not had */
 };
 
-struct agent {
+struct sim_agent {
     struct world *world;
     uint32_t number;
     char name[32];
@@ -110,7 +110,7 @@ struct agent {
 
 struct agents {
     struct world *world;
-    struct agent each[AGENTS_MAX];
+    struct sim_agent each[AGENTS_MAX];
     uint32_t count;
 };
 
@@ -118,23 +118,23 @@ struct agents *agents_new(struct world *w, uint32_t count);
 void agents_free(struct agents *a);
 void agents_start(struct agents *a);
 /* Adds a machine without capacity, whose agent has yet to start. */
-struct agent *agents_add(struct agents *all, const char *name);
+struct sim_agent *agents_add(struct agents *all, const char *name);
 /* Starts a node that fits all functions at once, and offers LARGE_DIRECTORY. */
 void agents_start_large(struct agents *all);
 /* NULL: there has never been one of that name. */
-struct agent *agents_find(struct agents *all, const char *name);
+struct sim_agent *agents_find(struct agents *all, const char *name);
 /* The process starts and adopts what is there. A lost machine comes back empty. */
-void agent_start(struct agent *a);
+void agent_start(struct sim_agent *a);
 /* A step of an orderly exit. True: the process may end. */
-bool agent_exits(struct agent *a);
-void agent_crash(struct agent *a);
-void agent_lose(struct agent *a);
+bool agent_exits(struct sim_agent *a);
+void agent_crash(struct sim_agent *a);
+void agent_lose(struct sim_agent *a);
 /* It is lost for good. */
-void agent_retire(struct agent *a);
+void agent_retire(struct sim_agent *a);
 /* The process stands still: its instances go on. */
-void agent_pause(struct agent *a, uint64_t for_us);
-bool agent_paused(const struct agent *a);
+void agent_pause(struct sim_agent *a, uint64_t for_us);
+bool agent_paused(const struct sim_agent *a);
 /* Those of its GPUs that the start names, as bits. */
-uint32_t agent_gpus_named(const struct agent *a, const struct start *s);
+uint32_t agent_gpus_named(const struct sim_agent *a, const struct start *s);
 
 #endif

@@ -7,7 +7,7 @@
 
 enum { RETRY_MS = 500, ENCODE_MS_MAX = 400, READ_MS_MAX = 60 };
 
-struct backups {
+struct sim_backups {
     struct world *world;
     struct scheduler *scheduler; /* that makes one; NULL: none does */
     uint64_t turn;               /* events of older ones are dropped */
@@ -20,9 +20,9 @@ struct backups {
 
 static void begin(struct world *w, void *data, uint64_t turn);
 
-struct backups *backups_new(struct world *w)
+struct sim_backups *backups_new(struct world *w)
 {
-    struct backups *b = mem_must(mem_zalloc(1, sizeof *b));
+    struct sim_backups *b = mem_must(mem_zalloc(1, sizeof *b));
     b->world = w;
     return b;
 }
@@ -39,7 +39,7 @@ static void forget(struct saved *s)
 }
 
 /* Gives the pin back. */
-static void leave(struct backups *b)
+static void leave(struct sim_backups *b)
 {
     if (b->pin != nullptr) {
         core_unpin(b->scheduler->core, b->pin);
@@ -51,14 +51,14 @@ static void leave(struct backups *b)
     b->turn++;
 }
 
-void backups_free(struct backups *b)
+void backups_free(struct sim_backups *b)
 {
     leave(b);
     forget(&b->saved);
     mem_free(b);
 }
 
-static void again(struct backups *b, const char *why)
+static void again(struct sim_backups *b, const char *why)
 {
     world_trace(b->world, "no backup: %s", why);
     leave(b);
@@ -66,20 +66,21 @@ static void again(struct backups *b, const char *why)
     world_after(b->world, RETRY_MS * MS_US, begin, b, b->turn);
 }
 
-bool backups_read(const struct backups *b, const struct scheduler *s, const struct digest *payload)
+bool backups_read(const struct sim_backups *b, const struct scheduler *s,
+                  const struct digest *payload)
 {
     return b->scheduler == s && b->world->bug != SIMULATION_BUG_BACKUP_LETS_GO &&
            digests_find(&b->named, payload) != nullptr;
 }
 
-void backups_stop(struct backups *b, const struct scheduler *s)
+void backups_stop(struct sim_backups *b, const struct scheduler *s)
 {
     if (b->scheduler == s) {
         again(b, "its scheduler ended");
     }
 }
 
-const struct saved *backups_saved(const struct backups *b)
+const struct saved *backups_saved(const struct sim_backups *b)
 {
     return b->done ? &b->saved : nullptr;
 }
@@ -96,7 +97,7 @@ static void take_payload(struct saved *s, const struct digest *digest, const str
 /* One that is not here is lost everywhere, or the backup is begun anew. */
 static void read_one(struct world *w, void *data, uint64_t turn)
 {
-    struct backups *b = data;
+    struct sim_backups *b = data;
     if (b->turn != turn) {
         return;
     }
@@ -123,7 +124,7 @@ static void read_one(struct world *w, void *data, uint64_t turn)
 
 static void encode(struct world *w, void *data, uint64_t turn)
 {
-    struct backups *b = data;
+    struct sim_backups *b = data;
     if (b->turn != turn) {
         return;
     }
@@ -143,7 +144,7 @@ static void encode(struct world *w, void *data, uint64_t turn)
 
 static void name_payload(void *data, const struct digest *payload)
 {
-    struct backups *b = data;
+    struct sim_backups *b = data;
     CHECK(status_is_ok(digests_add(&b->named, payload)));
     if (store_find(b->scheduler->store, payload) != nullptr) {
         CHECK(status_is_ok(digests_add(&b->here, payload)));
@@ -151,7 +152,7 @@ static void name_payload(void *data, const struct digest *payload)
 }
 
 /* Who is asked: the leader. */
-static struct scheduler *maker(const struct backups *b)
+static struct scheduler *maker(const struct sim_backups *b)
 {
     struct schedulers *all = b->world->schedulers;
     struct scheduler *leader = schedulers_leader(all), *last = leader;
@@ -164,7 +165,7 @@ static struct scheduler *maker(const struct backups *b)
 
 static void begin(struct world *w, void *data, uint64_t turn)
 {
-    struct backups *b = data;
+    struct sim_backups *b = data;
     if (b->turn != turn) {
         return;
     }
@@ -192,7 +193,7 @@ static void begin(struct world *w, void *data, uint64_t turn)
 
 void backups_plan(struct world *w)
 {
-    struct backups *b = w->backups;
+    struct sim_backups *b = w->backups;
     uint64_t seconds = w->shape.seconds;
     world_after(w, world_between(w, seconds * 300, seconds * 900) * MS_US, begin, b, b->turn);
 }

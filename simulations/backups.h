@@ -30,16 +30,17 @@ struct saved {
     uint64_t errands;
 };
 
-struct backups;
+struct sim_backups;
 
-struct backups *backups_new(struct world *w);
-void backups_free(struct backups *b);
+struct sim_backups *backups_new(struct world *w);
+void backups_free(struct sim_backups *b);
 void backups_plan(struct world *w);
 /* Does a backup that this scheduler makes still read the payload? */
-bool backups_read(const struct backups *b, const struct scheduler *s, const struct digest *payload);
+bool backups_read(const struct sim_backups *b, const struct scheduler *s,
+                  const struct digest *payload);
 /* The scheduler's process ends, or its whole state is about to be replaced. */
-void backups_stop(struct backups *b, const struct scheduler *s);
+void backups_stop(struct sim_backups *b, const struct scheduler *s);
 /* NULL: none was finished. */
-const struct saved *backups_saved(const struct backups *b);
+const struct saved *backups_saved(const struct sim_backups *b);
 
 #endif

@@ -22,7 +22,7 @@ struct ordered {
 };
 
 /* What one leader has sent during one state of a release. */
-struct tally {
+struct canary_tally {
     uint64_t term, id;
     uint32_t moves;
     uint64_t all, canary;
@@ -42,7 +42,7 @@ struct canaries {
     size_t grants;
     struct ordered *ordered;
     struct decided *decided;
-    struct tally tallies[SCHEDULERS_MAX][FUNCTIONS_COUNT];
+    struct canary_tally tallies[SCHEDULERS_MAX][FUNCTIONS_COUNT];
     /* For the bugs: the last move that was proposed, and by which scheduler. */
     struct command_release_move last;
     const struct scheduler *mover;
@@ -156,9 +156,9 @@ static void invoke_check(const struct scheduler *s, const struct ordered *o, uin
     if (r == nullptr) {
         return;
     }
-    struct tally *t = &s->world->canaries->tallies[s->number][o->function - functions];
+    struct canary_tally *t = &s->world->canaries->tallies[s->number][o->function - functions];
     if (t->term != term || t->id != r->id || t->moves != r->moves) {
-        *t = (struct tally){.term = term, .id = r->id, .moves = r->moves};
+        *t = (struct canary_tally){.term = term, .id = r->id, .moves = r->moves};
     }
     t->all++;
     /* The canary takes all that the old revision cannot. */

@@ -52,7 +52,7 @@ static void drain_end(struct world *w, void *, uint64_t)
 /* The node comes back a while after its last instance has ended. */
 static void drain_await(struct world *w, void *data, uint64_t empty_ms)
 {
-    const struct agent *a = data;
+    const struct sim_agent *a = data;
     if (w->clients->stopped) {
         return;
     }
@@ -70,7 +70,7 @@ static void drain_await(struct world *w, void *data, uint64_t empty_ms)
 
 static void drain(struct world *w, struct function_record *r)
 {
-    struct agent *a = &w->agents->each[world_below(w, w->agents->count)];
+    struct sim_agent *a = &w->agents->each[world_below(w, w->agents->count)];
     if (w->ledger->draining != nullptr) {
         restart(w, r);
         return;

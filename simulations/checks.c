@@ -25,7 +25,7 @@ struct obeyed {
     UT_hash_handle hh;
 };
 
-struct applied {
+struct applied_digest {
     uint64_t index;
     uint64_t digest;
     char who[16]; /* got there first */
@@ -34,7 +34,7 @@ struct applied {
 
 struct checks {
     struct world *world;
-    struct applied *applied;
+    struct applied_digest *applied;
     struct obeyed *obeyed;
     uint64_t newest[AGENTS_MAX]; /* the highest term that an agent has obeyed */
     uint32_t leaders[TERMS_MAX]; /* scheduler + 1, by term */
@@ -69,7 +69,7 @@ struct checks *checks_new(struct world *w)
 
 void checks_free(struct checks *c)
 {
-    struct applied *a, *next_applied;
+    struct applied_digest *a, *next_applied;
     HASH_ITER(hh, c->applied, a, next_applied) {
         HASH_DEL(c->applied, a);
         mem_free(a);
@@ -84,7 +84,7 @@ void checks_free(struct checks *c)
 
 void checks_applied(struct checks *c, const char *who, uint64_t index, uint64_t digest)
 {
-    struct applied *a;
+    struct applied_digest *a;
     HASH_FIND(hh, c->applied, &index, sizeof index, a);
     if (a == nullptr) {
         a = mem_must(mem_zalloc(1, sizeof *a));
@@ -186,7 +186,7 @@ static uint32_t state_of(const struct scheduler *s, const struct command *cmd)
 void checks_applies(struct checks *c, const struct scheduler *s, uint64_t index,
                     const struct command *cmd)
 {
-    struct applied *a;
+    struct applied_digest *a;
     HASH_FIND(hh, c->applied, &index, sizeof index, a);
     c->moving = state_of(s, cmd);
     if (a == nullptr && cmd->type == COMMAND_FINISH && c->moving == INVOCATION_QUEUED) {
@@ -220,7 +220,7 @@ void checks_moved(struct checks *c, const struct scheduler *s, uint64_t index,
         allowed = allowed ||
                   (legal[i].type == cmd->type && legal[i].from == c->moving && legal[i].to == now);
     }
-    struct applied *a;
+    struct applied_digest *a;
     HASH_FIND(hh, c->applied, &index, sizeof index, a);
     if (a == nullptr && now != c->moving) {
         errand_moved(c->world->errands, *invocation_of(cmd), c->moving, now);
@@ -325,7 +325,7 @@ bool checks_converged(struct checks *c, char *why, size_t why_size)
     }
     uint32_t nodes = 0;
     for (uint32_t i = 0; i < w->agents->count; i++) {
-        const struct agent *a = &w->agents->each[i];
+        const struct sim_agent *a = &w->agents->each[i];
         nodes += !a->retired;
         if (!a->retired && agent_core_leader(a->core) == 0) {
             (void)snprintf(why, why_size, "%s obeys nobody", a->name);
@@ -399,7 +399,7 @@ static void final_agents(struct checks *c)
 {
     struct world *w = c->world;
     for (uint32_t i = 0; i < w->agents->count; i++) {
-        const struct agent *a = &w->agents->each[i];
+        const struct sim_agent *a = &w->agents->each[i];
         if (a->retired) {
             continue;
         }
@@ -452,7 +452,7 @@ void checks_final(struct checks *c)
 static const struct instance_run *find_real(struct world *w, const struct record *row)
 {
     for (uint32_t n = 0; n < w->agents->count; n++) {
-        const struct agent *a = &w->agents->each[n];
+        const struct sim_agent *a = &w->agents->each[n];
         if (strcmp(a->name, console_field(row, "node")) != 0) {
             continue;
         }
@@ -472,7 +472,7 @@ void checks_drained(struct checks *c, const char *node)
 {
     struct world *w = c->world;
     for (uint32_t n = 0; n < w->agents->count; n++) {
-        const struct agent *a = &w->agents->each[n];
+        const struct sim_agent *a = &w->agents->each[n];
         if (strcmp(a->name, node) != 0 || a->core == nullptr) {
             continue;
         }

@@ -20,7 +20,7 @@ static void call_send(struct world *w, void *data, uint64_t arg);
 
 /* ---- The ledger ---- */
 
-struct request *clients_executes(struct clients *c, struct bytes payload, uint32_t *hop)
+struct client_request *clients_executes(struct clients *c, struct bytes payload, uint32_t *hop)
 {
     struct reader r = reader_of(payload);
     uint64_t number = reader_u64(&r);
@@ -29,7 +29,7 @@ struct request *clients_executes(struct clients *c, struct bytes payload, uint32
         world_fail(c->world, "an instance was given a payload that nobody sent");
         return nullptr;
     }
-    struct request *call = c->calls[number];
+    struct client_request *call = c->calls[number];
     *hop = (uint32_t)at;
     if ((call->executed >> at & 1) != 0) {
         world_fail(c->world, "call %llu ran twice", (unsigned long long)number);
@@ -42,13 +42,13 @@ struct request *clients_executes(struct clients *c, struct bytes payload, uint32
     return call;
 }
 
-static void output_of(const struct request *call, uint32_t hop, uint8_t out[OUTPUT_BYTES])
+static void output_of(const struct client_request *call, uint32_t hop, uint8_t out[OUTPUT_BYTES])
 {
     const uint64_t words[3] = {call->number, hop, call->number * UINT64_C(0x9e3779b97f4a7c15)};
     memcpy(out, words, OUTPUT_BYTES);
 }
 
-void clients_executed(struct request *call, uint32_t hop, enum status_code code,
+void clients_executed(struct client_request *call, uint32_t hop, enum status_code code,
                       uint8_t output[OUTPUT_BYTES])
 {
     call->completed |= 1U << hop;
@@ -64,7 +64,7 @@ static bool claims_not_run(enum status_code code)
     return code == STATUS_NOT_LEADER || code == STATUS_LIMIT || code == STATUS_UNAVAILABLE;
 }
 
-static bool allowed(const struct request *call, enum status_code code)
+static bool allowed(const struct client_request *call, enum status_code code)
 {
     switch (code) {
     case STATUS_OK:
@@ -87,7 +87,7 @@ static bool allowed(const struct request *call, enum status_code code)
     }
 }
 
-static void call_end(struct request *call, enum status_code code, const char *message)
+static void call_end(struct client_request *call, enum status_code code, const char *message)
 {
     struct clients *all = call->client->all;
     struct world *w = all->world;
@@ -109,7 +109,7 @@ static void call_end(struct request *call, enum status_code code, const char *me
 }
 
 /* Is the answer what really happened? */
-static void check_truth(const struct request *call, const struct call_reply *r)
+static void check_truth(const struct client_request *call, const struct call_reply *r)
 {
     struct world *w = call->client->world;
     uint32_t bit = call->hop;
@@ -131,9 +131,9 @@ static void check_truth(const struct request *call, const struct call_reply *r)
     }
 }
 
-static void redirect(struct request *call, const char *leader, const char *message)
+static void redirect(struct client_request *call, const char *leader, const char *message)
 {
-    struct client *c = call->client;
+    struct sim_client *c = call->client;
     struct scheduler *s = schedulers_find(c->world->schedulers, leader);
     call->handle = 0;
     if (call->hop + 1 >= HOPS_MAX) {
@@ -148,11 +148,11 @@ static void redirect(struct request *call, const char *leader, const char *messa
                 call->hop);
 }
 
-static void on_reply(struct client *c, uint64_t handle, const struct message *m)
+static void on_reply(struct sim_client *c, uint64_t handle, const struct message *m)
 {
     uint64_t number = m->request / HOPS_MAX - 1, hop = m->request % HOPS_MAX;
     CHECK(number < c->all->calls_count);
-    struct request *call = c->all->calls[number];
+    struct client_request *call = c->all->calls[number];
     enum status_code code = status_from_wire(m->call_reply.code);
     if (call->client != c || call->answered || hop != call->hop || call->handle != handle) {
         world_fail(c->world, "call %llu was answered twice", (unsigned long long)number);
@@ -177,7 +177,7 @@ static void on_reply(struct client *c, uint64_t handle, const struct message *m)
 
 /* ---- Calling ---- */
 
-static uint64_t patience_us(const struct request *call)
+static uint64_t patience_us(const struct client_request *call)
 {
     const struct function *f = call->function;
     /* The default allows for a start too, which PATIENCE_MS covers for the fixed functions. */
@@ -187,7 +187,7 @@ static uint64_t patience_us(const struct request *call)
 
 static void late(struct world *w, void *data, uint64_t hop)
 {
-    struct request *call = data;
+    struct client_request *call = data;
     if (call->answered || call->hop != hop || call->handle == 0) {
         return;
     }
@@ -202,7 +202,7 @@ static void late(struct world *w, void *data, uint64_t hop)
     }
 }
 
-static uint64_t pick_handle(struct client *c)
+static uint64_t pick_handle(struct sim_client *c)
 {
     uint32_t count = c->world->schedulers->count;
     uint32_t first =
@@ -218,8 +218,8 @@ static uint64_t pick_handle(struct client *c)
 
 static void call_send(struct world *w, void *data, uint64_t hop)
 {
-    struct request *call = data;
-    struct client *c = call->client;
+    struct client_request *call = data;
+    struct sim_client *c = call->client;
     if (call->answered || call->hop != hop) {
         return;
     }
@@ -246,15 +246,15 @@ static void call_send(struct world *w, void *data, uint64_t hop)
     world_after(w, patience_us(call), late, call, hop);
 }
 
-static struct request *call_new(struct client *c, const struct function *f)
+static struct client_request *call_new(struct sim_client *c, const struct function *f)
 {
     struct clients *all = c->all;
     if (all->calls_count == all->calls_capacity) {
         all->calls_capacity = all->calls_capacity == 0 ? 1024 : 2 * all->calls_capacity;
-        all->calls =
-            mem_must(mem_realloc(all->calls, all->calls_capacity * sizeof(struct request *)));
+        all->calls = mem_must(
+            mem_realloc(all->calls, all->calls_capacity * sizeof(struct client_request *)));
     }
-    struct request *call = mem_must(mem_zalloc(1, sizeof *call));
+    struct client_request *call = mem_must(mem_zalloc(1, sizeof *call));
     call->number = all->calls_count;
     call->function = f;
     call->client = c;
@@ -267,7 +267,7 @@ static struct request *call_new(struct client *c, const struct function *f)
 
 static void next_call(struct world *w, void *data, uint64_t)
 {
-    struct client *c = data;
+    struct sim_client *c = data;
     if (c->all->stopped) {
         return;
     }
@@ -277,7 +277,7 @@ static void next_call(struct world *w, void *data, uint64_t)
     if (c->all->outstanding >= (uint64_t)OUTSTANDING_MAX * c->all->count) {
         return;
     }
-    struct request *call = call_new(c, &functions[world_below(w, FUNCTIONS_COUNT)]);
+    struct client_request *call = call_new(c, &functions[world_below(w, FUNCTIONS_COUNT)]);
     streamers_plan(call);
     bool short_timeout = world_has(w, FEATURE_BAD_INSTANCES) && world_chance(w, 200);
     call->timeout_ms = short_timeout ? (uint32_t)world_between(w, 50, 4000) : 0;
@@ -287,19 +287,19 @@ static void next_call(struct world *w, void *data, uint64_t)
 
 void clients_call(struct clients *all, const struct function *f, uint32_t timeout_ms)
 {
-    struct request *call = call_new(&all->each[all->calls_count % all->count], f);
+    struct client_request *call = call_new(&all->each[all->calls_count % all->count], f);
     streamers_plan(call);
     call->timeout_ms = timeout_ms;
     world_stream_use(all->world, STREAM_WORLD);
     call_send(all->world, call, 0);
 }
 
-struct request *clients_nested(struct clients *all, const struct function *f)
+struct client_request *clients_nested(struct clients *all, const struct function *f)
 {
     return call_new(&all->each[0], f);
 }
 
-void clients_nested_end(struct request *call, enum status_code code, struct bytes output,
+void clients_nested_end(struct client_request *call, enum status_code code, struct bytes output,
                         const char *message)
 {
     check_truth(call, &(struct call_reply){.code = code, .output = output});
@@ -313,7 +313,8 @@ void clients_final(struct clients *all, uint32_t each)
     all->stopped = true;
     for (size_t f = 0; f < all->world->functions_count; f++) {
         for (uint32_t i = 0; i < each; i++) {
-            struct request *call = call_new(&all->each[i % all->count], &all->world->functions[f]);
+            struct client_request *call =
+                call_new(&all->each[i % all->count], &all->world->functions[f]);
             streamers_plan(call);
             call->final = true;
             call->timeout_ms = FINAL_TIMEOUT_MS;
@@ -327,7 +328,7 @@ void clients_final(struct clients *all, uint32_t each)
 
 static void on_opened(void *data, uint64_t handle, struct endpoint *peer)
 {
-    struct client *c = data;
+    struct sim_client *c = data;
     const struct scheduler *s = peer->owner;
     *(peer->role == ROLE_WEB ? &c->gateway : &c->handles[s->number]) = handle;
 }
@@ -336,13 +337,13 @@ static void on_opened(void *data, uint64_t handle, struct endpoint *peer)
  * own. */
 static void on_closed(void *data, uint64_t handle)
 {
-    struct client *c = data;
+    struct sim_client *c = data;
     c->gateway = c->gateway == handle ? 0 : c->gateway;
     for (uint32_t i = 0; i < SCHEDULERS_MAX; i++) {
         c->handles[i] = c->handles[i] == handle ? 0 : c->handles[i];
     }
     for (uint64_t i = 0; i < c->all->calls_count; i++) {
-        struct request *call = c->all->calls[i];
+        struct client_request *call = c->all->calls[i];
         if (call->handle == handle && !call->answered) {
             call_end(call, STATUS_UNKNOWN, "the connection closed");
         }
@@ -351,7 +352,7 @@ static void on_closed(void *data, uint64_t handle)
 
 static void on_message(void *data, uint64_t handle, struct endpoint *peer, struct bytes payload)
 {
-    struct client *c = data;
+    struct sim_client *c = data;
     struct message m;
     struct errmsg msg = {.text = ""};
     arena_reset(&c->decode);
@@ -377,7 +378,7 @@ struct clients *clients_new(struct world *w, uint32_t count)
     all->world = w;
     all->count = count;
     for (uint32_t i = 0; i < count; i++) {
-        struct client *c = &all->each[i];
+        struct sim_client *c = &all->each[i];
         c->world = w;
         c->all = all;
         (void)snprintf(c->name, sizeof c->name, "c%u", i + 1);
@@ -405,7 +406,7 @@ void clients_start(struct clients *all)
 {
     struct world *w = all->world;
     for (uint32_t i = 0; i < all->count; i++) {
-        struct client *c = &all->each[i];
+        struct sim_client *c = &all->each[i];
         network_up(w->network, c->endpoint);
         const bool direct = w->gateways == nullptr || i % (GATEWAYS + 1) == 0;
         for (uint32_t s = 0; direct && s < w->schedulers->count; s++) {

@@ -15,10 +15,10 @@
 
 enum { PAYLOAD_HEAD_BYTES = 16, OUTPUT_BYTES = 24 };
 
-struct request {
+struct client_request {
     uint64_t number;
     const struct function *function;
-    struct client *client;
+    struct sim_client *client;
     uint32_t hop;    /* which try at a scheduler this is */
     uint64_t handle; /* the connection it waits on, 0: none */
     /* bits by hop: what instances did, what schedulers denied doing */
@@ -40,7 +40,7 @@ struct request {
     bool has_reason;
 };
 
-struct client {
+struct sim_client {
     struct world *world;
     struct clients *all;
     char name[16];
@@ -53,9 +53,9 @@ struct client {
 
 struct clients {
     struct world *world;
-    struct client each[CLIENTS_MAX];
+    struct sim_client each[CLIENTS_MAX];
     uint32_t count;
-    struct request **calls;
+    struct client_request **calls;
     uint64_t calls_count, calls_capacity;
     uint64_t outstanding, ok, final_ok, final_count;
     bool stopped; /* no new calls but the final ones */
@@ -72,13 +72,13 @@ void clients_final(struct clients *c, uint32_t each);
 
 /* ---- The ledger, for instances ---- */
 /* A handler makes a call, whose payload is its number and a zero; and the call is answered. */
-struct request *clients_nested(struct clients *c, const struct function *f);
-void clients_nested_end(struct request *call, enum status_code code, struct bytes output,
+struct client_request *clients_nested(struct clients *c, const struct function *f);
+void clients_nested_end(struct client_request *call, enum status_code code, struct bytes output,
                         const char *message);
 /* An instance begins to run this payload. NULL: the payload is none of ours. */
-struct request *clients_executes(struct clients *c, struct bytes payload, uint32_t *hop);
+struct client_request *clients_executes(struct clients *c, struct bytes payload, uint32_t *hop);
 /* ... and is done with it. Writes the output. */
-void clients_executed(struct request *call, uint32_t hop, enum status_code code,
+void clients_executed(struct client_request *call, uint32_t hop, enum status_code code,
                       uint8_t output[OUTPUT_BYTES]);
 
 #endif

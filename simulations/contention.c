@@ -169,7 +169,7 @@ void contention_deploy(struct world *w)
     const struct contention *c = w->contention;
     const uint64_t now_us = world_now(w);
     for (uint32_t n = 0; n < c->nodes_count; n++) {
-        struct agent *a = agents_add(w->agents, nodes[n]);
+        struct sim_agent *a = agents_add(w->agents, nodes[n]);
         a->cpu_millis = c->nodes[n].cpus * 1000;
         a->memory_bytes = (uint64_t)c->nodes[n].cpus * LOAD_MIB_PER_CPU << 20;
         if (c->nodes[n].gpus > 0) {

@@ -10,8 +10,8 @@ enum { SAMPLE_US = 250000 };
 
 struct fairness {
     struct shares shares;
-    struct progress progress;
-    struct eviction eviction;
+    struct fairness_progress progress;
+    struct eviction_group eviction;
     uint64_t index; /* of the last command that any scheduler has applied */
 };
 
@@ -45,9 +45,9 @@ void fairness_grant(struct function_state *f, struct capacity_scope *s, struct r
     if (c != nullptr && freed.instances > 0) {
         shares_refresh(&c->shares);
         c->eviction =
-            (struct eviction){.taker = shares_function_get(&c->shares, f->name),
-                              .for_quota = s->node == nullptr,
-                              .node = s->node == nullptr ? 0 : shares_node(s->node->name)};
+            (struct eviction_group){.taker = shares_function_get(&c->shares, f->name),
+                                    .for_quota = s->node == nullptr,
+                                    .node = s->node == nullptr ? 0 : shares_node(s->node->name)};
     }
     fairness_real_grant(f, s, freed, until_us);
 }
@@ -56,7 +56,7 @@ void fairness_withdraw(struct core *core, struct function_state *f)
 {
     struct fairness *c = fairness_of(running);
     if (c != nullptr && c->eviction.count > 0) {
-        struct eviction *e = &c->eviction;
+        struct eviction_group *e = &c->eviction;
         world_trace(running, "%zu evictions for %s%s", e->count, f->name,
                     e->for_quota ? ", in its quota" : "");
         eviction_check(&c->shares, e);
@@ -75,7 +75,7 @@ void fairness_withdraw(struct core *core, struct function_state *f)
 /* The stops of an eviction are recorded as a whole. */
 static void stop_note(struct fairness *c, const struct stop *m)
 {
-    struct eviction *e = &c->eviction;
+    struct eviction_group *e = &c->eviction;
     struct shares_instance *i = shares_instance_find(&c->shares, m->instance);
     if (i == nullptr) {
         return;

@@ -3,13 +3,13 @@
 enum { SPARE_IDLE_US = 5000000, STARVATION_US = 60000000, FORFEIT_IDLE_US = 1000000 };
 enum { DRIFT_US = 2000 }; /* by which the leader's clock may run ahead within those idle times */
 
-static bool taker_fits(const struct shares *l, const struct eviction *e, bool with_leaving)
+static bool taker_fits(const struct shares *l, const struct eviction_group *e, bool with_leaving)
 {
     return e->for_quota ? shares_fits_quota(l, e->taker, with_leaving)
                         : shares_fits_node(l, e->taker, e->node);
 }
 
-static void check_size(struct shares *l, const struct eviction *e)
+static void check_size(struct shares *l, const struct eviction_group *e)
 {
     if (!taker_fits(l, e, false)) {
         shares_fail(l, FAIRNESS_FITS, "%s does not fit after its %zu evictions", e->taker->of->name,
@@ -53,7 +53,7 @@ static bool is_spare(const struct shares *l, const struct shares_instance *i)
 
 /* Whether the victim ranks before the taker, which is charged for what its namespace holds now.
  * alone: the other victims still count for their namespaces. */
-static bool ranks_earlier(const struct shares *l, const struct eviction *e,
+static bool ranks_earlier(const struct shares *l, const struct eviction_group *e,
                           const struct shares_instance *i, bool alone)
 {
     for (size_t k = 0; k < e->count; k++) {
@@ -69,7 +69,7 @@ static bool ranks_earlier(const struct shares *l, const struct eviction *e,
 
 /* A namespace may evict instances that rank earlier once a minute, so its other functions then wait
  * longer. */
-static void starvation_note(struct shares *l, const struct eviction *e,
+static void starvation_note(struct shares *l, const struct eviction_group *e,
                             const struct shares_instance *i)
 {
     const struct shares_function *f = e->taker;
@@ -83,7 +83,7 @@ static void starvation_note(struct shares *l, const struct eviction *e,
     }
 }
 
-static void check_time_slice(struct shares *l, const struct eviction *e,
+static void check_time_slice(struct shares *l, const struct eviction_group *e,
                              const struct shares_instance *i)
 {
     const struct shares_function *g = i->function;
@@ -100,7 +100,8 @@ static void check_time_slice(struct shares *l, const struct eviction *e,
 
 /* Only a higher priority takes the last instance of a minimum, and not if an instance without a
  * minimum on the same node would do at once. */
-static void check_minimum(struct shares *l, const struct eviction *e, struct shares_instance *i)
+static void check_minimum(struct shares *l, const struct eviction_group *e,
+                          struct shares_instance *i)
 {
     const struct function *f = e->taker->of, *g = i->function->of;
     if (f->priority <= g->priority) {
@@ -125,7 +126,7 @@ static void check_minimum(struct shares *l, const struct eviction *e, struct sha
 
 /* A further instance of a minimum yields to a function without an instance, and starts again on
  * another node. */
-static bool is_relocated(const struct shares *l, const struct eviction *e,
+static bool is_relocated(const struct shares *l, const struct eviction_group *e,
                          const struct shares_instance *i)
 {
     const int64_t left = shares_instances(l, i->function, false);
@@ -134,7 +135,7 @@ static bool is_relocated(const struct shares *l, const struct eviction *e,
            left < i->function->of->scale_min;
 }
 
-static void check_victim(struct shares *l, const struct eviction *e,
+static void check_victim(struct shares *l, const struct eviction_group *e,
                          const struct shares_instance *i)
 {
     const struct shares_function *f = e->taker, *g = i->function;
@@ -160,7 +161,7 @@ static void check_victim(struct shares *l, const struct eviction *e,
     }
 }
 
-void eviction_check(struct shares *l, const struct eviction *e)
+void eviction_check(struct shares *l, const struct eviction_group *e)
 {
     for (size_t k = 0; k < e->count; k++) {
         e->victims[k]->gone = true;
@@ -177,7 +178,7 @@ void eviction_check(struct shares *l, const struct eviction *e)
     }
 }
 
-void eviction_check_kill(struct shares *l, const struct eviction *e,
+void eviction_check_kill(struct shares *l, const struct eviction_group *e,
                          const struct shares_instance *i)
 {
     const struct shares_function *f = e->taker, *g = i->function;

@@ -8,7 +8,7 @@
 enum { EVICTION_VICTIMS_MAX = 64 };
 
 /* The instances that stop together for one instance of the taker. */
-struct eviction {
+struct eviction_group {
     struct shares_function *taker;
     bool for_quota;
     size_t node; /* unless it is for the quota */
@@ -16,9 +16,9 @@ struct eviction {
     size_t count;
 };
 
-void eviction_check(struct shares *l, const struct eviction *e);
+void eviction_check(struct shares *l, const struct eviction_group *e);
 /* e is the eviction in progress; its taker is NULL if there is none. */
-void eviction_check_kill(struct shares *l, const struct eviction *e,
+void eviction_check_kill(struct shares *l, const struct eviction_group *e,
                          const struct shares_instance *i);
 void eviction_check_start(struct shares *l, const struct shares_function *f, size_t node);
 

@@ -146,7 +146,7 @@ static void check_holdings(struct shares *l, const struct namespace_state *n)
     }
 }
 
-void progress_sample(struct progress *p, struct shares *l)
+void progress_sample(struct fairness_progress *p, struct shares *l)
 {
     if (!has_passed(l, 0, SETTLED_S)) {
         p->upset_us = l->now_us;
@@ -177,18 +177,19 @@ void progress_sample(struct progress *p, struct shares *l)
 
 /* ---- Steady backlogs ---- */
 
-void progress_start(struct progress *p, const struct shares *l)
+void progress_start(struct fairness_progress *p, const struct shares *l)
 {
     p->started_us = l->now_us;
     p->starts += has_passed(l, 0, SETTLED_S);
 }
 
-void progress_stop(struct progress *p, const struct shares *l)
+void progress_stop(struct fairness_progress *p, const struct shares *l)
 {
     p->upset_us = l->now_us;
 }
 
-void progress_eviction(struct progress *p, struct shares *l, const struct eviction *e)
+void progress_eviction(struct fairness_progress *p, struct shares *l,
+                       const struct eviction_group *e)
 {
     /* A plan is the soonest set of victims, so a valid set of several may be found only late. */
     bool upsets = shares_instances(l, e->taker, true) == 0 ||
@@ -204,7 +205,7 @@ void progress_eviction(struct progress *p, struct shares *l, const struct evicti
     }
 }
 
-static void check_starts(const struct progress *p, struct shares *l)
+static void check_starts(const struct fairness_progress *p, struct shares *l)
 {
     const double cpu = 1000.0 * l->world->contention->cpus;
     double request = INFINITY, slice_s = INFINITY;
@@ -250,7 +251,7 @@ static void check_rest(struct shares *l, const struct shares_function *f)
     restore_all(l);
 }
 
-void progress_end(const struct progress *p, struct shares *l)
+void progress_end(const struct fairness_progress *p, struct shares *l)
 {
     check_starts(p, l);
     if (!has_passed(l, p->started_us, REST_S) || !has_passed(l, p->upset_us, REST_S)) {

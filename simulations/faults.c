@@ -131,16 +131,17 @@ static void fault_transfer(struct world *w, void *, uint64_t)
 
 static void agent_back(struct world *, void *data, uint64_t)
 {
-    struct agent *a = data;
+    struct sim_agent *a = data;
     if (a->core == nullptr && !a->retired) {
         agent_start(a);
     }
 }
 
 /* NULL: there is none, or faults are over. */
-static struct agent *pick_agent(struct world *w)
+static struct sim_agent *pick_agent(struct world *w)
 {
-    struct agent *a = &w->agents->each[world_below(w, w->agents->count + (w->agents->count == 0))];
+    struct sim_agent *a =
+        &w->agents->each[world_below(w, w->agents->count + (w->agents->count == 0))];
     for (uint32_t tries = 0; a->retired && tries < AGENTS_MAX; tries++) {
         a = &w->agents->each[world_below(w, w->agents->count)];
     }
@@ -149,7 +150,7 @@ static struct agent *pick_agent(struct world *w)
 
 static void fault_agent(struct world *w, void *, uint64_t lose)
 {
-    struct agent *a = pick_agent(w);
+    struct sim_agent *a = pick_agent(w);
     if (a == nullptr || a->core == nullptr) {
         return;
     }
@@ -163,7 +164,7 @@ static void fault_agent(struct world *w, void *, uint64_t lose)
 
 static void fault_pause_agent(struct world *w, void *, uint64_t)
 {
-    struct agent *a = pick_agent(w);
+    struct sim_agent *a = pick_agent(w);
     if (a != nullptr && a->core != nullptr && !agent_paused(a)) {
         agent_pause(a, world_between(w, 100, 9000) * MS_US);
     }
@@ -171,7 +172,7 @@ static void fault_pause_agent(struct world *w, void *, uint64_t)
 
 static void fault_slow_agent(struct world *w, void *, uint64_t)
 {
-    struct agent *a = pick_agent(w);
+    struct sim_agent *a = pick_agent(w);
     if (a != nullptr) {
         a->endpoint->lag_us = world_between(w, 5, 800) * MS_US;
         world_trace(w, "%s is slow: %" PRIu64 " us", a->name, a->endpoint->lag_us);
@@ -180,7 +181,7 @@ static void fault_slow_agent(struct world *w, void *, uint64_t)
 
 static void fault_lying_agent(struct world *w, void *, uint64_t)
 {
-    struct agent *a = pick_agent(w);
+    struct sim_agent *a = pick_agent(w);
     if (a != nullptr) {
         a->lies = true;
     }
@@ -225,7 +226,7 @@ void faults_power(struct world *w, void *, uint64_t)
 {
     world_trace(w, "the power fails");
     for (uint32_t i = 0; i < w->agents->count; i++) {
-        struct agent *a = &w->agents->each[i];
+        struct sim_agent *a = &w->agents->each[i];
         if (a->core != nullptr) {
             agent_lose(a);
             world_after(w, world_between(w, 50, 5000) * MS_US, agent_back, a, 0);

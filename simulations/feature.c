@@ -46,8 +46,8 @@ static const struct row {
     uint64_t needs;    /* complete: it includes what those need */
     uint64_t excludes; /* also holds in the other direction */
     bool excludes_faults;
-    bool refines;       /* it is drawn only if what it needs is drawn too */
-    struct shape shape; /* lower bounds */
+    bool refines;             /* it is drawn only if what it needs is drawn too */
+    struct world_shape shape; /* lower bounds */
     void (*plan)(struct world *w);
 } rows[FEATURE_COUNT_] = {
     [FEATURE_GPU_FAULTS] = {"gpu-faults", "GPUs fail, are degraded or disappear, and recover",
@@ -384,12 +384,12 @@ static void default_to(uint32_t *value, uint32_t otherwise)
     *value = *value == 0 ? otherwise : *value;
 }
 
-struct shape feature_shape(uint64_t set)
+struct world_shape feature_shape(uint64_t set)
 {
-    struct shape s = {
+    struct world_shape s = {
         .clients = 1, .spawners = 1, .calls_per_s = 5, .spawns_per_s = 8, .seconds = 20};
     for (size_t f = 0; f < FEATURE_COUNT_; f++) {
-        const struct shape *least = &rows[f].shape;
+        const struct world_shape *least = &rows[f].shape;
         if ((set & bit(f)) != 0) {
             raise_to(&s.schedulers, least->schedulers);
             raise_to(&s.spares, least->spares);

@@ -90,7 +90,7 @@ static_assert(FEATURE_COUNT_ <= 64, "a set of features is a uint64_t");
 enum { FEATURE_LIST_BYTES_MAX = 1024 };
 
 /* The size of a world and of its load. */
-struct shape {
+struct world_shape {
     uint32_t schedulers; /* the initial members */
     uint32_t spares;     /* schedulers that may join later */
     uint32_t agents, clients, spawners;
@@ -117,7 +117,7 @@ uint64_t feature_resolve(uint64_t wished, uint64_t with, uint64_t without);
  * other. */
 struct status feature_check(uint64_t set, struct errmsg *msg);
 
-struct shape feature_shape(uint64_t set);
+struct world_shape feature_shape(uint64_t set);
 /* Plans the events of the world's features, each from its own random stream. */
 void feature_plan(struct world *w);
 

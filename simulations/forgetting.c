@@ -94,7 +94,7 @@ static void work_spawn(struct world *w, struct scheduler *s)
     core_submit(s->core, scheduler_time(s), &cmd, on_done, nullptr);
 }
 
-static void agent_cut(struct world *w, const struct agent *a, bool cut)
+static void agent_cut(struct world *w, const struct sim_agent *a, bool cut)
 {
     world_trace(w, "%s is %s", a->name, cut ? "cut off" : "back");
     for (uint32_t i = 0; i < w->schedulers->count; i++) {
@@ -120,7 +120,7 @@ static void leave(struct world *w, const struct scheduler *leader, struct absenc
 
 /* ---- The search ---- */
 
-struct search {
+struct forgetting_search {
     struct world *world;
     char needle[MARKER_NEEDLE_BYTES];
     const char *place;
@@ -129,7 +129,7 @@ struct search {
 
 static void bytes_search(void *data, struct bytes bytes)
 {
-    struct search *k = data;
+    struct forgetting_search *k = data;
     const struct world *w = k->world;
     const char *found = nullptr;
     if (marker_oldest(k->needle, bytes) < world_unix_ms(w) - LIMIT_MS) {
@@ -150,7 +150,7 @@ static void bytes_search(void *data, struct bytes bytes)
     }
 }
 
-static void disk_search(struct search *k, const struct scheduler *s)
+static void disk_search(struct forgetting_search *k, const struct scheduler *s)
 {
     k->found = nullptr;
     k->place = "its log or snapshot";
@@ -162,7 +162,7 @@ static void disk_search(struct search *k, const struct scheduler *s)
 static void look(struct world *w, const struct scheduler *leader, struct absence away)
 {
     uint64_t ms = (uint64_t)away.step * STEP_MS;
-    struct search k = {.world = w};
+    struct forgetting_search k = {.world = w};
     jobs_marker_needle(&core_catalog(leader->core)->jobs, k.needle);
     for (uint32_t i = 0; i < w->schedulers->count; i++) {
         const struct scheduler *s = &w->schedulers->each[i];
@@ -175,7 +175,7 @@ static void look(struct world *w, const struct scheduler *leader, struct absence
         }
     }
     for (uint32_t i = 0; i < w->agents->count; i++) {
-        const struct agent *a = &w->agents->each[i];
+        const struct sim_agent *a = &w->agents->each[i];
         struct agent_results r = agent_core_results(a->core, world_now(w) + a->clock_offset_us);
         if (r.age_ms > LIMIT_MS) {
             world_fail(w, "%s keeps a result for %" PRIu64 " ms", a->name, r.age_ms);

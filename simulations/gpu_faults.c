@@ -16,7 +16,7 @@ enum {
 /* ---- Faults ---- */
 
 /* A device that is off the bus is listed under another name. */
-static void device_set(struct agent *a, size_t k, enum gpu_health health, bool off_the_bus)
+static void device_set(struct sim_agent *a, size_t k, enum gpu_health health, bool off_the_bus)
 {
     static const char *const unknown[AGENT_GPUS_MAX] = {"unknown-0", "unknown-1", "unknown-2",
                                                         "unknown-3"};
@@ -31,14 +31,14 @@ static void device_set(struct agent *a, size_t k, enum gpu_health health, bool o
 
 static void device_recover(struct world *, void *data, uint64_t k)
 {
-    struct agent *a = data;
+    struct sim_agent *a = data;
     if (a->gpus[k].health != GPU_HEALTH_OK) {
         device_set(a, k, GPU_HEALTH_OK, false);
     }
 }
 
 /* Mostly the device with the oldest attempt, which is likely to outlast its grace period. */
-static size_t device_draw(const struct agent *a)
+static size_t device_draw(const struct sim_agent *a)
 {
     const struct run *oldest = nullptr;
     for (const struct instance_run *i = a->instances; i != nullptr; i = i->next) {
@@ -55,7 +55,7 @@ static size_t device_draw(const struct agent *a)
 
 static void device_break(struct world *w, void *data, uint64_t random)
 {
-    struct agent *a = data;
+    struct sim_agent *a = data;
     if (w->calm) {
         return;
     }
@@ -74,7 +74,7 @@ static void device_break(struct world *w, void *data, uint64_t random)
 
 void gpu_faults_plan(struct world *w)
 {
-    for (struct agent *a = w->agents->each; a < w->agents->each + w->agents->count; a++) {
+    for (struct sim_agent *a = w->agents->each; a < w->agents->each + w->agents->count; a++) {
         uint64_t left = a->inventory.gpus_count > 0 ? world_between(w, 1, FAULTS_MAX) : 0;
         for (; left > 0; left--) {
             const uint64_t at_us = world_between(w, 1, w->shape.seconds * SECOND_US / 2);
@@ -85,7 +85,7 @@ void gpu_faults_plan(struct world *w)
 
 void gpu_faults_heal(struct world *w)
 {
-    for (struct agent *a = w->agents->each; a < w->agents->each + w->agents->count; a++) {
+    for (struct sim_agent *a = w->agents->each; a < w->agents->each + w->agents->count; a++) {
         for (size_t k = 0; k < a->inventory.gpus_count; k++) {
             device_recover(w, a, k);
         }
@@ -109,7 +109,7 @@ bool gpu_faults_have_hit(const struct instance_run *i)
 
 /* ---- The invariant ---- */
 
-void gpu_faults_note_sent(struct agent *a, const struct message *m)
+void gpu_faults_note_sent(struct sim_agent *a, const struct message *m)
 {
     for (size_t k = 0; k < a->inventory.gpus_count; k++) {
         struct gpu_news *news = &a->gpu_news[k];
@@ -121,7 +121,7 @@ void gpu_faults_note_sent(struct agent *a, const struct message *m)
     }
 }
 
-static void stops_check(const struct agent *a, size_t k)
+static void stops_check(const struct sim_agent *a, size_t k)
 {
     const uint64_t known_ms = world_ms_since(a->world, a->gpu_news[k].known_us);
     if (known_ms <= GRACE_MS + LATE_MS_MAX) {
@@ -136,7 +136,7 @@ static void stops_check(const struct agent *a, size_t k)
     }
 }
 
-static void device_check(struct agent *a, size_t k, const struct message *m)
+static void device_check(struct sim_agent *a, size_t k, const struct message *m)
 {
     struct gpu_news *news = &a->gpu_news[k];
     if (m->type == MESSAGE_REPLY && m->reply.code == STATUS_OK && m->request >= news->request) {
@@ -154,7 +154,7 @@ static void device_check(struct agent *a, size_t k, const struct message *m)
     }
 }
 
-void gpu_faults_note_received(struct agent *a, const struct message *m)
+void gpu_faults_note_received(struct sim_agent *a, const struct message *m)
 {
     for (size_t k = 0; k < a->inventory.gpus_count; k++) {
         if (a->gpu_news[k].request != 0) {

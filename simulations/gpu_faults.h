@@ -12,7 +12,7 @@
 
 #include "proto/message.h"
 
-struct agent;
+struct sim_agent;
 struct instance_run;
 struct world;
 
@@ -29,7 +29,7 @@ void gpu_faults_heal(struct world *w);
 bool gpu_faults_have_hit(const struct instance_run *i);
 
 /* These follow the agent's messages to the schedulers, and those from its leader. */
-void gpu_faults_note_sent(struct agent *a, const struct message *m);
-void gpu_faults_note_received(struct agent *a, const struct message *m);
+void gpu_faults_note_sent(struct sim_agent *a, const struct message *m);
+void gpu_faults_note_received(struct sim_agent *a, const struct message *m);
 
 #endif

@@ -43,9 +43,9 @@ struct branch {
     bool uploaded;
     uint64_t id; /* of the open request; 0: none */
     uint64_t due_us, asked_us;
-    struct request *call; /* that is open */
-    struct errand *first; /* the first invocation of its key */
-    struct errand *child; /* the invocation that it awaits */
+    struct client_request *call; /* that is open */
+    struct errand *first;        /* the first invocation of its key */
+    struct errand *child;        /* the invocation that it awaits */
 };
 
 struct handler {
@@ -300,7 +300,7 @@ static bool passes(const struct runner_answer *a)
 static void call_answered(struct run *r, struct branch *b, const struct runner_answer *a,
                           const char *text)
 {
-    struct request *call = b->call;
+    struct client_request *call = b->call;
     b->call = nullptr;
     clients_nested_end(call, a->code, a->data, text);
     if ((a->code == STATUS_OK || a->code == STATUS_FAILED) &&
@@ -412,7 +412,7 @@ static void branch_answered(struct run *r, struct branch *b, const struct runner
     world_at(w, b->due_us, advance, r, 0);
 }
 
-void handlers_answer(struct agent *a, struct id128 instance, const struct runner_answer *answer)
+void handlers_answer(struct sim_agent *a, struct id128 instance, const struct runner_answer *answer)
 {
     const struct instance_run *i = instance_run_find(a, instance);
     for (struct run *r = i == nullptr ? nullptr : i->runs; r != nullptr; r = r->next) {

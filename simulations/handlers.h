@@ -25,7 +25,8 @@ void handler_resume(struct run *r);
 /* The function whose invocations the run waits for, during which it needs no CPU. NULL: none. */
 const struct function *handler_callee(const struct run *r);
 /* The agent core answers a request. */
-void handlers_answer(struct agent *a, struct id128 instance, const struct runner_answer *answer);
+void handlers_answer(struct sim_agent *a, struct id128 instance,
+                     const struct runner_answer *answer);
 /* Plans the root of the feature `parts`. */
 void handlers_plan_parts(struct world *w);
 

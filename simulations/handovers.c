@@ -83,7 +83,7 @@ static void on_handed_over(void *data, struct status status, const char *message
 
 static void agent_back(struct world *w, void *data, uint64_t)
 {
-    struct agent *a = data;
+    struct sim_agent *a = data;
     if (a->core == nullptr) {
         agent_start(a);
     }
@@ -92,7 +92,7 @@ static void agent_back(struct world *w, void *data, uint64_t)
 
 static void agent_wait(struct world *w, void *data, uint64_t)
 {
-    struct agent *a = data;
+    struct sim_agent *a = data;
     if (w->bug != SIMULATION_BUG_HASTY_EXIT && !agent_exits(a)) {
         world_after(w, EXIT_STEP_MS * MS_US, agent_wait, a, 0);
         return;
@@ -101,11 +101,11 @@ static void agent_wait(struct world *w, void *data, uint64_t)
     start_later(w, agent_back, a);
 }
 
-static struct agent *busiest_agent(struct world *w)
+static struct sim_agent *busiest_agent(struct world *w)
 {
-    struct agent *most = &w->agents->each[world_below(w, w->agents->count)];
+    struct sim_agent *most = &w->agents->each[world_below(w, w->agents->count)];
     for (uint32_t i = 0; i < w->agents->count; i++) {
-        struct agent *a = &w->agents->each[i];
+        struct sim_agent *a = &w->agents->each[i];
         most =
             agent_core_stats(a->core).attempts > agent_core_stats(most->core).attempts ? a : most;
     }
@@ -137,7 +137,7 @@ static void change_begin(struct world *w, void *, uint64_t)
         world_trace(w, "%s is told to stop", other->name);
         scheduler_wait(w, other, 0);
     } else {
-        struct agent *a = busiest_agent(w);
+        struct sim_agent *a = busiest_agent(w);
         world_trace(w, "%s is told to stop", a->name);
         agent_wait(w, a, 0);
     }

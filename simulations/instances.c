@@ -20,7 +20,7 @@
 enum { START_REFUSED = 20, INVOKE_REFUSED = 5, DEAF = 200, HANGS_ON_FAILED_GPU = 300 };
 enum { HURRIED_US = 20000 };
 
-static bool wild(const struct agent *a)
+static bool wild(const struct sim_agent *a)
 {
     return world_has(a->world, FEATURE_BAD_INSTANCES) && !a->world->calm;
 }
@@ -31,12 +31,12 @@ static bool is_hurried(const struct instance_run *i)
     return i->function->drawn != nullptr && i->agent->world->clients->stopped;
 }
 
-static bool happens(struct agent *a, uint32_t permille)
+static bool happens(struct sim_agent *a, uint32_t permille)
 {
     return wild(a) && world_chance(a->world, permille);
 }
 
-struct instance_run *instance_run_find(struct agent *a, struct id128 id)
+struct instance_run *instance_run_find(struct sim_agent *a, struct id128 id)
 {
     struct instance_run *i;
     for (i = a->instances; i != nullptr; i = i->next) {
@@ -61,7 +61,7 @@ static void runs_drop(struct instance_run *i)
 
 void instance_end(struct instance_run *i, enum status_code code, const char *message)
 {
-    struct agent *a = i->agent;
+    struct sim_agent *a = i->agent;
     if (i->gone) {
         return;
     }
@@ -87,7 +87,7 @@ bool instance_is_broken(const struct instance_run *i)
 static void on_started(struct world *w, void *data, uint64_t)
 {
     struct instance_run *i = data;
-    struct agent *a = i->agent;
+    struct sim_agent *a = i->agent;
     if (i->gone) {
         return;
     }
@@ -125,7 +125,7 @@ bool instance_needs_cpu(const struct instance_run *i)
     return needs_cpu(i, UINT64_MAX);
 }
 
-static uint32_t cpu_sum(const struct agent *a, uint64_t until_us)
+static uint32_t cpu_sum(const struct sim_agent *a, uint64_t until_us)
 {
     uint32_t cpu_millis = 0;
     for (const struct instance_run *i = a->instances; i != nullptr; i = i->next) {
@@ -134,17 +134,17 @@ static uint32_t cpu_sum(const struct agent *a, uint64_t until_us)
     return cpu_millis;
 }
 
-uint32_t instances_cpu(const struct agent *a)
+uint32_t instances_cpu(const struct sim_agent *a)
 {
     return cpu_sum(a, UINT64_MAX);
 }
 
-uint32_t instances_cpu_heard(const struct agent *a)
+uint32_t instances_cpu_heard(const struct sim_agent *a)
 {
     return cpu_sum(a, a->endpoint->peer_heard_us - 1);
 }
 
-void instances_reported(struct agent *a)
+void instances_reported(struct sim_agent *a)
 {
     for (struct instance_run *i = a->instances; i != nullptr; i = i->next) {
         for (struct run *r = i->runs; r != nullptr; r = r->next) {
@@ -154,7 +154,7 @@ void instances_reported(struct agent *a)
 }
 
 /* Instances that wake may overbook the CPU, but a start may not. */
-static void check_capacity(const struct agent *a)
+static void check_capacity(const struct sim_agent *a)
 {
     if (instances_cpu_heard(a) > a->cpu_millis || a->memory_used > a->memory_bytes) {
         world_fail(a->world, "%s is over its capacity: %u of %u millis, %llu of %llu bytes",
@@ -163,7 +163,7 @@ static void check_capacity(const struct agent *a)
     }
 }
 
-struct status instance_begin(struct agent *a, const struct start *s, struct errmsg *msg)
+struct status instance_begin(struct sim_agent *a, const struct start *s, struct errmsg *msg)
 {
     struct world *w = a->world;
     if (happens(a, START_REFUSED)) {
@@ -204,7 +204,7 @@ static void on_stopped(struct world *, void *data, uint64_t killed)
                  killed != 0 ? "killed by signal 9" : "exit code 0");
 }
 
-void instance_stop(struct agent *a, struct id128 id, bool kill)
+void instance_stop(struct sim_agent *a, struct id128 id, bool kill)
 {
     struct instance_run *i = instance_run_find(a, id);
     if (i == nullptr) {
@@ -291,7 +291,7 @@ static void on_finished(struct world *w, void *data, uint64_t)
         world_after(w, world_between(w, 1, 20) * MS_US, on_finished, r, 0);
         return;
     }
-    struct agent *a = r->owner->agent;
+    struct sim_agent *a = r->owner->agent;
     const struct function *f = r->owner->function;
     if (happens(a, f->crashes) || instance_is_broken(r->owner)) {
         instance_end(r->owner, STATUS_CRASHED, "killed by signal 11");
@@ -378,7 +378,7 @@ static void on_read(struct world *w, void *data, uint64_t)
 
 /* An attempt that runs already under another leader's term must have been adopted, not sent
  * again. */
-static void check_fenced(const struct agent *a, const struct invoke *m)
+static void check_fenced(const struct sim_agent *a, const struct invoke *m)
 {
     const struct instance_run *i;
     const struct run *r;
@@ -413,7 +413,7 @@ static void check_limit(struct world *w, const struct function *f)
 }
 
 /* NULL: nobody sent that; the world has failed. */
-static struct run *run_new(struct agent *a, struct instance_run *i, const struct invoke *m)
+static struct run *run_new(struct sim_agent *a, struct instance_run *i, const struct invoke *m)
 {
     struct world *w = a->world;
     struct run run = {.owner = i,
@@ -442,7 +442,7 @@ static struct run *run_new(struct agent *a, struct instance_run *i, const struct
     return r;
 }
 
-struct status instance_invoke(struct agent *a, const struct invoke *m, struct errmsg *msg)
+struct status instance_invoke(struct sim_agent *a, const struct invoke *m, struct errmsg *msg)
 {
     struct world *w = a->world;
     struct instance_run *i = instance_run_find(a, m->instance);
@@ -489,7 +489,8 @@ static void on_canceled(struct world *, void *data, uint64_t)
     }
 }
 
-void instance_cancel(struct agent *a, struct id128 id, struct id128 invocation, uint32_t attempt)
+void instance_cancel(struct sim_agent *a, struct id128 id, struct id128 invocation,
+                     uint32_t attempt)
 {
     struct instance_run *i = instance_run_find(a, id);
     struct run *r;
@@ -532,7 +533,7 @@ bool instances_hang(const struct world *w)
 
 /* ---- The machine ---- */
 
-void instances_resume(struct agent *a)
+void instances_resume(struct sim_agent *a)
 {
     struct instance_run *i;
     struct run *r;
@@ -546,7 +547,7 @@ void instances_resume(struct agent *a)
     }
 }
 
-void instances_return(struct agent *a)
+void instances_return(struct sim_agent *a)
 {
     for (struct instance_run *i = a->instances; i != nullptr; i = i->next) {
         for (struct run *r = i->runs; r != nullptr; r = r->next) {
@@ -555,7 +556,7 @@ void instances_return(struct agent *a)
     }
 }
 
-void instances_free(struct agent *a)
+void instances_free(struct sim_agent *a)
 {
     struct instance_run *i, *next;
     struct run *r, *next_run;

@@ -39,12 +39,12 @@ bool ledger_is_outdated(const struct function_record *r, const struct instance_r
     return i->began_us < r->restarted_us || digest_compare(&i->revision, &current) != 0;
 }
 
-bool ledger_call_waits(const struct request *call)
+bool ledger_call_waits(const struct client_request *call)
 {
     return !call->answered && call->executed == 0;
 }
 
-bool ledger_node_is_empty(const struct agent *a)
+bool ledger_node_is_empty(const struct sim_agent *a)
 {
     const struct instance_run *i = a->instances;
     while (i != nullptr && i->gone) {
@@ -65,7 +65,7 @@ static bool runs_ancestor(const struct instance_run *i, const struct kin *k)
 }
 
 /* The ancestors of `child`, which may be NULL, stay and lend their CPU. */
-static bool would_fit(const struct agent *a, const struct function *f, uint32_t priority,
+static bool would_fit(const struct sim_agent *a, const struct function *f, uint32_t priority,
                       const struct kin *child)
 {
     uint64_t cpu_millis = f->tree.cpu_millis, memory_mib = f->tree.memory_mib, gpus = f->tree.gpus;
@@ -101,11 +101,11 @@ static bool quota_allows(const struct world *w, const struct function *f)
             (quota->quota_memory_mib == 0 || memory_mib <= quota->quota_memory_mib));
 }
 
-static const struct agent *node_find(const struct world *w, const struct function *f,
-                                     uint32_t priority, const struct kin *child)
+static const struct sim_agent *node_find(const struct world *w, const struct function *f,
+                                         uint32_t priority, const struct kin *child)
 {
     for (uint32_t n = 0; n < w->agents->count; n++) {
-        const struct agent *a = &w->agents->each[n];
+        const struct sim_agent *a = &w->agents->each[n];
         if (a != w->ledger->draining && would_fit(a, f, priority, child)) {
             return quota_allows(w, f) ? a : nullptr;
         }
@@ -113,8 +113,8 @@ static const struct agent *node_find(const struct world *w, const struct functio
     return nullptr;
 }
 
-const struct agent *ledger_node_for(const struct world *w, const struct function *f,
-                                    uint32_t priority)
+const struct sim_agent *ledger_node_for(const struct world *w, const struct function *f,
+                                        uint32_t priority)
 {
     return node_find(w, f, priority, nullptr);
 }
@@ -123,7 +123,7 @@ bool ledger_can_preempt(const struct world *w, const struct function_record *r)
 {
     const struct function *f = r->function;
     for (uint64_t k = w->ledger->first_call; k < w->clients->calls_count; k++) {
-        const struct request *call = w->clients->calls[k];
+        const struct client_request *call = w->clients->calls[k];
         if (call->function == f && ledger_call_waits(call) &&
             node_find(w, f, f->priority, &call->kin) != nullptr) {
             return true;
@@ -196,7 +196,7 @@ static bool exceeds_cpu(const struct world *w, const struct instance_run *own)
     const struct function *f = own->function;
     uint64_t in_quota = 0, on_node = 0;
     bool outranked = false;
-    for (const struct agent *a = w->agents->each; a < w->agents->each + w->agents->count; a++) {
+    for (const struct sim_agent *a = w->agents->each; a < w->agents->each + w->agents->count; a++) {
         for (const struct instance_run *i = a->instances; i != nullptr; i = i->next) {
             const bool beside = !i->gone && a == own->agent;
             in_quota += !i->gone && i->function->tree.member ? i->cpu_millis : 0;
@@ -232,7 +232,7 @@ void ledger_stops(struct world *w, const struct instance_run *i, const char *rea
 }
 
 /* Idle instances count too, though they have released their CPU. */
-static uint64_t cpu_requested(const struct agent *a)
+static uint64_t cpu_requested(const struct sim_agent *a)
 {
     uint64_t cpu_millis = 0;
     for (const struct instance_run *i = a->instances; i != nullptr; i = i->next) {
@@ -242,7 +242,7 @@ static uint64_t cpu_requested(const struct agent *a)
 }
 
 /* A waiting parent takes its CPU back whenever a child ends. */
-static bool may_be_overbooked(const struct agent *a)
+static bool may_be_overbooked(const struct sim_agent *a)
 {
     uint64_t cpu_millis = 0;
     for (const struct instance_run *i = a->instances; i != nullptr; i = i->next) {
@@ -258,7 +258,7 @@ static uint32_t instances_count(const struct world *w, struct function_record *r
     uint32_t attempts = 0, running = 0;
     r->starting = r->ready = r->outdated = r->current = r->busy = 0;
     for (uint32_t n = 0; n < w->agents->count; n++) {
-        const struct agent *a = &w->agents->each[n];
+        const struct sim_agent *a = &w->agents->each[n];
         for (const struct instance_run *i = a->instances; i != nullptr; i = i->next) {
             if (i->gone || i->stopping || i->function != r->function) {
                 continue;
@@ -299,7 +299,7 @@ static uint32_t instances_count(const struct world *w, struct function_record *r
 static uint64_t oldest_waiting_us(const struct world *w, const struct function *f)
 {
     for (uint64_t k = w->ledger->first_call; k < w->clients->calls_count; k++) {
-        const struct request *call = w->clients->calls[k];
+        const struct client_request *call = w->clients->calls[k];
         if (call->function == f && ledger_call_waits(call)) {
             return call->asked_us;
         }
@@ -361,7 +361,7 @@ static void child_note(const struct world *w, const struct function *f, const st
 static void children_sample(const struct world *w)
 {
     for (uint64_t k = w->ledger->first_call; k < w->clients->calls_count; k++) {
-        const struct request *call = w->clients->calls[k];
+        const struct client_request *call = w->clients->calls[k];
         if (ledger_call_waits(call)) {
             child_note(w, call->function, &call->kin);
         }

@@ -38,16 +38,16 @@ struct function_record {
     uint64_t sharing_us;    /* an instance was on a node whose CPU would not do if all worked */
     uint64_t crowded_us; /* an outdated instance could not be replaced in place, for lack of CPU */
     uint64_t evicted_us; /* fair sharing has stopped an instance for another function */
-    uint64_t displaced_us;          /* an instance was evicted for any reason */
-    uint64_t taken_us;              /* a higher priority or a quota has stopped an instance */
-    uint64_t stopped_us;            /* when a leader last told an instance to stop */
-    uint64_t progress_us;           /* a new instance became ready, or an outdated one stopped */
-    const struct agent *overbooked; /* the node of overbooked_us */
+    uint64_t displaced_us; /* an instance was evicted for any reason */
+    uint64_t taken_us;     /* a higher priority or a quota has stopped an instance */
+    uint64_t stopped_us;   /* when a leader last told an instance to stop */
+    uint64_t progress_us;  /* a new instance became ready, or an outdated one stopped */
+    const struct sim_agent *overbooked; /* the node of overbooked_us */
 };
 
 struct ledger {
     struct function_record records[DRAWN_MAX];
-    const struct agent *draining; /* NULL: none */
+    const struct sim_agent *draining; /* NULL: none */
     uint64_t drain_us;
     uint32_t holds;                    /* by work.hold, that have not ended */
     uint64_t first_call, first_errand; /* the earlier ones have ended */
@@ -65,13 +65,13 @@ void ledger_stops(struct world *w, const struct instance_run *i, const char *rea
 struct function_record *ledger_record(const struct world *w, const struct function *f);
 /* Whether the instance is of another revision, or from before a restart. */
 bool ledger_is_outdated(const struct function_record *r, const struct instance_run *i);
-bool ledger_call_waits(const struct request *call);
-bool ledger_node_is_empty(const struct agent *a);
+bool ledger_call_waits(const struct client_request *call);
+bool ledger_node_is_empty(const struct sim_agent *a);
 /* A node that is not draining and would fit another instance, if the instances below that priority
  * were gone. Idle instances count with their CPU. A caller needs capacity for its callees there,
  * and all of it must be within the quotas. NULL: none. */
-const struct agent *ledger_node_for(const struct world *w, const struct function *f,
-                                    uint32_t priority);
+const struct sim_agent *ledger_node_for(const struct world *w, const struct function *f,
+                                        uint32_t priority);
 /* Whether there is such a node at the function's priority, for its minimum or for a waiting call. A
  * child does not preempt the instances of its own ancestors. */
 bool ledger_can_preempt(const struct world *w, const struct function_record *r);

@@ -15,8 +15,8 @@ enum {
 
 enum frame_kind { FRAME_HELLO, FRAME_DATA, FRAME_CLOSE };
 
-struct frame {
-    struct frame *prev, *next;
+struct network_frame {
+    struct network_frame *prev, *next;
     uint64_t sent_us, due_us;
     uint64_t heard_us; /* becomes the receiver's peer_heard_us */
     enum frame_kind kind;
@@ -25,8 +25,8 @@ struct frame {
 };
 
 /* One direction of a connection, from end[side] to the other. */
-struct stream {
-    struct frame *frames;
+struct network_stream {
+    struct network_frame *frames;
     uint64_t last_due_us;
     bool scheduled; /* an event for the first frame is on its way */
     bool stalled;   /* the first frame waits for the end of a partition */
@@ -45,26 +45,26 @@ struct connection {
     struct network *network;
     uint64_t number;
     struct end end[2];
-    struct stream stream[2];
-    struct dial *dial;
+    struct network_stream stream[2];
+    struct network_dial *dial;
     struct connection *prev, *next; /* of those that are not closed at both ends */
     bool live;
 };
 
-struct dial {
+struct network_dial {
     struct network *network;
     struct endpoint *from, *to;
     uint64_t epoch;
     uint32_t failures;
-    struct dial *next;
+    struct network_dial *next;
 };
 
-struct packet {
+struct network_packet {
     struct network *network;
     struct endpoint *from, *to;
     uint64_t to_epoch;
     size_t size;
-    struct packet *prev, *next;
+    struct network_packet *prev, *next;
     uint8_t data[];
 };
 
@@ -75,8 +75,8 @@ struct network {
     struct connection **connections;
     uint64_t connections_count, connections_capacity;
     struct connection *live;
-    struct dial *dials;
-    struct packet *packets;
+    struct network_dial *dials;
+    struct network_packet *packets;
     uint64_t blocked[ENDPOINTS_MAX][ENDPOINTS_MAX]; /* 0: open; else since when, plus 1 */
     uint32_t silence_ms;
     uint32_t lost, doubled, late; /* of a thousand packets */
@@ -95,9 +95,9 @@ uint32_t network_silence_ms(const struct network *n)
     return n->silence_ms;
 }
 
-static void frames_drop(struct stream *s, size_t keep)
+static void frames_drop(struct network_stream *s, size_t keep)
 {
-    struct frame *f, *next;
+    struct network_frame *f, *next;
     DL_FOREACH_SAFE(s->frames, f, next) {
         if (keep > 0) {
             keep--;
@@ -116,12 +116,12 @@ void network_free(struct network *n)
         mem_free(n->connections[i]);
     }
     mem_free(n->connections);
-    struct packet *p, *next;
+    struct network_packet *p, *next;
     DL_FOREACH_SAFE(n->packets, p, next) {
         mem_free(p);
     }
     while (n->dials != nullptr) {
-        struct dial *d = n->dials;
+        struct network_dial *d = n->dials;
         n->dials = d->next;
         mem_free(d);
     }
@@ -165,7 +165,7 @@ static void end_close(struct connection *c, int side);
 
 static void stream_schedule(struct connection *c, int side)
 {
-    struct stream *s = &c->stream[side];
+    struct network_stream *s = &c->stream[side];
     if (s->scheduled || s->stalled || s->frames == nullptr) {
         return;
     }
@@ -177,13 +177,13 @@ static void stream_schedule(struct connection *c, int side)
 
 static void push(struct connection *c, int side, enum frame_kind kind, struct bytes payload)
 {
-    struct stream *s = &c->stream[side];
+    struct network_stream *s = &c->stream[side];
     if (s->shut) {
         return;
     }
     struct world *w = c->network->world;
-    struct frame *f = mem_must(mem_zalloc(1, sizeof *f + payload.size));
-    const struct frame *unheard = c->stream[1 - side].frames;
+    struct network_frame *f = mem_must(mem_zalloc(1, sizeof *f + payload.size));
+    const struct network_frame *unheard = c->stream[1 - side].frames;
     f->sent_us = world_now(w);
     f->heard_us = unheard != nullptr ? unheard->sent_us : f->sent_us;
     f->kind = kind;
@@ -207,7 +207,7 @@ static uint64_t handle_of(const struct connection *c, int side)
     return (c->number << 1 | (uint64_t)side) + 2;
 }
 
-static void take_frame(struct connection *c, int to, const struct frame *f)
+static void take_frame(struct connection *c, int to, const struct network_frame *f)
 {
     struct end *e = &c->end[to];
     struct endpoint *peer = c->end[1 - to].endpoint;
@@ -241,9 +241,9 @@ static void deliver(struct world *, void *data, uint64_t side_arg)
 {
     struct connection *c = data;
     int side = (int)side_arg;
-    struct stream *s = &c->stream[side];
+    struct network_stream *s = &c->stream[side];
     s->scheduled = false;
-    struct frame *f = s->frames;
+    struct network_frame *f = s->frames;
     if (f == nullptr) {
         return;
     }
@@ -266,7 +266,7 @@ static void deliver(struct world *, void *data, uint64_t side_arg)
 
 static void dial_try(struct world *w, void *data, uint64_t epoch);
 
-static void dial_again(struct dial *d)
+static void dial_again(struct network_dial *d)
 {
     struct world *w = d->network->world;
     uint64_t most = REDIAL_MS_MIN;
@@ -287,7 +287,7 @@ static void handshake_late(struct world *, void *data, uint64_t)
 
 static void dial_try(struct world *w, void *data, uint64_t epoch)
 {
-    struct dial *d = data;
+    struct network_dial *d = data;
     struct network *n = d->network;
     if (!d->from->up || d->from->epoch != epoch) {
         return;
@@ -316,9 +316,9 @@ static void dial_try(struct world *w, void *data, uint64_t epoch)
 
 void network_dial(struct network *n, struct endpoint *from, struct endpoint *to)
 {
-    struct dial *d = mem_must(mem_zalloc(1, sizeof *d));
-    *d =
-        (struct dial){.network = n, .from = from, .to = to, .epoch = from->epoch, .next = n->dials};
+    struct network_dial *d = mem_must(mem_zalloc(1, sizeof *d));
+    *d = (struct network_dial){
+        .network = n, .from = from, .to = to, .epoch = from->epoch, .next = n->dials};
     n->dials = d;
     world_after(n->world, delay_us(n->world), dial_try, d, d->epoch);
 }
@@ -392,10 +392,10 @@ static void end_dead(struct world *w, void *data, uint64_t side)
 /* A random part of what is under way still arrives. */
 static void cut(struct connection *c, int side, bool silently)
 {
-    struct stream *s = &c->stream[side];
+    struct network_stream *s = &c->stream[side];
     struct world *w = c->network->world;
     int count;
-    struct frame *f;
+    struct network_frame *f;
     DL_COUNT(s->frames, f, count);
     if (s->shut) {
         return;
@@ -507,7 +507,7 @@ bool network_send(struct network *n, uint64_t handle, struct bytes payload)
 
 static void packet_arrive(struct world *w, void *data, uint64_t)
 {
-    struct packet *p = data;
+    struct network_packet *p = data;
     struct network *n = p->network;
     if (p->to->up && p->to->epoch == p->to_epoch && endpoint_paused(n, p->to)) {
         world_at(w, p->to->paused_until_us, packet_arrive, p, 0);
@@ -526,7 +526,7 @@ static void packet_send(struct network *n, struct endpoint *from, struct endpoin
                         struct bytes payload)
 {
     struct world *w = n->world;
-    struct packet *p = mem_must(mem_zalloc(1, sizeof *p + payload.size));
+    struct network_packet *p = mem_must(mem_zalloc(1, sizeof *p + payload.size));
     p->network = n;
     p->from = from;
     p->to = to;
@@ -574,7 +574,7 @@ static void unblock_streams(struct network *n)
     for (uint64_t i = 0; i < n->connections_count; i++) {
         c = n->connections[i];
         for (int side = 0; side < 2; side++) {
-            struct stream *s = &c->stream[side];
+            struct network_stream *s = &c->stream[side];
             if (s->stalled && !is_blocked(n, c->end[side].endpoint, c->end[1 - side].endpoint) &&
                 !endpoint_paused(n, c->end[1 - side].endpoint)) {
                 s->stalled = false;

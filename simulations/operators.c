@@ -34,7 +34,7 @@ enum step_kind {
     STEP_CALL,
 };
 
-struct step {
+struct operator_step {
     enum step_kind kind;
     uint64_t at_us;
     const struct function *function;
@@ -51,7 +51,7 @@ struct operators {
     struct world *world;
     struct endpoint *endpoint;
     uint64_t handles[SCHEDULERS_MAX];
-    struct step steps[STEPS_MAX];
+    struct operator_step steps[STEPS_MAX];
     size_t count, next;
     uint64_t try_number;              /* answers to older tries are not heard */
     uint64_t leave_term, leave_index; /* of the leader, when it was first asked for this step */
@@ -61,7 +61,7 @@ struct operators {
 };
 
 /* A proposal whose outcome is awaited. */
-struct ask {
+struct operator_ask {
     struct operators *operators;
     uint64_t try_number;
 };
@@ -100,7 +100,7 @@ static void step_answered(struct operators *o, enum status_code code, const char
                           uint64_t index)
 {
     struct world *w = o->world;
-    const struct step *s = &o->steps[o->next];
+    const struct operator_step *s = &o->steps[o->next];
     world_trace(w, "operator: step %zu %s %s", o->next, status_name(code), message);
     switch (code) {
     case STATUS_OK:
@@ -149,7 +149,7 @@ static void step_answered(struct operators *o, enum status_code code, const char
 
 static void on_proposed(void *data, struct status status, const char *message, uint64_t index)
 {
-    struct ask ask = *(struct ask *)data;
+    struct operator_ask ask = *(struct operator_ask *)data;
     mem_free(data);
     struct operators *o = ask.operators;
     if (ask.try_number == o->try_number) {
@@ -177,7 +177,7 @@ static void try_deploy(struct operators *o, struct scheduler *leader)
         step_answered(o, STATUS_NOT_LEADER, "the cluster is being founded", 0);
         return;
     }
-    const struct step *s = &o->steps[o->next];
+    const struct operator_step *s = &o->steps[o->next];
     /* Only an automatic rollback repairs the function, and that needs a revision that has
      * served. */
     if (s->version == VERSION_BROKEN && s->function->drawn == nullptr &&
@@ -207,8 +207,8 @@ static void try_deploy(struct operators *o, struct scheduler *leader)
         .type = COMMAND_DEPLOY, .by = "user/operator", .command_deploy = s->deploy};
     cmd.command_deploy.spec = &spec;
     cmd.command_deploy.revision = revision;
-    struct ask *ask = mem_must(mem_zalloc(1, sizeof *ask));
-    *ask = (struct ask){o, o->try_number};
+    struct operator_ask *ask = mem_must(mem_zalloc(1, sizeof *ask));
+    *ask = (struct operator_ask){o, o->try_number};
     core_submit(leader->core, scheduler_time(leader), &cmd, on_proposed, ask);
     arena_close(&a);
 }
@@ -229,12 +229,12 @@ static bool is_member(const struct scheduler *leader, uint64_t id)
 
 static void on_changed(void *data, struct status status, const char *message)
 {
-    struct ask ask = *(struct ask *)data;
+    struct operator_ask ask = *(struct operator_ask *)data;
     struct operators *o = ask.operators;
     if (ask.try_number != o->try_number) {
         return;
     }
-    const struct step *s = &o->steps[o->next];
+    const struct operator_step *s = &o->steps[o->next];
     /* Not found: an earlier try, whose outcome was not known, has done it. */
     bool left = s->kind == STEP_LEAVE && (status_is_ok(status) || status.code == STATUS_NOT_FOUND);
     if (left) {
@@ -245,7 +245,7 @@ static void on_changed(void *data, struct status status, const char *message)
 
 static void try_member(struct operators *o, struct scheduler *leader)
 {
-    const struct step *s = &o->steps[o->next];
+    const struct operator_step *s = &o->steps[o->next];
     struct scheduler *who = &o->world->schedulers->each[s->version];
     if (s->kind == STEP_JOIN && who->core == nullptr) {
         scheduler_start(who);
@@ -262,8 +262,8 @@ static void try_member(struct operators *o, struct scheduler *leader)
         step_answered(o, STATUS_OK, "has joined", 0);
         return;
     }
-    struct ask *ask = mem_must(arena_zalloc(&o->changes, 1, sizeof *ask));
-    *ask = (struct ask){o, o->try_number};
+    struct operator_ask *ask = mem_must(arena_zalloc(&o->changes, 1, sizeof *ask));
+    *ask = (struct operator_ask){o, o->try_number};
     if (s->kind == STEP_LEAVE) {
         replica_remove(leader->replica, who->id, on_changed, ask);
         return;
@@ -281,7 +281,7 @@ static void try_member(struct operators *o, struct scheduler *leader)
 
 static void try_replace(struct operators *o, const struct scheduler *leader)
 {
-    const struct step *s = &o->steps[o->next];
+    const struct operator_step *s = &o->steps[o->next];
     struct scheduler *who = &o->world->schedulers->each[s->version];
     if (who->reads != s->reads) {
         scheduler_replace(who, s->reads);
@@ -307,7 +307,7 @@ static void try_rise(struct operators *o, const struct scheduler *leader)
 
 static void try_message(struct operators *o, struct scheduler *leader)
 {
-    const struct step *s = &o->steps[o->next];
+    const struct operator_step *s = &o->steps[o->next];
     uint64_t handle = o->handles[leader->number];
     if (handle == 0) {
         step_again(o);
@@ -344,7 +344,7 @@ static void step_try(struct world *w, void *data, uint64_t try_number)
     if (o->try_number != try_number) {
         return;
     }
-    const struct step *s = &o->steps[o->next];
+    const struct operator_step *s = &o->steps[o->next];
     if (s->kind == STEP_CALL) {
         event_fn done = s->done;
         step_next(o);
@@ -390,7 +390,7 @@ static void on_closed(void *data, uint64_t handle)
 
 static void take_node(struct operators *o, const struct records *r)
 {
-    const struct step *s = &o->steps[o->next];
+    const struct operator_step *s = &o->steps[o->next];
     bool drained = false;
     for (size_t k = 0; r->rows_count == 1 && k < r->rows[0].fields_count; k++) {
         const struct pair *p = &r->rows[0].fields[k];
@@ -440,10 +440,10 @@ static void on_message(void *data, uint64_t, struct endpoint *peer, struct bytes
 
 /* ---- Steps ---- */
 
-static struct step *step_add(struct operators *o, enum step_kind kind, uint64_t at_us)
+static struct operator_step *step_add(struct operators *o, enum step_kind kind, uint64_t at_us)
 {
     CHECK(o->count < STEPS_MAX);
-    struct step *s = &o->steps[o->count++];
+    struct operator_step *s = &o->steps[o->count++];
     s->kind = kind;
     s->at_us = at_us;
     if (o->next + 1 == o->count) { /* nothing was left to do */
@@ -456,7 +456,7 @@ static struct step *step_add(struct operators *o, enum step_kind kind, uint64_t 
 void operators_deploy(struct operators *o, uint64_t at_us, const struct function *f,
                       uint32_t version)
 {
-    struct step *s = step_add(o, STEP_DEPLOY, at_us);
+    struct operator_step *s = step_add(o, STEP_DEPLOY, at_us);
     s->function = f;
     s->version = version;
     canaries_steps(version, &s->deploy);
@@ -469,10 +469,10 @@ void operators_deploy_as(struct operators *o, const struct function *f, uint32_t
     o->steps[o->count - 1].deploy = *how;
 }
 
-static struct step *action_add(struct operators *o, enum step_kind kind, uint64_t at_us,
-                               const char *action, const char *name)
+static struct operator_step *action_add(struct operators *o, enum step_kind kind, uint64_t at_us,
+                                        const char *action, const char *name)
 {
-    struct step *s = step_add(o, kind, at_us);
+    struct operator_step *s = step_add(o, kind, at_us);
     s->action = action;
     (void)snprintf(s->node, sizeof s->node, "%s", name);
     return s;
@@ -481,7 +481,7 @@ static struct step *action_add(struct operators *o, enum step_kind kind, uint64_
 void operators_admin(struct operators *o, uint64_t at_us, const char *action, const char *name,
                      const char *format, ...)
 {
-    struct step *s = action_add(o, STEP_ACTION, at_us, action, name);
+    struct operator_step *s = action_add(o, STEP_ACTION, at_us, action, name);
     va_list args;
     va_start(args, format);
     (void)vsnprintf(s->args, sizeof s->args, format, args);
@@ -491,7 +491,7 @@ void operators_admin(struct operators *o, uint64_t at_us, const char *action, co
 void operators_rollback(struct operators *o, uint64_t at_us, const struct function *f,
                         uint32_t version)
 {
-    struct step *s = action_add(o, STEP_ROLLBACK, at_us, "function.rollback", f->name);
+    struct operator_step *s = action_add(o, STEP_ROLLBACK, at_us, "function.rollback", f->name);
     const struct digest revision = function_revision(f, version);
     char text[DIGEST_STRING_BYTES];
     digest_format(&revision, text);
@@ -528,7 +528,7 @@ void operators_node(struct operators *o, uint64_t at_us, const char *action, con
 
 void operators_drain_ends(struct operators *o, uint64_t at_us, const char *node)
 {
-    struct step *s = step_add(o, STEP_DRAINED, at_us);
+    struct operator_step *s = step_add(o, STEP_DRAINED, at_us);
     (void)snprintf(s->node, sizeof s->node, "%s", node);
 }
 
@@ -549,7 +549,7 @@ void operators_leave(struct operators *o, uint64_t at_us, uint32_t scheduler)
 
 void operators_replace(struct operators *o, uint64_t at_us, uint32_t scheduler, uint32_t reads)
 {
-    struct step *s = step_add(o, STEP_REPLACE, at_us);
+    struct operator_step *s = step_add(o, STEP_REPLACE, at_us);
     s->version = scheduler;
     s->reads = reads;
 }
@@ -572,7 +572,7 @@ void operators_call(struct operators *o, uint64_t at_us, event_fn done)
 void operators_merge(struct operators *o)
 {
     for (size_t i = o->next + 1; i < o->count; i++) {
-        const struct step moved = o->steps[i];
+        const struct operator_step moved = o->steps[i];
         size_t at = i;
         for (; at > o->next && o->steps[at - 1].at_us > moved.at_us; at--) {
             o->steps[at] = o->steps[at - 1];

@@ -16,7 +16,7 @@ struct owner {
     bool asks; /* for its instance, or why it has gone */
 };
 
-struct owners {
+struct sim_owners {
     struct world *world;
     struct owner each[OWNERS];
     uint64_t requests;
@@ -25,7 +25,7 @@ struct owners {
 constexpr uint64_t LETTER_MARK = 0x72657474656c2061;
 
 /* The payload of an owner's call. */
-struct letter {
+struct owner_letter {
     uint64_t mark;
     struct id128 hold, instance;
 };
@@ -44,7 +44,7 @@ void owners_spec_fill(const struct world *w, struct function_spec *spec)
 static void on_answered(struct world *w, void *data, uint64_t boot)
 {
     const struct run *r = data;
-    struct agent *a = r->owner->agent;
+    struct sim_agent *a = r->owner->agent;
     if (agent_paused(a)) {
         world_at(w, a->endpoint->paused_until_us, on_answered, data, boot);
     } else if (!r->owner->gone && a->boot == boot) {
@@ -58,7 +58,7 @@ static void on_answered(struct world *w, void *data, uint64_t boot)
 
 static void call_begin(struct instance_run *i, const struct invoke *m)
 {
-    struct agent *a = i->agent;
+    struct sim_agent *a = i->agent;
     struct run *r = mem_must(mem_zalloc(1, sizeof *r));
     *r = (struct run){.owner = i,
                       .invocation = m->invocation,
@@ -71,7 +71,7 @@ static void call_begin(struct instance_run *i, const struct invoke *m)
 bool owners_invoke(struct instance_run *i, const struct invoke *m)
 {
     struct world *w = i->agent->world;
-    struct letter l = {};
+    struct owner_letter l = {};
     if (m->payload.size == sizeof l) {
         memcpy(&l, m->payload.data, sizeof l);
     }
@@ -134,7 +134,7 @@ static uint32_t timeout_draw_ms(struct world *w)
 
 static void on_answer(void *data, const struct message *m)
 {
-    struct owners *all = data;
+    struct sim_owners *all = data;
     struct owner *o = &all->each[m->request % OWNERS];
     if (m->type == MESSAGE_SPAWN_REPLY && m->spawn_reply.code == STATUS_OK) {
         *o = (struct owner){
@@ -171,7 +171,7 @@ static void owner_leave(struct world *w, struct scheduler *leader, uint32_t n)
 static void owner_act(struct world *w, struct scheduler *leader, uint32_t n)
 {
     struct owner *o = &w->owners->each[n];
-    struct letter l = {.mark = LETTER_MARK, .hold = o->hold, .instance = o->instance};
+    struct owner_letter l = {.mark = LETTER_MARK, .hold = o->hold, .instance = o->instance};
     struct message m = {.type = MESSAGE_OUTCOME_QUERY,
                         .outcome_query = {.invocation = o->hold, .until_held = true}};
     if (id_is_zero(o->hold)) {

@@ -31,6 +31,7 @@ struct disk_work {
     struct disk_work *prev, *next;
 };
 
+/* lint: allow second-struct: the simulator implements the opaque type of payload_store.h. */
 struct payload_store {
     struct world *world;
     const struct endpoint *process;

@@ -48,7 +48,7 @@ static bool is_healthy(const struct world *w)
     return w->pools->healthy && !w->pools->deleting;
 }
 
-static bool is_outdated(const struct world *w, const struct host *h)
+static bool is_outdated(const struct world *w, const struct cloud_host *h)
 {
     return strcmp(h->image, w->pools->image) != 0 || host_find(w->cloud, h->name) != h ||
            (w->pools->ages && !is_within(w, h->created_us, POOL_MAX_AGE_S - GROW_S));
@@ -61,7 +61,7 @@ static void max_check(struct world *w)
 {
     struct pool_checks *k = w->pools->checks;
     uint32_t names = 0;
-    for (const struct host *h = w->cloud->hosts; h != nullptr; h = h->next) {
+    for (const struct cloud_host *h = w->cloud->hosts; h != nullptr; h = h->next) {
         names += !h->unasked && host_find(w->cloud, h->name) == h;
         k->outdated_us = !h->unasked && is_outdated(w, h) ? world_now(w) : k->outdated_us;
     }
@@ -74,16 +74,16 @@ uint32_t pool_checks_nodes_lost(const struct world *w, const struct catalog *c)
 {
     uint32_t lost = 0;
     for (const struct catalog_node *n = c->nodes; n != nullptr; n = n->hh.next) {
-        const struct agent *a = agents_find(w->agents, n->name);
+        const struct sim_agent *a = agents_find(w->agents, n->name);
         lost += a->core == nullptr || agent_core_leader(a->core) == 0;
     }
     return lost;
 }
 
 /* A removal ends all machines of a name, so a duplicate waits for the drain of its namesake. */
-static bool namesake_finishes_work(const struct cloud *cloud, const struct host *h)
+static bool namesake_finishes_work(const struct cloud *cloud, const struct cloud_host *h)
 {
-    const struct host *other = cloud->hosts;
+    const struct cloud_host *other = cloud->hosts;
     while (other != nullptr &&
            !(strcmp(other->name, h->name) == 0 && other->leaving && host_is_connected(other) &&
              agent_core_stats(other->agent->core).attempts > 0)) {
@@ -100,7 +100,7 @@ static void surplus_check(struct world *w, const struct catalog *c)
     const struct cloud *cloud = w->cloud;
     const bool possible =
         cloud->runners[0].life + cloud->runners[1].life != 0 && cloud->calls_failing == 0;
-    for (struct host *h = cloud->hosts; h != nullptr && possible; h = h->next) {
+    for (struct cloud_host *h = cloud->hosts; h != nullptr && possible; h = h->next) {
         if (host_is_connected(h)) {
             h->useless_s = 0;
         } else if (!namesake_finishes_work(cloud, h) &&
@@ -113,7 +113,7 @@ static void surplus_check(struct world *w, const struct catalog *c)
     }
 }
 
-void pool_checks_removing(struct world *w, const struct host *h)
+void pool_checks_removing(struct world *w, const struct cloud_host *h)
 {
     if (h->agent == nullptr || h->agent->core == nullptr || (h->was_cut && !host_is_connected(h))) {
         return;
@@ -127,7 +127,8 @@ void pool_checks_removing(struct world *w, const struct host *h)
 /* Other faults stop instances for their own reasons. */
 void pool_checks_stopping(struct world *w, const struct instance_run *i)
 {
-    const struct host *h = w->cloud == nullptr ? nullptr : host_find(w->cloud, i->agent->name);
+    const struct cloud_host *h =
+        w->cloud == nullptr ? nullptr : host_find(w->cloud, i->agent->name);
     const bool calm = (w->features & feature_faults() & ~FEATURE_BIT(CLOUD_FAULTS)) == 0;
     if (h != nullptr && h->agent == i->agent && h->leaving && !h->was_cut && i->running > 0 &&
         i->function->tree.callees_count == 0 && (calm || w->pools->healthy)) {
@@ -165,7 +166,7 @@ void pool_checks_adding(struct world *w, const char *name)
     const struct pools *p = w->pools;
     struct pool_checks *k = p->checks;
     uint32_t serving = 0, least = p->min;
-    for (const struct host *h = w->cloud->hosts; h != nullptr; h = h->next) {
+    for (const struct cloud_host *h = w->cloud->hosts; h != nullptr; h = h->next) {
         serving += !h->leaving;
     }
     for (const struct function *f = w->functions; f < w->functions + w->functions_count; f++) {
@@ -192,7 +193,7 @@ static bool is_needed(const struct world *w, const struct instance_run *i)
 static void empty_check(struct world *w)
 {
     uint32_t empty = 0;
-    for (struct host *h = w->cloud->hosts; h != nullptr; h = h->next) {
+    for (struct cloud_host *h = w->cloud->hosts; h != nullptr; h = h->next) {
         const struct instance_run *i = h->agent != nullptr ? h->agent->instances : nullptr;
         while (i != nullptr && !is_needed(w, i)) {
             i = i->next;
@@ -211,7 +212,7 @@ static void empty_check(struct world *w)
 static uint32_t nodes_with(const struct world *w, const struct function *f)
 {
     uint32_t nodes = 0;
-    for (const struct agent *a = w->agents->each; a < w->agents->each + w->agents->count; a++) {
+    for (const struct sim_agent *a = w->agents->each; a < w->agents->each + w->agents->count; a++) {
         const struct instance_run *i = a->instances;
         while (i != nullptr && (i->gone || i->function != f)) {
             i = i->next;
@@ -221,10 +222,10 @@ static uint32_t nodes_with(const struct world *w, const struct function *f)
     return nodes;
 }
 
-static void leaving_check(struct world *w, const struct host *h)
+static void leaving_check(struct world *w, const struct cloud_host *h)
 {
     uint32_t serving = 0;
-    for (const struct host *other = w->cloud->hosts; other != nullptr; other = other->next) {
+    for (const struct cloud_host *other = w->cloud->hosts; other != nullptr; other = other->next) {
         serving += other->agent != nullptr && !other->leaving;
     }
     if (serving < w->pools->min) {
@@ -269,7 +270,7 @@ void pool_checks_moved(struct world *w, const struct command_machine_move *move)
         VIOLATE(w, "the pool changed under a steady load: %s is %s: %s", move->name,
                 machine_state_name(move->state), move->why);
     }
-    for (struct host *h = w->cloud->hosts; h != nullptr; h = h->next) {
+    for (struct cloud_host *h = w->cloud->hosts; h != nullptr; h = h->next) {
         if (strcmp(h->name, move->name) != 0) {
             continue;
         }

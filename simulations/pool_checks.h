@@ -21,7 +21,7 @@ void pool_checks_sample(struct world *w, const struct catalog *c);
 void pool_checks_moved(struct world *w, const struct command_machine_move *move);
 /* The provider is about to start or to end a machine. */
 void pool_checks_adding(struct world *w, const char *name);
-void pool_checks_removing(struct world *w, const struct host *h);
+void pool_checks_removing(struct world *w, const struct cloud_host *h);
 /* The instance is told to stop. Does nothing without a pool. */
 void pool_checks_stopping(struct world *w, const struct instance_run *i);
 /* How many admitted nodes obey no leader. */

@@ -16,7 +16,7 @@ enum {
 };
 
 struct provider_call {
-    struct runner *runner;
+    struct cloud_runner *runner;
     uint64_t life; /* of the runner */
     char order[64], verb[8], machine[NAME_BYTES_MAX + 1], image[IMAGE_BYTES];
     uint64_t given_us;
@@ -27,9 +27,9 @@ struct provider_call {
 
 /* ---- Hosts ---- */
 
-struct agent *host_agent_add(struct world *w, const char *name)
+struct sim_agent *host_agent_add(struct world *w, const char *name)
 {
-    struct agent *a = agents_add(w->agents, name);
+    struct sim_agent *a = agents_add(w->agents, name);
     a->cpu_millis = HOST_CPUS * 1000;
     a->memory_bytes = (uint64_t)HOST_CPUS << 30;
     a->volumes.disk_bytes = (uint64_t)HOST_DISK_GIB << 30;
@@ -39,7 +39,7 @@ struct agent *host_agent_add(struct world *w, const char *name)
 /* The tokens of a name serve one machine, and end when its record moves on. */
 static void host_boot(struct world *w, void *data, uint64_t arg)
 {
-    struct host *h = data;
+    struct cloud_host *h = data;
     const struct scheduler *leader = schedulers_leader(w->schedulers);
     if (leader == nullptr) {
         world_after(w, SECOND_US, host_boot, h, arg);
@@ -56,10 +56,10 @@ static void host_boot(struct world *w, void *data, uint64_t arg)
     }
 }
 
-struct host *host_create(struct cloud *c, const char *name, bool joins)
+struct cloud_host *host_create(struct cloud *c, const char *name, bool joins)
 {
     struct world *w = c->world;
-    struct host *h = mem_must(mem_zalloc(1, sizeof *h));
+    struct cloud_host *h = mem_must(mem_zalloc(1, sizeof *h));
     const uint64_t boot_us = c->boot_s * SECOND_US;
     (void)snprintf(h->name, sizeof h->name, "%s", name);
     h->created_us = world_now(w);
@@ -71,9 +71,9 @@ struct host *host_create(struct cloud *c, const char *name, bool joins)
     return h;
 }
 
-struct host *host_find(const struct cloud *c, const char *name)
+struct cloud_host *host_find(const struct cloud *c, const char *name)
 {
-    struct host *h = c->hosts;
+    struct cloud_host *h = c->hosts;
     while (h != nullptr && strcmp(h->name, name) != 0) {
         h = h->next;
     }
@@ -83,12 +83,12 @@ struct host *host_find(const struct cloud *c, const char *name)
 uint32_t hosts_count(const struct cloud *c)
 {
     uint32_t count;
-    const struct host *h;
+    const struct cloud_host *h;
     DL_COUNT(c->hosts, h, count);
     return count;
 }
 
-bool host_is_connected(const struct host *h)
+bool host_is_connected(const struct cloud_host *h)
 {
     return h->agent != nullptr && h->agent->core != nullptr &&
            agent_core_leader(h->agent->core) != 0;
@@ -96,7 +96,7 @@ bool host_is_connected(const struct host *h)
 
 static void cut_update(struct world *w, void *data, uint64_t)
 {
-    const struct host *h = data;
+    const struct cloud_host *h = data;
     for (uint32_t s = 0; s < w->schedulers->count && h->agent != nullptr; s++) {
         struct endpoint *scheduler = w->schedulers->each[s].endpoint;
         network_block(w->network, scheduler, h->agent->endpoint, world_now(w) < h->cut_until_us);
@@ -104,7 +104,7 @@ static void cut_update(struct world *w, void *data, uint64_t)
     }
 }
 
-void host_cut(struct host *h, uint64_t for_us)
+void host_cut(struct cloud_host *h, uint64_t for_us)
 {
     if (h->agent != nullptr) {
         struct world *w = h->agent->world;
@@ -115,7 +115,7 @@ void host_cut(struct host *h, uint64_t for_us)
     }
 }
 
-void host_agent_kill(struct host *h)
+void host_agent_kill(struct cloud_host *h)
 {
     if (h->agent != nullptr) {
         agent_retire(h->agent);
@@ -123,7 +123,7 @@ void host_agent_kill(struct host *h)
     }
 }
 
-void host_end(struct cloud *c, struct host *h)
+void host_end(struct cloud *c, struct cloud_host *h)
 {
     host_agent_kill(h);
     h->ended_us = world_now(c->world);
@@ -148,7 +148,7 @@ void cloud_applied(const struct scheduler *s, const struct command *cmd, struct 
         c->moved_us = world_now(c->world);
         pool_checks_moved(c->world, move);
     }
-    for (struct host *h = c->hosts; h != nullptr; h = h->next) {
+    for (struct cloud_host *h = c->hosts; h != nullptr; h = h->next) {
         const struct catalog_machine *m = catalog_machine_find(state, h->name);
         if ((m == nullptr || m->state == MACHINE_REMOVING) &&
             catalog_node_find(state, h->name) == nullptr) {
@@ -171,7 +171,8 @@ static void add(struct cloud *c, struct provider_call *call)
     }
     pool_checks_adding(w, call->machine);
     for (int copies = world_chance(w, c->faults.twice) ? 2 : 1; copies > 0; copies--) {
-        struct host *h = host_create(c, call->machine, !world_chance(w, c->faults.never_join));
+        struct cloud_host *h =
+            host_create(c, call->machine, !world_chance(w, c->faults.never_join));
         h->unasked = world_now(w) > call->given_us + STALL_IN_TIME_S * SECOND_US;
         memcpy(h->image, call->image, sizeof h->image);
     }
@@ -180,7 +181,7 @@ static void add(struct cloud *c, struct provider_call *call)
 static void call_act(struct world *w, void *data, uint64_t)
 {
     struct provider_call *call = data;
-    struct host *h;
+    struct cloud_host *h;
     if (strcmp(call->verb, "add") == 0) {
         add(w->cloud, call);
     }
@@ -192,16 +193,16 @@ static void call_act(struct world *w, void *data, uint64_t)
     }
 }
 
-struct listing {
+struct cloud_listing {
     struct pair args[ROWS_MAX];
     char rows[ROWS_MAX][ROW_BYTES];
     size_t count;
 };
 
-static void list(const struct cloud *c, const struct host *hosts, struct listing *l)
+static void list(const struct cloud *c, const struct cloud_host *hosts, struct cloud_listing *l)
 {
     const uint64_t lag_us = c->faults.list_lag_s * SECOND_US, now_us = world_now(c->world);
-    for (const struct host *h = hosts; h != nullptr && !c->faults.list_empty; h = h->next) {
+    for (const struct cloud_host *h = hosts; h != nullptr && !c->faults.list_empty; h = h->next) {
         if (h->created_us + lag_us <= now_us &&
             (h->ended_us == 0 || h->ended_us + lag_us > now_us)) {
             CHECK(l->count < ROWS_MAX);
@@ -217,7 +218,7 @@ static void list(const struct cloud *c, const struct host *hosts, struct listing
 static void orders_receive(void *data, const struct message *m);
 
 /* The second runner is the last to learn of a new leader. */
-static void runner_send(struct runner *r, const struct message *m)
+static void runner_send(struct cloud_runner *r, const struct message *m)
 {
     struct schedulers *all = r->cloud->world->schedulers;
     struct scheduler *leader = schedulers_leader(all), *to = leader;
@@ -240,7 +241,7 @@ static void call_answer(struct world *w, void *data, uint64_t)
     if (call->runner->life != call->life) {
         return;
     }
-    struct listing *l = mem_must(mem_zalloc(1, sizeof *l));
+    struct cloud_listing *l = mem_must(mem_zalloc(1, sizeof *l));
     call->runner->running--;
     l->args[l->count++] = (struct pair){.key = "order", .value = call->order};
     if (call->error != nullptr) {
@@ -286,7 +287,7 @@ static void fate_draw(struct cloud *c, struct provider_call *call)
 
 static void orders_receive(void *data, const struct message *m)
 {
-    struct runner *r = data;
+    struct cloud_runner *r = data;
     for (size_t i = 0; m->type == MESSAGE_RECORDS && i < m->records.rows_count; i++) {
         const struct record *row = &m->records.rows[i];
         struct provider_call *call = mem_must(mem_zalloc(1, sizeof *call));
@@ -306,7 +307,7 @@ static void orders_receive(void *data, const struct message *m)
 
 static void runner_poll(struct world *w, void *data, uint64_t life)
 {
-    struct runner *r = data;
+    struct cloud_runner *r = data;
     char id[24];
     if (r->life != life) {
         return;
@@ -321,7 +322,7 @@ static void runner_poll(struct world *w, void *data, uint64_t life)
 
 void runner_start(struct cloud *c, size_t runner)
 {
-    c->runners[runner] = (struct runner){.cloud = c, .life = ++c->lives};
+    c->runners[runner] = (struct cloud_runner){.cloud = c, .life = ++c->lives};
     world_trace(c->world, "runner %zu starts", runner);
     world_after(c->world, MS_US, runner_poll, &c->runners[runner], c->lives);
 }
@@ -350,7 +351,7 @@ void cloud_free(struct cloud *c)
     if (c == nullptr) {
         return;
     }
-    struct host *h, *next;
+    struct cloud_host *h, *next;
     DL_CONCAT(c->hosts, c->hosts_ended);
     DL_FOREACH_SAFE(c->hosts, h, next) {
         mem_free(h);

@@ -19,19 +19,19 @@ enum {
 };
 
 /* A machine at the provider. A late list shows it after its end. */
-struct host {
+struct cloud_host {
     char name[NAME_BYTES_MAX + 1];
     char image[IMAGE_BYTES];
     uint64_t created_us;
-    uint64_t ended_us;   /* 0: it runs */
-    bool unasked;        /* no order made it in time, so it counts against no max */
-    struct agent *agent; /* NULL: it has not joined, or its agent is gone for good */
+    uint64_t ended_us;       /* 0: it runs */
+    bool unasked;            /* no order made it in time, so it counts against no max */
+    struct sim_agent *agent; /* NULL: it has not joined, or its agent is gone for good */
     uint64_t cut_until_us;
     bool was_cut; /* The leader may have given its work up. */
     /* pool_checks.h */
     bool leaving;
     uint32_t useless_s, empty_s;
-    struct host *prev, *next;
+    struct cloud_host *prev, *next;
 };
 
 /* Chances are of a thousand orders. */
@@ -43,7 +43,7 @@ struct cloud_faults {
     bool list_empty;
 };
 
-struct runner {
+struct cloud_runner {
     struct cloud *cloud;
     uint64_t life; /* its id; 0: it is down */
     uint32_t running;
@@ -51,11 +51,11 @@ struct runner {
 
 struct cloud {
     struct world *world;
-    struct host *hosts, *hosts_ended; /* the oldest first */
+    struct cloud_host *hosts, *hosts_ended; /* the oldest first */
     struct cloud_faults faults;
     uint32_t boot_s;
     enum gpu_state gpu_state; /* of new machines */
-    struct runner runners[POOL_RUNNERS];
+    struct cloud_runner runners[POOL_RUNNERS];
     uint64_t lives;
     struct provider_call *calls;
     uint32_t calls_failing;   /* lists and removals that will fail or stall */
@@ -75,16 +75,16 @@ void runner_start(struct cloud *c, size_t runner);
 void runner_kill(struct cloud *c, size_t runner);
 
 /* Adds an agent of the size of a host, which has yet to start. */
-struct agent *host_agent_add(struct world *w, const char *name);
-struct host *host_create(struct cloud *c, const char *name, bool joins);
+struct sim_agent *host_agent_add(struct world *w, const char *name);
+struct cloud_host *host_create(struct cloud *c, const char *name, bool joins);
 /* The first running host of the name; NULL: none. */
-struct host *host_find(const struct cloud *c, const char *name);
+struct cloud_host *host_find(const struct cloud *c, const char *name);
 uint32_t hosts_count(const struct cloud *c);
 /* Whether its agent obeys a leader. */
-bool host_is_connected(const struct host *h);
+bool host_is_connected(const struct cloud_host *h);
 /* Its agent reaches no scheduler for so long. */
-void host_cut(struct host *h, uint64_t for_us);
-void host_agent_kill(struct host *h);
-void host_end(struct cloud *c, struct host *h);
+void host_cut(struct cloud_host *h, uint64_t for_us);
+void host_agent_kill(struct cloud_host *h);
+void host_end(struct cloud *c, struct cloud_host *h);
 
 #endif

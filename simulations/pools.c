@@ -103,7 +103,7 @@ bool pools_can_grow(const struct world *w)
     const struct catalog *c = core_catalog(schedulers_leader(w->schedulers)->core);
     const struct pools *p = w->pools;
     bool can = HASH_COUNT(c->machines) < p->max && strcmp(p->image, IMAGE_MISTYPED) != 0;
-    for (const struct host *h = w->cloud->hosts; h != nullptr; h = h->next) {
+    for (const struct cloud_host *h = w->cloud->hosts; h != nullptr; h = h->next) {
         can = can && h->agent != nullptr;
     }
     return can;
@@ -198,7 +198,7 @@ static void stray_start(struct world *w)
 static void host_harm(struct world *w)
 {
     static const char *const harms[] = {"is cut off", "loses its agent", "is reclaimed"};
-    struct host *h = w->cloud->hosts;
+    struct cloud_host *h = w->cloud->hosts;
     for (uint64_t skip = world_between(w, 0, hosts_count(w->cloud)); skip > 0; skip--) {
         h = h->next;
     }
@@ -260,7 +260,7 @@ static bool is_settled(struct world *w, struct scheduler *leader)
     char expected[96];
     const uint32_t count = hosts_count(w->cloud);
     bool settled = world_now(w) > w->cloud->moved_us + QUIET_S * SECOND_US;
-    for (const struct host *h = w->cloud->hosts; h != nullptr; h = h->next) {
+    for (const struct cloud_host *h = w->cloud->hosts; h != nullptr; h = h->next) {
         settled = settled && host_is_connected(h) && strcmp(h->image, w->pools->image) == 0;
     }
     (void)snprintf(expected, sizeof expected, " machines=%u ready=%u booting=0 leaving=0 lost=0 ",
@@ -344,7 +344,7 @@ static bool is_deleted(struct world *w, struct scheduler *leader)
     return c->pools == nullptr;
 }
 
-static const struct stage {
+static const struct pools_stage {
     void (*begin)(struct world *w, struct scheduler *leader);
     bool (*is_done)(struct world *w, struct scheduler *leader); /* may be NULL */
     uint64_t limit_s;
@@ -364,7 +364,7 @@ enum { STAGES = countof(stages) };
 static void stage_step(struct world *w, struct scheduler *leader)
 {
     struct pools *p = w->pools;
-    const struct stage *s = &stages[p->stage];
+    const struct pools_stage *s = &stages[p->stage];
     if (p->stage_us == 0) {
         world_trace(w, "stage %u of the pool", p->stage);
         world_stream_use(w, FEATURE_POOLS);

@@ -22,7 +22,7 @@ enum { SNAPSHOT_OFTEN = 64, SNAPSHOT_RARELY = 4096, SNAPSHOT_NEVER = 1000000 };
 
 void population_open(struct world *w, uint64_t seed)
 {
-    const struct shape *s = &w->shape;
+    const struct world_shape *s = &w->shape;
     for (uint32_t stream = 0; stream < STREAM_COUNT_; stream++) {
         w->streams[stream] = world_stream_start(seed, stream);
     }

@@ -39,7 +39,7 @@ bool prefetches_spec_fill(struct scheduler *leader, const struct digest *revisio
 }
 
 /* The function's entry, or else a free entry. */
-static struct prefetch_run *run_find(struct agent *a, const struct function *f)
+static struct prefetch_run *run_find(struct sim_agent *a, const struct function *f)
 {
     struct prefetch_run *unused = nullptr;
     for (struct prefetch_run *r = a->prefetches; r < a->prefetches + AGENT_PREFETCHES_MAX; r++) {
@@ -54,7 +54,7 @@ static struct prefetch_run *run_find(struct agent *a, const struct function *f)
     return unused;
 }
 
-void prefetches_take(struct agent *a, const struct prefetch *m)
+void prefetches_take(struct sim_agent *a, const struct prefetch *m)
 {
     struct world *w = a->world;
     const uint64_t now_us = world_now(w);
@@ -88,7 +88,7 @@ static enum prefetch_state state_of(const struct prefetch_run *r, uint64_t now_u
     return r->fails ? PREFETCH_FAILED : PREFETCH_DONE;
 }
 
-size_t prefetches_report(struct agent *a, struct prefetch_report out[AGENT_PREFETCHES_MAX])
+size_t prefetches_report(struct sim_agent *a, struct prefetch_report out[AGENT_PREFETCHES_MAX])
 {
     const uint64_t now_us = world_now(a->world);
     size_t count = 0;
@@ -106,7 +106,7 @@ size_t prefetches_report(struct agent *a, struct prefetch_report out[AGENT_PREFE
     return count;
 }
 
-void prefetches_interrupt(struct agent *a)
+void prefetches_interrupt(struct sim_agent *a)
 {
     for (struct prefetch_run *r = a->prefetches; r < a->prefetches + AGENT_PREFETCHES_MAX; r++) {
         r->held_until_us = 0;
@@ -116,7 +116,7 @@ void prefetches_interrupt(struct agent *a)
     }
 }
 
-void prefetches_check_stop(struct agent *a, const struct stop *m)
+void prefetches_check_stop(struct sim_agent *a, const struct stop *m)
 {
     struct world *w = a->world;
     const struct instance_run *i = instance_run_find(a, m->instance);

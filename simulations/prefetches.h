@@ -9,7 +9,7 @@
 
 enum { AGENT_PREFETCHES_MAX = 32 };
 
-struct agent;
+struct sim_agent;
 struct function;
 struct scheduler;
 
@@ -25,12 +25,12 @@ struct prefetch_run {
 bool prefetches_spec_fill(struct scheduler *leader, const struct digest *revision, struct arena *a,
                           struct function_spec *spec);
 
-void prefetches_take(struct agent *a, const struct prefetch *m);
+void prefetches_take(struct sim_agent *a, const struct prefetch *m);
 /* Returns how many reports it has written. */
-size_t prefetches_report(struct agent *a, struct prefetch_report out[AGENT_PREFETCHES_MAX]);
+size_t prefetches_report(struct sim_agent *a, struct prefetch_report out[AGENT_PREFETCHES_MAX]);
 /* The agent's process ends. */
-void prefetches_interrupt(struct agent *a);
+void prefetches_interrupt(struct sim_agent *a);
 /* Checks that no serving instance is evicted for a revision that its node is still fetching. */
-void prefetches_check_stop(struct agent *a, const struct stop *m);
+void prefetches_check_stop(struct sim_agent *a, const struct stop *m);
 
 #endif

@@ -13,7 +13,7 @@ struct racers {
     uint32_t version;
 };
 
-struct attempt {
+struct racer_attempt {
     struct racers *racers;
     uint32_t racer;
     size_t operation;
@@ -35,7 +35,7 @@ void racers_free(struct racers *r)
 
 static void on_done(void *data, struct status s, const char *message, uint64_t index)
 {
-    struct attempt a = *(struct attempt *)data;
+    struct racer_attempt a = *(struct racer_attempt *)data;
     mem_free(data);
     struct racers *r = a.racers;
     struct world *w = r->world;
@@ -91,10 +91,10 @@ static void race(struct world *w, void *data, uint64_t racer)
         .command_deploy = {.spec = &spec,
                            .revision = function_revision(&r->function, version),
                            .check_index = r->index[racer]}};
-    struct attempt *attempt = mem_must(mem_zalloc(1, sizeof *attempt));
-    *attempt = (struct attempt){r, (uint32_t)racer,
-                                linear_begin(errands_history(w->errands), &linear_versioned, KEY,
-                                             VERSIONED_CHANGE, r->index[racer], 0)};
+    struct racer_attempt *attempt = mem_must(mem_zalloc(1, sizeof *attempt));
+    *attempt = (struct racer_attempt){r, (uint32_t)racer,
+                                      linear_begin(errands_history(w->errands), &linear_versioned,
+                                                   KEY, VERSIONED_CHANGE, r->index[racer], 0)};
     core_submit(s->core, scheduler_time(s), &cmd, on_done, attempt);
     arena_close(&a);
 }

@@ -17,7 +17,7 @@ enum {
 
 /* ---- Machines ---- */
 
-void residents_give_gpus(struct agent *a, size_t count)
+void residents_give_gpus(struct sim_agent *a, size_t count)
 {
     for (size_t k = 0; k < count; k++) {
         (void)snprintf(a->uuids[k], sizeof a->uuids[k], "GPU-%u-%zu", a->number, k);
@@ -34,7 +34,7 @@ void residents_give_gpus(struct agent *a, size_t count)
                                           .shared = world_chance(a->world, 500)};
 }
 
-void residents_equip(struct agent *a)
+void residents_equip(struct sim_agent *a)
 {
     static const char *const racks[RACKS] = {"r1", "r2", "r3", "r4", "r5", "r6", "r7", "r8"};
     struct world *w = a->world;
@@ -50,7 +50,7 @@ void residents_equip(struct agent *a)
     }
 }
 
-static bool has_label(const struct agent *a, const char *key, const char *value)
+static bool has_label(const struct sim_agent *a, const char *key, const char *value)
 {
     for (size_t k = 0; k < a->labels_count; k++) {
         if (strcmp(a->labels[k].key, key) == 0 && strcmp(a->labels[k].value, value) == 0) {
@@ -60,7 +60,7 @@ static bool has_label(const struct agent *a, const char *key, const char *value)
     return false;
 }
 
-static uint32_t instances_on(const struct agent *a, const struct function *f)
+static uint32_t instances_on(const struct sim_agent *a, const struct function *f)
 {
     uint32_t count = 0;
     for (const struct instance_run *i = a->instances; i != nullptr; i = i->next) {
@@ -76,7 +76,7 @@ static bool shuns(const struct function *f, const struct function *other)
     return f->shuns != nullptr && strcmp(f->shuns, other->name) == 0;
 }
 
-static bool gpu_has_room(const struct agent *a, size_t gpu, const struct function *f)
+static bool gpu_has_room(const struct sim_agent *a, size_t gpu, const struct function *f)
 {
     uint32_t millis = f->gpu_share_millis;
     for (const struct instance_run *i = a->instances; i != nullptr; i = i->next) {
@@ -92,7 +92,7 @@ static bool gpu_has_room(const struct agent *a, size_t gpu, const struct functio
 }
 
 /* What keeps another instance off the machine; NULL: nothing. gpus: which it may have, as bits. */
-static const char *obstacle(const struct agent *a, const struct function *f, uint32_t gpus)
+static const char *obstacle(const struct sim_agent *a, const struct function *f, uint32_t gpus)
 {
     if (instances_cpu_heard(a) + f->cpu_millis > a->cpu_millis ||
         a->memory_used + ((uint64_t)f->memory_mib << 20) > a->memory_bytes) {
@@ -119,7 +119,7 @@ static const char *obstacle(const struct agent *a, const struct function *f, uin
     return usable < f->gpu_count ? "without free GPUs" : nullptr;
 }
 
-void residents_check_start(const struct agent *a, const struct start *s)
+void residents_check_start(const struct sim_agent *a, const struct start *s)
 {
     const struct function *f = function_find(a->world, s->spec->name);
     const char *why =
@@ -134,10 +134,10 @@ void residents_check_start(const struct agent *a, const struct start *s)
 /* Does it have its instances, or all that there is room for? Otherwise why not. */
 static bool is_placed(const struct world *w, const struct function *f, char *why, size_t why_size)
 {
-    const struct agent *room = nullptr;
+    const struct sim_agent *room = nullptr;
     uint32_t count = 0;
     for (uint32_t n = 0; n < w->agents->count; n++) {
-        const struct agent *a = &w->agents->each[n];
+        const struct sim_agent *a = &w->agents->each[n];
         count += instances_on(a, f);
         room = room == nullptr && obstacle(a, f, UINT32_MAX) == nullptr ? a : room;
     }

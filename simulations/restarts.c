@@ -44,7 +44,7 @@ static void finish_await(struct world *w, void *data, uint64_t asked_us)
     }
 }
 
-struct asked {
+struct asked_restart {
     struct world *world;
     const struct function *function;
     uint64_t at_us;
@@ -52,7 +52,7 @@ struct asked {
 
 static void on_committed(void *data, struct status status, const char *, uint64_t)
 {
-    struct asked *a = data;
+    struct asked_restart *a = data;
     if (status_is_ok(status)) {
         world_after(a->world, 0, finish_await, (void *)(uintptr_t)a->function, a->at_us);
     } else {
@@ -74,7 +74,7 @@ static void restart_begin(struct world *w, void *, uint64_t)
     world_stream_use(w, FEATURE_RESTARTS);
     const size_t n = world_below(w, FUNCTIONS_COUNT);
     const size_t told = w->bug == SIMULATION_BUG_RESTART_LOST ? (n + 1) % FUNCTIONS_COUNT : n;
-    const struct asked asked = {w, &functions[n], world_now(w)};
+    const struct asked_restart asked = {w, &functions[n], world_now(w)};
     const struct command cmd = {.type = COMMAND_FUNCTION_RESTART,
                                 .by = "user/operator",
                                 .command_function_restart = {functions[told].name}};

@@ -17,7 +17,7 @@ void server_checks_sample(struct world *w, bool applies);
 void server_checks_dispatched(struct world *w, struct instance_run *i, bool tried);
 /* The instance is told to stop before it is ready. */
 void server_checks_start_stopped(struct world *w, const struct instance_run *i);
-void server_checks_call_failed(struct world *w, const struct request *call);
+void server_checks_call_failed(struct world *w, const struct client_request *call);
 /* A failed attempt of the invocation is being committed. */
 void server_checks_attempt_failed(struct world *w, const struct errand *e,
                                   const struct command_finish *f);

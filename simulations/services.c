@@ -22,7 +22,7 @@ enum {
     TREE_SIZE_MAX = 8,
 };
 
-struct service {
+struct sim_service {
     bool durable;        /* it is spawned, not called */
     bool steady;         /* otherwise its load comes and goes */
     uint64_t gap_us;     /* between invocations, on average */
@@ -34,7 +34,7 @@ struct service {
 
 struct services {
     struct function functions[SERVICES_MAX];
-    struct service each[SERVICES_MAX];
+    struct sim_service each[SERVICES_MAX];
     struct arena specs;
     /* Of each node, but for the GPUs of n1. */
     uint64_t cpu_millis, memory_mib, gpus;
@@ -236,7 +236,7 @@ static void function_draw(struct world *w, uint32_t number, struct arena *a, str
 }
 
 /* Every number is drawn under all features, so that a feature changes only its own property. */
-static void handler_draw(struct world *w, const struct service *s, struct function *f)
+static void handler_draw(struct world *w, const struct sim_service *s, struct function *f)
 {
     const uint64_t short_ms = log_uniform(w, 1, SHORT_RUN_MS_MAX);
     const uint64_t long_ms = log_uniform(w, SHORT_RUN_MS_MAX, f->timeout_ms - f->timeout_ms / 20);
@@ -250,7 +250,7 @@ static void handler_draw(struct world *w, const struct service *s, struct functi
     f->run_us_min = (uint32_t)larger(f->run_us_max / 8, MS_US);
 }
 
-static void load_draw(struct world *w, const struct function *f, struct service *s)
+static void load_draw(struct world *w, const struct function *f, struct sim_service *s)
 {
     const uint64_t mean_us = ((uint64_t)f->run_us_min + f->run_us_max) / 2 +
                              (uint64_t)f->timeout_ms * f->stays_open; /* ms * permille = us */
@@ -302,7 +302,7 @@ static void nodes_draw(struct world *w, struct services *all)
                 (unsigned long long)all->memory_mib, (unsigned long long)all->gpus);
 }
 
-void services_equip(const struct services *s, struct agent *a)
+void services_equip(const struct services *s, struct sim_agent *a)
 {
     const uint64_t gpus = a->number == 0 ? s->gpus : 0;
     a->cpu_millis = (uint32_t)s->cpu_millis;
@@ -315,7 +315,7 @@ void services_equip(const struct services *s, struct agent *a)
 /* ---- Load ---- */
 
 /* Each function's load has its own stream, whatever the order of the events is. */
-static void stream_enter(struct world *w, const struct service *s)
+static void stream_enter(struct world *w, const struct sim_service *s)
 {
     w->streams[FEATURE_SERVICES] = s->random;
     world_stream_use(w, FEATURE_SERVICES);
@@ -323,7 +323,7 @@ static void stream_enter(struct world *w, const struct service *s)
 
 static void invoke(struct world *w, void *data, uint64_t phase_end_us)
 {
-    struct service *s = data;
+    struct sim_service *s = data;
     const struct function *f = &w->functions[s - w->services->each];
     if (w->clients->stopped) {
         return;
@@ -415,7 +415,7 @@ struct services *services_new(struct world *w)
     }
     for (uint32_t k = 0; k < w->functions_count; k++) {
         struct function *f = &all->functions[k];
-        struct service *s = &all->each[k];
+        struct sim_service *s = &all->each[k];
         function_draw(w, k, &all->specs, f);
         s->durable = world_chance(w, f->tree.callees_count > 0 ? 600 : k == 0 ? 0 : 300);
         handler_draw(w, s, f);

@@ -19,7 +19,7 @@ enum { SERVICES_MAX = 6 };
 struct services *services_new(struct world *w);
 void services_free(struct services *s);
 /* Gives the node its size and its GPUs. */
-void services_equip(const struct services *s, struct agent *a);
+void services_equip(const struct services *s, struct sim_agent *a);
 /* Adds the operator's steps that create the namespaces and deploy the functions. */
 void services_deploy(struct world *w);
 /* Starts each function's load, which goes on until the clients stop. */

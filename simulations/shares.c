@@ -154,7 +154,7 @@ void shares_start(struct shares *l, size_t node, const struct start *m)
     DL_APPEND(l->instances, i);
 }
 
-static void call_dequeue(struct shares *l, struct request *call)
+static void call_dequeue(struct shares *l, struct client_request *call)
 {
     struct shares_function *f = shares_function_get(l, call->function->name);
     if (call->queued_us > l->failover_us) {
@@ -167,7 +167,7 @@ static void call_dequeue(struct shares *l, struct request *call)
 
 void shares_order(struct shares *l, const struct message *m)
 {
-    struct request **calls = l->world->clients->calls;
+    struct client_request **calls = l->world->clients->calls;
     struct shares_instance *i;
     if (m->type == MESSAGE_CALL_REPLY) {
         call_dequeue(l, calls[m->request / HOPS_MAX - 1]);

@@ -151,12 +151,13 @@ static void request_refused(struct spawn_request *r, enum status_code code, cons
 
 /* ---- Answers ---- */
 
-struct answer {
+struct spawner_answer {
     enum status_code code;
     const char *message, *leader;
 };
 
-static void spawn_answered(struct spawn_request *r, const struct message *m, struct answer a)
+static void spawn_answered(struct spawn_request *r, const struct message *m,
+                           struct spawner_answer a)
 {
     struct world *w = r->spawner->all->world;
     struct errand *e = r->errand;
@@ -203,7 +204,7 @@ static void fail_unended(struct world *w, const struct errand *e)
                core_catalog(leader->core)->time_ms);
 }
 
-static void read_answered(struct spawn_request *r, const struct message *m, struct answer a)
+static void read_answered(struct spawn_request *r, const struct message *m, struct spawner_answer a)
 {
     struct world *w = r->spawner->all->world;
     struct errand *e = r->errand;
@@ -230,7 +231,7 @@ static void read_answered(struct spawn_request *r, const struct message *m, stru
     request_end(r, a.code, m->outcome.state == INVOCATION_QUEUED ? "queued" : "ended");
 }
 
-static void admin_answered(struct spawn_request *r, struct answer a)
+static void admin_answered(struct spawn_request *r, struct spawner_answer a)
 {
     struct world *w = r->spawner->all->world;
     struct errand *e = r->errand;
@@ -244,7 +245,8 @@ static void admin_answered(struct spawn_request *r, struct answer a)
     request_end(r, a.code, a.message);
 }
 
-static void on_answer(struct spawner *p, uint64_t handle, const struct message *m, struct answer a)
+static void on_answer(struct spawner *p, uint64_t handle, const struct message *m,
+                      struct spawner_answer a)
 {
     struct spawners *all = p->all;
     uint64_t number = m->request / HOPS_MAX - 1, hop = m->request % HOPS_MAX;
@@ -564,18 +566,20 @@ static void on_message(void *data, uint64_t handle, struct endpoint *peer, struc
     struct errmsg msg = {.text = ""};
     arena_reset(&p->decode);
     struct status decoded = message_decode(payload, &p->decode, &m, &msg);
-    struct answer a = {.message = "", .leader = ""};
+    struct spawner_answer a = {.message = "", .leader = ""};
     if (!status_is_ok(decoded)) {
         world_fail(p->all->world, "%s has sent %s nonsense: %s", peer->name, p->name, msg.text);
     } else if (m.type == MESSAGE_SPAWN_REPLY) {
-        a = (struct answer){status_from_wire(m.spawn_reply.code), m.spawn_reply.message,
-                            m.spawn_reply.leader};
+        a = (struct spawner_answer){status_from_wire(m.spawn_reply.code), m.spawn_reply.message,
+                                    m.spawn_reply.leader};
         on_answer(p, handle, &m, a);
     } else if (m.type == MESSAGE_OUTCOME) {
-        a = (struct answer){status_from_wire(m.outcome.code), m.outcome.message, m.outcome.leader};
+        a = (struct spawner_answer){status_from_wire(m.outcome.code), m.outcome.message,
+                                    m.outcome.leader};
         on_answer(p, handle, &m, a);
     } else if (m.type == MESSAGE_REPLY) {
-        a = (struct answer){status_from_wire(m.reply.code), m.reply.message, m.reply.leader};
+        a = (struct spawner_answer){status_from_wire(m.reply.code), m.reply.message,
+                                    m.reply.leader};
         on_answer(p, handle, &m, a);
     } else {
         world_fail(p->all->world, "%s has sent %s a %s", peer->name, p->name,

@@ -7,7 +7,7 @@
 enum { ITEMS_MAX = 100, BURST_MAX = 40, LARGE_EVERY = 23, SLOW_READ_MS = 400, LOST_PERMILLE = 2 };
 enum { PACED_ITEMS_MAX = 8 };
 
-static struct bytes item_of(const struct request *call, uint32_t hop, uint32_t index)
+static struct bytes item_of(const struct client_request *call, uint32_t hop, uint32_t index)
 {
     static uint8_t data[ITEM_DATA_MAX];
     const uint64_t words[3] = {call->number, hop, index};
@@ -17,7 +17,7 @@ static struct bytes item_of(const struct request *call, uint32_t hop, uint32_t i
 
 /* ---- Callers ---- */
 
-void streamers_plan(struct request *call)
+void streamers_plan(struct client_request *call)
 {
     struct world *w = call->client->world;
     if (call->function->streams) {
@@ -30,7 +30,7 @@ void streamers_plan(struct request *call)
 
 static void on_consumed(struct world *w, void *data, uint64_t offset)
 {
-    struct request *call = data;
+    struct client_request *call = data;
     struct buffer *encode = &w->clients->encode;
     if (call->answered || !item_flow_consume(&call->flow, offset)) {
         return;
@@ -44,10 +44,10 @@ static void on_consumed(struct world *w, void *data, uint64_t offset)
     (void)network_send(w->network, call->handle, bytes_of(encode->data, encode->size));
 }
 
-void streamers_receive(struct client *c, uint64_t handle, const struct message *m)
+void streamers_receive(struct sim_client *c, uint64_t handle, const struct message *m)
 {
     struct world *w = c->world;
-    struct request *call = c->all->calls[m->request / HOPS_MAX - 1];
+    struct client_request *call = c->all->calls[m->request / HOPS_MAX - 1];
     const unsigned long long number = call->number;
     if (call->answered || call->handle != handle || m->request % HOPS_MAX != call->hop) {
         world_fail(w, "call %llu got items after its answer", number);
@@ -67,7 +67,7 @@ void streamers_receive(struct client *c, uint64_t handle, const struct message *
                 call->flow.offset);
 }
 
-void streamers_check_reply(const struct request *call, enum status_code code)
+void streamers_check_reply(const struct client_request *call, enum status_code code)
 {
     if (code == STATUS_OK && call->items_received != call->items) {
         world_fail(call->client->world, "call %llu looks complete with %u of %u items",
@@ -82,7 +82,7 @@ bool streamers_send(struct run *r, uint32_t until)
     if (r->items_sent == until) {
         return true;
     }
-    struct agent *a = r->owner->agent;
+    struct sim_agent *a = r->owner->agent;
     const bool reads = a->core != nullptr && !agent_paused(a);
     for (uint64_t n = reads ? world_between(a->world, 1, BURST_MAX) : 0;
          n > 0 && r->items_sent < until && item_flow_is_open(&r->flow); n--) {
@@ -102,7 +102,7 @@ bool streamers_send(struct run *r, uint32_t until)
     return r->items_sent == until;
 }
 
-struct status streamers_credit(struct agent *a, struct id128 instance, const struct message *m)
+struct status streamers_credit(struct sim_agent *a, struct id128 instance, const struct message *m)
 {
     CHECK(m->type == MESSAGE_CREDIT);
     for (const struct instance_run *i = a->instances; i != nullptr; i = i->next) {

@@ -20,7 +20,7 @@ enum {
 };
 
 struct tree_checks {
-    struct watch {
+    struct tree_watch {
         uint64_t stalled_us;  /* since when its awaited children have had no cause to wait; or 0 */
         uint64_t blockers_ms; /* the longest call that lower priorities have had to finish since */
     } watches[SERVICES_MAX];
@@ -48,7 +48,8 @@ struct amounts {
 };
 
 #define EACH_NODE(w, a)                                                                            \
-    for (const struct agent *a = (w)->agents->each; a < (w)->agents->each + (w)->agents->count; a++)
+    for (const struct sim_agent *a = (w)->agents->each;                                            \
+         a < (w)->agents->each + (w)->agents->count; a++)
 
 static int64_t smaller(int64_t a, int64_t b)
 {
@@ -56,7 +57,7 @@ static int64_t smaller(int64_t a, int64_t b)
 }
 
 /* Here and below, a NULL node is the quota of the callee's namespace. */
-static struct amounts capacity_of(const struct agent *node, const struct function *callee)
+static struct amounts capacity_of(const struct sim_agent *node, const struct function *callee)
 {
     const struct tree_place *t = &callee->tree;
     return node != nullptr
@@ -74,7 +75,7 @@ static void amounts_take(struct amounts *left, const struct function *f, int64_t
     left->gpus -= count * f->gpu_count;
 }
 
-static struct amounts left_in(const struct question *q, const struct agent *node)
+static struct amounts left_in(const struct question *q, const struct sim_agent *node)
 {
     struct amounts left = capacity_of(node, q->callee);
     EACH_NODE(q->world, a)
@@ -89,7 +90,7 @@ static struct amounts left_in(const struct question *q, const struct agent *node
     return left;
 }
 
-static int64_t places_in(const struct question *q, const struct agent *node)
+static int64_t places_in(const struct question *q, const struct sim_agent *node)
 {
     const struct function *f = q->callee;
     const struct amounts left = left_in(q, node);
@@ -296,7 +297,7 @@ static bool any_children_have_cause(const struct world *w)
 }
 
 /* Holds, drains, limits and the backlog of a lower priority are no cause for a child to wait. */
-static void stall_check(struct world *w, const struct function_record *r, struct watch *k)
+static void stall_check(struct world *w, const struct function_record *r, struct tree_watch *k)
 {
     const struct function *f = r->function;
     bool streams = false;
@@ -321,7 +322,7 @@ void tree_checks_sample(struct world *w, bool applies)
         if (applies) {
             stall_check(w, &w->ledger->records[k], &w->tree_checks->watches[k]);
         } else {
-            w->tree_checks->watches[k] = (struct watch){};
+            w->tree_checks->watches[k] = (struct tree_watch){};
         }
     }
 }
@@ -330,7 +331,7 @@ void tree_checks_sample(struct world *w, bool applies)
 
 /* Whether the node or the quota holds the minimum of every function, or else one instance, so many
  * times. */
-static bool holds_all(const struct world *w, const struct agent *node, int64_t times)
+static bool holds_all(const struct world *w, const struct sim_agent *node, int64_t times)
 {
     struct amounts left = capacity_of(node, &w->functions[1]); /* f2 is always a member. */
     for (const struct function *f = w->functions; f < w->functions + w->functions_count; f++) {

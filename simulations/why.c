@@ -27,7 +27,7 @@ enum {
 #define RESERVED "more is reserved for "
 
 /* What is known of a function from the last answers. */
-struct inquiry {
+struct why_inquiry {
     uint32_t doubts;
     /* since when they say that a pool can add a machine; 0: they do not */
     uint64_t addable_us;
@@ -36,15 +36,15 @@ struct inquiry {
 };
 
 struct why {
-    struct inquiry inquiries[DRAWN_MAX];
+    struct why_inquiry inquiries[DRAWN_MAX];
 };
 
 /* One answer. */
-struct reading {
+struct why_reading {
     struct world *world;
     const struct function_record *record;
-    struct inquiry *inquiry;
-    struct inquiry next;
+    struct why_inquiry *inquiry;
+    struct why_inquiry next;
     const struct record *row; /* that is being read, and its text */
     const char *text;
     uint32_t causes;
@@ -73,16 +73,16 @@ static void use_add(struct use *u, const struct function *f)
 }
 
 /* Whether an operator or its pool drains it. */
-static bool node_is_closed(const struct agent *a)
+static bool node_is_closed(const struct sim_agent *a)
 {
     const struct world *w = a->world;
-    const struct host *h = w->cloud != nullptr ? host_find(w->cloud, a->name) : nullptr;
+    const struct cloud_host *h = w->cloud != nullptr ? host_find(w->cloud, a->name) : nullptr;
     return a == w->ledger->draining || operators_drained(w->operators, a->name) ||
            (h != nullptr && h->leaving);
 }
 
 /* Whether the node fails one of placement's checks: when it is empty, or with all it has now. */
-static bool node_fails(const struct agent *a, const struct function *f, const char *check,
+static bool node_fails(const struct sim_agent *a, const struct function *f, const char *check,
                        bool empty)
 {
     struct use u = {};
@@ -105,14 +105,14 @@ static bool node_fails(const struct agent *a, const struct function *f, const ch
 }
 
 /* The leader shows a removed node until its connection has closed. */
-static bool nodes_fail(const struct reading *r, const char *key, bool empty)
+static bool nodes_fail(const struct why_reading *r, const char *key, bool empty)
 {
     char nodes[TEXT_BYTES], checks[TEXT_BYTES], *more_nodes = nullptr, *more_checks = nullptr;
     bool all = true;
     (void)snprintf(nodes, sizeof nodes, "%s", console_field(r->row, "nodes"));
     for (char *node = strtok_r(nodes, ",", &more_nodes); node != nullptr;
          node = strtok_r(nullptr, ",", &more_nodes)) {
-        const struct agent *a = agents_find(r->world->agents, node);
+        const struct sim_agent *a = agents_find(r->world->agents, node);
         (void)snprintf(checks, sizeof checks, "%s", console_field(r->row, key));
         for (char *check = strtok_r(checks, ",", &more_checks); check != nullptr;
              check = strtok_r(nullptr, ",", &more_checks)) {
@@ -122,14 +122,14 @@ static bool nodes_fail(const struct reading *r, const char *key, bool empty)
     return all;
 }
 
-static bool nodes_confirm(struct reading *r)
+static bool nodes_confirm(struct why_reading *r)
 {
     return nodes_fail(r, "checks", false) && nodes_fail(r, "checks_lasting", true);
 }
 
 /* ---- Pools ---- */
 
-static bool pool_confirms(struct reading *r)
+static bool pool_confirms(struct why_reading *r)
 {
     const struct world *w = r->world;
     const bool never = strcmp(console_field(r->row, "fits"), "never") == 0;
@@ -146,7 +146,7 @@ static bool pool_confirms(struct reading *r)
 
 /* ---- Limits ---- */
 
-static bool quota_confirms(struct reading *r)
+static bool quota_confirms(struct why_reading *r)
 {
     const struct function *f = r->record->function;
     for (size_t k = 0; k < r->world->functions_count; k++) {
@@ -162,49 +162,49 @@ static bool quota_confirms(struct reading *r)
                                            : quota->quota_cpu_millis + quota->quota_memory_mib > 0;
 }
 
-static bool max_confirms(struct reading *r)
+static bool max_confirms(struct why_reading *r)
 {
     const struct function *f = r->record->function;
     return number_after(r->text, "scaling.max (") == f->scale_max &&
            r->record->ready + r->record->starting >= f->scale_max;
 }
 
-static bool running_confirms(struct reading *r)
+static bool running_confirms(struct why_reading *r)
 {
     const uint64_t said = number_after(r->text, ".running (");
     const uint32_t running_max = r->record->function->tree.running_max;
     return running_max > 0 && (said == 0 || said == running_max);
 }
 
-static bool pace_confirms(struct reading *r)
+static bool pace_confirms(struct why_reading *r)
 {
     const struct function *f = r->record->function;
     return f->tree.callees_count > 0 &&
            (uint64_t)r->record->busy * f->concurrency >= number_after(r->text, "runs only ");
 }
 
-static bool hold_confirms(struct reading *r)
+static bool hold_confirms(struct why_reading *r)
 {
     return r->world->ledger->holds > 0;
 }
 
 /* ---- Its own instances ---- */
 
-static bool closed_confirms(struct reading *r)
+static bool closed_confirms(struct why_reading *r)
 {
     return r->record->ready > 0;
 }
 
-static bool evicted_confirms(struct reading *r)
+static bool evicted_confirms(struct why_reading *r)
 {
     return ledger_is_recent(r->world, r->record->stopped_us);
 }
 
-static bool broken_confirms(struct reading *r)
+static bool broken_confirms(struct why_reading *r)
 {
     const struct agents *all = r->world->agents;
     bool broken = false;
-    for (const struct agent *a = all->each; a < all->each + all->count; a++) {
+    for (const struct sim_agent *a = all->each; a < all->each + all->count; a++) {
         for (const struct instance_run *i = a->instances; i != nullptr; i = i->next) {
             broken = broken || (i->function == r->record->function && instance_is_broken(i));
         }
@@ -216,7 +216,7 @@ static bool broken_confirms(struct reading *r)
 
 static const struct run *run_named(const struct world *w, const char *text)
 {
-    for (const struct agent *a = w->agents->each; a < w->agents->each + w->agents->count; a++) {
+    for (const struct sim_agent *a = w->agents->each; a < w->agents->each + w->agents->count; a++) {
         for (const struct instance_run *i = a->instances; i != nullptr; i = i->next) {
             for (const struct run *run = i->runs; run != nullptr; run = run->next) {
                 char id[ID_STRING_BYTES];
@@ -231,7 +231,7 @@ static const struct run *run_named(const struct world *w, const char *text)
 }
 
 /* The first bound that the answers give for an attempt holds for as long as they name it. */
-static bool preemption_confirms(struct reading *r)
+static bool preemption_confirms(struct why_reading *r)
 {
     const uint64_t now_us = world_now(r->world);
     char words[16];
@@ -255,7 +255,7 @@ static bool preemption_confirms(struct reading *r)
 
 static const struct cause {
     const char *kind, *words; /* of its row; one of them is empty */
-    bool (*confirms)(struct reading *r);
+    bool (*confirms)(struct why_reading *r);
 } causes[] = {
     {"nodes", "", nodes_confirm},
     {"pool", "", pool_confirms},
@@ -274,7 +274,7 @@ static const struct cause {
 /* Rows with `times` are past decisions. */
 static void answer_read(void *data, const struct message *m)
 {
-    struct reading *r = data;
+    struct why_reading *r = data;
     for (size_t k = 0; m->type == MESSAGE_RECORDS && k < m->records.rows_count; k++) {
         const struct record *row = r->row = &m->records.rows[k];
         const char *text = r->text = console_field(row, "decision");
@@ -296,12 +296,12 @@ static void answer_read(void *data, const struct message *m)
 }
 
 static void inquire(struct scheduler *leader, const struct function_record *record,
-                    struct inquiry *inquiry)
+                    struct why_inquiry *inquiry)
 {
     struct world *w = leader->world;
     const char *name = record->function->name;
     const struct message m = {.type = MESSAGE_QUERY, .request = 1, .query = {"why", name}};
-    struct reading r = {.world = w, .record = record, .inquiry = inquiry};
+    struct why_reading r = {.world = w, .record = record, .inquiry = inquiry};
     console_send(leader, 0, &m, (struct console_listener){answer_read, &r});
     if (r.causes == 0 && record->starting == 0) {
         (void)snprintf(r.doubt, sizeof r.doubt, "no cause is named");
@@ -354,7 +354,7 @@ static void ask(struct world *w, void *data, uint64_t arg)
             (asks && r->waiting_us != 0 && world_ms_since(w, r->waiting_us) > ASK_MS)) {
             inquire(leader, r, &w->why->inquiries[k]);
         } else {
-            w->why->inquiries[k] = (struct inquiry){.doubts = 0};
+            w->why->inquiries[k] = (struct why_inquiry){.doubts = 0};
         }
     }
 }

@@ -49,7 +49,7 @@ enum { STREAM_WORLD = FEATURE_COUNT_, STREAM_MACHINES, STREAM_CALLS, STREAM_SPAW
 
 struct world {
     uint64_t features;
-    struct shape shape;
+    struct world_shape shape;
     bool all_must_succeed;            /* no feature excuses a failed invocation */
     const struct function *functions; /* those that get load */
     size_t functions_count;
@@ -84,7 +84,7 @@ struct world {
     struct keepers *keepers;
     struct operators *operators;
     struct checks *checks;
-    struct backups *backups;
+    struct sim_backups *backups;
     struct reads *reads;
     struct canaries *canaries;
     struct services *services;
@@ -93,7 +93,7 @@ struct world {
     struct tree_checks *tree_checks;
     struct manifests *manifests;
     struct cloud *cloud;
-    struct owners *owners;
+    struct sim_owners *owners;
     struct pools *pools;
     struct contention *contention;
     struct fairness *fairness;

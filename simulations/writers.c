@@ -31,7 +31,7 @@ void writers_spec_fill(const struct world *w, struct function_spec *spec)
     }
 }
 
-void writers_offer(struct agent *a)
+void writers_offer(struct sim_agent *a)
 {
     static struct text everyone = {DIRECTORY_ANY_NAMESPACE};
     static struct directory_report root = {.name = SHARED_DIRECTORY,
@@ -73,7 +73,7 @@ static void earlier_mark(struct instance_run *i, const struct run *retry)
 /* Ordinary faults seldom outlast both the node's lease and the attempt's. */
 static void agent_freeze(struct world *w, void *data, uint64_t)
 {
-    struct agent *a = data;
+    struct sim_agent *a = data;
     if (!w->calm && a->core != nullptr && !agent_paused(a)) {
         agent_pause(a, world_between(w, 6000, 12000) * MS_US);
     }

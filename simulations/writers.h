@@ -13,7 +13,7 @@ enum { WRITERS_LEASE_MS = 3000 };
 
 /* Add the volume to a function, and its root to a node. */
 void writers_spec_fill(const struct world *w, struct function_spec *spec);
-void writers_offer(struct agent *a);
+void writers_offer(struct sim_agent *a);
 
 /* How long the attempt runs. Fails the world if an earlier attempt still runs. */
 uint64_t writers_attempt_begins(struct run *r, uint64_t usual_us);

@@ -86,11 +86,11 @@ static void on_work_done(uv_work_t *work, int status);
 static struct status work_start(struct revision *r, enum work_kind kind, uint32_t index,
                                 struct bytes data)
 {
-    struct work *w = mem_zalloc(1, sizeof *w);
+    struct code_store_work *w = mem_zalloc(1, sizeof *w);
     if (w == nullptr) {
         return status_of(STATUS_NOMEM);
     }
-    *w = (struct work){.kind = kind, .revision = r, .code = r->code, .index = index};
+    *w = (struct code_store_work){.kind = kind, .revision = r, .code = r->code, .index = index};
     w->work.data = w;
     struct status s = buffer_append(&w->data, data.data, data.size);
     if (!status_is_ok(s)) {
@@ -288,7 +288,7 @@ static void fetch_start(struct revision *r)
     }
 }
 
-static void removed(struct revision *r, const struct work *w)
+static void removed(struct revision *r, const struct code_store_work *w)
 {
     if (!status_is_ok(w->status)) {
         LOG_WARN("cannot remove unused code", LOG_STR("why", w->msg.text));
@@ -315,7 +315,7 @@ static struct status space_ask(struct code_store *c, const struct revision *r, s
 
 /* A repair needs space beside the old files. Without that space, damaged files are removed so that
  * the next start may fit, and files without a recorded digest are used as they are. */
-static void verified(struct revision *r, struct work *w)
+static void verified(struct revision *r, struct code_store_work *w)
 {
     const struct status space = status_is_ok(w->status) ? w->status
                                                         : space_ask(r->code, r, r->chunks_count,
@@ -336,7 +336,7 @@ static void verified(struct revision *r, struct work *w)
 }
 
 /* Has another fetch emptied the full store of chunks that this one had, or the disk spoilt one? */
-static bool is_to_repeat(const struct revision *r, const struct work *w)
+static bool is_to_repeat(const struct revision *r, const struct code_store_work *w)
 {
     return w->kind == WORK_UNPACK &&
            (w->status.code == STATUS_NOT_FOUND || w->status.code == STATUS_CORRUPT) &&
@@ -345,7 +345,7 @@ static bool is_to_repeat(const struct revision *r, const struct work *w)
 
 static void on_work_done(uv_work_t *work, int)
 {
-    struct work *w = work->data;
+    struct code_store_work *w = work->data;
     struct code_store *c = w->code;
     struct revision *r = w->revision;
     c->works--;

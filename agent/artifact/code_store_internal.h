@@ -49,7 +49,7 @@ struct revision {
     UT_hash_handle hh;
 };
 
-struct work {
+struct code_store_work {
     uv_work_t work;
     enum work_kind kind;
     struct revision *revision;
@@ -82,7 +82,7 @@ struct code_store {
     bool closing;
 };
 
-/* The request's data is a struct work. */
+/* The request's data is a struct code_store_work. */
 void code_store_work_run(uv_work_t *work);
 /* The request's data is the store. Deletes the chunks that are not in sweep_spares. */
 void code_store_sweep_run(uv_work_t *work);

@@ -36,7 +36,7 @@ static void chunks_reopen(struct code_store *c)
 }
 
 /* Where one chunk was damaged others may be: all are read then, which removes those that are. */
-static void work_scan(const struct work *w)
+static void work_scan(const struct code_store_work *w)
 {
     struct revision *r = w->revision;
     struct chunk_store *store = w->code->store;
@@ -64,7 +64,7 @@ struct status code_store_folder_remove(const char *folder, struct errmsg *msg)
 }
 
 /* A full store is a cache that may be emptied of all but this revision's chunks. */
-static void work_put(struct work *w)
+static void work_put(struct code_store_work *w)
 {
     struct chunk_store *store = w->code->store;
     const struct digest *digest = &w->revision->chunks[w->index];
@@ -113,7 +113,7 @@ void code_store_sweep_run(uv_work_t *work)
     uv_mutex_unlock(&c->store_lock);
 }
 
-static void work_unpack(struct work *w)
+static void work_unpack(struct code_store_work *w)
 {
     char folder[CODE_STORE_PATH_BYTES_MAX];
     code_store_folder(w->code, &w->revision->id, folder);
@@ -127,7 +127,7 @@ static void work_unpack(struct work *w)
 
 void code_store_work_run(uv_work_t *work)
 {
-    struct work *w = work->data;
+    struct code_store_work *w = work->data;
     w->status = status_ok();
     if (w->kind == WORK_REMOVE || w->kind == WORK_VERIFY) {
         char folder[CODE_STORE_PATH_BYTES_MAX];

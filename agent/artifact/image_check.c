@@ -13,7 +13,7 @@
 
 enum { SLICE_BYTES = 16 << 20 };
 
-struct step {
+struct image_check_step {
     struct image_check *check;
     const char *folder;
     const struct digest *image;
@@ -23,14 +23,14 @@ struct step {
     struct errmsg *msg;
 };
 
-static int file_open(const struct step *s, const char *suffix)
+static int file_open(const struct image_check_step *s, const char *suffix)
 {
     char path[IMAGE_FILE_PATH_BYTES];
     image_file_path(s->folder, s->image, suffix, path);
     return open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
 }
 
-static struct status damaged(const struct step *s)
+static struct status damaged(const struct image_check_step *s)
 {
     return status_fail(s->msg, STATUS_CORRUPT, "the file has the wrong digest");
 }
@@ -42,7 +42,7 @@ static void pass_begin(struct image_check *c, enum image_check_pass pass)
 }
 
 /* CORRUPT if the check's map does not give the image's digest. */
-static struct status map_verify(const struct step *s)
+static struct status map_verify(const struct image_check_step *s)
 {
     struct digest name;
     TRY(image_map_finish(&s->check->map));
@@ -51,7 +51,7 @@ static struct status map_verify(const struct step *s)
 }
 
 /* CORRUPT also if the file is missing, or belongs to an image that is named by its file. */
-static struct status map_load(const struct step *s)
+static struct status map_load(const struct image_check_step *s)
 {
     struct image_map *m = &s->check->map;
     struct stat st;
@@ -73,7 +73,7 @@ static struct status map_load(const struct step *s)
     return map_verify(s);
 }
 
-static struct status first_pass_choose(const struct step *s)
+static struct status first_pass_choose(const struct image_check_step *s)
 {
     const struct status loaded = map_load(s);
     if (loaded.code == STATUS_CORRUPT) {
@@ -86,7 +86,7 @@ static struct status first_pass_choose(const struct step *s)
 }
 
 /* Reads up to `size` bytes at the check's offset. */
-static struct status piece_read(struct step *s, uint64_t size, struct bytes *out)
+static struct status piece_read(struct image_check_step *s, uint64_t size, struct bytes *out)
 {
     const uint64_t offset = s->check->offset, left = s->bytes - offset;
     TRY(file_range_read(s->fd, offset, (size_t)(left < size ? left : size), &s->data, "the file",
@@ -95,7 +95,7 @@ static struct status piece_read(struct step *s, uint64_t size, struct bytes *out
     return status_ok();
 }
 
-static struct status chunk_compare(struct step *s)
+static struct status chunk_compare(struct image_check_step *s)
 {
     struct image_check *c = s->check;
     const struct image_chunk *chunk = &c->map.chunks[c->index++];
@@ -113,7 +113,7 @@ static struct status chunk_compare(struct step *s)
     return status_ok();
 }
 
-static struct status cut_begin(const struct step *s)
+static struct status cut_begin(const struct image_check_step *s)
 {
     struct image_check *c = s->check;
     pass_begin(c, IMAGE_CHECK_CUT);
@@ -124,7 +124,7 @@ static struct status cut_begin(const struct step *s)
     return status_of(c->map.chunks != nullptr ? STATUS_OK : STATUS_NOMEM);
 }
 
-static struct status file_hash(struct step *s)
+static struct status file_hash(struct image_check_step *s)
 {
     struct image_check *c = s->check;
     struct bytes data;
@@ -143,7 +143,7 @@ static struct status file_hash(struct step *s)
     return status_ok();
 }
 
-static struct status chunk_cut(struct step *s)
+static struct status chunk_cut(struct image_check_step *s)
 {
     struct image_check *c = s->check;
     struct bytes data;
@@ -171,11 +171,12 @@ static struct status chunk_cut(struct step *s)
     return status_ok();
 }
 
-static struct status slice_read(struct step *s)
+static struct status slice_read(struct image_check_step *s)
 {
-    static struct status (*const advance[])(struct step *s) = {[IMAGE_CHECK_CHUNKS] = chunk_compare,
-                                                               [IMAGE_CHECK_FILE] = file_hash,
-                                                               [IMAGE_CHECK_CUT] = chunk_cut};
+    static struct status (*const advance[])(struct image_check_step *s) = {
+        [IMAGE_CHECK_CHUNKS] = chunk_compare,
+        [IMAGE_CHECK_FILE] = file_hash,
+        [IMAGE_CHECK_CUT] = chunk_cut};
     struct image_check *c = s->check;
     if (c->pass == IMAGE_CHECK_NEW) {
         TRY(first_pass_choose(s));
@@ -196,7 +197,8 @@ struct status image_check_step(struct image_check *c, const char *folder,
                                const struct digest *image, uint64_t bytes, struct errmsg *msg)
 {
     CHECK(c->pass != IMAGE_CHECK_PASSED);
-    struct step s = {.check = c, .folder = folder, .image = image, .bytes = bytes, .msg = msg};
+    struct image_check_step s = {
+        .check = c, .folder = folder, .image = image, .bytes = bytes, .msg = msg};
     AUTO_CLOSE int fd = file_open(&s, "erofs");
     if (fd < 0) {
         return file_error(msg, "open", "the file");

@@ -43,7 +43,7 @@ struct image_fetch {
 };
 
 /* Writes a chunk that came over a link, or finishes the file. */
-struct work {
+struct image_fetch_work {
     uv_work_t work;
     struct image_fetch *fetch;
     uint32_t index;
@@ -198,14 +198,14 @@ static void pull_start(struct image_fetch *f)
 
 static void on_put(uv_work_t *work)
 {
-    struct work *w = work->data;
+    struct image_fetch_work *w = work->data;
     w->status =
         image_part_put(&w->fetch->part, w->index, bytes_of(w->chunk.data, w->chunk.size), &w->msg);
 }
 
 static void on_finish(uv_work_t *work)
 {
-    struct work *w = work->data;
+    struct image_fetch_work *w = work->data;
     w->status = image_part_finish(&w->fetch->part, &w->msg);
 }
 
@@ -219,7 +219,7 @@ static void fetched_log(const struct image_fetch *f)
 
 static void on_work_done(uv_work_t *work, int status)
 {
-    struct work *w = work->data;
+    struct image_fetch_work *w = work->data;
     struct image_fetch *f = w->fetch;
     CHECK(status == 0);
     f->works--;
@@ -240,7 +240,7 @@ static void on_work_done(uv_work_t *work, int status)
 
 static void work_start(struct image_fetch *f, uv_work_cb run, uint32_t index, struct bytes chunk)
 {
-    struct work *w = mem_zalloc(1, sizeof *w);
+    struct image_fetch_work *w = mem_zalloc(1, sizeof *w);
     if (w == nullptr || !status_is_ok(buffer_append(&w->chunk, chunk.data, chunk.size))) {
         mem_free(w);
         fail(f, status_of(STATUS_NOMEM), "");

@@ -21,17 +21,17 @@ enum {
 };
 
 /* A lane that is dialled when it is needed. */
-struct route {
+struct image_pull_route {
     struct lane_target target;
     enum lane_kind kind;
     struct lane *lane;
 };
 
-struct worker {
+struct image_pull_worker {
     struct image_pull *pull;
     pthread_t thread;
     uint32_t first, end; /* the run of chunks that it has taken */
-    struct route source, scheduler;
+    struct image_pull_route source, scheduler;
     uint32_t scheduler_index;
     struct buffer chunk;
 };
@@ -74,34 +74,36 @@ static void source_leave(struct image_pull *p, const char *why)
 
 /* ---- Routes ---- */
 
-static struct route source_route(struct image_pull *p)
+static struct image_pull_route source_route(struct image_pull *p)
 {
     const struct image_sender *source = &p->senders.source;
-    return (struct route){.target = {.address = source->address,
-                                     .expect = {.role = ROLE_AGENT, .name = source->name},
-                                     .silence_ms = SOURCE_SILENCE_MS,
-                                     .canceled = &p->has_left_source},
-                          .kind = LANE_GET_IMAGE};
+    return (struct image_pull_route){
+        .target = {.address = source->address,
+                   .expect = {.role = ROLE_AGENT, .name = source->name},
+                   .silence_ms = SOURCE_SILENCE_MS,
+                   .canceled = &p->has_left_source},
+        .kind = LANE_GET_IMAGE};
 }
 
-static struct route scheduler_route(struct image_pull *p, uint32_t index)
+static struct image_pull_route scheduler_route(struct image_pull *p, uint32_t index)
 {
     const struct image_sender *scheduler = &p->senders.schedulers[index];
-    return (struct route){.target = {.address = scheduler->address,
-                                     .expect = {.role = ROLE_SCHEDULER, .name = scheduler->name},
-                                     .silence_ms = SCHEDULER_SILENCE_MS,
-                                     .canceled = &p->is_stopped},
-                          .kind = LANE_GET_STORED};
+    return (struct image_pull_route){
+        .target = {.address = scheduler->address,
+                   .expect = {.role = ROLE_SCHEDULER, .name = scheduler->name},
+                   .silence_ms = SCHEDULER_SILENCE_MS,
+                   .canceled = &p->is_stopped},
+        .kind = LANE_GET_STORED};
 }
 
-static void route_close(struct route *r)
+static void route_close(struct image_pull_route *r)
 {
     lane_close(r->lane);
     r->lane = nullptr;
 }
 
-static struct status chunk_ask(const struct image_part *part, struct route *r, uint32_t index,
-                               struct errmsg *msg)
+static struct status chunk_ask(const struct image_part *part, struct image_pull_route *r,
+                               uint32_t index, struct errmsg *msg)
 {
     const struct image_chunk *c = &part->map.chunks[index];
     const struct lane_request request = {.kind = r->kind,
@@ -114,7 +116,7 @@ static struct status chunk_ask(const struct image_part *part, struct route *r, u
 
 /* ---- A worker's run ---- */
 
-static bool run_is_complete(const struct worker *w)
+static bool run_is_complete(const struct image_pull_worker *w)
 {
     for (uint32_t index = w->first; index < w->end; index++) {
         if (!w->pull->part->has[index]) {
@@ -125,7 +127,7 @@ static bool run_is_complete(const struct worker *w)
 }
 
 /* Reads past the answers that only say that the source is waiting for the chunk. */
-static struct status source_answer_read(struct worker *w, struct lane_answer *answer,
+static struct status source_answer_read(struct image_pull_worker *w, struct lane_answer *answer,
                                         struct errmsg *msg)
 {
     struct image_pull *p = w->pull;
@@ -142,8 +144,8 @@ static struct status source_answer_read(struct worker *w, struct lane_answer *an
 }
 
 /* *refusal: why the sender did not give the right chunk, with the text in msg. */
-static struct status chunk_take(struct worker *w, struct route *r, uint32_t index,
-                                struct status *refusal, struct errmsg *msg)
+static struct status chunk_take(struct image_pull_worker *w, struct image_pull_route *r,
+                                uint32_t index, struct status *refusal, struct errmsg *msg)
 {
     struct image_pull *p = w->pull;
     const bool is_source = r == &w->source;
@@ -175,8 +177,8 @@ static struct status chunk_take(struct worker *w, struct route *r, uint32_t inde
 }
 
 /* Asks for all missing chunks of the run, and takes the answers. */
-static struct status run_exchange(struct worker *w, struct route *r, struct status *refusal,
-                                  struct errmsg *msg)
+static struct status run_exchange(struct image_pull_worker *w, struct image_pull_route *r,
+                                  struct status *refusal, struct errmsg *msg)
 {
     const struct image_part *part = w->pull->part;
     if (r->lane == nullptr) {
@@ -196,8 +198,8 @@ static struct status run_exchange(struct worker *w, struct route *r, struct stat
 }
 
 /* A sender closes a lane that has been idle, so an older lane that has ended is dialled again. */
-static struct status run_fetch(struct worker *w, struct route *r, struct status *refusal,
-                               struct errmsg *msg)
+static struct status run_fetch(struct image_pull_worker *w, struct image_pull_route *r,
+                               struct status *refusal, struct errmsg *msg)
 {
     const bool is_older = r->lane != nullptr;
     *refusal = status_ok();
@@ -212,7 +214,7 @@ static struct status run_fetch(struct worker *w, struct route *r, struct status 
     return s;
 }
 
-static void run_from_source(struct worker *w)
+static void run_from_source(struct image_pull_worker *w)
 {
     struct image_pull *p = w->pull;
     for (uint32_t waited_ms = 0; !p->has_left_source; waited_ms += SOURCE_RETRY_MS) {
@@ -235,7 +237,7 @@ static void run_from_source(struct worker *w)
 
 /* The worker stays with a scheduler until that one lacks a chunk or fails. A busy scheduler refuses
  * further lanes, so a failure only keeps the workers from dialling it again. */
-static void run_from_schedulers(struct worker *w)
+static void run_from_schedulers(struct image_pull_worker *w)
 {
     struct image_pull *p = w->pull;
     const uint32_t count = p->senders.schedulers_count;
@@ -278,7 +280,7 @@ static bool worker_retires(struct image_pull *p)
     return retires;
 }
 
-static bool run_take(struct worker *w)
+static bool run_take(struct image_pull_worker *w)
 {
     struct image_pull *p = w->pull;
     const uint32_t count = p->part->map.count;
@@ -289,7 +291,7 @@ static bool run_take(struct worker *w)
 
 static void *worker_run(void *data)
 {
-    struct worker *w = data;
+    struct image_pull_worker *w = data;
     struct image_pull *p = w->pull;
     (void)pthread_setname_np(pthread_self(), "image pull");
     while (run_take(w)) {
@@ -334,8 +336,8 @@ static uint32_t scheduler_pick(const struct image_pull *p, uint32_t turn)
 }
 
 /* Reads a few chunks and drops them. *bytes: how many have come. */
-static struct status sample_read(struct image_pull *p, struct route *r, struct buffer *chunk,
-                                 uint64_t *bytes)
+static struct status sample_read(struct image_pull *p, struct image_pull_route *r,
+                                 struct buffer *chunk, uint64_t *bytes)
 {
     const uint32_t count = p->part->map.count;
     const uint32_t first = random_number() % count;
@@ -357,7 +359,7 @@ static uint64_t scheduler_rate(struct image_pull *p)
     if (p->senders.schedulers_count == 0) {
         return 0;
     }
-    struct route r = scheduler_route(p, scheduler_pick(p, random_number()));
+    struct image_pull_route r = scheduler_route(p, scheduler_pick(p, random_number()));
     r.target.silence_ms = SOURCE_SILENCE_MS;
     r.target.canceled = &p->has_left_source;
     if (!status_is_ok(lane_dial(&r.lane, p->senders.lanes, &r.target, nullptr))) {
@@ -449,18 +451,19 @@ void image_pull_close(struct image_pull *p)
 }
 
 /* Returns how many workers have started. */
-static uint32_t workers_start(struct image_pull *p, struct worker workers[IMAGE_PULL_LANES_MAX])
+static uint32_t workers_start(struct image_pull *p,
+                              struct image_pull_worker workers[IMAGE_PULL_LANES_MAX])
 {
     const uint32_t turn = random_number() % IMAGE_PULL_SCHEDULERS_MAX;
     uint32_t count = 0;
     lock(p);
     for (; count < p->lanes_count; count++) {
-        struct worker *w = &workers[count];
+        struct image_pull_worker *w = &workers[count];
         const uint32_t scheduler = scheduler_pick(p, turn + count);
-        *w = (struct worker){.pull = p,
-                             .source = source_route(p),
-                             .scheduler = scheduler_route(p, scheduler),
-                             .scheduler_index = scheduler};
+        *w = (struct image_pull_worker){.pull = p,
+                                        .source = source_route(p),
+                                        .scheduler = scheduler_route(p, scheduler),
+                                        .scheduler_index = scheduler};
         if (pthread_create(&w->thread, nullptr, worker_run, w) != 0) {
             break;
         }
@@ -472,7 +475,7 @@ static uint32_t workers_start(struct image_pull *p, struct worker workers[IMAGE_
 
 struct status image_pull_run(struct image_pull *p, struct errmsg *msg)
 {
-    struct worker workers[IMAGE_PULL_LANES_MAX];
+    struct image_pull_worker workers[IMAGE_PULL_LANES_MAX];
     const uint32_t count = workers_start(p, workers);
     if (count == 0) {
         return status_fail(msg, STATUS_NOMEM, "cannot start a thread");

@@ -23,12 +23,13 @@ void image_sharing_offer(const char *folder, const struct digest *image,
 }
 
 /* A chunk of the new image; these are sorted by digest. */
-struct need {
+struct needed_chunk {
     struct digest digest;
     uint32_t index;
 };
 
-static uint32_t need_first(const struct need *needs, uint32_t count, const struct digest *digest)
+static uint32_t need_first(const struct needed_chunk *needs, uint32_t count,
+                           const struct digest *digest)
 {
     uint32_t low = 0, high = count;
     while (low < high) {
@@ -43,7 +44,7 @@ static uint32_t need_first(const struct need *needs, uint32_t count, const struc
 }
 
 /* Looks through the list of the last of s->images. */
-static void list_read(const char *folder, const struct need *needs, uint32_t count,
+static void list_read(const char *folder, const struct needed_chunk *needs, uint32_t count,
                       struct image_sharing *s)
 {
     char path[IMAGE_FILE_PATH_BYTES];
@@ -67,14 +68,14 @@ static void list_read(const char *folder, const struct need *needs, uint32_t cou
 struct status image_sharing_find(const char *folder, const struct image_map *wanted,
                                  struct image_sharing *out)
 {
-    struct need *needs = mem_zalloc(wanted->count, sizeof *needs);
+    struct needed_chunk *needs = mem_zalloc(wanted->count, sizeof *needs);
     *out = (struct image_sharing){.origins = mem_zalloc(wanted->count, sizeof *out->origins)};
     if (needs == nullptr || out->origins == nullptr) {
         mem_free(needs);
         return status_of(STATUS_NOMEM);
     }
     for (uint32_t i = 0; i < wanted->count; i++) {
-        needs[i] = (struct need){wanted->chunks[i].digest, i};
+        needs[i] = (struct needed_chunk){wanted->chunks[i].digest, i};
     }
     qsort(needs, wanted->count, sizeof *needs, digests_order);
     struct status s = status_ok();

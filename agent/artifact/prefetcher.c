@@ -12,15 +12,15 @@
 enum { IMAGES_MAX = IMAGE_STACK_MAX + LAYERS_MAX };
 
 /* An image, or the code. */
-struct part {
-    struct order *order;
+struct prefetcher_part {
+    struct prefetcher_order *order;
     struct digest id;
     bool is_waiting, is_held;
     struct image_wait wait;
     struct fetch_progress progress; /* at the last report */
 };
 
-struct order {
+struct prefetcher_order {
     struct prefetcher *owner;
     struct name function;
     uint64_t until_ms;
@@ -28,15 +28,15 @@ struct order {
     char why[PREFETCH_WHY_BYTES];
     struct fetch_progress progress; /* of all parts, at the last report */
     struct code_store_wait code_wait;
-    struct part code; /* its ID is the revision */
-    struct order *prev, *next;
+    struct prefetcher_part code; /* its ID is the revision */
+    struct prefetcher_order *prev, *next;
     size_t images_count;
-    struct part images[];
+    struct prefetcher_part images[];
 };
 
 struct prefetcher {
     struct prefetcher_config config;
-    struct order *orders;
+    struct prefetcher_order *orders;
     size_t orders_count;
     struct buffer reports;
 };
@@ -54,10 +54,10 @@ struct status prefetcher_open(struct prefetcher **out, const struct prefetcher_c
 
 /* ---- Ending ---- */
 
-static void waits_cancel(struct order *o)
+static void waits_cancel(struct prefetcher_order *o)
 {
     const struct prefetcher_config *config = &o->owner->config;
-    for (struct part *image = o->images; image < o->images + o->images_count; image++) {
+    for (struct prefetcher_part *image = o->images; image < o->images + o->images_count; image++) {
         if (image->is_waiting) {
             image_store_forget(config->images, &image->id, &image->wait);
             image->is_waiting = false;
@@ -69,11 +69,11 @@ static void waits_cancel(struct order *o)
     }
 }
 
-static void parts_release(struct order *o)
+static void parts_release(struct prefetcher_order *o)
 {
     const struct prefetcher_config *config = &o->owner->config;
     waits_cancel(o);
-    for (struct part *image = o->images; image < o->images + o->images_count; image++) {
+    for (struct prefetcher_part *image = o->images; image < o->images + o->images_count; image++) {
         if (image->is_held) {
             image_store_put(config->images, &image->id);
             image->is_held = false;
@@ -85,7 +85,7 @@ static void parts_release(struct order *o)
     }
 }
 
-static void order_free(struct prefetcher *p, struct order *o)
+static void order_free(struct prefetcher *p, struct prefetcher_order *o)
 {
     DL_DELETE(p->orders, o);
     p->orders_count--;
@@ -109,7 +109,7 @@ void prefetcher_close(struct prefetcher *p)
     }
 }
 
-static void order_fail(struct order *o, const char *why)
+static void order_fail(struct prefetcher_order *o, const char *why)
 {
     if (!o->has_failed) {
         o->has_failed = true;
@@ -120,7 +120,7 @@ static void order_fail(struct order *o, const char *why)
 
 /* ---- Fetching ---- */
 
-static enum prefetch_state state_of(const struct order *o)
+static enum prefetch_state state_of(const struct prefetcher_order *o)
 {
     if (o->has_failed) {
         return PREFETCH_FAILED;
@@ -135,7 +135,7 @@ static enum prefetch_state state_of(const struct order *o)
 /* The store is walking its waits, so the other parts of a failed order are released later. */
 static void on_part(void *data, struct status s, const char *message)
 {
-    struct part *part = data;
+    struct prefetcher_part *part = data;
     const struct prefetcher_config *config = &part->order->owner->config;
     part->is_waiting = false;
     part->is_held = status_is_ok(s);
@@ -147,7 +147,7 @@ static void on_part(void *data, struct status s, const char *message)
     }
 }
 
-static struct status image_get(struct order *o, const struct image_spec *image,
+static struct status image_get(struct prefetcher_order *o, const struct image_spec *image,
                                const struct pair *source, struct errmsg *msg)
 {
     const bool has_source = source->key != nullptr && source->key[0] != '\0';
@@ -158,8 +158,8 @@ static struct status image_get(struct order *o, const struct image_spec *image,
                                         .source = has_source ? source : nullptr,
                                         .function = o->function.text,
                                         .stays_mounted = true};
-    struct part *part = &o->images[o->images_count++];
-    *part = (struct part){
+    struct prefetcher_part *part = &o->images[o->images_count++];
+    *part = (struct prefetcher_part){
         .order = o, .id = image->digest, .wait = {.done = on_part, .data = part, .start = o}};
     bool here = false;
     TRY(image_store_get(o->owner->config.images, &wanted, &part->wait, &here, msg));
@@ -168,7 +168,8 @@ static struct status image_get(struct order *o, const struct image_spec *image,
     return status_ok();
 }
 
-static struct status parts_get(struct order *o, const struct prefetch *m, struct errmsg *msg)
+static struct status parts_get(struct prefetcher_order *o, const struct prefetch *m,
+                               struct errmsg *msg)
 {
     const struct prefetcher_config *config = &o->owner->config;
     if (m->images_count > IMAGES_MAX || m->sources_count != m->images_count) {
@@ -194,26 +195,26 @@ static struct status parts_get(struct order *o, const struct prefetch *m, struct
 }
 
 /* NULL: there is no space for it. The leader then gets no report, and stops waiting. */
-static struct order *order_add(struct prefetcher *p, const struct name *function,
-                               const struct prefetch *m)
+static struct prefetcher_order *order_add(struct prefetcher *p, const struct name *function,
+                                          const struct prefetch *m)
 {
     if (p->orders_count >= PREFETCHER_ORDERS_MAX) {
         return nullptr;
     }
     const size_t count = m->images_count < IMAGES_MAX ? m->images_count : IMAGES_MAX;
-    struct order *o = mem_zalloc(1, sizeof *o + count * sizeof o->images[0]);
+    struct prefetcher_order *o = mem_zalloc(1, sizeof *o + count * sizeof o->images[0]);
     if (o == nullptr) {
         return nullptr;
     }
     o->owner = p;
     o->function = *function;
-    o->code = (struct part){.order = o, .id = m->revision};
+    o->code = (struct prefetcher_part){.order = o, .id = m->revision};
     DL_APPEND(p->orders, o);
     p->orders_count++;
     return o;
 }
 
-static void order_begin(struct order *o, const struct prefetch *m, const char *fault)
+static void order_begin(struct prefetcher_order *o, const struct prefetch *m, const char *fault)
 {
     struct errmsg msg = {.text = ""};
     if (fault != nullptr) {
@@ -224,9 +225,9 @@ static void order_begin(struct order *o, const struct prefetch *m, const char *f
     }
 }
 
-static struct order *order_find(const struct prefetcher *p, const struct name *function)
+static struct prefetcher_order *order_find(const struct prefetcher *p, const struct name *function)
 {
-    struct order *o = p->orders;
+    struct prefetcher_order *o = p->orders;
     while (o != nullptr && strcmp(o->function.text, function->text) != 0) {
         o = o->next;
     }
@@ -241,7 +242,7 @@ void prefetcher_take(struct prefetcher *p, uint64_t now_ms, const struct prefetc
             qname_parse("function", m->function, strlen(m->function), &function, nullptr))) {
         return;
     }
-    struct order *o = order_find(p, &function);
+    struct prefetcher_order *o = order_find(p, &function);
     const bool is_known = o != nullptr && digest_compare(&o->code.id, &m->revision) == 0;
     const bool begins = !is_known && m->images_count > 0 && m->hold_ms > 0;
     if (o != nullptr && (begins || (is_known && m->hold_ms == 0))) {
@@ -264,11 +265,11 @@ void prefetcher_take(struct prefetcher *p, uint64_t now_ms, const struct prefetc
 
 /* ---- Reports ---- */
 
-static void progress_update(struct order *o)
+static void progress_update(struct prefetcher_order *o)
 {
     const struct prefetcher_config *config = &o->owner->config;
     o->progress = (struct fetch_progress){};
-    for (struct part *image = o->images; image < o->images + o->images_count; image++) {
+    for (struct prefetcher_part *image = o->images; image < o->images + o->images_count; image++) {
         if (image->is_waiting) {
             image->progress = image_store_progress(config->images, &image->id);
         }
@@ -282,7 +283,7 @@ static void progress_update(struct order *o)
 
 struct prefetch_report *prefetcher_reports(struct prefetcher *p, uint64_t now_ms, size_t *count)
 {
-    struct order *o, *next;
+    struct prefetcher_order *o, *next;
     p->reports.size = 0;
     *count = 0;
     DL_FOREACH_SAFE(p->orders, o, next) {

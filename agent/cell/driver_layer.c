@@ -23,7 +23,7 @@
 
 enum { COMPAT_LIBRARIES_MAX = 64, COMPAT_ENTRIES_MAX = 1024 };
 
-struct writer {
+struct driver_layer_writer {
     const struct cell_spec *spec;
     int root;  /* shows the root without the layer; an image's links are not trusted */
     int layer; /* the same descriptor, if the root is a writable overlay */
@@ -39,13 +39,13 @@ struct writer {
 
 /* ---- Paths in the root ---- */
 
-static bool has_host_root(const struct writer *w)
+static bool has_host_root(const struct driver_layer_writer *w)
 {
     return w->spec->root[0] == '\0' && w->spec->writable_root == 0;
 }
 
 /* Returns an O_PATH descriptor, or -1. */
-static int root_find(const struct writer *w, const char *path, uint64_t flags)
+static int root_find(const struct driver_layer_writer *w, const char *path, uint64_t flags)
 {
     if (has_host_root(w) && !root_scan_shows(w->spec, path)) {
         return -1;
@@ -53,7 +53,7 @@ static int root_find(const struct writer *w, const char *path, uint64_t flags)
     return root_open_path(w->root, path, flags, 0);
 }
 
-static bool root_has(const struct writer *w, const char *path, uint64_t flags)
+static bool root_has(const struct driver_layer_writer *w, const char *path, uint64_t flags)
 {
     AUTO_CLOSE int fd = root_find(w, path, flags);
     return fd >= 0;
@@ -71,7 +71,8 @@ static bool path_read(int fd, char out[static PATH_MAX])
 
 /* Follows the root's links, as far as the directory exists. Otherwise a directory of the layer
  * would hide a link such as /lib. */
-static bool directory_resolve(const struct writer *w, const char *path, char out[static PATH_MAX])
+static bool directory_resolve(const struct driver_layer_writer *w, const char *path,
+                              char out[static PATH_MAX])
 {
     char existing[PATH_MAX], top[PATH_MAX];
     (void)snprintf(existing, sizeof existing, "%s", path);
@@ -89,7 +90,7 @@ static bool directory_resolve(const struct writer *w, const char *path, char out
 }
 
 /* Whether a file or a dangling link stands where the directory or one of its parents would be. */
-static bool directory_is_blocked(const struct writer *w, const char *directory)
+static bool directory_is_blocked(const struct driver_layer_writer *w, const char *directory)
 {
     char path[PATH_MAX];
     (void)snprintf(path, sizeof path, "%s", directory);
@@ -104,7 +105,7 @@ static bool directory_is_blocked(const struct writer *w, const char *directory)
 /* ---- Files of the layer ---- */
 
 /* Creates the directory in the layer, and opens it as w->directory_fd. */
-static struct status directory_enter(struct writer *w, const char *path)
+static struct status directory_enter(struct driver_layer_writer *w, const char *path)
 {
     char resolved[PATH_MAX];
     if (w->directory_fd >= 0 && strcmp(path, w->directory) == 0) {
@@ -122,7 +123,7 @@ static struct status directory_enter(struct writer *w, const char *path)
     return w->directory_fd >= 0 ? status_ok() : file_error(w->msg, STEP " open", path);
 }
 
-static bool owner_set(const struct writer *w, const char *name)
+static bool owner_set(const struct driver_layer_writer *w, const char *name)
 {
     return w->ids == nullptr || fchownat(w->directory_fd, name, host_ids_user(*w->ids, 0),
                                          host_ids_group(*w->ids, 0), AT_SYMLINK_NOFOLLOW) == 0;
@@ -130,7 +131,7 @@ static bool owner_set(const struct writer *w, const char *name)
 
 /* The link replaces an image's file, such as a library of another driver. The node's own root
  * keeps its files, so that on most hosts no directory needs an overlay. */
-static struct status link_put(struct writer *w, const char *path, const char *target)
+static struct status link_put(struct driver_layer_writer *w, const char *path, const char *target)
 {
     char directory[PATH_MAX];
     if (has_host_root(w) && root_has(w, path, 0)) {
@@ -152,7 +153,8 @@ static struct status link_put(struct writer *w, const char *path, const char *ta
 }
 
 /* Links a name in one directory to the same name in another. */
-static struct status name_link(struct writer *w, const char *name, const char *from, const char *to)
+static struct status name_link(struct driver_layer_writer *w, const char *name, const char *from,
+                               const char *to)
 {
     char path[PATH_MAX], target[PATH_MAX];
     (void)snprintf(path, sizeof path, "%s/%.*s", from, NAME_MAX, name);
@@ -160,7 +162,7 @@ static struct status name_link(struct writer *w, const char *name, const char *f
     return link_put(w, path, target);
 }
 
-static struct status library_note(struct writer *w, const char *name)
+static struct status library_note(struct driver_layer_writer *w, const char *name)
 {
     for (size_t i = 0; i < w->libraries_count; i++) {
         if (strcmp(w->libraries[i], name) == 0) {
@@ -175,7 +177,7 @@ static struct status library_note(struct writer *w, const char *name)
     return status_ok();
 }
 
-static struct status spec_links_put(struct writer *w)
+static struct status spec_links_put(struct driver_layer_writer *w)
 {
     for (size_t i = 0; i < w->spec->driver_links_count; i++) {
         const struct cell_mount *link = &w->spec->driver_links[i];
@@ -198,7 +200,7 @@ struct compat {
     unsigned long branch; /* the first number of its version */
 };
 
-static void compat_read(const struct writer *w, struct compat *out)
+static void compat_read(const struct driver_layer_writer *w, struct compat *out)
 {
     AUTO_CLOSE int fd = root_find(w, COMPAT_DIRECTORY, O_DIRECTORY);
     DIR *list = fd >= 0 ? folders_list(fd, ".") : nullptr;
@@ -221,7 +223,7 @@ static void compat_read(const struct writer *w, struct compat *out)
 }
 
 /* The libraries of a later branch take the names of the node's. */
-static struct status compat_links_put(struct writer *w)
+static struct status compat_links_put(struct driver_layer_writer *w)
 {
     struct compat compat = {.count = 0};
     if (w->spec->driver_branch == 0 || has_host_root(w)) {
@@ -240,7 +242,7 @@ static struct status compat_links_put(struct writer *w)
 
 /* ---- The system's directory and the loader's cache ---- */
 
-static struct status system_links_put(struct writer *w)
+static struct status system_links_put(struct driver_layer_writer *w)
 {
     const char *directory = "/usr/lib";
     if (root_has(w, ARCH_LIBRARY_DIRECTORY, O_DIRECTORY)) {
@@ -255,7 +257,7 @@ static struct status system_links_put(struct writer *w)
 }
 
 /* Reads nothing unless the root has a regular file there: opening a device may have effects. */
-static void cache_read(const struct writer *w, struct buffer *out)
+static void cache_read(const struct driver_layer_writer *w, struct buffer *out)
 {
     char path[32];
     struct stat st;
@@ -270,7 +272,7 @@ static void cache_read(const struct writer *w, struct buffer *out)
     }
 }
 
-static struct status cache_write(struct writer *w, struct bytes cache)
+static struct status cache_write(struct driver_layer_writer *w, struct bytes cache)
 {
     TRY(directory_enter(w, LOADER_CACHE_DIRECTORY));
     if (unlinkat(w->directory_fd, LOADER_CACHE_NAME, 0) != 0 && errno == EISDIR) {
@@ -283,7 +285,7 @@ static struct status cache_write(struct writer *w, struct bytes cache)
     return status_ok();
 }
 
-static struct status cache_put(struct writer *w)
+static struct status cache_put(struct driver_layer_writer *w)
 {
     const struct loader_libraries added = {CELL_DRIVER_LIBRARIES, w->libraries, w->libraries_count};
     struct buffer old = {}, cache = {};
@@ -301,7 +303,7 @@ static struct status cache_put(struct writer *w)
 
 /* ---- The whole layer ---- */
 
-static struct status files_put(struct writer *w)
+static struct status files_put(struct driver_layer_writer *w)
 {
     TRY(spec_links_put(w));
     if (w->libraries_count == 0) {
@@ -312,7 +314,7 @@ static struct status files_put(struct writer *w)
     return cache_put(w);
 }
 
-static struct status layer_write(struct writer *w)
+static struct status layer_write(struct driver_layer_writer *w)
 {
     const mode_t mask = umask(022);
     w->directory_fd = -1;
@@ -336,14 +338,14 @@ struct status driver_layer_make(const struct cell_spec *spec, char out[static PA
     if (layer < 0 || !path_read(layer, out)) {
         return file_error(msg, STEP " create", "its layer");
     }
-    struct writer w = {.spec = spec, .root = root, .layer = layer, .msg = msg};
+    struct driver_layer_writer w = {.spec = spec, .root = root, .layer = layer, .msg = msg};
     return layer_write(&w);
 }
 
 struct status driver_layer_write(const struct cell_spec *spec, int overlay_fd,
                                  const struct host_ids *ids, struct errmsg *msg)
 {
-    struct writer w = {
+    struct driver_layer_writer w = {
         .spec = spec, .root = overlay_fd, .layer = overlay_fd, .ids = ids, .msg = msg};
     return layer_write(&w);
 }

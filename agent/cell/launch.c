@@ -130,14 +130,14 @@ static struct status cgroup_make(const struct cell_spec *spec, struct cgroup *cg
 }
 
 /* What lies between the processes; ours are non-blocking where the loop reads them. */
-struct ends {
+struct launch_ends {
     int report[2];
     int log[2];
     int order[2];  /* we send, process 1 receives */
     int sentry[2]; /* process 1 sends, the sentry receives */
 };
 
-static void ends_close(struct ends *e)
+static void ends_close(struct launch_ends *e)
 {
     int *all[] = {e->report, e->log, e->order, e->sentry};
     for (size_t i = 0; i < countof(all); i++) {
@@ -148,9 +148,9 @@ static void ends_close(struct ends *e)
     }
 }
 
-static struct status ends_open(struct ends *e, struct errmsg *msg)
+static struct status ends_open(struct launch_ends *e, struct errmsg *msg)
 {
-    *e = (struct ends){{-1, -1}, {-1, -1}, {-1, -1}, {-1, -1}};
+    *e = (struct launch_ends){{-1, -1}, {-1, -1}, {-1, -1}, {-1, -1}};
     if (pipe2(e->report, O_CLOEXEC) != 0 || pipe2(e->log, O_CLOEXEC) != 0 ||
         socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, e->order) != 0 ||
         socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, e->sentry) != 0 ||
@@ -272,7 +272,7 @@ static bool owner_become(uid_t owner)
 }
 
 /* The sentry's process, from its control groups on, into which process 1 is born. */
-__attribute__((noreturn)) static void sentry_process(const struct walls *w, struct ends *e,
+__attribute__((noreturn)) static void sentry_process(const struct walls *w, struct launch_ends *e,
                                                      const struct cgroup *cgroup, bool has_groups)
 {
     alignas(16) char stack[STACK_BYTES];
@@ -315,8 +315,9 @@ __attribute__((noreturn)) static void sentry_process(const struct walls *w, stru
 }
 
 /* birthplace: of the control group, or -1: then it waits until it has been moved. */
-static struct status sentry_fork(const struct walls *w, struct ends *e, const struct cgroup *cgroup,
-                                 int birthplace, struct launched *out, struct errmsg *msg)
+static struct status sentry_fork(const struct walls *w, struct launch_ends *e,
+                                 const struct cgroup *cgroup, int birthplace, struct launched *out,
+                                 struct errmsg *msg)
 {
     struct clone_args args = {
         .flags = CLONE_PIDFD | (birthplace >= 0 ? CLONE_INTO_CGROUP : 0ULL),
@@ -340,7 +341,7 @@ static struct status sentry_fork(const struct walls *w, struct ends *e, const st
     return status_ok();
 }
 
-static struct status go_send(const struct ends *e, struct errmsg *msg)
+static struct status go_send(const struct launch_ends *e, struct errmsg *msg)
 {
     const char go = WALLS_GO;
     return write(e->order[0], &go, 1) == 1 ? status_ok() : step_fail(msg, "go", errno);
@@ -348,7 +349,8 @@ static struct status go_send(const struct ends *e, struct errmsg *msg)
 
 /* From the sentry. One that is killed before it could tell leaves a process 1 that ends by itself,
  * when our end of its socket is closed. */
-static struct status process_1_await(const struct ends *e, struct launched *out, struct errmsg *msg)
+static struct status process_1_await(const struct launch_ends *e, struct launched *out,
+                                     struct errmsg *msg)
 {
     struct fd_packet with;
     pid_t pid = 0;
@@ -374,8 +376,9 @@ static struct status process_1_await(const struct ends *e, struct launched *out,
 }
 
 /* Starts both and lets process 1 begin once its maps are in place. CANCELED: the sentry ended. */
-static struct status start(const struct walls *w, struct ends *e, uint32_t uid, int birthplace,
-                           struct cgroup *cgroup, struct launched *out, struct errmsg *msg)
+static struct status start(const struct walls *w, struct launch_ends *e, uint32_t uid,
+                           int birthplace, struct cgroup *cgroup, struct launched *out,
+                           struct errmsg *msg)
 {
     struct launched made = {.pidfd = -1, .sentry_pidfd = -1, .owner = w->owner, .plan = *w->plan};
     TRY(sentry_fork(w, e, cgroup, birthplace, &made, msg));
@@ -417,7 +420,7 @@ static struct status start_with_ends(struct walls *w, uint32_t uid, int birthpla
                                      struct cgroup *cgroup, struct launched *out,
                                      struct errmsg *msg)
 {
-    struct ends ends;
+    struct launch_ends ends;
     TRY(ends_open(&ends, msg));
     /* Every user of the cell can open /dev/stdout. */
     if ((geteuid() == 0 && fchown(ends.log[1], uid, uid) != 0) ||

@@ -20,18 +20,19 @@ enum { OLD_HEADER_BYTES = 16, OLD_ENTRY_BYTES = 12, FLAG_LITTLE_ENDIAN = 2 };
 /* Such an entry is a variant for newer processors. It refers to a table that is not copied. */
 constexpr uint64_t CAPABILITY_IN_EXTENSION = UINT64_C(1) << 62;
 
-struct header {
+struct loader_cache_header {
     char magic[sizeof MAGIC - 1];
     uint32_t count, strings_bytes;
     uint32_t flags, extension, unused[3];
 };
 
-struct entry {
+struct loader_cache_entry {
     uint32_t flags, name, path, kernel;
     uint64_t capabilities;
 };
 
-static_assert(sizeof(struct header) == 48 && sizeof(struct entry) == 24, "as glibc has them");
+static_assert(sizeof(struct loader_cache_header) == 48 && sizeof(struct loader_cache_entry) == 24,
+              "as glibc has them");
 
 /* ---- Reading ---- */
 
@@ -50,12 +51,12 @@ static struct bytes old_table_skip(struct bytes file)
 
 static size_t entries_count(struct bytes cache)
 {
-    struct header h;
+    struct loader_cache_header h;
     if (cache.size < sizeof h || memcmp(cache.data, MAGIC, sizeof h.magic) != 0) {
         return 0;
     }
     memcpy(&h, cache.data, sizeof h);
-    return h.count <= (cache.size - sizeof h) / sizeof(struct entry) ? h.count : 0;
+    return h.count <= (cache.size - sizeof h) / sizeof(struct loader_cache_entry) ? h.count : 0;
 }
 
 /* NULL: the offset names no string that a path could be. */
@@ -108,24 +109,25 @@ static int descending(const void *a, const void *b)
 /* ---- Writing ---- */
 
 /* The entries' offsets count from the first string until the file is joined. */
-struct writer {
+struct loader_cache_writer {
     struct buffer entries, strings;
     struct loader_libraries added; /* those that are still to be written, in order */
 };
 
-static struct status entry_put(struct writer *w, struct entry e, const char *name, const char *path)
+static struct status entry_put(struct loader_cache_writer *w, struct loader_cache_entry e,
+                               const char *name, const char *path)
 {
     e.name = (uint32_t)w->strings.size;
     TRY(buffer_append(&w->strings, name, strlen(name) + 1));
     e.path = (uint32_t)w->strings.size;
     TRY(buffer_append(&w->strings, path, strlen(path) + 1));
     TRY(buffer_append(&w->entries, &e, sizeof e));
-    const size_t bytes = sizeof(struct header) + w->entries.size + w->strings.size;
+    const size_t bytes = sizeof(struct loader_cache_header) + w->entries.size + w->strings.size;
     return status_of(bytes <= LOADER_CACHE_BYTES_MAX ? STATUS_OK : STATUS_LIMIT);
 }
 
 /* Writes the added libraries that come before that name, or with NULL all that are left. */
-static struct status added_put(struct writer *w, const char *before)
+static struct status added_put(struct loader_cache_writer *w, const char *before)
 {
     for (; w->added.count > 0; w->added.names++, w->added.count--) {
         const char *name = w->added.names[0];
@@ -134,17 +136,18 @@ static struct status added_put(struct writer *w, const char *before)
             break;
         }
         (void)snprintf(path, sizeof path, "%s/%s", w->added.directory, name);
-        TRY(entry_put(w, (struct entry){.flags = ARCH_LOADER_CACHE_FLAGS}, name, path));
+        TRY(entry_put(w, (struct loader_cache_entry){.flags = ARCH_LOADER_CACHE_FLAGS}, name,
+                      path));
     }
     return status_ok();
 }
 
-static struct status entries_merge(struct writer *w, struct bytes old)
+static struct status entries_merge(struct loader_cache_writer *w, struct bytes old)
 {
     const size_t count = entries_count(old);
     for (size_t i = 0; i < count; i++) {
-        struct entry e;
-        memcpy(&e, old.data + sizeof(struct header) + i * sizeof e, sizeof e);
+        struct loader_cache_entry e;
+        memcpy(&e, old.data + sizeof(struct loader_cache_header) + i * sizeof e, sizeof e);
         const char *name = string_at(old, e.name);
         const char *path = string_at(old, e.path);
         if (name == nullptr || path == nullptr || (e.capabilities & CAPABILITY_IN_EXTENSION) != 0) {
@@ -160,16 +163,17 @@ static struct status entries_merge(struct writer *w, struct bytes old)
     return added_put(w, nullptr);
 }
 
-static struct status file_join(const struct writer *w, struct buffer *out)
+static struct status file_join(const struct loader_cache_writer *w, struct buffer *out)
 {
-    struct header h = {.count = (uint32_t)(w->entries.size / sizeof(struct entry)),
-                       .strings_bytes = (uint32_t)w->strings.size,
-                       .flags = FLAG_LITTLE_ENDIAN};
+    struct loader_cache_header h = {
+        .count = (uint32_t)(w->entries.size / sizeof(struct loader_cache_entry)),
+        .strings_bytes = (uint32_t)w->strings.size,
+        .flags = FLAG_LITTLE_ENDIAN};
     const uint32_t strings_offset = (uint32_t)(sizeof h + w->entries.size);
     memcpy(h.magic, MAGIC, sizeof h.magic);
     TRY(buffer_append(out, &h, sizeof h));
     for (size_t i = 0; i < h.count; i++) {
-        struct entry e;
+        struct loader_cache_entry e;
         memcpy(&e, w->entries.data + i * sizeof e, sizeof e);
         e.name += strings_offset;
         e.path += strings_offset;
@@ -185,7 +189,7 @@ struct status loader_cache_add(struct bytes old, struct loader_libraries added, 
         return status_of(STATUS_NOMEM);
     }
     qsort(sorted, added.count, sizeof *sorted, descending);
-    struct writer w = {.added = {added.directory, sorted, added.count}};
+    struct loader_cache_writer w = {.added = {added.directory, sorted, added.count}};
     struct status s = entries_merge(&w, old_table_skip(old));
     if (status_is_ok(s)) {
         s = file_join(&w, out);

@@ -31,7 +31,7 @@ enum {
 
 /* Steps, text and words, one behind the other. */
 enum {
-    STEPS_BYTES = PLAN_STEPS_MAX * sizeof(struct step),
+    STEPS_BYTES = PLAN_STEPS_MAX * sizeof(struct plan_step),
     MEMORY_BYTES = STEPS_BYTES + PLAN_TEXT_BYTES_MAX + PLAN_WORDS_BYTES_MAX,
 };
 
@@ -54,7 +54,7 @@ const char *step_name(enum step_kind kind)
     return names[kind];
 }
 
-static void add(struct builder *b, struct step step)
+static void add(struct builder *b, struct plan_step step)
 {
     if (!status_is_ok(b->status)) {
         return;
@@ -89,18 +89,19 @@ __attribute__((format(printf, 2, 3))) static const char *text(struct builder *b,
 static uint32_t add_tree(struct builder *b, const char *source, uint32_t flags)
 {
     uint32_t tree = (uint32_t)b->plan.trees_count++;
-    add(b, (struct step){.kind = STEP_OPEN_TREE, .path = source, .tree = tree, .flags = flags});
+    add(b,
+        (struct plan_step){.kind = STEP_OPEN_TREE, .path = source, .tree = tree, .flags = flags});
     return tree;
 }
 
 static uint32_t add_entry(struct builder *b, const struct root_entry *e)
 {
     const uint32_t tree = (uint32_t)b->plan.trees_count++;
-    add(b, (struct step){.kind = e->layer != nullptr ? STEP_OPEN_COVERED : STEP_OPEN_TREE,
-                         .path = e->source,
-                         .text = e->layer,
-                         .tree = tree,
-                         .flags = STEP_ALLOW_EXEC | (e->optional ? STEP_OPTIONAL : 0)});
+    add(b, (struct plan_step){.kind = e->layer != nullptr ? STEP_OPEN_COVERED : STEP_OPEN_TREE,
+                              .path = e->source,
+                              .text = e->layer,
+                              .tree = tree,
+                              .flags = STEP_ALLOW_EXEC | (e->optional ? STEP_OPTIONAL : 0)});
     return tree;
 }
 
@@ -111,11 +112,11 @@ static uint32_t add_mount(struct builder *b, const struct cell_spec *spec, size_
         return add_tree(b, m->source, STEP_ALLOW_EXEC);
     }
     const uint32_t tree = (uint32_t)b->plan.trees_count++;
-    add(b, (struct step){.kind = STEP_OPEN_STACK,
-                         .path = m->target,
-                         .tree = tree,
-                         .value = index,
-                         .spec = spec});
+    add(b, (struct plan_step){.kind = STEP_OPEN_STACK,
+                              .path = m->target,
+                              .tree = tree,
+                              .value = index,
+                              .spec = spec});
     return tree;
 }
 
@@ -127,11 +128,11 @@ static uint32_t add_volume(struct builder *b, const struct cell_mount *m, int in
     const uint32_t flags = ((m->volume & nested) == nested ? (uint32_t)STEP_NO_LINKS : 0) |
                            ((m->volume & CELL_VOLUME_WRITE) != 0 ? (uint32_t)STEP_ALLOW_WRITE : 0) |
                            ((m->volume & CELL_VOLUME_EXEC) != 0 ? (uint32_t)STEP_ALLOW_EXEC : 0);
-    add(b, (struct step){.kind = STEP_OPEN_TREE,
-                         .path = m->source,
-                         .tree = tree,
-                         .flags = flags,
-                         .resource = inherited});
+    add(b, (struct plan_step){.kind = STEP_OPEN_TREE,
+                              .path = m->source,
+                              .tree = tree,
+                              .flags = flags,
+                              .resource = inherited});
     return tree;
 }
 
@@ -167,16 +168,17 @@ static uint32_t add_workdir(struct builder *b, const struct cell_spec *spec,
     const char *path = workdir_find(spec)->target;
     trees->tmp = (uint32_t)b->plan.trees_count++;
     if (facts->workdir.app <= 0) {
-        add(b, (struct step){.kind = STEP_OPEN_WORKDIR, .path = path, .tree = app, .spec = spec});
+        add(b,
+            (struct plan_step){.kind = STEP_OPEN_WORKDIR, .path = path, .tree = app, .spec = spec});
         return app;
     }
-    add(b, (struct step){
+    add(b, (struct plan_step){
                .kind = STEP_OPEN_TREE, .path = path, .tree = app, .resource = facts->workdir.app});
     if (facts->workdir.tmp > 0) {
-        add(b, (struct step){.kind = STEP_OPEN_TREE,
-                             .path = "/tmp",
-                             .tree = trees->tmp,
-                             .resource = facts->workdir.tmp});
+        add(b, (struct plan_step){.kind = STEP_OPEN_TREE,
+                                  .path = "/tmp",
+                                  .tree = trees->tmp,
+                                  .resource = facts->workdir.tmp});
     }
     return app;
 }
@@ -208,7 +210,7 @@ static void add_sources(struct builder *b, const struct cell_spec *spec,
 static bool has_dir(const struct builder *b, const char *path, size_t size)
 {
     for (size_t i = 0; i < b->plan.count; i++) {
-        const struct step *s = &b->plan.steps[i];
+        const struct plan_step *s = &b->plan.steps[i];
         if (s->kind == STEP_DIR && strnlen(s->path, size + 1) == size &&
             memcmp(s->path, path, size) == 0) {
             return true;
@@ -224,7 +226,7 @@ static void add_parents(struct builder *b, const char *path)
          slash = strchr(slash + 1, '/')) {
         size_t size = (size_t)(slash - path);
         if (!has_dir(b, path, size)) {
-            add(b, (struct step){.kind = STEP_DIR, .path = text(b, "%.*s", (int)size, path)});
+            add(b, (struct plan_step){.kind = STEP_DIR, .path = text(b, "%.*s", (int)size, path)});
         }
     }
 }
@@ -232,7 +234,7 @@ static void add_parents(struct builder *b, const char *path)
 static void add_attach(struct builder *b, const char *path, uint32_t tree, uint32_t flags)
 {
     add_parents(b, path);
-    add(b, (struct step){.kind = STEP_ATTACH, .path = path, .tree = tree, .flags = flags});
+    add(b, (struct plan_step){.kind = STEP_ATTACH, .path = path, .tree = tree, .flags = flags});
 }
 
 static void add_entries(struct builder *b, const struct plan_facts *facts,
@@ -250,10 +252,10 @@ static void add_entries(struct builder *b, const struct plan_facts *facts,
             break;
         case ENTRY_LINK:
             add_parents(b, e->path);
-            add(b, (struct step){.kind = STEP_LINK, .path = e->path, .text = e->source});
+            add(b, (struct plan_step){.kind = STEP_LINK, .path = e->path, .text = e->source});
             break;
         case ENTRY_MADE_DIR:
-            add(b, (struct step){.kind = STEP_DIR, .path = e->path});
+            add(b, (struct plan_step){.kind = STEP_DIR, .path = e->path});
             break;
         }
     }
@@ -280,43 +282,45 @@ static void add_dev(struct builder *b, const struct cell_spec *spec, const struc
         {"/dev/stdin", "/proc/self/fd/0"},  {"/dev/stdout", "/proc/self/fd/1"},
         {"/dev/stderr", "/proc/self/fd/2"},
     };
-    add(b, (struct step){.kind = STEP_DIR, .path = "/dev"});
+    add(b, (struct plan_step){.kind = STEP_DIR, .path = "/dev"});
     if (spec->writable_root != 0) {
-        add(b, (struct step){.kind = STEP_TMPFS, .path = "/dev", .text = "size=64k,mode=755"});
+        add(b, (struct plan_step){.kind = STEP_TMPFS, .path = "/dev", .text = "size=64k,mode=755"});
     }
     for (size_t i = 0; i < DEVICES_COUNT; i++) {
-        add(b, (struct step){.kind = STEP_ATTACH,
-                             .path = text(b, "/dev/%s", devices[i]),
-                             .tree = trees->devices[i],
-                             .flags = STEP_TARGET_FILE | device_flags(i)});
+        add(b, (struct plan_step){.kind = STEP_ATTACH,
+                                  .path = text(b, "/dev/%s", devices[i]),
+                                  .tree = trees->devices[i],
+                                  .flags = STEP_TARGET_FILE | device_flags(i)});
     }
     for (size_t i = 0; i < spec->devices_count; i++) {
         add_attach(b, spec->devices[i].target, trees->own_devices[i], STEP_TARGET_FILE);
     }
     for (size_t i = 0; i < countof(links); i++) {
-        add(b, (struct step){.kind = STEP_LINK, .path = links[i][0], .text = links[i][1]});
+        add(b, (struct plan_step){.kind = STEP_LINK, .path = links[i][0], .text = links[i][1]});
     }
     /* It stays empty without terminals. A blank cell does not know yet whether it gets them. */
-    add(b, (struct step){.kind = STEP_DIR, .path = "/dev/pts"});
-    add(b, (struct step){.kind = STEP_DIR, .path = "/dev/shm"});
-    add(b, (struct step){.kind = STEP_TMPFS, .path = "/dev/shm", .text = shm_options(b, spec)});
+    add(b, (struct plan_step){.kind = STEP_DIR, .path = "/dev/pts"});
+    add(b, (struct plan_step){.kind = STEP_DIR, .path = "/dev/shm"});
+    add(b,
+        (struct plan_step){.kind = STEP_TMPFS, .path = "/dev/shm", .text = shm_options(b, spec)});
 }
 
 static void add_root(struct builder *b, const struct cell_spec *spec,
                      const struct plan_facts *facts, const struct trees *trees)
 {
     const bool writable = spec->writable_root != 0;
-    add(b, writable ? (struct step){.kind = STEP_WRITABLE_ROOT, .resource = facts->root_fd}
-                    : (struct step){.kind = STEP_NEW_ROOT});
-    add(b, (struct step){.kind = STEP_PIVOT});
+    add(b, writable ? (struct plan_step){.kind = STEP_WRITABLE_ROOT, .resource = facts->root_fd}
+                    : (struct plan_step){.kind = STEP_NEW_ROOT});
+    add(b, (struct plan_step){.kind = STEP_PIVOT});
     /* Mount points are created through the symbolic links of images and volumes. "/.." would lead
      * into the old root, and /proc/self/fd to the host's directories, so neither is there. */
-    add(b, (struct step){.kind = STEP_DROP_OLD_ROOT});
+    add(b, (struct plan_step){.kind = STEP_DROP_OLD_ROOT});
     add_entries(b, facts, trees);
     if (spec->root[0] == '\0' && !writable) {
-        add(b, (struct step){.kind = STEP_DIR, .path = "/etc"});
-        add(b, (struct step){.kind = STEP_FILE, .path = "/etc/passwd", .text = CELL_ETC_PASSWD});
-        add(b, (struct step){.kind = STEP_FILE, .path = "/etc/group", .text = CELL_ETC_GROUP});
+        add(b, (struct plan_step){.kind = STEP_DIR, .path = "/etc"});
+        add(b,
+            (struct plan_step){.kind = STEP_FILE, .path = "/etc/passwd", .text = CELL_ETC_PASSWD});
+        add(b, (struct plan_step){.kind = STEP_FILE, .path = "/etc/group", .text = CELL_ETC_GROUP});
     }
     for (size_t i = 0; i < spec->mounts_count; i++) {
         if (spec->mounts[i].volume == 0) {
@@ -326,26 +330,26 @@ static void add_root(struct builder *b, const struct cell_spec *spec,
     }
     if (spec->secret_files != 0) {
         add_parents(b, CELL_SECRETS_FOLDER "/");
-        add(b, (struct step){.kind = STEP_SECRETS,
-                             /* secret_links.h needs access times. */
-                             .flags = spec->secrets_watched != 0 ? STEP_ALLOW_WRITE : 0,
-                             .path = CELL_SECRETS_FOLDER,
-                             .text = tmpfs_options(
-                                 b, CELL_SECRETS_BYTES, cell_tmpfs_inodes(CELL_SECRETS_BYTES),
-                                 cell_has_users(spec) ? SHARED_SECRETS_MODE : SECRETS_MODE)});
+        add(b, (struct plan_step){.kind = STEP_SECRETS,
+                                  /* secret_links.h needs access times. */
+                                  .flags = spec->secrets_watched != 0 ? STEP_ALLOW_WRITE : 0,
+                                  .path = CELL_SECRETS_FOLDER,
+                                  .text = tmpfs_options(
+                                      b, CELL_SECRETS_BYTES, cell_tmpfs_inodes(CELL_SECRETS_BYTES),
+                                      cell_has_users(spec) ? SHARED_SECRETS_MODE : SECRETS_MODE)});
     }
     add_dev(b, spec, trees);
     if (!writable && workdir_find(spec) != nullptr) {
         add_attach(b, "/tmp", trees->tmp, 0);
     } else if (!writable) {
-        add(b, (struct step){.kind = STEP_DIR, .path = "/tmp"});
-        add(b, (struct step){
+        add(b, (struct plan_step){.kind = STEP_DIR, .path = "/tmp"});
+        add(b, (struct plan_step){
                    .kind = STEP_TMPFS,
                    .path = "/tmp",
                    .text = tmpfs_options(b, spec->tmp_bytes, cell_tmp_inodes(spec), TMP_MODE)});
     }
-    add(b, (struct step){.kind = STEP_DIR, .path = "/proc"});
-    add(b, (struct step){.kind = STEP_DIR, .path = "/sys"});
+    add(b, (struct plan_step){.kind = STEP_DIR, .path = "/proc"});
+    add(b, (struct plan_step){.kind = STEP_DIR, .path = "/sys"});
     /* A link in the image must not move a volume: skep-checkpoint reads /tmp and /dev/shm as root,
      * which is safe only while no other cell can change a path there. */
     for (size_t i = 0; i < spec->mounts_count; i++) {
@@ -353,16 +357,17 @@ static void add_root(struct builder *b, const struct cell_spec *spec,
             add_attach(b, spec->mounts[i].target, trees->mounts[i], STEP_NO_LINKS);
         }
     }
-    add(b, (struct step){.kind = STEP_SYS, .path = "/sys"});
-    add(b, (struct step){.kind = STEP_HOSTS, .path = "/etc/hosts", .spec = spec});
-    add(b, (struct step){.kind = STEP_PROC, .path = "/proc", .spec = spec});
-    add(b, writable ? (struct step){.kind = STEP_READONLY, .path = "/dev"}
-                    : (struct step){.kind = STEP_ROOT_READONLY});
+    add(b, (struct plan_step){.kind = STEP_SYS, .path = "/sys"});
+    add(b, (struct plan_step){.kind = STEP_HOSTS, .path = "/etc/hosts", .spec = spec});
+    add(b, (struct plan_step){.kind = STEP_PROC, .path = "/proc", .spec = spec});
+    add(b, writable ? (struct plan_step){.kind = STEP_READONLY, .path = "/dev"}
+                    : (struct plan_step){.kind = STEP_ROOT_READONLY});
 }
 
 static void add_rlimit(struct builder *b, int resource, const char *name, uint64_t value)
 {
-    add(b, (struct step){.kind = STEP_RLIMIT, .path = name, .resource = resource, .value = value});
+    add(b, (struct plan_step){
+               .kind = STEP_RLIMIT, .path = name, .resource = resource, .value = value});
 }
 
 static bool needs(const struct cell_spec *spec, wall_set walls)
@@ -377,11 +382,11 @@ static void add_limits(struct builder *b, const struct cell_spec *spec)
      * too small for a file and is taken for "never" there (core(5), fs/coredump.c). */
     add_rlimit(b, RLIMIT_CORE, "core", 1);
     /* skep-restore may need high descriptors. It sets the saved soft limit when it is done. */
-    add(b, (struct step){.kind = STEP_RLIMIT,
-                         .path = "nofile",
-                         .resource = RLIMIT_NOFILE,
-                         .value = cell_files_hard(spec),
-                         .soft = spec->restore != 0 ? 0 : cell_files_soft(spec)});
+    add(b, (struct plan_step){.kind = STEP_RLIMIT,
+                              .path = "nofile",
+                              .resource = RLIMIT_NOFILE,
+                              .value = cell_files_hard(spec),
+                              .soft = spec->restore != 0 ? 0 : cell_files_soft(spec)});
     add_rlimit(b, RLIMIT_MEMLOCK, "memlock", 8 << 20);
     add_rlimit(b, RLIMIT_MSGQUEUE, "msgqueue", 64 << 10);
     add_rlimit(b, RLIMIT_RTPRIO, "rtprio", 0);
@@ -440,34 +445,37 @@ static void add_ahead(struct builder *b, const struct cell_spec *spec,
                       const struct plan_facts *facts, struct trees *trees)
 {
     if (needs(spec, WALL_BIT(CGROUP_NAMESPACE))) {
-        add(b, (struct step){.kind = STEP_UNSHARE_CGROUP});
+        add(b, (struct plan_step){.kind = STEP_UNSHARE_CGROUP});
     }
-    add(b, (struct step){.kind = STEP_PRIVATE_MOUNTS});
+    add(b, (struct plan_step){.kind = STEP_PRIVATE_MOUNTS});
     if (!facts->has_netns) { /* while the machine's /proc is there */
-        add(b, (struct step){.kind = STEP_LOOPBACK});
+        add(b, (struct plan_step){.kind = STEP_LOOPBACK});
     }
     add_sources(b, spec, facts, trees);
     const bool has_users = cell_has_users(spec);
-    const struct step identity = {.kind = STEP_IDENTITY, .value = has_users ? 0 : CELL_INSIDE_UID};
-    const struct step keyring = {.kind = STEP_KEYRING};
+    const struct plan_step identity = {.kind = STEP_IDENTITY,
+                                       .value = has_users ? 0 : CELL_INSIDE_UID};
+    const struct plan_step keyring = {.kind = STEP_KEYRING};
     /* A user may own 200 keys, which would limit the cells of a namespace. Root may own more. */
     add(b, spec->namespace_user != 0 ? keyring : identity);
     add(b, spec->namespace_user != 0 ? identity : keyring);
-    add(b, (struct step){.kind = STEP_OPEN_PROC, .path = "/proc", .spec = spec});
+    add(b, (struct plan_step){.kind = STEP_OPEN_PROC, .path = "/proc", .spec = spec});
     add_root(b, spec, facts, trees);
-    add(b, (struct step){.kind = STEP_STDIO, .path = "/dev/null"});
-    add(b, (struct step){.kind = STEP_SECUREBITS,
-                         .value = has_users ? USERS_SECUREBITS : ONE_USER_SECUREBITS});
-    add(b, (struct step){.kind = STEP_BOUNDING, .value = has_users ? root_capabilities(spec) : 0});
+    add(b, (struct plan_step){.kind = STEP_STDIO, .path = "/dev/null"});
+    add(b, (struct plan_step){.kind = STEP_SECUREBITS,
+                              .value = has_users ? USERS_SECUREBITS : ONE_USER_SECUREBITS});
+    add(b, (struct plan_step){.kind = STEP_BOUNDING,
+                              .value = has_users ? root_capabilities(spec) : 0});
     if (needs(spec, WALL_BIT(LANDLOCK))) {
-        add(b, (struct step){.kind = STEP_LANDLOCK_RULES});
+        add(b, (struct plan_step){.kind = STEP_LANDLOCK_RULES});
         if (spec->writable_root != 0) {
-            add(b, (struct step){.kind = STEP_LANDLOCK_WRITE, .path = "/"});
-            add(b, (struct step){.kind = STEP_LANDLOCK_EXEC, .path = "/"});
+            add(b, (struct plan_step){.kind = STEP_LANDLOCK_WRITE, .path = "/"});
+            add(b, (struct plan_step){.kind = STEP_LANDLOCK_EXEC, .path = "/"});
         }
         for (size_t i = 0; i < spec->mounts_count; i++) {
             if ((spec->mounts[i].volume & CELL_VOLUME_WRITE) != 0) {
-                add(b, (struct step){.kind = STEP_LANDLOCK_WRITE, .path = spec->mounts[i].target});
+                add(b, (struct plan_step){.kind = STEP_LANDLOCK_WRITE,
+                                          .path = spec->mounts[i].target});
             }
         }
     }
@@ -480,12 +488,12 @@ static void add_credentials(struct builder *b, const struct cell_spec *spec)
         b->plan.user = (struct plan_user){
             .uid = spec->user, .gid = spec->group, .groups_count = spec->groups_count};
         memcpy(b->plan.user.groups, spec->groups, sizeof spec->groups);
-        add(b, (struct step){.kind = STEP_USER});
+        add(b, (struct plan_step){.kind = STEP_USER});
     }
     const bool is_root = cell_has_users(spec) && spec->user == 0;
-    add(b, (struct step){.kind = STEP_CAPABILITIES,
-                         .flags = spec->restore != 0 ? (uint32_t)STEP_RESTORED : 0,
-                         .value = is_root ? root_capabilities(spec) : 0});
+    add(b, (struct plan_step){.kind = STEP_CAPABILITIES,
+                              .flags = spec->restore != 0 ? (uint32_t)STEP_RESTORED : 0,
+                              .value = is_root ? root_capabilities(spec) : 0});
 }
 
 static bool has_directories(const struct cell_spec *spec)
@@ -506,12 +514,12 @@ static uint32_t cpu_seen_millis(const struct cell_spec *spec)
 static void add_proc_finish(struct builder *b, const struct cell_spec *spec)
 {
     const bool gpu = spec->gpu != 0 || spec->gpu_simulated != 0;
-    add(b, (struct step){.kind = STEP_PROC_FINISH,
-                         .path = "/proc",
-                         .flags = gpu ? STEP_GPU : 0,
-                         .cpu_millis = cpu_seen_millis(spec)});
+    add(b, (struct plan_step){.kind = STEP_PROC_FINISH,
+                              .path = "/proc",
+                              .flags = gpu ? STEP_GPU : 0,
+                              .cpu_millis = cpu_seen_millis(spec)});
     if (gpu && needs(spec, WALL_BIT(LANDLOCK))) {
-        add(b, (struct step){.kind = STEP_LANDLOCK_WRITE, .path = "/proc"});
+        add(b, (struct plan_step){.kind = STEP_LANDLOCK_WRITE, .path = "/proc"});
     }
 }
 
@@ -519,20 +527,21 @@ static void add_workstation(struct builder *b, const struct cell_spec *spec)
 {
     const struct cell_mount *app = workdir_find(spec);
     if (app != nullptr && needs(spec, WALL_BIT(LANDLOCK))) {
-        add(b, (struct step){.kind = STEP_LANDLOCK_WRITE, .path = text(b, "%s", app->target)});
-        add(b, (struct step){.kind = STEP_LANDLOCK_WRITE, .path = "/tmp"});
+        add(b, (struct plan_step){.kind = STEP_LANDLOCK_WRITE, .path = text(b, "%s", app->target)});
+        add(b, (struct plan_step){.kind = STEP_LANDLOCK_WRITE, .path = "/tmp"});
     }
-    add(b, (struct step){.kind = STEP_WORKSTATION});
+    add(b, (struct plan_step){.kind = STEP_WORKSTATION});
 }
 
 /* These are all writable mounts but the operator's directories. */
 static void add_own_mounts(struct builder *b, const struct cell_spec *spec)
 {
-    add(b, (struct step){.kind = STEP_OWN_MOUNT, .path = spec->writable_root != 0 ? "/" : "/tmp"});
-    add(b, (struct step){.kind = STEP_OWN_MOUNT, .path = "/dev/shm"});
+    add(b, (struct plan_step){.kind = STEP_OWN_MOUNT,
+                              .path = spec->writable_root != 0 ? "/" : "/tmp"});
+    add(b, (struct plan_step){.kind = STEP_OWN_MOUNT, .path = "/dev/shm"});
     for (const struct cell_mount *m = spec->mounts; m < spec->mounts + spec->mounts_count; m++) {
         if (m->volume != 0 ? (m->volume & CELL_VOLUME_DIRECTORY) == 0 : m == workdir_find(spec)) {
-            add(b, (struct step){.kind = STEP_OWN_MOUNT, .path = text(b, "%s", m->target)});
+            add(b, (struct plan_step){.kind = STEP_OWN_MOUNT, .path = text(b, "%s", m->target)});
         }
     }
 }
@@ -542,57 +551,58 @@ static void add_program(struct builder *b, const struct cell_spec *spec)
     if (spec->writable_root != 0) {
         add_parents(b, text(b, "%s/", spec->workdir[0] != '\0' ? spec->workdir : "/"));
     } else if (spec->tmp_exec != 0) { /* after RESIZE, which sets noexec again */
-        add(b, (struct step){.kind = STEP_TMP_EXEC, .path = "/tmp"});
+        add(b, (struct plan_step){.kind = STEP_TMP_EXEC, .path = "/tmp"});
     }
     if (spec->workstation != 0) {
         add_workstation(b, spec);
     }
     if (spec->terminal != 0) { /* All mounts share the host's kernel.pty.max. */
-        add(b,
-            (struct step){.kind = STEP_TERMINALS,
-                          .path = "/dev/pts",
-                          .text = cell_has_users(spec)
-                                      ? text(b, "ptmxmode=0666,mode=0620,gid=%d,max=%d",
-                                             TERMINAL_GROUP, TERMINALS_MAX)
-                                      : text(b, "ptmxmode=0600,mode=0600,max=%d", TERMINALS_MAX)});
+        add(b, (struct plan_step){
+                   .kind = STEP_TERMINALS,
+                   .path = "/dev/pts",
+                   .text = cell_has_users(spec)
+                               ? text(b, "ptmxmode=0666,mode=0620,gid=%d,max=%d", TERMINAL_GROUP,
+                                      TERMINALS_MAX)
+                               : text(b, "ptmxmode=0600,mode=0600,max=%d", TERMINALS_MAX)});
     }
+    add(b, (struct plan_step){
+               .kind = STEP_HOSTNAME,
+               .text = text(b, "%s", spec->hostname[0] != '\0' ? spec->hostname : "cell")});
     add(b,
-        (struct step){.kind = STEP_HOSTNAME,
-                      .text = text(b, "%s", spec->hostname[0] != '\0' ? spec->hostname : "cell")});
-    add(b, (struct step){.kind = STEP_WORKDIR,
-                         .path = text(b, "%s", spec->workdir[0] != '\0' ? spec->workdir : "/")});
+        (struct plan_step){.kind = STEP_WORKDIR,
+                           .path = text(b, "%s", spec->workdir[0] != '\0' ? spec->workdir : "/")});
     if (spec->restore != 0) {
-        add(b, (struct step){.kind = STEP_SNAPSHOT});
+        add(b, (struct plan_step){.kind = STEP_SNAPSHOT});
     }
     add_proc_finish(b, spec);
     if (volume_directory_is_written(spec)) {
         add_own_mounts(b, spec);
     }
     add_credentials(b, spec);
-    add(b, (struct step){.kind = STEP_NO_NEW_PRIVILEGES});
-    add(b, (struct step){.kind = STEP_PARENT_DEATH});
+    add(b, (struct plan_step){.kind = STEP_NO_NEW_PRIVILEGES});
+    add(b, (struct plan_step){.kind = STEP_PARENT_DEATH});
     if (needs(spec, WALL_BIT(LANDLOCK))) {
-        add(b, (struct step){.kind = STEP_LANDLOCK});
+        add(b, (struct plan_step){.kind = STEP_LANDLOCK});
     }
     if (spec->args[0][0] != '/') {
-        add(b, (struct step){.kind = STEP_SEARCH, .path = text(b, "%s", spec->args[0])});
+        add(b, (struct plan_step){.kind = STEP_SEARCH, .path = text(b, "%s", spec->args[0])});
     }
     /* After what may still need memory of this process. */
     add_limits(b, spec);
-    add(b,
-        (struct step){.kind = STEP_FILTER,
-                      .flags = (spec->gpu != 0 ? (uint32_t)STEP_GPU : 0) |
-                               (spec->interfaces != 0 ? (uint32_t)STEP_INTERFACES : 0) |
-                               (spec->build_step != 0 ? (uint32_t)STEP_OF_BUILD : 0) |
-                               (spec->terminal != 0 ? (uint32_t)STEP_TERMINAL : 0) |
-                               (volume_directory_is_written(spec) ? (uint32_t)STEP_NO_SET_ID : 0) |
-                               (spec->restore != 0 ? (uint32_t)STEP_RESTORED : 0) |
-                               (has_directories(spec) ? (uint32_t)STEP_DIRECTORIES : 0),
-                      .value = spec->memory_bytes,
-                      .cpu_millis = cpu_seen_millis(spec)});
+    add(b, (struct plan_step){
+               .kind = STEP_FILTER,
+               .flags = (spec->gpu != 0 ? (uint32_t)STEP_GPU : 0) |
+                        (spec->interfaces != 0 ? (uint32_t)STEP_INTERFACES : 0) |
+                        (spec->build_step != 0 ? (uint32_t)STEP_OF_BUILD : 0) |
+                        (spec->terminal != 0 ? (uint32_t)STEP_TERMINAL : 0) |
+                        (volume_directory_is_written(spec) ? (uint32_t)STEP_NO_SET_ID : 0) |
+                        (spec->restore != 0 ? (uint32_t)STEP_RESTORED : 0) |
+                        (has_directories(spec) ? (uint32_t)STEP_DIRECTORIES : 0),
+               .value = spec->memory_bytes,
+               .cpu_millis = cpu_seen_millis(spec)});
     b->plan.args = words(b, spec->args, spec->args_count);
     b->plan.env = words(b, spec->env, spec->env_count);
-    add(b, (struct step){.kind = STEP_EXEC, .path = text(b, "%s", spec->args[0])});
+    add(b, (struct plan_step){.kind = STEP_EXEC, .path = text(b, "%s", spec->args[0])});
 }
 
 static bool memory_open(struct plan *p)
@@ -647,21 +657,23 @@ struct status plan_change(struct plan *p, const struct cell_spec *blank,
     for (size_t i = 0; i < covers_count; i++) {
         const char *target = text(&b, "%s", spec->mounts[covers[i]].target);
         if (spec->writable_root != 0) {
-            add(&b, (struct step){.kind = STEP_MOUNT_POINT, .path = target, .tree = (uint32_t)i});
+            add(&b,
+                (struct plan_step){.kind = STEP_MOUNT_POINT, .path = target, .tree = (uint32_t)i});
         }
-        add(&b, (struct step){.kind = STEP_COVER, .path = target, .tree = (uint32_t)i});
+        add(&b, (struct plan_step){.kind = STEP_COVER, .path = target, .tree = (uint32_t)i});
     }
     if (workdir_find(spec) != nullptr && blank->workstation == 0) {
-        add(&b, (struct step){.kind = STEP_COVER, .path = "/tmp", .tree = (uint32_t)covers_count});
+        add(&b,
+            (struct plan_step){.kind = STEP_COVER, .path = "/tmp", .tree = (uint32_t)covers_count});
     } else if (spec->writable_root == 0 && spec->tmp_bytes != blank->tmp_bytes) {
-        add(&b, (struct step){
+        add(&b, (struct plan_step){
                     .kind = STEP_RESIZE,
                     .path = "/tmp",
                     .text = tmpfs_options(&b, spec->tmp_bytes, cell_tmp_inodes(spec), TMP_MODE)});
     }
     if (cell_shm_bytes(spec) != cell_shm_bytes(blank)) {
-        add(&b,
-            (struct step){.kind = STEP_RESIZE, .path = "/dev/shm", .text = shm_options(&b, spec)});
+        add(&b, (struct plan_step){
+                    .kind = STEP_RESIZE, .path = "/dev/shm", .text = shm_options(&b, spec)});
     }
     add_program(&b, spec);
     *p = b.plan;

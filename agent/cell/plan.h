@@ -93,7 +93,7 @@ enum step_kind {
 
 /* A step of the plan. The meaning of the fields depends on the kind; unused ones are zero. Texts
  * are borrowed from the specification, the facts or the plan. */
-struct step {
+struct plan_step {
     enum step_kind kind;
     /* what is made or mounted, inside the cell; of OPEN_TREE: the source outside */
     const char *path;
@@ -158,7 +158,7 @@ struct plan_user {
 };
 
 struct plan {
-    struct step *steps;
+    struct plan_step *steps;
     size_t count;
     size_t ahead; /* so many steps are the first part */
     size_t trees_count;

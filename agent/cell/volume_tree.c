@@ -276,14 +276,14 @@ static int part_open(const struct cell_mount *m, int volume)
 }
 
 /* A mount's source, as a directory that exists and the parts below it that may be missing. */
-struct source {
+struct volume_source {
     char root[CELL_STRING_BYTES_MAX];
     const char *parts[2]; /* the namespace's directory, and the volume */
     size_t count;
 };
 
 /* *out is -1 with errno set if the directory cannot be opened. */
-static struct status source_root_open(const struct cell_mount *m, struct source *s, int *out,
+static struct status source_root_open(const struct cell_mount *m, struct volume_source *s, int *out,
                                       struct errmsg *msg)
 {
     memcpy(s->root, m->source, sizeof s->root);
@@ -309,7 +309,7 @@ static struct status volume_fail(const struct cell_mount *m, struct errmsg *msg)
 }
 
 /* For a namespace's directory that was refused. */
-static struct status refusal_explain(const struct cell_mount *m, const struct source *s,
+static struct status refusal_explain(const struct cell_mount *m, const struct volume_source *s,
                                      struct errmsg *msg)
 {
     struct stat st;
@@ -338,7 +338,7 @@ static struct status refusal_explain(const struct cell_mount *m, const struct so
 static struct status mount_open(const struct cell_spec *spec, const struct cell_mount *m,
                                 int *volume, int *part, struct errmsg *msg)
 {
-    struct source s;
+    struct volume_source s;
     TRY(source_root_open(m, &s, volume, msg));
     const uint32_t user = s.count > 0 ? spec->namespace_user : 0;
     bool refused = false;
@@ -360,7 +360,7 @@ struct status volume_user_find(struct cell_spec *spec, struct errmsg *msg)
 {
     for (const struct cell_mount *m = spec->mounts; m < spec->mounts + spec->mounts_count; m++) {
         if ((m->volume & CELL_VOLUME_NAMESPACE) != 0 && geteuid() == 0) {
-            struct source s;
+            struct volume_source s;
             AUTO_CLOSE int root = -1;
             TRY(source_root_open(m, &s, &root, msg));
             TRY(root >= 0 ? status_ok() : volume_fail(m, msg));

@@ -48,7 +48,7 @@ enum {
     SNAPSHOT_FDS = 2,
 };
 
-struct builder {
+struct walls_builder {
     const struct walls *w;
     struct plan plan;
     struct fd_packet given; /* covers, then a snapshot's */
@@ -69,26 +69,26 @@ struct builder {
 };
 
 /* Every step answers 0 or an errno. */
-typedef int step_function(struct builder *b, const struct step *s);
+typedef int step_function(struct walls_builder *b, const struct plan_step *s);
 
 static int errno_of(long result)
 {
     return result < 0 ? errno : 0;
 }
 
-static int do_UNSHARE_CGROUP(struct builder *, const struct step *)
+static int do_UNSHARE_CGROUP(struct walls_builder *, const struct plan_step *)
 {
     /* Only now, in the cell's groups: they become the root of what it sees. */
     return errno_of(unshare(CLONE_NEWCGROUP));
 }
 
-static int do_PRIVATE_MOUNTS(struct builder *, const struct step *)
+static int do_PRIVATE_MOUNTS(struct walls_builder *, const struct plan_step *)
 {
     return errno_of(mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr));
 }
 
 /* Returns -1 with errno set on failure. */
-static int tree_clone(const struct step *s)
+static int tree_clone(const struct plan_step *s)
 {
     const unsigned flags = OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_RECURSIVE;
     if ((s->flags & STEP_NO_LINKS) == 0) {
@@ -99,7 +99,7 @@ static int tree_clone(const struct step *s)
     return source < 0 ? -1 : open_tree(source, "", flags | AT_EMPTY_PATH);
 }
 
-static int do_OPEN_TREE(struct builder *b, const struct step *s)
+static int do_OPEN_TREE(struct walls_builder *b, const struct plan_step *s)
 {
     if (s->resource > 0) {
         b->trees[s->tree] = s->resource;
@@ -119,10 +119,10 @@ static int do_OPEN_TREE(struct builder *b, const struct step *s)
 }
 
 /* The top directory serves as a temporary mount point. It may also be a layer of another stack. */
-static int do_OPEN_STACK(struct builder *b, const struct step *s)
+static int do_OPEN_STACK(struct walls_builder *b, const struct plan_step *s)
 {
     const struct cell_mount *top = &s->spec->mounts[s->value];
-    const struct step copy = {.path = top->source, .tree = s->tree, .flags = STEP_ALLOW_EXEC};
+    const struct plan_step copy = {.path = top->source, .tree = s->tree, .flags = STEP_ALLOW_EXEC};
     int error = layer_stack_mount(s->spec, top, top->source);
     error = error != 0 ? error : do_OPEN_TREE(b, &copy);
     return error != 0 ? error : errno_of(umount2(top->source, MNT_DETACH));
@@ -130,16 +130,16 @@ static int do_OPEN_STACK(struct builder *b, const struct step *s)
 
 /* An overlay fails on a directory of the host that has mounts below it, and on a kernel without
  * overlayfs. The directory then stays as it is, and LD_LIBRARY_PATH still leads to the driver. */
-static int do_OPEN_COVERED(struct builder *b, const struct step *s)
+static int do_OPEN_COVERED(struct walls_builder *b, const struct plan_step *s)
 {
-    struct step copy = *s;
+    struct plan_step copy = *s;
     if (layer_stack_cover(s->text, s->path) == 0) {
         copy.path = s->text;
     }
     return do_OPEN_TREE(b, &copy);
 }
 
-static int do_OPEN_WORKDIR(struct builder *b, const struct step *s)
+static int do_OPEN_WORKDIR(struct walls_builder *b, const struct plan_step *s)
 {
     struct workdir_trees made = {-1, -1};
     const int error = workdir_open(s->spec, CELL_INSIDE_UID, CELL_INSIDE_UID, &made);
@@ -148,7 +148,7 @@ static int do_OPEN_WORKDIR(struct builder *b, const struct step *s)
     return error;
 }
 
-static int do_IDENTITY(struct builder *b, const struct step *s)
+static int do_IDENTITY(struct walls_builder *b, const struct plan_step *s)
 {
     const uint32_t id = (uint32_t)s->value;
     if (b->w->drop_groups && setgroups(0, nullptr) != 0) {
@@ -161,7 +161,7 @@ static int do_IDENTITY(struct builder *b, const struct step *s)
 }
 
 /* The capabilities, also the ambient ones, stay until the next step. */
-static int do_USER(struct builder *b, const struct step *)
+static int do_USER(struct walls_builder *b, const struct plan_step *)
 {
     const struct plan_user *u = &b->plan.user;
     const int bits = prctl(PR_GET_SECUREBITS, 0, 0, 0, 0);
@@ -173,7 +173,7 @@ static int do_USER(struct builder *b, const struct step *)
     return errno_of(prctl(PR_SET_SECUREBITS, bits, 0, 0, 0));
 }
 
-static int do_KEYRING(struct builder *, const struct step *)
+static int do_KEYRING(struct walls_builder *, const struct plan_step *)
 {
     int error = errno_of(syscall(SYS_keyctl, KEYCTL_JOIN_SESSION_KEYRING, nullptr));
     return error == ENOSYS ? 0 : error; /* A kernel without keys has none to hide. */
@@ -186,7 +186,7 @@ static int root_enter(int tree)
                : errno_of(fchdir(tree));
 }
 
-static int do_NEW_ROOT(struct builder *b, const struct step *)
+static int do_NEW_ROOT(struct walls_builder *b, const struct plan_step *)
 {
     int context = fsopen("tmpfs", FSOPEN_CLOEXEC);
     if (context < 0 || fsconfig(context, FSCONFIG_SET_STRING, "size", "1m", 0) != 0 ||
@@ -203,7 +203,7 @@ static int do_NEW_ROOT(struct builder *b, const struct step *)
     return root_enter(b->root_fd);
 }
 
-static int do_WRITABLE_ROOT(struct builder *, const struct step *s)
+static int do_WRITABLE_ROOT(struct walls_builder *, const struct plan_step *s)
 {
     const int error = root_enter(s->resource);
     (void)close(s->resource);
@@ -212,29 +212,29 @@ static int do_WRITABLE_ROOT(struct builder *, const struct step *s)
 
 /* pivot_root(2), "pivot_root(".", ".")": the old root lies on top of the new one until it is
  * detached; paths from "/" already start in the new one. */
-static int do_PIVOT(struct builder *, const struct step *)
+static int do_PIVOT(struct walls_builder *, const struct plan_step *)
 {
     return errno_of(syscall(SYS_pivot_root, ".", "."));
 }
 
-static int do_DIR(struct builder *, const struct step *s)
+static int do_DIR(struct walls_builder *, const struct plan_step *s)
 {
     return mkdir(s->path, 0755) == 0 || errno == EEXIST ? 0 : errno;
 }
 
-static int do_LINK(struct builder *, const struct step *s)
+static int do_LINK(struct walls_builder *, const struct plan_step *s)
 {
     return errno_of(symlink(s->text, s->path));
 }
 
-static int do_FILE(struct builder *, const struct step *s)
+static int do_FILE(struct walls_builder *, const struct plan_step *s)
 {
     const struct bytes text = bytes_of(s->text, strlen(s->text));
     const int flags = O_CREAT | O_EXCL | O_NOFOLLOW;
     return file_write_path(AT_FDCWD, s->path, flags, 0644, text) ? 0 : errno;
 }
 
-static int make_mount_point(const struct step *s)
+static int make_mount_point(const struct plan_step *s)
 {
     if ((s->flags & STEP_TARGET_FILE) == 0) {
         return mkdir(s->path, 0755) == 0 || errno == EEXIST ? 0 : errno;
@@ -255,7 +255,7 @@ static int links_refuse(const char *path)
     return fd < 0 ? errno : errno_of(close(fd));
 }
 
-static int tree_attach(struct builder *b, int tree, const char *path)
+static int tree_attach(struct walls_builder *b, int tree, const char *path)
 {
     if (strcmp(path, RESTORER_FOLDER) == 0) {
         b->restorer_folder_fd = fcntl(tree, F_DUPFD_CLOEXEC, HIGH_FD);
@@ -263,7 +263,7 @@ static int tree_attach(struct builder *b, int tree, const char *path)
     return errno_of(move_mount(tree, "", AT_FDCWD, path, MOVE_MOUNT_F_EMPTY_PATH));
 }
 
-static int do_ATTACH(struct builder *b, const struct step *s)
+static int do_ATTACH(struct walls_builder *b, const struct plan_step *s)
 {
     int tree = b->trees[s->tree];
     if (tree < 0) {
@@ -281,13 +281,13 @@ static int do_ATTACH(struct builder *b, const struct step *s)
     return error;
 }
 
-static int do_TMPFS(struct builder *, const struct step *s)
+static int do_TMPFS(struct walls_builder *, const struct plan_step *s)
 {
     return errno_of(mount("tmpfs", s->path, "tmpfs", MS_NOSUID | MS_NODEV | MS_NOEXEC, s->text));
 }
 
 /* skep-cell gets a mount of its own, which stays writable. */
-static int do_SECRETS(struct builder *b, const struct step *s)
+static int do_SECRETS(struct walls_builder *b, const struct plan_step *s)
 {
     const char packet = WALLS_SECRETS;
     struct mount_attr attributes = {.attr_set =
@@ -306,32 +306,32 @@ static int do_SECRETS(struct builder *b, const struct step *s)
 }
 
 /* The kernel creates a /proc only while the host's is still mounted. */
-static int do_OPEN_PROC(struct builder *b, const struct step *s)
+static int do_OPEN_PROC(struct walls_builder *b, const struct plan_step *s)
 {
     return system_files_open(&b->system, s->spec);
 }
 
-static int do_SYS(struct builder *b, const struct step *)
+static int do_SYS(struct walls_builder *b, const struct plan_step *)
 {
     return system_files_mount_sys(&b->system, HIGH_FD);
 }
 
-static int do_HOSTS(struct builder *b, const struct step *s)
+static int do_HOSTS(struct walls_builder *b, const struct plan_step *s)
 {
     return hosts_file_open(&b->hosts, s->spec, b->system.sources_fd, HIGH_FD);
 }
 
-static int do_PROC(struct builder *b, const struct step *s)
+static int do_PROC(struct walls_builder *b, const struct plan_step *s)
 {
     return system_files_mount_proc(&b->system, s->spec);
 }
 
-static int do_PROC_FINISH(struct builder *b, const struct step *s)
+static int do_PROC_FINISH(struct walls_builder *b, const struct plan_step *s)
 {
     return system_files_finish(&b->system, s->cpu_millis, (s->flags & STEP_GPU) != 0);
 }
 
-static int do_DROP_OLD_ROOT(struct builder *, const struct step *)
+static int do_DROP_OLD_ROOT(struct walls_builder *, const struct plan_step *)
 {
     if (umount2(".", MNT_DETACH) != 0) {
         return errno;
@@ -339,7 +339,7 @@ static int do_DROP_OLD_ROOT(struct builder *, const struct step *)
     return errno_of(chdir("/"));
 }
 
-static int do_ROOT_READONLY(struct builder *b, const struct step *)
+static int do_ROOT_READONLY(struct walls_builder *b, const struct plan_step *)
 {
     struct mount_attr attributes = {.attr_set = MOUNT_ATTR_RDONLY | MOUNT_ATTR_NOSUID |
                                                 MOUNT_ATTR_NODEV | MOUNT_ATTR_NOEXEC};
@@ -349,7 +349,7 @@ static int do_ROOT_READONLY(struct builder *b, const struct step *)
     return error;
 }
 
-static int do_READONLY(struct builder *, const struct step *s)
+static int do_READONLY(struct walls_builder *, const struct plan_step *s)
 {
     struct mount_attr attributes = {.attr_set = MOUNT_ATTR_RDONLY};
     return errno_of(mount_setattr(AT_FDCWD, s->path, 0, &attributes, sizeof attributes));
@@ -374,14 +374,14 @@ void walls_ports_open(void)
     (void)file_write_setting(AT_FDCWD, "/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
 }
 
-static int do_LOOPBACK(struct builder *, const struct step *)
+static int do_LOOPBACK(struct walls_builder *, const struct plan_step *)
 {
     walls_ports_open();
     return walls_loopback_up();
 }
 
 /* A mount that another volume hides is left out. */
-static int do_OWN_MOUNT(struct builder *b, const struct step *s)
+static int do_OWN_MOUNT(struct walls_builder *b, const struct plan_step *s)
 {
     struct statx top;
     if (b->own_mounts.count < OWN_MOUNTS_MAX && links_refuse(s->path) == 0 &&
@@ -392,7 +392,7 @@ static int do_OWN_MOUNT(struct builder *b, const struct step *s)
     return 0;
 }
 
-static int do_HOSTNAME(struct builder *b, const struct step *s)
+static int do_HOSTNAME(struct walls_builder *b, const struct plan_step *s)
 {
     hosts_file_finish(&b->hosts, s->text);
     if (sethostname(s->text, strlen(s->text)) != 0) {
@@ -402,14 +402,14 @@ static int do_HOSTNAME(struct builder *b, const struct step *s)
 }
 
 /* An image chooses the path, which must not lead to a descriptor of this process. */
-static int do_WORKDIR(struct builder *, const struct step *s)
+static int do_WORKDIR(struct walls_builder *, const struct plan_step *s)
 {
     const struct open_how how = {.flags = O_PATH | O_CLOEXEC, .resolve = RESOLVE_NO_MAGICLINKS};
     const int fd = (int)syscall(SYS_openat2, AT_FDCWD, s->path, &how, sizeof how);
     return fd < 0 || fchdir(fd) != 0 ? errno : errno_of(close(fd));
 }
 
-static int do_STDIO(struct builder *b, const struct step *s)
+static int do_STDIO(struct walls_builder *b, const struct plan_step *s)
 {
     /* Out of the way of what the program will have first. */
     b->report_fd = fcntl(b->w->report_fd, F_DUPFD_CLOEXEC, HIGH_FD);
@@ -434,7 +434,7 @@ static int do_STDIO(struct builder *b, const struct step *s)
 }
 
 /* The working directory is still the root. */
-static int do_MOUNT_POINT(struct builder *b, const struct step *s)
+static int do_MOUNT_POINT(struct walls_builder *b, const struct plan_step *s)
 {
     struct stat st;
     return fstat(b->given.fds[s->tree], &st) != 0
@@ -443,7 +443,7 @@ static int do_MOUNT_POINT(struct builder *b, const struct step *s)
 }
 
 /* Over what the blank cell has there. */
-static int do_COVER(struct builder *b, const struct step *s)
+static int do_COVER(struct walls_builder *b, const struct plan_step *s)
 {
     int tree = b->given.fds[s->tree];
     int error = tree_attach(b, tree, s->path);
@@ -452,26 +452,26 @@ static int do_COVER(struct builder *b, const struct step *s)
     return error == 0 && b->ruleset_fd >= 0 ? landlock_guest_add(b->ruleset_fd, s->path) : error;
 }
 
-static int do_RESIZE(struct builder *, const struct step *s)
+static int do_RESIZE(struct walls_builder *, const struct plan_step *s)
 {
     return errno_of(
         mount(nullptr, s->path, nullptr, MS_REMOUNT | MS_NOSUID | MS_NODEV | MS_NOEXEC, s->text));
 }
 
-static int do_TMP_EXEC(struct builder *b, const struct step *s)
+static int do_TMP_EXEC(struct walls_builder *b, const struct plan_step *s)
 {
     struct mount_attr attributes = {.attr_clr = MOUNT_ATTR_NOEXEC};
     int error = errno_of(mount_setattr(AT_FDCWD, s->path, 0, &attributes, sizeof attributes));
     return error == 0 && b->ruleset_fd >= 0 ? landlock_guest_add(b->ruleset_fd, s->path) : error;
 }
 
-static int do_TERMINALS(struct builder *, const struct step *s)
+static int do_TERMINALS(struct walls_builder *, const struct plan_step *s)
 {
     return errno_of(mount("devpts", s->path, "devpts", MS_NOSUID | MS_NOEXEC, s->text));
 }
 
 /* Gives the runner the descriptors of common/runner/workstation.h. */
-static int do_WORKSTATION(struct builder *b, const struct step *)
+static int do_WORKSTATION(struct walls_builder *b, const struct plan_step *)
 {
     const int context = fsopen("proc", FSOPEN_CLOEXEC);
     if (context < 0 || fsconfig(context, FSCONFIG_SET_STRING, "subset", "pid", 0) != 0 ||
@@ -490,7 +490,7 @@ static int do_WORKSTATION(struct builder *b, const struct step *)
 }
 
 /* State and memory, as the only descriptors beside the runner's; and its clock. */
-static int do_SNAPSHOT(struct builder *b, const struct step *)
+static int do_SNAPSHOT(struct walls_builder *b, const struct plan_step *)
 {
     int high[SNAPSHOT_FDS];
     const int *given = b->given.fds + b->covers_count;
@@ -511,7 +511,7 @@ static int do_SNAPSHOT(struct builder *b, const struct step *)
 
 /* What the caller itself may not have the cell does not get either: raising takes a capability
  * outside. */
-static int do_RLIMIT(struct builder *, const struct step *s)
+static int do_RLIMIT(struct walls_builder *, const struct plan_step *s)
 {
     struct rlimit now;
     if (getrlimit((__rlimit_resource_t)s->resource, &now) != 0) {
@@ -523,13 +523,13 @@ static int do_RLIMIT(struct builder *, const struct step *s)
     return errno_of(setrlimit((__rlimit_resource_t)s->resource, &limit));
 }
 
-static int do_SECUREBITS(struct builder *, const struct step *s)
+static int do_SECUREBITS(struct walls_builder *, const struct plan_step *s)
 {
     const int error = restorer_rights_reserve();
     return error != 0 ? error : errno_of(prctl(PR_SET_SECUREBITS, s->value, 0, 0, 0));
 }
 
-static int do_BOUNDING(struct builder *, const struct step *s)
+static int do_BOUNDING(struct walls_builder *, const struct plan_step *s)
 {
     for (unsigned long cap = 0; cap < 64; cap++) {
         if ((s->value >> cap & 1) == 0 && prctl(PR_CAPBSET_DROP, cap, 0, 0, 0) != 0) {
@@ -539,19 +539,19 @@ static int do_BOUNDING(struct builder *, const struct step *s)
     return 0;
 }
 
-static int do_CAPABILITIES(struct builder *, const struct step *s)
+static int do_CAPABILITIES(struct walls_builder *, const struct plan_step *s)
 {
     return restorer_rights_settle((uint32_t)s->value, (s->flags & STEP_RESTORED) != 0);
 }
 
-static int do_NO_NEW_PRIVILEGES(struct builder *, const struct step *)
+static int do_NO_NEW_PRIVILEGES(struct walls_builder *, const struct plan_step *)
 {
     return errno_of(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0));
 }
 
 /* After the last change of credentials, which would clear it. A parent that is gone already no
  * longer holds the other end of the report pipe. */
-static int do_PARENT_DEATH(struct builder *b, const struct step *)
+static int do_PARENT_DEATH(struct walls_builder *b, const struct plan_step *)
 {
     if (prctl(PR_SET_PDEATHSIG, SIGKILL, 0, 0, 0) != 0) {
         return errno;
@@ -563,7 +563,7 @@ static int do_PARENT_DEATH(struct builder *b, const struct step *)
     return (report.revents & POLLERR) != 0 ? ECANCELED : 0;
 }
 
-static int do_LANDLOCK_RULES(struct builder *b, const struct step *)
+static int do_LANDLOCK_RULES(struct walls_builder *b, const struct plan_step *)
 {
     int ruleset = -1;
     int error = landlock_guest_open(&ruleset);
@@ -576,23 +576,23 @@ static int do_LANDLOCK_RULES(struct builder *b, const struct step *)
     return error;
 }
 
-static int do_LANDLOCK_WRITE(struct builder *b, const struct step *s)
+static int do_LANDLOCK_WRITE(struct walls_builder *b, const struct plan_step *s)
 {
     return landlock_guest_write(b->ruleset_fd, s->path);
 }
 
-static int do_LANDLOCK_EXEC(struct builder *b, const struct step *s)
+static int do_LANDLOCK_EXEC(struct walls_builder *b, const struct plan_step *s)
 {
     return b->ruleset_fd >= 0 ? landlock_guest_add(b->ruleset_fd, s->path) : 0;
 }
 
-static int do_LANDLOCK(struct builder *b, const struct step *)
+static int do_LANDLOCK(struct walls_builder *b, const struct plan_step *)
 {
     return landlock_guest_enter(b->ruleset_fd, landlock_abi());
 }
 
 /* Python finds its library and its virtual environment by argv[0]. */
-static int do_SEARCH(struct builder *b, const struct step *s)
+static int do_SEARCH(struct walls_builder *b, const struct plan_step *s)
 {
     static char found[PATH_MAX];
     b->program = b->plan.args[0] = found;
@@ -601,7 +601,7 @@ static int do_SEARCH(struct builder *b, const struct step *s)
 
 /* The calls between this step and the exec must be native. From Linux 5.19, a call that the sentry
  * has received ends before a signal is taken. On older kernels, the sentry may answer it twice. */
-static int do_FILTER(struct builder *b, const struct step *s)
+static int do_FILTER(struct walls_builder *b, const struct plan_step *s)
 {
     const struct filter *f =
         filter_choose((s->flags & STEP_GPU) != 0, (s->flags & STEP_RESTORED) != 0,
@@ -639,7 +639,7 @@ static int do_FILTER(struct builder *b, const struct step *s)
     return error; /* sentry_fd ends with the exec, and tells of it. */
 }
 
-static int do_EXEC(struct builder *b, const struct step *s)
+static int do_EXEC(struct walls_builder *b, const struct plan_step *s)
 {
     const char ready = WALLS_READY;
     if (write(b->report_fd, &ready, 1) != 1) {
@@ -680,7 +680,7 @@ static void go_await(const struct walls *w)
 
 /* The sentry can enter the root, and has this memory to itself until it is done. One that has ended
  * needs it no more. */
-static void sentry_let(const struct builder *b)
+static void sentry_let(const struct walls_builder *b)
 {
     char ready = WALLS_READY;
     (void)fd_packet_send(b->sentry_fd, bytes_of(&ready, 1), &b->system.sources_fd, 1);
@@ -688,7 +688,7 @@ static void sentry_let(const struct builder *b)
     (void)!read(b->sentry_fd, &ready, 1);
 }
 
-static void order_await(struct builder *b)
+static void order_await(struct walls_builder *b)
 {
     struct walls_order order;
     if (fd_packet_receive(b->order_fd, &order, sizeof order, 0, &b->given) !=
@@ -721,15 +721,15 @@ void walls_report_text(const struct walls_report *report, char *out, size_t size
 
 void walls_build(const struct walls *w)
 {
-    static struct builder b;
+    static struct walls_builder b;
     static int trees[PLAN_TREES_MAX]; /* Most of its pages are never touched. */
-    b = (struct builder){.w = w,
-                         .trees = trees,
-                         .plan = *w->plan,
-                         .root_fd = -1,
-                         .restorer_folder_fd = -1,
-                         .report_fd = w->report_fd,
-                         .ruleset_fd = -1};
+    b = (struct walls_builder){.w = w,
+                               .trees = trees,
+                               .plan = *w->plan,
+                               .root_fd = -1,
+                               .restorer_folder_fd = -1,
+                               .report_fd = w->report_fd,
+                               .ruleset_fd = -1};
     CHECK(b.plan.trees_count <= PLAN_TREES_MAX);
     go_await(w);
     (void)setsid();
@@ -740,7 +740,7 @@ void walls_build(const struct walls *w)
             sentry_let(&b);
             order_await(&b);
         }
-        const struct step *s = &b.plan.steps[i];
+        const struct plan_step *s = &b.plan.steps[i];
         int error = functions[s->kind](&b, s);
         if (error != 0) {
             struct walls_report report = {.step = s->kind, .error = error};

@@ -100,7 +100,7 @@ void host_rig_cell(struct host_rig *rig, struct check_order order, struct check_
 
 /* ---- Programs on the host ---- */
 
-struct program {
+struct rig_program {
     uv_process_t process;
     bool exited, closed;
     int64_t code;
@@ -109,7 +109,7 @@ struct program {
 
 static void on_exit_status(uv_process_t *process, int64_t code, int signal)
 {
-    struct program *p = process->data;
+    struct rig_program *p = process->data;
     p->exited = true;
     p->code = code;
     p->signal = signal;
@@ -117,7 +117,7 @@ static void on_exit_status(uv_process_t *process, int64_t code, int signal)
 
 static void on_program_closed(uv_handle_t *handle)
 {
-    ((struct program *)handle->data)->closed = true;
+    ((struct rig_program *)handle->data)->closed = true;
 }
 
 /* The caller frees the list, but not its texts. */
@@ -148,7 +148,7 @@ static const char **environment_with(const char *const *variables)
     return all;
 }
 
-static void program_await(struct host_rig *rig, struct program *p, int output_fd,
+static void program_await(struct host_rig *rig, struct rig_program *p, int output_fd,
                           struct check_result *out)
 {
     uint64_t until_us = now_us() + rig->options->timeout_ms * UINT64_C(1000);
@@ -202,7 +202,7 @@ void host_rig_program(struct host_rig *rig, const char *const *argv, const char 
                                           .env = (char **)(uintptr_t)environment,
                                           .stdio = stdio,
                                           .stdio_count = files != nullptr ? 5 : 3};
-    struct program p = {.process.data = &p};
+    struct rig_program p = {.process.data = &p};
     const int rc = uv_spawn(&rig->loop, &p.process, &options);
     mem_free(environment);
     if (rc == 0) {

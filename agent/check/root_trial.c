@@ -25,20 +25,20 @@
 
 enum { TRIAL_BYTES = 1 << 20, TRIAL_INODES = 64 };
 
-struct trial {
+struct root_trial {
     const char *directory;
     uint32_t first_id;
     struct errmsg *msg;
     struct status status;
 };
 
-static struct status step_fail(const struct trial *t, const char *step, const char *fix)
+static struct status step_fail(const struct root_trial *t, const char *step, const char *fix)
 {
     return status_fail(t->msg, STATUS_UNSUPPORTED, "the agent cannot %s (%s); %s", step,
                        strerror(errno), fix);
 }
 
-static struct status image_write(const struct trial *t, int source, int image)
+static struct status image_write(const struct root_trial *t, int source, int image)
 {
     const struct layer_packing how = {
         .upper = source, .image = image, .bytes_max = TRIAL_BYTES, .plain = true};
@@ -47,7 +47,7 @@ static struct status image_write(const struct trial *t, int source, int image)
 
 /* Mounts the files of `source` at "image". A full disk must not fail the trial, so the image is in
  * memory if a loop device is there. Since Linux 6.12, a file on a disk needs none. */
-static struct status image_mount(const struct trial *t, int source, int disk)
+static struct status image_mount(const struct root_trial *t, int source, int disk)
 {
     char device[LOOP_DEVICE_PATH_BYTES];
     AUTO_CLOSE int in_memory = open(".", O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
@@ -71,7 +71,7 @@ static struct status image_mount(const struct trial *t, int source, int disk)
     return status_ok();
 }
 
-static struct status overlay_mount(const struct trial *t, int ids)
+static struct status overlay_mount(const struct root_trial *t, int ids)
 {
     struct image_overlay o = {.ids = ids, .owners = {.first = t->first_id}};
     if (!image_overlay_add(&o, "image")) {
@@ -85,7 +85,7 @@ static struct status overlay_mount(const struct trial *t, int ids)
 }
 
 /* The overlay copies the file up, and must give the copy the mapped owner. */
-static struct status file_change(const struct trial *t)
+static struct status file_change(const struct root_trial *t)
 {
     struct stat copy;
     AUTO_CLOSE int fd = open(IMAGE_OVERLAY_POINT "/" FILE_NAME, O_WRONLY | O_CLOEXEC);
@@ -99,7 +99,7 @@ static struct status file_change(const struct trial *t)
     return status_ok();
 }
 
-static struct status steps_run(const struct trial *t)
+static struct status steps_run(const struct root_trial *t)
 {
     AUTO_CLOSE int disk = open(t->directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (unshare(CLONE_NEWNS) != 0 ||
@@ -129,13 +129,13 @@ static struct status steps_run(const struct trial *t)
 
 static void thread_run(void *data)
 {
-    struct trial *t = data;
+    struct root_trial *t = data;
     t->status = steps_run(t);
 }
 
 struct status root_trial_run(const char *directory, uint32_t first_id, struct errmsg *msg)
 {
-    struct trial t = {.directory = directory, .first_id = first_id, .msg = msg};
+    struct root_trial t = {.directory = directory, .first_id = first_id, .msg = msg};
     uv_thread_t thread;
     const int error = uv_thread_create(&thread, thread_run, &t);
     if (error != 0) {

@@ -6,7 +6,7 @@
 
 #include "agent/core/core_internal.h"
 
-struct asker {
+struct instance_asker {
     struct core_instance *instance;
     struct core_attempt *parent; /* NULL: none */
 };
@@ -21,7 +21,7 @@ struct core_request {
     bool waits;       /* its parent does, for a child to finish */
     bool streams;
     bool takes_failure_output;
-    struct asker asker;
+    struct instance_asker asker;
     struct id128 invocation; /* of the call; zero until it has sent items or credit */
     struct item_flow output, input;
     struct stream_window output_window, input_window;

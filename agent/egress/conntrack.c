@@ -17,7 +17,7 @@ enum {
     FILTER_SOURCE = 1,       /* of CTA_FILTER_ORIG_FLAGS; the kernel's headers do not name it */
 };
 
-struct request {
+struct conntrack_request {
     union {
         struct nlmsghdr head;
         char bytes[REQUEST_BYTES];
@@ -33,7 +33,7 @@ struct forgetting {
     struct mnl_socket *deleting; /* no answer is read, so that none is taken for a part of it */
 };
 
-static void begin(struct request *q, uint16_t type, uint16_t flags, bool v6)
+static void begin(struct conntrack_request *q, uint16_t type, uint16_t flags, bool v6)
 {
     memset(q, 0, sizeof *q);
     struct nlmsghdr *head = mnl_nlmsg_put_header(q->bytes);
@@ -135,7 +135,7 @@ static int on_entry(const struct nlmsghdr *entry, void *arg)
     static const uint16_t types[] = {CTA_TUPLE_ORIG, CTA_ID, CTA_ZONE};
     const struct forgetting *f = arg;
     struct attributes all = {};
-    struct request q;
+    struct conntrack_request q;
     (void)mnl_attr_parse(entry, sizeof(struct nfgenmsg), on_attribute, &all);
     if (!goes(f, &all)) {
         return MNL_CB_OK;
@@ -153,7 +153,7 @@ static int on_entry(const struct nlmsghdr *entry, void *arg)
     return mnl_socket_sendto(f->deleting, &q.head, q.head.nlmsg_len) < 0 ? MNL_CB_ERROR : MNL_CB_OK;
 }
 
-static void put_filter(struct request *q, const struct ip_range *from)
+static void put_filter(struct conntrack_request *q, const struct ip_range *from)
 {
     struct nlattr *tuple = mnl_attr_nest_start(&q->head, CTA_TUPLE_ORIG);
     struct nlattr *ip = mnl_attr_nest_start(&q->head, CTA_TUPLE_IP);
@@ -167,7 +167,7 @@ static void put_filter(struct request *q, const struct ip_range *from)
 
 static struct status forget(struct forgetting *f, struct errmsg *msg)
 {
-    struct request q;
+    struct conntrack_request q;
     char answer[ANSWER_BYTES];
     begin(&q, IPCTNL_MSG_CT_GET, NLM_F_DUMP, f->v6);
     if (f->from != nullptr && !f->v6) {

@@ -32,7 +32,7 @@ enum work_kind {
     WORK_END
 };
 
-struct work {
+struct egress_work {
     struct egress *egress;
     uv_work_t running;
     bool begun;
@@ -51,7 +51,7 @@ struct work {
     struct firewall_block block;
     struct status status;
     struct errmsg msg;
-    struct work *prev, *next;
+    struct egress_work *prev, *next;
 };
 
 struct egress {
@@ -61,8 +61,8 @@ struct egress {
     struct egress_host *host;
     struct errmsg why_not;
     bool able;
-    bool off;           /* by configuration: instances of a former agent may have networks */
-    struct work *queue; /* in the order in which it was asked for; until it is done */
+    bool off;                  /* by configuration: instances of a former agent may have networks */
+    struct egress_work *queue; /* in the order in which it was asked for; until it is done */
     struct egress_stats stats;
     uint64_t ports_digest; /* of the list that is in force, or queued */
     char **schedulers;     /* that cells are kept from */
@@ -115,7 +115,7 @@ static char **texts_copy(const char *const *from, size_t count)
 
 /* ---- The queue ---- */
 
-static void work_free(struct work *w)
+static void work_free(struct egress_work *w)
 {
     texts_free(w->texts, w->count);
     cleanup_close(&w->netns_fd);
@@ -123,9 +123,9 @@ static void work_free(struct work *w)
     mem_free(w);
 }
 
-static struct work *work_new(enum work_kind kind, const char *id)
+static struct egress_work *work_new(enum work_kind kind, const char *id)
 {
-    struct work *w = mem_zalloc(1, sizeof *w);
+    struct egress_work *w = mem_zalloc(1, sizeof *w);
     if (w != nullptr) {
         w->kind = kind;
         w->netns_fd = -1;
@@ -137,7 +137,7 @@ static struct work *work_new(enum work_kind kind, const char *id)
 /* On the thread pool; nothing of the loop's is touched but this piece of work. */
 static void on_work(uv_work_t *running)
 {
-    struct work *w = running->data;
+    struct egress_work *w = running->data;
     struct egress *e = w->egress;
     switch (w->kind) {
     case WORK_ADD: {
@@ -195,7 +195,7 @@ static void again_later(struct egress *e, bool all_known)
 }
 
 /* Nothing comes behind the end; and when the list is another one now, it is looked up itself. */
-static void found_take(struct egress *e, const struct work *w)
+static void found_take(struct egress *e, const struct egress_work *w)
 {
     if (e->closed == nullptr && w->count == e->schedulers_count &&
         texts_equal(e->schedulers, (const char *const *)w->texts, w->count) &&
@@ -205,7 +205,7 @@ static void found_take(struct egress *e, const struct work *w)
 }
 
 /* The rules that protect the schedulers are queued before any cell's network can be. */
-static void probe_take(struct egress *e, const struct work *w)
+static void probe_take(struct egress *e, const struct egress_work *w)
 {
     e->probing = false;
     if (!status_is_ok(w->status)) {
@@ -231,7 +231,7 @@ static void firewall_take(struct egress *e, const struct firewall_block *block)
     e->firewall_at_ms = uv_now(e->loop) + LOOK_EVERY_MS;
 }
 
-static void work_tell(struct egress *e, const struct work *w)
+static void work_tell(struct egress *e, const struct egress_work *w)
 {
     bool good = status_is_ok(w->status);
     e->stats.restored += w->restored ? 1 : 0;
@@ -295,7 +295,7 @@ static void end(struct egress *e)
     }
 }
 
-static bool goes_beside(const struct work *w, const struct work *removal)
+static bool goes_beside(const struct egress_work *w, const struct egress_work *removal)
 {
     if (removal->kind == WORK_LOOKUP || removal->kind == WORK_FIREWALL) {
         return w->kind != WORK_END;
@@ -305,9 +305,9 @@ static bool goes_beside(const struct work *w, const struct work *removal)
            strcmp(w->id, removal->id) != 0;
 }
 
-static bool may_begin(const struct egress *e, const struct work *w)
+static bool may_begin(const struct egress *e, const struct egress_work *w)
 {
-    const struct work *before = e->queue;
+    const struct egress_work *before = e->queue;
     while (before != w && (goes_beside(before, w) || goes_beside(w, before))) {
         before = before->next;
     }
@@ -318,7 +318,7 @@ static void on_done(uv_work_t *running, int status);
 
 static void begin(struct egress *e)
 {
-    struct work *w;
+    struct egress_work *w;
     DL_FOREACH(e->queue, w) {
         if (!w->begun && may_begin(e, w)) {
             w->begun = true;
@@ -331,7 +331,7 @@ static void begin(struct egress *e)
 
 static void on_done(uv_work_t *running, int status)
 {
-    struct work *w = running->data;
+    struct egress_work *w = running->data;
     struct egress *e = w->egress;
     CHECK(status == 0);
     DL_DELETE(e->queue, w);
@@ -345,7 +345,7 @@ static void on_done(uv_work_t *running, int status)
     }
 }
 
-static void work_put(struct egress *e, struct work *w)
+static void work_put(struct egress *e, struct egress_work *w)
 {
     w->egress = e;
     DL_APPEND(e->queue, w);
@@ -359,7 +359,7 @@ static void on_changes(uv_poll_t *poll, int, int)
 {
     struct egress *e = poll->data;
     (void)uv_poll_stop(poll);
-    struct work *w = e->closed == nullptr ? work_new(WORK_LOOK, "") : nullptr;
+    struct egress_work *w = e->closed == nullptr ? work_new(WORK_LOOK, "") : nullptr;
     if (w != nullptr) {
         work_put(e, w); /* without memory, the next heartbeat looks */
     }
@@ -441,7 +441,7 @@ void egress_close(struct egress *e, void (*closed)(void *data), void *data)
 
 void egress_retry(struct egress *e)
 {
-    struct work *w = e->able || e->off || e->probing ? nullptr : work_new(WORK_PROBE, "");
+    struct egress_work *w = e->able || e->off || e->probing ? nullptr : work_new(WORK_PROBE, "");
     if (w != nullptr) {
         e->probing = true;
         work_put(e, w);
@@ -462,7 +462,8 @@ bool egress_able(const struct egress *e, const char **why)
 /* ---- Instances ---- */
 
 /* Its own namespace and rules, for as long as the work takes. */
-static struct status wish_copy(struct work *w, const struct egress_wish *wish, struct errmsg *msg)
+static struct status wish_copy(struct egress_work *w, const struct egress_wish *wish,
+                               struct errmsg *msg)
 {
     const char *texts[MANIFEST_EGRESS_MAX];
     for (size_t i = 0; i < wish->count; i++) {
@@ -517,7 +518,7 @@ struct status egress_add(struct egress *e, struct id128 instance, const struct e
     }
     char id[ID_STRING_BYTES];
     id_format(instance, INSTANCE_PREFIX, id);
-    struct work *w = work_new(WORK_ADD, id);
+    struct egress_work *w = work_new(WORK_ADD, id);
     if (w == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
@@ -534,7 +535,7 @@ struct status egress_add(struct egress *e, struct id128 instance, const struct e
 
 void egress_forget(struct egress *e, const struct egress_wait *wait)
 {
-    struct work *w;
+    struct egress_work *w;
     DL_FOREACH(e->queue, w) {
         if (w->wait == wait) {
             w->wait = nullptr;
@@ -545,7 +546,7 @@ void egress_forget(struct egress *e, const struct egress_wait *wait)
 static void remove_named(void *arg, const char *id)
 {
     struct egress *e = arg;
-    struct work *w = work_new(WORK_REMOVE, id);
+    struct egress_work *w = work_new(WORK_REMOVE, id);
     if (w == nullptr) {
         LOG_WARN("out of memory: a cell's network remains until the agent restarts",
                  LOG_STR("instance", id));
@@ -613,7 +614,7 @@ void egress_sweep(struct egress *e, bool (*alive)(void *arg, struct id128 instan
 static bool schedulers_put(struct egress *e, enum work_kind kind, const struct shield_found *found)
 {
     char **copy = texts_copy((const char *const *)e->schedulers, e->schedulers_count);
-    struct work *w = work_new(kind, "");
+    struct egress_work *w = work_new(kind, "");
     if (copy == nullptr || w == nullptr) {
         texts_free(copy, copy != nullptr ? e->schedulers_count : 0);
         mem_free(w);
@@ -655,7 +656,7 @@ void egress_ports_set(struct egress *e, struct bytes list)
     if (digest == e->ports_digest || e->closed != nullptr) {
         return;
     }
-    struct work *w = work_new(WORK_PORTS, "");
+    struct egress_work *w = work_new(WORK_PORTS, "");
     if (w == nullptr) {
         return; /* The leader answers the next heartbeat with the list again. */
     }
@@ -674,9 +675,9 @@ uint64_t egress_ports_digest(const struct egress *e)
 
 void egress_tick(struct egress *e, uint64_t now_ms)
 {
-    struct work *look = e->able && e->closed == nullptr && now_ms >= e->firewall_at_ms
-                            ? work_new(WORK_FIREWALL, "")
-                            : nullptr;
+    struct egress_work *look = e->able && e->closed == nullptr && now_ms >= e->firewall_at_ms
+                                   ? work_new(WORK_FIREWALL, "")
+                                   : nullptr;
     if (look != nullptr) {
         e->firewall_at_ms = UINT64_MAX;
         work_put(e, look);
@@ -687,7 +688,7 @@ void egress_tick(struct egress *e, uint64_t now_ms)
     if (e->watching || !e->has_table) {
         return;
     }
-    struct work *w = work_new(WORK_WATCH, "");
+    struct egress_work *w = work_new(WORK_WATCH, "");
     if (w != nullptr) {
         e->watching = true;
         work_put(e, w);

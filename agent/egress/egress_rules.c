@@ -95,7 +95,7 @@ void egress_table_name(const char *node, const char *data, char out[EGRESS_TABLE
 /* ---- Texts ---- */
 
 /* Formatted lines, each behind its table's name; the first failure stays. */
-struct writer {
+struct egress_rules_writer {
     struct buffer *out;
     const char *table;
     struct status status;
@@ -138,7 +138,7 @@ static bool refused_at(const struct egress_table *t, size_t i, struct ip_range *
 }
 
 /* nftables 0.9.8 refuses a range that lies in another, even with auto-merge. */
-static void put_refused(struct writer *w, const struct egress_table *t)
+static void put_refused(struct egress_rules_writer *w, const struct egress_table *t)
 {
     struct ip_range r, other;
     for (size_t i = 0; refused_at(t, i, &r); i++) {
@@ -155,7 +155,7 @@ static void put_refused(struct writer *w, const struct egress_table *t)
     }
 }
 
-static void put_sets(struct writer *w, const struct egress_table *t)
+static void put_sets(struct egress_rules_writer *w, const struct egress_table *t)
 {
     static const char *const families[][2] = {{"4", "ipv4_addr"}, {"6", "ipv6_addr"}};
     for (size_t i = 0; i < 2; i++) {
@@ -172,14 +172,14 @@ static void put_sets(struct writer *w, const struct egress_table *t)
     put_refused(w, t);
 }
 
-static void put_chain(struct writer *w, const char *chain, const char *hook)
+static void put_chain(struct egress_rules_writer *w, const char *chain, const char *hook)
 {
     PUT(w, "add chain inet %s %s%s", w->table, chain, hook);
     PUT(w, "flush chain inet %s %s", w->table, chain);
 }
 
 /* From where cells ask for names to where the resolver is, if that is another address. */
-static void put_redirection(struct writer *w, const struct ip_range *asked,
+static void put_redirection(struct egress_rules_writer *w, const struct ip_range *asked,
                             const struct ip_range *resolver)
 {
     char from[IP_RANGE_BYTES];
@@ -195,7 +195,7 @@ static void put_redirection(struct writer *w, const struct ip_range *asked,
     }
 }
 
-static void put_redirections(struct writer *w, const struct egress_table *t)
+static void put_redirections(struct egress_rules_writer *w, const struct egress_table *t)
 {
     if (!t->network->has_resolver) {
         return;
@@ -211,7 +211,7 @@ static void put_redirections(struct writer *w, const struct egress_table *t)
 #define FIT_SEGMENTS "tcp flags syn tcp option maxseg size set rt mtu"
 #define NEIGHBOURS "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept"
 
-static void put_chains(struct writer *w, const struct egress_table *t)
+static void put_chains(struct egress_rules_writer *w, const struct egress_table *t)
 {
     put_chain(w, "refuse", "");
     PUT(w, "add rule inet %s refuse counter name refused", w->table);
@@ -269,7 +269,7 @@ static void put_chains(struct writer *w, const struct egress_table *t)
 
 struct status egress_table_text(const struct egress_table *t, struct buffer *out)
 {
-    struct writer w = {.out = out, .table = t->name, .status = status_ok()};
+    struct egress_rules_writer w = {.out = out, .table = t->name, .status = status_ok()};
     PUT(&w, "add table inet %s", t->name);
     PUT(&w, "add counter inet %s refused", t->name);
     PUT(&w, "add counter inet %s limited", t->name);
@@ -303,7 +303,7 @@ static uint64_t burst_of(uint64_t bandwidth)
     return burst > UINT32_MAX / 2 ? UINT32_MAX / 2 : burst;
 }
 
-static void put_limit(struct writer *w, const struct config_network *n, char chain,
+static void put_limit(struct egress_rules_writer *w, const struct config_network *n, char chain,
                       const char *link)
 {
     PUT(w,
@@ -314,7 +314,7 @@ static void put_limit(struct writer *w, const struct config_network *n, char cha
 
 #define INTERNET_START "ip daddr != {"
 
-static void put_internet(struct writer *w, const char *link)
+static void put_internet(struct egress_rules_writer *w, const char *link)
 {
     char ranges[160] = "";
     for (size_t i = 0, used = 0; egress_private_range_at(i) != nullptr; i++) {
@@ -326,7 +326,7 @@ static void put_internet(struct writer *w, const char *link)
         link, ranges, link);
 }
 
-static void put_rule(struct writer *w, const char *link, const struct egress_rule *r)
+static void put_rule(struct egress_rules_writer *w, const char *link, const struct egress_rule *r)
 {
     char range[IP_RANGE_BYTES];
     char ports[16];
@@ -354,8 +354,8 @@ static void put_rule(struct writer *w, const char *link, const struct egress_rul
 /* Wherever it wanted to go: it gets to the resolver's port for names. A question is none of the
  * cell's connections: the kernel remembers it long after its answer, and takes the longer to count
  * the more there are. */
-static void put_names(struct writer *w, const struct config_network *n, const char *link,
-                      bool internet)
+static void put_names(struct egress_rules_writer *w, const struct config_network *n,
+                      const char *link, bool internet)
 {
     if (egress_resolves(n, internet)) {
         char resolver[IP_RANGE_BYTES];
@@ -369,8 +369,8 @@ static void put_names(struct writer *w, const struct config_network *n, const ch
     }
 }
 
-static void put_new(struct writer *w, const char *link, const struct egress_rule *rules,
-                    size_t count)
+static void put_new(struct egress_rules_writer *w, const char *link,
+                    const struct egress_rule *rules, size_t count)
 {
     PUT(w, "add rule inet %s c_%s meta l4proto { tcp, udp } th dport 53 goto refuse", w->table,
         link);
@@ -383,7 +383,8 @@ static void put_new(struct writer *w, const char *link, const struct egress_rule
 }
 
 /* Adds, or takes away what was added before. */
-static void put_elements(struct writer *w, const char *verb, const struct egress_place *p)
+static void put_elements(struct egress_rules_writer *w, const char *verb,
+                         const struct egress_place *p)
 {
     char cell4[IP_RANGE_BYTES];
     char cell6[IP_RANGE_BYTES];
@@ -397,7 +398,7 @@ static void put_elements(struct writer *w, const char *verb, const struct egress
     PUT(w, "%s element inet %s cells6 { %s }", verb, w->table, cell6);
 }
 
-static void put_cell_chains(struct writer *w, const char *link)
+static void put_cell_chains(struct egress_rules_writer *w, const char *link)
 {
     static const char kinds[] = {'c', 'n', 'r'};
     for (size_t i = 0; i < sizeof kinds; i++) {
@@ -422,7 +423,7 @@ static bool is_open_to(const struct open_port *port, const struct egress_cell *c
 }
 
 /* The chain i_LINK passes packets for this machine on to the cell's chain, which has the limits. */
-static void put_input_chain(struct writer *w, const char *link)
+static void put_input_chain(struct egress_rules_writer *w, const char *link)
 {
     PUT(w, "add chain inet %s i_%s", w->table, link);
     PUT(w, "flush chain inet %s i_%s", w->table, link);
@@ -430,7 +431,7 @@ static void put_input_chain(struct writer *w, const char *link)
 }
 
 /* The original destination counts, since the host may redirect the port to a container. */
-static void put_open_ports(struct writer *w, const struct open_ports *open,
+static void put_open_ports(struct egress_rules_writer *w, const struct open_ports *open,
                            const struct egress_cell *cell)
 {
     const char *link = cell->place.link;
@@ -464,7 +465,7 @@ struct status egress_cell_text(const struct egress_table *t, const struct egress
     const char *table = t->name;
     const struct config_network *network = t->network;
     const struct egress_place *place = &cell->place;
-    struct writer w = {.out = out, .table = table, .status = status_ok()};
+    struct egress_rules_writer w = {.out = out, .table = table, .status = status_ok()};
     const char *link = place->link;
     char cell4[IP_RANGE_BYTES];
     char cell6[IP_RANGE_BYTES];
@@ -496,7 +497,7 @@ struct status egress_cell_remove_text(const char *table, const struct egress_pla
                                       struct buffer *out)
 {
     static const char kinds[] = {'i', 'c', 'n', 'r'};
-    struct writer w = {.out = out, .table = table, .status = status_ok()};
+    struct egress_rules_writer w = {.out = out, .table = table, .status = status_ok()};
     /* Added first, so that what is not there is no error. */
     put_cell_chains(&w, place->link);
     put_elements(&w, "add", place);

@@ -13,7 +13,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-struct visit {
+struct netns_visit {
     int fd;
     netns_fn fn;
     void *arg;
@@ -23,7 +23,7 @@ struct visit {
 
 static void *visit_run(void *data)
 {
-    struct visit *v = data;
+    struct netns_visit *v = data;
     if ((v->fd >= 0 ? setns(v->fd, CLONE_NEWNET) : unshare(CLONE_NEWNET)) != 0) {
         v->status = status_fail(&v->msg, status_from_errno(errno), "network namespace: %s",
                                 strerror(errno));
@@ -35,7 +35,7 @@ static void *visit_run(void *data)
 
 struct status netns_run(int fd, netns_fn fn, void *arg, struct errmsg *msg)
 {
-    struct visit v = {.fd = fd, .fn = fn, .arg = arg};
+    struct netns_visit v = {.fd = fd, .fn = fn, .arg = arg};
     pthread_t thread;
     int error = pthread_create(&thread, nullptr, visit_run, &v);
     if (error != 0) {

@@ -66,14 +66,14 @@ int nft_watch_fd(const struct nft_watch *w)
     return mnl_socket_get_fd(w->socket);
 }
 
-struct wanted {
+struct wanted_nft_attribute {
     uint16_t type;
     const char *text;
 };
 
 static int on_attribute(const struct nlattr *a, void *arg)
 {
-    struct wanted *w = arg;
+    struct wanted_nft_attribute *w = arg;
     if (mnl_attr_get_type(a) == w->type && mnl_attr_validate(a, MNL_TYPE_NUL_STRING) >= 0) {
         w->text = mnl_attr_get_str(a);
     }
@@ -83,7 +83,7 @@ static int on_attribute(const struct nlattr *a, void *arg)
 /* The text of the attribute of this type; NULL when there is none. */
 static const char *text_of(const struct nlmsghdr *m, uint16_t type)
 {
-    struct wanted w = {.type = type};
+    struct wanted_nft_attribute w = {.type = type};
     (void)mnl_attr_parse(m, sizeof(struct nfgenmsg), on_attribute, &w);
     return w.text;
 }

@@ -20,7 +20,7 @@ struct rtnl {
     unsigned sequence;
 };
 
-struct request {
+struct rtnl_request {
     union {
         struct nlmsghdr head;
         char bytes[REQUEST_BYTES];
@@ -55,7 +55,8 @@ void rtnl_close(struct rtnl *r)
     mem_free(r);
 }
 
-static void *begin(struct rtnl *r, struct request *q, uint16_t type, uint16_t flags, size_t extra)
+static void *begin(struct rtnl *r, struct rtnl_request *q, uint16_t type, uint16_t flags,
+                   size_t extra)
 {
     memset(q, 0, sizeof *q);
     struct nlmsghdr *head = mnl_nlmsg_put_header(q->bytes);
@@ -66,7 +67,8 @@ static void *begin(struct rtnl *r, struct request *q, uint16_t type, uint16_t fl
 }
 
 /* Sends and waits for the kernel's verdict. */
-static struct status ask(struct rtnl *r, struct request *q, struct errmsg *msg, const char *what)
+static struct status ask(struct rtnl *r, struct rtnl_request *q, struct errmsg *msg,
+                         const char *what)
 {
     char answer[REQUEST_BYTES * 4];
     CHECK(q->head.nlmsg_len <= sizeof q->bytes);
@@ -90,7 +92,7 @@ static struct status ask(struct rtnl *r, struct request *q, struct errmsg *msg, 
 struct status rtnl_veth_add(struct rtnl *r, const char *name, const char *peer, int peer_ns,
                             struct errmsg *msg)
 {
-    struct request q;
+    struct rtnl_request q;
     (void)begin(r, &q, RTM_NEWLINK, NLM_F_CREATE | NLM_F_EXCL, sizeof(struct ifinfomsg));
     mnl_attr_put_strz(&q.head, IFLA_IFNAME, name);
     struct nlattr *info = mnl_attr_nest_start(&q.head, IFLA_LINKINFO);
@@ -108,7 +110,7 @@ struct status rtnl_veth_add(struct rtnl *r, const char *name, const char *peer, 
 
 struct status rtnl_link_delete(struct rtnl *r, const char *name, struct errmsg *msg)
 {
-    struct request q;
+    struct rtnl_request q;
     (void)begin(r, &q, RTM_DELLINK, 0, sizeof(struct ifinfomsg));
     mnl_attr_put_strz(&q.head, IFLA_IFNAME, name);
     return ask(r, &q, msg, "delete a veth pair");
@@ -117,7 +119,7 @@ struct status rtnl_link_delete(struct rtnl *r, const char *name, struct errmsg *
 /* Without IPv6 there is nothing to say. */
 static struct status no_link_local(struct rtnl *r, const char *name, struct errmsg *msg)
 {
-    struct request q;
+    struct rtnl_request q;
     if (access("/proc/sys/net/ipv6", F_OK) != 0) {
         return status_ok();
     }
@@ -133,7 +135,7 @@ static struct status no_link_local(struct rtnl *r, const char *name, struct errm
 
 struct status rtnl_link_up(struct rtnl *r, const char *name, struct errmsg *msg)
 {
-    struct request q;
+    struct rtnl_request q;
     TRY(no_link_local(r, name, msg)); /* IPv6 makes one of its own otherwise */
     struct ifinfomsg *link = begin(r, &q, RTM_NEWLINK, 0, sizeof *link);
     link->ifi_flags = IFF_UP;
@@ -144,7 +146,7 @@ struct status rtnl_link_up(struct rtnl *r, const char *name, struct errmsg *msg)
 
 struct status rtnl_link_down(struct rtnl *r, const char *name, struct errmsg *msg)
 {
-    struct request q;
+    struct rtnl_request q;
     struct ifinfomsg *link = begin(r, &q, RTM_NEWLINK, 0, sizeof *link);
     link->ifi_change = IFF_UP;
     mnl_attr_put_strz(&q.head, IFLA_IFNAME, name);
@@ -154,7 +156,7 @@ struct status rtnl_link_down(struct rtnl *r, const char *name, struct errmsg *ms
 struct status rtnl_hardware_set(struct rtnl *r, const char *name,
                                 const uint8_t address[RTNL_HARDWARE_BYTES], struct errmsg *msg)
 {
-    struct request q;
+    struct rtnl_request q;
     (void)begin(r, &q, RTM_NEWLINK, 0, sizeof(struct ifinfomsg));
     mnl_attr_put_strz(&q.head, IFLA_IFNAME, name);
     mnl_attr_put(&q.head, IFLA_ADDRESS, RTNL_HARDWARE_BYTES, address);
@@ -169,7 +171,7 @@ static size_t address_size(const struct ip_range *a)
 struct status rtnl_address_add(struct rtnl *r, const char *name, const struct ip_range *address,
                                struct errmsg *msg)
 {
-    struct request q;
+    struct rtnl_request q;
     struct ifaddrmsg *a = begin(r, &q, RTM_NEWADDR, NLM_F_CREATE | NLM_F_EXCL, sizeof *a);
     a->ifa_family = address->v6 ? AF_INET6 : AF_INET;
     a->ifa_prefixlen = address->bits;
@@ -182,7 +184,7 @@ struct status rtnl_address_add(struct rtnl *r, const char *name, const struct ip
 
 struct status rtnl_route_add(struct rtnl *r, const struct ip_range *gateway, struct errmsg *msg)
 {
-    struct request q;
+    struct rtnl_request q;
     struct rtmsg *route = begin(r, &q, RTM_NEWROUTE, NLM_F_CREATE | NLM_F_EXCL, sizeof *route);
     route->rtm_family = gateway->v6 ? AF_INET6 : AF_INET;
     route->rtm_table = RT_TABLE_MAIN;

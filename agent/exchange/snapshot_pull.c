@@ -25,7 +25,7 @@ struct transfer {
 };
 
 /* One lane of a transfer, and its current run. */
-struct receiver {
+struct snapshot_receiver {
     struct transfer *transfer;
     struct lane *lane;
     struct chunk_checker *checker;
@@ -49,7 +49,7 @@ static struct status answer_read(struct lane *l, struct buffer *out, struct errm
 /* ---- Chunks ---- */
 
 /* After a failure, the chunks before it count as checked. */
-static struct status run_receive(struct receiver *r)
+static struct status run_receive(struct snapshot_receiver *r)
 {
     const struct transfer *t = r->transfer;
     r->checked_count = 0;
@@ -69,7 +69,7 @@ static struct status run_receive(struct receiver *r)
 }
 
 /* The lock is held. */
-static struct status run_store(const struct receiver *r, struct status received)
+static struct status run_store(const struct snapshot_receiver *r, struct status received)
 {
     struct transfer *t = r->transfer;
     for (uint32_t i = 0; i < r->checked_count; i++) {
@@ -85,7 +85,7 @@ static struct status run_store(const struct receiver *r, struct status received)
     return status_ok();
 }
 
-static void runs_take(struct receiver *r)
+static void runs_take(struct snapshot_receiver *r)
 {
     struct transfer *t = r->transfer;
     pthread_mutex_lock(&t->lock);
@@ -117,7 +117,7 @@ static void runs_take(struct receiver *r)
 /* Takes runs on that lane until none is left. False when it is out of memory, and took none. */
 static bool receiver_run(struct transfer *t, struct lane *l)
 {
-    struct receiver r = {.transfer = t, .lane = l, .checker = chunk_checker_new()};
+    struct snapshot_receiver r = {.transfer = t, .lane = l, .checker = chunk_checker_new()};
     if (r.checker == nullptr) {
         return false;
     }

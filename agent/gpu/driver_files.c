@@ -32,7 +32,7 @@ static const struct {
 static const char *const sockets[] = {"/run/nvidia-persistenced/socket",
                                       "/run/nvidia-fabricmanager/socket"};
 
-struct search {
+struct driver_files_search {
     struct driver_place place;
     char prefix[PATH_MAX]; /* the parent of its directory, such as /usr/local/nvidia */
     struct arena *arena;
@@ -42,7 +42,8 @@ struct search {
 };
 
 /* The first file for a path in the cell counts. */
-static struct status mount_add(struct search *s, const char *outside, const char *inside)
+static struct status mount_add(struct driver_files_search *s, const char *outside,
+                               const char *inside)
 {
     struct cdi_path mount = {outside, inside};
     const struct cdi_edits one = {.mounts = &mount, .mounts_count = 1};
@@ -50,8 +51,8 @@ static struct status mount_add(struct search *s, const char *outside, const char
 }
 
 /* Mounts DIRECTORY/name, if it exists, at INSIDE/name. */
-static struct status file_add(struct search *s, const char *directory, const char *name,
-                              const char *inside_directory)
+static struct status file_add(struct driver_files_search *s, const char *directory,
+                              const char *name, const char *inside_directory)
 {
     char outside[PATH_MAX], inside[PATH_MAX];
     const bool fits = snprintf(outside, sizeof outside, "%s/%s", directory, name) < PATH_MAX &&
@@ -65,7 +66,7 @@ static bool has_version(const char *name, const char *version)
     return ending != nullptr && strcmp(ending + strlen(".so."), version) == 0;
 }
 
-static bool is_library(const struct search *s, const char *name)
+static bool is_library(const struct driver_files_search *s, const char *name)
 {
     for (size_t i = 0; i < countof(other_libraries); i++) {
         if (fnmatch(other_libraries[i], name, 0) == 0) {
@@ -75,7 +76,7 @@ static bool is_library(const struct search *s, const char *name)
     return has_version(name, s->place.version);
 }
 
-static struct status libraries_add(struct search *s, const char *directory)
+static struct status libraries_add(struct driver_files_search *s, const char *directory)
 {
     DIR *list = opendir(directory);
     if (list == nullptr) {
@@ -94,7 +95,7 @@ static struct status libraries_add(struct search *s, const char *directory)
 }
 
 /* Debian keeps some of the libraries beside NVML, and the others in the system's directory. */
-static struct status all_libraries_add(struct search *s)
+static struct status all_libraries_add(struct driver_files_search *s)
 {
     static const char *const usual[] = {ARCH_LIBRARY_DIRECTORY, "/usr/lib64"};
     TRY(libraries_add(s, s->place.directory));
@@ -106,7 +107,7 @@ static struct status all_libraries_add(struct search *s)
     return status_ok();
 }
 
-static struct status programs_add(struct search *s)
+static struct status programs_add(struct driver_files_search *s)
 {
     char own[PATH_MAX + sizeof "/bin"];
     (void)snprintf(own, sizeof own, "%s/bin", s->prefix);
@@ -119,7 +120,7 @@ static struct status programs_add(struct search *s)
     return status_ok();
 }
 
-static struct status settings_add(struct search *s)
+static struct status settings_add(struct driver_files_search *s)
 {
     char own[PATH_MAX + sizeof "/share"];
     (void)snprintf(own, sizeof own, "%s/share", s->prefix);
@@ -135,7 +136,7 @@ static struct status settings_add(struct search *s)
 struct status driver_files_add(struct driver_place place, struct arena *a, struct cdi_edits *to,
                                struct errmsg *msg)
 {
-    struct search s = {.place = place, .arena = a, .edits = to, .msg = msg};
+    struct driver_files_search s = {.place = place, .arena = a, .edits = to, .msg = msg};
     const char *last = cdi_base_name(place.directory);
     const int prefix_bytes = last > place.directory ? (int)(last - place.directory) - 1 : 0;
     (void)snprintf(s.prefix, sizeof s.prefix, "%.*s", prefix_bytes, place.directory);

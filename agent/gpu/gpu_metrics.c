@@ -8,7 +8,7 @@
 #include <string.h>
 
 /* A number of gpu_report that is a series. */
-struct row {
+struct gpu_metric_row {
     struct metric_def def;
     size_t offset;
     bool wide; /* 64 bits */
@@ -19,7 +19,7 @@ struct row {
 
 #define AT(member) offsetof(struct gpu_report, member)
 
-static const struct row rows[] = {
+static const struct gpu_metric_row rows[] = {
     {{"skep_gpu_memory_bytes", "Total GPU memory.", 1, nullptr, 0},
      AT(memory_bytes),
      true,
@@ -110,7 +110,7 @@ static const struct metric_def count_def = {"skep_gpu_devices",
                                             "GPUs found, including MIG instances.", 1, nullptr, 0};
 
 /* The instances of one function on one device. */
-struct holder {
+struct gpu_holder {
     size_t device; /* in the inventory */
     struct name function;
     uint32_t instances, millis;
@@ -123,7 +123,7 @@ struct gpu_metrics {
     size_t gauges_count;
     struct counter *counters[GPUS_MAX * ROWS_COUNT];
     size_t counters_count;
-    struct holder holders[GPU_HOLDERS_MAX];
+    struct gpu_holder holders[GPU_HOLDERS_MAX];
     size_t holders_count;
     uint32_t instances[GPUS_MAX]; /* on each device */
 };
@@ -164,7 +164,7 @@ static void gauge_make(struct gpu_metrics *m, const struct metric_def *def,
     m->gauges[m->gauges_count++] = g;
 }
 
-static uint64_t number_of(const struct row *row, const struct gpu_report *g)
+static uint64_t number_of(const struct gpu_metric_row *row, const struct gpu_report *g)
 {
     const uint8_t *at = (const uint8_t *)g + row->offset;
     uint64_t wide;
@@ -180,7 +180,7 @@ static uint64_t number_of(const struct row *row, const struct gpu_report *g)
 static void device_set(struct gpu_metrics *m, const struct gpu_report *g)
 {
     for (size_t i = 0; i < ROWS_COUNT; i++) {
-        const struct row *row = &rows[i];
+        const struct gpu_metric_row *row = &rows[i];
         uint64_t number = number_of(row, g);
         if (row->known != 0 && (g->known & row->known) == 0) {
             continue;
@@ -231,7 +231,7 @@ void gpu_metrics_set(struct gpu_metrics *m, const struct gpu_inventory *gpu)
 
 void gpu_metrics_holders_begin(struct gpu_metrics *m)
 {
-    for (const struct holder *h = m->holders; h < m->holders + m->holders_count; h++) {
+    for (const struct gpu_holder *h = m->holders; h < m->holders + m->holders_count; h++) {
         if (h->reserved != nullptr) {
             metrics_remove_gauge(m->registry, h->reserved);
         }
@@ -244,11 +244,11 @@ void gpu_metrics_holders_begin(struct gpu_metrics *m)
 }
 
 /* NULL: there are too many. */
-static struct holder *holder_get(struct gpu_metrics *m, size_t device, const char *function)
+static struct gpu_holder *holder_get(struct gpu_metrics *m, size_t device, const char *function)
 {
-    struct holder wanted = {.device = device};
+    struct gpu_holder wanted = {.device = device};
     (void)snprintf(wanted.function.text, sizeof wanted.function.text, "%s", function);
-    for (struct holder *h = m->holders; h < m->holders + m->holders_count; h++) {
+    for (struct gpu_holder *h = m->holders; h < m->holders + m->holders_count; h++) {
         if (h->device == device && strcmp(h->function.text, wanted.function.text) == 0) {
             return h;
         }
@@ -273,7 +273,7 @@ void gpu_metrics_holders_add(struct gpu_metrics *m, const struct gpu_inventory *
             continue;
         }
         m->instances[device]++;
-        struct holder *h = holder_get(m, device, r->function);
+        struct gpu_holder *h = holder_get(m, device, r->function);
         if (h != nullptr) {
             h->instances++;
             h->millis += r->gpu_share_millis != 0 ? r->gpu_share_millis : 1000;
@@ -283,7 +283,7 @@ void gpu_metrics_holders_add(struct gpu_metrics *m, const struct gpu_inventory *
 
 void gpu_metrics_holders_end(struct gpu_metrics *m, const struct gpu_inventory *gpu)
 {
-    for (struct holder *h = m->holders; h < m->holders + m->holders_count; h++) {
+    for (struct gpu_holder *h = m->holders; h < m->holders + m->holders_count; h++) {
         const struct gpu_report *g = &gpu->gpus[h->device];
         struct name space;
         qname_namespace(h->function.text, &space);

@@ -14,13 +14,13 @@ static bool take(struct bytes file, uint64_t at, void *out, size_t size)
     return true;
 }
 
-struct image {
+struct elf_image {
     struct bytes file;
     Elf64_Phdr headers[HEADERS_MAX];
     size_t count;
 };
 
-static bool image_read(struct bytes file, struct image *out)
+static bool image_read(struct bytes file, struct elf_image *out)
 {
     Elf64_Ehdr head;
     if (!take(file, 0, &head, sizeof head) || memcmp(head.e_ident, ELFMAG, SELFMAG) != 0 ||
@@ -34,7 +34,7 @@ static bool image_read(struct bytes file, struct image *out)
 }
 
 /* Where in the file an address of the loaded library lies. */
-static bool offset_of(const struct image *image, uint64_t address, uint64_t *out)
+static bool offset_of(const struct elf_image *image, uint64_t address, uint64_t *out)
 {
     for (size_t i = 0; i < image->count; i++) {
         const Elf64_Phdr *h = &image->headers[i];
@@ -73,7 +73,7 @@ static bool text_at(struct bytes file, uint64_t at, char out[static SONAME_BYTES
     return false;
 }
 
-static bool name_of_dynamic(const struct image *image, const Elf64_Phdr *h,
+static bool name_of_dynamic(const struct elf_image *image, const Elf64_Phdr *h,
                             char out[static SONAME_BYTES])
 {
     uint64_t name = UINT64_MAX, strings = UINT64_MAX, at = 0;
@@ -91,7 +91,7 @@ static bool name_of_dynamic(const struct image *image, const Elf64_Phdr *h,
 
 bool soname_of(struct bytes file, char out[static SONAME_BYTES])
 {
-    struct image image;
+    struct elf_image image;
     if (!image_read(file, &image)) {
         return false;
     }

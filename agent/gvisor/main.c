@@ -46,7 +46,7 @@ static int usage(void)
     return SUPERVISOR_EXIT_USAGE;
 }
 
-struct instance {
+struct gvisor_instance {
     uint64_t born_us;
     struct cell_spec spec;
     struct agent_channel agent;
@@ -60,7 +60,7 @@ struct instance {
 
 /* Both ends of the runner channel: *runner_fd is the sandbox's, and the module agent_channel hands
  * the agent the other. */
-static struct status channel_open(struct instance *i, int agent_fd, int *runner_fd,
+static struct status channel_open(struct gvisor_instance *i, int agent_fd, int *runner_fd,
                                   struct errmsg *msg)
 {
     int pair[2];
@@ -84,7 +84,7 @@ static int image_take(struct fd_packet *with)
     return fd;
 }
 
-static struct status secrets_begin(struct instance *i, struct errmsg *msg)
+static struct status secrets_begin(struct gvisor_instance *i, struct errmsg *msg)
 {
     AUTO_CLOSE int fd = -1;
     i->agent.secrets = cell_secrets_update;
@@ -103,7 +103,7 @@ static struct status secrets_begin(struct instance *i, struct errmsg *msg)
     return cell_secrets_begin(&i->secrets, fd, watch_fd, &i->spec, msg);
 }
 
-static struct status instance_run(struct instance *i, struct instance_folder_packet *begin,
+static struct status instance_run(struct gvisor_instance *i, struct instance_folder_packet *begin,
                                   int folder_fd, int agent_fd, struct errmsg *msg)
 {
     AUTO_CLOSE int runner_fd = -1;
@@ -121,7 +121,7 @@ static struct status instance_run(struct instance *i, struct instance_folder_pac
     if (i->spec.restore != 0) {
         TRY(status_prefix(msg, checkpoint_link(msg), "step restore"));
     }
-    struct watch w = {
+    struct gvisor_watch w = {
         .spec = &i->spec,
         .agent = &i->agent,
         .cgroup = &i->cgroup,
@@ -146,7 +146,7 @@ static struct status instance_run(struct instance *i, struct instance_folder_pac
     return watched;
 }
 
-static void setup_failed(struct instance *i, struct status s, const struct errmsg *msg)
+static void setup_failed(struct gvisor_instance *i, struct status s, const struct errmsg *msg)
 {
     i->event.end = CELL_END_SETUP;
     i->event.detail = 0;
@@ -155,7 +155,7 @@ static void setup_failed(struct instance *i, struct status s, const struct errms
 }
 
 /* The group goes first, then the report is put in place, then the agent is told. */
-static void instance_end(struct instance *i)
+static void instance_end(struct gvisor_instance *i)
 {
     struct errmsg msg = {""};
     struct buffer json = {};
@@ -184,7 +184,7 @@ static void instance_end(struct instance *i)
 
 static int main_run(const char *agent_fd_text, char *label)
 {
-    static struct instance instance;
+    static struct gvisor_instance instance;
     static struct instance_folder_packet begin;
     instance.born_us = watch_clock_us();
     instance.image_fd = -1;

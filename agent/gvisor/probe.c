@@ -41,7 +41,7 @@ static struct status try_run(const struct cell_spec *spec, bool brief, struct er
     struct cgroup cgroup = {};
     struct logring ring = {};
     struct logmask none = {.count = 0};
-    struct watch w = {.spec = spec, .cgroup = &cgroup, .oom_fd = -1, .signal_fd = -1};
+    struct gvisor_watch w = {.spec = spec, .cgroup = &cgroup, .oom_fd = -1, .signal_fd = -1};
     TRY(logring_create(&ring, AT_FDCWD, "log", PROBE_LOG_BYTES, nullptr, msg));
     struct status s = sandbox_start(spec, theirs, -1, &cgroup, &w.sandbox, msg);
     if (status_is_ok(s) && brief) { /* before it has made the sandbox, which inherits it */

@@ -39,13 +39,13 @@ static struct status step_fail(struct errmsg *msg, const char *step, int error)
 }
 
 /* Pipes between the two processes; ours are non-blocking where the loop reads them. */
-struct ends {
+struct sandbox_pipe_ends {
     int ear[2];
     int log[2];
     int go[2];
 };
 
-static void ends_close(struct ends *e)
+static void ends_close(struct sandbox_pipe_ends *e)
 {
     int *all[] = {e->ear, e->log, e->go};
     for (size_t i = 0; i < countof(all); i++) {
@@ -56,9 +56,10 @@ static void ends_close(struct ends *e)
     }
 }
 
-static struct status ends_open(struct ends *e, const struct cell_spec *spec, struct errmsg *msg)
+static struct status ends_open(struct sandbox_pipe_ends *e, const struct cell_spec *spec,
+                               struct errmsg *msg)
 {
-    *e = (struct ends){{-1, -1}, {-1, -1}, {-1, -1}};
+    *e = (struct sandbox_pipe_ends){{-1, -1}, {-1, -1}, {-1, -1}};
     const int ear = spec->workstation != 0
                         ? socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, e->ear)
                         : pipe2(e->ear, O_CLOEXEC);
@@ -74,7 +75,7 @@ static struct status ends_open(struct ends *e, const struct cell_spec *spec, str
 }
 
 /* The command line and the files in memory, made before the clone. */
-struct command {
+struct runsc_command {
     const struct cell_spec *cell;
     struct buffer config;
     struct buffer spec;
@@ -89,7 +90,7 @@ struct command {
     const char *netns; /* NULL: nothing is reached */
 };
 
-static void command_close(struct command *c)
+static void command_close(struct runsc_command *c)
 {
     buffer_close(&c->config);
     buffer_close(&c->spec);
@@ -98,7 +99,8 @@ static void command_close(struct command *c)
     overlays_close(&c->overlays);
 }
 
-static struct status files_make(const struct cell_spec *spec, struct command *c, struct errmsg *msg)
+static struct status files_make(const struct cell_spec *spec, struct runsc_command *c,
+                                struct errmsg *msg)
 {
     if (mkdir(SANDBOX_PRIVATE, 0700) != 0 && errno != EEXIST) {
         return step_fail(msg, "bundle", errno);
@@ -128,7 +130,7 @@ static bool has_shared_volume(const struct cell_spec *spec)
     return at < spec->mounts_count;
 }
 
-static struct status command_make(const struct cell_spec *spec, struct command *c,
+static struct status command_make(const struct cell_spec *spec, struct runsc_command *c,
                                   struct errmsg *msg)
 {
     char folder[PATH_BYTES_MAX];
@@ -189,7 +191,7 @@ static bool file_put(const char *path, const struct buffer *text)
 }
 
 /* Memory that swap may take, as any other. */
-static bool memory_make(const struct command *c)
+static bool memory_make(const struct runsc_command *c)
 {
     return mount("tmpfs", SANDBOX_PRIVATE, "tmpfs", MS_NOSUID | MS_NODEV | MS_NOEXEC,
                  "mode=0700,size=16m") == 0 &&
@@ -244,7 +246,8 @@ static bool stacks_mount(const struct cell_spec *spec)
     return error == 0;
 }
 
-static _Noreturn void child(struct ends *e, int channel_fd, int image_fd, const struct command *c)
+static _Noreturn void child(struct sandbox_pipe_ends *e, int channel_fd, int image_fd,
+                            const struct runsc_command *c)
 {
     char go = 0;
     (void)close(e->ear[0]);
@@ -338,8 +341,9 @@ static pid_t clone_sandbox(int *pidfd)
     return (pid_t)syscall(SYS_clone3, &args, sizeof args);
 }
 
-static struct status start(const struct command *c, struct ends *e, int channel_fd, int image_fd,
-                           struct cgroup *cgroup, struct sandbox *out, struct errmsg *msg)
+static struct status start(const struct runsc_command *c, struct sandbox_pipe_ends *e,
+                           int channel_fd, int image_fd, struct cgroup *cgroup, struct sandbox *out,
+                           struct errmsg *msg)
 {
     int pidfd = -1;
     pid_t pid = clone_sandbox(&pidfd);
@@ -391,8 +395,8 @@ struct status sandbox_start(const struct cell_spec *spec, int channel_fd, int im
                             struct cgroup *cgroup, struct sandbox *out, struct errmsg *msg)
 {
     CHECK(cgroup->count == 0);
-    struct command command = {.cell = spec, .overlays = OVERLAYS_NONE};
-    struct ends ends = {{-1, -1}, {-1, -1}, {-1, -1}};
+    struct runsc_command command = {.cell = spec, .overlays = OVERLAYS_NONE};
+    struct sandbox_pipe_ends ends = {{-1, -1}, {-1, -1}, {-1, -1}};
     if (geteuid() != 0) {
         return status_fail(msg, STATUS_DENIED, "step runsc: needs root, and the agent runs as %u",
                            geteuid());

@@ -43,7 +43,7 @@ uint64_t watch_clock_us(void)
 }
 
 /* runsc is process 1 of its namespace and takes all of that with it. */
-static void kill_sandbox(struct watch *w)
+static void kill_sandbox(struct gvisor_watch *w)
 {
     /* ESRCH: it has ended, and the loop is about to see it. */
     (void)syscall(SYS_pidfd_send_signal, w->sandbox.pidfd, SIGKILL, nullptr, 0);
@@ -51,7 +51,7 @@ static void kill_sandbox(struct watch *w)
     w->kill_deadline_us = 0;
 }
 
-static void stop_sandbox(struct watch *w, uint64_t now_us)
+static void stop_sandbox(struct gvisor_watch *w, uint64_t now_us)
 {
     if (w->stop_asked) {
         return;
@@ -66,7 +66,8 @@ static void stop_sandbox(struct watch *w, uint64_t now_us)
     sandbox_terminate(&w->sandbox, w->spec);
 }
 
-__attribute__((format(printf, 2, 3))) static void say(struct watch *w, const char *format, ...)
+__attribute__((format(printf, 2, 3))) static void say(struct gvisor_watch *w, const char *format,
+                                                      ...)
 {
     size_t used = strlen(w->event.message);
     if (used > 0 && used + 3 < sizeof w->event.message) {
@@ -81,7 +82,7 @@ __attribute__((format(printf, 2, 3))) static void say(struct watch *w, const cha
 
 /* ---- The ear ---- */
 
-static void started(struct watch *w)
+static void started(struct gvisor_watch *w)
 {
     w->state = WATCH_RUNNING;
     w->event.startup_us = watch_clock_us() - w->born_us;
@@ -93,7 +94,7 @@ static void started(struct watch *w)
 }
 
 /* Keeps the last words: half of what is there goes when they become too many. */
-static void words_add(struct watch *w, char byte)
+static void words_add(struct gvisor_watch *w, char byte)
 {
     if (w->words_size == WATCH_WORDS_BYTES_MAX) {
         w->words_size /= 2;
@@ -106,13 +107,13 @@ static void words_add(struct watch *w, char byte)
 
 /* A restored sandbox has no launcher: runsc says its process id there instead, in digits, before it
  * reads the memory. Other words of runsc begin with a letter. */
-static bool is_pid(const struct watch *w, char byte)
+static bool is_pid(const struct gvisor_watch *w, char byte)
 {
     bool begins = w->words_size == 0 || w->words[w->words_size - 1] == '\n';
     return w->spec->restore != 0 && begins && isdigit((unsigned char)byte);
 }
 
-static void ear_take(struct watch *w, char byte)
+static void ear_take(struct gvisor_watch *w, char byte)
 {
     if (is_pid(w, byte)) {
         if (w->state == WATCH_STARTING) {
@@ -131,7 +132,7 @@ static void ear_take(struct watch *w, char byte)
 }
 
 /* False when nothing was there. */
-static bool ear_read(struct watch *w)
+static bool ear_read(struct gvisor_watch *w)
 {
     char chunk[4096];
     ssize_t size = w->sandbox.ear_fd < 0 ? -1 : read(w->sandbox.ear_fd, chunk, sizeof chunk);
@@ -147,7 +148,7 @@ static bool ear_read(struct watch *w)
 }
 
 /* The last line that runsc or the launcher said; "" without. */
-static const char *last_words(struct watch *w)
+static const char *last_words(struct gvisor_watch *w)
 {
     while (w->words_size > 0 && w->words[w->words_size - 1] <= ' ') {
         w->words_size--;
@@ -162,7 +163,7 @@ static const char *last_words(struct watch *w)
 /* The event says that the limit was hit somewhere at or above our group, a moment before a process
  * is killed: the group's own counter is the proof, looked at until it moves or the moment has
  * passed. */
-static void on_oom_event(struct watch *w, uint64_t now_us)
+static void on_oom_event(struct gvisor_watch *w, uint64_t now_us)
 {
     uint64_t ignored = 0;
     if ((w->oom_events & POLLIN) != 0) {
@@ -174,7 +175,7 @@ static void on_oom_event(struct watch *w, uint64_t now_us)
     w->oom_look_until_us = now_us + OOM_LOOK_MS * US_PER_MS;
 }
 
-static void oom_look(struct watch *w, uint64_t now_us)
+static void oom_look(struct gvisor_watch *w, uint64_t now_us)
 {
     struct cgroup_counters counters;
     cgroup_count(w->cgroup, &counters);
@@ -187,7 +188,7 @@ static void oom_look(struct watch *w, uint64_t now_us)
     }
 }
 
-static void memory_open(struct watch *w)
+static void memory_open(struct gvisor_watch *w)
 {
     AUTO_CLOSE int cpu_fd = -1;
     w->memory_fd = -1;
@@ -197,13 +198,13 @@ static void memory_open(struct watch *w)
     }
 }
 
-static bool memory_is_watched(const struct watch *w)
+static bool memory_is_watched(const struct gvisor_watch *w)
 {
     return w->memory_fd >= 0 && w->state == WATCH_RUNNING && !w->kill_sent;
 }
 
 /* The memory of the sandbox's processes is shared memory to the host. */
-static uint64_t memory_used(const struct watch *w)
+static uint64_t memory_used(const struct gvisor_watch *w)
 {
     char text[4096] = "";
     uint64_t anonymous = 0, shared = 0;
@@ -215,7 +216,7 @@ static uint64_t memory_used(const struct watch *w)
 
 /* Nobody has reserved the margin. If the node runs out of memory, a sandbox that uses it must die
  * before the instances within their reservation. runsc's first process takes all others with it. */
-static void oom_score_update(const struct watch *w, bool above)
+static void oom_score_update(const struct gvisor_watch *w, bool above)
 {
     char path[48];
     (void)snprintf(path, sizeof path, "/proc/%d/oom_score_adj", (int)w->sandbox.pid);
@@ -225,7 +226,7 @@ static void oom_score_update(const struct watch *w, bool above)
     }
 }
 
-static void memory_check(struct watch *w, uint64_t now_us)
+static void memory_check(struct gvisor_watch *w, uint64_t now_us)
 {
     const bool was_above = w->memory.above_since_us != 0;
     const enum memory_action action = memory_watch_step(&w->memory, memory_used(w), now_us);
@@ -246,7 +247,7 @@ static void memory_check(struct watch *w, uint64_t now_us)
 
 /* ---- The end ---- */
 
-static void say_memory(struct watch *w)
+static void say_memory(struct gvisor_watch *w)
 {
     struct cgroup_counters counters;
     cgroup_count(w->cgroup, &counters);
@@ -263,7 +264,7 @@ static void say_memory(struct watch *w)
 }
 
 /* One that could not start, or that nobody let start. */
-static void say_not_started(struct watch *w)
+static void say_not_started(struct gvisor_watch *w)
 {
     const char *words = last_words(w);
     w->event.end = w->stop_asked && !w->not_run ? CELL_END_STOPPED : CELL_END_SETUP;
@@ -279,7 +280,7 @@ static void say_not_started(struct watch *w)
     }
 }
 
-static void say_end(struct watch *w, const siginfo_t *info)
+static void say_end(struct gvisor_watch *w, const siginfo_t *info)
 {
     bool exited = info->si_code == CLD_EXITED;
     int code = exited ? info->si_status : SHELL_SIGNAL + info->si_status;
@@ -307,7 +308,7 @@ static void say_end(struct watch *w, const siginfo_t *info)
     }
 }
 
-static void on_end(struct watch *w)
+static void on_end(struct gvisor_watch *w)
 {
     siginfo_t info = {};
     if (waitid(P_PIDFD, (id_t)w->sandbox.pidfd, &info, WEXITED | WNOHANG) != 0 ||
@@ -337,7 +338,7 @@ enum {
     POLLS
 };
 
-static void polls_set(const struct watch *w, struct pollfd polls[POLLS])
+static void polls_set(const struct gvisor_watch *w, struct pollfd polls[POLLS])
 {
     polls[POLL_SANDBOX] = (struct pollfd){.fd = w->sandbox.pidfd, .events = POLLIN};
     polls[POLL_LOG] = (struct pollfd){.fd = logpump_poll_fd(&w->log), .events = POLLIN};
@@ -351,7 +352,7 @@ static void polls_set(const struct watch *w, struct pollfd polls[POLLS])
     polls[POLL_AGENT] = (struct pollfd){.fd = agent_fd, .events = POLLIN};
 }
 
-static int timeout_ms(const struct watch *w, uint64_t now_us)
+static int timeout_ms(const struct gvisor_watch *w, uint64_t now_us)
 {
     uint64_t until = UINT64_MAX;
     if (w->state == WATCH_STARTING && !w->kill_sent) {
@@ -376,7 +377,7 @@ static int timeout_ms(const struct watch *w, uint64_t now_us)
     return ms;
 }
 
-static void deadlines_check(struct watch *w, uint64_t now_us)
+static void deadlines_check(struct gvisor_watch *w, uint64_t now_us)
 {
     if (w->state == WATCH_STARTING && !w->kill_sent && now_us >= w->setup_deadline_us) {
         w->too_late = true;
@@ -393,7 +394,7 @@ static void deadlines_check(struct watch *w, uint64_t now_us)
     }
 }
 
-static void on_signal(struct watch *w, uint64_t now_us)
+static void on_signal(struct gvisor_watch *w, uint64_t now_us)
 {
     struct signalfd_siginfo info;
     if (read(w->signal_fd, &info, sizeof info) == (ssize_t)sizeof info) {
@@ -401,7 +402,7 @@ static void on_signal(struct watch *w, uint64_t now_us)
     }
 }
 
-static void on_agent(struct watch *w, uint64_t now_us)
+static void on_agent(struct gvisor_watch *w, uint64_t now_us)
 {
     bool stop = false;
     bool kill = false;
@@ -415,7 +416,7 @@ static void on_agent(struct watch *w, uint64_t now_us)
     }
 }
 
-static void turn(struct watch *w, const struct pollfd polls[POLLS], uint64_t now_us)
+static void turn(struct gvisor_watch *w, const struct pollfd polls[POLLS], uint64_t now_us)
 {
     if (polls[POLL_OOM].revents != 0) {
         on_oom_event(w, now_us);
@@ -443,7 +444,7 @@ static void turn(struct watch *w, const struct pollfd polls[POLLS], uint64_t now
     }
 }
 
-void watch_run(struct watch *w)
+void watch_run(struct gvisor_watch *w)
 {
     uint64_t now_us = watch_clock_us();
     w->state = WATCH_STARTING;

@@ -24,7 +24,7 @@ enum {
     WATCH_EAR_BYTES_MAX = 16 << 20, /* in all; a workstation could keep the supervisor busy */
 };
 
-struct watch {
+struct gvisor_watch {
     const struct cell_spec *spec;
     struct agent_channel *agent; /* NULL: nobody is told */
     struct cgroup *cgroup;
@@ -58,6 +58,6 @@ uint64_t watch_clock_us(void);
 
 /* Runs the sandbox to its end and fills w->event (kind EXITED). The fields up to born_us are the
  * caller's; the sandbox's and the memory watch's descriptors are closed. */
-void watch_run(struct watch *w);
+void watch_run(struct gvisor_watch *w);
 
 #endif

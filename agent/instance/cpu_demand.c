@@ -14,7 +14,7 @@ enum {
     BUSY_PART = 4, /* A cell that wants a CPU for less than this part of the time sleeps. */
 };
 
-struct processes {
+struct cpu_demand_processes {
     int pids[PROCESSES_MAX];
     size_t count;
 };
@@ -27,7 +27,7 @@ static void text_read(const char *proc, int pid, const char *name, char text[TEX
     (void)file_read_text(AT_FDCWD, path, 0, text, TEXT_BYTES);
 }
 
-static void process_add(struct processes *p, long pid)
+static void process_add(struct cpu_demand_processes *p, long pid)
 {
     for (size_t k = 0; k < p->count; k++) {
         if (p->pids[k] == pid) {
@@ -39,7 +39,7 @@ static void process_add(struct processes *p, long pid)
     }
 }
 
-static void children_add(struct processes *p, const char *proc, int pid)
+static void children_add(struct cpu_demand_processes *p, const char *proc, int pid)
 {
     char text[TEXT_BYTES], *end;
     text_read(proc, pid, "children", text);
@@ -71,7 +71,7 @@ static bool demand_add(struct cpu_demand *d, const char *proc, int pid)
 
 bool cpu_demand_read(const char *proc, int supervisor, int runner, struct cpu_demand *out)
 {
-    struct processes p = {.pids = {runner}, .count = 1};
+    struct cpu_demand_processes p = {.pids = {runner}, .count = 1};
     process_add(&p, supervisor);
     *out = (struct cpu_demand){};
     for (size_t k = 0; k < p.count; k++) {

@@ -75,7 +75,7 @@ static struct bytes reason_line(const struct buffer *text)
 /* Appends the last line of the instance's log, made safe to print: why a start failed is told
  * there. What the log of a phi function says must not reach the schedulers. Returns the remedy for
  * the log's last lines, or NULL. */
-static const char *last_words(const struct instance *i, char *out, size_t size)
+static const char *last_words(const struct agent_instance *i, char *out, size_t size)
 {
     char path[INSTANCE_PATH_BYTES_MAX + 8];
     struct logring ring = {};
@@ -116,7 +116,7 @@ static const char *last_words(const struct instance *i, char *out, size_t size)
 }
 
 /* Whether the function's own text may reach the schedulers. */
-static bool may_quote(const struct instance *i)
+static bool may_quote(const struct agent_instance *i)
 {
     char path[INSTANCE_PATH_BYTES_MAX + 8];
     struct logring ring = {};
@@ -128,7 +128,7 @@ static bool may_quote(const struct instance *i)
 }
 
 /* Ends an instance that was killed while its runner waited for something. */
-static void not_ready_tell(struct instance *i)
+static void not_ready_tell(struct agent_instance *i)
 {
     char text[INSTANCE_MESSAGE_BYTES_MAX];
     (void)snprintf(text, sizeof text, "killed before it was ready: %s", i->not_ready);
@@ -139,7 +139,7 @@ static void not_ready_tell(struct instance *i)
 }
 
 /* What the channel still holds was done before the end: it counts. */
-static void exit_tell(struct instance *i, const struct cell_event *e)
+static void exit_tell(struct agent_instance *i, const struct cell_event *e)
 {
     if (i->channel_open && !i->closing) {
         runner_channel_drain(&i->channel);
@@ -203,13 +203,13 @@ static void exit_tell(struct instance *i, const struct cell_event *e)
 
 static void on_handle_closed(uv_handle_t *handle)
 {
-    struct instance *i = handle->data;
+    struct agent_instance *i = handle->data;
     i->handles--;
     instance_settle(i);
 }
 
 /* The handle first: closing it touches the descriptor's number, which may be another's by then. */
-static void client_stop(struct instance *i)
+static void client_stop(struct agent_instance *i)
 {
     if (i->client_polled) {
         i->client_polled = false;
@@ -218,7 +218,7 @@ static void client_stop(struct instance *i)
     cell_client_close(&i->client);
 }
 
-static void hello_take(struct instance *i, int fd)
+static void hello_take(struct agent_instance *i, int fd)
 {
     if (i->channel_open || i->closing) {
         (void)close(fd);
@@ -237,7 +237,7 @@ static void hello_take(struct instance *i, int fd)
     }
 }
 
-bool instance_cell_read(struct instance *i)
+bool instance_cell_read(struct agent_instance *i)
 {
     for (;;) {
         struct cell_message m;
@@ -287,7 +287,7 @@ bool instance_cell_read(struct instance *i)
 
 static void on_client(uv_poll_t *poll, int, int)
 {
-    struct instance *i = poll->data;
+    struct agent_instance *i = poll->data;
     if (i->client.open && !instance_cell_read(i)) {
         client_stop(i);
     }
@@ -327,12 +327,12 @@ bool instance_cgroup_sweep(const char *cgroup, int ms_max)
 
 static void on_group(uv_timer_t *timer)
 {
-    struct instance *i = timer->data;
+    struct agent_instance *i = timer->data;
     instance_group_end(i);
     instance_settle(i);
 }
 
-void instance_group_end(struct instance *i)
+void instance_group_end(struct agent_instance *i)
 {
     i->group_left = !instance_cgroup_sweep(i->meta.cgroup, 0);
     if (i->group_left) {
@@ -342,7 +342,7 @@ void instance_group_end(struct instance *i)
 
 static void on_process(uv_poll_t *poll, int, int)
 {
-    struct instance *i = poll->data;
+    struct agent_instance *i = poll->data;
     (void)uv_poll_stop(poll);
     if (i->client.open) {
         (void)instance_cell_read(i);
@@ -374,7 +374,7 @@ static void on_process(uv_poll_t *poll, int, int)
     instance_settle(i);
 }
 
-static struct status poll_open(struct instance *i, uv_poll_t *poll, int fd, uv_poll_cb cb,
+static struct status poll_open(struct agent_instance *i, uv_poll_t *poll, int fd, uv_poll_cb cb,
                                struct errmsg *msg)
 {
     int rc = uv_poll_init(i->table->config.loop, poll, fd);
@@ -388,7 +388,7 @@ static struct status poll_open(struct instance *i, uv_poll_t *poll, int fd, uv_p
     return status_ok();
 }
 
-void instance_timer_open(struct instance *i)
+void instance_timer_open(struct agent_instance *i)
 {
     CHECK(uv_timer_init(i->table->config.loop, &i->end_timer) == 0);
     i->end_timer.data = i;
@@ -397,7 +397,7 @@ void instance_timer_open(struct instance *i)
 }
 
 /* Puts the cell's descriptors on the loop. */
-static struct status watch(struct instance *i, struct errmsg *msg)
+static struct status watch(struct agent_instance *i, struct errmsg *msg)
 {
     i->phase = PHASE_RUNNING;
     instance_timer_open(i);
@@ -412,7 +412,8 @@ static struct status watch(struct instance *i, struct errmsg *msg)
 
 /* By the pre-warmed cell, if there is one and it still lives; else by a new cell, which has the
  * same user and control group. */
-static struct status cell_get(struct instance *i, struct cell_process *process, struct errmsg *msg)
+static struct status cell_get(struct agent_instance *i, struct cell_process *process,
+                              struct errmsg *msg)
 {
     struct prewarmed_cell *blank = &i->blank;
     const struct cell_order order = {.folder = i->folder,
@@ -435,7 +436,7 @@ static struct status cell_get(struct instance *i, struct cell_process *process, 
     return cell_start(i->program, &order, STDERR_FILENO, process, &i->client, msg);
 }
 
-struct status instance_launch(struct instance *i, struct errmsg *msg)
+struct status instance_launch(struct agent_instance *i, struct errmsg *msg)
 {
     struct cell_process process;
     i->launched_us = instance_now_us();
@@ -461,7 +462,7 @@ struct status instance_launch(struct instance *i, struct errmsg *msg)
 
 enum { ATTACH_HELLO_MS = 500 };
 
-struct status instance_attach(struct instance *i, struct errmsg *msg)
+struct status instance_attach(struct agent_instance *i, struct errmsg *msg)
 {
     struct cell_pid pid;
     TRY(cell_pid_read(i->folder, &pid, msg));
@@ -492,7 +493,7 @@ struct status instance_attach(struct instance *i, struct errmsg *msg)
 }
 
 /* Whether something runs in the instance that may want to tidy up. */
-static bool serves(const struct instance *i)
+static bool serves(const struct agent_instance *i)
 {
     uint32_t concurrency;
     uint64_t startup_us;
@@ -503,7 +504,7 @@ static bool serves(const struct instance *i)
 
 /* What serves hears SIGTERM before it is killed. A kill that skep-cell does not carry out in time
  * is repeated, on skep-cell itself. */
-void instance_signal(struct instance *i, bool kill)
+void instance_signal(struct agent_instance *i, bool kill)
 {
     if (i->pidfd < 0 || i->process_gone) {
         return;
@@ -539,12 +540,12 @@ void instance_signal(struct instance *i, bool kill)
 
 static void on_channel_closed(void *data)
 {
-    struct instance *i = data;
+    struct agent_instance *i = data;
     i->handles--;
     instance_settle(i);
 }
 
-void instance_let_go(struct instance *i)
+void instance_let_go(struct agent_instance *i)
 {
     if (i->closing) {
         return;
@@ -567,7 +568,7 @@ void instance_let_go(struct instance *i)
     }
 }
 
-void instance_reset(struct instance *i)
+void instance_reset(struct agent_instance *i)
 {
     static const char *const files[] = {"exit.json", "cell.pid", "cell.sock", "log",
                                         ("log" LOGRING_TIMES_SUFFIX)};

@@ -27,7 +27,7 @@ static bool meta_is_own(const struct instance_meta *m)
 
 /* The former agent may have been killed with frames in its hands, and no frame comes twice. Takes
  * the attempts of such results out of the file; returns whether a READY was among the frames. */
-static bool received_forget(struct instance *i)
+static bool received_forget(struct agent_instance *i)
 {
     struct runner_header frames[PACKET_BATCH_MAX];
     size_t count = packet_batch_former(&i->table->batch, i->id, frames);
@@ -45,7 +45,7 @@ static bool received_forget(struct instance *i)
     return ready;
 }
 
-static void attempts_adopt(struct instance *i, const struct instance_table_adoption *a)
+static void attempts_adopt(struct agent_instance *i, const struct instance_table_adoption *a)
 {
     bool runs_durable = false;
     uint64_t now_ms = clock_unix_ms(clock_real());
@@ -91,7 +91,7 @@ static bool net_is_there(const struct instance_table *t, struct id128 id)
     return access(netns, F_OK) == 0;
 }
 
-static struct status stores_hold(struct instance *i)
+static struct status stores_hold(struct agent_instance *i)
 {
     const struct instance_table_config *c = &i->table->config;
     TRY(code_store_hold(c->code, &i->meta.revision));
@@ -106,7 +106,7 @@ static struct status stores_hold(struct instance *i)
 
 /* While a revision's code is in both places, the instance may use either, and keeps both. An
  * instance whose code the stores lack runs from a vault that has been replaced. */
-static struct status parts_hold(struct instance *i, struct errmsg *msg)
+static struct status parts_hold(struct agent_instance *i, struct errmsg *msg)
 {
     if (meta_is_own(&i->meta)) {
         return status_fail(msg, STATUS_NOT_FOUND, "it is a spare or trial cell of that process");
@@ -120,7 +120,7 @@ static struct status parts_hold(struct instance *i, struct errmsg *msg)
 static bool instance_adopt(struct instance_table *t, struct id128 id,
                            const struct instance_table_adoption *a, struct errmsg *msg)
 {
-    struct instance *i = instance_new(t, id);
+    struct agent_instance *i = instance_new(t, id);
     if (i == nullptr) {
         status_ignore(status_fail(msg, STATUS_NOMEM, "out of memory"));
         return true; /* its folder stays for another time */
@@ -182,7 +182,7 @@ static bool instance_adopt(struct instance_table *t, struct id128 id,
 /* Something of its cell still runs. */
 static void dead_await(struct instance_table *t, struct id128 id, const struct instance_meta *meta)
 {
-    struct instance *i = instance_new(t, id);
+    struct agent_instance *i = instance_new(t, id);
     if (i == nullptr) {
         return; /* its folder stays for another time */
     }

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-static struct status answer_send(struct instance *i, const struct runner_answer *a)
+static struct status answer_send(struct agent_instance *i, const struct runner_answer *a)
 {
     struct buffer data = {};
     struct runner_frame frame;
@@ -20,11 +20,12 @@ static struct status answer_send(struct instance *i, const struct runner_answer 
 bool instance_table_answer(struct instance_table *t, struct id128 instance,
                            const struct runner_answer *a)
 {
-    struct instance *i = instance_find(t, instance);
+    struct agent_instance *i = instance_find(t, instance);
     return i != nullptr && i->channel_open && status_is_ok(answer_send(i, a));
 }
 
-static struct status ask_pass(struct instance *i, const struct runner_frame *f, struct errmsg *msg)
+static struct status ask_pass(struct agent_instance *i, const struct runner_frame *f,
+                              struct errmsg *msg)
 {
     struct runner_ask ask;
     struct attempt_report of = {.instance = i->id};
@@ -44,7 +45,7 @@ static struct status ask_pass(struct instance *i, const struct runner_frame *f, 
     return status_ok();
 }
 
-void instance_ask_take(struct instance *i, const struct runner_frame *f)
+void instance_ask_take(struct agent_instance *i, const struct runner_frame *f)
 {
     struct errmsg msg = {.text = ""};
     const struct status s = ask_pass(i, f, &msg);

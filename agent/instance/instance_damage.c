@@ -5,7 +5,7 @@
 
 enum { VERIFY_PAUSE_MS = 60 * 1000 }; /* Most starts fail for the function's own reasons. */
 
-static const char *why_obsolete(const struct instance *i)
+static const char *why_obsolete(const struct agent_instance *i)
 {
     if (i->unreadable) {
         return "the filesystem with its code is damaged";
@@ -26,7 +26,7 @@ void instance_table_obsolete(struct instance_table *t,
                              void (*fn)(void *arg, struct id128 instance, const char *why),
                              void *arg)
 {
-    struct instance *i, *next;
+    struct agent_instance *i, *next;
     HASH_ITER(hh, t->all, i, next) {
         const char *why = why_obsolete(i);
         if (why != nullptr && i->own) {
@@ -37,7 +37,7 @@ void instance_table_obsolete(struct instance_table *t,
     }
 }
 
-void instance_abandon(struct instance *i, const char *why)
+void instance_abandon(struct agent_instance *i, const char *why)
 {
     i->again = i->restoring = false;
     instance_waits_forget(i);
@@ -48,7 +48,7 @@ void instance_abandon(struct instance *i, const char *why)
 void instance_table_vault_replaced(struct instance_table *t, bool readable)
 {
     prewarm_drop(t->prewarm, nullptr);
-    for (struct instance *i = t->all; i != nullptr; i = i->hh.next) {
+    for (struct agent_instance *i = t->all; i != nullptr; i = i->hh.next) {
         if (i->code_held && instance_is_starting(i)) {
             instance_abandon(i, "the node's filesystem for code and images was replaced");
         } else if (!readable && (i->code_held || i->left_behind)) {
@@ -61,7 +61,7 @@ bool instance_table_start_failed(struct instance_table *t, struct id128 instance
 {
     uint32_t concurrency;
     uint64_t startup_us;
-    const struct instance *i = instance_find(t, instance);
+    const struct agent_instance *i = instance_find(t, instance);
     if (i == nullptr || i->end_code == STATUS_OK ||
         attempt_file_ready(&i->attempts, &concurrency, &startup_us)) {
         return false;

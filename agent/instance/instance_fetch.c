@@ -4,7 +4,7 @@
 
 enum { FETCH_REPORT_MS = 1000 };
 
-static void tell(const struct instance *i, struct fetch_progress progress)
+static void tell(const struct agent_instance *i, struct fetch_progress progress)
 {
     const struct instance_table_config *config = &i->table->config;
     if (config->fetch != nullptr) {
@@ -12,7 +12,7 @@ static void tell(const struct instance *i, struct fetch_progress progress)
     }
 }
 
-static struct fetch_progress progress_of(struct instance *i)
+static struct fetch_progress progress_of(struct agent_instance *i)
 {
     const struct instance_table_config *config = &i->table->config;
     if (i->code_waiting) {
@@ -27,7 +27,7 @@ static void on_fetches(uv_timer_t *timer)
 {
     struct instance_table *t = timer->data;
     bool some = instance_switches_look(t);
-    for (struct instance *i = t->all; i != nullptr; i = i->hh.next) {
+    for (struct agent_instance *i = t->all; i != nullptr; i = i->hh.next) {
         if (!i->own && (i->code_waiting || i->image_waiting)) {
             tell(i, progress_of(i));
             some = true;
@@ -40,7 +40,7 @@ static void on_fetches(uv_timer_t *timer)
 
 void instance_table_snapshot_came(struct instance_table *t, const struct digest *revision)
 {
-    for (struct instance *i = t->all; i != nullptr && !t->closing; i = i->hh.next) {
+    for (struct agent_instance *i = t->all; i != nullptr && !t->closing; i = i->hh.next) {
         if (!i->own && !i->restoring && !i->again && i->start.spec != nullptr &&
             i->start.gpus_count == 0 && digest_compare(&i->start.revision, revision) == 0) {
             i->snapshot_came = true;
@@ -49,14 +49,14 @@ void instance_table_snapshot_came(struct instance_table *t, const struct digest 
     }
 }
 
-void instance_fetch_begin(struct instance *i)
+void instance_fetch_begin(struct agent_instance *i)
 {
     if (!i->table->closing && (i->code_waiting || i->image_waiting)) {
         (void)uv_timer_start(&i->table->fetches, on_fetches, 0, 0);
     }
 }
 
-void instance_fetch_came(struct instance *i)
+void instance_fetch_came(struct agent_instance *i)
 {
     if (!i->own && !i->code_waiting && !i->image_waiting) {
         i->fetch_us = instance_now_us() - i->begun_us;

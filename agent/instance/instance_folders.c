@@ -204,7 +204,7 @@ void instance_logs_look(struct instance_table *t)
 struct status instance_table_log(const struct instance_table *t, struct id128 instance, char *path,
                                  size_t size, bool *alive)
 {
-    const struct instance *i = instance_find(t, instance);
+    const struct agent_instance *i = instance_find(t, instance);
     if (i != nullptr) {
         int n = snprintf(path, size, "%s/log", i->folder);
         *alive = i->phase != PHASE_ENDING;
@@ -219,7 +219,7 @@ struct status instance_table_log(const struct instance_table *t, struct id128 in
 
 struct name instance_table_log_function(const struct instance_table *t, struct id128 instance)
 {
-    const struct instance *i = instance_find(t, instance);
+    const struct agent_instance *i = instance_find(t, instance);
     if (i != nullptr) {
         return i->meta.function;
     }
@@ -262,7 +262,7 @@ void instance_table_logs(const struct instance_table *t, bool all, uint64_t *end
         size_t at = *ends % ENDED_LOGS_RECENT_MAX;
         fn(arg, t->logs_ended[at].instance, t->logs_ended[at].function.text, false);
     }
-    for (const struct instance *i = t->all; i != nullptr; i = i->hh.next) {
+    for (const struct agent_instance *i = t->all; i != nullptr; i = i->hh.next) {
         if (!i->own) {
             fn(arg, i->id, i->meta.function.text, true);
         }

@@ -20,10 +20,10 @@ enum { PAIR_BYTES = 2 * GPU_TEXT_BYTES, ARGS_MAX = 5 + PARKED_GPUS_MAX };
 struct gpu_resume {
     uv_process_t process;
     int said_fd;
-    struct instance *instance; /* NULL: killed */
+    struct agent_instance *instance; /* NULL: killed */
 };
 
-bool instance_gpus_fit(struct instance *i)
+bool instance_gpus_fit(struct agent_instance *i)
 {
     const struct instance_table *t = i->table;
     const struct start *s = &i->start;
@@ -53,14 +53,14 @@ bool instance_gpus_fit(struct instance *i)
     return fit == PARKED_FITS || fit == PARKED_MOVES;
 }
 
-bool instance_gpus_move(const struct instance *i)
+bool instance_gpus_move(const struct agent_instance *i)
 {
     return !i->own && i->gpus_made[0] != '\0';
 }
 
 static void on_late(uv_timer_t *timer)
 {
-    struct instance *i = timer->data;
+    struct agent_instance *i = timer->data;
     char text[SNAPSHOT_TEXT_BYTES];
     (void)snprintf(text, sizeof text,
                    "its GPU memory was not restored within %.1f s (see startup_timeout)",
@@ -68,7 +68,7 @@ static void on_late(uv_timer_t *timer)
     instance_restore_failed(i, text);
 }
 
-bool instance_gpus_wait(struct instance *i)
+bool instance_gpus_wait(struct agent_instance *i)
 {
     const struct runner_frame warm = {.type = RUNNER_WARM, .id = 1};
     bool queued;
@@ -95,7 +95,7 @@ static void on_closed(uv_handle_t *handle)
 static void on_resumed(uv_process_t *process, int64_t exit_status, int signal)
 {
     struct gpu_resume *r = process->data;
-    struct instance *i = r->instance;
+    struct agent_instance *i = r->instance;
     char said[SNAPSHOT_TEXT_BYTES / 2];
     char why[SNAPSHOT_TEXT_BYTES];
     ssize_t n = pread(r->said_fd, said, sizeof said - 1, 0);
@@ -118,7 +118,7 @@ static void on_resumed(uv_process_t *process, int64_t exit_status, int signal)
     instance_restore_failed(i, why);
 }
 
-static struct status resume_start(struct instance *i, char *const *args, struct errmsg *msg)
+static struct status resume_start(struct agent_instance *i, char *const *args, struct errmsg *msg)
 {
     struct gpu_resume *r = mem_zalloc(1, sizeof *r);
     if (r == nullptr) {
@@ -155,13 +155,13 @@ static struct status resume_start(struct instance *i, char *const *args, struct 
     return status_ok();
 }
 
-void instance_gpus_warm(struct instance *i)
+void instance_gpus_warm(struct agent_instance *i)
 {
     i->gpus_warm = i->gpus_waiting;
     instance_gpus_resume(i);
 }
 
-void instance_gpus_resume(struct instance *i)
+void instance_gpus_resume(struct agent_instance *i)
 {
     const struct instance_table_config *c = &i->table->config;
     struct text gpus[GPUS_MAX];
@@ -190,7 +190,7 @@ void instance_gpus_resume(struct instance *i)
     }
 }
 
-void instance_gpus_forget(struct instance *i)
+void instance_gpus_forget(struct agent_instance *i)
 {
     if (i->gpus_resume != nullptr) {
         i->gpus_resume->instance = nullptr;

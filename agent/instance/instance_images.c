@@ -13,12 +13,12 @@
 enum { STACKED_MAX = 2 * IMAGE_STACK_MAX };
 
 /* The slots are those of `images`, and then those of `stacked`. */
-static size_t slots_of(const struct instance *i)
+static size_t slots_of(const struct agent_instance *i)
 {
     return INSTANCE_IMAGES + i->stacked_count;
 }
 
-static struct instance_image *image_in(struct instance *i, size_t slot)
+static struct instance_image *image_in(struct agent_instance *i, size_t slot)
 {
     return slot < INSTANCE_IMAGES ? &i->images[slot] : &i->stacked[slot - INSTANCE_IMAGES];
 }
@@ -38,7 +38,7 @@ static const struct image_spec *stacked_in(const struct start *s, size_t k)
 }
 
 /* Zero: the instance has no image in that slot. */
-static const struct digest *digest_in(const struct instance *i, size_t slot)
+static const struct digest *digest_in(const struct agent_instance *i, size_t slot)
 {
     if (slot >= INSTANCE_IMAGES) {
         return &i->stacked[slot - INSTANCE_IMAGES].digest;
@@ -46,7 +46,7 @@ static const struct digest *digest_in(const struct instance *i, size_t slot)
     return slot < LAYERS_MAX ? &i->meta.layers[slot] : &i->meta.image;
 }
 
-static void waiting_update(struct instance *i)
+static void waiting_update(struct agent_instance *i)
 {
     i->image_waiting = false;
     for (size_t slot = 0; slot < slots_of(i); slot++) {
@@ -98,7 +98,7 @@ struct status instance_images_check(const struct start *s, struct errmsg *msg)
     return f->image == nullptr || f->image[0] == '\0' ? status_ok() : pinned_check(f->image, msg);
 }
 
-static struct status image_get(struct instance *i, size_t slot, struct image_wanted wanted,
+static struct status image_get(struct agent_instance *i, size_t slot, struct image_wanted wanted,
                                struct errmsg *msg)
 {
     struct instance_image *image = image_in(i, slot);
@@ -126,7 +126,7 @@ static struct image_wanted layer_wanted(const struct image_spec *layer, const st
 }
 
 /* Returns slots_of if no slot has the image. */
-static size_t slot_find(const struct instance *i, const struct digest *image)
+static size_t slot_find(const struct agent_instance *i, const struct digest *image)
 {
     size_t slot = 0;
     while (slot < slots_of(i) && digest_compare(digest_in(i, slot), image) != 0) {
@@ -135,7 +135,7 @@ static size_t slot_find(const struct instance *i, const struct digest *image)
     return slot;
 }
 
-static int stacked_open(const struct instance *i, int flags)
+static int stacked_open(const struct agent_instance *i, int flags)
 {
     char path[INSTANCE_PATH_BYTES_MAX + sizeof "/stacked"];
     (void)snprintf(path, sizeof path, "%s/stacked", i->folder);
@@ -143,7 +143,8 @@ static int stacked_open(const struct instance *i, int flags)
 }
 
 /* Stacks may share images, and each gets one slot. */
-static struct status stacked_get(struct instance *i, const struct start *s, struct errmsg *msg)
+static struct status stacked_get(struct agent_instance *i, const struct start *s,
+                                 struct errmsg *msg)
 {
     size_t count = 0;
     while (stacked_in(s, count) != nullptr) {
@@ -174,7 +175,7 @@ static struct status stacked_get(struct instance *i, const struct start *s, stru
 }
 
 /* An instance without the file has no such images. */
-static struct status stacked_load(struct instance *i)
+static struct status stacked_load(struct agent_instance *i)
 {
     struct digest all[STACKED_MAX];
     AUTO_CLOSE int fd = stacked_open(i, O_RDONLY);
@@ -215,7 +216,8 @@ struct status instance_images_expect(const struct instance_table *t, const struc
     return disk_budget_expect(t->config.budget, needed.ids, needed.count, msg);
 }
 
-struct status instance_images_get(struct instance *i, const struct start *s, struct errmsg *msg)
+struct status instance_images_get(struct agent_instance *i, const struct start *s,
+                                  struct errmsg *msg)
 {
     if (!digest_is_zero(&i->meta.image)) {
         const struct image_wanted root = {
@@ -236,7 +238,7 @@ static int greater_key_first(const void *a, const void *b)
     return strcmp(((const struct pair *)b)->key, ((const struct pair *)a)->key);
 }
 
-struct status instance_images_place(struct instance *i, const struct function_spec *spec,
+struct status instance_images_place(struct agent_instance *i, const struct function_spec *spec,
                                     struct instance_place *place)
 {
     if (spec->layers_count == 0) {
@@ -259,7 +261,7 @@ struct status instance_images_place(struct instance *i, const struct function_sp
     return status_ok();
 }
 
-struct fetch_progress instance_images_progress(struct instance *i)
+struct fetch_progress instance_images_progress(struct agent_instance *i)
 {
     struct fetch_progress all = {};
     for (size_t slot = 0; slot < slots_of(i); slot++) {
@@ -272,7 +274,7 @@ struct fetch_progress instance_images_progress(struct instance *i)
     return all;
 }
 
-void instance_images_forget(struct instance *i)
+void instance_images_forget(struct agent_instance *i)
 {
     for (size_t slot = 0; slot < slots_of(i); slot++) {
         struct instance_image *image = image_in(i, slot);
@@ -284,7 +286,7 @@ void instance_images_forget(struct instance *i)
     i->image_waiting = false;
 }
 
-struct status instance_images_hold(struct instance *i)
+struct status instance_images_hold(struct agent_instance *i)
 {
     TRY(stacked_load(i));
     for (size_t slot = 0; slot < slots_of(i); slot++) {
@@ -302,7 +304,7 @@ struct status instance_images_hold(struct instance *i)
     return status_ok();
 }
 
-void instance_images_put(struct instance *i)
+void instance_images_put(struct agent_instance *i)
 {
     for (size_t slot = 0; slot < slots_of(i); slot++) {
         if (image_in(i, slot)->held) {
@@ -314,7 +316,7 @@ void instance_images_put(struct instance *i)
 
 /* ---- Scrubbing ---- */
 
-static bool holds(struct instance *i, const struct digest *image)
+static bool holds(struct agent_instance *i, const struct digest *image)
 {
     const size_t slot = slot_find(i, image);
     return slot < slots_of(i) && image_in(i, slot)->held;
@@ -338,7 +340,7 @@ static void on_damaged(void *data, const struct digest *image)
         return;
     }
     prewarmed_drop(t, image);
-    for (struct instance *i = t->all; i != nullptr; i = i->hh.next) {
+    for (struct agent_instance *i = t->all; i != nullptr; i = i->hh.next) {
         if (holds(i, image)) {
             instance_abandon(i, "its image was damaged on the node's disk, and is fetched again");
         }
@@ -348,7 +350,7 @@ static void on_damaged(void *data, const struct digest *image)
 void instance_images_tick(struct instance_table *t)
 {
     bool starting = false;
-    for (const struct instance *i = t->all; i != nullptr && !starting; i = i->hh.next) {
+    for (const struct agent_instance *i = t->all; i != nullptr && !starting; i = i->hh.next) {
         starting = !i->own && instance_is_starting(i);
     }
     if (t->config.images != nullptr && !t->closing) {

@@ -4,8 +4,8 @@
 
 #include "proto/part_list.h"
 
-struct status instance_parts_flags(const struct instance *i, const struct invoke *v, uint8_t *flags,
-                                   struct errmsg *msg)
+struct status instance_parts_flags(const struct agent_instance *i, const struct invoke *v,
+                                   uint8_t *flags, struct errmsg *msg)
 {
     const bool large = payload_is_large(v->payload_bytes);
     if ((attempt_file_features(&i->attempts) & RUNNER_HAS_PARTS) != 0) {

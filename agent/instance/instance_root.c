@@ -17,7 +17,7 @@ bool instance_root_is_writable(const struct instance_table *t, const struct func
     return spec_root_wants_writable(f) && instance_root_is_offered(t);
 }
 
-struct status instance_root_choose(struct instance *i, const struct function_spec *f,
+struct status instance_root_choose(struct agent_instance *i, const struct function_spec *f,
                                    struct errmsg *msg)
 {
     const char *why = i->table->config.no_writable_root;
@@ -40,7 +40,7 @@ static bool is_volume_tool(const struct function_spec *f)
     return f->volumes_count > 0 && (is_of_library || volume_command_is_temporary(f->name));
 }
 
-void instance_root_place(const struct instance *i, const struct function_spec *f,
+void instance_root_place(const struct agent_instance *i, const struct function_spec *f,
                          struct instance_place *place)
 {
     const struct instance_table *t = i->table;

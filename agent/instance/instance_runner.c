@@ -33,7 +33,7 @@ static enum status_code code_of_runner(uint16_t wire)
 }
 
 /* arg: as in a RESULT. */
-static void result_tell(struct instance *i, uint64_t token, enum status_code code,
+static void result_tell(struct agent_instance *i, uint64_t token, enum status_code code,
                         const char *message, struct bytes output, uint64_t arg)
 {
     const struct attempt_slot *slot = attempt_file_find(&i->attempts, token);
@@ -59,7 +59,7 @@ static void result_tell(struct instance *i, uint64_t token, enum status_code cod
     i->table->events.result(i->table->events.data, &r);
 }
 
-static void begun_take(struct instance *i, const struct runner_frame *f)
+static void begun_take(struct agent_instance *i, const struct runner_frame *f)
 {
     struct reader r = reader_of(f->data);
     while (r.rest.size >= sizeof(uint64_t)) {
@@ -72,7 +72,7 @@ static void begun_take(struct instance *i, const struct runner_frame *f)
 
 /* Without an attempt that has begun, nobody else would pay for a failure, and it could repeat
  * without end. */
-static bool has_begun_any(const struct instance *i)
+static bool has_begun_any(const struct agent_instance *i)
 {
     for (uint32_t k = 0; k < attempt_file_slots(&i->attempts); k++) {
         const struct attempt_slot *slot = attempt_file_at(&i->attempts, k);
@@ -83,21 +83,21 @@ static bool has_begun_any(const struct instance *i)
     return false;
 }
 
-static bool is_waiting_durable(const struct instance *i, const struct attempt_slot *slot)
+static bool is_waiting_durable(const struct agent_instance *i, const struct attempt_slot *slot)
 {
     return slot != nullptr && slot->sent <= ATTEMPT_SENT && i->meta.hold == HOLD_NONE &&
            attempt_file_term(&i->attempts, slot->token) != 0;
 }
 
 /* UNKNOWN makes the leader queue the invocation again without using a retry. */
-static void hand_back(struct instance *i, uint64_t token)
+static void hand_back(struct agent_instance *i, uint64_t token)
 {
     result_tell(i, token, STATUS_UNKNOWN,
                 "it waited for another batch and did not begin; no retry was used",
                 (struct bytes){}, 0);
 }
 
-void instance_waiting_hand_back(struct instance *i)
+void instance_waiting_hand_back(struct agent_instance *i)
 {
     if (!has_begun_any(i)) {
         return;
@@ -110,7 +110,7 @@ void instance_waiting_hand_back(struct instance *i)
     }
 }
 
-const char *instance_remedy_find(const struct instance *i, struct bytes text)
+const char *instance_remedy_find(const struct agent_instance *i, struct bytes text)
 {
     const bool mixed = digest_is_zero(&i->meta.image) &&
                        memchr(i->meta.layer_kinds, LAYER_PYTHON, i->meta.layers_count) != nullptr;
@@ -126,7 +126,7 @@ const char *instance_remedy_find(const struct instance *i, struct bytes text)
                                  (i->meta.volumes.count > 0 ? REMEDY_HAS_VOLUMES : 0U));
 }
 
-static void result_take(struct instance *i, const struct runner_frame *f)
+static void result_take(struct agent_instance *i, const struct runner_frame *f)
 {
     struct snapshots *all = i->table->config.snapshots;
     /* One that a former agent restored may live where snapshots are turned off. */
@@ -162,7 +162,7 @@ static void result_take(struct instance *i, const struct runner_frame *f)
 }
 
 /* The parts add up to the whole; all but the first begin where the one before ends. */
-static void phases_fill(const struct instance *i, struct instance_made *made)
+static void phases_fill(const struct agent_instance *i, struct instance_made *made)
 {
     uint64_t fetch_us = i->launched_us - i->begun_us - i->line_us;
     uint64_t rest_us = made->startup_us - fetch_us - i->line_us;
@@ -183,7 +183,7 @@ static void phases_fill(const struct instance *i, struct instance_made *made)
     }
 }
 
-bool instance_quota_set(struct instance *i)
+bool instance_quota_set(struct agent_instance *i)
 {
     struct errmsg msg = {};
     const uint32_t limit =
@@ -200,8 +200,8 @@ bool instance_quota_set(struct instance *i)
 }
 
 /* version: of the protocol that the runner speaks. */
-static void ready_take(struct instance *i, uint64_t offered, uint64_t version, uint16_t features,
-                       const char *notice)
+static void ready_take(struct agent_instance *i, uint64_t offered, uint64_t version,
+                       uint16_t features, const char *notice)
 {
     uint32_t known;
     uint64_t startup_us;
@@ -237,7 +237,8 @@ static void ready_take(struct instance *i, uint64_t offered, uint64_t version, u
 }
 
 /* Keeps the text as one line. It is cut only after its secrets have been masked. */
-static void line_take(struct instance *i, const struct runner_frame *f, char *line, size_t size)
+static void line_take(struct agent_instance *i, const struct runner_frame *f, char *line,
+                      size_t size)
 {
     char text[RUNNER_ERROR_BYTES_MAX + 1];
     size_t used = 0;
@@ -253,7 +254,7 @@ static void line_take(struct instance *i, const struct runner_frame *f, char *li
     line[used] = '\0';
 }
 
-static void not_ready_take(struct instance *i, const struct runner_frame *f)
+static void not_ready_take(struct agent_instance *i, const struct runner_frame *f)
 {
     const struct instance_table_events *events = &i->table->events;
     line_take(i, f, i->not_ready, sizeof i->not_ready);
@@ -262,7 +263,7 @@ static void not_ready_take(struct instance *i, const struct runner_frame *f)
     }
 }
 
-static void busy_take(struct instance *i, const struct runner_frame *f)
+static void busy_take(struct agent_instance *i, const struct runner_frame *f)
 {
     const struct instance_table_events *events = &i->table->events;
     if (i->meta.hold != HOLD_NONE) {
@@ -277,7 +278,7 @@ static void busy_take(struct instance *i, const struct runner_frame *f)
 enum { RESTORE_REQUEST = 1, ENTROPY_BYTES = 48 };
 
 /* Adds what the runner has last said that it waits for. */
-static void restore_timed_out(struct instance *i, const char *what)
+static void restore_timed_out(struct agent_instance *i, const char *what)
 {
     char text[SNAPSHOT_TEXT_BYTES];
     (void)snprintf(text, sizeof text, "%.*s", (int)sizeof text - 1, what);
@@ -290,7 +291,7 @@ static void restore_timed_out(struct instance *i, const char *what)
 
 static void on_restore_late(uv_timer_t *timer)
 {
-    struct instance *i = timer->data;
+    struct agent_instance *i = timer->data;
     char text[SNAPSHOT_TEXT_BYTES];
     (void)snprintf(text, sizeof text,
                    "its runner did not resume within %.1f s (see startup_timeout)",
@@ -300,7 +301,7 @@ static void on_restore_late(uv_timer_t *timer)
 
 /* The first thing that a restored runner hears: all that came from one snapshot would draw the
  * same random numbers otherwise. */
-void instance_take_up(struct instance *i)
+void instance_take_up(struct agent_instance *i)
 {
     uint8_t data[ENTROPY_BYTES + ID_STRING_BYTES + GPUS_MAX * GPU_TEXT_BYTES + NAME_BYTES_MAX + 1];
     char *text = (char *)data + ENTROPY_BYTES;
@@ -328,14 +329,14 @@ void instance_take_up(struct instance *i)
     instance_restore_watch(i, on_restore_late);
 }
 
-void instance_warm_ask(struct instance *i)
+void instance_warm_ask(struct agent_instance *i)
 {
     const struct runner_frame warm = {.type = RUNNER_WARM, .id = RESTORE_REQUEST};
     bool queued;
     (void)!status_is_ok(runner_channel_send(&i->channel, &warm, &queued)); /* it works without */
 }
 
-static void restored_take(struct instance *i, const struct runner_frame *f)
+static void restored_take(struct agent_instance *i, const struct runner_frame *f)
 {
     if (!i->restoring || f->id != RESTORE_REQUEST) {
         return;
@@ -372,7 +373,7 @@ static void restored_take(struct instance *i, const struct runner_frame *f)
     ready_take(i, f->arg, version, reader_u16(&r), "");
 }
 
-void instance_parked_tell(struct instance *i, const char *why)
+void instance_parked_tell(struct agent_instance *i, const char *why)
 {
     i->parked = false;
     if (i->park && i->phase == PHASE_RUNNING) {
@@ -381,7 +382,7 @@ void instance_parked_tell(struct instance *i, const char *why)
 }
 
 /* A quick runner is ready before its cell has said which process it is. */
-static void parked_take(struct instance *i, const struct runner_frame *f)
+static void parked_take(struct agent_instance *i, const struct runner_frame *f)
 {
     char why[RUNNER_ERROR_BYTES_MAX + 1];
     instance_secrets_hide(i, f->data, why);
@@ -398,7 +399,7 @@ static void parked_take(struct instance *i, const struct runner_frame *f)
 
 static void on_frame(void *data, const struct runner_frame *frame)
 {
-    struct instance *i = data;
+    struct agent_instance *i = data;
     if (i->end_told) {
         return; /* If the agent ended the instance, its runner can write until it is killed. */
     }
@@ -444,7 +445,7 @@ static void on_cut(void *data, uint8_t type, uint64_t id)
 
 static void on_sent(void *data, uint8_t type, uint64_t id)
 {
-    struct instance *i = data;
+    struct agent_instance *i = data;
     struct attempt_slot *slot =
         type == RUNNER_INVOKE ? attempt_file_find(&i->attempts, id) : nullptr;
     if (slot != nullptr) {
@@ -456,7 +457,7 @@ static void on_sent(void *data, uint8_t type, uint64_t id)
  * more. */
 static void on_channel_end(void *data)
 {
-    struct instance *i = data;
+    struct agent_instance *i = data;
     if (i->timer_open && !i->closing && !i->process_gone && !i->kill_sent) {
         /* One that was asked to end has its function's time to tidy up. */
         uint64_t grace_ms =
@@ -465,7 +466,7 @@ static void on_channel_end(void *data)
     }
 }
 
-struct status instance_channel_open(struct instance *i, int fd, struct errmsg *msg)
+struct status instance_channel_open(struct agent_instance *i, int fd, struct errmsg *msg)
 {
     const struct runner_channel_events events = {i, on_frame, on_cut, on_sent, on_channel_end};
     TRY(runner_channel_open(&i->channel, i->table->config.loop, fd, i->id, &i->table->batch,

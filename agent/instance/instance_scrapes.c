@@ -8,7 +8,7 @@
 
 enum { SECOND_US = 1000000 };
 
-static void waiters_answer(struct instance *i, enum status_code code, const char *why,
+static void waiters_answer(struct agent_instance *i, enum status_code code, const char *why,
                            struct bytes text)
 {
     const struct instance_table_events *events = &i->table->events;
@@ -23,7 +23,7 @@ static void waiters_answer(struct instance *i, enum status_code code, const char
     }
 }
 
-void instance_scrape_fail(struct instance *i, enum status_code code, const char *why)
+void instance_scrape_fail(struct agent_instance *i, enum status_code code, const char *why)
 {
     waiters_answer(i, code, why, bytes_of(nullptr, 0));
 }
@@ -49,7 +49,7 @@ struct status instance_scrape_request(struct instance_table *t, uint64_t peer,
                                       const struct message *m, struct errmsg *msg)
 {
     const struct metrics_query *q = &m->metrics_query;
-    struct instance *i = instance_find(t, q->instance);
+    struct agent_instance *i = instance_find(t, q->instance);
     if (i == nullptr || i->own || strcmp(i->meta.function.text, q->function) != 0) {
         return status_fail(msg, STATUS_NOT_FOUND, "the instance has ended");
     }
@@ -79,7 +79,7 @@ struct status instance_scrape_request(struct instance_table *t, uint64_t peer,
 void instance_scrapes_tick(struct instance_table *t)
 {
     const uint64_t now_us = instance_now_us();
-    for (struct instance *i = t->all; i != nullptr; i = i->hh.next) {
+    for (struct agent_instance *i = t->all; i != nullptr; i = i->hh.next) {
         if (i->scrape.waiters_count > 0 &&
             now_us - i->scrape.begun_us >= TENANT_METRICS_TIMEOUT_MS * UINT64_C(1000)) {
             instance_scrape_fail(i, STATUS_TIMEOUT,
@@ -109,7 +109,7 @@ static struct status result_check(const struct runner_frame *f, struct errmsg *m
 }
 
 /* The mask takes a limited size, so it gets whole lines. */
-static struct status secrets_hide(struct instance *i, struct buffer *text, struct errmsg *msg)
+static struct status secrets_hide(struct agent_instance *i, struct buffer *text, struct errmsg *msg)
 {
     if (i->mask_awaited) {
         return status_fail(msg, STATUS_UNAVAILABLE, "the agent has just restarted");
@@ -131,7 +131,7 @@ static struct status secrets_hide(struct instance *i, struct buffer *text, struc
     return status_ok();
 }
 
-static struct status result_copy(struct instance *i, const struct runner_frame *f,
+static struct status result_copy(struct agent_instance *i, const struct runner_frame *f,
                                  struct buffer *text, struct errmsg *msg)
 {
     TRY(result_check(f, msg));
@@ -139,7 +139,7 @@ static struct status result_copy(struct instance *i, const struct runner_frame *
     return secrets_hide(i, text, msg);
 }
 
-void instance_scrape_take(struct instance *i, const struct runner_frame *f)
+void instance_scrape_take(struct agent_instance *i, const struct runner_frame *f)
 {
     if (i->scrape.waiters_count == 0 || f->id != i->scrape.begun_us) {
         return;

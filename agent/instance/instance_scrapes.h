@@ -13,7 +13,7 @@
 
 enum { SCRAPE_WAITERS_MAX = 4, SCRAPES_A_SECOND_MAX = 10 }; /* of one instance */
 
-struct instance;
+struct agent_instance;
 
 /* All zeros: the instance has not been scraped. */
 struct instance_scrape {
@@ -31,9 +31,9 @@ struct instance_scrape {
 struct status instance_scrape_request(struct instance_table *t, uint64_t peer,
                                       const struct message *m, struct errmsg *msg);
 /* Takes the runner's SCRAPE. */
-void instance_scrape_take(struct instance *i, const struct runner_frame *f);
+void instance_scrape_take(struct agent_instance *i, const struct runner_frame *f);
 /* Fails the open scrape, if there is one. */
-void instance_scrape_fail(struct instance *i, enum status_code code, const char *why);
+void instance_scrape_fail(struct agent_instance *i, enum status_code code, const char *why);
 /* Fails the scrapes that are over their time. */
 void instance_scrapes_tick(struct instance_table *t);
 

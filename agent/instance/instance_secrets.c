@@ -43,7 +43,7 @@ static struct bytes bytes_of_text(const char *text)
     return bytes_of(text, strlen(text));
 }
 
-static struct status values_write(struct instance *i, const struct secret_value *values,
+static struct status values_write(struct agent_instance *i, const struct secret_value *values,
                                   size_t count, uint64_t index, int *fd, struct errmsg *msg)
 {
     struct secret_set set = {.index = index};
@@ -55,7 +55,8 @@ static struct status values_write(struct instance *i, const struct secret_value 
     return secret_set_memory(&set, fd, msg);
 }
 
-static struct status start_write(struct instance *i, const struct start *s, struct errmsg *msg)
+static struct status start_write(struct agent_instance *i, const struct start *s,
+                                 struct errmsg *msg)
 {
     if (s->secrets_count != s->spec->secrets_count) {
         return status_fail(msg, STATUS_INVALID, "the leader sent %zu of its %zu secrets",
@@ -64,7 +65,7 @@ static struct status start_write(struct instance *i, const struct start *s, stru
     return values_write(i, s->secrets, s->secrets_count, 0, &i->secrets_fd, msg);
 }
 
-static struct status placeholders_write(struct instance *i, const struct function_spec *spec,
+static struct status placeholders_write(struct agent_instance *i, const struct function_spec *spec,
                                         struct errmsg *msg)
 {
     struct secret_set set = {.index = 0};
@@ -98,7 +99,7 @@ static bool is_lookup(const struct inotify_event *e)
 bool instance_table_secret_wanted(struct instance_table *t, struct id128 instance,
                                   char path[SNAPSHOT_TEXT_BYTES])
 {
-    const struct instance *i = instance_find(t, instance);
+    const struct agent_instance *i = instance_find(t, instance);
     char events[4096];
     ssize_t size;
     if (i == nullptr || i->secrets_watch_fd < 0) {
@@ -124,21 +125,22 @@ bool instance_table_secret_wanted(struct instance_table *t, struct id128 instanc
     return false;
 }
 
-void instance_secrets_close(struct instance *i)
+void instance_secrets_close(struct agent_instance *i)
 {
     cleanup_close(&i->secrets_fd);
     i->secrets_fd = -1;
 }
 
 /* Opens MASKED_FILE. -1 and errno. */
-static int masked_open(const struct instance *i, int flags)
+static int masked_open(const struct agent_instance *i, int flags)
 {
     char path[INSTANCE_PATH_BYTES_MAX + sizeof MASKED_FILE];
     (void)snprintf(path, sizeof path, "%s/" MASKED_FILE, i->folder);
     return open(path, flags | O_CLOEXEC | O_NOFOLLOW, 0600);
 }
 
-struct status instance_secrets_write(struct instance *i, const struct start *s, struct errmsg *msg)
+struct status instance_secrets_write(struct agent_instance *i, const struct start *s,
+                                     struct errmsg *msg)
 {
     instance_secrets_close(i);
     if (s->spec->secrets_count == 0) {
@@ -155,7 +157,7 @@ struct status instance_secrets_write(struct instance *i, const struct start *s, 
     return i->standby ? status_ok() : start_write(i, s, msg);
 }
 
-static struct status send_to_cell(struct instance *i, int fd, struct errmsg *msg)
+static struct status send_to_cell(struct agent_instance *i, int fd, struct errmsg *msg)
 {
     return i->phase == PHASE_RUNNING && i->client.open
                ? cell_client_send_secrets(&i->client, fd, msg)
@@ -167,7 +169,7 @@ static void on_late(uv_timer_t *timer)
     instance_restore_failed(timer->data, "its cell did not accept the secrets in time");
 }
 
-bool instance_secrets_wait(struct instance *i)
+bool instance_secrets_wait(struct agent_instance *i)
 {
     if (i->start.spec->secrets_count == 0) {
         return false;
@@ -184,7 +186,7 @@ bool instance_secrets_wait(struct instance *i)
     return true;
 }
 
-void instance_secrets_taken(struct instance *i, const struct cell_event *e)
+void instance_secrets_taken(struct agent_instance *i, const struct cell_event *e)
 {
     const struct instance_table_config *c = &i->table->config;
     bool waited = i->secrets_waiting && i->restoring && !i->end_asked;
@@ -204,7 +206,7 @@ void instance_secrets_taken(struct instance *i, const struct cell_event *e)
     }
 }
 
-void instance_secrets_adopt(struct instance *i)
+void instance_secrets_adopt(struct agent_instance *i)
 {
     AUTO_CLOSE int fd = masked_open(i, O_PATH);
     i->mask_awaited = fd >= 0 || errno != ENOENT;
@@ -214,7 +216,7 @@ void instance_secrets_adopt(struct instance *i)
     }
 }
 
-void instance_secrets_adopted(struct instance *i, int fd)
+void instance_secrets_adopted(struct agent_instance *i, int fd)
 {
     struct errmsg msg = {};
     struct status s = secret_mask_read(fd, &i->mask, &msg);
@@ -256,7 +258,7 @@ static void cut_add(struct logmask *m, struct bytes *rest, size_t size, const ch
     *rest = bytes_of(rest->data + size + strlen(mark), rest->size - size - strlen(mark));
 }
 
-void instance_secrets_hide(struct instance *i, struct bytes error,
+void instance_secrets_hide(struct agent_instance *i, struct bytes error,
                            char out[RUNNER_ERROR_BYTES_MAX + 1])
 {
     struct error_text e = {.text = out};
@@ -284,7 +286,7 @@ void instance_secrets_hide(struct instance *i, struct bytes error,
     logmask_flush(&i->mask, error_add, &e);
 }
 
-struct bytes instance_secrets_hide_in_output(struct instance *i, struct bytes output,
+struct bytes instance_secrets_hide_in_output(struct agent_instance *i, struct bytes output,
                                              uint8_t out[RUNNER_FAILURE_OUTPUT_BYTES_MAX])
 {
     if (output.size == 0 || output.size > RUNNER_FAILURE_OUTPUT_BYTES_MAX || i->mask_awaited) {
@@ -297,7 +299,7 @@ struct bytes instance_secrets_hide_in_output(struct instance *i, struct bytes ou
 
 void instance_table_update_secrets(struct instance_table *t, const struct secrets_update *m)
 {
-    struct instance *i = instance_find(t, m->instance);
+    struct agent_instance *i = instance_find(t, m->instance);
     if (i == nullptr || i->own || i->restoring) {
         return;
     }

@@ -4,13 +4,13 @@
 
 #include <stdio.h>
 
-static void log_path(const struct instance *i, char out[INSTANCE_PATH_BYTES_MAX + 8])
+static void log_path(const struct agent_instance *i, char out[INSTANCE_PATH_BYTES_MAX + 8])
 {
     (void)snprintf(out, INSTANCE_PATH_BYTES_MAX + 8, "%s/log", i->folder);
 }
 
 /* An adopted instance without the file has a supervisor that does not know CELL_LOG. */
-void instance_spans_open(struct instance *i)
+void instance_spans_open(struct agent_instance *i)
 {
     char log[INSTANCE_PATH_BYTES_MAX + 8];
     log_path(i, log);
@@ -21,7 +21,7 @@ void instance_spans_open(struct instance *i)
 }
 
 /* Returns the offset of the next byte that the instance prints. */
-static uint64_t edge_find(struct instance *i, uint32_t *flags)
+static uint64_t edge_find(struct agent_instance *i, uint32_t *flags)
 {
     if (i->gauge.word != nullptr) {
         const struct loggauge_reading r = loggauge_look(&i->gauge, pipe_probe_measure);
@@ -39,7 +39,7 @@ static uint64_t edge_find(struct instance *i, uint32_t *flags)
 
 /* A look costs a system call, so attempts that begin or end together share one. It must have been
  * made after the runner's last packets were received, since output precedes its result. */
-static uint64_t edge_share(struct instance *i, bool shares, uint32_t *flags)
+static uint64_t edge_share(struct agent_instance *i, bool shares, uint32_t *flags)
 {
     struct instance_edge *e = &i->edge;
     const uint64_t now_ms = uv_now(i->table->config.loop);
@@ -51,7 +51,7 @@ static uint64_t edge_share(struct instance *i, bool shares, uint32_t *flags)
     return e->offset;
 }
 
-void instance_span_begin(struct instance *i, struct id128 invocation, uint32_t attempt)
+void instance_span_begin(struct agent_instance *i, struct id128 invocation, uint32_t attempt)
 {
     if (i->spans.file != nullptr) {
         bool alone = attempt_file_slots(&i->attempts) - i->attempts.free_count == 1;
@@ -61,7 +61,7 @@ void instance_span_begin(struct instance *i, struct id128 invocation, uint32_t a
     }
 }
 
-void instance_span_end(struct instance *i, struct id128 invocation, uint32_t attempt)
+void instance_span_end(struct agent_instance *i, struct id128 invocation, uint32_t attempt)
 {
     if (i->spans.file != nullptr) {
         uint32_t flags = 0;

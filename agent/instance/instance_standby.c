@@ -19,7 +19,7 @@ struct status instance_table_start_standby(struct instance_table *t, const struc
     return instance_start_as(t, &start, &how, msg);
 }
 
-static bool is_of(const struct instance *i, const struct digest *revision)
+static bool is_of(const struct agent_instance *i, const struct digest *revision)
 {
     return i->standby && (revision == nullptr || digest_compare(&i->meta.revision, revision) == 0);
 }
@@ -27,7 +27,7 @@ static bool is_of(const struct instance *i, const struct digest *revision)
 size_t instance_table_standbys(const struct instance_table *t, const struct digest *revision)
 {
     size_t count = 0;
-    for (const struct instance *i = t->all; i != nullptr; i = i->hh.next) {
+    for (const struct agent_instance *i = t->all; i != nullptr; i = i->hh.next) {
         count += is_of(i, revision) && i->phase != PHASE_ENDING;
     }
     return count;
@@ -35,7 +35,7 @@ size_t instance_table_standbys(const struct instance_table *t, const struct dige
 
 void instance_table_free_disk(struct instance_table *t)
 {
-    struct instance *i, *next;
+    struct agent_instance *i, *next;
     HASH_ITER(hh, t->all, i, next) {
         if (is_of(i, nullptr) && disk_budget_is_pressed(t->config.budget, i->meta.function.text)) {
             instance_table_stop(t, i->id, true);
@@ -45,8 +45,8 @@ void instance_table_free_disk(struct instance_table *t)
 
 void instance_table_end_standbys(struct instance_table *t, const struct digest *revision)
 {
-    struct instance *i;
-    struct instance *next;
+    struct agent_instance *i;
+    struct agent_instance *next;
     HASH_ITER(hh, t->all, i, next) {
         if (is_of(i, revision)) {
             instance_table_stop(t, i->id, true);
@@ -55,15 +55,16 @@ void instance_table_end_standbys(struct instance_table *t, const struct digest *
 }
 
 /* Under gVisor the folder keeps its name until the sandbox stands: runsc names it to its parts. */
-static bool has_its_cell(const struct instance *i)
+static bool has_its_cell(const struct agent_instance *i)
 {
     return !i->gvisor || i->runner_pid != 0;
 }
 
 /* One that has its runner's channel, and has not ended. */
-static struct instance *standby_find(const struct instance_table *t, const struct digest *revision)
+static struct agent_instance *standby_find(const struct instance_table *t,
+                                           const struct digest *revision)
 {
-    for (struct instance *i = t->all; i != nullptr; i = i->hh.next) {
+    for (struct agent_instance *i = t->all; i != nullptr; i = i->hh.next) {
         if (is_of(i, revision) && i->phase == PHASE_RUNNING && i->channel_open && i->restoring &&
             has_its_cell(i) && !i->kill_sent && !i->exit_known && !i->process_gone) {
             return i;
@@ -72,7 +73,7 @@ static struct instance *standby_find(const struct instance_table *t, const struc
     return nullptr;
 }
 
-static struct status rename_to(struct instance *i, struct id128 id, struct errmsg *msg)
+static struct status rename_to(struct agent_instance *i, struct id128 id, struct errmsg *msg)
 {
     struct instance_table *t = i->table;
     char folder[INSTANCE_PATH_BYTES_MAX];
@@ -91,7 +92,7 @@ static struct status rename_to(struct instance *i, struct id128 id, struct errms
 
 bool instance_table_take_standby(struct instance_table *t, const struct start *s)
 {
-    struct instance *i = standby_find(t, &s->revision);
+    struct agent_instance *i = standby_find(t, &s->revision);
     struct errmsg msg = {};
     if (i == nullptr || instance_find(t, s->instance) != nullptr) {
         return false;

@@ -26,7 +26,7 @@
 
 static void on_snapshot(void *data);
 
-void instance_part_came(struct instance *i, struct status s, const char *message)
+void instance_part_came(struct agent_instance *i, struct status s, const char *message)
 {
     struct errmsg msg = {};
     if (status_is_ok(s)) {
@@ -50,13 +50,13 @@ void instance_part_came(struct instance *i, struct status s, const char *message
 
 static void on_net(void *data, struct status s, const char *message)
 {
-    struct instance *i = data;
+    struct agent_instance *i = data;
     i->net_waiting = false;
     i->has_net = status_is_ok(s);
     instance_part_came(i, s, message);
 }
 
-static struct status net_begin(struct instance *i, const struct function_spec *spec,
+static struct status net_begin(struct agent_instance *i, const struct function_spec *spec,
                                struct errmsg *msg)
 {
     i->lacks_interfaces = !spec->interfaces && spec->gpu_count == 0;
@@ -81,7 +81,7 @@ static struct status net_begin(struct instance *i, const struct function_spec *s
 
 static bool uid_is_taken(const struct instance_table *t, uint32_t uid)
 {
-    for (const struct instance *i = t->all; i != nullptr; i = i->hh.next) {
+    for (const struct agent_instance *i = t->all; i != nullptr; i = i->hh.next) {
         if (i->meta.uid == uid) {
             return true;
         }
@@ -109,7 +109,7 @@ static struct status uid_choose(struct instance_table *t, uint32_t *uid, struct 
 }
 
 /* TIMEOUT and IO would count against the revision, although the node or its link is at fault. */
-void instance_part_fetched(struct instance *i, struct status s, const char *message)
+void instance_part_fetched(struct agent_instance *i, struct status s, const char *message)
 {
     if (status_is_ok(s)) {
         instance_fetch_came(i);
@@ -120,7 +120,7 @@ void instance_part_fetched(struct instance *i, struct status s, const char *mess
 
 static void on_code(void *data, struct status s, const char *message)
 {
-    struct instance *i = data;
+    struct agent_instance *i = data;
     i->code_waiting = false;
     i->code_held = status_is_ok(s);
     instance_part_fetched(i, s, message);
@@ -139,7 +139,8 @@ static struct status isolation_of(const struct start *s, bool *gvisor, struct er
 }
 
 /* The program that is to keep the instance. */
-static struct status program_choose(struct instance *i, const struct start *s, struct errmsg *msg)
+static struct status program_choose(struct agent_instance *i, const struct start *s,
+                                    struct errmsg *msg)
 {
     const struct instance_table *t = i->table;
     TRY(isolation_of(s, &i->gvisor, msg));
@@ -175,7 +176,7 @@ static void net_paths(const struct instance_table *t, struct id128 instance, boo
     }
 }
 
-static void net_paths_of(const struct instance *i, const struct function_spec *spec,
+static void net_paths_of(const struct agent_instance *i, const struct function_spec *spec,
                          char netns[EGRESS_PATH_BYTES_MAX], char resolv[EGRESS_PATH_BYTES_MAX])
 {
     net_paths(i->table, i->id, spec->egress_count > 0, netns, resolv);
@@ -224,7 +225,7 @@ struct status instance_blank_describe(void *data, const struct prewarm_kind *kin
 }
 
 /* The instance's user and group: those of a pre-warmed cell where one of its kind is there. */
-static struct status place_choose(struct instance *i, const struct start *s, const char *root,
+static struct status place_choose(struct agent_instance *i, const struct start *s, const char *root,
                                   char *cgroup, size_t cgroup_size, uint32_t *uid,
                                   struct errmsg *msg)
 {
@@ -261,7 +262,7 @@ static struct status place_choose(struct instance *i, const struct start *s, con
 
 /* ---- Files ---- */
 
-static void root_of(const struct instance *i, char out[CELL_STRING_BYTES_MAX])
+static void root_of(const struct agent_instance *i, char out[CELL_STRING_BYTES_MAX])
 {
     const struct instance_table *t = i->table;
     if (digest_is_zero(&i->meta.image)) {
@@ -288,7 +289,7 @@ static struct node_size node_size_of(const struct instance_table *t, const struc
 }
 
 /* Writes what its cell is made of, also for a second time. */
-static struct status spec_write(struct instance *i, const struct start *s, const char *code,
+static struct status spec_write(struct agent_instance *i, const struct start *s, const char *code,
                                 const struct gpu_edits *gpu, struct errmsg *msg)
 {
     const struct instance_table *t = i->table;
@@ -350,7 +351,7 @@ static struct status spec_write(struct instance *i, const struct start *s, const
     return written;
 }
 
-static struct status files_write(struct instance *i, const struct start *s, const char *code,
+static struct status files_write(struct agent_instance *i, const struct start *s, const char *code,
                                  const struct gpu_edits *gpu, struct errmsg *msg)
 {
     char attempts[INSTANCE_PATH_BYTES_MAX + 16];
@@ -374,7 +375,7 @@ static struct status files_write(struct instance *i, const struct start *s, cons
 }
 
 /* Asks for code and image; *here: both are there already. */
-static struct status parts_get(struct instance *i, const struct start *s, bool *here,
+static struct status parts_get(struct agent_instance *i, const struct start *s, bool *here,
                                struct errmsg *msg)
 {
     struct instance_table *t = i->table;
@@ -392,7 +393,7 @@ static struct status parts_get(struct instance *i, const struct start *s, bool *
 /* ---- From a snapshot ---- */
 
 /* Asks for the revision's snapshot: restoring is set while there is hope for one. */
-static void snapshot_ask(struct instance *i)
+static void snapshot_ask(struct agent_instance *i)
 {
     struct snapshots *all = i->table->config.snapshots;
     i->snapshot_wait = (struct snapshot_wait){.done = on_snapshot, .data = i};
@@ -416,7 +417,8 @@ static bool asks_for_snapshot(const struct instance_table *t, const struct start
 }
 
 /* Does the start ask for a snapshot, and can it be had for such an instance? */
-static struct status snapshot_begin(struct instance *i, const struct start *s, struct errmsg *msg)
+static struct status snapshot_begin(struct agent_instance *i, const struct start *s,
+                                    struct errmsg *msg)
 {
     if (i->own || !asks_for_snapshot(i->table, s)) {
         return status_ok();
@@ -435,7 +437,7 @@ static struct status snapshot_begin(struct instance *i, const struct start *s, s
 }
 
 /* What its cell needs for its devices. */
-static struct status gpus_get(const struct instance *i, const struct start *s,
+static struct status gpus_get(const struct agent_instance *i, const struct start *s,
                               struct gpu_edits *out, struct errmsg *msg)
 {
     const struct instance_table *t = i->table;
@@ -443,7 +445,8 @@ static struct status gpus_get(const struct instance *i, const struct start *s,
     return t->config.gpus != nullptr ? agent_gpus_inject(t->config.gpus, s, out, msg) : status_ok();
 }
 
-static struct status spec_rewrite(struct instance *i, const struct start *start, struct errmsg *msg)
+static struct status spec_rewrite(struct agent_instance *i, const struct start *start,
+                                  struct errmsg *msg)
 {
     char code[CODE_STORE_PATH_BYTES_MAX];
     struct gpu_edits gpu;
@@ -460,7 +463,7 @@ static struct status spec_rewrite(struct instance *i, const struct start *start,
 /* It has been opened, or cannot be. */
 static void on_snapshot(void *data)
 {
-    struct instance *i = data;
+    struct agent_instance *i = data;
     struct errmsg msg = {};
     struct status s = status_ok();
     snapshot_ask(i);
@@ -473,7 +476,7 @@ static void on_snapshot(void *data)
     instance_part_came(i, s, msg.text);
 }
 
-uint64_t instance_startup_ms(const struct instance *i)
+uint64_t instance_startup_ms(const struct agent_instance *i)
 {
     uint64_t ms = i->start.spec != nullptr ? i->start.spec->startup_timeout_ms : 0;
     return ms != 0 ? ms : STARTUP_TIMEOUT_MS_DEFAULT;
@@ -493,7 +496,7 @@ static uint64_t restore_ms_of(const struct start *s, const struct instance_how *
     return startup_ms / 2;
 }
 
-void instance_restore_watch(struct instance *i, uv_timer_cb late)
+void instance_restore_watch(struct agent_instance *i, uv_timer_cb late)
 {
     const uint64_t used_ms = (instance_now_us() - i->launched_us) / 1000;
     const uint64_t left_ms = used_ms < i->restore_ms ? i->restore_ms - used_ms : 0;
@@ -502,7 +505,7 @@ void instance_restore_watch(struct instance *i, uv_timer_cb late)
 
 /* The core ends what is not ready in time (startup_timeout, from a moment earlier): then the
  * snapshot is to blame, and the next start is cold. */
-static bool is_late(const struct instance *i)
+static bool is_late(const struct agent_instance *i)
 {
     uint64_t most_ms = instance_startup_ms(i);
     return (instance_now_us() - i->begun_us - i->fetch_us - i->line_us) / 1000 >=
@@ -513,7 +516,7 @@ static bool is_late(const struct instance *i)
 enum restore_failure { FAILURE_SNAPSHOT, FAILURE_HOOK, FAILURE_STALE };
 
 /* A move to other GPUs can fail in any step, and says nothing about the snapshot's own GPUs. */
-static void failure_report(struct instance *i, enum restore_failure failure, const char *why)
+static void failure_report(struct agent_instance *i, enum restore_failure failure, const char *why)
 {
     struct snapshots *all = i->table->config.snapshots;
     if (failure == FAILURE_STALE) {
@@ -530,7 +533,7 @@ static void failure_report(struct instance *i, enum restore_failure failure, con
     }
 }
 
-static void restore_give_up(struct instance *i, enum restore_failure failure, const char *why)
+static void restore_give_up(struct agent_instance *i, enum restore_failure failure, const char *why)
 {
     if (!i->restoring) {
         return;
@@ -555,17 +558,17 @@ static void restore_give_up(struct instance *i, enum restore_failure failure, co
     instance_signal(i, true);
 }
 
-void instance_restore_failed(struct instance *i, const char *why)
+void instance_restore_failed(struct agent_instance *i, const char *why)
 {
     restore_give_up(i, FAILURE_SNAPSHOT, why);
 }
 
-void instance_hook_failed(struct instance *i, const char *why)
+void instance_hook_failed(struct agent_instance *i, const char *why)
 {
     restore_give_up(i, FAILURE_HOOK, why);
 }
 
-void instance_restore_stale(struct instance *i)
+void instance_restore_stale(struct agent_instance *i)
 {
     restore_give_up(i, FAILURE_STALE,
                     "a cache is new, or an open or mapped file in a volume has changed");
@@ -573,7 +576,7 @@ void instance_restore_stale(struct instance *i)
 
 /* The next cell waits for another network: runsc has taken the addresses off the link of this one
  * (agent/gvisor/network.h). */
-static struct status net_renew(struct instance *i, struct errmsg *msg)
+static struct status net_renew(struct agent_instance *i, struct errmsg *msg)
 {
     egress_remove(i->table->config.egress, i->id);
     i->has_net = false;
@@ -582,7 +585,7 @@ static struct status net_renew(struct instance *i, struct errmsg *msg)
 }
 
 /* The time of the cold cell counts as a wait for the snapshot. */
-static void switch_begin(struct instance *i)
+static void switch_begin(struct agent_instance *i)
 {
     i->restoring = true;
     i->origin = "restored";
@@ -590,7 +593,7 @@ static void switch_begin(struct instance *i)
     i->fetch_us = instance_now_us() - i->begun_us - i->line_us;
 }
 
-void instance_start_again(struct instance *i)
+void instance_start_again(struct agent_instance *i)
 {
     const struct instance_table_config *config = &i->table->config;
     struct errmsg msg = {};
@@ -618,7 +621,7 @@ void instance_start_again(struct instance *i)
 /* An instance with its folder written. On failure there is none. how: what it is to be. */
 static struct status instance_make(struct instance_table *t, const struct start *s,
                                    const char *code, const struct instance_how *how,
-                                   struct instance **out, struct errmsg *msg)
+                                   struct agent_instance **out, struct errmsg *msg)
 {
     if (s->spec->concurrency == 0 ||
         (uint64_t)s->spec->concurrency + s->spec->web_connections > ATTEMPT_FILE_SLOTS_MAX) {
@@ -626,7 +629,7 @@ static struct status instance_make(struct instance_table *t, const struct start 
                            ATTEMPT_FILE_SLOTS_MAX);
     }
     TRY(instance_images_check(s, msg));
-    struct instance *i = instance_find(t, s->instance);
+    struct agent_instance *i = instance_find(t, s->instance);
     if (i != nullptr) {
         return status_fail(msg, STATUS_EXISTS,
                            "an earlier process of this instance has not exited");
@@ -688,7 +691,7 @@ struct status instance_start_as(struct instance_table *t, const struct start *s,
                                 const struct instance_how *how, struct errmsg *msg)
 {
     char code[CODE_STORE_PATH_BYTES_MAX];
-    struct instance *i;
+    struct agent_instance *i;
     code_store_folder(t->config.code, &s->revision, code);
     TRY(disk_check(t, s, how, msg));
     TRY(instance_make(t, s, code, how, &i, msg));
@@ -730,7 +733,7 @@ struct status instance_table_start_own(struct instance_table *t, const struct st
                                      .root = own->root,
                                      .files = own->files,
                                      .gpu_files = own->gpu_files};
-    struct instance *i;
+    struct agent_instance *i;
     TRY(instance_make(t, s, own->code, &how, &i, msg));
     if (own->gpus_made != nullptr) {
         (void)snprintf(i->gpus_made, sizeof i->gpus_made, "%s", own->gpus_made);

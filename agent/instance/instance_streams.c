@@ -3,7 +3,7 @@
 
 #include "common/runner/upload.h"
 
-struct status instance_invoke_flags(const struct instance *i, const struct invoke *v,
+struct status instance_invoke_flags(const struct agent_instance *i, const struct invoke *v,
                                     uint8_t *flags, struct errmsg *msg)
 {
     const bool http = v->kind == ITEM_KIND_HTTP;
@@ -32,7 +32,7 @@ struct status instance_invoke_flags(const struct instance *i, const struct invok
     return status_ok();
 }
 
-void instance_stream_take(struct instance *i, const struct runner_frame *f)
+void instance_stream_take(struct agent_instance *i, const struct runner_frame *f)
 {
     const struct instance_table_events *events = &i->table->events;
     struct attempt_slot *slot = attempt_file_find(&i->attempts, f->id);
@@ -60,7 +60,7 @@ void instance_stream_take(struct instance *i, const struct runner_frame *f)
                                                .items_count = 1});
 }
 
-void instance_streams_lost(struct instance *i)
+void instance_streams_lost(struct agent_instance *i)
 {
     for (uint32_t k = 0; k < attempt_file_slots(&i->attempts); k++) {
         const struct attempt_slot *slot = attempt_file_at(&i->attempts, k);
@@ -73,7 +73,7 @@ void instance_streams_lost(struct instance *i)
     }
 }
 
-void instance_streams_hand_over(struct instance *i)
+void instance_streams_hand_over(struct agent_instance *i)
 {
     const struct instance_table_events *events = &i->table->events;
     const bool has_all = !i->channel_open || i->channel.queue == nullptr;
@@ -90,7 +90,7 @@ void instance_streams_hand_over(struct instance *i)
     }
 }
 
-static struct status items_send(struct instance *i, const struct items *m)
+static struct status items_send(struct agent_instance *i, const struct items *m)
 {
     struct runner_frame frame = {.type = RUNNER_ITEM,
                                  .id = attempt_file_token(&i->attempts, m->invocation, m->attempt),
@@ -107,7 +107,7 @@ static struct status items_send(struct instance *i, const struct items *m)
     return status_ok();
 }
 
-static struct status credit_send(struct instance *i, const struct credit *k)
+static struct status credit_send(struct agent_instance *i, const struct credit *k)
 {
     const struct runner_frame frame = {
         .type = RUNNER_CREDIT,
@@ -121,7 +121,7 @@ static struct status credit_send(struct instance *i, const struct credit *k)
 struct status instance_table_stream(struct instance_table *t, struct id128 instance,
                                     const struct message *m)
 {
-    struct instance *i = instance_find(t, instance);
+    struct agent_instance *i = instance_find(t, instance);
     if (i == nullptr || !i->channel_open) {
         return status_of(i != nullptr && i->phase == PHASE_RUNNING ? STATUS_UNAVAILABLE
                                                                    : STATUS_OK);

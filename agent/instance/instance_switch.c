@@ -8,7 +8,7 @@
 /* A younger start is likely to be ready as soon as a restored cell would be. */
 enum { SWITCH_AFTER_MS = 1000, SWITCH_GVISOR_AFTER_MS = 5000 };
 
-bool instance_is_starting(const struct instance *i)
+bool instance_is_starting(const struct agent_instance *i)
 {
     uint32_t concurrency;
     uint64_t startup_us;
@@ -17,7 +17,7 @@ bool instance_is_starting(const struct instance *i)
             !attempt_file_ready(&i->attempts, &concurrency, &startup_us));
 }
 
-static bool may_switch(const struct instance *i)
+static bool may_switch(const struct agent_instance *i)
 {
     return instance_is_starting(i) && !i->restoring && !i->again && !i->stop_asked &&
            !i->end_asked && !i->left_behind && !i->table->closing;
@@ -25,7 +25,7 @@ static bool may_switch(const struct instance *i)
 
 static void on_opened(void *data);
 
-static void switch_try(struct instance *i)
+static void switch_try(struct agent_instance *i)
 {
     char why[SNAPSHOT_TEXT_BYTES];
     if (!may_switch(i)) {
@@ -44,7 +44,7 @@ static void switch_try(struct instance *i)
 
 static void on_opened(void *data)
 {
-    struct instance *i = data;
+    struct agent_instance *i = data;
     i->snapshot_waiting = false;
     switch_try(i);
 }
@@ -52,7 +52,7 @@ static void on_opened(void *data)
 bool instance_switches_look(struct instance_table *t)
 {
     bool later = false;
-    for (struct instance *i = t->all; i != nullptr; i = i->hh.next) {
+    for (struct agent_instance *i = t->all; i != nullptr; i = i->hh.next) {
         i->snapshot_came = i->snapshot_came && may_switch(i);
         const uint64_t after_ms = i->gvisor ? SWITCH_GVISOR_AFTER_MS : SWITCH_AFTER_MS;
         if (i->snapshot_came && i->phase == PHASE_RUNNING && !i->snapshot_waiting &&

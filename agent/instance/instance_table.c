@@ -18,16 +18,16 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-struct instance *instance_find(const struct instance_table *t, struct id128 id)
+struct agent_instance *instance_find(const struct instance_table *t, struct id128 id)
 {
-    struct instance *i;
+    struct agent_instance *i;
     HASH_FIND(hh, t->all, &id, sizeof id, i);
     return i;
 }
 
-struct instance *instance_new(struct instance_table *t, struct id128 id)
+struct agent_instance *instance_new(struct instance_table *t, struct id128 id)
 {
-    struct instance *i = mem_zalloc(1, sizeof *i);
+    struct agent_instance *i = mem_zalloc(1, sizeof *i);
     if (i == nullptr) {
         return nullptr;
     }
@@ -55,7 +55,7 @@ struct instance *instance_new(struct instance_table *t, struct id128 id)
 
 static void on_soon(uv_timer_t *timer);
 
-void instance_end_soon(struct instance *i, enum status_code code, const char *message)
+void instance_end_soon(struct agent_instance *i, enum status_code code, const char *message)
 {
     if (i->phase == PHASE_ENDING) {
         return;
@@ -85,7 +85,7 @@ void instance_table_settle(struct instance_table *t)
 }
 
 /* What it still waits for is not told any more. */
-void instance_waits_forget(struct instance *i)
+void instance_waits_forget(struct agent_instance *i)
 {
     if (i->code_waiting) {
         code_store_forget(i->table->config.code, &i->meta.revision, &i->wait);
@@ -103,20 +103,20 @@ void instance_waits_forget(struct instance *i)
     }
 }
 
-void instance_files_close(struct instance *i)
+void instance_files_close(struct agent_instance *i)
 {
     cleanup_close(&i->files.state_fd);
     cleanup_close(&i->files.memory_fd);
     i->files = (struct cell_restore){-1, -1};
 }
 
-void instance_spec_close(struct instance *i)
+void instance_spec_close(struct agent_instance *i)
 {
     cleanup_close(&i->spec_fd);
     i->spec_fd = -1;
 }
 
-void instance_free(struct instance *i)
+void instance_free(struct agent_instance *i)
 {
     struct instance_table *t = i->table;
     CHECK(i->handles == 0);
@@ -153,7 +153,7 @@ void instance_free(struct instance *i)
     instance_table_settle(t);
 }
 
-void instance_settle(struct instance *i)
+void instance_settle(struct agent_instance *i)
 {
     if (i->group_left && !i->left_alone) {
         return;
@@ -178,7 +178,7 @@ void instance_settle(struct instance *i)
 }
 
 /* Without the function's own text: nothing deletes the agent's log at the retention limit. */
-static void end_log(const struct instance *i)
+static void end_log(const struct agent_instance *i)
 {
     char id[ID_STRING_BYTES], why[INSTANCE_MESSAGE_BYTES_MAX];
     id_format(i->id, INSTANCE_PREFIX, id);
@@ -193,7 +193,7 @@ static void on_soon(uv_timer_t *timer)
 {
     struct instance_table *t = timer->data;
     while (t->ends != nullptr) {
-        struct instance *i = t->ends;
+        struct agent_instance *i = t->ends;
         DL_DELETE2(t->ends, i, end_prev, end_next);
         i->end_listed = false;
         i->end_told = true;
@@ -210,7 +210,7 @@ static void on_soon(uv_timer_t *timer)
 
 void instance_table_keep_log(struct instance_table *t, struct id128 instance)
 {
-    struct instance *i = instance_find(t, instance);
+    struct agent_instance *i = instance_find(t, instance);
     if (i != nullptr) {
         i->keeps_log = true;
     }
@@ -218,19 +218,19 @@ void instance_table_keep_log(struct instance_table *t, struct id128 instance)
 
 int instance_table_cell_pid(const struct instance_table *t, struct id128 instance)
 {
-    const struct instance *i = instance_find(t, instance);
+    const struct agent_instance *i = instance_find(t, instance);
     return i == nullptr ? 0 : (int)i->process.pid;
 }
 
 int instance_table_runner_pid(const struct instance_table *t, struct id128 instance)
 {
-    const struct instance *i = instance_find(t, instance);
+    const struct agent_instance *i = instance_find(t, instance);
     return i == nullptr ? 0 : i->runner_pid;
 }
 
 void instance_table_stop(struct instance_table *t, struct id128 instance, bool kill)
 {
-    struct instance *i = instance_find(t, instance);
+    struct agent_instance *i = instance_find(t, instance);
     if (i == nullptr || i->phase == PHASE_ENDING) {
         return;
     }
@@ -251,7 +251,7 @@ void instance_table_stop(struct instance_table *t, struct id128 instance, bool k
 /* ---- Invocations ---- */
 
 /* Leaves out what the runner does not take. */
-static struct bytes trace_of(const struct instance *i, const struct invoke *v,
+static struct bytes trace_of(const struct agent_instance *i, const struct invoke *v,
                              uint8_t room[RUNNER_TRACE_BYTES_MAX])
 {
     const uint8_t features = attempt_file_features(&i->attempts);
@@ -267,7 +267,7 @@ static struct bytes trace_of(const struct instance *i, const struct invoke *v,
 static struct status invoke_pass(struct instance_table *t, const struct invoke *v, uint64_t term,
                                  struct errmsg *msg)
 {
-    struct instance *i = instance_find(t, v->instance);
+    struct agent_instance *i = instance_find(t, v->instance);
     if (i != nullptr && i->phase == PHASE_RUNNING && !i->channel_open && !i->end_asked) {
         /* Found alive by a new agent, it has not said hello yet: soon it will take work. */
         return status_fail(msg, STATUS_LIMIT, "the instance's runner is not connected yet");
@@ -349,7 +349,7 @@ struct status instance_table_invoke(struct instance_table *t, const struct invok
 void instance_table_cancel(struct instance_table *t, struct id128 instance, struct id128 invocation,
                            uint32_t attempt)
 {
-    struct instance *i = instance_find(t, instance);
+    struct agent_instance *i = instance_find(t, instance);
     if (i == nullptr || !i->channel_open) {
         return;
     }
@@ -364,7 +364,7 @@ void instance_table_cancel(struct instance_table *t, struct id128 instance, stru
 void instance_table_renew(struct instance_table *t, const struct attempt_report *hold,
                           uint32_t left_ms)
 {
-    const struct instance *i = instance_find(t, hold->instance);
+    const struct agent_instance *i = instance_find(t, hold->instance);
     const uint64_t token = i == nullptr || i->phase != PHASE_RUNNING
                                ? 0
                                : attempt_file_token(&i->attempts, hold->invocation, hold->attempt);
@@ -393,7 +393,7 @@ struct status instance_table_unlock(const struct instance_table *t, struct logri
 
 void instance_table_leave_behind(struct instance_table *t)
 {
-    for (struct instance *i = t->all; i != nullptr; i = i->hh.next) {
+    for (struct agent_instance *i = t->all; i != nullptr; i = i->hh.next) {
         i->left_behind = i->left_behind || i->code_held;
         i->code_held = false;
         for (size_t k = 0; k < INSTANCE_IMAGES; k++) {
@@ -408,7 +408,7 @@ void instance_table_leave_behind(struct instance_table *t)
 
 struct status instance_table_left_behind(const struct instance_table *t, struct buffer *digests)
 {
-    for (const struct instance *i = t->all; i != nullptr; i = i->hh.next) {
+    for (const struct agent_instance *i = t->all; i != nullptr; i = i->hh.next) {
         if (i->left_behind) {
             TRY(buffer_append(digests, &i->meta.revision, sizeof i->meta.revision));
             TRY(buffer_append(digests, &i->meta.image, sizeof i->meta.image));
@@ -446,7 +446,7 @@ void instance_table_cells(const struct instance_table *t,
                                      size_t attempts),
                           void *arg)
 {
-    for (const struct instance *i = t->all; i != nullptr; i = i->hh.next) {
+    for (const struct agent_instance *i = t->all; i != nullptr; i = i->hh.next) {
         if (i->phase == PHASE_RUNNING && !i->own) {
             fn(arg, i->id, i->meta.cgroup,
                attempt_file_slots(&i->attempts) - i->attempts.free_count);
@@ -561,7 +561,7 @@ static void on_prewarm_closed(void *data)
 static void settled_await(const struct instance_table *t)
 {
     int left_ms = SETTLE_MS_MAX;
-    for (const struct instance *i = t->all; i != nullptr; i = i->hh.next) {
+    for (const struct agent_instance *i = t->all; i != nullptr; i = i->hh.next) {
         char path[INSTANCE_PATH_BYTES_MAX + 8];
         (void)snprintf(path, sizeof path, "%s/log", i->folder);
         while (i->phase == PHASE_RUNNING && !i->own && !i->process_gone && left_ms > 0 &&
@@ -578,8 +578,8 @@ void instance_table_close(struct instance_table *t, void (*closed)(void *data), 
     t->closed = closed;
     t->closed_data = data;
     settled_await(t);
-    struct instance *i;
-    struct instance *tmp;
+    struct agent_instance *i;
+    struct agent_instance *tmp;
     HASH_ITER(hh, t->all, i, tmp) {
         instance_waits_forget(i);
         instance_streams_hand_over(i);

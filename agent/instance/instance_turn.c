@@ -21,7 +21,7 @@ static void turns_soon(struct instance_table *t, uint64_t ms)
     }
 }
 
-static bool is_asleep(struct instance *i, uint64_t now_us)
+static bool is_asleep(struct agent_instance *i, uint64_t now_us)
 {
     struct cpu_demand demand;
     if (i->gvisor || i->runner_pid == 0 ||
@@ -36,7 +36,7 @@ static bool is_asleep(struct instance *i, uint64_t now_us)
     return asleep;
 }
 
-static void tell(const struct instance *i, enum instance_turn turn)
+static void tell(const struct agent_instance *i, enum instance_turn turn)
 {
     const struct instance_table_config *config = &i->table->config;
     if (config->turn != nullptr) {
@@ -48,7 +48,7 @@ static void going_look(struct instance_table *t, uint64_t now_us)
 {
     struct start_turn *turn, *next;
     DL_FOREACH_SAFE(t->line.going, turn, next) {
-        struct instance *i = turn->data;
+        struct agent_instance *i = turn->data;
         uint64_t most_us = instance_startup_ms(i) * 1000 / TURN_TIME_PART;
         if (now_us - i->turn_us >= most_us || is_asleep(i, now_us)) {
             start_line_leave(&t->line, turn);
@@ -57,7 +57,7 @@ static void going_look(struct instance_table *t, uint64_t now_us)
     }
 }
 
-static void go(struct instance *i, uint64_t now_us)
+static void go(struct agent_instance *i, uint64_t now_us)
 {
     struct errmsg msg = {};
     i->line_us += now_us - i->turn_us;
@@ -81,7 +81,7 @@ static void on_turns(uv_timer_t *timer)
         go(turn->data, now_us);
     }
     for (struct start_turn *turn = t->line.wait; turn != nullptr; turn = turn->next) {
-        struct instance *i = turn->data;
+        struct agent_instance *i = turn->data;
         if (!i->turn_told) {
             i->turn_told = true;
             tell(i, TURN_WAITS);
@@ -92,7 +92,7 @@ static void on_turns(uv_timer_t *timer)
     }
 }
 
-struct status instance_launch_in_turn(struct instance *i, struct errmsg *msg)
+struct status instance_launch_in_turn(struct agent_instance *i, struct errmsg *msg)
 {
     struct instance_table *t = i->table;
     if (i->own) {
@@ -110,7 +110,7 @@ struct status instance_launch_in_turn(struct instance *i, struct errmsg *msg)
     return status_ok();
 }
 
-void instance_turn_end(struct instance *i)
+void instance_turn_end(struct agent_instance *i)
 {
     struct instance_table *t = i->table;
     start_line_leave(&t->line, &i->turn);
@@ -119,7 +119,7 @@ void instance_turn_end(struct instance *i)
     }
 }
 
-void instance_turn_return(struct instance *i)
+void instance_turn_return(struct agent_instance *i)
 {
     if (i->turn.cost != 0 && i->turn.goes) {
         instance_turn_end(i);

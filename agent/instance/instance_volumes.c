@@ -13,12 +13,13 @@
 
 static void on_volumes(void *data, struct status s, const char *message)
 {
-    struct instance *i = data;
+    struct agent_instance *i = data;
     i->volumes_waiting = false;
     instance_part_came(i, s, message);
 }
 
-struct status instance_volumes_get(struct instance *i, const struct start *s, struct errmsg *msg)
+struct status instance_volumes_get(struct agent_instance *i, const struct start *s,
+                                   struct errmsg *msg)
 {
     struct volume_store *store = i->table->config.volumes;
     if (!spec_has_volumes(s->spec)) {
@@ -44,7 +45,7 @@ struct status instance_volumes_get(struct instance *i, const struct start *s, st
     return status_ok();
 }
 
-static void describe(const struct instance *i, const struct volume_use *use, size_t *held,
+static void describe(const struct agent_instance *i, const struct volume_use *use, size_t *held,
                      struct cell_mount *out)
 {
     const struct volume_store *store = i->table->config.volumes;
@@ -75,7 +76,7 @@ static void describe(const struct instance *i, const struct volume_use *use, siz
 }
 
 /* The scratch disk holds programs if /tmp does: both are the instance's temporary space. */
-struct status instance_volumes_place(struct instance *i, const struct function_spec *spec,
+struct status instance_volumes_place(struct agent_instance *i, const struct function_spec *spec,
                                      struct instance_place *place)
 {
     const struct volume_use scratch = {
@@ -102,7 +103,7 @@ struct status instance_volumes_place(struct instance *i, const struct function_s
     return status_ok();
 }
 
-struct status instance_volumes_record(const struct instance *i, struct errmsg *msg)
+struct status instance_volumes_record(const struct agent_instance *i, struct errmsg *msg)
 {
     char path[INSTANCE_PATH_BYTES_MAX + 8];
     size_t count = VOLUMES_MAX;
@@ -117,7 +118,7 @@ struct status instance_volumes_record(const struct instance *i, struct errmsg *m
 }
 
 /* Without the file, the instance is not replaced for its mounts. Any content is harmless. */
-static void mounts_load(struct instance *i)
+static void mounts_load(struct agent_instance *i)
 {
     char path[INSTANCE_PATH_BYTES_MAX + 8];
     (void)snprintf(path, sizeof path, "%s/mounts", i->folder);
@@ -127,7 +128,7 @@ static void mounts_load(struct instance *i)
     }
 }
 
-struct status instance_volumes_hold(struct instance *i)
+struct status instance_volumes_hold(struct agent_instance *i)
 {
     struct volume_store *store = i->table->config.volumes;
     mounts_load(i);
@@ -140,7 +141,7 @@ struct status instance_volumes_hold(struct instance *i)
     return status_ok();
 }
 
-void instance_volumes_forget(struct instance *i)
+void instance_volumes_forget(struct agent_instance *i)
 {
     if (i->volumes_waiting) {
         volume_store_forget(i->table->config.volumes, &i->volumes_wait);
@@ -148,7 +149,7 @@ void instance_volumes_forget(struct instance *i)
     }
 }
 
-void instance_volumes_put(struct instance *i)
+void instance_volumes_put(struct agent_instance *i)
 {
     if (i->volumes_held) {
         volume_store_put(i->table->config.volumes, &i->meta.volumes);
@@ -156,7 +157,7 @@ void instance_volumes_put(struct instance *i)
     }
 }
 
-static void lease_path(const struct instance *i, char out[PATH_MAX])
+static void lease_path(const struct agent_instance *i, char out[PATH_MAX])
 {
     (void)snprintf(out, PATH_MAX, "%s/" CELL_LEASE_FILE, i->folder);
 }
@@ -164,7 +165,7 @@ static void lease_path(const struct instance *i, char out[PATH_MAX])
 /* The file is overwritten in place, so that its reader never finds it empty. */
 struct status instance_table_lease(struct instance_table *t, struct id128 id, uint64_t until_us)
 {
-    const struct instance *i = instance_find(t, id);
+    const struct agent_instance *i = instance_find(t, id);
     char path[PATH_MAX];
     if (i == nullptr || i->process_gone) {
         return status_ok();
@@ -176,7 +177,7 @@ struct status instance_table_lease(struct instance_table *t, struct id128 id, ui
                          : STATUS_IO);
 }
 
-uint64_t instance_lease_adopt(const struct instance *i, bool runs_durable)
+uint64_t instance_lease_adopt(const struct agent_instance *i, bool runs_durable)
 {
     char path[PATH_MAX];
     uint64_t until_us = 0;

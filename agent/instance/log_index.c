@@ -15,14 +15,14 @@ enum { SPANS_LOOKS = 16 }; /* what a search for an invocation's spans counts as 
 enum { LIGHT_LOOKS_MAX = 64 };
 
 /* A running instance, as it was last reported. */
-struct watched {
+struct watched_log {
     struct log_extent extent;
     uint64_t log_end;
     bool reported;
     UT_hash_handle hh;
 };
 
-struct watch {
+struct log_index_watch {
     struct log_index *index;
     uint64_t peer, request;
     struct logs wanted;
@@ -30,23 +30,23 @@ struct watch {
     bool any_function;
     uint64_t ends;       /* instance_table_logs has reported so many ended instances */
     uint64_t evicted_ms; /* logs of the function from before this time were evicted; or 0 */
-    struct watched *watched;
-    struct watch *prev, *next;
+    struct watched_log *watched;
+    struct log_index_watch *prev, *next;
     struct name functions[]; /* wanted.functions_count */
 };
 
 struct log_index {
     const struct instance_table *instances;
     struct log_index_env env;
-    uv_timer_t tick;       /* It runs while there are watches. */
-    struct watch *watches; /* the longest waiting first */
+    uv_timer_t tick;                 /* It runs while there are watches. */
+    struct log_index_watch *watches; /* the longest waiting first */
     size_t count, looks;
     struct buffer extents; /* of the next message */
     bool failed;           /* an extent is missing there */
     struct log_select select;
 };
 
-static void watched_free(struct watch *w, struct watched *k)
+static void watched_free(struct log_index_watch *w, struct watched_log *k)
 {
     if (k != nullptr) {
         HASH_DEL(w->watched, k);
@@ -54,7 +54,7 @@ static void watched_free(struct watch *w, struct watched *k)
     }
 }
 
-static void watch_free(struct log_index *x, struct watch *w)
+static void watch_free(struct log_index *x, struct log_index_watch *w)
 {
     while (w->watched != nullptr) {
         watched_free(w, w->watched);
@@ -67,7 +67,7 @@ static void watch_free(struct log_index *x, struct watch *w)
 /* Ends that request of the peer; request 0: all of them. */
 static void watches_stop(struct log_index *x, uint64_t peer, uint64_t request)
 {
-    struct watch *w, *next;
+    struct log_index_watch *w, *next;
     DL_FOREACH_SAFE(x->watches, w, next) {
         if (w->peer == peer && (request == 0 || w->request == request)) {
             watch_free(x, w);
@@ -77,7 +77,7 @@ static void watches_stop(struct log_index *x, uint64_t peer, uint64_t request)
 
 /* Fills the extent. False: there is nothing to report. A log that cannot be unlocked is listed, so
  * that reading it gives the reason. */
-static bool extent_find(struct watch *w, struct watched *k, bool running)
+static bool extent_find(struct log_index_watch *w, struct watched_log *k, bool running)
 {
     struct log_index *x = w->index;
     char path[PATH_MAX];
@@ -118,7 +118,7 @@ static bool extent_find(struct watch *w, struct watched *k, bool running)
 }
 
 /* *at becomes the function's position in Logs.functions, if the request has that list. */
-static bool watch_selects(const struct watch *w, const char *function, uint32_t *at)
+static bool watch_selects(const struct log_index_watch *w, const char *function, uint32_t *at)
 {
     for (uint32_t i = 0; i < w->wanted.functions_count; i++) {
         if (strcmp(function, w->functions[i].text) == 0) {
@@ -131,18 +131,18 @@ static bool watch_selects(const struct watch *w, const char *function, uint32_t 
 
 static void on_log(void *data, struct id128 instance, const char *function, bool running)
 {
-    struct watch *w = data;
+    struct log_index_watch *w = data;
     uint32_t function_at = 0;
     if (!watch_selects(w, function, &function_at)) {
         return;
     }
-    struct watched once = {.extent.instance = instance, .log_end = UINT64_MAX}, *k;
+    struct watched_log once = {.extent.instance = instance, .log_end = UINT64_MAX}, *k;
     HASH_FIND(hh, w->watched, &instance, sizeof instance, k);
     if (k == nullptr && running && w->wanted.follow && (k = mem_alloc(sizeof *k)) != nullptr) {
         *k = once;
         HASH_ADD(hh, w->watched, extent.instance, sizeof instance, k);
     }
-    struct watched *now = k != nullptr ? k : &once;
+    struct watched_log *now = k != nullptr ? k : &once;
     if (extent_find(w, now, running)) {
         now->reported = true;
         now->extent.function_at = function_at;
@@ -163,7 +163,7 @@ static void list_send(struct log_index *x, uint64_t peer, uint64_t request, stru
         &(struct message){.type = MESSAGE_LOG_DATA, .request = request, .log_data = d});
 }
 
-static void watch_look(struct log_index *x, struct watch *w, bool first)
+static void watch_look(struct log_index *x, struct log_index_watch *w, bool first)
 {
     x->extents.size = 0;
     x->failed = false;
@@ -198,7 +198,7 @@ static void on_tick(uv_timer_t *timer)
     struct log_index *x = timer->data;
     x->looks = 0;
     for (size_t n = 0; n < x->count && x->looks < LOG_LOOKS_TICK_MAX; n++) {
-        struct watch *w = x->watches;
+        struct log_index_watch *w = x->watches;
         DL_DELETE(x->watches, w);
         DL_APPEND(x->watches, w);
         if (x->env.queued(x->env.data, w->peer) <= LOGS_QUEUE_BYTES_MAX) {
@@ -217,7 +217,7 @@ static void list_receive(struct log_index *x, uint64_t peer, const struct messag
     watches_stop(x, peer, m->request);
     const bool fits =
         r->functions_count <= LOG_FUNCTIONS_MAX && (!r->follow || x->count < LOG_WATCHES_MAX);
-    struct watch *w =
+    struct log_index_watch *w =
         fits ? mem_alloc(sizeof *w + r->functions_count * sizeof w->functions[0]) : nullptr;
     if (w == nullptr) {
         list_send(x, peer, m->request,
@@ -225,7 +225,7 @@ static void list_receive(struct log_index *x, uint64_t peer, const struct messag
                                     .message = "too many clients are following logs on a node"});
         return;
     }
-    *w = (struct watch){.index = x, .peer = peer, .request = m->request, .wanted = *r};
+    *w = (struct log_index_watch){.index = x, .peer = peer, .request = m->request, .wanted = *r};
     w->wanted.selector = nullptr;
     w->wanted.positions = nullptr;
     w->wanted.functions = nullptr;

@@ -15,7 +15,7 @@ enum {
     BURST_NS = 500 * 1000 * 1000,
 };
 
-struct probe {
+struct pipe_probe {
     uv_mutex_t lock;
     uv_cond_t changed;
     int fd; /* to measure; -1: answered */
@@ -23,10 +23,10 @@ struct probe {
     bool abandoned; /* The thread frees the probe. */
 };
 
-static struct probe *current;
+static struct pipe_probe *current;
 static uint64_t repaid_ns; /* when the waits so far are down to their part of the time */
 
-static void probe_free(struct probe *p)
+static void probe_free(struct pipe_probe *p)
 {
     uv_cond_destroy(&p->changed);
     uv_mutex_destroy(&p->lock);
@@ -35,7 +35,7 @@ static void probe_free(struct probe *p)
 
 static void *probe_run(void *data)
 {
-    struct probe *p = data;
+    struct pipe_probe *p = data;
     uv_mutex_lock(&p->lock);
     while (!p->abandoned) {
         int fd = p->fd, bytes = 0;
@@ -56,11 +56,11 @@ static void *probe_run(void *data)
 }
 
 /* Signals are for the program's other threads. */
-static struct probe *probe_new(void)
+static struct pipe_probe *probe_new(void)
 {
     sigset_t all, before;
     pthread_t thread;
-    struct probe *p = mem_zalloc(1, sizeof *p);
+    struct pipe_probe *p = mem_zalloc(1, sizeof *p);
     if (p == nullptr) {
         return nullptr;
     }
@@ -78,7 +78,7 @@ static struct probe *probe_new(void)
 }
 
 /* False: no answer came, and the probe is no longer the caller's. */
-static bool probe_ask(struct probe *p, int fd, uint64_t *bytes)
+static bool probe_ask(struct pipe_probe *p, int fd, uint64_t *bytes)
 {
     uv_mutex_lock(&p->lock);
     p->fd = fd;

@@ -45,7 +45,7 @@ static const struct {
 #define RULE "192.0.2.1/32:9/tcp" /* an address of documents: nobody is there */
 
 /* One of a stage's two instances. */
-struct cell {
+struct probed_cell {
     struct id128 id;
     bool alive; /* started, and its end has not been told */
 };
@@ -62,7 +62,7 @@ struct isolation_round {
     uint64_t ended_ms; /* Unix time of the last round's end; 0: there was none */
     enum stage stage;
     enum phase phase;
-    struct cell cells[CELLS];
+    struct probed_cell cells[CELLS];
     uint64_t peer, term, round; /* who is answered */
     struct bait bait;
     bool baited;
@@ -314,7 +314,7 @@ static struct status cell_begin(struct isolation_round *t, size_t which, struct 
         spec.egress = &egress;
         spec.egress_count = 1;
     }
-    struct cell *c = &t->cells[which];
+    struct probed_cell *c = &t->cells[which];
     c->id = fresh_id();
     const struct start start = {.instance = c->id, .spec = &spec};
     const struct instance_own own = {.code = t->folder,

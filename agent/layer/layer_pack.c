@@ -24,7 +24,7 @@ enum {
     METADATA_BYTES = 256,  /* an estimate for one entry, without its text */
 };
 
-struct packer {
+struct layer_packer {
     struct layer_views views;
     struct layer_packing how;
     struct errmsg *msg;
@@ -41,38 +41,38 @@ struct linked {
 };
 
 /* Valid until the next entry is added. */
-static struct layer_entry *entry_at(const struct packer *p, uint32_t index)
+static struct layer_entry *entry_at(const struct layer_packer *p, uint32_t index)
 {
     return (struct layer_entry *)(void *)p->listing.entries.data + index;
 }
 
-static uint32_t entries_count(const struct packer *p)
+static uint32_t entries_count(const struct layer_packer *p)
 {
     return (uint32_t)(p->listing.entries.size / sizeof(struct layer_entry));
 }
 
-static const char *name_of(const struct packer *p, uint32_t index)
+static const char *name_of(const struct layer_packer *p, uint32_t index)
 {
     return (const char *)p->listing.text.data + entry_at(p, index)->name;
 }
 
-static struct status done(const struct packer *p, bool good)
+static struct status done(const struct layer_packer *p, bool good)
 {
     return good ? status_ok() : file_error(p->msg, "pack", "the root's files");
 }
 
-static bool is_canceled(const struct packer *p)
+static bool is_canceled(const struct layer_packer *p)
 {
     return p->how.cancel != nullptr && atomic_load(p->how.cancel);
 }
 
-static struct status too_large(const struct packer *p)
+static struct status too_large(const struct layer_packer *p)
 {
     return status_fail(p->msg, STATUS_LIMIT, "more than %llu MiB of changed files in the root",
                        (unsigned long long)p->how.bytes_max >> 20);
 }
 
-static struct status text_add(struct packer *p, const char *text, uint32_t *offset)
+static struct status text_add(struct layer_packer *p, const char *text, uint32_t *offset)
 {
     if (p->listing.text.size + strlen(text) >= LAYER_TEXT_BYTES_MAX) {
         return status_fail(p->msg, STATUS_UNSUPPORTED, "more than %d MiB of file names in the root",
@@ -82,7 +82,7 @@ static struct status text_add(struct packer *p, const char *text, uint32_t *offs
     return buffer_append(&p->listing.text, text, strlen(text) + 1);
 }
 
-static struct status entry_add(struct packer *p, uint32_t parent, const char *name)
+static struct status entry_add(struct layer_packer *p, uint32_t parent, const char *name)
 {
     struct layer_entry e = {.parent = parent};
     if (entries_count(p) == LAYER_ENTRIES_MAX) {
@@ -104,7 +104,7 @@ static int by_inode(const void *a, const void *b)
     return x->inode < y->inode ? -1 : x->inode > y->inode;
 }
 
-static struct status first_name_find(struct packer *p, uint32_t index, const struct stat *st)
+static struct status first_name_find(struct layer_packer *p, uint32_t index, const struct stat *st)
 {
     struct linked *own = mem_dup(&(struct linked){st->st_dev, st->st_ino, index}, sizeof *own);
     struct linked **found = own != nullptr ? tsearch(own, &p->linked, by_inode) : nullptr;
@@ -120,7 +120,7 @@ static struct status first_name_find(struct packer *p, uint32_t index, const str
 }
 
 /* Holes stay holes. */
-static bool data_copy(const struct packer *p, int from, off_t bytes, off_t offset)
+static bool data_copy(const struct layer_packer *p, int from, off_t bytes, off_t offset)
 {
     const int to = p->how.image;
     for (off_t at = 0; at < bytes && !is_canceled(p);) {
@@ -139,7 +139,7 @@ static bool data_copy(const struct packer *p, int from, off_t bytes, off_t offse
     return true;
 }
 
-static struct status content_pack(struct packer *p, int directory, uint32_t index)
+static struct status content_pack(struct layer_packer *p, int directory, uint32_t index)
 {
     const uint64_t bytes = entry_at(p, index)->bytes;
     const uint64_t at = layer_image_place(&p->end, bytes);
@@ -157,12 +157,12 @@ static struct status content_pack(struct packer *p, int directory, uint32_t inde
     return done(p, fd >= 0 && data_copy(p, fd, (off_t)bytes, (off_t)at));
 }
 
-static bool is_app(const struct packer *p, uint32_t parent, const char *name)
+static bool is_app(const struct layer_packer *p, uint32_t parent, const char *name)
 {
     return p->how.app != nullptr && parent == 0 && strcmp(name, APP_NAME) == 0;
 }
 
-static struct status entry_pack(struct packer *p, const struct layer_view *in, uint32_t index)
+static struct status entry_pack(struct layer_packer *p, const struct layer_view *in, uint32_t index)
 {
     struct layer_entry *e = entry_at(p, index);
     struct stat st = {};
@@ -193,7 +193,7 @@ static struct status entry_pack(struct packer *p, const struct layer_view *in, u
 /* ---- Directories ---- */
 
 /* An ordinary directory may have volumes mounted in it. */
-static bool plain_is_packed(const struct packer *p, int directory, const char *name)
+static bool plain_is_packed(const struct layer_packer *p, int directory, const char *name)
 {
     struct statx file;
     if (statx(directory, name, AT_SYMLINK_NOFOLLOW | AT_STATX_DONT_SYNC, STATX_TYPE, &file) != 0) {
@@ -206,7 +206,7 @@ static bool plain_is_packed(const struct packer *p, int directory, const char *n
 
 /* Only the top layer's entry counts. A whiteout that hides nothing is dropped, since overlayfs
  * would list it in a directory that only one layer has. */
-static bool name_is_packed(const struct packer *p, const struct layer_view *in, size_t layer,
+static bool name_is_packed(const struct layer_packer *p, const struct layer_view *in, size_t layer,
                            const char *name)
 {
     struct stat st;
@@ -225,7 +225,8 @@ static bool name_is_packed(const struct packer *p, const struct layer_view *in, 
     return needed;
 }
 
-static bool is_omitted(const struct packer *p, uint32_t parent, int directory, const char *name)
+static bool is_omitted(const struct layer_packer *p, uint32_t parent, int directory,
+                       const char *name)
 {
     if (p->how.omitted == nullptr || p->how.plain || strcmp(name, p->how.omitted) != 0) {
         return false;
@@ -236,7 +237,7 @@ static bool is_omitted(const struct packer *p, uint32_t parent, int directory, c
     return in_tmp && fstatat(directory, name, &st, AT_SYMLINK_NOFOLLOW) == 0 && S_ISREG(st.st_mode);
 }
 
-static struct status names_read(struct packer *p, const struct layer_view *in, size_t layer,
+static struct status names_read(struct layer_packer *p, const struct layer_view *in, size_t layer,
                                 uint32_t index)
 {
     DIR *directory = folders_list(in->fds[layer], ".");
@@ -268,7 +269,7 @@ static int by_name(const void *a, const void *b, void *text)
 }
 
 /* Opens the entry's directory, and records whether it was replaced or renamed. */
-static struct status child_open(struct packer *p, const struct layer_view *in, uint32_t index,
+static struct status child_open(struct layer_packer *p, const struct layer_view *in, uint32_t index,
                                 struct layer_view *out)
 {
     struct layer_entry *e = entry_at(p, index);
@@ -283,8 +284,8 @@ static struct status child_open(struct packer *p, const struct layer_view *in, u
     return out->redirect[0] != '\0' ? text_add(p, out->redirect, &e->target) : status_ok();
 }
 
-static struct status directory_pack(struct packer *p, const struct layer_view *in, uint32_t index,
-                                    unsigned depth)
+static struct status directory_pack(struct layer_packer *p, const struct layer_view *in,
+                                    uint32_t index, unsigned depth)
 {
     if (depth > LAYER_DEPTH_MAX) {
         return status_fail(p->msg, STATUS_UNSUPPORTED,
@@ -312,7 +313,7 @@ static struct status directory_pack(struct packer *p, const struct layer_view *i
     return status_ok();
 }
 
-static struct status all_pack(struct packer *p)
+static struct status all_pack(struct layer_packer *p)
 {
     TRY(done(p, getrandom(p->listing.uuid, LAYER_UUID_BYTES, 0) == LAYER_UUID_BYTES));
     TRY(entry_add(p, 0, ""));
@@ -328,7 +329,7 @@ static struct status all_pack(struct packer *p)
 
 struct status layer_pack(const struct layer_packing *how, struct errmsg *msg)
 {
-    struct packer p = {.how = *how, .msg = msg, .end = LAYER_STRIDE_BYTES};
+    struct layer_packer p = {.how = *how, .msg = msg, .end = LAYER_STRIDE_BYTES};
     CHECK(how->merged <= how->lowers_count && how->lowers_count < LAYER_VIEW_LAYERS_MAX);
     p.views.merged = 1 + how->merged;
     p.views.root = (struct layer_view){.count = 1, .fds = {how->upper}, .plain = how->plain};

@@ -16,12 +16,12 @@
 
 enum { STOP_MS_MAX = 5000, STOP_POLL_US = 200, PROCESSES_MAX = 1 << 20, PATH_BYTES = 64 };
 
-struct process {
+struct frozen_process {
     pid_t pid, parent;
 };
 
 struct freeze {
-    struct buffer tree; /* of struct process; parents come before their children */
+    struct buffer tree; /* of struct frozen_process; parents come before their children */
     uint64_t until_ms;  /* the end of all waiting for system calls */
     void (*fn)(void *data);
     void *data;
@@ -96,7 +96,7 @@ static void children_add(struct freeze *f, DIR *tasks, pid_t thread, pid_t pid)
     bool good = fd >= 0 && file_read_all(fd, PROCESSES_MAX, &text) &&
                 status_is_ok(buffer_append(&text, "", 1));
     for (char *at = (char *)text.data; good;) {
-        const struct process child = {(pid_t)strtol(at, &at, 10), pid};
+        const struct frozen_process child = {(pid_t)strtol(at, &at, 10), pid};
         good = child.pid > 0 && status_is_ok(buffer_append(&f->tree, &child, sizeof child));
     }
     buffer_close(&text);
@@ -107,9 +107,9 @@ static void children_add(struct freeze *f, DIR *tasks, pid_t thread, pid_t pid)
 static bool tree_stop(struct freeze *f)
 {
     bool found = false;
-    f->tree.size = sizeof(struct process);
-    for (size_t i = 0; i < f->tree.size / sizeof(struct process) && i < PROCESSES_MAX; i++) {
-        const struct process p = ((struct process *)(void *)f->tree.data)[i];
+    f->tree.size = sizeof(struct frozen_process);
+    for (size_t i = 0; i < f->tree.size / sizeof(struct frozen_process) && i < PROCESSES_MAX; i++) {
+        const struct frozen_process p = ((struct frozen_process *)(void *)f->tree.data)[i];
         char path[PATH_BYTES];
         (void)snprintf(path, sizeof path, "/proc/%d/task", (int)p.pid);
         DIR *tasks = folders_list(AT_FDCWD, path);
@@ -143,7 +143,8 @@ struct status process_freeze_during(pid_t parent, void (*fn)(void *data), void *
     struct freeze f = {
         .until_ms = clock_now_ms(clock_real()) + STOP_MS_MAX, .fn = fn, .data = data};
     pthread_t thread;
-    TRY(buffer_append(&f.tree, &(struct process){.pid = parent}, sizeof(struct process)));
+    TRY(buffer_append(&f.tree, &(struct frozen_process){.pid = parent},
+                      sizeof(struct frozen_process)));
     const bool ran =
         pthread_create(&thread, nullptr, freeze_run, &f) == 0 && pthread_join(thread, nullptr) == 0;
     buffer_close(&f.tree);

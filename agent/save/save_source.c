@@ -16,7 +16,7 @@ enum { PATH_BYTES = 64, DIRECTORY = O_RDONLY | O_DIRECTORY | O_CLOEXEC };
 
 const char *save_source_function(const struct instance_table *t, struct id128 instance)
 {
-    const struct instance *i = instance_find(t, instance);
+    const struct agent_instance *i = instance_find(t, instance);
     return i != nullptr && i->meta.hold != HOLD_NONE && i->phase == PHASE_RUNNING &&
                    !i->end_asked && !i->kill_sent
                ? i->meta.function.text
@@ -39,7 +39,7 @@ static struct status kept_open(const struct save_source *s, int number, int *out
 }
 
 /* Without root, process 1 has mounted the working directory. */
-static int inner_app_open(const struct instance *i)
+static int inner_app_open(const struct agent_instance *i)
 {
     char path[PATH_BYTES];
     struct statvfs fs;
@@ -50,7 +50,8 @@ static int inner_app_open(const struct instance *i)
 }
 
 /* gVisor stores the instance's own IDs. */
-static struct status ids_read(const struct instance *i, struct save_source *s, struct errmsg *msg)
+static struct status ids_read(const struct agent_instance *i, struct save_source *s,
+                              struct errmsg *msg)
 {
     char path[PATH_BYTES], text[128] = "";
     struct stat upper;
@@ -67,7 +68,7 @@ static struct status ids_read(const struct instance *i, struct save_source *s, s
                : file_error(msg, "read", path);
 }
 
-static struct status root_open(const struct instance *i, const struct save_order *order,
+static struct status root_open(const struct agent_instance *i, const struct save_order *order,
                                struct save_source *s, struct errmsg *msg)
 {
     const struct digest *stack = (const void *)order->stack.data;
@@ -97,7 +98,7 @@ static struct status root_open(const struct instance *i, const struct save_order
 struct status save_source_open(const struct instance_table *t, const struct save_order *order,
                                struct save_source *out, struct errmsg *msg)
 {
-    const struct instance *i = instance_find(t, order->instance);
+    const struct agent_instance *i = instance_find(t, order->instance);
     struct cell_pid supervisor;
     TRY(cell_pid_read(i->folder, &supervisor, msg));
     *out = (struct save_source){

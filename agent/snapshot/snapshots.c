@@ -24,16 +24,17 @@ uint64_t snapshots_now_ms(void)
     return clock_unix_ms(clock_real());
 }
 
-struct entry *snapshots_find(const struct snapshots *t, const struct digest *revision)
+struct snapshots_entry *snapshots_find(const struct snapshots *t, const struct digest *revision)
 {
-    struct entry *e;
+    struct snapshots_entry *e;
     HASH_FIND(hh, t->entries, revision, sizeof *revision, e);
     return e;
 }
 
-struct entry *snapshots_entry_new(struct snapshots *t, const struct digest *revision)
+struct snapshots_entry *snapshots_entry_new(struct snapshots *t, const struct digest *revision)
 {
-    struct entry *e = HASH_COUNT(t->entries) < SNAPSHOTS_MAX ? mem_zalloc(1, sizeof *e) : nullptr;
+    struct snapshots_entry *e =
+        HASH_COUNT(t->entries) < SNAPSHOTS_MAX ? mem_zalloc(1, sizeof *e) : nullptr;
     if (e == nullptr) {
         return nullptr;
     }
@@ -48,7 +49,7 @@ struct entry *snapshots_entry_new(struct snapshots *t, const struct digest *revi
     return e;
 }
 
-void snapshots_files_close(struct entry *e)
+void snapshots_files_close(struct snapshots_entry *e)
 {
     cleanup_close(&e->files.state_fd);
     cleanup_close(&e->files.memory_fd);
@@ -57,7 +58,7 @@ void snapshots_files_close(struct entry *e)
 }
 
 /* The state has been checked. That of gVisor has another magic number. */
-static void closed_peers_read(struct entry *e)
+static void closed_peers_read(struct snapshots_entry *e)
 {
     struct snapshot_header h;
     ssize_t size = 0;
@@ -70,7 +71,7 @@ static void closed_peers_read(struct entry *e)
     e->closed_peers[size > 0 ? size : 0] = '\0';
 }
 
-void snapshots_files_take(struct entry *e, struct cell_restore files)
+void snapshots_files_take(struct snapshots_entry *e, struct cell_restore files)
 {
     struct stat st;
     e->files = files;
@@ -80,7 +81,7 @@ void snapshots_files_take(struct entry *e, struct cell_restore files)
                        fstat(files.memory_fd, &st) == 0 ? (uint64_t)st.st_blocks * BLOCK_BYTES : 0);
 }
 
-void snapshots_entry_free(struct entry *e)
+void snapshots_entry_free(struct snapshots_entry *e)
 {
     CHECK(e->works == 0);
     CHECK(e->waits == nullptr);
@@ -91,8 +92,8 @@ void snapshots_entry_free(struct entry *e)
 
 void snapshots_free(struct snapshots *t)
 {
-    struct entry *e;
-    struct entry *next;
+    struct snapshots_entry *e;
+    struct snapshots_entry *next;
     HASH_ITER(hh, t->entries, e, next) {
         e->waits = nullptr;
         snapshots_entry_free(e);
@@ -102,7 +103,7 @@ void snapshots_free(struct snapshots *t)
     mem_free(t);
 }
 
-void snapshots_state_set(struct entry *e, uint32_t state, const char *why)
+void snapshots_state_set(struct snapshots_entry *e, uint32_t state, const char *why)
 {
     e->state = state;
     e->faulty = false;
@@ -116,7 +117,7 @@ void snapshots_state_set(struct entry *e, uint32_t state, const char *why)
 void snapshots_expire_reasons(struct snapshots *t, uint64_t age_ms)
 {
     uint64_t time_ms = snapshots_now_ms();
-    for (struct entry *e = t->entries; e != nullptr; e = e->hh.next) {
+    for (struct snapshots_entry *e = t->entries; e != nullptr; e = e->hh.next) {
         bool quotes = e->state == SNAPSHOT_REFUSED || e->state == SNAPSHOT_QUARANTINED;
         if (quotes && e->why_ms + age_ms <= time_ms && quote_erase(e->why, sizeof e->why)) {
             t->changed = true;
@@ -124,7 +125,7 @@ void snapshots_expire_reasons(struct snapshots *t, uint64_t age_ms)
     }
 }
 
-void snapshots_tell_waits(struct entry *e)
+void snapshots_tell_waits(struct snapshots_entry *e)
 {
     struct snapshot_wait *w;
     struct snapshot_wait *next;
@@ -136,14 +137,14 @@ void snapshots_tell_waits(struct entry *e)
     }
 }
 
-void snapshots_again_later(struct entry *e)
+void snapshots_again_later(struct snapshots_entry *e)
 {
     uint32_t doublings = e->tries < AGAIN_DOUBLINGS_MAX ? e->tries : AGAIN_DOUBLINGS_MAX;
     e->tries++;
     e->again_ms = snapshots_now_ms() + ((uint64_t)SNAPSHOT_AGAIN_MS << doublings);
 }
 
-void snapshots_info_take(struct entry *e, const struct snapshot_info *info)
+void snapshots_info_take(struct snapshots_entry *e, const struct snapshot_info *info)
 {
     e->function = info->facts.function;
     e->key = info->key;
@@ -157,7 +158,7 @@ void snapshots_info_take(struct entry *e, const struct snapshot_info *info)
 
 /* ---- What is open ---- */
 
-struct status snapshots_files_share(const struct entry *e, struct cell_restore *out)
+struct status snapshots_files_share(const struct snapshots_entry *e, struct cell_restore *out)
 {
     AUTO_CLOSE int state_fd = fcntl(e->files.state_fd, F_DUPFD_CLOEXEC, 0);
     AUTO_CLOSE int memory_fd = fcntl(e->files.memory_fd, F_DUPFD_CLOEXEC, 0);
@@ -169,7 +170,7 @@ struct status snapshots_files_share(const struct entry *e, struct cell_restore *
 }
 
 /* To the end of the list: used last. */
-static void used(struct entry *e)
+static void used(struct snapshots_entry *e)
 {
     struct snapshots *t = e->table;
     e->uses++;
@@ -189,7 +190,7 @@ enum snapshot_answer snapshots_get(struct snapshots *t, const struct digest *rev
                                    struct snapshot_wait *wait, struct cell_restore *files,
                                    char why[SNAPSHOT_TEXT_BYTES])
 {
-    struct entry *e = snapshots_find(t, revision);
+    struct snapshots_entry *e = snapshots_find(t, revision);
     if (e == nullptr || e->state != SNAPSHOT_OFFERED) {
         (void)snprintf(why, SNAPSHOT_TEXT_BYTES, "%s",
                        e == nullptr ? "there is no snapshot yet"
@@ -230,14 +231,14 @@ enum snapshot_answer snapshots_get(struct snapshots *t, const struct digest *rev
 void snapshots_forget(struct snapshots *t, const struct digest *revision,
                       struct snapshot_wait *wait)
 {
-    struct entry *e = snapshots_find(t, revision);
+    struct snapshots_entry *e = snapshots_find(t, revision);
     CHECK(e != nullptr);
     DL_DELETE(e->waits, wait);
 }
 
 bool snapshots_share(struct snapshots *t, const struct digest *revision, struct cell_restore *files)
 {
-    struct entry *e = snapshots_find(t, revision);
+    struct snapshots_entry *e = snapshots_find(t, revision);
     if (e == nullptr || e->state != SNAPSHOT_OFFERED || !t->known) {
         return false;
     }
@@ -252,7 +253,7 @@ bool snapshots_share(struct snapshots *t, const struct digest *revision, struct 
 
 void snapshots_used(struct snapshots *t, const struct digest *revision)
 {
-    struct entry *e = snapshots_find(t, revision);
+    struct snapshots_entry *e = snapshots_find(t, revision);
     if (e != nullptr && e->state == SNAPSHOT_OFFERED) {
         used(e);
     }
@@ -260,13 +261,13 @@ void snapshots_used(struct snapshots *t, const struct digest *revision)
 
 const char *snapshots_gpus(const struct snapshots *t, const struct digest *revision)
 {
-    const struct entry *e = snapshots_find(t, revision);
+    const struct snapshots_entry *e = snapshots_find(t, revision);
     return e != nullptr && e->state == SNAPSHOT_OFFERED ? e->key.gpu_driver : nullptr;
 }
 
 void snapshots_stale(struct snapshots *t, const struct digest *revision, const char *why)
 {
-    struct entry *e = snapshots_find(t, revision);
+    struct snapshots_entry *e = snapshots_find(t, revision);
     if (e != nullptr && e->state == SNAPSHOT_OFFERED) {
         snapshots_files_close(e);
         snapshots_state_set(e, SNAPSHOT_STALE, why);
@@ -276,14 +277,14 @@ void snapshots_stale(struct snapshots *t, const struct digest *revision, const c
 
 void snapshots_outdated(struct snapshots *t, const struct digest *revision, const char *why)
 {
-    struct entry *e = snapshots_find(t, revision);
+    struct snapshots_entry *e = snapshots_find(t, revision);
     if (e != nullptr && e->state == SNAPSHOT_OFFERED) {
         e->renew = true;
         snapshots_stale(t, revision, why);
     }
 }
 
-bool snapshots_still_fits(struct entry *e)
+bool snapshots_still_fits(struct snapshots_entry *e)
 {
     struct snapshots *t = e->table;
     struct errmsg why = {""};
@@ -299,14 +300,14 @@ bool snapshots_still_fits(struct entry *e)
 
 void snapshots_all_fit(struct snapshots *t)
 {
-    for (struct entry *e = t->entries; e != nullptr; e = e->hh.next) {
+    for (struct snapshots_entry *e = t->entries; e != nullptr; e = e->hh.next) {
         (void)snapshots_still_fits(e);
     }
 }
 
 void snapshots_failed(struct snapshots *t, const struct digest *revision, const char *reason)
 {
-    struct entry *e = snapshots_find(t, revision);
+    struct snapshots_entry *e = snapshots_find(t, revision);
     if (e == nullptr || e->state != SNAPSHOT_OFFERED) {
         return;
     }
@@ -336,13 +337,13 @@ void snapshots_failed(struct snapshots *t, const struct digest *revision, const 
 
 bool snapshots_is_rejected(const struct snapshots *t, const struct digest *revision)
 {
-    const struct entry *e = snapshots_find(t, revision);
+    const struct snapshots_entry *e = snapshots_find(t, revision);
     return e != nullptr && e->rejected;
 }
 
 void snapshots_move_failed(struct snapshots *t, const struct digest *revision, const char *reason)
 {
-    struct entry *e = snapshots_find(t, revision);
+    struct snapshots_entry *e = snapshots_find(t, revision);
     if (e == nullptr || e->state != SNAPSHOT_OFFERED || e->unmovable[0] != '\0') {
         return;
     }
@@ -358,7 +359,7 @@ void snapshots_move_failed(struct snapshots *t, const struct digest *revision, c
 
 const char *snapshots_why_unmovable(const struct snapshots *t, const struct digest *revision)
 {
-    const struct entry *e = snapshots_find(t, revision);
+    const struct snapshots_entry *e = snapshots_find(t, revision);
     return e != nullptr ? e->unmovable : "";
 }
 

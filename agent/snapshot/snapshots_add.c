@@ -12,7 +12,7 @@
 
 bool snapshots_wanted(const struct snapshots *t, const struct digest *revision)
 {
-    const struct entry *e = snapshots_find(t, revision);
+    const struct snapshots_entry *e = snapshots_find(t, revision);
     if (e == nullptr) {
         return true;
     }
@@ -27,8 +27,8 @@ bool snapshots_wanted(const struct snapshots *t, const struct digest *revision)
 /* Room for one more: the longest unused that nothing is done with goes. */
 static void table_trim(struct snapshots *t)
 {
-    struct entry *e;
-    struct entry *next;
+    struct snapshots_entry *e;
+    struct snapshots_entry *next;
     HASH_ITER(hh, t->entries, e, next) {
         if (HASH_COUNT(t->entries) < SNAPSHOTS_MAX) {
             return;
@@ -41,7 +41,7 @@ static void table_trim(struct snapshots *t)
 
 struct status snapshots_making(struct snapshots *t, const struct start *s, const char *how)
 {
-    struct entry *e = snapshots_find(t, &s->revision);
+    struct snapshots_entry *e = snapshots_find(t, &s->revision);
     if (e == nullptr) {
         table_trim(t);
         e = snapshots_entry_new(t, &s->revision);
@@ -66,7 +66,7 @@ struct status snapshots_making(struct snapshots *t, const struct start *s, const
 void snapshots_not_made(struct snapshots *t, const struct digest *revision, bool refused,
                         const char *why)
 {
-    struct entry *e = snapshots_find(t, revision);
+    struct snapshots_entry *e = snapshots_find(t, revision);
     if (e == nullptr) {
         return;
     }
@@ -81,7 +81,7 @@ void snapshots_not_made(struct snapshots *t, const struct digest *revision, bool
 void snapshots_trial_failed(struct snapshots *t, const struct digest *revision, const char *why)
 {
     snapshots_not_made(t, revision, false, why);
-    struct entry *e = snapshots_find(t, revision);
+    struct snapshots_entry *e = snapshots_find(t, revision);
     if (e != nullptr && e->state == SNAPSHOT_QUARANTINED) {
         e->faulty = true;
     }
@@ -105,7 +105,7 @@ static struct status key_of(const struct snapshots *t, const struct snapshot_key
 struct status snapshots_put(struct snapshots *t, const struct start *s, const char *gpus,
                             struct cell_restore *files, struct errmsg *msg)
 {
-    struct entry *e = snapshots_find(t, &s->revision);
+    struct snapshots_entry *e = snapshots_find(t, &s->revision);
     struct stat st;
     CHECK(e != nullptr && e->making);
     if (fstat(files->memory_fd, &st) != 0) {
@@ -168,7 +168,7 @@ struct status snapshots_name(const struct snapshots *t, const struct start *s, s
 
 bool snapshots_missing(const struct snapshots *t, const struct digest *revision)
 {
-    const struct entry *e = snapshots_find(t, revision);
+    const struct snapshots_entry *e = snapshots_find(t, revision);
     return t->known && t->store != nullptr && strcmp(t->sealed_by, NODE_SECRET) != 0 &&
            (e == nullptr ||
             (!e->making && !e->renew && e->tries == 0 && e->state != SNAPSHOT_OFFERED));
@@ -177,7 +177,7 @@ bool snapshots_missing(const struct snapshots *t, const struct digest *revision)
 bool snapshots_fetched(struct snapshots *t, const struct digest *revision,
                        const struct digest *name)
 {
-    struct entry *e = snapshots_find(t, revision);
+    struct snapshots_entry *e = snapshots_find(t, revision);
     struct snapshot_info info;
     if (e == nullptr || !status_is_ok(snapshot_store_find(t->store, name, &info))) {
         snapshots_not_fetched(t, revision, "it was evicted from the disk");
@@ -201,7 +201,7 @@ bool snapshots_fetched(struct snapshots *t, const struct digest *revision,
 
 void snapshots_not_fetched(struct snapshots *t, const struct digest *revision, const char *why)
 {
-    struct entry *e = snapshots_find(t, revision);
+    struct snapshots_entry *e = snapshots_find(t, revision);
     if (e != nullptr) {
         e->making = false;
         snapshots_state_set(e, 0, why);

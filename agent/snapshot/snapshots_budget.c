@@ -16,7 +16,7 @@ struct snapshot_eviction {
     struct snapshot_eviction *prev, *next;
 };
 
-struct listing {
+struct snapshots_listing {
     const struct snapshots *table;
     struct disk_listing *out;
     uint64_t store_bytes, sum_bytes;
@@ -24,13 +24,13 @@ struct listing {
 
 static void snapshot_sum(void *data, const struct snapshot_info *info)
 {
-    struct listing *l = data;
+    struct snapshots_listing *l = data;
     l->sum_bytes += info->offer == SNAPSHOT_STORE_OFFERED ? info->stored_bytes : 0;
 }
 
 static void snapshot_list(void *data, const struct snapshot_info *info)
 {
-    const struct listing *l = data;
+    const struct snapshots_listing *l = data;
     const struct snapshot_eviction *v = l->table->evictions;
     while (v != nullptr && digest_compare(&v->name, &info->name) != 0) {
         v = v->next;
@@ -39,9 +39,9 @@ static void snapshot_list(void *data, const struct snapshot_info *info)
         return;
     }
     struct digest revision;
-    struct entry *e = status_is_ok(digest_parse(info->key.code, &revision, nullptr))
-                          ? snapshots_find(l->table, &revision)
-                          : nullptr;
+    struct snapshots_entry *e = status_is_ok(digest_parse(info->key.code, &revision, nullptr))
+                                    ? snapshots_find(l->table, &revision)
+                                    : nullptr;
     /* Snapshots share chunks, so each is charged its proportion of the store. */
     const double part =
         l->sum_bytes > l->store_bytes ? (double)l->store_bytes / (double)l->sum_bytes : 1;
@@ -66,7 +66,7 @@ static void budget_list(void *data, struct disk_listing *out)
     }
     struct snapshot_stats stats;
     snapshot_store_stats(t->store, &stats);
-    struct listing l = {.table = t, .out = out, .store_bytes = stats.bytes};
+    struct snapshots_listing l = {.table = t, .out = out, .store_bytes = stats.bytes};
     out->directory = t->directory;
     out->bytes_max = t->config.disk_bytes_max;
     snapshot_store_visit(t->store, snapshot_sum, &l);
@@ -75,7 +75,7 @@ static void budget_list(void *data, struct disk_listing *out)
         disk_listing_add(
             out, (struct disk_item){.kind = STORED_SNAPSHOT, .bytes = v->bytes, .leaving = true});
     }
-    for (const struct entry *e = t->entries; e != nullptr; e = e->hh.next) {
+    for (const struct snapshots_entry *e = t->entries; e != nullptr; e = e->hh.next) {
         if (e->put_paused) {
             disk_listing_add(out, (struct disk_item){.kind = STORED_SNAPSHOT,
                                                      .space = e->cached.space,
@@ -100,7 +100,7 @@ static void budget_resume(void *data)
     if (t->evictions != nullptr || disk_budget_must_wait(t->budget, STORED_SNAPSHOT)) {
         return;
     }
-    for (struct entry *e = t->entries; e != nullptr; e = e->hh.next) {
+    for (struct snapshots_entry *e = t->entries; e != nullptr; e = e->hh.next) {
         if (e->put_paused && e->state == SNAPSHOT_OFFERED && entry_is_open(e)) {
             snapshots_disk_put(e);
         }
@@ -126,7 +126,7 @@ static void on_evicted(uv_work_t *work, int status)
 static void budget_evict(void *data, const struct disk_item *item)
 {
     struct snapshots *t = data;
-    struct entry *e = item->record;
+    struct snapshots_entry *e = item->record;
     struct snapshot_eviction *v = mem_alloc(sizeof *v);
     if (v == nullptr) {
         return;
@@ -150,7 +150,7 @@ static void budget_evict(void *data, const struct disk_item *item)
 
 /* The compressed size is known only after the write, so the request is for the size in memory. The
  * store takes no snapshot above half of its cap. */
-void snapshots_budget_put(struct entry *e)
+void snapshots_budget_put(struct snapshots_entry *e)
 {
     struct snapshots *t = e->table;
     const uint64_t half = t->config.disk_bytes_max / 2;

@@ -3,12 +3,12 @@
 
 static bool is_busy(const void *owner)
 {
-    const struct entry *e = owner;
+    const struct snapshots_entry *e = owner;
     return e->works > 0 || e->put_paused || e->waits != nullptr;
 }
 
 /* Standby instances map the snapshot's memory, so they end with it. */
-static void entry_close(struct entry *e)
+static void entry_close(struct snapshots_entry *e)
 {
     struct snapshots *t = e->table;
     snapshots_files_close(e);
@@ -17,9 +17,10 @@ static void entry_close(struct entry *e)
     t->config.gone(t->config.gone_data, &e->revision);
 }
 
-void snapshots_trim(struct snapshots *t, const struct entry *spared)
+void snapshots_trim(struct snapshots *t, const struct snapshots_entry *spared)
 {
-    for (struct entry *e; (e = snapshot_cache_evict(&t->cache, is_busy, spared)) != nullptr;) {
+    for (struct snapshots_entry *e;
+         (e = snapshot_cache_evict(&t->cache, is_busy, spared)) != nullptr;) {
         entry_close(e);
         if (digest_is_zero(&e->name)) {
             snapshots_state_set(
@@ -30,7 +31,7 @@ void snapshots_trim(struct snapshots *t, const struct entry *spared)
 
 /* A snapshot is opened once for each window, so that it does not return after an eviction. A
  * snapshot that is only in memory stays open. */
-static void plan_follow(struct entry *e, uint64_t now_ms)
+static void plan_follow(struct snapshots_entry *e, uint64_t now_ms)
 {
     if (!e->plan.given || e->state != SNAPSHOT_OFFERED || digest_is_zero(&e->name) || is_busy(e)) {
         return;
@@ -47,7 +48,7 @@ static void plan_follow(struct entry *e, uint64_t now_ms)
 
 void snapshots_keep(struct snapshots *t, const struct snapshot_keep *m)
 {
-    struct entry *e = snapshots_find(t, &m->revision);
+    struct snapshots_entry *e = snapshots_find(t, &m->revision);
     if (e != nullptr) {
         const uint64_t now_ms = uv_now(t->config.loop);
         e->plan = keep_plan_of(m->open, m->open_count, now_ms);
@@ -58,7 +59,7 @@ void snapshots_keep(struct snapshots *t, const struct snapshot_keep *m)
 
 void snapshots_tick(struct snapshots *t)
 {
-    for (struct entry *e = t->entries; e != nullptr; e = e->hh.next) {
+    for (struct snapshots_entry *e = t->entries; e != nullptr; e = e->hh.next) {
         plan_follow(e, uv_now(t->config.loop));
     }
     snapshots_trim(t, nullptr);

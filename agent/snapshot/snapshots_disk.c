@@ -17,7 +17,7 @@ static void on_work(uv_work_t *work)
 
 static void on_work_done(uv_work_t *work, int status);
 
-struct status snapshots_work_start(struct entry *e, const struct snapshot_work *how)
+struct status snapshots_work_start(struct snapshots_entry *e, const struct snapshot_work *how)
 {
     struct snapshot_work *w = mem_alloc(sizeof *w);
     if (w == nullptr) {
@@ -35,7 +35,7 @@ struct status snapshots_work_start(struct entry *e, const struct snapshot_work *
     return status_ok();
 }
 
-bool snapshots_open_begin(struct entry *e)
+bool snapshots_open_begin(struct snapshots_entry *e)
 {
     const struct snapshot_work w = {
         .kind = WORK_GET, .name = e->name, .key = e->key, .files = {-1, -1}};
@@ -44,7 +44,7 @@ bool snapshots_open_begin(struct entry *e)
     return e->opening;
 }
 
-void snapshots_disk_forget(struct entry *e, const struct digest *name)
+void snapshots_disk_forget(struct snapshots_entry *e, const struct digest *name)
 {
     if (e->table->store == nullptr || digest_is_zero(name)) {
         return;
@@ -53,7 +53,7 @@ void snapshots_disk_forget(struct entry *e, const struct digest *name)
     (void)!status_is_ok(snapshots_work_start(e, &w)); /* the store's own limit removes it later */
 }
 
-void snapshots_disk_put(struct entry *e)
+void snapshots_disk_put(struct snapshots_entry *e)
 {
     const struct snapshots *t = e->table;
     struct snapshot_work put = {.kind = WORK_PUT,
@@ -72,7 +72,7 @@ void snapshots_disk_put(struct entry *e)
 
 void snapshots_served(struct snapshots *t, const struct digest *revision, int pid, uint64_t age_ms)
 {
-    struct entry *e = snapshots_find(t, revision);
+    struct snapshots_entry *e = snapshots_find(t, revision);
     char path[32];
     /* One that is still being written to the disk: the next instance will tell. */
     bool stored = t->store == nullptr || (e != nullptr && !digest_is_zero(&e->name));
@@ -96,7 +96,7 @@ void snapshots_served(struct snapshots *t, const struct digest *revision, int pi
     }
 }
 
-static void stored_look(struct entry *e)
+static void stored_look(struct snapshots_entry *e)
 {
     struct snapshot_info info;
     if (status_is_ok(snapshot_store_find(e->table->store, &e->name, &info))) {
@@ -105,7 +105,7 @@ static void stored_look(struct entry *e)
 }
 
 /* It is on the disk. */
-static void stored(struct entry *e, const struct digest *name)
+static void stored(struct snapshots_entry *e, const struct digest *name)
 {
     if (e->state != SNAPSHOT_OFFERED) {
         snapshots_disk_forget(e, name);
@@ -119,7 +119,7 @@ static void stored(struct entry *e, const struct digest *name)
     e->table->changed = true;
 }
 
-void snapshots_only_in_memory(struct entry *e, const char *reason)
+void snapshots_only_in_memory(struct snapshots_entry *e, const char *reason)
 {
     char why[SNAPSHOT_TEXT_BYTES];
     (void)snprintf(why, sizeof why, "its %llu MiB are only in memory: %.190s",
@@ -127,7 +127,7 @@ void snapshots_only_in_memory(struct entry *e, const char *reason)
     snapshots_state_set(e, SNAPSHOT_OFFERED, why);
 }
 
-static void put_done(struct entry *e, struct snapshot_work *w)
+static void put_done(struct snapshots_entry *e, struct snapshot_work *w)
 {
     cleanup_close(&w->files.state_fd);
     cleanup_close(&w->files.memory_fd);
@@ -147,7 +147,7 @@ static void put_done(struct entry *e, struct snapshot_work *w)
     snapshots_trim(e->table, nullptr); /* It had to stay open until now. */
 }
 
-static void get_done(struct entry *e, struct snapshot_work *w)
+static void get_done(struct snapshots_entry *e, struct snapshot_work *w)
 {
     e->opening = false;
     if (status_is_ok(w->status) && e->state == SNAPSHOT_OFFERED && !entry_is_open(e)) {
@@ -175,7 +175,7 @@ static void get_done(struct entry *e, struct snapshot_work *w)
 }
 
 /* Those that start from now on have it. */
-static void touched_done(struct entry *e, struct snapshot_work *w)
+static void touched_done(struct snapshots_entry *e, struct snapshot_work *w)
 {
     if (status_is_ok(w->status) && entry_is_open(e) && e->made_ms == w->made_ms) {
         int before = e->files.state_fd;
@@ -191,7 +191,7 @@ static void touched_done(struct entry *e, struct snapshot_work *w)
 static void on_work_done(uv_work_t *work, int status)
 {
     struct snapshot_work *w = work->data;
-    struct entry *e = w->data;
+    struct snapshots_entry *e = w->data;
     struct snapshots *t = e->table;
     CHECK(status == 0);
     e->works--;

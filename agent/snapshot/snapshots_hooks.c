@@ -23,7 +23,7 @@ struct digest snapshots_secrets_digest(const struct start *s)
 void snapshots_hook_failed(struct snapshots *t, const struct start *s, uint64_t begun_us,
                            const char *reason)
 {
-    struct entry *e = snapshots_find(t, &s->revision);
+    struct snapshots_entry *e = snapshots_find(t, &s->revision);
     if (e == nullptr || e->state != SNAPSHOT_OFFERED || begun_us < e->hook_failed_us) {
         return;
     }
@@ -36,7 +36,7 @@ void snapshots_hook_failed(struct snapshots *t, const struct start *s, uint64_t 
 
 void snapshots_resumed(struct snapshots *t, const struct digest *revision, bool moved)
 {
-    struct entry *e = snapshots_find(t, revision);
+    struct snapshots_entry *e = snapshots_find(t, revision);
     if (e == nullptr) {
         return;
     }
@@ -54,7 +54,7 @@ void snapshots_resumed(struct snapshots *t, const struct digest *revision, bool 
 
 void snapshots_check_rotation(struct snapshots *t, const struct start *s)
 {
-    struct entry *e = snapshots_find(t, &s->revision);
+    struct snapshots_entry *e = snapshots_find(t, &s->revision);
     if (e == nullptr || e->making || (e->hook_failures == 0 && e->again_ms == 0)) {
         return;
     }
@@ -82,7 +82,7 @@ void snapshots_settings_of(const struct snapshots *t, const struct start *s,
     }
 }
 
-void snapshots_settings_changed(struct entry *e)
+void snapshots_settings_changed(struct snapshots_entry *e)
 {
     const bool same_root =
         strcmp(strchrnul(e->key.settings, '('), strchrnul(e->settings, '(')) == 0;
@@ -93,7 +93,7 @@ void snapshots_settings_changed(struct entry *e)
 
 void snapshots_check_restart(struct snapshots *t, const struct start *s)
 {
-    struct entry *e = t == nullptr ? nullptr : snapshots_find(t, &s->revision);
+    struct snapshots_entry *e = t == nullptr ? nullptr : snapshots_find(t, &s->revision);
     char settings[SNAPSHOT_KEY_PART_BYTES];
     if (e == nullptr) {
         return;

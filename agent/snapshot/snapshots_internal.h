@@ -20,7 +20,7 @@
 
 enum { BLOCK_BYTES = 512 }; /* the unit of st_blocks */
 
-struct entry {
+struct snapshots_entry {
     struct digest revision;
     struct snapshots *table;
     struct name function;
@@ -75,7 +75,7 @@ struct snapshots {
     struct errmsg looked_why;
     bool looking;
     uint64_t look_ms; /* of the loop: no other one before */
-    struct entry *entries;
+    struct snapshots_entry *entries;
     struct snapshot_cache cache;
     struct disk_budget *budget;          /* may be NULL */
     struct snapshot_eviction *evictions; /* that run on the thread pool */
@@ -89,7 +89,7 @@ struct snapshots {
     uint64_t made, failed, opened_by_plan, closed_by_plan;
 };
 
-static inline bool entry_is_open(const struct entry *e)
+static inline bool entry_is_open(const struct snapshots_entry *e)
 {
     return e->files.memory_fd >= 0;
 }
@@ -97,47 +97,47 @@ static inline bool entry_is_open(const struct entry *e)
 /* ---- snapshots.c ---- */
 uint64_t snapshots_now_ms(void);
 /* Returns NULL when the table is full or memory is short. */
-struct entry *snapshots_entry_new(struct snapshots *t, const struct digest *revision);
-void snapshots_entry_free(struct entry *e);
-void snapshots_info_take(struct entry *e, const struct snapshot_info *info);
+struct snapshots_entry *snapshots_entry_new(struct snapshots *t, const struct digest *revision);
+void snapshots_entry_free(struct snapshots_entry *e);
+void snapshots_info_take(struct snapshots_entry *e, const struct snapshot_info *info);
 /* NULL: there is no entry. */
-struct entry *snapshots_find(const struct snapshots *t, const struct digest *revision);
+struct snapshots_entry *snapshots_find(const struct snapshots *t, const struct digest *revision);
 /* Marks those as stale that would be others if they were made now. */
 void snapshots_all_fit(struct snapshots *t);
 /* Lets those ask again that wait for this snapshot. */
-void snapshots_tell_waits(struct entry *e);
+void snapshots_tell_waits(struct snapshots_entry *e);
 void snapshots_free(struct snapshots *t);
-void snapshots_state_set(struct entry *e, uint32_t state, const char *why);
+void snapshots_state_set(struct snapshots_entry *e, uint32_t state, const char *why);
 /* Marks the snapshot as stale if its key is outdated. Returns whether it is still offered. */
-bool snapshots_still_fits(struct entry *e);
+bool snapshots_still_fits(struct snapshots_entry *e);
 /* Schedules the next attempt to create the snapshot, with exponential backoff. */
-void snapshots_again_later(struct entry *e);
-void snapshots_files_take(struct entry *e, struct cell_restore files);
+void snapshots_again_later(struct snapshots_entry *e);
+void snapshots_files_take(struct snapshots_entry *e, struct cell_restore files);
 /* Duplicates the descriptors of an open snapshot. The caller closes them. */
-struct status snapshots_files_share(const struct entry *e, struct cell_restore *out);
-void snapshots_files_close(struct entry *e);
+struct status snapshots_files_share(const struct snapshots_entry *e, struct cell_restore *out);
+void snapshots_files_close(struct snapshots_entry *e);
 
 /* ---- snapshots_budget.c ---- */
 /* Writes the open snapshot to the disk, once the budget has made space for it. */
-void snapshots_budget_put(struct entry *e);
+void snapshots_budget_put(struct snapshots_entry *e);
 
 /* ---- snapshots_cache.c ---- */
 /* Closes snapshots other than `spared` while all are over the limit. A snapshot that is not on the
  * disk is gone then. */
-void snapshots_trim(struct snapshots *t, const struct entry *spared);
+void snapshots_trim(struct snapshots *t, const struct snapshots_entry *spared);
 
 /* ---- snapshots_disk.c ---- */
 struct snapshot_work;
 /* Queues a copy of *how, and takes its descriptors on success. NOMEM. */
-struct status snapshots_work_start(struct entry *e, const struct snapshot_work *how);
+struct status snapshots_work_start(struct snapshots_entry *e, const struct snapshot_work *how);
 /* Begins to read the snapshot from the disk; false when that is not possible now. */
-bool snapshots_open_begin(struct entry *e);
+bool snapshots_open_begin(struct snapshots_entry *e);
 /* Begins to write the open snapshot to the disk. */
-void snapshots_disk_put(struct entry *e);
+void snapshots_disk_put(struct snapshots_entry *e);
 /* Records why an offered snapshot is not on the disk. */
-void snapshots_only_in_memory(struct entry *e, const char *reason);
+void snapshots_only_in_memory(struct snapshots_entry *e, const char *reason);
 /* Begins to delete the stored snapshot of that name, which may differ from the entry's. */
-void snapshots_disk_forget(struct entry *e, const struct digest *name);
+void snapshots_disk_forget(struct snapshots_entry *e, const struct digest *name);
 
 /* ---- snapshots_hooks.c ---- */
 /* Returns a digest of the values of the start's secrets. */
@@ -146,7 +146,7 @@ struct digest snapshots_secrets_digest(const struct start *s);
 void snapshots_settings_of(const struct snapshots *t, const struct start *s,
                            char out[SNAPSHOT_KEY_PART_BYTES]);
 /* Marks the snapshot as stale, because the settings in its key are no longer the entry's. */
-void snapshots_settings_changed(struct entry *e);
+void snapshots_settings_changed(struct snapshots_entry *e);
 
 /* ---- snapshots_look.c ---- */
 /* The node is still being looked at, for the first time and not for long: worth waiting for. */

@@ -31,8 +31,8 @@ static void on_look(uv_work_t *work)
 /* Starts that wait for the first look ask again. */
 static void tell_all_waits(struct snapshots *t)
 {
-    struct entry *e;
-    struct entry *next;
+    struct snapshots_entry *e;
+    struct snapshots_entry *next;
     HASH_ITER(hh, t->entries, e, next) {
         if (!e->opening) {
             snapshots_tell_waits(e);
@@ -45,7 +45,7 @@ static void known_now(struct snapshots *t)
 {
     t->known = true;
     t->changed = true;
-    for (struct entry *e = t->entries; e != nullptr; e = e->hh.next) {
+    for (struct snapshots_entry *e = t->entries; e != nullptr; e = e->hh.next) {
         if (e->making) {
             e->node = t->node_key;
             memcpy(e->node.settings, e->settings, sizeof e->settings);

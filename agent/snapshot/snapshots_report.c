@@ -25,7 +25,7 @@ static size_t key_pairs(struct arena *a, const struct snapshot_key *key, struct 
     return countof(all);
 }
 
-static const char *why_of(struct arena *a, const struct entry *e)
+static const char *why_of(struct arena *a, const struct snapshots_entry *e)
 {
     if (e->state == SNAPSHOT_OFFERED && e->unmovable[0] != '\0') {
         return e->unmovable;
@@ -56,7 +56,7 @@ struct snapshot_inventory *snapshots_inventory(struct snapshots *t, bool all)
         return nullptr;
     }
     t->changed = false;
-    for (struct entry *e = t->entries; e != nullptr; e = e->hh.next) {
+    for (struct snapshots_entry *e = t->entries; e != nullptr; e = e->hh.next) {
         struct snapshot_report *r = &reports[t->inventory.snapshots_count++];
         *r = (struct snapshot_report){
             .revision = e->revision,
@@ -88,7 +88,7 @@ struct snapshots_stats snapshots_stats(const struct snapshots *t)
                                   .failed = t->failed,
                                   .opened_by_plan = t->opened_by_plan,
                                   .closed_by_plan = t->closed_by_plan};
-    for (const struct entry *e = t->entries; e != nullptr; e = e->hh.next) {
+    for (const struct snapshots_entry *e = t->entries; e != nullptr; e = e->hh.next) {
         out.offered += t->known && e->state == SNAPSHOT_OFFERED;
         out.refused += e->state == SNAPSHOT_REFUSED;
         out.quarantined += e->state == SNAPSHOT_QUARANTINED;
@@ -105,14 +105,14 @@ struct snapshots_stats snapshots_stats(const struct snapshots *t)
 /* ---- Orders ---- */
 
 /* An order that is being carried out. */
-struct order {
+struct running_snapshot_order {
     struct snapshots_order_env env;
     uint64_t peer, request;
 };
 
 static void on_done(void *data, struct status s, const char *message)
 {
-    struct order *o = data;
+    struct running_snapshot_order *o = data;
     const struct message m = {
         .type = MESSAGE_REPLY,
         .request = o->request,
@@ -125,11 +125,11 @@ static void on_done(void *data, struct status s, const char *message)
 void snapshots_order_take(struct snapshots *t, uint64_t peer, const struct message *m,
                           const struct snapshots_order_env *env)
 {
-    struct order *o = mem_alloc(sizeof *o);
+    struct running_snapshot_order *o = mem_alloc(sizeof *o);
     if (o == nullptr) {
         return; /* The leader's own deadline answers. */
     }
-    *o = (struct order){*env, peer, m->request};
+    *o = (struct running_snapshot_order){*env, peer, m->request};
     if (t == nullptr) {
         on_done(o, status_of(STATUS_NOT_FOUND), "this node has no snapshots");
         return;
@@ -137,7 +137,7 @@ void snapshots_order_take(struct snapshots *t, uint64_t peer, const struct messa
     snapshots_order(t, &m->snapshot_order, on_done, o);
 }
 
-static struct status delete_one(struct entry *e)
+static struct status delete_one(struct snapshots_entry *e)
 {
     if (e->making) {
         return status_of(STATUS_CONFLICT);
@@ -152,7 +152,7 @@ static struct status delete_one(struct entry *e)
 }
 
 /* If the last restore was a move to other GPUs, the move is blamed first. */
-static void reject(struct entry *e)
+static void reject(struct snapshots_entry *e)
 {
     static const char why[] = "restored instances failed their first invocations";
     if (e->state != SNAPSHOT_OFFERED) {
@@ -169,7 +169,7 @@ static void reject(struct entry *e)
 void snapshots_order(struct snapshots *t, const struct snapshot_order *order,
                      void (*done)(void *data, struct status s, const char *message), void *data)
 {
-    struct entry *e = snapshots_find(t, &order->revision);
+    struct snapshots_entry *e = snapshots_find(t, &order->revision);
     if (e != nullptr && e->state == 0 && strcmp(order->action, "delete") == 0) {
         /* The leader waits for this mark, also where the snapshot was evicted. */
         snapshots_state_set(e, 0, SNAPSHOT_DELETED_MARK);

@@ -20,7 +20,7 @@ static void entry_adopt(struct snapshots *t, const struct snapshot_info *info)
         snapshots_find(t, &revision) != nullptr) {
         return;
     }
-    struct entry *e = snapshots_entry_new(t, &revision);
+    struct snapshots_entry *e = snapshots_entry_new(t, &revision);
     if (e == nullptr) {
         return;
     }
@@ -67,7 +67,7 @@ static struct status secrets_find(const struct snapshots *t, const struct agent_
 }
 
 /* A new one that was not used yet counts by when it was made. */
-static int by_use(const struct entry *a, const struct entry *b)
+static int by_use(const struct snapshots_entry *a, const struct snapshots_entry *b)
 {
     uint64_t a_ms = a->used_ms > a->made_ms ? a->used_ms : a->made_ms;
     uint64_t b_ms = b->used_ms > b->made_ms ? b->used_ms : b->made_ms;
@@ -105,7 +105,7 @@ static struct status store_open(struct snapshots *t, const struct snapshot_secre
 
 static void unstored_put(struct snapshots *t)
 {
-    for (struct entry *e = t->entries; e != nullptr; e = e->hh.next) {
+    for (struct snapshots_entry *e = t->entries; e != nullptr; e = e->hh.next) {
         if (e->state == SNAPSHOT_OFFERED && digest_is_zero(&e->name) && e->works == 0) {
             snapshots_state_set(e, SNAPSHOT_OFFERED, "");
             snapshots_budget_put(e);
@@ -115,7 +115,7 @@ static void unstored_put(struct snapshots *t)
 
 void snapshots_retry(struct snapshots *t)
 {
-    for (struct entry *e = t->entries; e != nullptr; e = e->hh.next) {
+    for (struct snapshots_entry *e = t->entries; e != nullptr; e = e->hh.next) {
         e->again_ms = 0;
     }
     unstored_put(t);

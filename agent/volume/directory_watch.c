@@ -26,7 +26,7 @@ static_assert((int)CONFIG_DIRECTORIES_MAX < (int)DIRECTORIES_MAX &&
                   (int)CONFIG_DIRECTORY_NAMESPACES_MAX <= (int)DIRECTORY_NAMESPACES_MAX,
               "the leader keeps all that can be configured");
 
-struct directory {
+struct watched_directory {
     struct directory_watch *watch;
     const struct config_directory *config;
     struct text namespaces[CONFIG_DIRECTORY_NAMESPACES_MAX];
@@ -61,15 +61,15 @@ struct directory_watch {
     void (*closed)(void *data);
     void *closed_data;
     size_t count;
-    struct directory all[];
+    struct watched_directory all[];
 };
 
-static bool is_shared(const struct directory *d)
+static bool is_shared(const struct watched_directory *d)
 {
     return d->config == &d->watch->shared;
 }
 
-static void problem_set(struct directory *d, const char *problem)
+static void problem_set(struct watched_directory *d, const char *problem)
 {
     if (strcmp(d->problem, problem) == 0) {
         return;
@@ -84,13 +84,13 @@ static void problem_set(struct directory *d, const char *problem)
     d->watch->changed = true;
 }
 
-static void record_path(const struct directory *d, char out[PATH_MAX])
+static void record_path(const struct watched_directory *d, char out[PATH_MAX])
 {
     (void)snprintf(out, PATH_MAX, "%s/mounts/%s", d->watch->data, d->config->name.text);
 }
 
 /* A record does not apply after the operator has moved the directory out of that mount point. */
-static void record_load(struct directory *d)
+static void record_load(struct watched_directory *d)
 {
     char path[PATH_MAX], point[PATH_MAX];
     record_path(d, path);
@@ -102,7 +102,7 @@ static void record_load(struct directory *d)
     }
 }
 
-static struct status record_save(struct directory *d, struct errmsg *msg)
+static struct status record_save(struct watched_directory *d, struct errmsg *msg)
 {
     char path[PATH_MAX];
     (void)snprintf(path, sizeof path, "%s/mounts", d->watch->data);
@@ -116,7 +116,7 @@ static struct status record_save(struct directory *d, struct errmsg *msg)
 }
 
 /* A failed write is repeated at each check, and logged once. */
-static void point_remember(struct directory *d, size_t point_bytes)
+static void point_remember(struct watched_directory *d, size_t point_bytes)
 {
     struct errmsg msg = {.text = ""};
     const bool first = point_bytes != d->point_bytes;
@@ -128,7 +128,8 @@ static void point_remember(struct directory *d, size_t point_bytes)
 
 /* A full disk is not the volumes' shortage unless they are bounded, or take a notable part of
  * it. */
-static bool is_shortage_of_volumes(const struct directory_watch *w, const struct directory *d)
+static bool is_shortage_of_volumes(const struct directory_watch *w,
+                                   const struct watched_directory *d)
 {
     if (!d->found.is_local || d->found.bound_bytes != 0 || w->shortage != SHORTAGE_DISK) {
         return true;
@@ -139,7 +140,7 @@ static bool is_shortage_of_volumes(const struct directory_watch *w, const struct
 /* On a local filesystem, a shortage is reported once its largest volume is known. */
 static void shortage_report(struct directory_watch *w)
 {
-    const struct directory *d = &w->all[w->count - 1];
+    const struct watched_directory *d = &w->all[w->count - 1];
     struct directory_report *r = &w->reports[w->count - 1];
     const bool is_measured = w->shortage != SHORTAGE_NONE && d->found.is_local;
     if (is_measured) {
@@ -175,7 +176,7 @@ static void source_note(struct directory_watch *w, bool is_local)
     }
 }
 
-static void space_note(struct directory *d, const struct cell_directory *found)
+static void space_note(struct watched_directory *d, const struct cell_directory *found)
 {
     struct directory_watch *w = d->watch;
     struct directory_report *r = &w->reports[d - w->all];
@@ -198,7 +199,7 @@ static void space_note(struct directory *d, const struct cell_directory *found)
     }
 }
 
-static void report_read(struct directory *d)
+static void report_read(struct watched_directory *d)
 {
     struct cell_directory found;
     char problem[PROBLEM_BYTES] = "";
@@ -243,7 +244,7 @@ static void maybe_closed(struct directory_watch *w)
 
 static void on_closed(uv_handle_t *handle)
 {
-    struct directory *d = handle->data;
+    struct watched_directory *d = handle->data;
     d->checking = false;
     cleanup_close(&d->report_fd);
     d->watch->handles--;
@@ -252,7 +253,7 @@ static void on_closed(uv_handle_t *handle)
 
 static void on_checked(uv_process_t *process, int64_t error, int signal)
 {
-    struct directory *d = process->data;
+    struct watched_directory *d = process->data;
     if (d->outdated) {
         d->outdated = false;
     } else if (signal == 0 && error == 0) {
@@ -270,7 +271,7 @@ static void on_checked(uv_process_t *process, int64_t error, int signal)
     uv_close((uv_handle_t *)process, on_closed);
 }
 
-static void check_begin(struct directory *d)
+static void check_begin(struct watched_directory *d)
 {
     struct directory_watch *w = d->watch;
     char *args[] = {(char *)(uintptr_t)w->program, CELL_CHECK_DIRECTORY, d->config->path, nullptr};
@@ -302,7 +303,7 @@ static void check_begin(struct directory *d)
     }
 }
 
-static bool is_running(const struct directory *d)
+static bool is_running(const struct watched_directory *d)
 {
     return d->checking && !uv_is_closing((const uv_handle_t *)&d->process);
 }
@@ -310,7 +311,7 @@ static bool is_running(const struct directory *d)
 void directory_watch_tick(struct directory_watch *w)
 {
     const bool remounted = poll(&(struct pollfd){.fd = w->mounts_fd, .events = POLLPRI}, 1, 0) > 0;
-    for (struct directory *d = w->all; d < w->all + w->count; d++) {
+    for (struct watched_directory *d = w->all; d < w->all + w->count; d++) {
         const uint64_t passed_ms = uv_now(w->loop) - d->begun_ms;
         d->is_due = d->is_due || remounted;
         if (d->config->path[0] == '\0') {
@@ -349,7 +350,7 @@ void directory_watch_bound(struct directory_watch *w, uint64_t bytes)
 
 bool directory_watch_share(struct directory_watch *w, const char *root, const char *cluster)
 {
-    struct directory *d = &w->all[w->count - 1];
+    struct watched_directory *d = &w->all[w->count - 1];
     char marker[sizeof w->marker];
     (void)snprintf(marker, sizeof marker, CELL_MARKER_VARIABLE "=%s", cluster);
     root = strlen(root) < sizeof w->root ? root : "";
@@ -372,7 +373,7 @@ bool directory_watch_share(struct directory_watch *w, const char *root, const ch
 
 const char *directory_watch_path(const struct directory_watch *w, const char *name)
 {
-    const struct directory *d = w->all;
+    const struct watched_directory *d = w->all;
     while (d < w->all + w->count && strcmp(d->config->name.text, name) != 0) {
         d++;
     }
@@ -381,7 +382,7 @@ const char *directory_watch_path(const struct directory_watch *w, const char *na
 
 uint64_t directory_watch_mount(const struct directory_watch *w, const char *name)
 {
-    for (const struct directory *d = w->all; d < w->all + w->count; d++) {
+    for (const struct watched_directory *d = w->all; d < w->all + w->count; d++) {
         if (strcmp(d->config->name.text, name) == 0) {
             return d->mount_id;
         }
@@ -435,8 +436,8 @@ struct status directory_watch_open(struct directory_watch **out, uv_loop_t *loop
     for (; w->count <= config->directories_count; w->count++) {
         const struct config_directory *c =
             w->count < config->directories_count ? &config->directories[w->count] : &w->shared;
-        struct directory *d = &w->all[w->count];
-        *d = (struct directory){.watch = w, .config = c, .problem = UNCHECKED};
+        struct watched_directory *d = &w->all[w->count];
+        *d = (struct watched_directory){.watch = w, .config = c, .problem = UNCHECKED};
         record_load(d);
         for (size_t i = 0; i < c->namespaces_count; i++) {
             d->namespaces[i].text = c->namespaces[i].text;
@@ -462,7 +463,7 @@ void directory_watch_close(struct directory_watch *w, void (*closed)(void *data)
     w->closed_data = data;
     cleanup_close(&w->mounts_fd);
     volume_survey_close(&w->survey);
-    for (struct directory *d = w->all; d < w->all + w->count; d++) {
+    for (struct watched_directory *d = w->all; d < w->all + w->count; d++) {
         if (is_running(d)) {
             (void)uv_process_kill(&d->process, SIGKILL);
             uv_close((uv_handle_t *)&d->process, on_closed);

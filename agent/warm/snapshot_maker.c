@@ -47,17 +47,17 @@ enum {
 #define GPU_LOST "its GPU was needed for an instance: waiting for a free GPU"
 
 /* One revision whose turn comes. */
-struct job {
+struct snapshot_job {
     struct arena arena;
     struct start start;
     uint64_t memory_bytes; /* that its instance is expected to need */
     uint64_t since_ms;     /* of the loop */
-    struct job *prev, *next;
+    struct snapshot_job *prev, *next;
 };
 
 struct snapshot_maker {
     struct snapshot_maker_config config;
-    struct job *jobs; /* the first is under way when not idle */
+    struct snapshot_job *jobs; /* the first is under way when not idle */
     enum maker_phase phase;
     struct id128 instance;
     bool instance_alive;
@@ -83,7 +83,7 @@ struct snapshot_maker {
     void *closed_data;
 };
 
-static void job_free(struct job *j)
+static void job_free(struct snapshot_job *j)
 {
     arena_close(&j->arena);
     mem_free(j);
@@ -105,8 +105,8 @@ static void maybe_closed(struct snapshot_maker *m)
     }
     void (*closed)(void *data) = m->closed;
     void *data = m->closed_data;
-    struct job *j;
-    struct job *next;
+    struct snapshot_job *j;
+    struct snapshot_job *next;
     DL_FOREACH_SAFE(m->jobs, j, next) {
         DL_DELETE(m->jobs, j);
         job_free(j);
@@ -162,7 +162,7 @@ static void maybe_idle(struct snapshot_maker *m)
         return;
     }
     (void)uv_timer_stop(&m->deadline);
-    struct job *done = m->jobs;
+    struct snapshot_job *done = m->jobs;
     DL_DELETE(m->jobs, done);
     if (m->yielded && status_is_ok(snapshots_making(m->config.snapshots, &done->start, GPU_LOST))) {
         DL_APPEND(m->jobs, done);
@@ -509,11 +509,11 @@ static void checkpoint_begin(struct snapshot_maker *m, int pid)
  * and those that have waited for GPU_WAIT_MS_MAX. */
 static void waiting_drop(struct snapshot_maker *m, size_t left)
 {
-    const struct job *under_way = m->phase != MAKER_IDLE ? m->jobs : nullptr;
+    const struct snapshot_job *under_way = m->phase != MAKER_IDLE ? m->jobs : nullptr;
     uint64_t now = uv_now(m->config.loop);
     size_t count = 0;
-    struct job *j;
-    struct job *next;
+    struct snapshot_job *j;
+    struct snapshot_job *next;
     DL_COUNT(m->jobs, j, count);
     DL_FOREACH_SAFE(m->jobs, j, next) {
         if (j != under_way && j->start.gpus_count > 0 &&
@@ -531,7 +531,7 @@ static void waiting_drop(struct snapshot_maker *m, size_t left)
 static bool job_choose(struct snapshot_maker *m)
 {
     bool may_take = uv_now(m->config.loop) >= m->gpus_after_ms;
-    struct job *j;
+    struct snapshot_job *j;
     waiting_drop(m, SNAPSHOT_MAKER_QUEUE_MAX);
     DL_FOREACH(m->jobs, j) {
         if (instance_table_is_scrubbing(m->config.instances, &j->start)) {
@@ -580,7 +580,7 @@ static void next_begin(struct snapshot_maker *m)
 
 void snapshot_maker_cancel(struct snapshot_maker *m, const struct digest *revision)
 {
-    struct job *j = m->phase != MAKER_IDLE ? m->jobs->next : m->jobs;
+    struct snapshot_job *j = m->phase != MAKER_IDLE ? m->jobs->next : m->jobs;
     while (j != nullptr && digest_compare(&j->start.revision, revision) != 0) {
         j = j->next;
     }
@@ -710,7 +710,7 @@ void snapshot_maker_consider(struct snapshot_maker *m, const struct start *s, ui
     const char *how = s->gpus_count > 0 ? GPU_WAITS : "";
     struct errmsg msg = {};
     size_t count = 0;
-    const struct job *other;
+    const struct snapshot_job *other;
     waiting_drop(m, SNAPSHOT_MAKER_QUEUE_MAX - 1);
     DL_COUNT(m->jobs, other, count);
     if (m->closing || count >= SNAPSHOT_MAKER_QUEUE_MAX ||
@@ -718,7 +718,7 @@ void snapshot_maker_consider(struct snapshot_maker *m, const struct start *s, ui
         !m->config.room(m->config.data, s->spec, bytes)) { /* The next start asks again. */
         return;
     }
-    struct job *j = mem_zalloc(1, sizeof *j);
+    struct snapshot_job *j = mem_zalloc(1, sizeof *j);
     if (j == nullptr) {
         return; /* the next start asks again */
     }

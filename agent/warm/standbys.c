@@ -13,7 +13,7 @@
 #include <utlist.h>
 
 /* One revision that is in use. */
-struct wish {
+struct standby_wish {
     struct arena arena;
     struct start start;
     uint32_t count;
@@ -23,12 +23,12 @@ struct wish {
     uint32_t lost;         /* that ended before somebody took them */
     uint64_t again_ms;     /* none is made before: those before did not last */
     struct keep_plan plan; /* the next start ends it */
-    struct wish *prev, *next;
+    struct standby_wish *prev, *next;
 };
 
 struct standbys {
     struct standbys_config config;
-    struct wish *wishes; /* the one started last comes first */
+    struct standby_wish *wishes; /* the one started last comes first */
     uv_timer_t timer;
     void (*closed)(void *data);
     void *closed_data;
@@ -39,7 +39,7 @@ static uint64_t now_ms(const struct standbys *t)
     return uv_now(t->config.loop);
 }
 
-static void wish_end(struct standbys *t, struct wish *w)
+static void wish_end(struct standbys *t, struct standby_wish *w)
 {
     instance_table_end_standbys(t->config.instances, &w->start.revision);
     DL_DELETE(t->wishes, w);
@@ -47,9 +47,9 @@ static void wish_end(struct standbys *t, struct wish *w)
     mem_free(w);
 }
 
-static struct wish *wish_find(const struct standbys *t, const struct digest *revision)
+static struct standby_wish *wish_find(const struct standbys *t, const struct digest *revision)
 {
-    struct wish *w;
+    struct standby_wish *w;
     DL_FOREACH(t->wishes, w) {
         if (digest_compare(&w->start.revision, revision) == 0) {
             return w;
@@ -58,9 +58,9 @@ static struct wish *wish_find(const struct standbys *t, const struct digest *rev
     return nullptr;
 }
 
-static struct wish *wish_new(const struct start *s)
+static struct standby_wish *wish_new(const struct start *s)
 {
-    struct wish *w = mem_zalloc(1, sizeof *w);
+    struct standby_wish *w = mem_zalloc(1, sizeof *w);
     struct start bare = *s; /* A standby gets its secrets from the start that takes it. */
     bare.secrets_count = 0;
     if (w != nullptr && !status_is_ok(start_copy(&w->arena, &bare, &w->start))) {
@@ -74,13 +74,13 @@ static struct wish *wish_new(const struct start *s)
     return w;
 }
 
-static bool is_wanted(const struct wish *w, uint64_t now)
+static bool is_wanted(const struct standby_wish *w, uint64_t now)
 {
     return w->plan.given ? keep_plan_holds(&w->plan, now) : now < w->used_ms + STANDBY_IDLE_MS;
 }
 
 /* With scaling.idle: auto, a plan comes when the last instance ends, which may be much later. */
-static bool may_be_wanted_later(const struct wish *w, uint64_t now)
+static bool may_be_wanted_later(const struct standby_wish *w, uint64_t now)
 {
     return w->plan.given ? keep_plan_next_ms(&w->plan, now) != UINT64_MAX
                          : w->start.spec->idle_auto && now < w->used_ms + STANDBY_PLAN_WAIT_MS;
@@ -88,7 +88,8 @@ static bool may_be_wanted_later(const struct wish *w, uint64_t now)
 
 /* Cells share their memory with the snapshot until they write to it; one under gVisor has all of it
  * for itself, which can exceed its request. */
-static bool has_room(const struct standbys *t, const struct wish *w, uint64_t snapshot_bytes)
+static bool has_room(const struct standbys *t, const struct standby_wish *w,
+                     uint64_t snapshot_bytes)
 {
     const struct function_spec *spec = w->start.spec;
     const bool grown = spec->memory_limit_bytes != 0 && snapshot_bytes > spec->memory_bytes;
@@ -97,7 +98,7 @@ static bool has_room(const struct standbys *t, const struct wish *w, uint64_t sn
 }
 
 /* One more of it; false when none can be had now. */
-static bool make(struct standbys *t, const struct wish *w)
+static bool make(struct standbys *t, const struct standby_wish *w)
 {
     struct cell_restore files;
     struct errmsg msg = {};
@@ -122,7 +123,7 @@ static bool make(struct standbys *t, const struct wish *w)
 /* Makes at most one, so that starts come between. */
 static bool refill(struct standbys *t)
 {
-    struct wish *w;
+    struct standby_wish *w;
     if (instance_table_standbys(t->config.instances, nullptr) >= STANDBYS_MAX) {
         return false;
     }
@@ -150,8 +151,8 @@ static bool refill(struct standbys *t)
 
 static void trim(struct standbys *t)
 {
-    struct wish *w;
-    struct wish *next;
+    struct standby_wish *w;
+    struct standby_wish *next;
     uint64_t now = now_ms(t);
     bool short_of_memory = t->config.memory_left(t->config.data) < STANDBY_MEMORY_LEFT_BYTES;
     DL_FOREACH_SAFE(t->wishes, w, next) {
@@ -171,7 +172,7 @@ static uint64_t look_in_ms(const struct standbys *t)
 {
     const uint64_t now = now_ms(t);
     uint64_t next_ms = now + STANDBY_LOOK_MS;
-    for (const struct wish *w = t->wishes; w != nullptr; w = w->next) {
+    for (const struct standby_wish *w = t->wishes; w != nullptr; w = w->next) {
         const uint64_t edge_ms = w->made == 0 && keep_plan_holds(&w->plan, now)
                                      ? now + STANDBY_PLANNED_LOOK_MS
                                      : keep_plan_next_ms(&w->plan, now);
@@ -197,7 +198,7 @@ void standbys_look(struct standbys *t)
 
 bool standbys_take(struct standbys *t, const struct start *s)
 {
-    struct wish *w = wish_find(t, &s->revision);
+    struct standby_wish *w = wish_find(t, &s->revision);
     if (w == nullptr || !instance_table_take_standby(t->config.instances, s)) {
         return false;
     }
@@ -208,7 +209,7 @@ bool standbys_take(struct standbys *t, const struct start *s)
 
 void standbys_started(struct standbys *t, const struct start *s, bool missed)
 {
-    struct wish *w = wish_find(t, &s->revision);
+    struct standby_wish *w = wish_find(t, &s->revision);
     if (w == nullptr) {
         w = wish_new(s);
         if (w == nullptr) {
@@ -230,7 +231,7 @@ void standbys_started(struct standbys *t, const struct start *s, bool missed)
 
 void standbys_keep(struct standbys *t, const struct snapshot_keep *m)
 {
-    struct wish *w = wish_find(t, &m->revision);
+    struct standby_wish *w = wish_find(t, &m->revision);
     if (w != nullptr) {
         w->plan = keep_plan_of(m->standby, m->standby_count, now_ms(t));
         standbys_look(t);

@@ -64,9 +64,9 @@ struct client {
     uv_loop_t loop;
     uv_timer_t timer;
     const struct client_transport *transport;
-    struct gateway *gateway; /* of client_gateway.c */
-    struct buffer encode;    /* of client_builder.c */
-    struct message_hub hub;  /* of client_link.c, as are the next six lines */
+    struct client_gateway *gateway; /* of client_gateway.c */
+    struct buffer encode;           /* of client_builder.c */
+    struct message_hub hub;         /* of client_link.c, as are the next six lines */
     struct lane_puts *lane_puts;
     struct client_listener listener;
     struct identity own;

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <uv.h>
 
-struct asking {
+struct fanout_round {
     struct fanout *survey;
     struct message request;
     uv_loop_t loop;
@@ -35,13 +35,13 @@ void fanout_close(struct fanout *s)
     *s = (struct fanout){.count = 0};
 }
 
-static void end(struct asking *a)
+static void end(struct fanout_round *a)
 {
     a->ended = true;
     uv_stop(&a->loop);
 }
 
-static void over(struct asking *a, struct fanout_scheduler *of)
+static void over(struct fanout_round *a, struct fanout_scheduler *of)
 {
     bool all = true;
     of->over = true;
@@ -55,7 +55,7 @@ static void over(struct asking *a, struct fanout_scheduler *of)
 
 static void on_hello(void *data, size_t peer, const struct hello *)
 {
-    struct asking *a = data;
+    struct fanout_round *a = data;
     if (!a->survey->each[peer].over &&
         !status_is_ok(message_hub_send(&a->hub, peer, &a->request))) {
         over(a, &a->survey->each[peer]);
@@ -64,7 +64,7 @@ static void on_hello(void *data, size_t peer, const struct hello *)
 
 static void on_message(void *data, size_t peer, const struct message *m)
 {
-    struct asking *a = data;
+    struct fanout_round *a = data;
     struct fanout_scheduler *from = &a->survey->each[peer];
     if (from->over || m->type == MESSAGE_NOTICE) {
         return;
@@ -83,7 +83,7 @@ static void on_message(void *data, size_t peer, const struct message *m)
 static void on_down(void *data, size_t peer, enum hub_down how, struct status why,
                     const char *reason)
 {
-    struct asking *a = data;
+    struct fanout_round *a = data;
     if (how == HUB_INCOMPATIBLE) { /* That counts as a refusal of the request. */
         const char *text = mem_must(arena_text(&a->survey->arena, reason, strlen(reason)));
         const struct reply refusal = {.code = why.code, .message = text, .leader = ""};
@@ -98,7 +98,7 @@ static void on_timeout(uv_timer_t *timer)
 }
 
 /* False: there is nobody to ask. */
-static bool dial_all(struct asking *a, const struct tls_identity *own)
+static bool dial_all(struct fanout_round *a, const struct tls_identity *own)
 {
     a->hub = (struct message_hub){.loop = &a->loop,
                                   .data = a,
@@ -130,7 +130,7 @@ void fanout_ask(struct fanout *s, const struct tls_identity *own, const struct q
 void fanout_send(struct fanout *s, const struct tls_identity *own, const struct message *request,
                  uint32_t timeout_ms)
 {
-    struct asking a = {.survey = s, .request = *request};
+    struct fanout_round a = {.survey = s, .request = *request};
     a.request.request = 1;
     CHECK(uv_loop_init(&a.loop) == 0);
     CHECK(uv_timer_init(&a.loop, &a.timeout) == 0);

@@ -42,7 +42,7 @@ struct batch {
     struct batch *prev, *next;
 };
 
-struct gateway {
+struct client_gateway {
     uv_timer_t tick;
     uv_prepare_t turn;
     unsigned handles;
@@ -61,7 +61,7 @@ struct gateway {
     struct name cluster;
 };
 
-static void batch_free(struct gateway *g, struct batch *b)
+static void batch_free(struct client_gateway *g, struct batch *b)
 {
     g->probing = g->probing && !b->probe;
     https_post_close(g->https, &b->post);
@@ -71,7 +71,7 @@ static void batch_free(struct gateway *g, struct batch *b)
 
 /* ---- Failures ---- */
 
-static void down(struct gateway *g, const struct gateway_failure *f)
+static void down(struct client_gateway *g, const struct gateway_failure *f)
 {
     if (g->ready || g->ticks_left == 0) {
         g->ticks_left = g->pause_ticks;
@@ -84,7 +84,7 @@ static void down(struct gateway *g, const struct gateway_failure *f)
 }
 
 /* Ends the unanswered requests, and frees the batch. */
-static void batch_end(struct gateway *g, struct batch *b, const struct gateway_failure *f)
+static void batch_end(struct client_gateway *g, struct batch *b, const struct gateway_failure *f)
 {
     b->started = true; /* What the callbacks send does not join it. */
     for (size_t i = 0; i < b->open_count && !b->probe; i++) {
@@ -107,7 +107,7 @@ static void batch_end(struct gateway *g, struct batch *b, const struct gateway_f
 }
 
 /* Takes a probe that got no response. If no gateway is left to try, the failure is the URL's. */
-static void search_fail(struct gateway *g, struct batch *b, const struct gateway_failure *f)
+static void search_fail(struct client_gateway *g, struct batch *b, const struct gateway_failure *f)
 {
     if (b->post.route.address[0] == '\0') {
         g->of_url = *f;
@@ -129,7 +129,7 @@ static void search_fail(struct gateway *g, struct batch *b, const struct gateway
     batch_free(g, b);
 }
 
-static void batch_fail(struct gateway *g, struct batch *b)
+static void batch_fail(struct client_gateway *g, struct batch *b)
 {
     char type[HTTPS_ERROR_BYTES];
     (void)snprintf(type, sizeof type, "%s", https_post_header(&b->post, "content-type"));
@@ -164,7 +164,7 @@ static const char *leaderless_why(const struct message *m)
                                                                           : nullptr;
 }
 
-static void answer_take(struct gateway *g, struct batch *b, const struct message *m)
+static void answer_take(struct client_gateway *g, struct batch *b, const struct message *m)
 {
     size_t at = 0;
     while (at < b->open_count && b->open[at] != m->request) {
@@ -202,7 +202,7 @@ static void answer_take(struct gateway *g, struct batch *b, const struct message
     }
 }
 
-static void frames_take(struct gateway *g, struct batch *b)
+static void frames_take(struct client_gateway *g, struct batch *b)
 {
     struct bytes rest = bytes_of(b->post.received.data, b->post.received.size), payload;
     enum frame_state state;
@@ -225,7 +225,7 @@ static void frames_take(struct gateway *g, struct batch *b)
     }
 }
 
-static void head_take(struct gateway *g, struct batch *b)
+static void head_take(struct client_gateway *g, struct batch *b)
 {
     b->framed = gateway_has_frames(b->post.status, https_post_header(&b->post, "content-type"));
     if (b->probe) {
@@ -248,7 +248,7 @@ static void head_take(struct gateway *g, struct batch *b)
 /* Callbacks may append batches, but free none. */
 static void on_moved(void *data)
 {
-    struct gateway *g = data;
+    struct client_gateway *g = data;
     struct batch *b, *next;
     DL_FOREACH_SAFE(g->batches, b, next) {
         if (b->post.status != 0 && !b->framed) {
@@ -269,7 +269,7 @@ static void on_moved(void *data)
 
 /* ---- Sending ---- */
 
-static struct batch *batch_new(struct gateway *g, enum message_type type)
+static struct batch *batch_new(struct client_gateway *g, enum message_type type)
 {
     struct batch *b = mem_must(mem_zalloc(1, sizeof *b));
     b->type = type;
@@ -277,7 +277,7 @@ static struct batch *batch_new(struct gateway *g, enum message_type type)
     return b;
 }
 
-static void batch_start(struct gateway *g, struct batch *b)
+static void batch_start(struct client_gateway *g, struct batch *b)
 {
     char path[sizeof FRAMES_PATH + NAME_BYTES_MAX];
     (void)snprintf(path, sizeof path, FRAMES_PATH "%s", message_type_name(b->type));
@@ -288,7 +288,7 @@ static void batch_start(struct gateway *g, struct batch *b)
     https_post_start(g->https, &b->post, path);
 }
 
-struct status gateway_send(struct gateway *g, const struct message *m, bool once)
+struct status gateway_send(struct client_gateway *g, const struct message *m, bool once)
 {
     struct buffer frame = {};
     struct status s = frame_put(&frame, m);
@@ -310,7 +310,7 @@ struct status gateway_send(struct gateway *g, const struct message *m, bool once
     return s;
 }
 
-static void probe_start(struct gateway *g)
+static void probe_start(struct client_gateway *g)
 {
     const struct message m = {
         .type = MESSAGE_QUERY, .request = REQUEST_PROBE, .query = {.what = "whoami"}};
@@ -326,7 +326,7 @@ static void probe_start(struct gateway *g)
 /* Before the loop sleeps: what this turn has gathered leaves. */
 static void on_turn(uv_prepare_t *turn)
 {
-    struct gateway *g = turn->data;
+    struct client_gateway *g = turn->data;
     size_t started = 0;
     bool spawning = false; /* skep-web has not passed earlier spawns on yet */
     struct batch *b, *next;
@@ -358,7 +358,7 @@ static bool is_silent(struct batch *b)
                                  : !b->post.once && b->silent_ticks > SILENT_TICKS_BEFORE;
 }
 
-static void quiet_check(struct gateway *g, struct batch *b)
+static void quiet_check(struct client_gateway *g, struct batch *b)
 {
     if (b->probe || b->silent_ticks < QUIET_TICKS || !g->ready) {
         return;
@@ -374,7 +374,7 @@ static void quiet_check(struct gateway *g, struct batch *b)
 
 static void on_tick(uv_timer_t *tick)
 {
-    struct gateway *g = tick->data;
+    struct client_gateway *g = tick->data;
     g->ticks_left -= g->ticks_left > 0;
     g->probed_ticks += g->probed_ticks < QUIET_TICKS;
     for (struct batch *b = g->batches; b != nullptr; b = b->next) {
@@ -387,7 +387,7 @@ static void on_tick(uv_timer_t *tick)
     on_moved(g);
 }
 
-void gateway_forget(struct gateway *g)
+void gateway_forget(struct client_gateway *g)
 {
     struct batch *b, *next;
     DL_FOREACH_SAFE(g->batches, b, next) {
@@ -399,12 +399,13 @@ void gateway_forget(struct gateway *g)
 
 /* ---- Opening and closing ---- */
 
-struct status gateway_open(struct gateway **out, uv_loop_t *loop, const struct https_target *target,
-                           const struct gateway_events *events, struct errmsg *msg)
+struct status gateway_open(struct client_gateway **out, uv_loop_t *loop,
+                           const struct https_target *target, const struct gateway_events *events,
+                           struct errmsg *msg)
 {
     struct https *https = nullptr;
     TRY(https_open(&https, loop, target, FRAMES_TYPE, msg));
-    struct gateway *g = mem_must(mem_zalloc(1, sizeof *g));
+    struct client_gateway *g = mem_must(mem_zalloc(1, sizeof *g));
     g->https = https;
     known_gateways_load(&g->known, target);
     g->events = *events;
@@ -420,13 +421,13 @@ struct status gateway_open(struct gateway **out, uv_loop_t *loop, const struct h
 
 static void on_closed(uv_handle_t *handle)
 {
-    struct gateway *g = handle->data;
+    struct client_gateway *g = handle->data;
     if (--g->handles == 0) {
         mem_free(g);
     }
 }
 
-void gateway_close(struct gateway *g)
+void gateway_close(struct client_gateway *g)
 {
     while (g->batches != nullptr) {
         batch_free(g, g->batches);
@@ -436,12 +437,12 @@ void gateway_close(struct gateway *g)
     uv_close((uv_handle_t *)&g->turn, on_closed);
 }
 
-uint32_t gateway_reads(const struct gateway *g)
+uint32_t gateway_reads(const struct client_gateway *g)
 {
     return g->reads;
 }
 
-const char *gateway_cluster(const struct gateway *g)
+const char *gateway_cluster(const struct client_gateway *g)
 {
     return g->cluster.text;
 }

@@ -30,22 +30,23 @@ struct gateway_events {
     void (*on_lost)(void *data, uint64_t request);
 };
 
-struct gateway;
+struct client_gateway;
 
 /* Begins to probe. Errors of https_open. */
-struct status gateway_open(struct gateway **out, uv_loop_t *loop, const struct https_target *target,
-                           const struct gateway_events *events, struct errmsg *msg);
+struct status gateway_open(struct client_gateway **out, uv_loop_t *loop,
+                           const struct https_target *target, const struct gateway_events *events,
+                           struct errmsg *msg);
 /* The memory goes when the loop has run. */
-void gateway_close(struct gateway *g);
+void gateway_close(struct client_gateway *g);
 
 /* once: the message must not reach the leader twice. NOMEM. */
-struct status gateway_send(struct gateway *g, const struct message *m, bool once);
+struct status gateway_send(struct client_gateway *g, const struct message *m, bool once);
 /* Gives up all unanswered requests, which cancels calls, waits and logs. Not from a callback. */
-void gateway_forget(struct gateway *g);
+void gateway_forget(struct client_gateway *g);
 
 /* As the last response has said: the highest version that skep-web and the leader read, and the
  * cluster's name. */
-uint32_t gateway_reads(const struct gateway *g);
-const char *gateway_cluster(const struct gateway *g);
+uint32_t gateway_reads(const struct client_gateway *g);
+const char *gateway_cluster(const struct client_gateway *g);
 
 #endif

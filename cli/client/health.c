@@ -148,7 +148,7 @@ static void list_add(struct list *l, const char *name)
 }
 
 /* What is wrong with the members, by their names. */
-struct findings {
+struct health_findings {
     struct list silent, voteless, behind, cut, foreign, empty;
     struct list unsafe; /* names with their reasons */
     uint64_t chunks_lost, payloads_lost;
@@ -170,7 +170,8 @@ static bool trails(const struct record *r, uint64_t applied, uint64_t complete)
            (field(r, "complete_index") != nullptr && number(r, "complete_index") < complete);
 }
 
-static void look(const struct health *h, uint64_t applied, uint64_t complete, struct findings *f)
+static void look(const struct health *h, uint64_t applied, uint64_t complete,
+                 struct health_findings *f)
 {
     for (size_t i = 0; i < h->rows.rows_count; i++) {
         const struct record *r = &h->rows.rows[i];
@@ -205,7 +206,7 @@ static void look(const struct health *h, uint64_t applied, uint64_t complete, st
     }
 }
 
-static void describe(struct health *h, const struct findings *f)
+static void describe(struct health *h, const struct health_findings *f)
 {
     unsigned majority = f->voters / 2 + 1, spare = f->live > majority ? f->live - majority : 0;
     char wrong[300] = "";
@@ -267,7 +268,7 @@ static void describe(struct health *h, const struct findings *f)
 void health_judge(struct health *h, uint64_t followed)
 {
     const struct fanout_scheduler *view = best_view(h);
-    struct findings f = {.leader = nullptr};
+    struct health_findings f = {.leader = nullptr};
     h->state = HEALTH_UNKNOWN;
     h->rows = (struct records){.rows_count = 0};
     (void)snprintf(h->why, sizeof h->why, "no scheduler answers");

@@ -29,7 +29,7 @@ struct https {
 
 /* ---- libcurl on the loop ---- */
 
-struct watch {
+struct https_watch {
     uv_poll_t poll; /* first: the callbacks get it */
     curl_socket_t fd;
 };
@@ -66,7 +66,7 @@ static void on_poll(uv_poll_t *poll, int status, int events)
     /* After an error, libcurl still reads what came before it, and then finds the error itself. */
     const bool in = status < 0 || (events & UV_READABLE) != 0;
     const bool out = status < 0 || (events & UV_WRITABLE) != 0;
-    act(poll->data, ((struct watch *)poll)->fd,
+    act(poll->data, ((struct https_watch *)poll)->fd,
         (in ? CURL_CSELECT_IN : 0) | (out ? CURL_CSELECT_OUT : 0));
 }
 
@@ -83,7 +83,7 @@ static void on_watch_closed(uv_handle_t *handle)
 static int socket_watch(CURL *, curl_socket_t fd, int what, void *data, void *known)
 {
     struct https *h = data;
-    struct watch *w = known;
+    struct https_watch *w = known;
     if (what == CURL_POLL_REMOVE) {
         if (w != nullptr) {
             uv_close((uv_handle_t *)&w->poll, on_watch_closed);

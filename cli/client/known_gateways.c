@@ -82,13 +82,13 @@ static void put_first(struct known_gateways *k, size_t index)
 
 /* ---- Lists ---- */
 
-struct listing {
+struct gateway_listing {
     struct gateway_address addresses[KNOWN_GATEWAYS_MAX];
     size_t count;
     bool partial;
 };
 
-static void listing_add(struct listing *l, const struct gateway_address *a)
+static void listing_add(struct gateway_listing *l, const struct gateway_address *a)
 {
     if (l->count < KNOWN_GATEWAYS_MAX && index_of(l->addresses, l->count, a->text) == l->count) {
         l->addresses[l->count++] = *a;
@@ -96,7 +96,8 @@ static void listing_add(struct listing *l, const struct gateway_address *a)
 }
 
 /* Returns whether the words have a usable address. The given address comes first in any case. */
-static bool listing_parse(const struct known_gateways *k, const char *words, struct listing *out)
+static bool listing_parse(const struct known_gateways *k, const char *words,
+                          struct gateway_listing *out)
 {
     bool has_any = false;
     listing_add(out, &k->given);
@@ -120,7 +121,7 @@ static bool listing_parse(const struct known_gateways *k, const char *words, str
 /* Known gateways keep their order. Returns whether the list has changed. */
 static bool words_take(struct known_gateways *k, const char *words)
 {
-    struct listing wanted = {.count = 0}, next = {.count = 0};
+    struct gateway_listing wanted = {.count = 0}, next = {.count = 0};
     if (!listing_parse(k, words, &wanted)) {
         return false;
     }

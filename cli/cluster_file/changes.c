@@ -25,22 +25,23 @@ static const struct {
     [ENTRY_WEBHOOK] = {"set", "set", "remove", true},
 };
 
-struct change *changes_note(struct changes *c, const char *action, const char *kind,
-                            const char *name, const char *detail)
+struct cluster_file_change *changes_note(struct cluster_file_changes *c, const char *action,
+                                         const char *kind, const char *name, const char *detail)
 {
-    struct change *row = mem_must(arena_zalloc(&c->file->entries.arena, 1, sizeof *row));
-    *row = (struct change){.action = action,
-                           .kind = kind,
-                           .name = TEXT(c, "%s", name),
-                           .detail = TEXT(c, "%s", detail),
-                           .differs = c->prune || strcmp(action, "keep") != 0};
+    struct cluster_file_change *row =
+        mem_must(arena_zalloc(&c->file->entries.arena, 1, sizeof *row));
+    *row = (struct cluster_file_change){.action = action,
+                                        .kind = kind,
+                                        .name = TEXT(c, "%s", name),
+                                        .detail = TEXT(c, "%s", detail),
+                                        .differs = c->prune || strcmp(action, "keep") != 0};
     DL_APPEND(c->list, row);
     return row;
 }
 
 /* ---- Commands ---- */
 
-struct draft {
+struct change_draft {
     const char **words;
     size_t count;
     const char *detail;
@@ -56,23 +57,24 @@ static size_t fields_count(const struct entry *e)
     return count;
 }
 
-static struct draft draft_of(struct changes *c, const struct entry *e, const char *verb,
-                             const struct entry *live)
+static struct change_draft draft_of(struct cluster_file_changes *c, const struct entry *e,
+                                    const char *verb, const struct entry *live)
 {
     enum { FIXED_WORDS_MAX = 8 };
-    struct draft d = {.words = mem_must(arena_zalloc(
-                          &c->file->entries.arena,
-                          fields_count(e) + fields_count(live) + FIXED_WORDS_MAX, sizeof *d.words)),
-                      .count = 2,
-                      .detail = ""};
+    struct change_draft d = {
+        .words = mem_must(arena_zalloc(&c->file->entries.arena,
+                                       fields_count(e) + fields_count(live) + FIXED_WORDS_MAX,
+                                       sizeof *d.words)),
+        .count = 2,
+        .detail = ""};
     d.words[0] = entry_kind_name(e->kind);
     d.words[1] = verb;
     return d;
 }
 
 /* A pair's option is its key in the singular. */
-static void option_add(struct changes *c, struct draft *d, const struct field_row *row,
-                       const char *given, bool is_flag)
+static void option_add(struct cluster_file_changes *c, struct change_draft *d,
+                       const struct field_row *row, const char *given, bool is_flag)
 {
     char *option = TEXT(c, "--%.*s", (int)strlen(row->key) - (row->type == FIELD_PAIRS), row->key);
     for (char *at = strchr(option, '_'); at != nullptr; at = strchr(at, '_')) {
@@ -85,7 +87,7 @@ static void option_add(struct changes *c, struct draft *d, const struct field_ro
     }
 }
 
-static void field_add(struct changes *c, struct draft *d, const struct entry *e,
+static void field_add(struct cluster_file_changes *c, struct change_draft *d, const struct entry *e,
                       const struct entry_field *f)
 {
     const bool is_argument = e->kind == ENTRY_SETTING || strcmp(f->key, "to") == 0;
@@ -95,7 +97,8 @@ static void field_add(struct changes *c, struct draft *d, const struct entry *e,
     }
 }
 
-static void arguments_add(struct changes *c, struct draft *d, const struct entry *e)
+static void arguments_add(struct cluster_file_changes *c, struct change_draft *d,
+                          const struct entry *e)
 {
     if (e->kind == ENTRY_BINDING) {
         d->words[d->count++] = TEXT(c, "--in=%s", e->scope);
@@ -115,8 +118,8 @@ static void arguments_add(struct changes *c, struct draft *d, const struct entry
     }
 }
 
-static void detail_add(struct changes *c, struct draft *d, const char *key, const char *from,
-                       const char *to)
+static void detail_add(struct cluster_file_changes *c, struct change_draft *d, const char *key,
+                       const char *from, const char *to)
 {
     const bool named = strcmp(key, "value") != 0;
     d->detail =
@@ -135,7 +138,7 @@ static bool field_differs(const struct entry_field *wanted, const struct entry_f
     return has == nullptr || strcmp(wanted->value, has->value) != 0;
 }
 
-static struct status file_missing(const struct changes *c, const struct yamlnode *n,
+static struct status file_missing(const struct cluster_file_changes *c, const struct yamlnode *n,
                                   const char *key, struct errmsg *msg)
 {
     return c->only_plan
@@ -151,8 +154,9 @@ static bool is_bucket(const struct entry *e)
 }
 
 /* Gives a command that replaces the entry what the file omits. */
-static struct status rest_add(struct changes *c, struct draft *d, const struct entry *wanted,
-                              const struct entry *live, struct errmsg *msg)
+static struct status rest_add(struct cluster_file_changes *c, struct change_draft *d,
+                              const struct entry *wanted, const struct entry *live,
+                              struct errmsg *msg)
 {
     for (const struct entry_field *has = live->fields; has != nullptr; has = has->next) {
         const struct entry_field *own = entry_field(wanted, has->key);
@@ -168,8 +172,8 @@ static struct status rest_add(struct changes *c, struct draft *d, const struct e
     return status_ok();
 }
 
-static void pairs_prune(struct changes *c, struct draft *d, const struct entry *wanted,
-                        const struct entry *live)
+static void pairs_prune(struct cluster_file_changes *c, struct change_draft *d,
+                        const struct entry *wanted, const struct entry *live)
 {
     for (const struct entry_field *has = live->fields; has != nullptr; has = has->next) {
         if (has->row->type != FIELD_PAIRS ||
@@ -188,10 +192,11 @@ static void pairs_prune(struct changes *c, struct draft *d, const struct entry *
 }
 
 /* The leader does not say whether it has this content, so the file is sent at each run. */
-static void resend_add(struct changes *c, const struct entry *e, const struct entry_field *f)
+static void resend_add(struct cluster_file_changes *c, const struct entry *e,
+                       const struct entry_field *f)
 {
-    struct draft d = draft_of(c, e, verbs[e->kind].change, nullptr);
-    struct change *row =
+    struct change_draft d = draft_of(c, e, verbs[e->kind].change, nullptr);
+    struct cluster_file_change *row =
         changes_note(c, "keep", entry_kind_name(e->kind), e->name,
                      TEXT(c,
                           e->kind == ENTRY_SSO ? "%s is sent again at each run"
@@ -202,10 +207,10 @@ static void resend_add(struct changes *c, const struct entry *e, const struct en
     row->differs = false;
 }
 
-static struct status wanted_compare(struct changes *c, const struct entry *wanted,
+static struct status wanted_compare(struct cluster_file_changes *c, const struct entry *wanted,
                                     const struct entry *live, struct errmsg *msg)
 {
-    struct draft d = draft_of(
+    struct change_draft d = draft_of(
         c, wanted, live == nullptr ? verbs[wanted->kind].add : verbs[wanted->kind].change, live);
     for (const struct entry_field *f = wanted->fields; f != nullptr; f = f->next) {
         const struct entry_field *has = entry_field(live, f->key);
@@ -241,15 +246,16 @@ static struct status wanted_compare(struct changes *c, const struct entry *wante
         d.words[d.count++] = "--external";
     }
     arguments_add(c, &d, wanted);
-    struct change *row = changes_note(c, live == nullptr ? "add" : "change",
-                                      entry_kind_name(wanted->kind), wanted->name, d.detail);
+    struct cluster_file_change *row =
+        changes_note(c, live == nullptr ? "add" : "change", entry_kind_name(wanted->kind),
+                     wanted->name, d.detail);
     row->words = d.words;
     row->entry = wanted;
     return status_ok();
 }
 
-static bool exists(const struct changes *c, const struct entries *live, enum entry_kind kind,
-                   const char *name)
+static bool exists(const struct cluster_file_changes *c, const struct entries *live,
+                   enum entry_kind kind, const char *name)
 {
     return entries_find(&c->file->entries, kind, name) != nullptr ||
            entries_find(live, kind, name) != nullptr;
@@ -275,7 +281,7 @@ static bool lacks_credentials(const struct entry *e, const struct entry *has)
 }
 
 /* What the leader would refuse, given what the cluster has. */
-static const char *conflict_of(const struct changes *c, const struct entry *e,
+static const char *conflict_of(const struct cluster_file_changes *c, const struct entry *e,
                                const struct entries *live)
 {
     const struct entry *has = entries_find(live, e->kind, e->name);
@@ -300,8 +306,9 @@ static const char *conflict_of(const struct changes *c, const struct entry *e,
                : nullptr;
 }
 
-static struct status references_check(const struct changes *c, const struct entries *live,
-                                      const struct entry *e, struct errmsg *msg)
+static struct status references_check(const struct cluster_file_changes *c,
+                                      const struct entries *live, const struct entry *e,
+                                      struct errmsg *msg)
 {
     const struct entry_field *in = e->kind == ENTRY_DOMAIN ? entry_field(e, "in") : nullptr;
     const char *conflict = conflict_of(c, e, live);
@@ -326,7 +333,7 @@ static struct status references_check(const struct changes *c, const struct entr
 /* ---- Entries that only the cluster has ---- */
 
 /* A role can go only after all its bindings. */
-static const char *role_stays(const struct changes *c, const struct entries *live,
+static const char *role_stays(const struct cluster_file_changes *c, const struct entries *live,
                               const struct entry *role)
 {
     for (const struct entry *b = live->of_kind[ENTRY_BINDING]; b != nullptr; b = b->next) {
@@ -344,14 +351,15 @@ static const char *role_stays(const struct changes *c, const struct entries *liv
     return role->stays;
 }
 
-static void surplus_add(struct changes *c, const struct entries *live, const struct entry *e)
+static void surplus_add(struct cluster_file_changes *c, const struct entries *live,
+                        const struct entry *e)
 {
     const char *stays = e->kind == ENTRY_ROLE ? role_stays(c, live, e) : e->stays;
     if (stays == nullptr && !cluster_file_covers(c->file, e)) {
         stays = "the file has no section for it";
     }
     const char *target = e->kind != ENTRY_BINDING ? e->name : e->id != nullptr ? e->id : "BINDING";
-    struct draft d = draft_of(c, e, verbs[e->kind].remove, nullptr);
+    struct change_draft d = draft_of(c, e, verbs[e->kind].remove, nullptr);
     if (e->kind == ENTRY_DOMAIN || e->kind == ENTRY_POOL || e->kind == ENTRY_WEBHOOK) {
         d.words[d.count++] = "--yes";
     }
@@ -364,7 +372,7 @@ static void surplus_add(struct changes *c, const struct entries *live, const str
         : is_token ? TEXT(c, "not in the file, but %s; see skep token list", stays)
                    : TEXT(c, "not in the file, but %s; see skep %s %s %s%s", stays, d.words[0],
                           d.words[1], target, e->kind == ENTRY_SETTING ? " ''" : "");
-    struct change *row =
+    struct cluster_file_change *row =
         changes_note(c, removes ? "remove" : "keep", entry_kind_name(e->kind), e->name, detail);
     row->words = removes ? d.words : nullptr;
     if (e->kind == ENTRY_BINDING) {
@@ -373,7 +381,7 @@ static void surplus_add(struct changes *c, const struct entries *live, const str
 }
 
 /* A plan lists everyone else's access, also outside the file's sections. */
-static bool is_compared(const struct changes *c, const struct live_entries *live,
+static bool is_compared(const struct cluster_file_changes *c, const struct live_entries *live,
                         const struct entry *e)
 {
     return cluster_file_covers(c->file, e) ||
@@ -381,8 +389,8 @@ static bool is_compared(const struct changes *c, const struct live_entries *live
 }
 
 /* The leader omits the bindings that the caller may not read. parent: has the key access. */
-static void unseen_note(struct changes *c, const struct live_entries *live, const char *scope,
-                        const struct yamlnode *parent)
+static void unseen_note(struct cluster_file_changes *c, const struct live_entries *live,
+                        const char *scope, const struct yamlnode *parent)
 {
     if (!live_entries_sees_access(live, scope)) {
         changes_note(c, "keep", entry_kind_name(ENTRY_BINDING), TEXT(c, "everyone in %s", scope),
@@ -392,8 +400,8 @@ static void unseen_note(struct changes *c, const struct live_entries *live, cons
 }
 
 /* A namespace that becomes private loses its export of logs, so the file must set that again. */
-static const struct entry *counterpart(const struct changes *c, const struct entries *live,
-                                       const struct entry *e)
+static const struct entry *counterpart(const struct cluster_file_changes *c,
+                                       const struct entries *live, const struct entry *e)
 {
     struct name space;
     if (e->kind == ENTRY_SETTING && setting_logs_subject(e->name, &space)) {
@@ -409,7 +417,8 @@ static const struct entry *counterpart(const struct changes *c, const struct ent
     return entries_find(live, e->kind, e->name);
 }
 
-struct status changes_find(struct changes *c, const struct live_entries *live, struct errmsg *msg)
+struct status changes_find(struct cluster_file_changes *c, const struct live_entries *live,
+                           struct errmsg *msg)
 {
     const struct entries *has = &live->entries;
     for (enum entry_kind kind = 0; kind < ENTRY_KINDS; kind++) {
@@ -453,9 +462,9 @@ static struct status command_run(struct cluster_view *v, const char *const *word
     return status_is_ok(s) || code != CLI_DENIED ? s : status_of(STATUS_DENIED);
 }
 
-static bool has_created(const struct changes *c, const char *space)
+static bool has_created(const struct cluster_file_changes *c, const char *space)
 {
-    const struct change *row = c->list;
+    const struct cluster_file_change *row = c->list;
     while (row != nullptr && !(row->entry != nullptr && row->entry->kind == ENTRY_NAMESPACE &&
                                strcmp(row->action, "add") == 0 && strcmp(row->name, space) == 0)) {
         row = row->next;
@@ -464,13 +473,14 @@ static bool has_created(const struct changes *c, const char *space)
 }
 
 /* Creating a namespace makes the caller its owner. */
-static bool is_implied(const struct changes *c, const struct entry *e, const char *caller)
+static bool is_implied(const struct cluster_file_changes *c, const struct entry *e,
+                       const char *caller)
 {
     return e != nullptr && e->kind == ENTRY_BINDING && strcmp(e->user, caller) == 0 &&
            strcmp(e->role, "owner") == 0 && has_created(c, e->scope);
 }
 
-static bool names_owner(const struct changes *c, const char *space, const char *user)
+static bool names_owner(const struct cluster_file_changes *c, const char *space, const char *user)
 {
     const struct entry *e = c->file->entries.of_kind[ENTRY_BINDING];
     while (e != nullptr && (strcmp(e->scope, space) != 0 || strcmp(e->role, "owner") != 0 ||
@@ -482,8 +492,8 @@ static bool names_owner(const struct changes *c, const char *space, const char *
 
 /* The caller needs that ownership to set a private namespace up, and must not keep it if the file
  * names other owners. */
-static struct status ownerships_end(struct changes *c, struct cluster_view *v, const char *caller,
-                                    struct errmsg *msg)
+static struct status ownerships_end(struct cluster_file_changes *c, struct cluster_view *v,
+                                    const char *caller, struct errmsg *msg)
 {
     struct records own = {.rows_count = 0};
     TRY(c->file->entries.of_kind[ENTRY_NAMESPACE] != nullptr
@@ -504,12 +514,13 @@ static struct status ownerships_end(struct changes *c, struct cluster_view *v, c
     return status_ok();
 }
 
-struct status changes_run(struct changes *c, struct cluster_view *v, struct errmsg *msg)
+struct status changes_run(struct cluster_file_changes *c, struct cluster_view *v,
+                          struct errmsg *msg)
 {
     struct records me;
     TRY(live_entries_ask(&c->file->entries, v, "whoami", "", &me, msg));
     const char *caller = me.rows_count > 0 ? record_value(me.rows, "user") : "";
-    for (const struct change *row = c->list; row != nullptr; row = row->next) {
+    for (const struct cluster_file_change *row = c->list; row != nullptr; row = row->next) {
         if (row->words == nullptr || is_implied(c, row->entry, caller)) {
             continue;
         }
@@ -536,12 +547,12 @@ struct status changes_run(struct changes *c, struct cluster_view *v, struct errm
     return ownerships_end(c, v, caller, msg);
 }
 
-int changes_print(const struct changes *c, bool json)
+int changes_print(const struct cluster_file_changes *c, bool json)
 {
     static const char *const columns[] = {"action", "kind", "name", "detail", nullptr};
     struct arena *a = &c->file->entries.arena;
     struct records r = {.rows_count = 0};
-    const struct change *row;
+    const struct cluster_file_change *row;
     bool differs = false;
     DL_COUNT(c->list, row, r.rows_count);
     struct record *next = r.rows = mem_must(arena_zalloc(a, r.rows_count + 1, sizeof *r.rows));

@@ -158,14 +158,14 @@ static struct status mapping_read(struct file_hosts *out, struct cluster_file *f
     return status_ok();
 }
 
-struct listing {
+struct host_listing {
     size_t role;
     struct remote_hosts *parsed;
     struct buffer text; /* as an option takes the hosts */
 };
 
 static struct status item_read(struct file_hosts *out, struct cluster_file *f,
-                               const struct yamlnode *n, struct listing *l, struct errmsg *msg)
+                               const struct yamlnode *n, struct host_listing *l, struct errmsg *msg)
 {
     static const char *const keys[] = {"host", "address", "labels", "config", "remove", nullptr};
     const bool is_mapping = n->kind == YAMLNODE_MAP && n->key == nullptr;
@@ -214,7 +214,7 @@ static struct status lists_read(struct file_hosts *out, struct cluster_file *f,
         if (n == nullptr || n->empty || (n->kind == YAMLNODE_LIST && n->count == 0)) {
             continue;
         }
-        struct listing l = {.role = role, .parsed = parsed};
+        struct host_listing l = {.role = role, .parsed = parsed};
         struct status s = n->kind != YAMLNODE_LIST ? item_read(out, f, n, &l, msg) : status_ok();
         for (const struct yamlnode *item = n->first; item != nullptr && status_is_ok(s);
              item = item->next) {

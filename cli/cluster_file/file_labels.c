@@ -26,8 +26,9 @@ struct status file_labels_read(struct entries *texts, struct cluster_view *v, co
     return status_ok();
 }
 
-struct status file_labels_compare(struct changes *c, struct cluster_view *v, const char *node,
-                                  const struct yamlnode *wanted, struct errmsg *msg)
+struct status file_labels_compare(struct cluster_file_changes *c, struct cluster_view *v,
+                                  const char *node, const struct yamlnode *wanted,
+                                  struct errmsg *msg)
 {
     char *has = TEXT(c, "%s", "");
     const struct status s =

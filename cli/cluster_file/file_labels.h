@@ -11,7 +11,8 @@
 struct status file_labels_read(struct entries *texts, struct cluster_view *v, const char *node,
                                char **out, struct errmsg *msg);
 /* Adds the change of a node's labels. v NULL: the cluster does not exist yet. */
-struct status file_labels_compare(struct changes *c, struct cluster_view *v, const char *node,
-                                  const struct yamlnode *wanted, struct errmsg *msg);
+struct status file_labels_compare(struct cluster_file_changes *c, struct cluster_view *v,
+                                  const char *node, const struct yamlnode *wanted,
+                                  struct errmsg *msg);
 
 #endif

@@ -17,7 +17,7 @@
 
 #include <string.h>
 
-struct reading {
+struct live_entries_reading {
     struct live_entries *live;
     struct entries *all;
     struct cluster_view *view;
@@ -49,7 +49,8 @@ struct status live_entries_ask(struct entries *keeper, struct cluster_view *v, c
     return s;
 }
 
-static bool ask(struct reading *r, const char *what, const char *name, struct records *out)
+static bool ask(struct live_entries_reading *r, const char *what, const char *name,
+                struct records *out)
 {
     struct errmsg msg = {.text = ""};
     const struct status s = live_entries_ask(r->all, r->view, what, name, out, &msg);
@@ -110,8 +111,8 @@ static void flag_set(struct entry *e, const char *key, bool yes)
     field_set(e, key, yes ? "yes" : "no", yes ? "yes" : nullptr);
 }
 
-static struct entry *entry_take(struct reading *r, enum entry_kind kind, const char *name,
-                                const struct record *from)
+static struct entry *entry_take(struct live_entries_reading *r, enum entry_kind kind,
+                                const char *name, const struct record *from)
 {
     struct entry *e = entries_add(r->all, kind, name);
     fields_take(r->all, e, from);
@@ -120,19 +121,19 @@ static struct entry *entry_take(struct reading *r, enum entry_kind kind, const c
 
 /* ---- Kinds ---- */
 
-static void role_take(struct reading *r, const struct record *row)
+static void role_take(struct live_entries_reading *r, const struct record *row)
 {
     if (!record_is(row, "built_in", "true")) {
         (void)entry_take(r, ENTRY_ROLE, record_value(row, "role"), row);
     }
 }
 
-static bool is_listed(const struct reading *r, enum entry_kind kind, const char *name)
+static bool is_listed(const struct live_entries_reading *r, enum entry_kind kind, const char *name)
 {
     return r->file != nullptr && entries_find(&r->file->entries, kind, name) != nullptr;
 }
 
-static void namespace_take(struct reading *r, const struct record *row)
+static void namespace_take(struct live_entries_reading *r, const struct record *row)
 {
     const char *name = record_value(row, "namespace");
     if (strcmp(name, PROBE_NAMESPACE) != 0 || is_listed(r, ENTRY_NAMESPACE, name)) {
@@ -140,7 +141,7 @@ static void namespace_take(struct reading *r, const struct record *row)
     }
 }
 
-static void sso_take(struct reading *r, const struct record *row)
+static void sso_take(struct live_entries_reading *r, const struct record *row)
 {
     const char *port = strrchr(record_value(row, "redirect_uri"), ':');
     if (record_is(row, "enabled", "true") && port != nullptr) {
@@ -174,7 +175,7 @@ static const char *automatic_reason(const struct entry *e, const struct record *
 }
 
 /* A file has only permanent bindings, so the name of a temporary binding matches none of them. */
-static struct entry *access_take(struct reading *r, const struct record *row)
+static struct entry *access_take(struct live_entries_reading *r, const struct record *row)
 {
     char date[DATE_STRING_BYTES];
     struct entry *e = entries_add_binding(r->all, record_value(row, "user"),
@@ -187,7 +188,7 @@ static struct entry *access_take(struct reading *r, const struct record *row)
     return e;
 }
 
-static void binding_take(struct reading *r, const struct record *row)
+static void binding_take(struct live_entries_reading *r, const struct record *row)
 {
     struct entry *e = access_take(r, row);
     const char *automatic = automatic_reason(e, row);
@@ -215,7 +216,7 @@ bool live_entries_sees_access(const struct live_entries *l, const char *scope)
            reads_access(own != nullptr ? own : l->permissions.rows);
 }
 
-static bool tokens_read(struct reading *r)
+static bool tokens_read(struct live_entries_reading *r)
 {
     struct records tokens = {.rows_count = 0}, *permissions = &r->live->permissions;
     bool may = false;
@@ -238,7 +239,7 @@ static bool tokens_read(struct reading *r)
     return true;
 }
 
-static void setting_take(struct reading *r, const struct record *row)
+static void setting_take(struct live_entries_reading *r, const struct record *row)
 {
     const char *key = record_value(row, "key");
     /* The leader or skep cluster up sets these values, so no file has to. */
@@ -258,7 +259,7 @@ static void setting_take(struct reading *r, const struct record *row)
     }
 }
 
-static void domain_take(struct reading *r, const struct record *row)
+static void domain_take(struct live_entries_reading *r, const struct record *row)
 {
     char date[DATE_STRING_BYTES];
     struct entry *e = entry_take(r, ENTRY_DOMAIN, record_value(row, "name"), row);
@@ -272,7 +273,7 @@ static void domain_take(struct reading *r, const struct record *row)
     e->stays = record_number(row, "functions") > 0 ? "functions use it" : nullptr;
 }
 
-static void pairs_take(struct reading *r, struct entry *e, const char *key,
+static void pairs_take(struct live_entries_reading *r, struct entry *e, const char *key,
                        const struct records *pairs)
 {
     for (const struct record *p = pairs->rows; p < pairs->rows + pairs->rows_count; p++) {
@@ -284,7 +285,7 @@ static void pairs_take(struct reading *r, struct entry *e, const char *key,
     }
 }
 
-static void pool_take(struct reading *r, const struct record *listed)
+static void pool_take(struct live_entries_reading *r, const struct record *listed)
 {
     struct records whole, pairs;
     if (record_is(listed, "state", "deleting") ||
@@ -317,7 +318,7 @@ static void pool_take(struct reading *r, const struct record *listed)
 
 /* Asks whether the cluster has the content of the file with that key. The leader does not say if
  * its configuration names the credentials, and both values then stay FIELD_STORED. */
-static void bucket_file_compare(struct reading *r, struct entry *e, const char *key)
+static void bucket_file_compare(struct live_entries_reading *r, struct entry *e, const char *key)
 {
     struct entry_field *has = entry_field(e, key);
     struct entry_field *wanted =
@@ -345,7 +346,7 @@ static void bucket_file_compare(struct reading *r, struct entry *e, const char *
 }
 
 /* A schedule that a restore has brought is not active until it is set again. */
-static void backup_take(struct reading *r, const struct record *row)
+static void backup_take(struct live_entries_reading *r, const struct record *row)
 {
     struct entry *e = entry_take(r, ENTRY_BACKUP, "", row);
     const bool by_role = record_is(row, "credentials", "(instance role)");
@@ -362,7 +363,7 @@ static void backup_take(struct reading *r, const struct record *row)
 }
 
 /* Asks whether the cluster has the URL and the CA of these files. */
-static bool webhook_matches(struct reading *r, const char *name, const char *url_path,
+static bool webhook_matches(struct live_entries_reading *r, const char *name, const char *url_path,
                             const char *ca_path)
 {
     struct webhook_files f = {.url = {}};
@@ -379,7 +380,7 @@ static bool webhook_matches(struct reading *r, const char *name, const char *url
 }
 
 /* The URL and its CA are replaced together, so a file that omits the CA removes it. */
-static void webhook_take(struct reading *r, const struct record *row)
+static void webhook_take(struct live_entries_reading *r, const struct record *row)
 {
     if (record_is(row, "state", "unset")) {
         return;
@@ -405,7 +406,7 @@ static void webhook_take(struct reading *r, const struct record *row)
 
 static const struct {
     const char *query;
-    void (*take)(struct reading *r, const struct record *row);
+    void (*take)(struct live_entries_reading *r, const struct record *row);
     const char *sections[2]; /* of a file that needs the query */
 } kinds[ENTRY_KINDS] = {
     [ENTRY_ROLE] = {"roles", role_take, {"roles"}},
@@ -429,7 +430,7 @@ static bool is_needed(const struct cluster_file *file, enum entry_kind kind)
            (kind == ENTRY_BINDING && yamlnode_child(file->doc->root, "roles") != nullptr);
 }
 
-static bool kind_read(struct reading *r, enum entry_kind kind)
+static bool kind_read(struct live_entries_reading *r, enum entry_kind kind)
 {
     struct records found = {.rows_count = 0};
     struct errmsg msg = {.text = ""};
@@ -448,7 +449,7 @@ static bool kind_read(struct reading *r, enum entry_kind kind)
 
 /* The leader grants a role to the user who has logged in with an address, or to the name that such
  * a login will get. */
-static bool addresses_resolve(struct reading *r)
+static bool addresses_resolve(struct live_entries_reading *r)
 {
     struct records users = {.rows = nullptr};
     bool asked = false;
@@ -476,7 +477,7 @@ static bool addresses_resolve(struct reading *r)
 bool live_entries_read(struct live_entries *l, struct cluster_view *v, struct cluster_file *file,
                        int *code)
 {
-    struct reading r = {.live = l, .all = &l->entries, .view = v, .file = file};
+    struct live_entries_reading r = {.live = l, .all = &l->entries, .view = v, .file = file};
     struct records me;
     l->permissions = (struct records){.rows_count = 0};
     bool good = ask(&r, "whoami", "", &me) && addresses_resolve(&r);

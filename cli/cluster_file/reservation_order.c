@@ -13,15 +13,15 @@ static bool is_setting(const char *key, const char *word)
     return setting_of_namespace(key, word, &space);
 }
 
-static bool sets(const struct change *row, const char *word)
+static bool sets(const struct cluster_file_change *row, const char *word)
 {
     return row->words != nullptr && strcmp(row->kind, entry_kind_name(ENTRY_SETTING)) == 0 &&
            is_setting(row->name, word);
 }
 
 /* Returns another namespace's setting in the file that lists the selector, or NULL. */
-static const struct entry *taker_of(const struct changes *c, const struct entry *holder,
-                                    const char *selector)
+static const struct entry *taker_of(const struct cluster_file_changes *c,
+                                    const struct entry *holder, const char *selector)
 {
     const struct entry *e = c->file->entries.of_kind[ENTRY_SETTING];
     while (e != nullptr &&
@@ -33,7 +33,7 @@ static const struct entry *taker_of(const struct changes *c, const struct entry 
 }
 
 /* holder: a setting that the cluster has after all changes. */
-static struct status overlap_check(const struct changes *c, const struct entry *holder,
+static struct status overlap_check(const struct cluster_file_changes *c, const struct entry *holder,
                                    struct errmsg *msg)
 {
     const char *list = holder->fields->given;
@@ -47,9 +47,9 @@ static struct status overlap_check(const struct changes *c, const struct entry *
     return status_ok();
 }
 
-static bool is_changed(const struct changes *c, const struct entry *setting)
+static bool is_changed(const struct cluster_file_changes *c, const struct entry *setting)
 {
-    const struct change *row = c->list;
+    const struct cluster_file_change *row = c->list;
     while (row != nullptr &&
            !(sets(row, RESERVED_NODES_WORD) && strcmp(row->name, setting->name) == 0)) {
         row = row->next;
@@ -58,14 +58,15 @@ static bool is_changed(const struct changes *c, const struct entry *setting)
 }
 
 /* NULL unless the row sets a list of the file. Removals follow all such rows. */
-static const char *list_of(const struct change *row)
+static const char *list_of(const struct cluster_file_change *row)
 {
     return sets(row, RESERVED_NODES_WORD) && row->entry != nullptr ? row->entry->fields->given
                                                                    : nullptr;
 }
 
 /* overlap_check has shown that the file means each move. */
-static void command_put(struct changes *c, struct change *row, const char *list)
+static void command_put(struct cluster_file_changes *c, struct cluster_file_change *row,
+                        const char *list)
 {
     const char *words[] = {"setting", "set", "--force", "--", row->name, list, nullptr};
     row->words =
@@ -73,16 +74,16 @@ static void command_put(struct changes *c, struct change *row, const char *list)
 }
 
 /* The selectors that the row would release while a later row may still take their nodes. */
-static const char *released_early(struct changes *c, const struct change *row,
-                                  const struct entries *live)
+static const char *released_early(struct cluster_file_changes *c,
+                                  const struct cluster_file_change *row, const struct entries *live)
 {
     const struct entry *old = entries_find(live, ENTRY_SETTING, row->name);
-    const struct change *later = row->next;
+    const struct cluster_file_change *later = row->next;
     while (later != nullptr && list_of(later) == nullptr) {
         later = later->next;
     }
     const char *list = old != nullptr && later != nullptr ? old->fields->given : "";
-    for (const struct change *done = c->list; done != row->next; done = done->next) {
+    for (const struct cluster_file_change *done = c->list; done != row->next; done = done->next) {
         char rest[NODE_SELECTORS_BYTES_MAX + 1];
         if (list_of(done) != nullptr && node_selectors_subtract(list, list_of(done), rest)) {
             list = entries_text(&c->file->entries, "%s", rest);
@@ -91,8 +92,8 @@ static const char *released_early(struct changes *c, const struct change *row,
     return list;
 }
 
-static struct status list_plan(struct changes *c, struct change *row, const struct entries *live,
-                               struct errmsg *msg)
+static struct status list_plan(struct cluster_file_changes *c, struct cluster_file_change *row,
+                               const struct entries *live, struct errmsg *msg)
 {
     const char *list = list_of(row), *kept = released_early(c, row, live);
     if (kept[0] != '\0') {
@@ -110,9 +111,9 @@ static struct status list_plan(struct changes *c, struct change *row, const stru
                                    NODE_SELECTORS_BYTES_MAX);
 }
 
-static void confinements_order(struct changes *c)
+static void confinements_order(struct cluster_file_changes *c)
 {
-    struct change *row, *next, *last = nullptr;
+    struct cluster_file_change *row, *next, *last = nullptr;
     DL_FOREACH_SAFE(c->list, row, next) {
         if (!sets(row, CONFINED_WORD)) {
             continue;
@@ -128,7 +129,7 @@ static void confinements_order(struct changes *c)
     DL_CONCAT(c->list, last);
 }
 
-struct status reservation_order_apply(struct changes *c, const struct entries *live,
+struct status reservation_order_apply(struct cluster_file_changes *c, const struct entries *live,
                                       struct errmsg *msg)
 {
     for (const struct entry *e = c->file->entries.of_kind[ENTRY_SETTING]; e != nullptr;
@@ -139,7 +140,7 @@ struct status reservation_order_apply(struct changes *c, const struct entries *l
         TRY(is_setting(e->name, RESERVED_NODES_WORD) && !is_changed(c, e) ? overlap_check(c, e, msg)
                                                                           : status_ok());
     }
-    for (struct change *row = c->list; row != nullptr; row = row->next) {
+    for (struct cluster_file_change *row = c->list; row != nullptr; row = row->next) {
         TRY(list_of(row) != nullptr ? list_plan(c, row, live, msg) : status_ok());
     }
     confinements_order(c);

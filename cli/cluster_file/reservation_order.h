@@ -7,7 +7,7 @@
 #include "cli/cluster_file/changes.h"
 
 /* Follows changes_find. INVALID, with the file's line, if two namespaces would have a selector. */
-struct status reservation_order_apply(struct changes *c, const struct entries *live,
+struct status reservation_order_apply(struct cluster_file_changes *c, const struct entries *live,
                                       struct errmsg *msg);
 
 #endif

@@ -18,7 +18,7 @@ struct apply {
     struct cluster_file file;
     struct file_hosts hosts;
     struct up up;
-    struct changes changes;
+    struct cluster_file_changes changes;
     struct live_entries live;
 };
 
@@ -270,8 +270,8 @@ static int file_run(struct cli *cli)
         return cli_usage(
             "with a cluster file, put --advertise, --allow-faults and --backups into the file");
     }
-    a.changes =
-        (struct changes){.file = &a.file, .prune = o->prune != 0, .only_plan = o->plan != 0};
+    a.changes = (struct cluster_file_changes){
+        .file = &a.file, .prune = o->prune != 0, .only_plan = o->plan != 0};
     struct status s = cluster_file_open(&a.file, cli->args[0], &msg);
     s = status_is_ok(s) ? file_hosts_read(&a.hosts, &a.file, &msg) : s;
     int code = !status_is_ok(s)                      ? cli_fail(status_of(STATUS_INVALID), msg.text)

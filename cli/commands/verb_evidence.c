@@ -200,7 +200,7 @@ static void target_clear(const char *directory, bool existed)
 static struct status answers_gather(struct client *c, struct bundle *b, struct errmsg *msg)
 {
     for (size_t i = 0; i < evidence_sources_count; i++) {
-        const struct source *source = &evidence_sources[i];
+        const struct evidence_source *source = &evidence_sources[i];
         if (source->query == nullptr) {
             continue;
         }

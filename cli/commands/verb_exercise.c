@@ -23,7 +23,7 @@ static int verdict_code(enum verdict v)
     return codes[v];
 }
 
-static int refusal_print(const struct trial *t)
+static int refusal_print(const struct exercise_trial *t)
 {
     (void)fflush(stdout);
     (void)fputs("skep: refused: ", stderr);
@@ -33,7 +33,7 @@ static int refusal_print(const struct trial *t)
 }
 
 /* The cluster's record and its alerts say why a run did not begin. */
-static void refusal_record(struct stage *stage, const char *why)
+static void refusal_record(struct exercise_stage *stage, const char *why)
 {
     struct errmsg msg = {.text = ""};
     if (stage->link.client != nullptr &&
@@ -43,7 +43,7 @@ static void refusal_record(struct stage *stage, const char *why)
     }
 }
 
-static struct status stage_plan(struct stage *stage, struct errmsg *msg)
+static struct status stage_plan(struct exercise_stage *stage, struct errmsg *msg)
 {
     TRY(trial_plan_make(&stage->trial, &stage->view, &stage->link, msg));
     if (stage->trial.exercise->procedure != PROCEDURE_STEPS) {
@@ -53,7 +53,7 @@ static struct status stage_plan(struct stage *stage, struct errmsg *msg)
     return status_ok();
 }
 
-static int stage_connect(struct stage *stage)
+static int stage_connect(struct exercise_stage *stage)
 {
     struct cli *cli = stage->cli;
     struct errmsg msg = {.text = ""};
@@ -69,10 +69,10 @@ static int stage_connect(struct stage *stage)
 }
 
 /* Loads the exercise, connects, and returns the exit code of `then`. */
-static int staged(struct cli *cli, int (*then)(struct stage *stage))
+static int staged(struct cli *cli, int (*then)(struct exercise_stage *stage))
 {
     struct exercise *e = mem_must(mem_zalloc(1, sizeof *e));
-    struct stage *stage = mem_must(mem_zalloc(1, sizeof *stage));
+    struct exercise_stage *stage = mem_must(mem_zalloc(1, sizeof *stage));
     struct errmsg msg = {.text = ""};
     struct status s = exercise_load(e, cli->args[0], &msg);
     s = status_is_ok(s) ? exercise_adjust(e, &cli->options, &msg) : s;
@@ -93,13 +93,13 @@ static int staged(struct cli *cli, int (*then)(struct stage *stage))
     return code;
 }
 
-static int plan_show(struct stage *stage)
+static int plan_show(struct exercise_stage *stage)
 {
     trial_plan_print(stdout, stage->cli->json, &stage->trial);
     return stage->trial.verdict == VERDICT_REFUSED ? refusal_print(&stage->trial) : CLI_DONE;
 }
 
-static int plan_only(struct stage *stage)
+static int plan_only(struct exercise_stage *stage)
 {
     struct errmsg msg = {.text = ""};
     const struct status s = stage_plan(stage, &msg);
@@ -111,7 +111,7 @@ int verb_exercise_plan(struct cli *cli)
     return staged(cli, plan_only);
 }
 
-static const char *directory_choose(struct stage *stage)
+static const char *directory_choose(struct exercise_stage *stage)
 {
     const char *state = getenv("XDG_STATE_HOME"), *home = getenv("HOME");
     if (stage->cli->options.out != nullptr) {
@@ -125,9 +125,9 @@ static const char *directory_choose(struct stage *stage)
                : ".";
 }
 
-static bool is_confirmed(struct stage *stage)
+static bool is_confirmed(struct exercise_stage *stage)
 {
-    const struct trial *t = &stage->trial;
+    const struct exercise_trial *t = &stage->trial;
     if (strcmp(t->cluster, DEV_NAME) == 0) {
         return true;
     }
@@ -138,7 +138,7 @@ static bool is_confirmed(struct stage *stage)
     return cli_confirm(stage->cli, "Run %s on cluster %s?", t->exercise->name, t->cluster);
 }
 
-static bool has_same_targets(const struct trial *t, const struct trial *other)
+static bool has_same_targets(const struct exercise_trial *t, const struct exercise_trial *other)
 {
     for (size_t i = 0; i < t->steps_count; i++) {
         const struct trial_step *s = &t->steps[i];
@@ -152,9 +152,9 @@ static bool has_same_targets(const struct trial *t, const struct trial *other)
 }
 
 /* The checks have started the functions that they call, which may change the targets. */
-static struct status plan_again(struct stage *stage, bool *is_same, struct errmsg *msg)
+static struct status plan_again(struct exercise_stage *stage, bool *is_same, struct errmsg *msg)
 {
-    struct trial *t = &stage->trial, *first = mem_must(mem_zalloc(1, sizeof *first));
+    struct exercise_trial *t = &stage->trial, *first = mem_must(mem_zalloc(1, sizeof *first));
     *first = *t;
     trial_init(t, first->exercise);
     t->unattended = first->unattended;
@@ -168,29 +168,29 @@ static struct status plan_again(struct stage *stage, bool *is_same, struct errms
 }
 
 /* A mistake on this machine replaces the last verdict only if nobody sees the error. */
-static void mistake_record(struct stage *stage, const char *why)
+static void mistake_record(struct exercise_stage *stage, const char *why)
 {
     if (stage->trial.unattended) {
         refusal_record(stage, why);
     }
 }
 
-static int run_fail(struct stage *stage, struct status s, const struct errmsg *msg)
+static int run_fail(struct exercise_stage *stage, struct status s, const struct errmsg *msg)
 {
     mistake_record(stage, msg->text);
     return cli_fail(s, msg->text);
 }
 
-static int run_refuse(struct stage *stage, const char *why, bool was_shown)
+static int run_refuse(struct exercise_stage *stage, const char *why, bool was_shown)
 {
     refusal_record(stage, why);
     return was_shown && !stage->cli->json ? refusal_print(&stage->trial) : plan_show(stage);
 }
 
 /* CLI_DONE: the guards hold, and the user has confirmed the targets. */
-static int run_prepare(struct stage *stage)
+static int run_prepare(struct exercise_stage *stage)
 {
-    struct trial *t = &stage->trial;
+    struct exercise_trial *t = &stage->trial;
     struct errmsg msg = {.text = ""};
     bool is_same = true;
     struct status s = stage_plan(stage, &msg);
@@ -224,9 +224,9 @@ static int run_prepare(struct stage *stage)
     return is_same || is_confirmed(stage) ? CLI_DONE : CLI_USAGE;
 }
 
-static int plan_run(struct stage *stage)
+static int plan_run(struct exercise_stage *stage)
 {
-    struct trial *t = &stage->trial;
+    struct exercise_trial *t = &stage->trial;
     struct errmsg msg = {.text = ""};
     t->unattended = stage->cli->options.yes != 0 && isatty(STDIN_FILENO) == 0;
     const int code = run_prepare(stage);

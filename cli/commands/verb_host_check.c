@@ -23,7 +23,7 @@
 
 enum { CHECK_LEADER_MS = 3000, OS_VALUE_BYTES = 64 };
 
-struct check {
+struct host_check {
     struct host host;
     json_t *installed, *roles, *ports, *problems, *missing;
     bool isolation_checked;
@@ -32,7 +32,8 @@ struct check {
     size_t problems_untried; /* how many problems are not those of the trial */
 };
 
-__attribute__((format(printf, 2, 3))) static void problem(struct check *c, const char *format, ...)
+__attribute__((format(printf, 2, 3))) static void problem(struct host_check *c, const char *format,
+                                                          ...)
 {
     va_list args;
     va_start(args, format);
@@ -55,7 +56,7 @@ static void os_release_value(const char *key, char out[OS_VALUE_BYTES])
     }
 }
 
-static json_t *system_describe(struct check *c)
+static json_t *system_describe(struct host_check *c)
 {
     char os[OS_VALUE_BYTES], version[OS_VALUE_BYTES];
     struct utsname kernel = {.release = ""};
@@ -78,7 +79,7 @@ static json_t *clock_describe(void)
 }
 
 /* Layers that agent.yaml lists as not needed are missing, but no problem. */
-static void isolation_check(struct check *c)
+static void isolation_check(struct host_check *c)
 {
     const struct host_role *r = &host_roles[HOST_AGENT];
     struct dev_walls walls;
@@ -104,7 +105,7 @@ static void isolation_check(struct check *c)
     }
 }
 
-static void port_check(struct check *c, const struct host_role *r, const char *listen)
+static void port_check(struct host_check *c, const struct host_role *r, const char *listen)
 {
     const char *port = strrchr(listen, ':');
     if (port == nullptr) {
@@ -120,8 +121,8 @@ static void port_check(struct check *c, const struct host_role *r, const char *l
 }
 
 /* What the leader says of this machine. The text lives as long as the asker. */
-static const char *state_check(struct check *c, const struct host_role *r,
-                               const struct membership *m, struct asker *a)
+static const char *state_check(struct host_check *c, const struct host_role *r,
+                               const struct membership *m, struct host_asker *a)
 {
     static const char *const troubles[] = {"unknown", "absent", "outside", "standby", "joining"};
     struct errmsg msg = m->why;
@@ -145,7 +146,7 @@ static const char *state_check(struct check *c, const struct host_role *r,
     return asker_field(a, "state");
 }
 
-static void disk_check(struct check *c, const struct host_role *r, const struct membership *m)
+static void disk_check(struct host_check *c, const struct host_role *r, const struct membership *m)
 {
     struct errmsg msg = {.text = ""};
     if (r->role != ROLE_WEB &&
@@ -154,10 +155,11 @@ static void disk_check(struct check *c, const struct host_role *r, const struct 
     }
 }
 
-static void member_check(struct check *c, const struct host_role *r, const struct membership *m)
+static void member_check(struct host_check *c, const struct host_role *r,
+                         const struct membership *m)
 {
     const bool active = host_unit_is_active(&c->host, r->program);
-    struct asker a = {.link.credentials = &m->credentials, .patience_ms = CHECK_LEADER_MS};
+    struct host_asker a = {.link.credentials = &m->credentials, .patience_ms = CHECK_LEADER_MS};
     char ca[DIGEST_STRING_BYTES] = "";
     if (m->credentials.ca_pem != nullptr) {
         struct digest digest;
@@ -180,7 +182,7 @@ static void member_check(struct check *c, const struct host_role *r, const struc
     asker_close(&a);
 }
 
-static void role_check(struct check *c, const struct host_role *r, bool wanted)
+static void role_check(struct host_check *c, const struct host_role *r, bool wanted)
 {
     struct membership m;
     struct errmsg msg = {.text = ""};
@@ -212,7 +214,7 @@ static void role_check(struct check *c, const struct host_role *r, bool wanted)
 }
 
 /* A host without any role is checked as a future agent. Returns as host_trial_run. */
-static json_t *agent_check(struct check *c, bool configured)
+static json_t *agent_check(struct host_check *c, bool configured)
 {
     const bool runs = (c->is_agent || !c->has_role || configured) && host_is_privileged(&c->host) &&
                       status_is_ok(host_need_program(&c->host, &host_roles[HOST_AGENT], nullptr));
@@ -248,7 +250,7 @@ static void print_encryption(const json_t *role)
     (void)putchar('\n');
 }
 
-static void print_report(const struct check *c, const json_t *report)
+static void print_report(const struct host_check *c, const json_t *report)
 {
     const json_t *system = json_object_get(report, "system"), *item;
     size_t i;
@@ -290,7 +292,7 @@ static void print_report(const struct check *c, const json_t *report)
 
 int verb_host_check(struct cli *cli)
 {
-    struct check c = {.isolation_checked = false};
+    struct host_check c = {.isolation_checked = false};
     bool wanted[HOST_ROLES] = {false};
     struct errmsg msg = {.text = ""};
     struct status s = host_open(&c.host, nullptr, CHECK_LEADER_MS, &msg);

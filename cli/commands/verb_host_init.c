@@ -37,7 +37,7 @@ struct init {
     char file[CONFIG_PATH_BYTES_MAX + 1]; /* the recovery file; "": none is written or read */
     struct recovery_file keys;
     struct pki_token as_root;
-    struct asker asker;
+    struct host_asker asker;
     char *token;
     char web[CONFIG_ADDRESS_BYTES_MAX + 16];
     bool configured, moves, changed;
@@ -277,7 +277,7 @@ static struct status cluster_finish(struct init *in, struct errmsg *msg)
     TRY(s);
     in->as_root.addresses_count = 1;
     in->asker =
-        (struct asker){.link.credentials = &in->as_root, .patience_ms = in->host.timeout_ms};
+        (struct host_asker){.link.credentials = &in->as_root, .patience_ms = in->host.timeout_ms};
     if (host_exists(in->pending)) {
         TRY(bootstrap_finish(in, msg));
     }

@@ -33,7 +33,7 @@ enum {
 
 static const struct host_role *const agent = &host_roles[HOST_AGENT];
 
-static struct status own_act(struct asker *a, const char *action, struct errmsg *msg)
+static struct status own_act(struct host_asker *a, const char *action, struct errmsg *msg)
 {
     return asker_admin(a, &(struct admin){.action = action, .name = ""}, msg);
 }
@@ -48,7 +48,7 @@ static struct status need_certificate(const struct membership *m, struct errmsg 
 
 /* The request is repeated, because a new leader does not know the deadline, and an operator or an
  * isolation check may cordon the node meanwhile. *state: what the node is at the end. */
-static struct status drain(struct asker *a, uint64_t timeout_ms, const char **state,
+static struct status drain(struct host_asker *a, uint64_t timeout_ms, const char **state,
                            struct errmsg *msg)
 {
     const uint64_t until_ms = asker_now_ms() + timeout_ms;
@@ -73,7 +73,7 @@ static struct status drain(struct asker *a, uint64_t timeout_ms, const char **st
 
 /* Waits for a leader without limit unless --timeout is given: at boot there may be none for
  * long. */
-static struct status resume(struct asker *a, const char **state, struct errmsg *msg)
+static struct status resume(struct host_asker *a, const char **state, struct errmsg *msg)
 {
     const uint64_t until_ms = asker_now_ms() + LEADER_MS;
     struct status s = own_act(a, "own.resume", msg);
@@ -97,8 +97,8 @@ static int drain_or_resume(struct cli *cli, bool drains)
     struct errmsg msg = {.text = ""};
     const char *state = "";
     struct status s = host_open(&h, cli->options.timeout, drains ? DRAIN_MS : UINT64_MAX / 4, &msg);
-    struct asker a = {.link.credentials = &m.credentials,
-                      .patience_ms = drains ? LEADER_MS : h.timeout_ms};
+    struct host_asker a = {.link.credentials = &m.credentials,
+                           .patience_ms = drains ? LEADER_MS : h.timeout_ms};
     s = status_is_ok(s) ? host_need_root(&h, &msg) : s;
     s = status_is_ok(s) ? membership_read(&m, &h, agent, &msg) : s;
     s = status_is_ok(s) ? need_certificate(&m, &msg) : s;
@@ -128,8 +128,8 @@ int verb_host_resume(struct cli *cli)
 
 /* ---- Leaving the cluster ---- */
 
-static struct status node_leave(const struct host *h, const struct membership *m, struct asker *a,
-                                struct errmsg *msg)
+static struct status node_leave(const struct host *h, const struct membership *m,
+                                struct host_asker *a, struct errmsg *msg)
 {
     const char *state;
     struct status s = need_certificate(m, msg);
@@ -144,7 +144,7 @@ static struct status node_leave(const struct host *h, const struct membership *m
     return s.code == STATUS_DENIED || s.code == STATUS_NOT_FOUND ? status_ok() : s;
 }
 
-static struct status scheduler_leave(const struct membership *m, struct asker *a,
+static struct status scheduler_leave(const struct membership *m, struct host_asker *a,
                                      struct errmsg *msg)
 {
     TRY(need_certificate(m, msg));
@@ -154,7 +154,7 @@ static struct status scheduler_leave(const struct membership *m, struct asker *a
 }
 
 /* A gateway holds nothing of the cluster's, so it can leave without a leader. */
-static struct status gateway_leave(const struct membership *m, struct asker *a)
+static struct status gateway_leave(const struct membership *m, struct host_asker *a)
 {
     struct errmsg why = {.text = ""};
     struct status s = need_certificate(m, &why);
@@ -311,8 +311,9 @@ static struct status role_leave(const struct host *h, const struct host_role *r,
                                 struct errmsg *msg)
 {
     struct membership m;
-    struct asker a = {.link.credentials = &m.credentials,
-                      .patience_ms = force || r->role == ROLE_WEB ? LEADER_MS : CLIENT_REQUEST_MS};
+    struct host_asker a = {.link.credentials = &m.credentials,
+                           .patience_ms =
+                               force || r->role == ROLE_WEB ? LEADER_MS : CLIENT_REQUEST_MS};
     struct status s = membership_read(&m, h, r, msg);
     s = status_is_ok(s) ? data_check(h, r, &m, msg) : s;
     if (status_is_ok(s)) {

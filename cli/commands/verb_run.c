@@ -46,7 +46,7 @@ struct serving {
     struct printed printed;
 };
 
-struct run {
+struct run_command {
     struct run_cluster cluster;
     struct cli *cli;
     const char *folder;
@@ -130,7 +130,7 @@ static bool others_delete(const struct deployment *d, int locks, int *code)
     return gone;
 }
 
-static bool locks_open(const struct run *r, int *locks, int *code)
+static bool locks_open(const struct run_command *r, int *locks, int *code)
 {
     char path[CONFIG_PATH_BYTES_MAX + 1];
     run_cluster_path(&r->cluster, "functions", path);
@@ -237,7 +237,7 @@ static struct status payload_keep(const struct cli *cli, int input, struct errms
     return s;
 }
 
-static int call(const struct run *r, const char *function, const struct call_files *files,
+static int call(const struct run_command *r, const char *function, const struct call_files *files,
                 struct printed *p)
 {
     const struct options *o = &r->cli->options;
@@ -266,8 +266,8 @@ static int call(const struct run *r, const char *function, const struct call_fil
 }
 
 /* took_ms is written only if the call was made and its result is that of the deployed code. */
-static int call_locked(const struct run *r, struct deployment *d, const struct call_files *files,
-                       int64_t *took_ms)
+static int call_locked(const struct run_command *r, struct deployment *d,
+                       const struct call_files *files, int64_t *took_ms)
 {
     int code = CLI_DONE;
     AUTO_CLOSE int locks = -1;
@@ -291,7 +291,7 @@ static int call_locked(const struct run *r, struct deployment *d, const struct c
     return alone == CLI_DONE ? code : alone;
 }
 
-static int deploy_and_call(const struct run *r, struct deployment *d)
+static int deploy_and_call(const struct run_command *r, struct deployment *d)
 {
     struct errmsg msg = {.text = ""};
     AUTO_CLOSE int input = memfd_create("input", MFD_CLOEXEC);
@@ -329,7 +329,7 @@ static void serving_release(struct serving *s)
     }
 }
 
-static int deploy_and_serve(const struct run *r, struct deployment *d)
+static int deploy_and_serve(const struct run_command *r, struct deployment *d)
 {
     struct serving *s = r->serving;
     struct errmsg msg = {.text = ""};
@@ -375,7 +375,7 @@ static bool is_port(const char *text)
 /* ---- The command ---- */
 
 /* The leader's own advice would set the secret in the user's current cluster. */
-static int secrets_check(const struct run *r, const struct deployment *d)
+static int secrets_check(const struct run_command *r, const struct deployment *d)
 {
     int code = CLI_DONE;
     for (size_t i = 0; i < d->spec.secrets_count; i++) {
@@ -392,7 +392,7 @@ static int secrets_check(const struct run *r, const struct deployment *d)
     return code;
 }
 
-static int image_check(const struct run *r, const struct deployment *d)
+static int image_check(const struct run_command *r, const struct deployment *d)
 {
     struct arena a = {};
     const char *image = d->spec.image;
@@ -409,7 +409,7 @@ static int image_check(const struct run *r, const struct deployment *d)
 }
 
 /* Fits the selected function to the private cluster. */
-static void function_fit(const struct run *r, struct deployment *d)
+static void function_fit(const struct run_command *r, struct deployment *d)
 {
     d->spec.schedules_count = 0; /* They would fire until the cluster stops. */
     spec_release_clear(&d->spec);
@@ -423,7 +423,7 @@ static void function_fit(const struct run *r, struct deployment *d)
 }
 
 /* scope: gets the files that the run has read, if that is known. May be NULL. */
-static int run_once(const struct run *r, struct source_scope *scope)
+static int run_once(const struct run_command *r, struct source_scope *scope)
 {
     struct deployment d;
     int code = CLI_DONE;
@@ -453,14 +453,14 @@ static int run_once(const struct run *r, struct source_scope *scope)
     return code;
 }
 
-struct watched {
+struct watched_run {
     struct source_scope scope; /* of the last run */
     uint64_t ran;              /* the stamp after that run */
     bool is_outdated;          /* A file changed during that run. */
 };
 
 /* Stamps of different scopes cannot be compared, so the old scope shows edits during the run. */
-static int run_watched(const struct run *r, struct watched *w)
+static int run_watched(const struct run_command *r, struct watched_run *w)
 {
     const char *payload = r->cli->options.file;
     const uint64_t before = source_stamp(r->folder, &w->scope, payload);
@@ -475,10 +475,10 @@ static int run_watched(const struct run *r, struct watched *w)
 
 /* Until somebody ends us. A folder is run once it has been the same twice: editors write files in
  * several steps. */
-static int watch(const struct run *r)
+static int watch(const struct run_command *r)
 {
     struct errmsg msg = {.text = ""};
-    struct watched w = {};
+    struct watched_run w = {};
     int code = run_watched(r, &w);
     uint64_t before = 0;
     while (!builder_hold_interrupted()) { /* A build step may have caught the signal. */
@@ -499,7 +499,7 @@ static int watch(const struct run *r)
     return code;
 }
 
-static int serve(const struct run *r)
+static int serve(const struct run_command *r)
 {
     int code = run_once(r, nullptr);
     while (code == CLI_DONE && serving_look(r->serving, &code)) {
@@ -513,7 +513,7 @@ int verb_run_folder(struct cli *cli)
     struct errmsg msg = {.text = ""};
     const char *port = cli->options.preview_port;
     struct serving serving = {.locks = -1};
-    struct run r = {
+    struct run_command r = {
         .cli = cli, .folder = cli->args[0], .serving = port != nullptr ? &serving : nullptr};
     char path[CONFIG_PATH_BYTES_MAX + 1];
     (void)snprintf(path, sizeof path, "%s/" MANIFEST_FILE, r.folder);

@@ -71,7 +71,7 @@ json_t *builder_head_read(FILE *from)
     return head;
 }
 
-struct source {
+struct builder_file_source {
     FILE *from;
     int copy;
     uint64_t bytes, end; /* read so far; of the archive */
@@ -80,7 +80,7 @@ struct source {
 static struct status piece_read(void *data, struct bytes *piece, struct errmsg *msg)
 {
     static uint8_t bytes[PIECE_BYTES];
-    struct source *s = data;
+    struct builder_file_source *s = data;
     const uint64_t left = s->end - s->bytes;
     *piece = bytes_of(bytes, fread(bytes, 1, left < sizeof bytes ? left : sizeof bytes, s->from));
     s->bytes += piece->size;
@@ -95,7 +95,8 @@ static struct status piece_read(void *data, struct bytes *piece, struct errmsg *
 struct status builder_source_take(FILE *from, const char *folder, int copy, struct errmsg *msg)
 {
     const uint64_t end = (uint64_t)json_integer_value(builder_preamble_get("archive_bytes"));
-    struct source source = {.from = from, .copy = copy, .end = end > 0 ? end : UINT64_MAX};
+    struct builder_file_source source = {
+        .from = from, .copy = copy, .end = end > 0 ? end : UINT64_MAX};
     TRY(package_remove(folder, msg));
     const struct status s = package_unpack(piece_read, &source, folder, msg);
     TRY(status_prefix(

@@ -8,7 +8,7 @@
 enum { SHOWN_MAX = 5, DURABLE_MATCHES_MAX = 10 /* of the leader */, FAILURES_MAX = 1000 };
 
 /* Queries whose rows have IDs in a field. Only the first one selects by the text itself. */
-static const struct source {
+static const struct id_lookup_source {
     char prefix;
     const char *query, *field;
 } sources[] = {
@@ -19,7 +19,7 @@ static const struct source {
     {INSTANCE_PREFIX, "why", "subject"},
 };
 
-struct lookup {
+struct id_lookup {
     const char *text, *in;
     struct short_id wanted;
     char found[SHOWN_MAX][ID_STRING_BYTES];
@@ -29,7 +29,8 @@ struct lookup {
     bool is_whole;
 };
 
-static void row_take(struct lookup *l, const struct source *from, const struct record *row)
+static void row_take(struct id_lookup *l, const struct id_lookup_source *from,
+                     const struct record *row)
 {
     const char *text = record_value(row, from->field), *function = record_value(row, "function");
     struct id128 id;
@@ -54,8 +55,8 @@ static void row_take(struct lookup *l, const struct source *from, const struct r
     }
 }
 
-static struct status source_search(struct lookup *l, struct client *c, const struct source *from,
-                                   struct errmsg *msg)
+static struct status source_search(struct id_lookup *l, struct client *c,
+                                   const struct id_lookup_source *from, struct errmsg *msg)
 {
     struct arena a = {};
     struct records rows = {.rows_count = 0};
@@ -72,7 +73,7 @@ static struct status source_search(struct lookup *l, struct client *c, const str
     return s;
 }
 
-static struct status lookup_end(const struct lookup *l, struct errmsg *msg)
+static struct status lookup_end(const struct id_lookup *l, struct errmsg *msg)
 {
     if (l->count == 1 && !l->more) {
         return status_ok();
@@ -95,7 +96,7 @@ static struct status lookup_end(const struct lookup *l, struct errmsg *msg)
 static struct status durable_find(const struct cli *cli, struct client *c, const char *text,
                                   struct id128 *out, struct errmsg *msg)
 {
-    struct lookup l = {.text = text, .in = cli->options.in};
+    struct id_lookup l = {.text = text, .in = cli->options.in};
     const struct status whole = id_parse(text, INVOCATION_PREFIX, out, msg);
     const bool is_short = strlen(text) < ID_STRING_BYTES - 1;
     if (status_is_ok(whole) ? l.in == nullptr
@@ -120,7 +121,7 @@ bool invocation_find(struct cli *cli, struct client *c, const char *text, struct
 struct status id_lookup_subject(const struct cli *cli, struct client *c, const char **subject,
                                 char whole[ID_STRING_BYTES], struct errmsg *msg)
 {
-    struct lookup l = {.text = *subject, .in = cli->options.in};
+    struct id_lookup l = {.text = *subject, .in = cli->options.in};
     struct id128 id;
     if (!short_id_is_no_name(l.text) || !short_id_parse(l.text, l.text[0], &l.wanted)) {
         return status_ok();
@@ -129,7 +130,7 @@ struct status id_lookup_subject(const struct cli *cli, struct client *c, const c
     if (l.is_whole && l.in == nullptr) {
         return status_ok();
     }
-    for (const struct source *from = sources; from < sources + countof(sources); from++) {
+    for (const struct id_lookup_source *from = sources; from < sources + countof(sources); from++) {
         const struct status s =
             from->prefix == l.text[0] ? source_search(&l, c, from, msg) : status_ok();
         TRY(s.code == STATUS_NOT_FOUND || (l.is_whole && s.code == STATUS_DENIED) ? status_ok()

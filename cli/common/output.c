@@ -84,7 +84,7 @@ struct column {
     bool shown;
 };
 
-struct cell {
+struct output_cell {
     const char *text; /* of the record, or made */
     char made[READABLE_BYTES];
     int size;
@@ -96,7 +96,7 @@ static uint64_t now_ms(void)
 }
 
 /* Whole digests help nobody in a table. */
-static void cell_fill(struct cell *c, const struct pair *p, uint64_t now, bool short_digest)
+static void cell_fill(struct output_cell *c, const struct pair *p, uint64_t now, bool short_digest)
 {
     c->text = p == nullptr ? "" : p->value;
     if (p != nullptr && p->value_kind == 1 &&
@@ -144,7 +144,7 @@ static enum colour colour_of(const char *key, const char *value)
     return COLOUR_NONE;
 }
 
-static void put_cell(FILE *to, const char *key, const struct cell *c, bool colours)
+static void put_cell(FILE *to, const char *key, const struct output_cell *c, bool colours)
 {
     static const char *const begin[] = {"", "\033[32m", "\033[33m", "\033[31m"};
     enum colour colour = colours ? colour_of(key, c->text) : COLOUR_NONE;
@@ -174,7 +174,7 @@ static void output_lines(FILE *to, const struct record *r)
     for (size_t i = 0; i < r->fields_count; i++) {
         const struct pair *p = &r->fields[i];
         size_t width = label_width(r, p);
-        struct cell c;
+        struct output_cell c;
         cell_fill(&c, p, now, false);
         put_safe(to, bytes_of(p->key, width), false);
         (void)fprintf(to, "%*s ", width < KEY_WIDTH ? (int)(KEY_WIDTH - width) : 0, "");
@@ -193,7 +193,7 @@ static struct column column_of(const char *name, const struct records *r, uint64
                    heading);
     k.width = (int)strlen(k.heading);
     for (size_t i = 0; i < r->rows_count; i++) {
-        struct cell c;
+        struct output_cell c;
         cell_fill(&c, record_field(&r->rows[i], k.key), now, true);
         k.width = c.size > k.width && c.size <= CELL_SHOWN_MAX ? c.size : k.width;
         k.shown = k.shown || (c.size > 0 && strcmp(c.text, "0") != 0 && strcmp(c.text, "0B") != 0);
@@ -220,7 +220,7 @@ static void output_table(FILE *to, const struct records *r, const char *const *n
     (void)fputc('\n', to);
     for (size_t i = 0; i < r->rows_count; i++) {
         for (size_t k = 0; k < count; k++) {
-            struct cell c;
+            struct output_cell c;
             cell_fill(&c, record_field(&r->rows[i], columns[k].key), now, true);
             put_cell(to, columns[k].key, &c, colours);
             int rest = k + 1 < count && columns[k].width > c.size ? columns[k].width - c.size : 0;
@@ -231,14 +231,14 @@ static void output_table(FILE *to, const struct records *r, const char *const *n
 
 /* ---- Sorting ---- */
 
-struct order {
+struct sort_order {
     const char *key;
     bool backwards;
 };
 
 static int compare(const void *a, const void *b, void *arg)
 {
-    const struct order *o = arg;
+    const struct sort_order *o = arg;
     const struct pair *x = record_field(a, o->key), *y = record_field(b, o->key);
     int result;
     if (x == nullptr || y == nullptr) {
@@ -277,7 +277,7 @@ struct status records_sort(struct records *r, const char *const *columns, const 
     if (by == nullptr || r->rows_count == 0) {
         return status_ok();
     }
-    struct order o = {.backwards = by[0] == '-'};
+    struct sort_order o = {.backwards = by[0] == '-'};
     o.key = key_meant(r, columns, by + o.backwards);
     if (o.key == nullptr) {
         return status_fail(msg, STATUS_INVALID,
@@ -290,7 +290,7 @@ struct status records_sort(struct records *r, const char *const *columns, const 
 void records_sort_first(struct records *r)
 {
     if (r->rows_count > 0 && r->rows[0].fields_count > 0) {
-        struct order o = {.key = r->rows[0].fields[0].key};
+        struct sort_order o = {.key = r->rows[0].fields[0].key};
         qsort_r(r->rows, r->rows_count, sizeof *r->rows, compare, &o);
     }
 }

@@ -60,14 +60,14 @@ void start_wait_tell(const char *function, const char *format, ...)
 
 /* ---- A revision that does not start ---- */
 
-struct log_tail {
+struct start_log_tail {
     struct log_cursor cursor;
     struct buffer text;
 };
 
 static bool on_log_data(void *data, const struct message *m)
 {
-    struct log_tail *tail = data;
+    struct start_log_tail *tail = data;
     if (m->type != MESSAGE_LOG_DATA) {
         return false;
     }
@@ -79,7 +79,7 @@ static bool on_log_data(void *data, const struct message *m)
 
 void start_wait_log_print(struct client *client, const char *function, const char *instance)
 {
-    struct log_tail tail = {};
+    struct start_log_tail tail = {};
     struct errmsg ignored = {.text = ""};
     const struct logs request = {
         .selector = instance, .tail_lines = LOG_LINES, .tail_bytes = LOG_BYTES_MAX};

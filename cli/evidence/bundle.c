@@ -43,7 +43,7 @@ struct status bundle_file_close(const struct bundle *b, const char *name, FILE *
     return error == 0 ? status_ok() : file_fail(b, name, error, msg);
 }
 
-size_t bundle_add(struct bundle *b, const struct source *s)
+size_t bundle_add(struct bundle *b, const struct evidence_source *s)
 {
     size_t capacity = b->capacity;
     b->sources = mem_must(mem_grow(b->sources, b->count, &capacity, sizeof *b->sources));
@@ -115,7 +115,8 @@ static void field_omit(struct record *row, const char *key)
 }
 
 /* An end of 0 means that the row is still open. */
-static void rows_limit(const struct bundle *b, const struct source *s, struct records *answer)
+static void rows_limit(const struct bundle *b, const struct evidence_source *s,
+                       struct records *answer)
 {
     size_t kept = 0;
     for (size_t i = 0; i < answer->rows_count; i++) {
@@ -167,7 +168,7 @@ static void alert_gaps_add(struct bundle *b, const struct records *alerts)
 struct status bundle_put_answer(struct bundle *b, size_t source, struct records *answer,
                                 struct errmsg *msg)
 {
-    const struct source *s = &b->sources[source];
+    const struct evidence_source *s = &b->sources[source];
     FILE *file;
     if (s->begin != nullptr) {
         rows_limit(b, s, answer);
@@ -219,7 +220,7 @@ void bundle_put_failure(struct bundle *b, size_t source, struct status s, const 
 
 /* ---- Audit records ---- */
 
-static bool wants(const struct source *s, const char *action)
+static bool wants(const struct evidence_source *s, const char *action)
 {
     for (size_t i = 0; i < SOURCE_ACTIONS_MAX && s->actions[i] != nullptr; i++) {
         size_t size = strlen(s->actions[i]);
@@ -258,7 +259,7 @@ static void record_put(struct bundle *b, const json_t *record, struct bytes line
     b->first = b->first == 0 ? number : b->first;
     b->last = number;
     for (size_t i = 0; i < b->count; i++) {
-        const struct source *s = &b->sources[i];
+        const struct evidence_source *s = &b->sources[i];
         struct bundle_file *f = &b->files[i];
         if (wants(s, action)) {
             (void)fwrite(line.data, 1, line.size, f->stream); /* bundle_file_close checks. */
@@ -318,7 +319,7 @@ static void log_check(const struct bundle *b, struct bundle_file *f, uint64_t ol
 struct status bundle_finish(struct bundle *b, uint64_t oldest, struct errmsg *msg)
 {
     for (size_t i = 0; i < b->count; i++) {
-        const struct source *s = &b->sources[i];
+        const struct evidence_source *s = &b->sources[i];
         struct bundle_file *f = &b->files[i];
         FILE *stream = f->stream;
         f->stream = nullptr;

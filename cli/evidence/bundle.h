@@ -36,7 +36,7 @@ struct bundle {
     uint64_t since_ms, until_ms;
     uint64_t seen_first, seen_first_ms; /* the first audit record that was put */
     uint64_t first, last;               /* the period's audit records; 0: none */
-    struct source *sources;
+    struct evidence_source *sources;
     struct bundle_file *files; /* parallel to sources */
     size_t count, capacity;
     struct arena names; /* of the files */
@@ -48,7 +48,7 @@ struct status bundle_open(struct bundle *b, struct errmsg *msg);
 void bundle_close(struct bundle *b);
 
 /* Adds a source without audit records, and returns its index. Copies the name of the file. */
-size_t bundle_add(struct bundle *b, const struct source *s);
+size_t bundle_add(struct bundle *b, const struct evidence_source *s);
 /* Writes a source's file as it is. Each line counts as a row. */
 struct status bundle_put_text(struct bundle *b, size_t source, struct bytes text,
                               struct errmsg *msg);

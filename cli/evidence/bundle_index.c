@@ -56,7 +56,7 @@ static json_t *index_json(const struct bundle *b)
     json_t *files = mem_must(json_array()), *gaps = mem_must(json_array());
     json_t *controls = mem_must(json_array());
     for (size_t i = 0; i < b->count; i++) {
-        const struct source *s = &b->sources[i];
+        const struct evidence_source *s = &b->sources[i];
         (void)json_array_append_new(
             files, mem_must(json_pack("{s:s, s:s, s:s, s:I}", "file", s->file, "about", s->about,
                                       "state", state_names[b->files[i].state], "rows",

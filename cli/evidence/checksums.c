@@ -21,19 +21,19 @@ enum {
     BLOCK_BYTES = 64 << 10,
 };
 
-struct listing {
+struct checksum_listing {
     const char *directory;
     struct buffer text;
     size_t files;
 };
 
-static struct status file_fail(const struct listing *l, const char *name, enum status_code code,
-                               const char *why, struct errmsg *msg)
+static struct status file_fail(const struct checksum_listing *l, const char *name,
+                               enum status_code code, const char *why, struct errmsg *msg)
 {
     return status_fail(msg, code, "%.200s/%.100s: %s", l->directory, name, why);
 }
 
-static struct status path_of(const struct listing *l, const char *name, char out[PATH_MAX],
+static struct status path_of(const struct checksum_listing *l, const char *name, char out[PATH_MAX],
                              struct errmsg *msg)
 {
     return snprintf(out, PATH_MAX, "%s/%s", l->directory, name) < PATH_MAX
@@ -42,7 +42,7 @@ static struct status path_of(const struct listing *l, const char *name, char out
 }
 
 /* A link could point to a file that changes later, and a pipe would block. */
-static struct status file_open(const struct listing *l, const char *name, int *fd,
+static struct status file_open(const struct checksum_listing *l, const char *name, int *fd,
                                struct errmsg *msg)
 {
     char path[PATH_MAX];
@@ -57,7 +57,7 @@ static struct status file_open(const struct listing *l, const char *name, int *f
                              : file_fail(l, name, STATUS_IO, strerror(errno), msg);
 }
 
-static struct status line_add(struct listing *l, const char *name, struct errmsg *msg)
+static struct status line_add(struct checksum_listing *l, const char *name, struct errmsg *msg)
 {
     AUTO_CLOSE int fd = -1;
     uint8_t block[BLOCK_BYTES];
@@ -87,7 +87,7 @@ static int by_name(const struct dirent **a, const struct dirent **b)
     return strcmp((*a)->d_name, (*b)->d_name);
 }
 
-static bool is_covered(const struct listing *l, const char *name, const char *subdirectory)
+static bool is_covered(const struct checksum_listing *l, const char *name, const char *subdirectory)
 {
     char path[PATH_MAX];
     struct stat st;
@@ -98,7 +98,7 @@ static bool is_covered(const struct listing *l, const char *name, const char *su
     return strcmp(name, ".") != 0 && strcmp(name, "..") != 0 && strcmp(name, CHECKSUMS_FILE) != 0;
 }
 
-static struct status listing_fill(struct listing *l, const char *subdirectory,
+static struct status listing_fill(struct checksum_listing *l, const char *subdirectory,
                                   struct checksums *out, struct errmsg *msg)
 {
     struct dirent **entries;
@@ -127,7 +127,7 @@ struct status checksums_write(const char *directory, const char *subdirectory,
                               struct checksums *out, struct errmsg *msg)
 {
     char path[PATH_MAX];
-    struct listing l = {.directory = directory};
+    struct checksum_listing l = {.directory = directory};
     struct status s = path_of(&l, CHECKSUMS_FILE, path, msg);
     s = status_is_ok(s) ? listing_fill(&l, subdirectory, out, msg) : s;
     s = status_is_ok(s) ? file_replace(path, 0600, bytes_of(l.text.data, l.text.size), msg) : s;
@@ -138,7 +138,8 @@ struct status checksums_write(const char *directory, const char *subdirectory,
 /* ---- Checking ---- */
 
 /* Reads a block beyond what any listing has, at most. */
-static struct status stored_read(const struct listing *l, struct buffer *out, struct errmsg *msg)
+static struct status stored_read(const struct checksum_listing *l, struct buffer *out,
+                                 struct errmsg *msg)
 {
     AUTO_CLOSE int fd = -1;
     TRY(file_open(l, CHECKSUMS_FILE, &fd, msg));
@@ -172,7 +173,7 @@ static bool line_lacking(const struct buffer *text, const struct buffer *other,
     return false;
 }
 
-static struct status difference(const struct listing *l, const struct buffer *stored,
+static struct status difference(const struct checksum_listing *l, const struct buffer *stored,
                                 struct errmsg *msg)
 {
     char name[NAME_MAX + 1];
@@ -191,7 +192,7 @@ static struct status difference(const struct listing *l, const struct buffer *st
 struct status checksums_check(const char *directory, const char *subdirectory,
                               struct checksums *out, struct errmsg *msg)
 {
-    struct listing l = {.directory = directory};
+    struct checksum_listing l = {.directory = directory};
     struct buffer stored = {};
     struct status s = stored_read(&l, &stored, msg);
     s = status_is_ok(s) ? listing_fill(&l, subdirectory, out, msg) : s;

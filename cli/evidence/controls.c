@@ -3,7 +3,7 @@
 #include <stdcountof.h>
 
 /* clang-format off */
-const struct source evidence_sources[] = {
+const struct evidence_source evidence_sources[] = {
 {EVIDENCE_AUDIT_FILE, "The whole retained audit log, with a signed head",
  .alerts = {"audit_unwritten"}},
 

@@ -21,7 +21,7 @@ struct source_expectation {
 
 /* A file is the answer to a query, the period's audit records of some actions, or, with neither,
  * the audit log. */
-struct source {
+struct evidence_source {
     const char *file, *about;
     const char *query, *name; /* name: the query's argument; may be NULL */
     const char *omit;         /* a field that may quote a function's output */
@@ -39,7 +39,7 @@ struct control {
     const char *operator_supplies; /* what no cluster can show; may be NULL */
 };
 
-extern const struct source evidence_sources[];
+extern const struct evidence_source evidence_sources[];
 extern const size_t evidence_sources_count;
 extern const struct control evidence_controls[];
 extern const size_t evidence_controls_count;

@@ -17,8 +17,8 @@ struct aim {
     UT_hash_handle hh;
 };
 
-struct reading {
-    struct trial *trial;
+struct aims_reading {
+    struct exercise_trial *trial;
     const char *commands[EXERCISE_CHECKS_MAX];
     struct aim *aims;
 };
@@ -73,9 +73,9 @@ static void callee_add(struct trial_callees *callees, const char *function)
     }
 }
 
-static struct aim *aim_get(struct reading *r, const char *function, const struct record *row)
+static struct aim *aim_get(struct aims_reading *r, const char *function, const struct record *row)
 {
-    struct trial *t = r->trial;
+    struct exercise_trial *t = r->trial;
     struct aim *a;
     HASH_FIND_STR(r->aims, function, a);
     if (a != nullptr) {
@@ -101,8 +101,8 @@ static void outage_take(void *data, const struct record *row)
 
 static void instance_take(void *data, const struct record *row)
 {
-    struct reading *r = data;
-    struct trial *t = r->trial;
+    struct aims_reading *r = data;
+    struct exercise_trial *t = r->trial;
     const struct aim *a = aim_get(r, record_value(row, "function"), &(struct record){});
     if (record_is(row, "state", "stopping")) {
         return;
@@ -129,10 +129,10 @@ static bool selects_nodes(const struct exercise *e)
     return false;
 }
 
-struct status aims_read(struct trial *t, struct leader_link *link, struct errmsg *msg)
+struct status aims_read(struct exercise_trial *t, struct leader_link *link, struct errmsg *msg)
 {
     const struct exercise *e = t->exercise;
-    struct reading r = {.trial = t};
+    struct aims_reading r = {.trial = t};
     for (size_t i = 0; i < e->checks_count; i++) {
         r.commands[i] = check_text(t, &e->checks[i]);
     }

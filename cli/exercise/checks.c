@@ -31,8 +31,8 @@ struct checker {
     char failure[ERRMSG_BYTES_MAX]; /* the first */
 };
 
-struct checks {
-    const struct trial *trial;
+struct exercise_checks {
+    const struct exercise_trial *trial;
     pthread_t thread;
     atomic_bool stopping;
     const atomic_bool *interrupted;
@@ -41,7 +41,7 @@ struct checks {
     size_t count;
 };
 
-const char *check_text(struct trial *t, const struct exercise_check *k)
+const char *check_text(struct exercise_trial *t, const struct exercise_check *k)
 {
     const char *text = k->argv[k->in_shell ? 2 : 0];
     for (size_t i = 1; !k->in_shell && k->argv[i] != nullptr; i++) {
@@ -135,7 +135,7 @@ static bool command_look(struct checker *k, struct command_run *r, uint64_t now_
 /* Runs at least one command of each check. */
 static void *checks_run(void *data)
 {
-    struct checks *c = data;
+    struct exercise_checks *c = data;
     for (bool runs = true, starts = true; runs || starts; starts = !atomic_load(&c->stopping)) {
         runs = false;
         pthread_mutex_lock(&c->lock);
@@ -158,9 +158,10 @@ static void *checks_run(void *data)
 
 /* ---- The run ---- */
 
-static struct checks *checks_new(const struct trial *t, const atomic_bool *interrupted)
+static struct exercise_checks *checks_new(const struct exercise_trial *t,
+                                          const atomic_bool *interrupted)
 {
-    struct checks *c = mem_must(mem_zalloc(1, sizeof *c));
+    struct exercise_checks *c = mem_must(mem_zalloc(1, sizeof *c));
     c->trial = t;
     c->interrupted = interrupted;
     for (; c->count < t->exercise->checks_count; c->count++) {
@@ -170,7 +171,7 @@ static struct checks *checks_new(const struct trial *t, const atomic_bool *inter
     return c;
 }
 
-static void checks_free(struct checks *c)
+static void checks_free(struct exercise_checks *c)
 {
     for (size_t i = 0; i < c->count; i++) {
         samples_close(&c->each[i].samples);
@@ -179,12 +180,12 @@ static void checks_free(struct checks *c)
     mem_free(c);
 }
 
-void checks_guard(struct trial *t, const atomic_bool *interrupted)
+void checks_guard(struct exercise_trial *t, const atomic_bool *interrupted)
 {
     if (t->exercise->checks_count == 0) {
         return;
     }
-    struct checks *c = checks_new(t, interrupted);
+    struct exercise_checks *c = checks_new(t, interrupted);
     atomic_store(&c->stopping, true);
     (void)checks_run(c);
     const struct checker *k = c->each;
@@ -197,17 +198,17 @@ void checks_guard(struct trial *t, const atomic_bool *interrupted)
     checks_free(c);
 }
 
-struct checks *checks_start(struct trial *t, const atomic_bool *interrupted)
+struct exercise_checks *checks_start(struct exercise_trial *t, const atomic_bool *interrupted)
 {
     if (t->exercise->checks_count == 0) {
         return nullptr;
     }
-    struct checks *c = checks_new(t, interrupted);
+    struct exercise_checks *c = checks_new(t, interrupted);
     CHECK(pthread_create(&c->thread, nullptr, checks_run, c) == 0);
     return c;
 }
 
-const char *checks_failed(struct checks *c)
+const char *checks_failed(struct exercise_checks *c)
 {
     const char *name = nullptr;
     for (size_t i = 0; c != nullptr && i < c->count; i++) {
@@ -224,7 +225,7 @@ static struct bound limit_of(const struct exercise *e, const struct exercise_che
     return k->rto.set || e->procedure != PROCEDURE_STEPS ? k->rto : e->criteria[CRITERION_RTO];
 }
 
-bool checks_may_recover(struct checks *c, struct span span)
+bool checks_may_recover(struct exercise_checks *c, struct span span)
 {
     bool may = false;
     for (size_t i = 0; c != nullptr && i < c->count; i++) {
@@ -237,7 +238,8 @@ bool checks_may_recover(struct checks *c, struct span span)
     return may;
 }
 
-void checks_finish(struct checks *c, struct trial *t, const struct user_functions *functions)
+void checks_finish(struct exercise_checks *c, struct exercise_trial *t,
+                   const struct user_functions *functions)
 {
     if (c == nullptr) {
         return;

@@ -12,19 +12,20 @@
 #include <stdatomic.h>
 
 /* Once *interrupted is set, running commands are killed. */
-struct checks;
+struct exercise_checks;
 
 /* The command as a person would type it. */
-const char *check_text(struct trial *t, const struct exercise_check *k);
+const char *check_text(struct exercise_trial *t, const struct exercise_check *k);
 /* Runs each check once, and adds the guard `checks`. */
-void checks_guard(struct trial *t, const atomic_bool *interrupted);
+void checks_guard(struct exercise_trial *t, const atomic_bool *interrupted);
 /* NULL: the exercise has no checks. The trial is borrowed until checks_finish. */
-struct checks *checks_start(struct trial *t, const atomic_bool *interrupted);
+struct exercise_checks *checks_start(struct exercise_trial *t, const atomic_bool *interrupted);
 /* The name of a check that has failed since the start; NULL: none has. */
-const char *checks_failed(struct checks *c);
+const char *checks_failed(struct exercise_checks *c);
 /* Whether a check does not succeed at the end of the span, and still may within its limit. */
-bool checks_may_recover(struct checks *c, struct span span);
+bool checks_may_recover(struct exercise_checks *c, struct span span);
 /* Waits for the running commands, adds a subject for each check, and frees c. NULL is fine. */
-void checks_finish(struct checks *c, struct trial *t, const struct user_functions *functions);
+void checks_finish(struct exercise_checks *c, struct exercise_trial *t,
+                   const struct user_functions *functions);
 
 #endif

@@ -36,15 +36,15 @@ enum {
 };
 
 struct conductor {
-    struct stage *stage;
-    struct trial *trial;
+    struct exercise_stage *stage;
+    struct exercise_trial *trial;
     struct leader_link *link;
     struct lease lease;
     struct observer observer;
     struct measure *measure; /* NULL: no load */
     struct web_load *web;
     struct url_load *urls;
-    struct checks *checks;
+    struct exercise_checks *checks;
     uint64_t load_us; /* when the load began */
     uint64_t fault_ended_us;
     uint64_t next_fault_us; /* the end of a held fault would end another fault before this time */
@@ -130,7 +130,7 @@ static void time_pass(struct conductor *c, uint64_t ms)
 /* Measures the criterion `healthy`, from the end of the last fault. */
 static void health_await(struct conductor *c, uint64_t within_ms)
 {
-    struct trial *t = c->trial;
+    struct exercise_trial *t = c->trial;
     const uint64_t until_us = deadline_in(c, within_ms);
     while (poll_after(c, POLL_FAST_MS * 2) && !observer_is_healthy(&c->observer) &&
            is_before(c, until_us)) {
@@ -216,7 +216,7 @@ static struct traffic load_traffic(const struct conductor *c, const struct trial
 
 static bool fault_order(struct conductor *c, size_t step)
 {
-    struct trial *t = c->trial;
+    struct exercise_trial *t = c->trial;
     struct trial_step *s = &t->steps[step];
     struct errmsg msg = {.text = ""};
     s->ordered = c->fault_active = true;
@@ -261,7 +261,7 @@ static void fault_release(struct conductor *c, size_t step)
 /* A sandbox may have opened just as the fault was ordered. It survives if the fault ends soon. */
 static void sandboxes_protect(struct conductor *c, size_t step)
 {
-    struct trial *t = c->trial;
+    struct exercise_trial *t = c->trial;
     if (!trial_step_lasts(&t->steps[step], trial_now_us(t))) {
         return;
     }
@@ -275,7 +275,7 @@ static void sandboxes_protect(struct conductor *c, size_t step)
 /* A fault lasts as long as the file says, and is then held while anything may still recover. */
 static void fault_hold(struct conductor *c, size_t step, struct evidence *evidence)
 {
-    struct trial *t = c->trial;
+    struct exercise_trial *t = c->trial;
     struct trial_step *s = &t->steps[step];
     const bool kill = s->step->fault == STEP_PROCESS_KILL;
     const uint64_t planned_us = deadline_in(c, kill ? KILL_SEEN_MS : s->step->hold_ms);
@@ -303,7 +303,7 @@ static void fault_hold(struct conductor *c, size_t step, struct evidence *eviden
 
 static void fault_run(struct conductor *c, size_t step)
 {
-    struct trial *t = c->trial;
+    struct exercise_trial *t = c->trial;
     struct trial_step *s = &t->steps[step];
     const char *function = step_hits_function(s->step) ? s->step->on.function : nullptr;
     if (!step_may_begin(c, step)) {
@@ -375,7 +375,7 @@ static void faults_end(struct conductor *c)
  * more in any case. */
 static void kills_await(struct conductor *c)
 {
-    const struct trial *t = c->trial;
+    const struct exercise_trial *t = c->trial;
     const uint64_t until_us = deadline_in(c, exercise_recovery_ms(t->exercise));
     c->observer.counters_us = 0;
     (void)(goes_on(c) && poll_after(c, POLL_FAST_MS));
@@ -389,7 +389,7 @@ static void kills_await(struct conductor *c)
 
 static void steps_run(struct conductor *c)
 {
-    struct trial *t = c->trial;
+    struct exercise_trial *t = c->trial;
     const struct exercise *e = t->exercise;
     const uint64_t healthy_ms = e->criteria[CRITERION_HEALTHY].value;
     time_pass(c, e->load.before_ms);
@@ -417,7 +417,7 @@ static void steps_run(struct conductor *c)
 
 static void load_start(struct conductor *c)
 {
-    struct trial *t = c->trial;
+    struct exercise_trial *t = c->trial;
     struct errmsg msg = {.text = ""};
     if (!exercise_has_load(t->exercise)) {
         return;
@@ -433,7 +433,7 @@ static void load_start(struct conductor *c)
 /* A small load does not reach every node of a large cluster. */
 static void idle_targets_note(struct conductor *c)
 {
-    struct trial *t = c->trial;
+    struct exercise_trial *t = c->trial;
     for (size_t i = 0; i < t->steps_count; i++) {
         const struct trial_step *s = &t->steps[i];
         if (!s->took_effect || !step_loses(s->step) || !step_has_kind(s, TARGET_AGENT)) {
@@ -455,7 +455,7 @@ static void idle_targets_note(struct conductor *c)
  * are not proven; NULL: they are, or there was no such fault. */
 static const char *retries_await(struct conductor *c)
 {
-    struct trial *t = c->trial;
+    struct exercise_trial *t = c->trial;
     struct retried r = {.from_ms = t->began_unix_ms + t->during_us / 1000};
     struct errmsg msg = {.text = ""};
     for (const struct trial_step *s = t->steps; s < t->steps + t->steps_count; s++) {
@@ -483,7 +483,7 @@ static const char *retries_await(struct conductor *c)
 }
 
 /* The function that calls.fail hits is meant to fail, so its dead letters judge it. */
-static void retries_judge(struct trial *t, const char *unproven)
+static void retries_judge(struct exercise_trial *t, const char *unproven)
 {
     const enum verdict dead = verdict_of_criterion(t, CRITERION_DEAD);
     const bool is_proven = unproven == nullptr && t->verdict == VERDICT_NONE;
@@ -503,7 +503,7 @@ static void retries_judge(struct trial *t, const char *unproven)
 
 static void live_run(struct conductor *c)
 {
-    struct trial *t = c->trial;
+    struct exercise_trial *t = c->trial;
     uint64_t dead_before = 0, dead = 0;
     load_start(c);
     c->urls = url_load_start(t, c->stage->client, c->stage->context.ca);
@@ -537,7 +537,7 @@ static void live_run(struct conductor *c)
 
 static struct status conclude(struct conductor *c, const char *directory, struct errmsg *msg)
 {
-    struct trial *t = c->trial;
+    struct exercise_trial *t = c->trial;
     struct digest digest;
     struct errmsg ending = {.text = ""};
     (void)goes_on(c);
@@ -556,7 +556,7 @@ static struct status conclude(struct conductor *c, const char *directory, struct
                              ending.text);
 }
 
-void conductor_check(struct stage *stage)
+void conductor_check(struct exercise_stage *stage)
 {
     signals_catch();
     checks_guard(&stage->trial, &interrupted);
@@ -573,7 +573,7 @@ static bool context_has(const struct context *k, const char *address)
     return false;
 }
 
-static void context_add(struct stage *stage, const char *address)
+static void context_add(struct exercise_stage *stage, const char *address)
 {
     struct context *k = &stage->context;
     if (k->schedulers_count < CLIENT_ADDRESSES_MAX && !context_has(k, address)) {
@@ -584,7 +584,7 @@ static void context_add(struct stage *stage, const char *address)
 
 /* The user's context may list only a scheduler that a fault hits, as on a cluster's first
  * machine. */
-static struct status link_widen(struct stage *stage, struct errmsg *msg)
+static struct status link_widen(struct exercise_stage *stage, struct errmsg *msg)
 {
     const struct view *v = &stage->view;
     stage->context = *stage->link.context;
@@ -602,9 +602,9 @@ static struct status link_widen(struct stage *stage, struct errmsg *msg)
     return leader_link_open(&stage->link, &stage->context, msg);
 }
 
-struct status conductor_run(struct stage *stage, const char *directory, struct errmsg *msg)
+struct status conductor_run(struct exercise_stage *stage, const char *directory, struct errmsg *msg)
 {
-    struct trial *t = &stage->trial;
+    struct exercise_trial *t = &stage->trial;
     struct conductor c = {.stage = stage,
                           .trial = t,
                           .link = &stage->link,

@@ -32,7 +32,8 @@ static size_t peers_away(const struct view *v)
     return away;
 }
 
-void evidence_init(struct evidence *e, struct trial *t, size_t step, const struct view *before)
+void evidence_init(struct evidence *e, struct exercise_trial *t, size_t step,
+                   const struct view *before)
 {
     *e = (struct evidence){.trial = t,
                            .step = &t->steps[step],
@@ -150,7 +151,7 @@ static void conclude(const struct evidence *e, bool took_effect, const char *tex
 
 static void absence_judge(const struct evidence *e)
 {
-    struct trial *t = e->trial;
+    struct exercise_trial *t = e->trial;
     const size_t present = first_present(e), count = e->step->targets_count;
     if (present < count) {
         const char *target = e->step->targets[present];

@@ -21,7 +21,7 @@ struct traffic {
 struct sighting;
 
 struct evidence {
-    struct trial *trial;
+    struct exercise_trial *trial;
     struct trial_step *step;
     struct name leader; /* when the step began */
     uint64_t term;
@@ -36,7 +36,8 @@ struct evidence {
 };
 
 /* `before` is the last view before the order. */
-void evidence_init(struct evidence *e, struct trial *t, size_t step, const struct view *before);
+void evidence_init(struct evidence *e, struct exercise_trial *t, size_t step,
+                   const struct view *before);
 void evidence_observe(struct evidence *e, const struct view *v, uint64_t now_us);
 /* Whether the views alone show the effect on every target. */
 bool evidence_is_complete(const struct evidence *e);

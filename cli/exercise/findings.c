@@ -11,7 +11,7 @@ const char *phase_name(enum phase p)
     return names[p];
 }
 
-struct span findings_phase(const struct findings *f, const struct trial *t, enum phase p)
+struct span findings_phase(const struct findings *f, const struct exercise_trial *t, enum phase p)
 {
     uint64_t during_us = t->during_us != 0 ? t->during_us : f->to_us;
     uint64_t after_us = t->during_us != 0 && t->after_us != 0 ? t->after_us : f->to_us;
@@ -42,7 +42,7 @@ static bool is_fault(const struct trial_step *s)
 }
 
 /* A fault is responsible for the time until the next fault, or until the cluster is healthy. */
-static struct span fault_span(const struct findings *f, const struct trial *t, size_t step)
+static struct span fault_span(const struct findings *f, const struct exercise_trial *t, size_t step)
 {
     struct span span = {t->steps[step].ordered_us, findings_phase(f, t, PHASE_DURING).to_us};
     for (size_t i = t->steps_count; i-- > step + 1;) {
@@ -52,7 +52,8 @@ static struct span fault_span(const struct findings *f, const struct trial *t, s
 }
 
 /* Whether the exercise itself stopped every scheduler at that time. */
-static bool is_intended(const struct findings *f, const struct trial *t, const struct gap *g)
+static bool is_intended(const struct findings *f, const struct exercise_trial *t,
+                        const struct gap *g)
 {
     for (size_t i = 0; i < t->steps_count && !g->stalled; i++) {
         const struct trial_step *s = &t->steps[i];
@@ -71,7 +72,7 @@ static bool is_intended(const struct findings *f, const struct trial *t, const s
 }
 
 /* Why the client's times say nothing about the cluster; NULL: they do. */
-static const char *blindness(const struct findings *f, struct trial *t)
+static const char *blindness(const struct findings *f, struct exercise_trial *t)
 {
     for (size_t i = 0; i < f->gaps_count; i++) {
         const struct gap *g = &f->gaps[i];
@@ -113,7 +114,8 @@ static bool is_selective(const struct trial_step *s)
 
 /* A fault also hits requests that were sent shortly before. So an outage that spans several faults
  * belongs, as a whole, to the fault in whose time its middle is. */
-static struct outage_scope scope_of(const struct findings *f, const struct trial *t, size_t step)
+static struct outage_scope scope_of(const struct findings *f, const struct exercise_trial *t,
+                                    size_t step)
 {
     const struct span span = fault_span(f, t, step);
     struct outage_scope scope = {.begin = span, .middle = {span.from_us, UINT64_MAX}};
@@ -136,7 +138,8 @@ static bool served_during(const struct findings *f, const struct trial_step *s)
 }
 
 /* While a selective fault lasts, either kind of request must succeed; afterwards, both must. */
-static struct outage recovery_of(const struct findings *f, const struct trial *t, size_t step)
+static struct outage recovery_of(const struct findings *f, const struct exercise_trial *t,
+                                 size_t step)
 {
     const struct trial_step *s = &t->steps[step];
     if (!is_selective(s)) {
@@ -157,7 +160,7 @@ static uint64_t ms_of(uint64_t us)
     return (us + 999) / 1000;
 }
 
-static void recovery_apply(struct findings *f, struct trial *t)
+static void recovery_apply(struct findings *f, struct exercise_trial *t)
 {
     struct outage worst = {.over = true};
     bool any = false;
@@ -180,14 +183,14 @@ static void recovery_apply(struct findings *f, struct trial *t)
 }
 
 /* Rounds up, so that a single error exceeds a limit of 0%. */
-static void share_apply(struct trial *t, enum criterion c, uint64_t part, uint64_t whole)
+static void share_apply(struct exercise_trial *t, enum criterion c, uint64_t part, uint64_t whole)
 {
     if (whole > 0) {
         trial_measured(t, c, (part * SHARE_WHOLE + whole - 1) / whole);
     }
 }
 
-static void requests_apply(const struct findings *f, struct trial *t)
+static void requests_apply(const struct findings *f, struct exercise_trial *t)
 {
     const struct measure_counts s = samples_count(&f->spawns, t->during_us, UINT64_MAX);
     const struct measure_counts c = samples_count(&f->calls, t->during_us, UINT64_MAX);
@@ -199,7 +202,7 @@ static void requests_apply(const struct findings *f, struct trial *t)
 }
 
 /* A loss that was seen counts even if the check is incomplete. A zero does not. */
-static void recheck_apply(const struct recheck *r, struct trial *t)
+static void recheck_apply(const struct recheck *r, struct exercise_trial *t)
 {
     bool proves = r->complete && r->acknowledged > 0;
     if (proves || r->lost > 0) {
@@ -216,7 +219,7 @@ static void recheck_apply(const struct recheck *r, struct trial *t)
     }
 }
 
-void findings_apply(struct findings *f, struct trial *t)
+void findings_apply(struct findings *f, struct exercise_trial *t)
 {
     recheck_apply(&f->recheck, t);
     const char *blind = blindness(f, t);

@@ -43,14 +43,14 @@ enum phase { PHASE_BEFORE, PHASE_DURING, PHASE_AFTER, PHASES };
 
 const char *phase_name(enum phase p);
 /* A phase that the run did not reach is empty. */
-struct span findings_phase(const struct findings *f, const struct trial *t, enum phase p);
+struct span findings_phase(const struct findings *f, const struct exercise_trial *t, enum phase p);
 
 /* Extends a gap of the same kind that reaches from_us, or adds a gap. */
 void findings_gap(struct findings *f, struct gap gap);
 /* Gives the trial its values of rto, lost, twice, errors, call_errors and p99, and notes. If the
  * client stalled or was cut off, the verdict is "not measured", unless work was lost or finished
  * twice. */
-void findings_apply(struct findings *f, struct trial *t);
+void findings_apply(struct findings *f, struct exercise_trial *t);
 void findings_close(struct findings *f);
 
 #endif

@@ -15,7 +15,7 @@ static const char *name_of(const char *target)
     return strchr(target, '/') + 1;
 }
 
-void hosts_add(struct trial *t, const char *target, const char *machine)
+void hosts_add(struct exercise_trial *t, const char *target, const char *machine)
 {
     t->daemons =
         mem_must(mem_grow(t->daemons, t->daemons_count, &t->daemons_capacity, sizeof *t->daemons));
@@ -31,7 +31,7 @@ static const char *dev_number(const char *name)
     return is_numbered ? number : nullptr;
 }
 
-static bool share_host(const struct trial *t, const struct trial_daemon *a,
+static bool share_host(const struct exercise_trial *t, const struct trial_daemon *a,
                        const struct trial_daemon *b)
 {
     const char *first = name_of(a->target), *second = name_of(b->target);
@@ -60,7 +60,7 @@ static int by_kind_and_name(const void *a, const void *b)
     return order != 0 ? order : strcmp(first->target, second->target);
 }
 
-void hosts_group(struct trial *t)
+void hosts_group(struct exercise_trial *t)
 {
     if (t->daemons_count == 0) {
         return;
@@ -77,7 +77,7 @@ void hosts_group(struct trial *t)
 
 static void daemon_take(void *data, const struct record *row)
 {
-    struct trial *t = data;
+    struct exercise_trial *t = data;
     const char *role = record_value(row, "role");
     hosts_add(t, trial_text(t, "%s/%s", role, record_value(row, "name")),
               record_value(row, "machine"));
@@ -85,7 +85,7 @@ static void daemon_take(void *data, const struct record *row)
 
 /* The view shows the other kinds for any set of targets, and not only for one machine.
  * The exercise visits the URLs itself. */
-void hosts_holding_add(struct trial *t, const struct record *row)
+void hosts_holding_add(struct exercise_trial *t, const struct record *row)
 {
     static const char *const in_view[] = {"everything", "quorum", "gateway", "nodes", "urls"};
     const char *host = hosts_find(t, record_value(row, "machine"));
@@ -104,7 +104,7 @@ void hosts_holding_add(struct trial *t, const struct record *row)
     LL_APPEND(t->holdings, h);
 }
 
-bool hosts_holds_data(const struct trial *t, const char *host)
+bool hosts_holds_data(const struct exercise_trial *t, const char *host)
 {
     for (const struct trial_holding *h = t->holdings; h != nullptr; h = h->next) {
         if (h->host == host && h->is_data) {
@@ -119,7 +119,7 @@ static void holding_take(void *data, const struct record *row)
     hosts_holding_add(data, row);
 }
 
-struct status hosts_read(struct trial *t, struct leader_link *link, struct errmsg *msg)
+struct status hosts_read(struct exercise_trial *t, struct leader_link *link, struct errmsg *msg)
 {
     TRY(leader_link_rows(link, (struct query){.what = "daemons", .name = ""}, CLIENT_CONNECT_MS,
                          daemon_take, t, msg));
@@ -128,7 +128,7 @@ struct status hosts_read(struct trial *t, struct leader_link *link, struct errms
                             CLIENT_CONNECT_MS, holding_take, t, msg);
 }
 
-const char *hosts_find(const struct trial *t, const char *name)
+const char *hosts_find(const struct exercise_trial *t, const char *name)
 {
     const char *found = nullptr;
     for (const struct trial_daemon *d = t->daemons; d < t->daemons + t->daemons_count; d++) {
@@ -144,14 +144,14 @@ const char *hosts_find(const struct trial *t, const char *name)
 
 /* ---- The guard ---- */
 
-static bool is_guarded(const struct trial *t, const struct trial_step *s)
+static bool is_guarded(const struct exercise_trial *t, const struct trial_step *s)
 {
     const bool loses_gateway = step_loses(s->step) && step_has_kind(s, TARGET_GATEWAY);
     return t->exercise->criteria[CRITERION_RTO].set &&
            (loses_gateway || s->step->fault == STEP_HOST_LOST);
 }
 
-bool hosts_step_takes_all_gateways(const struct trial *t, const struct trial_step *s,
+bool hosts_step_takes_all_gateways(const struct exercise_trial *t, const struct trial_step *s,
                                    const struct view *v)
 {
     for (size_t i = 0; i < v->gateways_count; i++) {
@@ -185,13 +185,14 @@ static bool takes_quorum(const struct trial_step *s, const struct view *v)
     return left <= voters / 2;
 }
 
-static const char *item_add(struct trial *t, const char *list, const char *item)
+static const char *item_add(struct exercise_trial *t, const char *list, const char *item)
 {
     return trial_text(t, "%s%sno %s", list, list[0] != '\0' ? ", " : "", item);
 }
 
 /* What the cluster has only on the step's targets; "": nothing. */
-static const char *losses_list(struct trial *t, const struct trial_step *s, const struct view *v)
+static const char *losses_list(struct exercise_trial *t, const struct trial_step *s,
+                               const struct view *v)
 {
     const char *list = "";
     if (t->exercise->guards.majority && takes_quorum(s, v)) {
@@ -206,7 +207,7 @@ static const char *losses_list(struct trial *t, const struct trial_step *s, cons
     return list;
 }
 
-static bool loses_host(const struct trial *t, const struct trial_step *s, const char *host)
+static bool loses_host(const struct exercise_trial *t, const struct trial_step *s, const char *host)
 {
     for (const struct trial_daemon *d = t->daemons; d < t->daemons + t->daemons_count; d++) {
         if (d->host == host && step_has_target(s, "", d->target)) {
@@ -218,7 +219,7 @@ static bool loses_host(const struct trial *t, const struct trial_step *s, const 
 
 /* The host's disk stays in use during the fault, so a pass would hide the loss of its data. Returns
  * why the step is refused; "": it is not. Notes what else only the host has. */
-static const char *holdings_judge(struct trial *t, const struct trial_step *s)
+static const char *holdings_judge(struct exercise_trial *t, const struct trial_step *s)
 {
     const char *refusal = "";
     for (const struct trial_holding *h = t->holdings; h != nullptr; h = h->next) {
@@ -235,7 +236,7 @@ static const char *holdings_judge(struct trial *t, const struct trial_step *s)
     return refusal;
 }
 
-void hosts_guard(struct trial *t, const struct view *v)
+void hosts_guard(struct exercise_trial *t, const struct view *v)
 {
     const char *refusal = nullptr;
     for (const struct trial_step *s = t->steps; s < t->steps + t->steps_count; s++) {

@@ -53,7 +53,7 @@ struct inventory_item {
     UT_hash_handle hh;
 };
 
-struct walk {
+struct inventory_walk {
     enum inventory_kind kind;
     inventory_each each;
     void *data;
@@ -94,7 +94,7 @@ static bool is_item(enum inventory_kind kind, const struct record *row)
 
 static void row_take(void *data, const struct record *row)
 {
-    struct walk *w = data;
+    struct inventory_walk *w = data;
     const char *values[ITEM_FIELDS] = {nullptr};
     char item[ITEM_BYTES_MAX];
     for (size_t i = 0; i < ITEM_FIELDS && kinds[w->kind].fields[i] != nullptr; i++) {
@@ -107,7 +107,8 @@ static void row_take(void *data, const struct record *row)
     }
 }
 
-static struct status kind_walk(struct leader_link *link, struct walk *w, struct errmsg *msg)
+static struct status kind_walk(struct leader_link *link, struct inventory_walk *w,
+                               struct errmsg *msg)
 {
     char after[ID_STRING_BYTES];
     do {
@@ -126,7 +127,7 @@ struct status inventory_walk(struct leader_link *link, inventory_each each, void
                              struct errmsg *msg)
 {
     for (enum inventory_kind k = 0; k < INVENTORY_BINDINGS; k++) {
-        struct walk w = {.kind = k, .each = each, .data = data};
+        struct inventory_walk w = {.kind = k, .each = each, .data = data};
         TRY(kind_walk(link, &w, msg));
     }
     return status_ok();
@@ -216,13 +217,15 @@ static void live_take(void *data, const char *item, const struct record *row)
 }
 
 /* Returns the list with one more entry; `first` goes before its first entry. */
-static const char *listed(struct trial *t, const char *list, const char *first, const char *entry)
+static const char *listed(struct exercise_trial *t, const char *list, const char *first,
+                          const char *entry)
 {
     return trial_text(t, "%s%s%s", list, list[0] == '\0' ? first : ", ", entry);
 }
 
 struct status inventory_compare(const struct inventory *restored, const struct backup_file *backup,
-                                struct leader_link *live, struct trial *t, struct errmsg *msg)
+                                struct leader_link *live, struct exercise_trial *t,
+                                struct errmsg *msg)
 {
     /* Finished invocations expire, so their number in the backup says nothing about a loss. */
     const uint64_t expected[INVENTORY_KINDS] = {[INVENTORY_FUNCTIONS] = backup->summary.functions,
@@ -231,7 +234,7 @@ struct status inventory_compare(const struct inventory *restored, const struct b
     struct comparison c = {.restored = restored, .backup_ms = backup->header.time_ms};
     const char *lacking = "", *hidden = "";
     for (enum inventory_kind k = 0; k < INVENTORY_KINDS; k++) {
-        struct walk w = {.kind = k, .each = live_take, .data = &c};
+        struct inventory_walk w = {.kind = k, .each = live_take, .data = &c};
         const struct status s = kind_walk(live, &w, msg);
         if (k > INVENTORY_INVOCATIONS && (s.code == STATUS_DENIED || s.code == STATUS_LIMIT)) {
             hidden = listed(t, hidden, "not compared: ", kinds[k].title);

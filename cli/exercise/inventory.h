@@ -51,6 +51,7 @@ void inventory_close(struct inventory *restored);
  * the backup's functions, secrets and schedules that were not restored, the missing items that are
  * older than the backup, and all functions if the backup has none. */
 struct status inventory_compare(const struct inventory *restored, const struct backup_file *backup,
-                                struct leader_link *live, struct trial *t, struct errmsg *msg);
+                                struct leader_link *live, struct exercise_trial *t,
+                                struct errmsg *msg);
 
 #endif

@@ -24,7 +24,7 @@ enum {
 };
 
 /* Spawns, or calls. */
-struct stream {
+struct measured_stream {
     struct measure *measure;
     struct samples *samples;
     struct load_options options;
@@ -36,9 +36,9 @@ struct stream {
 
 struct measure {
     struct client *client;
-    const struct trial *trial;
+    const struct exercise_trial *trial;
     struct context context;
-    struct stream spawns, calls;
+    struct measured_stream spawns, calls;
     FILE *journal; /* in memory, so that a killed run leaves no file */
     atomic_bool stopping;
     pthread_mutex_t lock; /* of what follows, while the streams run */
@@ -76,7 +76,7 @@ static void sample_update(struct sample *r, enum load_news news, uint64_t at_us,
 
 static void on_news(void *data, uint64_t number, enum load_news news, uint64_t at_us)
 {
-    struct stream *s = data;
+    struct measured_stream *s = data;
     struct measure *m = s->measure;
     uint64_t now_us = trial_now_us(m->trial), began_us = m->trial->began_monotonic_us;
     pthread_mutex_lock(&m->lock);
@@ -95,7 +95,7 @@ static void on_news(void *data, uint64_t number, enum load_news news, uint64_t a
 
 static bool on_tick(void *data, uint64_t monotonic_us, bool isolated)
 {
-    struct stream *s = data;
+    struct measured_stream *s = data;
     struct measure *m = s->measure;
     uint64_t now_us = monotonic_us - m->trial->began_monotonic_us;
     bool stalled = now_us - s->tick_us > STALL_US;
@@ -112,14 +112,15 @@ static bool on_tick(void *data, uint64_t monotonic_us, bool isolated)
 
 static void *stream_run(void *data)
 {
-    struct stream *s = data;
+    struct measured_stream *s = data;
     load_run(s->load);
     return nullptr;
 }
 
 /* ---- Starting ---- */
 
-static struct status stream_start(struct stream *s, struct load_options o, struct errmsg *msg)
+static struct status stream_start(struct measured_stream *s, struct load_options o,
+                                  struct errmsg *msg)
 {
     struct measure *m = s->measure;
     if (o.rate_milli == 0) {
@@ -140,7 +141,7 @@ static struct status stream_start(struct stream *s, struct load_options o, struc
 }
 
 /* What has no answer by now has failed. */
-static void stream_stop(struct stream *s)
+static void stream_stop(struct measured_stream *s)
 {
     if (s->running) {
         CHECK(pthread_join(s->thread, nullptr) == 0);
@@ -169,7 +170,7 @@ static uint64_t ttl_ms_of(const struct exercise *e)
     return ms < SPAWN_TTL_MS_MAX ? ms : SPAWN_TTL_MS_MAX;
 }
 
-static struct status streams_start(struct measure *m, struct trial *t, struct errmsg *msg)
+static struct status streams_start(struct measure *m, struct exercise_trial *t, struct errmsg *msg)
 {
     const struct exercise_load *load = &t->exercise->load;
     int fd = memfd_create("journal", MFD_CLOEXEC);
@@ -196,9 +197,9 @@ static struct status streams_start(struct measure *m, struct trial *t, struct er
                         msg);
 }
 
-struct status measure_start(struct measure **out, struct stage *stage, struct errmsg *msg)
+struct status measure_start(struct measure **out, struct exercise_stage *stage, struct errmsg *msg)
 {
-    struct trial *t = &stage->trial;
+    struct exercise_trial *t = &stage->trial;
     TRY(probe_deploy(stage->cli, stage->client, t, msg));
     struct measure *m = mem_must(mem_zalloc(1, sizeof *m));
     m->client = stage->client;
@@ -208,8 +209,8 @@ struct status measure_start(struct measure **out, struct stage *stage, struct er
     }
     m->findings.schedulers = stage->view.schedulers_count;
     m->trial = t;
-    m->spawns = (struct stream){.measure = m, .samples = &m->findings.spawns};
-    m->calls = (struct stream){.measure = m, .samples = &m->findings.calls};
+    m->spawns = (struct measured_stream){.measure = m, .samples = &m->findings.spawns};
+    m->calls = (struct measured_stream){.measure = m, .samples = &m->findings.calls};
     CHECK(pthread_mutex_init(&m->lock, nullptr) == 0);
     const struct status s = streams_start(m, t, msg);
     if (!status_is_ok(s)) {
@@ -245,7 +246,7 @@ bool measure_may_recover(struct measure *m, struct span span)
 
 /* ---- Finishing ---- */
 
-static struct status promises_check(struct measure *m, struct trial *t,
+static struct status promises_check(struct measure *m, struct exercise_trial *t,
                                     const struct load_promises *promises, struct errmsg *msg)
 {
     const struct load_options *spawned = &m->spawns.options;
@@ -277,7 +278,7 @@ static struct status promises_check(struct measure *m, struct trial *t,
     return status_ok();
 }
 
-static struct status journal_check(struct measure *m, struct trial *t, struct errmsg *msg)
+static struct status journal_check(struct measure *m, struct exercise_trial *t, struct errmsg *msg)
 {
     if (fflush(m->journal) != 0 || ferror(m->journal) != 0) {
         return status_fail(msg, STATUS_IO, "the journal could not be written");
@@ -297,7 +298,7 @@ static struct status journal_check(struct measure *m, struct trial *t, struct er
     return s;
 }
 
-void measure_finish(struct measure *m, struct trial *t)
+void measure_finish(struct measure *m, struct exercise_trial *t)
 {
     uint64_t to_us = trial_now_us(t);
     streams_stop(m);

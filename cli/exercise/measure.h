@@ -11,7 +11,7 @@
 #include "cli/exercise/probe.h"
 
 struct measure;
-struct stage;
+struct exercise_stage;
 
 struct measure_window {
     struct measure_counts spawns, calls;
@@ -20,7 +20,7 @@ struct measure_window {
 
 /* Deploys the probe, waits for a first success, and starts the exercise's load. The stage is
  * borrowed until measure_close. */
-struct status measure_start(struct measure **out, struct stage *stage, struct errmsg *msg);
+struct status measure_start(struct measure **out, struct exercise_stage *stage, struct errmsg *msg);
 /* Counts the requests that were planned in [from_us, to_us) of trial_now_us. */
 void measure_window(struct measure *m, uint64_t from_us, uint64_t to_us,
                     struct measure_window *out);
@@ -28,7 +28,7 @@ void measure_window(struct measure *m, uint64_t from_us, uint64_t to_us,
  * NULL. */
 bool measure_may_recover(struct measure *m, struct span span);
 /* Stops the load, asks for everything again, and calls findings_apply. Takes at most 80 s. */
-void measure_finish(struct measure *m, struct trial *t);
+void measure_finish(struct measure *m, struct exercise_trial *t);
 /* After measure_finish; borrowed until measure_close. NULL for NULL. */
 const struct findings *measure_findings(const struct measure *m);
 /* Removes the probe. NULL is fine. */

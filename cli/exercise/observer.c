@@ -209,7 +209,7 @@ static const char *target_absent(const struct view *v, const struct trial_step *
 
 const char *observer_obstacle(const struct observer *o, size_t step)
 {
-    struct trial *t = o->trial;
+    struct exercise_trial *t = o->trial;
     const struct view *v = &o->view;
     const struct trial_step *s = &t->steps[step];
     if (v->leader.text[0] == '\0') {

@@ -11,7 +11,7 @@
 
 /* Set the first three fields; the others begin as zeros. */
 struct observer {
-    struct trial *trial;
+    struct exercise_trial *trial;
     struct leader_link *link;
     const struct view *plan; /* the view in which the targets were chosen */
     struct view view;        /* the latest */

@@ -19,22 +19,23 @@ enum {
     OTHER_ARGS_MAX = 11,
 };
 
-struct request {
-    struct trial *trial;
+struct exercise_order_request {
+    struct exercise_trial *trial;
     struct message message;
 };
 
-static struct request request_of(struct trial *t, const char *action, const char *name,
-                                 size_t targets)
+static struct exercise_order_request request_of(struct exercise_trial *t, const char *action,
+                                                const char *name, size_t targets)
 {
     struct pair *args = mem_must(arena_zalloc(&t->arena, targets + OTHER_ARGS_MAX, sizeof *args));
-    return (struct request){.trial = t,
-                            .message = {.type = MESSAGE_ADMIN,
-                                        .admin = {.action = action, .name = name, .args = args}}};
+    return (struct exercise_order_request){
+        .trial = t,
+        .message = {.type = MESSAGE_ADMIN,
+                    .admin = {.action = action, .name = name, .args = args}}};
 }
 
 /* A value that is NULL is left out. */
-static void text_add(struct request *r, const char *key, const char *value)
+static void text_add(struct exercise_order_request *r, const char *key, const char *value)
 {
     struct admin *a = &r->message.admin;
     if (value != nullptr) {
@@ -43,12 +44,12 @@ static void text_add(struct request *r, const char *key, const char *value)
 }
 
 /* 0 is left out. */
-static void number_add(struct request *r, const char *key, uint64_t value)
+static void number_add(struct exercise_order_request *r, const char *key, uint64_t value)
 {
     text_add(r, key, value == 0 ? nullptr : trial_text(r->trial, "%" PRIu64, value));
 }
 
-static struct status request_send(struct leader_link *link, const struct request *r,
+static struct status request_send(struct leader_link *link, const struct exercise_order_request *r,
                                   uint32_t within_ms, struct message *answer, struct errmsg *msg)
 {
     const uint32_t ask_ms = within_ms < ASK_MS ? within_ms : ASK_MS;
@@ -57,7 +58,7 @@ static struct status request_send(struct leader_link *link, const struct request
 }
 
 /* A lost zone's members still reach each other. */
-static const char *zone_members(struct trial *t, const struct trial_step *s)
+static const char *zone_members(struct exercise_trial *t, const struct trial_step *s)
 {
     enum { MEMBERS_MAX = 256, MEMBER_BYTES = sizeof TARGET_SCHEDULER + NAME_BYTES_MAX };
     char *list = mem_must(arena_zalloc(&t->arena, MEMBERS_MAX, MEMBER_BYTES + 1));
@@ -69,13 +70,13 @@ static const char *zone_members(struct trial *t, const struct trial_step *s)
     return list;
 }
 
-static struct request step_request(struct trial *t, const char *action, const char *run,
-                                   size_t step)
+static struct exercise_order_request step_request(struct exercise_trial *t, const char *action,
+                                                  const char *run, size_t step)
 {
     const struct trial_step *s = &t->steps[step];
     const struct exercise_step *e = s->step;
     const bool lost = step_loses(e);
-    struct request r = request_of(t, action, run, s->targets_count);
+    struct exercise_order_request r = request_of(t, action, run, s->targets_count);
     number_add(&r, "step", run[0] == '\0' ? 0 : step + 1);
     text_add(&r, "fault", step_fault_name(lost ? STEP_NET_CUT : e->fault));
     number_add(&r, "hold_ms", e->hold_ms);
@@ -120,17 +121,17 @@ bool orders_is_refusal(struct status s, const struct errmsg *msg)
            (s.code == STATUS_DENIED && strstr(msg->text, REFUSED_EXERCISES) != nullptr);
 }
 
-struct status orders_check(struct leader_link *link, struct trial *t, size_t step,
+struct status orders_check(struct leader_link *link, struct exercise_trial *t, size_t step,
                            struct errmsg *msg)
 {
-    const struct request r = step_request(t, "exercise.check", "", step);
+    const struct exercise_order_request r = step_request(t, "exercise.check", "", step);
     struct message answer;
     TRY(request_send(link, &r, WITHIN_MS, &answer, msg));
     const struct record *unable = row_find(&answer, "able", true);
     return unable == nullptr ? status_ok() : row_fail(unable, STATUS_CONFLICT, msg);
 }
 
-static bool is_earlier_target(const struct trial *t, size_t step, const char *target)
+static bool is_earlier_target(const struct exercise_trial *t, size_t step, const char *target)
 {
     for (size_t i = 0; i < step; i++) {
         if (step_has_target(&t->steps[i], "", target)) {
@@ -140,13 +141,13 @@ static bool is_earlier_target(const struct trial *t, size_t step, const char *ta
     return false;
 }
 
-struct status orders_begin(struct leader_link *link, struct trial *t, struct errmsg *msg)
+struct status orders_begin(struct leader_link *link, struct exercise_trial *t, struct errmsg *msg)
 {
     size_t count = 0;
     for (size_t i = 0; i < t->steps_count; i++) {
         count += t->steps[i].targets_count;
     }
-    struct request r = request_of(t, "exercise.begin", t->exercise->name, count);
+    struct exercise_order_request r = request_of(t, "exercise.begin", t->exercise->name, count);
     text_add(&r, "run", t->id);
     text_add(&r, "function", exercise_function(t->exercise));
     number_add(&r, "every_ms", t->exercise->every_ms);
@@ -161,10 +162,10 @@ struct status orders_begin(struct leader_link *link, struct trial *t, struct err
     return request_send(link, &r, WITHIN_MS, &answer, msg);
 }
 
-struct status orders_step(struct leader_link *link, struct trial *t, size_t step,
+struct status orders_step(struct leader_link *link, struct exercise_trial *t, size_t step,
                           struct errmsg *msg)
 {
-    const struct request r = step_request(t, "exercise.step", t->id, step);
+    const struct exercise_order_request r = step_request(t, "exercise.step", t->id, step);
     struct message answer;
     struct status s = request_send(link, &r, WITHIN_MS, &answer, msg);
     if (!status_is_ok(s)) {
@@ -175,28 +176,28 @@ struct status orders_step(struct leader_link *link, struct trial *t, size_t step
     return refused == nullptr ? status_ok() : row_fail(refused, STATUS_FAILED, msg);
 }
 
-uint64_t orders_count(struct leader_link *link, struct trial *t, size_t step)
+uint64_t orders_count(struct leader_link *link, struct exercise_trial *t, size_t step)
 {
-    const struct request r = step_request(t, "exercise.status", t->id, step);
+    const struct exercise_order_request r = step_request(t, "exercise.status", t->id, step);
     struct message answer;
     const bool told = status_is_ok(request_send(link, &r, ASK_MS, &answer, nullptr)) &&
                       answer.type == MESSAGE_RECORDS && answer.records.rows_count > 0;
     return told ? record_number(&answer.records.rows[0], "count") : 0;
 }
 
-struct status orders_release(struct leader_link *link, struct trial *t, size_t step,
+struct status orders_release(struct leader_link *link, struct exercise_trial *t, size_t step,
                              struct errmsg *msg)
 {
-    struct request r = request_of(t, "exercise.release", t->id, 0);
+    struct exercise_order_request r = request_of(t, "exercise.release", t->id, 0);
     struct message answer;
     number_add(&r, "step", step + 1);
     return request_send(link, &r, WITHIN_MS, &answer, msg);
 }
 
-struct status orders_refuse(struct leader_link *link, struct trial *t, const char *why,
+struct status orders_refuse(struct leader_link *link, struct exercise_trial *t, const char *why,
                             struct errmsg *msg)
 {
-    struct request r = request_of(t, "exercise.refuse", t->exercise->name, 0);
+    struct exercise_order_request r = request_of(t, "exercise.refuse", t->exercise->name, 0);
     struct message answer;
     text_add(&r, "run", t->id);
     text_add(&r, "function", exercise_function(t->exercise));
@@ -207,9 +208,9 @@ struct status orders_refuse(struct leader_link *link, struct trial *t, const cha
 }
 
 /* Checks run on this machine, so they are unreliable in a run that could not measure. */
-static void subjects_add(struct request *r, enum verdict wanted)
+static void subjects_add(struct exercise_order_request *r, enum verdict wanted)
 {
-    struct trial *t = r->trial;
+    struct exercise_trial *t = r->trial;
     size_t count = 1;
     text_add(r, verdict_name(wanted),
              verdict_of_platform(t) == wanted ? EXERCISE_PLATFORM : nullptr);
@@ -223,11 +224,11 @@ static void subjects_add(struct request *r, enum verdict wanted)
     }
 }
 
-struct status orders_end(struct leader_link *link, struct trial *t, enum verdict verdict,
+struct status orders_end(struct leader_link *link, struct exercise_trial *t, enum verdict verdict,
                          const struct digest *report, uint32_t within_ms, struct errmsg *msg)
 {
     char digest[DIGEST_STRING_BYTES];
-    struct request r = request_of(t, "exercise.end", t->id, t->subjects_count + 2);
+    struct exercise_order_request r = request_of(t, "exercise.end", t->id, t->subjects_count + 2);
     text_add(&r, "verdict", verdict_name(verdict));
     text_add(&r, "why", t->why);
     text_add(&r, "unattended", t->unattended ? "true" : nullptr);

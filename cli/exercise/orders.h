@@ -13,23 +13,23 @@ bool orders_is_refusal(struct status s, const struct errmsg *msg);
 
 /* Asks whether each target would accept the step's fault. DENIED, UNSUPPORTED and the like come
  * from the cluster; CONFLICT names the first target that would not. */
-struct status orders_check(struct leader_link *link, struct trial *t, size_t step,
+struct status orders_check(struct leader_link *link, struct exercise_trial *t, size_t step,
                            struct errmsg *msg);
-struct status orders_begin(struct leader_link *link, struct trial *t, struct errmsg *msg);
+struct status orders_begin(struct leader_link *link, struct exercise_trial *t, struct errmsg *msg);
 /* FAILED: a target refused the order. CONFLICT: the run is over. */
-struct status orders_step(struct leader_link *link, struct trial *t, size_t step,
+struct status orders_step(struct leader_link *link, struct exercise_trial *t, size_t step,
                           struct errmsg *msg);
 /* How many attempts the leader has failed or slowed in the step; 0 when it does not say. */
-uint64_t orders_count(struct leader_link *link, struct trial *t, size_t step);
+uint64_t orders_count(struct leader_link *link, struct exercise_trial *t, size_t step);
 /* Ends a fault that is held. The run goes on. */
-struct status orders_release(struct leader_link *link, struct trial *t, size_t step,
+struct status orders_release(struct leader_link *link, struct exercise_trial *t, size_t step,
                              struct errmsg *msg);
 /* Records that the run could not begin. */
-struct status orders_refuse(struct leader_link *link, struct trial *t, const char *why,
+struct status orders_refuse(struct leader_link *link, struct exercise_trial *t, const char *why,
                             struct errmsg *msg);
 /* Records the verdict, and ends the faults. Once the run has ended, it adds the subjects' verdicts.
  * report may be NULL. CONFLICT for a pass that came after the run was stopped or abandoned. */
-struct status orders_end(struct leader_link *link, struct trial *t, enum verdict verdict,
+struct status orders_end(struct leader_link *link, struct exercise_trial *t, enum verdict verdict,
                          const struct digest *report, uint32_t within_ms, struct errmsg *msg);
 
 /* Sends `stop` to all schedulers at once; an empty run means every run. Succeeds if any scheduler

@@ -96,7 +96,7 @@ static struct status namespace_ensure(struct client *c, struct errmsg *msg)
 /* The held invocations fill about one instance per node, so each node has some of the work. There
  * is no buffer: work goes to the most recently used instances, so a node could have only idle ones.
  * There is no minimum: the instances of an abandoned run stop when they are idle. */
-static void spec_fit(struct function_spec *spec, struct trial *t, uint32_t nodes)
+static void spec_fit(struct function_spec *spec, struct exercise_trial *t, uint32_t nodes)
 {
     const struct exercise_load *load = &t->exercise->load;
     uint64_t hold_ms = (uint64_t)RUNNING_MAX * 1000000 / (load->spawns_milli + 1);
@@ -112,7 +112,8 @@ static void spec_fit(struct function_spec *spec, struct trial *t, uint32_t nodes
 }
 
 /* nodes: that the probe of spawns and calls is fitted to; 0 for the web function. */
-static struct status deploy(struct cli *cli, struct trial *t, uint32_t nodes, struct errmsg *msg)
+static struct status deploy(struct cli *cli, struct exercise_trial *t, uint32_t nodes,
+                            struct errmsg *msg)
 {
     char program[PATH_MAX] = "";
     if (readlink("/proc/self/exe", program, sizeof program - 1) <= 0) {
@@ -149,8 +150,8 @@ static struct status deploy(struct cli *cli, struct trial *t, uint32_t nodes, st
                              "cannot deploy the probe function in %s", folder);
 }
 
-struct status probe_web_deploy(struct cli *cli, struct client *c, struct trial *t, const char **url,
-                               struct errmsg *msg)
+struct status probe_web_deploy(struct cli *cli, struct client *c, struct exercise_trial *t,
+                               const char **url, struct errmsg *msg)
 {
     char found[FUNCTION_URL_BYTES];
     TRY(deploy(cli, t, 0, msg));
@@ -184,7 +185,8 @@ bool probe_web_slots(struct client *c, uint32_t within_ms, uint64_t *slots)
     return known;
 }
 
-struct status probe_deploy(struct cli *cli, struct client *c, struct trial *t, struct errmsg *msg)
+struct status probe_deploy(struct cli *cli, struct client *c, struct exercise_trial *t,
+                           struct errmsg *msg)
 {
     uint32_t nodes;
     TRY(namespace_ensure(c, msg));

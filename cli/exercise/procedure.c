@@ -18,7 +18,7 @@
 
 /* ---- The backup ---- */
 
-struct source {
+struct procedure_source {
     struct backup_file file;
     char *ca;
     int ca_fd, key_fd; /* files in memory, for the shadow */
@@ -27,7 +27,7 @@ struct source {
 
 #define SOURCE_NONE {.file = {.fd = -1}, .ca_fd = -1, .key_fd = -1}
 
-static void source_close(struct source *s)
+static void source_close(struct procedure_source *s)
 {
     backup_file_close(&s->file);
     mem_free(s->ca);
@@ -43,8 +43,8 @@ static struct status memory_file(const char *text, int *fd, struct errmsg *msg)
                : status_fail(msg, STATUS_IO, "memfd_create: %s", strerror(errno));
 }
 
-static struct status keys_read(struct source *s, struct cli *cli, struct trial *t,
-                               struct errmsg *msg)
+static struct status keys_read(struct procedure_source *s, struct cli *cli,
+                               struct exercise_trial *t, struct errmsg *msg)
 {
     const struct options *o = &cli->options;
     TRY(signer_ca_read(cli, &s->ca, msg));
@@ -66,8 +66,8 @@ static struct status keys_read(struct source *s, struct cli *cli, struct trial *
 }
 
 /* Fetches the backup, and reads its header with the key. Close the source in any case. */
-static struct status source_open(struct source *s, struct cli *cli, struct trial *t,
-                                 struct errmsg *msg)
+static struct status source_open(struct procedure_source *s, struct cli *cli,
+                                 struct exercise_trial *t, struct errmsg *msg)
 {
     const char *name = cli->options.file != nullptr ? cli->options.file : "latest";
     TRY(keys_read(s, cli, t, msg));
@@ -93,14 +93,15 @@ static struct status source_open(struct source *s, struct cli *cli, struct trial
                              s->file.header.cluster, t->cluster);
 }
 
-static bool uses_backup(const struct cli *cli, const struct trial *t)
+static bool uses_backup(const struct cli *cli, const struct exercise_trial *t)
 {
     const struct options *o = &cli->options;
     return t->exercise->procedure == PROCEDURE_RESTORE_BACKUP || o->file != nullptr ||
            o->cluster_key != nullptr || o->recovery_file != nullptr;
 }
 
-static struct shadow_order order_of(const struct cli *cli, const char *task, const struct source *s)
+static struct shadow_order order_of(const struct cli *cli, const char *task,
+                                    const struct procedure_source *s)
 {
     return (struct shadow_order){.task = task,
                                  .parent = shadow_parent(cli->options.dir),
@@ -108,7 +109,7 @@ static struct shadow_order order_of(const struct cli *cli, const char *task, con
                                  .cluster_key = s->key_fd >= 0 ? "file:" SHADOW_KEY_PATH : s->key};
 }
 
-void procedure_plan(struct cli *cli, struct client *c, struct trial *t)
+void procedure_plan(struct cli *cli, struct client *c, struct exercise_trial *t)
 {
     static const atomic_bool never;
     if (t->exercise->procedure == PROCEDURE_NODE_STOLEN) {
@@ -116,7 +117,7 @@ void procedure_plan(struct cli *cli, struct client *c, struct trial *t)
         return;
     }
     struct errmsg msg = {.text = ""};
-    struct source source = SOURCE_NONE;
+    struct procedure_source source = SOURCE_NONE;
     const struct shadow_order check = order_of(cli, SHADOW_CHECK, &source);
     bool ok = status_is_ok(shadow_run(&check, nullptr, nullptr, &never, &msg));
     trial_guard(t, "shadow", "can be isolated",
@@ -132,15 +133,15 @@ void procedure_plan(struct cli *cli, struct client *c, struct trial *t)
 
 /* ---- Running ---- */
 
-struct listener {
-    struct trial *trial;
+struct restore_listener {
+    struct exercise_trial *trial;
     uint64_t fetch_ms; /* counts as recovery time */
     struct inventory restored;
 };
 
 static void line_take(void *data, enum shadow_line kind, const char *text)
 {
-    struct listener *l = data;
+    struct restore_listener *l = data;
     const uint64_t number = strtoull(text, nullptr, 10);
     if (kind == SHADOW_EVENT) {
         trial_event(l->trial, "%s", text);
@@ -153,8 +154,8 @@ static void line_take(void *data, enum shadow_line kind, const char *text)
     }
 }
 
-static struct status live_compare(struct cli *cli, const struct source *source, struct listener *l,
-                                  struct errmsg *msg)
+static struct status live_compare(struct cli *cli, const struct procedure_source *source,
+                                  struct restore_listener *l, struct errmsg *msg)
 {
     const struct context *context = nullptr;
     struct leader_link live = {.client = nullptr};
@@ -165,10 +166,11 @@ static struct status live_compare(struct cli *cli, const struct source *source, 
     return status_is_ok(s) ? s : status_prefix(msg, s, "compare with the live cluster");
 }
 
-static struct status restore_run(struct cli *cli, struct source *source, struct listener *l,
-                                 const atomic_bool *interrupted, struct errmsg *msg)
+static struct status restore_run(struct cli *cli, struct procedure_source *source,
+                                 struct restore_listener *l, const atomic_bool *interrupted,
+                                 struct errmsg *msg)
 {
-    struct trial *t = l->trial;
+    struct exercise_trial *t = l->trial;
     const struct backup_file *f = &source->file;
     const uint64_t began_us = trial_now_us(t), gone_ms = t->began_unix_ms + began_us / 1000;
     TRY(source_open(source, cli, t, msg));
@@ -197,8 +199,9 @@ static struct status restore_run(struct cli *cli, struct source *source, struct 
     return live_compare(cli, source, l, msg);
 }
 
-static struct status majority_run(struct cli *cli, struct source *source, struct listener *l,
-                                  const atomic_bool *interrupted, struct errmsg *msg)
+static struct status majority_run(struct cli *cli, struct procedure_source *source,
+                                  struct restore_listener *l, const atomic_bool *interrupted,
+                                  struct errmsg *msg)
 {
     if (uses_backup(cli, l->trial)) {
         TRY(source_open(source, cli, l->trial, msg));
@@ -215,11 +218,11 @@ static struct status majority_run(struct cli *cli, struct source *source, struct
     return shadow_run(&order, line_take, l, interrupted, msg);
 }
 
-static struct status rehearse(struct cli *cli, struct trial *t, const atomic_bool *interrupted,
-                              struct errmsg *msg)
+static struct status rehearse(struct cli *cli, struct exercise_trial *t,
+                              const atomic_bool *interrupted, struct errmsg *msg)
 {
-    struct source source = SOURCE_NONE;
-    struct listener l = {.trial = t};
+    struct procedure_source source = SOURCE_NONE;
+    struct restore_listener l = {.trial = t};
     struct status s = t->exercise->procedure == PROCEDURE_RESTORE_BACKUP
                           ? restore_run(cli, &source, &l, interrupted, msg)
                           : majority_run(cli, &source, &l, interrupted, msg);
@@ -230,7 +233,7 @@ static struct status rehearse(struct cli *cli, struct trial *t, const atomic_boo
     return s;
 }
 
-void procedure_run(struct cli *cli, struct client *c, struct trial *t,
+void procedure_run(struct cli *cli, struct client *c, struct exercise_trial *t,
                    const atomic_bool *interrupted)
 {
     struct errmsg msg = {.text = ""};

@@ -10,10 +10,10 @@
 #include <stdatomic.h>
 
 /* Adds the procedure's guards, and changes nothing. */
-void procedure_plan(struct cli *cli, struct client *c, struct trial *t);
+void procedure_plan(struct cli *cli, struct client *c, struct exercise_trial *t);
 /* Runs the procedure and records its measurements. Cleans up and returns early once *interrupted
  * is true. */
-void procedure_run(struct cli *cli, struct client *c, struct trial *t,
+void procedure_run(struct cli *cli, struct client *c, struct exercise_trial *t,
                    const atomic_bool *interrupted);
 
 #endif

@@ -79,7 +79,7 @@ static struct status files_write(struct files *f, struct digest *digest, struct 
     return file_create(f, "sha256", bytes_of(f->list.data, f->list.size), digest, msg);
 }
 
-struct status report_write(const struct cli *cli, const struct trial *t, struct measure *m,
+struct status report_write(const struct cli *cli, const struct exercise_trial *t, struct measure *m,
                            const char *dir, struct digest *digest, struct errmsg *msg)
 {
     struct report r;

@@ -14,7 +14,7 @@
 struct status report_prepare(const char *dir, struct errmsg *msg);
 /* Prints the report as text or JSON, and writes its files. digest is that of the .sha256 file, for
  * the audit log. m is NULL for a run without load. */
-struct status report_write(const struct cli *cli, const struct trial *t, struct measure *m,
+struct status report_write(const struct cli *cli, const struct exercise_trial *t, struct measure *m,
                            const char *dir, struct digest *digest, struct errmsg *msg);
 
 #endif

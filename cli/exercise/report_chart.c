@@ -88,7 +88,7 @@ static bool is_fault(const struct trial_step *s)
 
 static void faults_draw(const struct chart *c)
 {
-    const struct trial *t = c->report->trial;
+    const struct exercise_trial *t = c->report->trial;
     title(c, c->top, "Faults");
     int y = c->top;
     for (size_t i = 0; i < t->steps_count; i++) {
@@ -209,7 +209,7 @@ static void legend_draw(const struct chart *c)
 
 void report_chart(const struct report *r, FILE *to)
 {
-    const struct trial *t = r->trial;
+    const struct exercise_trial *t = r->trial;
     const struct findings *f = r->findings;
     int lanes = 0;
     for (size_t i = 0; i < t->steps_count; i++) {

@@ -40,7 +40,7 @@ struct report_table {
 };
 
 struct report {
-    const struct trial *trial;
+    const struct exercise_trial *trial;
     const struct findings *findings; /* NULL: no load */
     const char *stem;                /* of the file names */
     const char *file;                /* the text of the exercise file */
@@ -50,7 +50,7 @@ struct report {
 };
 
 /* Fills the tables. The trial and the findings are borrowed until report_close. */
-void report_init(struct report *r, const struct trial *t, const struct findings *f);
+void report_init(struct report *r, const struct exercise_trial *t, const struct findings *f);
 void report_close(struct report *r);
 
 /* The load in equal intervals, for charts. */

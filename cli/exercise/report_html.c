@@ -103,7 +103,7 @@ static void table_write(FILE *to, const struct report_table *t)
     (void)fputs("</section>\n", to);
 }
 
-static void verdict_write(FILE *to, const struct trial *t)
+static void verdict_write(FILE *to, const struct exercise_trial *t)
 {
     const char *style = style_of(workload_is_platform_only(t) ? VERDICT_NOT_MEASURED : t->verdict);
     (void)fprintf(to, "<div class=\"verdict %s\">", style != nullptr ? style : "");
@@ -135,7 +135,7 @@ static void proof_write(FILE *to, const struct report *r)
 
 void report_html(const struct report *r, FILE *to)
 {
-    const struct trial *t = r->trial;
+    const struct exercise_trial *t = r->trial;
     (void)fputs(head, to);
     element(to, "title", nullptr, r->stem);
     (void)fputs("</head><body>\n", to);

@@ -45,7 +45,7 @@ static json_t *texts(const char *const *items, size_t count)
     return list;
 }
 
-static void criteria_put(json_t *to, const struct trial *t)
+static void criteria_put(json_t *to, const struct exercise_trial *t)
 {
     static const char *const units[] = {
         [AMOUNT_COUNT] = "count", [AMOUNT_MS] = "ms", [AMOUNT_SHARE] = "ppm"};
@@ -62,7 +62,7 @@ static void criteria_put(json_t *to, const struct trial *t)
     }
 }
 
-static void subjects_put(json_t *list, const struct trial *t)
+static void subjects_put(json_t *list, const struct exercise_trial *t)
 {
     for (size_t i = 0; i < t->subjects_count; i++) {
         const struct subject *s = &t->subjects[i];
@@ -89,7 +89,7 @@ static void subjects_put(json_t *list, const struct trial *t)
     }
 }
 
-static void sandboxes_put(json_t *list, const struct trial *t)
+static void sandboxes_put(json_t *list, const struct exercise_trial *t)
 {
     for (const struct trial_sandbox *box = t->sandboxes; box != nullptr; box = box->hh.next) {
         if (box->end == nullptr) {
@@ -105,7 +105,7 @@ static void sandboxes_put(json_t *list, const struct trial *t)
     }
 }
 
-static void steps_put(json_t *list, const struct trial *t, const struct findings *f)
+static void steps_put(json_t *list, const struct exercise_trial *t, const struct findings *f)
 {
     for (size_t i = 0; i < t->steps_count; i++) {
         const struct trial_step *s = &t->steps[i];
@@ -181,7 +181,7 @@ static json_t *load_of(const struct report *r)
     return load;
 }
 
-static void record_put(json_t *root, const struct trial *t)
+static void record_put(json_t *root, const struct exercise_trial *t)
 {
     json_t *guards = child(root, "guards", json_array());
     for (size_t i = 0; i < t->guards_count; i++) {
@@ -203,7 +203,7 @@ static void record_put(json_t *root, const struct trial *t)
 
 void report_json(const struct report *r, FILE *to)
 {
-    const struct trial *t = r->trial;
+    const struct exercise_trial *t = r->trial;
     json_t *root = mem_must(json_object());
     put(root, "exercise", json_text(t->exercise->name));
     put(root, "verdict", json_string(verdict_name(t->verdict)));

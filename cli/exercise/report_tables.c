@@ -77,7 +77,7 @@ static const char *names(struct report *r, const char *const *items, size_t coun
 
 static void run_rows(struct report *r)
 {
-    const struct trial *t = r->trial;
+    const struct exercise_trial *t = r->trial;
     const struct exercise_load *load = &t->exercise->load;
     char began[DATE_STRING_BYTES];
     date_format(t->began_unix_ms, began);
@@ -116,7 +116,7 @@ static void criteria_rows(struct report *r)
         [CRITERION_CUT] = "event streams and WebSockets that were cut",
         [CRITERION_LEAKED] = "slots in use after the load had stopped",
         [CRITERION_REVOKED] = "time until every scheduler refused the identity"};
-    const struct trial *t = r->trial;
+    const struct exercise_trial *t = r->trial;
     for (enum criterion c = 0; c < CRITERIA_COUNT; c++) {
         enum verdict v = verdict_of_criterion(t, c);
         if (v != VERDICT_NONE || t->values[c].set) {
@@ -161,7 +161,7 @@ static const char *verdict_text(struct report *r, const struct subject *s)
 /* The functions come with the longest outage first. */
 static void subjects_rows(struct report *r)
 {
-    const struct trial *t = r->trial;
+    const struct exercise_trial *t = r->trial;
     size_t functions = 0;
     for (size_t i = 0; i < t->subjects_count; i++) {
         const struct subject *s = &t->subjects[i];
@@ -199,7 +199,7 @@ static void sandboxes_rows(struct report *r)
 
 static void steps_rows(struct report *r)
 {
-    const struct trial *t = r->trial;
+    const struct exercise_trial *t = r->trial;
     for (size_t i = 0; i < t->steps_count; i++) {
         const struct trial_step *s = &t->steps[i];
         const struct outage o =
@@ -259,7 +259,7 @@ static void load_rows(struct report *r)
 
 static void record_rows(struct report *r)
 {
-    const struct trial *t = r->trial;
+    const struct exercise_trial *t = r->trial;
     for (size_t i = 0; i < t->notes_count; i++) {
         ROW(r, REPORT_LIMITS, t->notes[i]);
     }
@@ -317,7 +317,7 @@ static const struct report_table empty_tables[REPORT_PARTS] = {
     [REPORT_EVENTS] = {.title = "Events", .headings = {"at", "event"}},
 };
 
-void report_init(struct report *r, const struct trial *t, const struct findings *f)
+void report_init(struct report *r, const struct exercise_trial *t, const struct findings *f)
 {
     *r = (struct report){.trial = t, .findings = f};
     memcpy(r->tables, empty_tables, sizeof r->tables);

@@ -56,7 +56,7 @@ static void table_print(FILE *to, const struct report_table *t)
     }
 }
 
-static void verdict_print(FILE *to, const struct trial *t)
+static void verdict_print(FILE *to, const struct exercise_trial *t)
 {
     (void)fprintf(to, "%s: %s%s", t->exercise->name, workload_verdict_name(t),
                   t->why[0] != '\0' ? ": " : "");

@@ -6,7 +6,7 @@
 
 enum { PAGES_MAX = 20, PAGE_ROWS = 500 };
 
-struct walk {
+struct retried_walk {
     struct retried *retried;
     uint64_t attempts_min;
     size_t rows;
@@ -15,7 +15,7 @@ struct walk {
 
 static void row_take(void *data, const struct record *row)
 {
-    struct walk *w = data;
+    struct retried_walk *w = data;
     struct retried *r = w->retried;
     const uint64_t ended_ms = record_number(row, "ended_ms");
     w->rows++;
@@ -38,7 +38,8 @@ struct status retried_count(struct retried *r, struct leader_link *link, struct 
                  {"delayed", 1, false}, {"done", 2, true},    {"dead", 1, true}};
     r->hit = r->unfinished = 0;
     for (size_t i = 0; i < countof(lists) && r->unfinished == 0; i++) {
-        struct walk w = {.retried = r, .attempts_min = lists[i].attempts_min, .rows = PAGE_ROWS};
+        struct retried_walk w = {
+            .retried = r, .attempts_min = lists[i].attempts_min, .rows = PAGE_ROWS};
         for (int page = 0; page < PAGES_MAX && w.rows == PAGE_ROWS && r->unfinished == 0; page++) {
             const struct query q = {.what = "invocations",
                                     .name = r->function,

@@ -22,7 +22,7 @@ bool step_has_target(const struct trial_step *s, const char *prefix, const char 
     return false;
 }
 
-bool trial_has_target(const struct trial *t, const char *prefix, const char *name)
+bool trial_has_target(const struct exercise_trial *t, const char *prefix, const char *name)
 {
     for (size_t i = 0; i < t->steps_count; i++) {
         if (step_has_target(&t->steps[i], prefix, name)) {
@@ -42,7 +42,7 @@ bool step_has_kind(const struct trial_step *s, const char *prefix)
     return false;
 }
 
-bool trial_has_kind(const struct trial *t, const char *prefix)
+bool trial_has_kind(const struct exercise_trial *t, const char *prefix)
 {
     for (size_t i = 0; i < t->steps_count; i++) {
         if (step_has_kind(&t->steps[i], prefix)) {
@@ -64,7 +64,7 @@ const char *step_nodes_list(const struct trial_step *s, struct buffer *memory)
     return mem_must(status_is_ok(added) ? memory->data : nullptr);
 }
 
-const char *targets_text(struct trial *t, const char *const *targets, size_t count)
+const char *targets_text(struct exercise_trial *t, const char *const *targets, size_t count)
 {
     const char *text = "";
     for (size_t i = 0; i < count && i < NAMES_SHOWN; i++) {
@@ -83,7 +83,7 @@ struct worth {
 };
 
 struct choice {
-    struct trial *trial;
+    struct exercise_trial *trial;
     struct trial_step *step;
     const struct view *view;
     const struct worth *worths; /* of the view's nodes */
@@ -134,14 +134,14 @@ static struct status schedulers_add(const struct choice *c, const struct selecto
 }
 
 /* The node's ",KEY=VALUE," in its labels; NULL: it has no such label. */
-static const char *label_find(struct trial *t, const struct view_node *n, const char *key)
+static const char *label_find(struct exercise_trial *t, const struct view_node *n, const char *key)
 {
     const char *at = n->labels != nullptr ? strstr(n->labels, trial_text(t, ",%s=", key)) : nullptr;
     return at == nullptr ? nullptr : trial_text(t, "%.*s", (int)strcspn(at + 1, ",") + 2, at);
 }
 
-static void sandboxes_mark(struct trial *t, const struct view *v, const struct selector *on,
-                           struct worth *worths)
+static void sandboxes_mark(struct exercise_trial *t, const struct view *v,
+                           const struct selector *on, struct worth *worths)
 {
     for (const struct trial_sandbox *box = t->sandboxes; box != nullptr; box = box->hh.next) {
         const struct view_node *n = view_node_find(v, box->node);
@@ -158,7 +158,8 @@ static void sandboxes_mark(struct trial *t, const struct view *v, const struct s
     }
 }
 
-static struct worth *worths_count(struct trial *t, const struct view *v, const struct selector *on)
+static struct worth *worths_count(struct exercise_trial *t, const struct view *v,
+                                  const struct selector *on)
 {
     const char *function = on->function;
     struct worth *worths = mem_must(arena_zalloc(&t->arena, v->nodes_count + 1, sizeof *worths));
@@ -220,7 +221,7 @@ static const struct view_node *best_find(const struct choice *c)
 /* Checks that have not run yet may still start the function. */
 static struct status aim_check(const struct choice *c, const char *function)
 {
-    const struct trial *t = c->trial;
+    const struct exercise_trial *t = c->trial;
     bool runs = function == nullptr || (t->exercise->checks_count > 0 && !t->checks_ran);
     for (size_t i = 0; i < c->view->nodes_count && !runs; i++) {
         runs = c->view->nodes[i].state == VIEW_READY && c->worths[i].counts[OF_NAMED] > 0;
@@ -316,7 +317,7 @@ static unsigned gateway_merits(const struct choice *c, const char *name)
 
 static unsigned host_merits(const struct choice *c, const char *host)
 {
-    const struct trial *t = c->trial;
+    const struct exercise_trial *t = c->trial;
     unsigned merits = MERIT_NO_SANDBOXES | (hosts_holds_data(t, host) ? MERIT_HAS_DATA_ALONE : 0U);
     for (const struct trial_daemon *d = t->daemons; d < t->daemons + t->daemons_count; d++) {
         if (d->host != host) {
@@ -368,7 +369,7 @@ static struct status gateways_add(const struct choice *c, const struct selector 
 /* host: as the trial's daemons have it. */
 static struct status host_add(const struct choice *c, const char *host)
 {
-    const struct trial *t = c->trial;
+    const struct exercise_trial *t = c->trial;
     for (const struct trial_daemon *d = t->daemons; d < t->daemons + t->daemons_count; d++) {
         TRY(d->host == host ? add(c, "", d->target) : status_ok());
     }
@@ -377,7 +378,7 @@ static struct status host_add(const struct choice *c, const char *host)
 
 static struct status hosts_choose(const struct choice *c, const struct selector *on)
 {
-    const struct trial *t = c->trial;
+    const struct exercise_trial *t = c->trial;
     if ((on->any_host || on->hosts_count > 0) && t->daemons_count == 0) {
         return status_fail(c->msg, STATUS_NOT_FOUND, "the leader lists no hosts");
     }
@@ -429,7 +430,7 @@ static struct status step_resolve(const struct choice *c, const char *probe)
     return gateways_add(c, on);
 }
 
-struct status targets_resolve(struct trial *t, const struct view *v, const char *probe,
+struct status targets_resolve(struct exercise_trial *t, const struct view *v, const char *probe,
                               struct errmsg *msg)
 {
     for (struct trial_step *s = t->steps; s < t->steps + t->steps_count; s++) {
@@ -450,7 +451,8 @@ struct status targets_resolve(struct trial *t, const struct view *v, const char 
 /* ---- What is left ---- */
 
 /* A target may still be out of service when the next step begins, unless that step is a wait. */
-static bool is_out(const struct trial *t, size_t step, const char *prefix, const char *name)
+static bool is_out(const struct exercise_trial *t, size_t step, const char *prefix,
+                   const char *name)
 {
     for (size_t i = step + 1; i-- > 0 && t->steps[i].step->fault != STEP_WAIT;) {
         if (step_removes(t->steps[i].step) && step_has_target(&t->steps[i], prefix, name)) {
@@ -460,7 +462,7 @@ static bool is_out(const struct trial *t, size_t step, const char *prefix, const
     return false;
 }
 
-size_t targets_voters_left(const struct trial *t, const struct view *v)
+size_t targets_voters_left(const struct exercise_trial *t, const struct view *v)
 {
     size_t worst = v->schedulers_count;
     for (size_t step = 0; step < t->steps_count; step++) {
@@ -481,7 +483,7 @@ static uint64_t free_share(uint64_t capacity, uint64_t reserved)
                : (uint64_t)((double)(capacity - reserved) / (double)capacity * SHARE_WHOLE);
 }
 
-uint64_t targets_spare_left(const struct trial *t, const struct view *v)
+uint64_t targets_spare_left(const struct exercise_trial *t, const struct view *v)
 {
     uint64_t worst = SHARE_WHOLE;
     for (size_t step = 0; step == 0 || step < t->steps_count; step++) {

@@ -18,17 +18,17 @@ enum { ASK_MS = 30000, WAIT_MS = 30000, TICK_MS = 5, NAME_ID_CHARS = 12 };
  * Before the revocation, a closed connection leads back to DIALING. */
 enum contact_state { DIALING, ACCEPTED, CLOSED, REDIALING, REFUSED };
 
-struct contact {
+struct theft_contact {
     const char *name, *address;
     enum contact_state state;
 };
 
 struct theft {
     struct client *client;
-    struct trial *trial;
+    struct exercise_trial *trial;
     const atomic_bool *interrupted;
     char name[NAME_BYTES_MAX + 1];
-    struct contact contacts[CLIENT_ADDRESSES_MAX];
+    struct theft_contact contacts[CLIENT_ADDRESSES_MAX];
     size_t count;
     uv_loop_t loop;
     uv_timer_t tick;
@@ -100,7 +100,8 @@ static struct status identity_join(struct theft *f, struct join_result *out, str
 }
 
 /* A field of the answer's first row; "" without one. */
-static const char *field_ask(struct client *c, struct trial *t, struct query q, const char *key)
+static const char *field_ask(struct client *c, struct exercise_trial *t, struct query q,
+                             const char *key)
 {
     struct arena a = {};
     const struct records r = cli_rows(c, q.what, q.name, ASK_MS, &a);
@@ -109,7 +110,7 @@ static const char *field_ask(struct client *c, struct trial *t, struct query q, 
     return text;
 }
 
-void theft_plan(struct client *c, struct trial *t)
+void theft_plan(struct client *c, struct exercise_trial *t)
 {
     static const char *const permissions[] = {"member.join", "access.change"};
     struct identity user;
@@ -138,7 +139,7 @@ static void on_hello(void *data, size_t peer, const struct hello *)
 static void on_down(void *data, size_t peer, enum hub_down how, struct status why, const char *)
 {
     struct theft *f = data;
-    struct contact *k = &f->contacts[peer];
+    struct theft_contact *k = &f->contacts[peer];
     if (how == HUB_CLOSED && k->state == ACCEPTED) {
         k->state = f->revoked_us == 0 ? DIALING : CLOSED;
     } else if (how == HUB_DIAL_FAILED && why.code == STATUS_DENIED && k->state == REDIALING) {
@@ -154,7 +155,8 @@ static void on_tick(uv_timer_t *timer)
 }
 
 /* The first scheduler that is (or is not) in the state; NULL if there is none. */
-static const struct contact *contact_find(const struct theft *f, enum contact_state state, bool is)
+static const struct theft_contact *contact_find(const struct theft *f, enum contact_state state,
+                                                bool is)
 {
     for (size_t i = 0; i < f->count; i++) {
         if ((f->contacts[i].state == state) == is) {
@@ -203,7 +205,7 @@ static struct status acceptance_prove(struct theft *f, const struct join_result 
         TRY(message_hub_dial(&f->hub, i, f->contacts[i].address, msg));
     }
     TRY(all_await(f, ACCEPTED, WAIT_MS, msg));
-    const struct contact *other = contact_find(f, ACCEPTED, false);
+    const struct theft_contact *other = contact_find(f, ACCEPTED, false);
     if (other != nullptr) {
         return status_fail(msg, STATUS_UNAVAILABLE,
                            "scheduler %s did not accept the identity before its revocation",
@@ -216,7 +218,7 @@ static struct status acceptance_prove(struct theft *f, const struct join_result 
 /* The connections are served meanwhile: a scheduler also closes a connection that is silent. */
 static struct status refusal_measure(struct theft *f, struct errmsg *msg)
 {
-    struct trial *t = f->trial;
+    struct exercise_trial *t = f->trial;
     uv_thread_t thread;
     trial_event(t, "revoking agent/%s", f->name);
     f->revoked_us = trial_now_us(t);
@@ -225,8 +227,8 @@ static struct status refusal_measure(struct theft *f, struct errmsg *msg)
         all_await(f, REFUSED, t->exercise->criteria[CRITERION_REVOKED].value + WAIT_MS, msg);
     CHECK(uv_thread_join(&thread) == 0);
     TRY(s);
-    const struct contact *open = contact_find(f, ACCEPTED, true);
-    const struct contact *silent = contact_find(f, REFUSED, false);
+    const struct theft_contact *open = contact_find(f, ACCEPTED, true);
+    const struct theft_contact *silent = contact_find(f, REFUSED, false);
     if (open != nullptr) {
         trial_decide(t, VERDICT_FAILED, "scheduler %s still accepts the revoked identity",
                      open->name);
@@ -243,7 +245,7 @@ static struct status contacts_find(struct theft *f, struct errmsg *msg)
     struct health h;
     health_ask(&h, f->client, ASK_MS, 0);
     for (size_t i = 0; i < h.rows.rows_count && i < CLIENT_ADDRESSES_MAX; i++) {
-        f->contacts[f->count++] = (struct contact){
+        f->contacts[f->count++] = (struct theft_contact){
             .name = trial_text(f->trial, "%s", record_value(&h.rows.rows[i], "name")),
             .address = trial_text(f->trial, "%s", record_value(&h.rows.rows[i], "address"))};
     }
@@ -254,7 +256,7 @@ static struct status contacts_find(struct theft *f, struct errmsg *msg)
     return s;
 }
 
-struct status theft_run(struct client *c, struct trial *t, const atomic_bool *interrupted,
+struct status theft_run(struct client *c, struct exercise_trial *t, const atomic_bool *interrupted,
                         struct errmsg *msg)
 {
     struct theft f = {.client = c, .trial = t, .interrupted = interrupted};

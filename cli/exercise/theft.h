@@ -12,9 +12,9 @@
 #include <stdatomic.h>
 
 /* Adds a guard for each permission, so that no identity joins that the user cannot revoke. */
-void theft_plan(struct client *c, struct trial *t);
+void theft_plan(struct client *c, struct exercise_trial *t);
 /* Measures `revoked`, or fails with the reason why it could not. CANCELED: interrupted. */
-struct status theft_run(struct client *c, struct trial *t, const atomic_bool *interrupted,
+struct status theft_run(struct client *c, struct exercise_trial *t, const atomic_bool *interrupted,
                         struct errmsg *msg);
 
 #endif

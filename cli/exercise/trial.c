@@ -15,15 +15,15 @@ enum {
     START_US = 100000, /* a daemon confirms an order shortly before it starts the fault */
 };
 
-void trial_init(struct trial *t, const struct exercise *e)
+void trial_init(struct exercise_trial *t, const struct exercise *e)
 {
-    *t = (struct trial){.exercise = e,
-                        .cluster = "",
-                        .by = "",
-                        .why = "",
-                        .began_unix_ms = clock_unix_ms(clock_real()),
-                        .began_monotonic_us = clock_now_us(clock_real()),
-                        .steps_count = e->steps_count};
+    *t = (struct exercise_trial){.exercise = e,
+                                 .cluster = "",
+                                 .by = "",
+                                 .why = "",
+                                 .began_unix_ms = clock_unix_ms(clock_real()),
+                                 .began_monotonic_us = clock_now_us(clock_real()),
+                                 .steps_count = e->steps_count};
     uint64_t random[2];
     CHECK(RAND_bytes((unsigned char *)random, sizeof random) == 1);
     id_format(id_make(t->began_unix_ms, random[0], random[1]), EXERCISE_RUN_PREFIX, t->id);
@@ -32,7 +32,7 @@ void trial_init(struct trial *t, const struct exercise *e)
     }
 }
 
-void trial_close(struct trial *t)
+void trial_close(struct exercise_trial *t)
 {
     mem_free(t->subjects);
     mem_free(t->instances);
@@ -41,7 +41,7 @@ void trial_close(struct trial *t)
     arena_close(&t->arena);
 }
 
-uint64_t trial_now_us(const struct trial *t)
+uint64_t trial_now_us(const struct exercise_trial *t)
 {
     return clock_now_us(clock_real()) - t->began_monotonic_us;
 }
@@ -68,7 +68,7 @@ bool trial_callees_have(const struct trial_callees *callees, const char *functio
     return false;
 }
 
-__attribute__((format(printf, 2, 0))) static const char *text_of(struct trial *t,
+__attribute__((format(printf, 2, 0))) static const char *text_of(struct exercise_trial *t,
                                                                  const char *format, va_list args)
 {
     char text[TEXT_BYTES];
@@ -76,7 +76,7 @@ __attribute__((format(printf, 2, 0))) static const char *text_of(struct trial *t
     return mem_must(arena_text(&t->arena, text, strlen(text)));
 }
 
-const char *trial_text(struct trial *t, const char *format, ...)
+const char *trial_text(struct exercise_trial *t, const char *format, ...)
 {
     va_list args;
     va_start(args, format);
@@ -85,7 +85,7 @@ const char *trial_text(struct trial *t, const char *format, ...)
     return text;
 }
 
-void trial_event(struct trial *t, const char *format, ...)
+void trial_event(struct exercise_trial *t, const char *format, ...)
 {
     va_list args;
     va_start(args, format);
@@ -101,7 +101,7 @@ void trial_event(struct trial *t, const char *format, ...)
     }
 }
 
-void trial_note(struct trial *t, const char *format, ...)
+void trial_note(struct exercise_trial *t, const char *format, ...)
 {
     if (t->notes_count == TRIAL_NOTES_MAX) {
         return;
@@ -112,7 +112,8 @@ void trial_note(struct trial *t, const char *format, ...)
     va_end(args);
 }
 
-void trial_guard(struct trial *t, const char *name, const char *limit, const char *value, bool ok)
+void trial_guard(struct exercise_trial *t, const char *name, const char *limit, const char *value,
+                 bool ok)
 {
     CHECK(t->guards_count < TRIAL_GUARDS_MAX);
     t->guards[t->guards_count++] = (struct trial_guard){.name = trial_text(t, "%s", name),
@@ -121,12 +122,12 @@ void trial_guard(struct trial *t, const char *name, const char *limit, const cha
                                                         .ok = ok};
 }
 
-void trial_measured(struct trial *t, enum criterion c, uint64_t value)
+void trial_measured(struct exercise_trial *t, enum criterion c, uint64_t value)
 {
     t->values[c] = (struct bound){.set = true, .value = value};
 }
 
-void trial_decide(struct trial *t, enum verdict v, const char *format, ...)
+void trial_decide(struct exercise_trial *t, enum verdict v, const char *format, ...)
 {
     if (t->verdict != VERDICT_NONE) {
         return;

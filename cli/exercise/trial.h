@@ -106,7 +106,7 @@ struct trial_callees {
     bool are_assumed;       /* the command names none, and these are the functions of the steps */
 };
 
-struct trial {
+struct exercise_trial {
     const struct exercise *exercise;
     char id[ID_STRING_BYTES];
     const char *cluster, *by;
@@ -149,9 +149,9 @@ struct trial {
 };
 
 /* Draws the run's ID and starts its clock. The exercise is borrowed until trial_close. */
-void trial_init(struct trial *t, const struct exercise *e);
-void trial_close(struct trial *t);
-uint64_t trial_now_us(const struct trial *t);
+void trial_init(struct exercise_trial *t, const struct exercise *e);
+void trial_close(struct exercise_trial *t);
+uint64_t trial_now_us(const struct exercise_trial *t);
 /* The time in which the step's fault has certainly lasted, up to now_us. Empty for a wait. */
 struct span trial_step_span(const struct trial_step *s, uint64_t now_us);
 bool trial_step_lasts(const struct trial_step *s, uint64_t now_us);
@@ -159,15 +159,17 @@ bool trial_callees_have(const struct trial_callees *callees, const char *functio
 
 #define TRIAL_FORMAT(at) __attribute__((format(printf, at, (at) + 1)))
 /* A text that lives as long as the trial. */
-const char *trial_text(struct trial *t, const char *format, ...) TRIAL_FORMAT(2);
+const char *trial_text(struct exercise_trial *t, const char *format, ...) TRIAL_FORMAT(2);
 /* Adds a line to the timeline, and prints it to standard error. */
-void trial_event(struct trial *t, const char *format, ...) TRIAL_FORMAT(2);
-void trial_note(struct trial *t, const char *format, ...) TRIAL_FORMAT(2);
+void trial_event(struct exercise_trial *t, const char *format, ...) TRIAL_FORMAT(2);
+void trial_note(struct exercise_trial *t, const char *format, ...) TRIAL_FORMAT(2);
 /* Copies the texts. */
-void trial_guard(struct trial *t, const char *name, const char *limit, const char *value, bool ok);
-void trial_measured(struct trial *t, enum criterion c, uint64_t value);
+void trial_guard(struct exercise_trial *t, const char *name, const char *limit, const char *value,
+                 bool ok);
+void trial_measured(struct exercise_trial *t, enum criterion c, uint64_t value);
 /* Sets the verdict and its reason, unless the trial has a verdict. */
-void trial_decide(struct trial *t, enum verdict v, const char *format, ...) TRIAL_FORMAT(3);
+void trial_decide(struct exercise_trial *t, enum verdict v, const char *format, ...)
+    TRIAL_FORMAT(3);
 
 /* "passed", "failed", "not measured", "aborted", "refused". */
 const char *verdict_name(enum verdict v);

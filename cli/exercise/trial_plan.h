@@ -11,14 +11,14 @@
 #include <stdio.h>
 
 /* Fills the trial and the view. A guard that fails is no failure of this function. */
-struct status trial_plan_make(struct trial *t, struct view *v, struct leader_link *link,
+struct status trial_plan_make(struct exercise_trial *t, struct view *v, struct leader_link *link,
                               struct errmsg *msg);
 /* Sets the verdict "refused" if a guard fails, with that guard's value as the reason. */
-void trial_plan_judge(struct trial *t);
+void trial_plan_judge(struct exercise_trial *t);
 
 /* trial_plan_print.c */
-void trial_plan_print(FILE *to, bool json, struct trial *t);
+void trial_plan_print(FILE *to, bool json, struct exercise_trial *t);
 /* "net.cut on scheduler/s1 for 20s" */
-const char *trial_plan_step_text(struct trial *t, const struct trial_step *s);
+const char *trial_plan_step_text(struct exercise_trial *t, const struct trial_step *s);
 
 #endif

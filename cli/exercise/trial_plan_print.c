@@ -6,14 +6,14 @@
 
 #include <jansson.h>
 
-static const char *amount_text(struct trial *t, enum amount amount, uint64_t value)
+static const char *amount_text(struct exercise_trial *t, enum amount amount, uint64_t value)
 {
     char text[AMOUNT_TEXT_BYTES];
     amount_format(amount, value, text);
     return trial_text(t, "%s", text);
 }
 
-const char *trial_plan_step_text(struct trial *t, const struct trial_step *s)
+const char *trial_plan_step_text(struct exercise_trial *t, const struct trial_step *s)
 {
     const struct exercise_step *e = s->step;
     if (e->fault == STEP_WAIT) {
@@ -50,7 +50,7 @@ static void line_print(FILE *to, const char *heading, const char *text)
     (void)fputc('\n', to);
 }
 
-static void sandboxes_print(FILE *to, struct trial *t)
+static void sandboxes_print(FILE *to, struct exercise_trial *t)
 {
     for (const struct trial_sandbox *box = t->sandboxes; box != nullptr; box = box->hh.next) {
         if (box->is_planned) {
@@ -62,7 +62,7 @@ static void sandboxes_print(FILE *to, struct trial *t)
     }
 }
 
-static void text_print(FILE *to, struct trial *t)
+static void text_print(FILE *to, struct exercise_trial *t)
 {
     const struct exercise *e = t->exercise;
     line_print(to, "exercise", trial_text(t, "%s on cluster %s", e->name, t->cluster));
@@ -125,7 +125,7 @@ static json_t *texts_json(const char *const *texts, size_t count)
     return list;
 }
 
-static json_t *sandboxes_json(const struct trial *t)
+static json_t *sandboxes_json(const struct exercise_trial *t)
 {
     json_t *list = json_array();
     for (const struct trial_sandbox *box = t->sandboxes; box != nullptr; box = box->hh.next) {
@@ -139,7 +139,7 @@ static json_t *sandboxes_json(const struct trial *t)
     return list;
 }
 
-static json_t *plan_json(struct trial *t)
+static json_t *plan_json(struct exercise_trial *t)
 {
     const struct exercise *e = t->exercise;
     json_t *steps = json_array(), *guards = json_array(), *checks = json_array();
@@ -166,7 +166,7 @@ static json_t *plan_json(struct trial *t)
                      checks, "sandboxes", sandboxes_json(t));
 }
 
-void trial_plan_print(FILE *to, bool json, struct trial *t)
+void trial_plan_print(FILE *to, bool json, struct exercise_trial *t)
 {
     if (json) {
         (void)output_json(to, plan_json(t), JSON_INDENT(2));

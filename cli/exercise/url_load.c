@@ -24,7 +24,7 @@ enum {
     URL_BYTES = 1024,
 };
 
-struct lane {
+struct url_load_lane {
     struct url_load *load;
     const struct trial_url *url;
     struct client *client; /* of URL_OF_CLIENTS */
@@ -36,10 +36,10 @@ struct lane {
 };
 
 struct url_load {
-    const struct trial *trial;
+    const struct exercise_trial *trial;
     char token[API_TOKEN_STRING_BYTES];
     atomic_bool stopping;
-    struct lane lanes[LANES_MAX];
+    struct url_load_lane lanes[LANES_MAX];
     size_t count;
 };
 
@@ -84,7 +84,7 @@ static CURLcode visit_first(const struct trial_url *u, const char **ca)
     return visit(u, nullptr);
 }
 
-void url_load_guard(struct trial *t, const char *ca)
+void url_load_guard(struct exercise_trial *t, const char *ca)
 {
     if (!trial_has_kind(t, TARGET_GATEWAY)) {
         return;
@@ -109,14 +109,14 @@ static struct status client_visit(struct client *c, struct errmsg *msg)
     return client_tell(c, &m, CLIENT_MS, msg);
 }
 
-static bool lane_visit(const struct lane *l)
+static bool lane_visit(const struct url_load_lane *l)
 {
     struct errmsg msg = {.text = ""};
     return l->client != nullptr ? status_is_ok(client_visit(l->client, &msg))
                                 : visit(l->url, l->ca) == CURLE_OK;
 }
 
-static bool sample_begin(struct lane *l)
+static bool sample_begin(struct url_load_lane *l)
 {
     pthread_mutex_lock(&l->lock);
     const bool added = samples_add(&l->samples, trial_now_us(l->load->trial));
@@ -126,7 +126,7 @@ static bool sample_begin(struct lane *l)
 
 static void *lane_run(void *data)
 {
-    struct lane *l = data;
+    struct url_load_lane *l = data;
     while (!atomic_load(&l->load->stopping) && sample_begin(l)) {
         const bool ok = lane_visit(l);
         struct sample *s = &l->samples.items[l->samples.count - 1];
@@ -145,14 +145,15 @@ static void *lane_run(void *data)
 
 /* ---- Starting and finishing ---- */
 
-static void lane_add(struct url_load *w, struct trial *t, const struct trial_url *u, const char *ca)
+static void lane_add(struct url_load *w, struct exercise_trial *t, const struct trial_url *u,
+                     const char *ca)
 {
     if (w->count == LANES_MAX) {
         trial_note(t, "%s was not visited: a run takes at most %d URLs.", u->url, LANES_MAX);
         return;
     }
-    struct lane *l = &w->lanes[w->count++];
-    *l = (struct lane){.load = w, .url = u, .ca = ca};
+    struct url_load_lane *l = &w->lanes[w->count++];
+    *l = (struct url_load_lane){.load = w, .url = u, .ca = ca};
     const CURLcode code = visit_first(u, &l->ca);
     if (code != CURLE_OK) {
         l->excuse = trial_text(t, "it failed before the fault: %s", curl_lib.easy_strerror(code));
@@ -160,7 +161,7 @@ static void lane_add(struct url_load *w, struct trial *t, const struct trial_url
 }
 
 /* The client begins at the URL of invitations, and keeps what it learns only in memory. */
-static struct status client_lane_add(struct url_load *w, struct trial *t, struct client *c,
+static struct status client_lane_add(struct url_load *w, struct exercise_trial *t, struct client *c,
                                      struct errmsg *msg)
 {
     static const struct trial_url any = {.kind = URL_OF_CLIENTS,
@@ -168,7 +169,7 @@ static struct status client_lane_add(struct url_load *w, struct trial *t, struct
                                          .addresses = "",
                                          .gateways = "",
                                          .neighbors = ""};
-    const struct lane *invitations = &w->lanes[0];
+    const struct url_load_lane *invitations = &w->lanes[0];
     const struct api_token_wish wish = {.name = "",
                                         .role = "",
                                         .scope = "",
@@ -180,12 +181,12 @@ static struct status client_lane_add(struct url_load *w, struct trial *t, struct
     struct client *client = nullptr;
     TRY(api_token_create(c, &wish, w->token, msg));
     TRY(client_open_gateway(&client, &target, msg));
-    w->lanes[w->count++] = (struct lane){.load = w, .url = &any, .client = client};
+    w->lanes[w->count++] = (struct url_load_lane){.load = w, .url = &any, .client = client};
     return client_visit(client, msg);
 }
 
 /* The web probe's requests speak for the default hosts and the ports of all functions. */
-static bool is_like_probe(struct trial *t, const struct trial_url *u)
+static bool is_like_probe(struct exercise_trial *t, const struct trial_url *u)
 {
     const struct trial_url *probe = urls_find(t, URL_OF_PROBE);
     if (probe == nullptr) {
@@ -197,7 +198,8 @@ static bool is_like_probe(struct trial *t, const struct trial_url *u)
                       : strcmp(host, probes) == 0;
 }
 
-static void lanes_add(struct url_load *w, struct trial *t, struct client *c, const char *ca)
+static void lanes_add(struct url_load *w, struct exercise_trial *t, struct client *c,
+                      const char *ca)
 {
     const struct trial_url *invitations = urls_find(t, URL_OF_INVITATIONS);
     struct errmsg msg = {.text = ""};
@@ -218,7 +220,7 @@ static void lanes_add(struct url_load *w, struct trial *t, struct client *c, con
     }
 }
 
-struct url_load *url_load_start(struct trial *t, struct client *c, const char *ca)
+struct url_load *url_load_start(struct exercise_trial *t, struct client *c, const char *ca)
 {
     if (!trial_has_kind(t, TARGET_GATEWAY)) {
         return nullptr;
@@ -226,7 +228,7 @@ struct url_load *url_load_start(struct trial *t, struct client *c, const char *c
     struct url_load *w = mem_must(mem_zalloc(1, sizeof *w));
     w->trial = t;
     lanes_add(w, t, c, ca);
-    for (struct lane *l = w->lanes; l < w->lanes + w->count; l++) {
+    for (struct url_load_lane *l = w->lanes; l < w->lanes + w->count; l++) {
         CHECK(pthread_mutex_init(&l->lock, nullptr) == 0);
         CHECK(pthread_create(&l->thread, nullptr, lane_run, l) == 0);
     }
@@ -237,7 +239,7 @@ bool url_load_may_recover(struct url_load *w, struct span span)
 {
     bool may = false;
     for (size_t i = 0; w != nullptr && i < w->count && !may; i++) {
-        struct lane *l = &w->lanes[i];
+        struct url_load_lane *l = &w->lanes[i];
         if (l->excuse == nullptr && l->url->kind != URL_OF_GATEWAY) {
             pthread_mutex_lock(&l->lock);
             may = subject_may_recover(&l->samples, span,
@@ -248,13 +250,13 @@ bool url_load_may_recover(struct url_load *w, struct span span)
     return may;
 }
 
-void url_load_finish(struct url_load *w, struct trial *t)
+void url_load_finish(struct url_load *w, struct exercise_trial *t)
 {
     if (w == nullptr) {
         return;
     }
     atomic_store(&w->stopping, true);
-    for (struct lane *l = w->lanes; l < w->lanes + w->count; l++) {
+    for (struct url_load_lane *l = w->lanes; l < w->lanes + w->count; l++) {
         CHECK(pthread_join(l->thread, nullptr) == 0);
         pthread_mutex_destroy(&l->lock);
         struct subject *s = url_subject_add(t, l->url);

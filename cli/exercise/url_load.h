@@ -14,13 +14,13 @@
 struct url_load;
 
 /* Adds the guard `url` if a step hits a gateway. ca: the file of the cluster's CA. */
-void url_load_guard(struct trial *t, const char *ca);
+void url_load_guard(struct exercise_trial *t, const char *ca);
 /* Call it after web_load_start. NULL: no step hits a gateway. The trial and ca are borrowed until
  * url_load_finish. */
-struct url_load *url_load_start(struct trial *t, struct client *c, const char *ca);
+struct url_load *url_load_start(struct exercise_trial *t, struct client *c, const char *ca);
 /* Whether a URL is not served at the end of the span, and still may be within rto. */
 bool url_load_may_recover(struct url_load *w, struct span span);
 /* Stops the visits, adds a subject for each URL, and frees w. NULL is fine. */
-void url_load_finish(struct url_load *w, struct trial *t);
+void url_load_finish(struct url_load *w, struct exercise_trial *t);
 
 #endif

@@ -16,7 +16,7 @@ enum { FUNCTION_HOSTS_MAX = 64 };
 
 /* ---- Where a URL leads ---- */
 
-const char *url_host(struct trial *t, const char *url)
+const char *url_host(struct exercise_trial *t, const char *url)
 {
     struct url_parts parts;
     struct host_list host = {""};
@@ -34,7 +34,7 @@ static unsigned long port_of(const char *url)
 }
 
 /* The host's addresses as a host list, in the order in which clients try them. */
-static const char *addresses_of(struct trial *t, const char *host)
+static const char *addresses_of(struct exercise_trial *t, const char *host)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
     struct addrinfo *found = nullptr;
@@ -54,7 +54,7 @@ static const char *addresses_of(struct trial *t, const char *host)
 }
 
 /* Lists the gateways at the URL's addresses, and with `by_port` only those at its port too. */
-static const char *gateways_at(struct trial *t, const struct trial_url *u, bool by_port)
+static const char *gateways_at(struct exercise_trial *t, const struct trial_url *u, bool by_port)
 {
     struct host_list names = {""};
     const char *at = u->addresses;
@@ -69,7 +69,7 @@ static const char *gateways_at(struct trial *t, const struct trial_url *u, bool 
     return trial_text(t, "%s", names.text);
 }
 
-static void gateways_find(struct trial *t, struct trial_url *u)
+static void gateways_find(struct exercise_trial *t, struct trial_url *u)
 {
     const char *host = url_host(t, u->url);
     u->authority = trial_text(t, "%s:%lu", host, port_of(u->url));
@@ -88,7 +88,7 @@ static void gateways_find(struct trial *t, struct trial_url *u)
     }
 }
 
-const struct trial_url *urls_add(struct trial *t, enum url_kind kind, const char *url,
+const struct trial_url *urls_add(struct exercise_trial *t, enum url_kind kind, const char *url,
                                  const char *owner)
 {
     struct trial_url *u = mem_must(arena_zalloc(&t->arena, 1, sizeof *u));
@@ -99,7 +99,7 @@ const struct trial_url *urls_add(struct trial *t, enum url_kind kind, const char
     return u;
 }
 
-const struct trial_url *urls_find(const struct trial *t, enum url_kind kind)
+const struct trial_url *urls_find(const struct exercise_trial *t, enum url_kind kind)
 {
     const struct trial_url *u;
     LL_SEARCH_SCALAR(t->urls, u, kind, kind);
@@ -111,7 +111,7 @@ bool url_needs_gateway(const struct trial_url *u, const char *gateway)
     return strcmp(u->gateways, gateway) == 0 || strcmp(u->neighbors, gateway) == 0;
 }
 
-uint32_t url_steps(const struct trial *t, const struct trial_url *u)
+uint32_t url_steps(const struct exercise_trial *t, const struct trial_url *u)
 {
     uint32_t steps = 0;
     for (size_t i = 0; i < t->steps_count; i++) {
@@ -127,7 +127,7 @@ uint32_t url_steps(const struct trial *t, const struct trial_url *u)
     return steps;
 }
 
-uint32_t urls_command_steps(struct trial *t, const char *command)
+uint32_t urls_command_steps(struct exercise_trial *t, const char *command)
 {
     uint32_t steps = 0;
     for (const char *at = command; (at = strstr(at, "http")) != nullptr; at++) {
@@ -170,14 +170,14 @@ CURLcode url_perform(const struct trial_url *u, CURL *easy)
 
 /* ---- Reading ---- */
 
-struct reading {
-    struct trial *trial;
+struct urls_reading {
+    struct exercise_trial *trial;
     const char *invitations; /* their URL */
 };
 
 static void daemon_take(void *data, const struct record *row)
 {
-    struct reading *r = data;
+    struct urls_reading *r = data;
     if (record_value(row, "url")[0] != '\0') {
         (void)urls_add(r->trial, URL_OF_GATEWAY, record_value(row, "url"),
                        record_value(row, "name"));
@@ -190,7 +190,7 @@ static void daemon_take(void *data, const struct record *row)
 /* Only the host decides where a request arrives, so one URL stands for all with its host. */
 static void function_take(void *data, const struct record *row)
 {
-    struct trial *t = data;
+    struct exercise_trial *t = data;
     const char *url = record_value(row, "url"), *name = record_value(row, "name");
     const char *host = url_host(t, url);
     if (host[0] == '\0' || probe_is(name) || exercise_excepts(t->exercise, name)) {
@@ -206,9 +206,9 @@ static void function_take(void *data, const struct record *row)
     (void)urls_add(t, URL_OF_FUNCTION, url, name);
 }
 
-struct status urls_read(struct trial *t, struct leader_link *link, struct errmsg *msg)
+struct status urls_read(struct exercise_trial *t, struct leader_link *link, struct errmsg *msg)
 {
-    struct reading r = {.trial = t, .invitations = ""};
+    struct urls_reading r = {.trial = t, .invitations = ""};
     TRY(leader_link_rows(link, (struct query){.what = "daemons", .name = ""}, CLIENT_CONNECT_MS,
                          daemon_take, &r, msg));
     if (r.invitations[0] != '\0') {
@@ -220,7 +220,7 @@ struct status urls_read(struct trial *t, struct leader_link *link, struct errmsg
 
 /* ---- Subjects ---- */
 
-static const char *users_of(struct trial *t, const struct trial_url *u)
+static const char *users_of(struct exercise_trial *t, const struct trial_url *u)
 {
     switch (u->kind) {
     case URL_OF_GATEWAY:
@@ -238,7 +238,7 @@ static const char *users_of(struct trial *t, const struct trial_url *u)
 }
 
 /* A fault stops only Skep's daemons, so a proxy on a lost host goes on. */
-static bool has_proxy_on_lost_host(const struct trial *t, const struct trial_url *u)
+static bool has_proxy_on_lost_host(const struct exercise_trial *t, const struct trial_url *u)
 {
     if (host_kind_of(u->addresses) == HOST_LOOPBACK) {
         return false;
@@ -251,7 +251,7 @@ static bool has_proxy_on_lost_host(const struct trial *t, const struct trial_url
     return false;
 }
 
-struct subject *url_subject_add(struct trial *t, const struct trial_url *u)
+struct subject *url_subject_add(struct exercise_trial *t, const struct trial_url *u)
 {
     struct subject *s = workload_add(t, SUBJECT_URL, u->url);
     s->users = users_of(t, u);
@@ -266,7 +266,7 @@ struct subject *url_subject_add(struct trial *t, const struct trial_url *u)
     return s;
 }
 
-static const char *remedy_of(struct trial *t, const struct trial_url *u)
+static const char *remedy_of(struct exercise_trial *t, const struct trial_url *u)
 {
     if (u->kind == URL_OF_GATEWAY) {
         return "it names only this gateway; whoever has it in a browser needs the current URL";
@@ -288,7 +288,7 @@ static const char *remedy_of(struct trial *t, const struct trial_url *u)
                       u->gateways);
 }
 
-void url_subject_explain(struct trial *t, const struct trial_url *u, struct subject *s)
+void url_subject_explain(struct exercise_trial *t, const struct trial_url *u, struct subject *s)
 {
     const bool is_late = subject_verdict(s) == VERDICT_FAILED;
     if (is_late || (s->was_down && (s->hit & ~s->served) != 0)) {

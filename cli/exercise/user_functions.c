@@ -42,7 +42,7 @@ static bool has_traffic(const struct user_function *f)
 }
 
 /* A check with a limit of its own gives that limit to the functions that it names. */
-static struct bound limit_of(const struct trial *t, const char *function)
+static struct bound limit_of(const struct exercise_trial *t, const char *function)
 {
     const struct exercise *e = t->exercise;
     struct bound limit = {.set = false};
@@ -56,7 +56,7 @@ static struct bound limit_of(const struct trial *t, const char *function)
 }
 
 /* Every function depends on the schedulers. Beside nodes, as in a zone, they prove too little. */
-static uint32_t steps_on_schedulers(const struct trial *t)
+static uint32_t steps_on_schedulers(const struct exercise_trial *t)
 {
     uint32_t steps = 0;
     for (size_t i = 0; i < t->steps_count; i++) {
@@ -68,7 +68,7 @@ static uint32_t steps_on_schedulers(const struct trial *t)
     return steps;
 }
 
-static uint32_t steps_that_hit(const struct trial *t, const struct user_function *f)
+static uint32_t steps_that_hit(const struct exercise_trial *t, const struct user_function *f)
 {
     uint32_t steps = steps_on_schedulers(t) | (f->placed & ~f->remains);
     for (size_t i = 0; i < t->steps_count; i++) {
@@ -78,7 +78,8 @@ static uint32_t steps_that_hit(const struct trial *t, const struct user_function
 }
 
 /* The leader cannot tell which gateways a function's users have, but a check's URL does. */
-static uint32_t steps_that_hit_with_checks(const struct trial *t, const struct user_function *f)
+static uint32_t steps_that_hit_with_checks(const struct exercise_trial *t,
+                                           const struct user_function *f)
 {
     uint32_t steps = steps_that_hit(t, f);
     for (const struct trial_callees *k = t->callees; k < t->callees + t->exercise->checks_count;
@@ -88,7 +89,7 @@ static uint32_t steps_that_hit_with_checks(const struct trial *t, const struct u
     return steps;
 }
 
-static const char *excuse_of(const struct trial *t, const struct user_function *f)
+static const char *excuse_of(const struct exercise_trial *t, const struct user_function *f)
 {
     return exercise_excepts(t->exercise, f->name.text)          ? "excused by --except"
            : trial_has_target(t, TARGET_FUNCTION, f->name.text) ? "the target of the fault"
@@ -96,7 +97,7 @@ static const char *excuse_of(const struct trial *t, const struct user_function *
                                                                 : nullptr;
 }
 
-static bool fails_already(const struct trial *t, const struct user_function *f,
+static bool fails_already(const struct exercise_trial *t, const struct user_function *f,
                           const struct record *row)
 {
     const struct bound *limit = &t->exercise->abort.user_errors;
@@ -115,7 +116,8 @@ static uint64_t counter_take(uint64_t *last, uint64_t value)
 }
 
 /* Only the part of an outage after the first fault counts. */
-static void outage_take(struct user_function *f, const struct trial *t, const struct record *row)
+static void outage_take(struct user_function *f, const struct exercise_trial *t,
+                        const struct record *row)
 {
     const uint64_t since_us = trial_now_us(t) - t->during_us;
     const uint64_t ago_us = record_number(row, "outage_ago_ms") * 1000;
@@ -136,7 +138,7 @@ static uint32_t bit_set(uint32_t set, uint32_t bit, bool on)
 /* A success counts for a fault only if it lies between two reads within that fault. The counters of
  * a new leader begin within it. */
 static void faults_take(const struct user_functions *u, struct user_function *f,
-                        const struct trial *t, bool succeeded, bool on_nodes)
+                        const struct exercise_trial *t, bool succeeded, bool on_nodes)
 {
     const uint64_t now_us = trial_now_us(t);
     for (size_t i = 0; i < t->steps_count; i++) {
@@ -157,7 +159,7 @@ static void faults_take(const struct user_functions *u, struct user_function *f,
 }
 
 /* A function's errors say nothing until its limit has passed, and its checks have seen that. */
-static bool is_in_grace(const struct trial *t, const char *function)
+static bool is_in_grace(const struct exercise_trial *t, const char *function)
 {
     const struct bound limit = limit_of(t, function);
     uint64_t fault_us = t->during_us;
@@ -168,7 +170,7 @@ static bool is_in_grace(const struct trial *t, const char *function)
 }
 
 /* A function that fails too often has not passed, so this limit of `abort` fails the run. */
-static bool share_judge(struct trial *t, uint64_t share, const char *whose)
+static bool share_judge(struct exercise_trial *t, uint64_t share, const char *whose)
 {
     const struct bound *limit = &t->exercise->abort.user_errors;
     char text[AMOUNT_TEXT_BYTES];
@@ -193,7 +195,8 @@ static struct user_function *function_get(struct user_functions *u, const char *
     return f;
 }
 
-void user_functions_take(struct user_functions *u, struct trial *t, const struct record *row)
+void user_functions_take(struct user_functions *u, struct exercise_trial *t,
+                         const struct record *row)
 {
     const char *name = record_value(row, "name");
     struct user_function *f = function_get(u, name);
@@ -230,7 +233,7 @@ void user_functions_take(struct user_functions *u, struct trial *t, const struct
 }
 
 /* A leader that is cut off may answer for a while, although it no longer hears of any work. */
-static uint64_t unseen_from(const struct user_functions *u, const struct trial *t)
+static uint64_t unseen_from(const struct user_functions *u, const struct exercise_trial *t)
 {
     uint64_t from_us = u->read_us;
     for (const struct trial_step *s = t->steps; s < t->steps + t->steps_count; s++) {
@@ -242,7 +245,7 @@ static uint64_t unseen_from(const struct user_functions *u, const struct trial *
     return from_us > t->during_us ? from_us : t->during_us;
 }
 
-void user_functions_taken(struct user_functions *u, struct trial *t)
+void user_functions_taken(struct user_functions *u, struct exercise_trial *t)
 {
     const uint64_t now_us = trial_now_us(t);
     if (t->during_us != 0 && u->by_name != nullptr &&
@@ -263,19 +266,19 @@ void user_functions_taken(struct user_functions *u, struct trial *t)
     u->read_us = now_us;
 }
 
-struct reading {
+struct user_functions_reading {
     struct user_functions *functions;
-    struct trial *trial;
+    struct exercise_trial *trial;
 };
 
 static void row_take(void *data, const struct record *row)
 {
-    const struct reading *r = data;
+    const struct user_functions_reading *r = data;
     user_functions_take(r->functions, r->trial, row);
 }
 
-void user_functions_read(struct user_functions *u, struct trial *t, struct leader_link *link,
-                         uint64_t term, uint32_t timeout_ms)
+void user_functions_read(struct user_functions *u, struct exercise_trial *t,
+                         struct leader_link *link, uint64_t term, uint32_t timeout_ms)
 {
     struct buffer nodes = {};
     u->is_new_term = u->is_new_term || (u->term != 0 && u->term != term);
@@ -284,8 +287,8 @@ void user_functions_read(struct user_functions *u, struct trial *t, struct leade
                             .name = "",
                             .node =
                                 u->step != nullptr ? step_nodes_list(u->step, &nodes) : nullptr};
-    const struct status s =
-        leader_link_rows(link, q, timeout_ms, row_take, &(struct reading){u, t}, nullptr);
+    const struct status s = leader_link_rows(link, q, timeout_ms, row_take,
+                                             &(struct user_functions_reading){u, t}, nullptr);
     buffer_close(&nodes);
     if (status_is_ok(s)) {
         user_functions_taken(u, t);
@@ -294,7 +297,8 @@ void user_functions_read(struct user_functions *u, struct trial *t, struct leade
     }
 }
 
-bool user_functions_may_recover(const struct user_functions *u, const struct trial *t, size_t step)
+bool user_functions_may_recover(const struct user_functions *u, const struct exercise_trial *t,
+                                size_t step)
 {
     const struct span span = trial_step_span(&t->steps[step], trial_now_us(t));
     for (const struct user_function *f = u->by_name; f != nullptr; f = f->hh.next) {
@@ -313,8 +317,8 @@ bool user_functions_may_recover(const struct user_functions *u, const struct tri
 }
 
 /* A check calls the functions that it names. One that names none may call any with traffic. */
-uint32_t user_functions_hit_check(const struct user_functions *u, struct trial *t, size_t check,
-                                  const char **spared)
+uint32_t user_functions_hit_check(const struct user_functions *u, struct exercise_trial *t,
+                                  size_t check, const char **spared)
 {
     struct {
         uint32_t steps;
@@ -342,7 +346,7 @@ uint32_t user_functions_hit_check(const struct user_functions *u, struct trial *
 }
 
 /* The faults whose end no leader has reported on. */
-static uint32_t steps_unseen(const struct user_functions *u, const struct trial *t)
+static uint32_t steps_unseen(const struct user_functions *u, const struct exercise_trial *t)
 {
     uint32_t steps = 0;
     for (size_t i = 0; i < t->steps_count; i++) {
@@ -356,7 +360,7 @@ static uint32_t steps_unseen(const struct user_functions *u, const struct trial 
     return steps;
 }
 
-static void subject_add(const struct user_functions *u, struct trial *t,
+static void subject_add(const struct user_functions *u, struct exercise_trial *t,
                         const struct user_function *f)
 {
     struct subject *s = workload_add(t, SUBJECT_FUNCTION, f->name.text);
@@ -387,7 +391,7 @@ static int by_outage(const struct user_function *a, const struct user_function *
                                         : strcmp(a->name.text, b->name.text);
 }
 
-void user_functions_finish(struct user_functions *u, struct trial *t)
+void user_functions_finish(struct user_functions *u, struct exercise_trial *t)
 {
     if (u->was_refused) {
         trial_note(t, "The leader has refused to report the outages of functions.");

@@ -20,19 +20,21 @@ struct user_functions {
 };
 
 /* Reads the counters, and fails the trial if a function exceeds abort.user_errors. */
-void user_functions_read(struct user_functions *u, struct trial *t, struct leader_link *link,
-                         uint64_t term, uint32_t timeout_ms);
+void user_functions_read(struct user_functions *u, struct exercise_trial *t,
+                         struct leader_link *link, uint64_t term, uint32_t timeout_ms);
 /* The parts that ask nobody: one row of the query `outages`, and the end of its rows. */
-void user_functions_take(struct user_functions *u, struct trial *t, const struct record *row);
-void user_functions_taken(struct user_functions *u, struct trial *t);
+void user_functions_take(struct user_functions *u, struct exercise_trial *t,
+                         const struct record *row);
+void user_functions_taken(struct user_functions *u, struct exercise_trial *t);
 
 /* Whether a function has yet to serve during the step's fault, and still may within its limit. */
-bool user_functions_may_recover(const struct user_functions *u, const struct trial *t, size_t step);
+bool user_functions_may_recover(const struct user_functions *u, const struct exercise_trial *t,
+                                size_t step);
 /* The steps that hit a check: those that hit all functions that it may have called. *spared says
  * why there is none. */
-uint32_t user_functions_hit_check(const struct user_functions *u, struct trial *t, size_t check,
-                                  const char **spared);
+uint32_t user_functions_hit_check(const struct user_functions *u, struct exercise_trial *t,
+                                  size_t check, const char **spared);
 /* Adds a subject for each function that had traffic or that a step names, and frees the table. */
-void user_functions_finish(struct user_functions *u, struct trial *t);
+void user_functions_finish(struct user_functions *u, struct exercise_trial *t);
 
 #endif

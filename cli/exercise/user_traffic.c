@@ -8,8 +8,8 @@ enum {
     JITTER_MS = 1000, /* of an interval's start, between two answers */
 };
 
-struct sum {
-    const struct trial *trial;
+struct traffic_sum {
+    const struct exercise_trial *trial;
     const char *function;
     uint64_t calls, failures;
 };
@@ -21,7 +21,7 @@ uint64_t user_errors_share(uint64_t failures, uint64_t calls)
 
 static void errors_add(void *data, const struct record *row)
 {
-    struct sum *sum = data;
+    struct traffic_sum *sum = data;
     const char *name = record_value(row, "name");
     if (!probe_is(name) && !exercise_excepts(sum->trial->exercise, name) &&
         !trial_has_target(sum->trial, TARGET_FUNCTION, name)) {
@@ -30,10 +30,10 @@ static void errors_add(void *data, const struct record *row)
     }
 }
 
-struct status user_errors_read(struct leader_link *link, const struct trial *t, uint32_t timeout_ms,
-                               uint64_t *share, struct errmsg *msg)
+struct status user_errors_read(struct leader_link *link, const struct exercise_trial *t,
+                               uint32_t timeout_ms, uint64_t *share, struct errmsg *msg)
 {
-    struct sum sum = {.trial = t};
+    struct traffic_sum sum = {.trial = t};
     TRY(leader_link_rows(link, (struct query){.what = "recent_functions", .name = ""}, timeout_ms,
                          errors_add, &sum, msg));
     *share = user_errors_share(sum.failures, sum.calls);
@@ -42,7 +42,7 @@ struct status user_errors_read(struct leader_link *link, const struct trial *t, 
 
 static void dead_add(void *data, const struct record *row)
 {
-    struct sum *sum = data;
+    struct traffic_sum *sum = data;
     if (sum->function == nullptr || record_is(row, "name", sum->function)) {
         sum->failures += record_number(row, "dead");
     }
@@ -51,7 +51,7 @@ static void dead_add(void *data, const struct record *row)
 struct status user_dead_read(struct leader_link *link, const char *function, uint64_t *count,
                              struct errmsg *msg)
 {
-    struct sum sum = {.function = function};
+    struct traffic_sum sum = {.function = function};
     TRY(leader_link_rows(link, (struct query){.what = "functions", .name = ""}, CLIENT_CONNECT_MS,
                          dead_add, &sum, msg));
     *count = sum.failures;

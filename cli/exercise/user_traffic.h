@@ -10,8 +10,8 @@
 uint64_t user_errors_share(uint64_t failures, uint64_t calls);
 /* The failed share of the last minute's calls, without those of the probe, of a target and of
  * --except. */
-struct status user_errors_read(struct leader_link *link, const struct trial *t, uint32_t timeout_ms,
-                               uint64_t *share, struct errmsg *msg);
+struct status user_errors_read(struct leader_link *link, const struct exercise_trial *t,
+                               uint32_t timeout_ms, uint64_t *share, struct errmsg *msg);
 /* The dead letters of a function, or of all functions for NULL. */
 struct status user_dead_read(struct leader_link *link, const char *function, uint64_t *count,
                              struct errmsg *msg);

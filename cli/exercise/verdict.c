@@ -8,7 +8,7 @@ static bool is_about_work(enum criterion c)
     return c == CRITERION_LOST || c == CRITERION_TWICE;
 }
 
-struct bound verdict_limit(const struct trial *t, enum criterion c)
+struct bound verdict_limit(const struct exercise_trial *t, enum criterion c)
 {
     const struct exercise *e = t->exercise;
     /* Without rto and checks, only the load through a gateway shows that anything was served. */
@@ -20,7 +20,7 @@ struct bound verdict_limit(const struct trial *t, enum criterion c)
     return e->criteria[c].set ? e->criteria[c] : (struct bound){.set = implied};
 }
 
-enum verdict verdict_of_criterion(const struct trial *t, enum criterion c)
+enum verdict verdict_of_criterion(const struct exercise_trial *t, enum criterion c)
 {
     const struct bound limit = verdict_limit(t, c), value = t->values[c];
     return !limit.set                  ? VERDICT_NONE
@@ -30,7 +30,7 @@ enum verdict verdict_of_criterion(const struct trial *t, enum criterion c)
 }
 
 /* Names the subjects and criteria with that verdict; "" if there is none. */
-static const char *criteria_with(struct trial *t, enum verdict v)
+static const char *criteria_with(struct exercise_trial *t, enum verdict v)
 {
     const char *text = v == VERDICT_PASSED   ? ""
                        : v == VERDICT_FAILED ? workload_failed(t)
@@ -49,7 +49,7 @@ static const char *criteria_with(struct trial *t, enum verdict v)
     return text;
 }
 
-static void steps_judge(struct trial *t)
+static void steps_judge(struct exercise_trial *t)
 {
     for (size_t i = 0; i < t->steps_count; i++) {
         const struct trial_step *s = &t->steps[i];
@@ -63,12 +63,12 @@ static void steps_judge(struct trial *t)
     }
 }
 
-static void reason_add(struct trial *t, const char *text)
+static void reason_add(struct exercise_trial *t, const char *text)
 {
     t->why = trial_text(t, "%s%s%s", t->why, t->why[0] != '\0' ? "; " : "", text);
 }
 
-void verdict_judge(struct trial *t)
+void verdict_judge(struct exercise_trial *t)
 {
     workload_apply(t);
     const char *failed = criteria_with(t, VERDICT_FAILED);
@@ -100,7 +100,7 @@ void verdict_judge(struct trial *t)
     }
 }
 
-enum verdict verdict_of_platform(const struct trial *t)
+enum verdict verdict_of_platform(const struct exercise_trial *t)
 {
     if (t->verdict != VERDICT_FAILED) {
         return t->verdict == VERDICT_PASSED ? VERDICT_PASSED : VERDICT_NOT_MEASURED;

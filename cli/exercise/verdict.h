@@ -8,9 +8,9 @@
 
 /* The file's limit. If it has none, an exercise with steps may lose nothing and finish nothing
  * twice. */
-struct bound verdict_limit(const struct trial *t, enum criterion c);
+struct bound verdict_limit(const struct exercise_trial *t, enum criterion c);
 /* PASSED, FAILED or NOT_MEASURED; NONE for a criterion without a limit. */
-enum verdict verdict_of_criterion(const struct trial *t, enum criterion c);
+enum verdict verdict_of_criterion(const struct exercise_trial *t, enum criterion c);
 
 /* Keeps a verdict that is set, but the first row overrides "not measured". Otherwise the first of
  * these decides:
@@ -21,8 +21,8 @@ enum verdict verdict_of_criterion(const struct trial *t, enum criterion c);
  *     a criterion has no value, or there is no criterion  not measured
  *     a subject that the run needs was not measured       not measured
  *     otherwise                                           passed */
-void verdict_judge(struct trial *t);
+void verdict_judge(struct exercise_trial *t);
 /* What a judged run says about everything but the user's functions and checks. */
-enum verdict verdict_of_platform(const struct trial *t);
+enum verdict verdict_of_platform(const struct exercise_trial *t);
 
 #endif

@@ -38,7 +38,7 @@ static const struct {
                    "Sec-WebSocket-Key: " PROBE_SOCKET_KEY "\r\n",
                    101}};
 
-struct lane {
+struct web_load_lane {
     struct web_load *load;
     enum lane_kind kind;
     pthread_t thread;
@@ -49,14 +49,14 @@ struct lane {
 };
 
 struct web_load {
-    const struct trial *trial;
+    const struct exercise_trial *trial;
     struct client *client;
     const char *url, *scheme, *host;
     const struct trial_url *judged; /* `url`, if a step hits a gateway; else NULL */
     const char *ca;                 /* NULL: the system's CAs */
     char token[API_TOKEN_STRING_BYTES];
     atomic_bool stopping;
-    struct lane lanes[LANES];
+    struct web_load_lane lanes[LANES];
 };
 
 /* ---- Connections. libcurl resolves the name, and does TLS. ---- */
@@ -130,7 +130,7 @@ static struct status request_open(const struct web_load *w, enum lane_kind kind,
 /* ---- The lanes' threads ---- */
 
 /* Whether anything has arrived. Closes a stream that has ended. */
-static bool stream_step(struct lane *l, CURL **easy)
+static bool stream_step(struct web_load_lane *l, CURL **easy)
 {
     char data[HEAD_BYTES_MAX];
     const bool sent = l->kind != LANE_SOCKET || say(*easy, PROBE_FRAME);
@@ -143,7 +143,7 @@ static bool stream_step(struct lane *l, CURL **easy)
     return size > 0;
 }
 
-static bool sample_begin(struct lane *l)
+static bool sample_begin(struct web_load_lane *l)
 {
     pthread_mutex_lock(&l->lock);
     const bool added = samples_add(&l->samples, trial_now_us(l->load->trial));
@@ -153,7 +153,7 @@ static bool sample_begin(struct lane *l)
 
 static void *lane_run(void *data)
 {
-    struct lane *l = data;
+    struct web_load_lane *l = data;
     CURL *easy = nullptr;
     while (!atomic_load(&l->load->stopping) && sample_begin(l)) {
         struct sample *s = &l->samples.items[l->samples.count - 1];
@@ -198,7 +198,7 @@ static struct status first_request(struct web_load *w, struct cli *cli, struct e
     return status_prefix(msg, s, "%s", w->url);
 }
 
-static struct status web_prepare(struct web_load *w, struct cli *cli, struct trial *t,
+static struct status web_prepare(struct web_load *w, struct cli *cli, struct exercise_trial *t,
                                  struct errmsg *msg)
 {
     const struct api_token_wish wish = {.name = "",
@@ -222,7 +222,7 @@ static void web_free(struct web_load *w)
     mem_free(w);
 }
 
-struct web_load *web_load_start(struct cli *cli, struct client *c, struct trial *t)
+struct web_load *web_load_start(struct cli *cli, struct client *c, struct exercise_trial *t)
 {
     const uint64_t rate_milli = t->exercise->load.web_milli;
     struct errmsg msg = {.text = ""};
@@ -242,11 +242,11 @@ struct web_load *web_load_start(struct cli *cli, struct client *c, struct trial 
         w->judged = urls_add(t, URL_OF_PROBE, w->url, "");
     }
     for (enum lane_kind kind = 0; kind < LANES; kind++) {
-        struct lane *l = &w->lanes[kind];
-        *l = (struct lane){.load = w,
-                           .kind = kind,
-                           .interval_us =
-                               kind == LANE_REQUESTS ? 1000000000 / rate_milli : STREAM_US};
+        struct web_load_lane *l = &w->lanes[kind];
+        *l = (struct web_load_lane){.load = w,
+                                    .kind = kind,
+                                    .interval_us = kind == LANE_REQUESTS ? 1000000000 / rate_milli
+                                                                         : STREAM_US};
         CHECK(pthread_mutex_init(&l->lock, nullptr) == 0);
         CHECK(pthread_create(&l->thread, nullptr, lane_run, l) == 0);
     }
@@ -258,7 +258,7 @@ bool web_load_may_recover(struct web_load *w, struct span span)
     if (w == nullptr) {
         return false;
     }
-    struct lane *l = &w->lanes[LANE_REQUESTS];
+    struct web_load_lane *l = &w->lanes[LANE_REQUESTS];
     pthread_mutex_lock(&l->lock);
     const bool may = subject_may_recover(
         &l->samples, span, w->trial->exercise->criteria[CRITERION_RTO], l->interval_us);
@@ -266,7 +266,7 @@ bool web_load_may_recover(struct web_load *w, struct span span)
     return may;
 }
 
-void web_load_finish(struct web_load *w, struct trial *t)
+void web_load_finish(struct web_load *w, struct exercise_trial *t)
 {
     uint64_t cuts = 0, slots = 0;
     uint32_t on_daemons = 0;
@@ -277,7 +277,7 @@ void web_load_finish(struct web_load *w, struct trial *t)
         on_daemons |= step_hits_function(t->steps[i].step) ? 0 : STEP_BIT(i);
     }
     atomic_store(&w->stopping, true);
-    for (struct lane *l = w->lanes; l < w->lanes + LANES; l++) {
+    for (struct web_load_lane *l = w->lanes; l < w->lanes + LANES; l++) {
         CHECK(pthread_join(l->thread, nullptr) == 0);
         pthread_mutex_destroy(&l->lock);
         if (l->kind == LANE_REQUESTS && w->judged != nullptr) {

@@ -12,11 +12,11 @@ struct web_load;
 
 /* Deploys the function and starts the load. NULL: the exercise has no such load, or a note says why
  * this machine cannot send it. The client and the trial are borrowed until web_load_finish. */
-struct web_load *web_load_start(struct cli *cli, struct client *c, struct trial *t);
+struct web_load *web_load_start(struct cli *cli, struct client *c, struct exercise_trial *t);
 /* Whether requests do not succeed at the end of the span, and still may within rto. */
 bool web_load_may_recover(struct web_load *w, struct span span);
 /* Stops the load, gives the trial its subjects and the values of `cut` and `leaked`, and frees w.
  * NULL is fine. */
-void web_load_finish(struct web_load *w, struct trial *t);
+void web_load_finish(struct web_load *w, struct exercise_trial *t);
 
 #endif

@@ -77,8 +77,8 @@ const char *subject_doubt(const struct subject *s)
 }
 
 /* Without an outage, the next success follows within one interval. */
-void subject_measure(struct subject *s, const struct trial *t, const struct samples *samples,
-                     uint64_t interval_us)
+void subject_measure(struct subject *s, const struct exercise_trial *t,
+                     const struct samples *samples, uint64_t interval_us)
 {
     const struct measure_counts n = samples_count(samples, t->during_us, UINT64_MAX);
     const struct span all = {t->during_us, UINT64_MAX};
@@ -111,7 +111,7 @@ static bool names_function(const struct subject *check)
 }
 
 /* The name of a --check is only its position, so its function or its command must identify it. */
-static const char *check_key(struct trial *t, const struct subject *s)
+static const char *check_key(struct exercise_trial *t, const struct subject *s)
 {
     const char *key = trial_text(t, "check %s", s->name);
     if (!names_function(s) && strncmp(s->name, "check-", strlen("check-")) == 0) {
@@ -123,7 +123,7 @@ static const char *check_key(struct trial *t, const struct subject *s)
                : key;
 }
 
-const char *subject_key(struct trial *t, const struct subject *s)
+const char *subject_key(struct exercise_trial *t, const struct subject *s)
 {
     /* The remedy for a URL is often another URL, whose pass must end the failure. */
     if (s->kind == SUBJECT_URL) {
@@ -136,7 +136,7 @@ const char *subject_key(struct trial *t, const struct subject *s)
 
 /* ---- The subjects of a run ---- */
 
-struct subject *workload_add(struct trial *t, enum subject_kind kind, const char *name)
+struct subject *workload_add(struct exercise_trial *t, enum subject_kind kind, const char *name)
 {
     t->subjects = mem_must(
         mem_grow(t->subjects, t->subjects_count, &t->subjects_capacity, sizeof *t->subjects));
@@ -154,7 +154,7 @@ const char *workload_kind_name(enum subject_kind kind)
     return names[kind];
 }
 
-static void rto_raise(struct trial *t, const struct subject *s)
+static void rto_raise(struct exercise_trial *t, const struct subject *s)
 {
     const struct bound limit = t->exercise->criteria[CRITERION_RTO];
     const struct bound *value = &t->values[CRITERION_RTO];
@@ -171,7 +171,7 @@ static void rto_raise(struct trial *t, const struct subject *s)
     }
 }
 
-void workload_apply(struct trial *t)
+void workload_apply(struct exercise_trial *t)
 {
     uint32_t effective = 0;
     bool lacks_steps = false;
@@ -206,7 +206,7 @@ static bool is_checked(const struct proved *p, const struct subject *function)
     return false;
 }
 
-static struct proved proved_by(const struct trial *t)
+static struct proved proved_by(const struct exercise_trial *t)
 {
     struct proved p = {.check = false};
     for (size_t i = 0; i < t->subjects_count; i++) {
@@ -244,7 +244,7 @@ static bool is_needed(const struct subject *s, const struct proved *p)
     return s->is_named;
 }
 
-static const char *failure_text(struct trial *t, const struct subject *s)
+static const char *failure_text(struct exercise_trial *t, const struct subject *s)
 {
     char took[READABLE_BYTES], limit[AMOUNT_TEXT_BYTES];
     readable_duration(s->outage.us, took);
@@ -256,7 +256,7 @@ static const char *failure_text(struct trial *t, const struct subject *s)
                                    s->failed + s->ok);
 }
 
-static const char *describe(struct trial *t, enum choice choice)
+static const char *describe(struct exercise_trial *t, enum choice choice)
 {
     const struct proved p = proved_by(t);
     const enum verdict wanted = choice == THE_FAILED ? VERDICT_FAILED : VERDICT_NOT_MEASURED;
@@ -282,23 +282,23 @@ static const char *describe(struct trial *t, enum choice choice)
                              : text;
 }
 
-const char *workload_failed(struct trial *t)
+const char *workload_failed(struct exercise_trial *t)
 {
     return describe(t, THE_FAILED);
 }
 
 /* A procedure has no fault that could hit a check. */
-const char *workload_missing(struct trial *t)
+const char *workload_missing(struct exercise_trial *t)
 {
     return t->steps_count > 0 ? describe(t, THE_MISSING) : "";
 }
 
-const char *workload_unproven(struct trial *t)
+const char *workload_unproven(struct exercise_trial *t)
 {
     return describe(t, THE_UNPROVEN);
 }
 
-bool workload_is_platform_only(const struct trial *t)
+bool workload_is_platform_only(const struct exercise_trial *t)
 {
     const struct proved p = proved_by(t);
     bool has_proof = p.function;
@@ -309,7 +309,7 @@ bool workload_is_platform_only(const struct trial *t)
     return t->verdict == VERDICT_PASSED && t->steps_count > 0 && !has_proof;
 }
 
-const char *workload_verdict_name(const struct trial *t)
+const char *workload_verdict_name(const struct exercise_trial *t)
 {
     return workload_is_platform_only(t) ? EXERCISE_PLATFORM_ONLY : verdict_name(t->verdict);
 }

@@ -54,33 +54,33 @@ enum verdict subject_verdict(const struct subject *s);
 /* Why the verdict is NOT_MEASURED; NULL for the other verdicts. */
 const char *subject_doubt(const struct subject *s);
 /* Takes counts, outage and service from requests that were sent every interval_us. */
-void subject_measure(struct subject *s, const struct trial *t, const struct samples *samples,
-                     uint64_t interval_us);
+void subject_measure(struct subject *s, const struct exercise_trial *t,
+                     const struct samples *samples, uint64_t interval_us);
 /* Whether such requests do not succeed at the end of the span, and still may within the limit. */
 bool subject_may_recover(const struct samples *samples, struct span span, struct bound limit,
                          uint64_t interval_us);
 /* How the cluster's record names the subject (proto/drill.h). */
-const char *subject_key(struct trial *t, const struct subject *s);
+const char *subject_key(struct exercise_trial *t, const struct subject *s);
 
 /* ---- The subjects of a run ---- */
 
 /* Adds a subject that has had no outage. Borrowed until the next call. */
-struct subject *workload_add(struct trial *t, enum subject_kind kind, const char *name);
+struct subject *workload_add(struct exercise_trial *t, enum subject_kind kind, const char *name);
 const char *workload_kind_name(enum subject_kind kind);
 /* Leaves out the faults that took no effect, and raises the value of the criterion rto to the worst
  * subject that has this limit. */
-void workload_apply(struct trial *t);
+void workload_apply(struct exercise_trial *t);
 
 /* These describe their first subjects, or return "". */
-const char *workload_failed(struct trial *t);
+const char *workload_failed(struct exercise_trial *t);
 /* The subjects that were not measured, and without which the run cannot pass. */
-const char *workload_missing(struct trial *t);
+const char *workload_missing(struct exercise_trial *t);
 /* All checks and functions that were not measured. */
-const char *workload_unproven(struct trial *t);
+const char *workload_unproven(struct exercise_trial *t);
 
 /* Whether the run passed its faults, but proves nothing about any function of a user. */
-bool workload_is_platform_only(const struct trial *t);
+bool workload_is_platform_only(const struct exercise_trial *t);
 /* The name of the run's verdict, or EXERCISE_PLATFORM_ONLY. */
-const char *workload_verdict_name(const struct trial *t);
+const char *workload_verdict_name(const struct exercise_trial *t);
 
 #endif

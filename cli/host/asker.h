@@ -9,21 +9,21 @@
 #include "cli/common/leader_link.h"
 #include "common/pki/pki.h"
 
-struct asker {
+struct host_asker {
     struct leader_link link; /* the owner sets its credentials */
     uint64_t patience_ms;    /* how long one request waits for a leader */
     struct message answer;   /* the last one, until the next request */
 };
 
-void asker_close(struct asker *a);
+void asker_close(struct host_asker *a);
 
 /* What the leader answers. UNAVAILABLE without a leader, DENIED for a refused certificate,
  * UNSUPPORTED when the schedulers are too old. */
-struct status asker_admin(struct asker *a, const struct admin *admin, struct errmsg *msg);
+struct status asker_admin(struct host_asker *a, const struct admin *admin, struct errmsg *msg);
 /* The same for the query "own"; asker_field then reads its answer, "" for a missing key. */
-struct status asker_own(struct asker *a, struct errmsg *msg);
-const char *asker_field(const struct asker *a, const char *key);
-bool asker_state_is(const struct asker *a, const char *state);
+struct status asker_own(struct host_asker *a, struct errmsg *msg);
+const char *asker_field(const struct host_asker *a, const char *key);
+bool asker_state_is(const struct host_asker *a, const char *state);
 
 /* Monotonic time, and the pause between two polls. */
 uint64_t asker_now_ms(void);

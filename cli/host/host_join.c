@@ -64,7 +64,7 @@ static struct status token_ask(struct joiner *j, struct errmsg *msg)
         return status_fail(msg, STATUS_UNAVAILABLE,
                            "the join token is not valid yet: this host's clock is behind");
     }
-    struct asker a = {.link.credentials = &j->token, .patience_ms = j->host->timeout_ms};
+    struct host_asker a = {.link.credentials = &j->token, .patience_ms = j->host->timeout_ms};
     struct status s = status_prefix(msg, asker_own(&a, msg), "join token");
     const struct host_role *agent = &host_roles[HOST_AGENT];
     if (status_is_ok(s)) {
@@ -175,7 +175,7 @@ static struct status own_examine(struct joiner *j, bool fresh, struct errmsg *ms
     for (size_t i = 0; i < j->token.addresses_count; i++) {
         membership_learn(&j->own, j->token.addresses[i]);
     }
-    struct asker a = {.link.credentials = own, .patience_ms = j->host->timeout_ms};
+    struct host_asker a = {.link.credentials = own, .patience_ms = j->host->timeout_ms};
     struct status s = asker_own(&a, msg);
     j->displaced = strcmp(asker_field(&a, "clone"), "true") == 0;
     j->outside = asker_state_is(&a, "outside");
@@ -319,7 +319,7 @@ static struct status join_anew(const struct joiner *j, struct errmsg *msg)
 
 /* ---- Waiting for the cluster ---- */
 
-static struct status scheduler_add(const struct joiner *j, struct asker *a, struct errmsg *msg)
+static struct status scheduler_add(const struct joiner *j, struct host_asker *a, struct errmsg *msg)
 {
     struct pair args[] = {{.key = "address", .value = j->own.address},
                           {.key = "token", .value = j->token.id}};
@@ -328,7 +328,7 @@ static struct status scheduler_add(const struct joiner *j, struct asker *a, stru
 }
 
 /* FAILED, with what is missing, while the daemon is not yet at work. */
-static struct status arrival_check(const struct joiner *j, struct asker *a, struct errmsg *msg)
+static struct status arrival_check(const struct joiner *j, struct host_asker *a, struct errmsg *msg)
 {
     TRY(asker_own(a, msg));
     if (asker_state_is(a, "unknown") || asker_state_is(a, "absent")) {
@@ -369,7 +369,8 @@ static struct status arrival_wait(struct joiner *j, struct errmsg *msg)
         membership_learn(&j->own, j->token.addresses[i]);
     }
     const uint64_t until_ms = asker_now_ms() + j->host->timeout_ms;
-    struct asker a = {.link.credentials = &j->own.credentials, .patience_ms = j->host->timeout_ms};
+    struct host_asker a = {.link.credentials = &j->own.credentials,
+                           .patience_ms = j->host->timeout_ms};
     struct status s = arrival_check(j, &a, msg);
     while (s.code == STATUS_FAILED && asker_now_ms() < until_ms) {
         asker_pause();

@@ -22,14 +22,14 @@ struct pyc_header {
     uint32_t magic, flags, source_s, source_bytes;
 };
 
-struct walk {
+struct bytecode_walk {
     int root;
     uint32_t unix_s;
     char path[IMAGE_PATH_BYTES_MAX + 1]; /* of the directory being read; empty, or ends in "/" */
 };
 
 /* The source of __pycache__/NAME.TAG.pyc is NAME.py, which may be a symbolic link. */
-static bool source_stat(const struct walk *w, const char *pyc, struct stat *out)
+static bool source_stat(const struct bytecode_walk *w, const char *pyc, struct stat *out)
 {
     char path[IMAGE_PATH_BYTES_MAX + 1], real[IMAGE_PATH_BYTES_MAX + 1];
     const int above = (int)(strlen(w->path) - strlen(CACHE_FOLDER "/"));
@@ -40,7 +40,7 @@ static bool source_stat(const struct walk *w, const char *pyc, struct stat *out)
 }
 
 /* Returns -1 with errno. */
-static int redate(const struct walk *w, int folder, const char *name, mode_t mode)
+static int redate(const struct bytecode_walk *w, int folder, const char *name, mode_t mode)
 {
     struct pyc_header h;
     struct stat source;
@@ -63,7 +63,7 @@ static int redate(const struct walk *w, int folder, const char *name, mode_t mod
 }
 
 /* The unpacker has bounded the depth and the paths. Returns -1 with errno. */
-static int folder_walk(struct walk *w, int parent, const char *name)
+static int folder_walk(struct bytecode_walk *w, int parent, const char *name)
 {
     AUTO_CLOSE int fd = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     DIR *dir = fd < 0 ? nullptr : fdopendir(fd);
@@ -96,7 +96,7 @@ static int folder_walk(struct walk *w, int parent, const char *name)
 
 struct status bytecode_redate(int root, uint32_t unix_s, struct errmsg *msg)
 {
-    struct walk w = {.root = root, .unix_s = unix_s};
+    struct bytecode_walk w = {.root = root, .unix_s = unix_s};
     return folder_walk(&w, root, ".") == 0
                ? status_ok()
                : status_fail(msg, status_from_errno(errno), "update the dates in bytecode: %s",

@@ -39,7 +39,7 @@ static const char erofs_uuid[] = "5ce9a7e1-0f5e-4b1d-9c61-736b65700001";
 static const char files_date[] = "-T315619200"; /* IMAGE_FILES_DATE_S */
 enum { PATH_BYTES = 4096 };
 
-struct build {
+struct image_build {
     struct image_built out;
     const char *source;
     enum image_use use;
@@ -52,7 +52,7 @@ struct build {
     struct owners owners;
 };
 
-static void unpack_init(struct build *b, struct image_unpack *u, int root)
+static void unpack_init(struct image_build *b, struct image_unpack *u, int root)
 {
     image_unpack_init(u, root);
     u->owners = b->use == IMAGE_IMPORTED ? &b->owners : nullptr;
@@ -60,7 +60,7 @@ static void unpack_init(struct build *b, struct image_unpack *u, int root)
 
 /* ---- A layout ---- */
 
-static struct status layer_take(struct build *b, const struct layout_layer *layer,
+static struct status layer_take(struct image_build *b, const struct layout_layer *layer,
                                 struct errmsg *msg)
 {
     int opened = -1;
@@ -71,7 +71,7 @@ static struct status layer_take(struct build *b, const struct layout_layer *laye
     return image_unpack_layer(&b->unpack, fd, same ? nullptr : &layer->content, msg);
 }
 
-static struct status form_take(struct build *b, enum layout_form form, struct errmsg *msg)
+static struct status form_take(struct image_build *b, enum layout_form form, struct errmsg *msg)
 {
     struct layout_image image;
     TRY(layout_find(b->layout_fd, form, b->architecture, &b->out.arena, &image, msg));
@@ -90,8 +90,8 @@ static struct status form_take(struct build *b, enum layout_form form, struct er
 
 /* Of two descriptions one may be wrong: some versions of docker write an index.json without images,
  * or with the layers in another order. */
-static struct status layout_take(struct build *b, enum layout_form form, enum layout_form second,
-                                 struct errmsg *msg)
+static struct status layout_take(struct image_build *b, enum layout_form form,
+                                 enum layout_form second, struct errmsg *msg)
 {
     struct status s = form_take(b, form, msg);
     if (second == LAYOUT_NONE || status_is_ok(s) || s.code == STATUS_LIMIT || s.code == STATUS_IO ||
@@ -111,12 +111,12 @@ static struct status layout_take(struct build *b, enum layout_form form, enum la
 
 /* ---- An archive ---- */
 
-static bool layout_has(const struct build *b, const char *name)
+static bool layout_has(const struct image_build *b, const char *name)
 {
     return faccessat(b->layout_fd, name, F_OK, AT_SYMLINK_NOFOLLOW) == 0;
 }
 
-static bool is_root(const struct build *b)
+static bool is_root(const struct image_build *b)
 {
     return layout_has(b, "usr") || layout_has(b, "bin") || layout_has(b, "etc");
 }
@@ -127,7 +127,7 @@ static int is_name(const struct dirent *d)
 }
 
 /* An archive of a folder may have the folder itself at its top, and nothing beside it. */
-static void top_enter(struct build *b)
+static void top_enter(struct image_build *b)
 {
     struct dirent **names = nullptr;
     int count = scandir(b->layout, &names, is_name, nullptr);
@@ -148,7 +148,7 @@ static void top_enter(struct build *b)
 }
 
 /* What an archive holds, unpacked into the temporary folder. */
-static struct status unpacked_take(struct build *b, const struct image_unpack *outer,
+static struct status unpacked_take(struct image_build *b, const struct image_unpack *outer,
                                    struct errmsg *msg)
 {
     enum layout_form second, form = layout_form(b->layout_fd, &second);
@@ -172,7 +172,7 @@ static struct status unpacked_take(struct build *b, const struct image_unpack *o
                        "nor a root file system with usr, bin or etc");
 }
 
-static struct status archive_take(struct build *b, int fd, struct errmsg *msg)
+static struct status archive_take(struct image_build *b, int fd, struct errmsg *msg)
 {
     struct image_unpack outer;
     if (mkdir(b->layout, 0700) != 0) {
@@ -192,14 +192,14 @@ static struct status archive_take(struct build *b, int fd, struct errmsg *msg)
 
 /* Opened without O_NONBLOCK, which would end it before its writer has begun; and only once, since
  * the first open lets a writer go on, who may be gone before a second. */
-static struct status pipe_take(struct build *b, struct errmsg *msg)
+static struct status pipe_take(struct image_build *b, struct errmsg *msg)
 {
     AUTO_CLOSE int fd = open(b->source, O_RDONLY | O_CLOEXEC);
     return fd < 0 ? status_fail(msg, status_from_errno(errno), "%s", strerror(errno))
                   : archive_take(b, fd, msg);
 }
 
-static struct status source_take(struct build *b, struct errmsg *msg)
+static struct status source_take(struct image_build *b, struct errmsg *msg)
 {
     struct stat st;
     if (stat(b->source, &st) == 0 && S_ISFIFO(st.st_mode)) {
@@ -259,7 +259,7 @@ static struct status file_take(struct image_built *b, const char *path, struct e
     return image_cutting_run(b, msg);
 }
 
-static struct status pack(struct build *b, struct errmsg *msg)
+static struct status pack(struct image_build *b, struct errmsg *msg)
 {
     char own[PATH_MAX];
     const char *args[13] = {host_mkfs_erofs(own), "--quiet",   "-x-1", files_date, "-U",
@@ -289,7 +289,7 @@ static struct status pack(struct build *b, struct errmsg *msg)
 }
 
 /* A root file system has no configuration that names its architecture, so its shell tells. */
-static struct status shell_check(const struct build *b, int root, struct errmsg *msg)
+static struct status shell_check(const struct image_build *b, int root, struct errmsg *msg)
 {
     char shell[ROOT_PATH_BYTES_MAX + 1];
     const bool has_config = b->out.config.json.size > 0;
@@ -306,7 +306,7 @@ static struct status shell_check(const struct build *b, int root, struct errmsg 
         found->name, b->architecture->name, b->architecture->name);
 }
 
-static struct status build_run(struct build *b, struct errmsg *msg)
+static struct status build_run(struct image_build *b, struct errmsg *msg)
 {
     if (mkdir(b->root, 0700) != 0) {
         return status_fail(msg, status_from_errno(errno), "%s: %s", b->root, strerror(errno));
@@ -334,16 +334,16 @@ struct status image_build_in(const struct image_recipe *recipe, struct image_bui
                              struct errmsg *msg)
 {
     TRY(archive_load(msg));
-    struct build *b = mem_zalloc(1, sizeof *b);
+    struct image_build *b = mem_zalloc(1, sizeof *b);
     if (b == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    *b = (struct build){.source = recipe->source,
-                        .use = recipe->use,
-                        .architecture = recipe->architecture,
-                        .plain_modes = recipe->plain_modes,
-                        .removes_layers = recipe->removes_layers,
-                        .layout_fd = -1};
+    *b = (struct image_build){.source = recipe->source,
+                              .use = recipe->use,
+                              .architecture = recipe->architecture,
+                              .plain_modes = recipe->plain_modes,
+                              .removes_layers = recipe->removes_layers,
+                              .layout_fd = -1};
     (void)snprintf(b->root, sizeof b->root, "%s/root", recipe->folder);
     (void)snprintf(b->outer, sizeof b->outer, "%s/layout", recipe->folder);
     (void)snprintf(b->file, sizeof b->file, "%s/" IMAGE_SAVED_FILE, recipe->folder);

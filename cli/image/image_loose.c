@@ -17,7 +17,7 @@
 #include <unistd.h>
 
 /* Where the content of a file lies in the layer. */
-struct place {
+struct loose_file_place {
     uint64_t offset, bytes;
     const char *path;
     const struct package_entry *original; /* NULL: the tree has the content */
@@ -26,7 +26,7 @@ struct place {
 struct image_loose {
     int tree;
     struct arena arena;
-    struct place *places; /* in the order of their offsets */
+    struct loose_file_place *places; /* in the order of their offsets */
     size_t count;
 };
 
@@ -89,14 +89,14 @@ static struct status changed(const char *path, struct errmsg *msg)
 
 /* ---- Listing the tree ---- */
 
-struct walk {
+struct loose_files_walk {
     int tree;
     const struct package_list *originals;
     struct layer_listing listing;
     struct errmsg *msg;
 };
 
-static struct status text_add(struct walk *w, const char *text, uint32_t *offset)
+static struct status text_add(struct loose_files_walk *w, const char *text, uint32_t *offset)
 {
     if (w->listing.text.size + strlen(text) >= LAYER_TEXT_BYTES_MAX) {
         return status_fail(w->msg, STATUS_LIMIT, "the names of a layer's files exceed %d MiB",
@@ -107,7 +107,7 @@ static struct status text_add(struct walk *w, const char *text, uint32_t *offset
 }
 
 /* Modes and times are those that a packed layer has. */
-static struct status entry_add(struct walk *w, uint32_t parent, const char *name)
+static struct status entry_add(struct loose_files_walk *w, uint32_t parent, const char *name)
 {
     const size_t index = entries_count(&w->listing);
     if (index == LAYER_ENTRIES_MAX) {
@@ -153,7 +153,7 @@ static int by_name(const struct dirent **a, const struct dirent **b)
     return strcmp((*a)->d_name, (*b)->d_name);
 }
 
-static struct status children_add(struct walk *w, uint32_t directory)
+static struct status children_add(struct loose_files_walk *w, uint32_t directory)
 {
     char buffer[PATH_MAX];
     const char *path = path_of(&w->listing, directory, buffer);
@@ -173,7 +173,7 @@ static struct status children_add(struct walk *w, uint32_t directory)
     return s;
 }
 
-static struct status metadata_write(struct walk *w, int fd)
+static struct status metadata_write(struct loose_files_walk *w, int fd)
 {
     TRY(entry_add(w, 0, ""));
     for (uint32_t i = 0; i < entries_count(&w->listing); i++) {
@@ -196,7 +196,7 @@ static struct status layer_make(const struct image_recipe *recipe, struct image_
     if (tree < 0 || b->fd < 0) {
         return file_error(msg, "make a layer in", recipe->folder);
     }
-    struct walk w = {
+    struct loose_files_walk w = {
         .tree = tree, .originals = b->originals, .listing.uuid = "skep weights", .msg = msg};
     const struct status written = metadata_write(&w, b->fd);
     listing_close(&w.listing);
@@ -222,7 +222,8 @@ struct status image_loose_build(const struct image_recipe *recipe, struct image_
 
 /* ---- Opening ---- */
 
-static struct status content_find(const struct image_built *b, struct place *p, struct errmsg *msg)
+static struct status content_find(const struct image_built *b, struct loose_file_place *p,
+                                  struct errmsg *msg)
 {
     struct stat st;
     const bool exists = fstatat(b->loose->tree, p->path, &st, AT_SYMLINK_NOFOLLOW) == 0;
@@ -257,10 +258,10 @@ static struct status places_find(const struct image_built *b, const struct layer
         if (path == nullptr) {
             return status_fail(msg, STATUS_CORRUPT, "the layer has a path that is too long");
         }
-        struct place *p = &l->places[l->count++];
-        *p = (struct place){.offset = layer_image_place(&end, bytes),
-                            .bytes = bytes,
-                            .path = arena_text(&l->arena, path, strlen(path))};
+        struct loose_file_place *p = &l->places[l->count++];
+        *p = (struct loose_file_place){.offset = layer_image_place(&end, bytes),
+                                       .bytes = bytes,
+                                       .path = arena_text(&l->arena, path, strlen(path))};
         if (p->path == nullptr) {
             return status_fail(msg, STATUS_NOMEM, "out of memory");
         }
@@ -307,7 +308,7 @@ static bool is_unchanged(int fd, const struct package_entry *e)
 
 /* Copies what the file and the chunk have in common. The time is compared after the read, since a
  * write changes the time first. */
-static struct status overlap_read(const struct image_built *b, const struct place *p,
+static struct status overlap_read(const struct image_built *b, const struct loose_file_place *p,
                                   const struct image_chunk *c, uint8_t *chunk, struct errmsg *msg)
 {
     const uint64_t file_end = p->offset + p->bytes, chunk_end = c->offset + c->size;
@@ -330,7 +331,7 @@ static struct status overlap_read(const struct image_built *b, const struct plac
 }
 
 /* The first file that ends after the offset. */
-static const struct place *place_find(const struct image_loose *l, uint64_t offset)
+static const struct loose_file_place *place_find(const struct image_loose *l, uint64_t offset)
 {
     size_t low = 0, high = l->count;
     while (low < high) {
@@ -347,8 +348,8 @@ static const struct place *place_find(const struct image_loose *l, uint64_t offs
 struct status image_loose_read(const struct image_built *image, const struct image_chunk *c,
                                struct buffer *out, struct errmsg *msg)
 {
-    const struct place *p = place_find(image->loose, c->offset);
-    const struct place *last = image->loose->places + image->loose->count;
+    const struct loose_file_place *p = place_find(image->loose, c->offset);
+    const struct loose_file_place *last = image->loose->places + image->loose->count;
     const uint64_t end = c->offset + c->size;
     const bool within_a_file = p < last && p->offset <= c->offset && end <= p->offset + p->bytes;
     if (within_a_file) { /* Reading the hole would fill the page cache with zeros. */

@@ -62,7 +62,7 @@ struct status owners_put(struct owners *o, int parent, const char *name, struct 
 }
 
 /* A directory of the image, with the directory that it was packed from. */
-struct walk {
+struct owners_walk {
     struct owners *owners;
     const struct erofs *image;
     int fd;
@@ -71,7 +71,7 @@ struct walk {
 /* The unpacker has bounded the depth. */
 static struct status entry_write(void *data, const char *name, const struct erofs_inode *n)
 {
-    const struct walk *w = data;
+    const struct owners_walk *w = data;
     struct stat st;
     const struct owners_entry *e =
         fstatat(w->fd, name, &st, AT_SYMLINK_NOFOLLOW) == 0 ? entry_find(w->owners, &st) : nullptr;
@@ -90,7 +90,8 @@ static struct status entry_write(void *data, const char *name, const struct erof
     }
     AUTO_CLOSE int fd = openat(w->fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     return fd < 0 ? file_error(w->image->msg, "open", "an unpacked directory")
-                  : erofs_list(w->image, n, entry_write, &(struct walk){w->owners, w->image, fd});
+                  : erofs_list(w->image, n, entry_write,
+                               &(struct owners_walk){w->owners, w->image, fd});
 }
 
 struct status owners_write(struct owners *o, int root, int image, struct errmsg *msg)
@@ -98,5 +99,5 @@ struct status owners_write(struct owners *o, int root, int image, struct errmsg 
     struct erofs packed;
     struct erofs_inode top = {};
     TRY(erofs_open(&packed, image, &top, msg));
-    return erofs_list(&packed, &top, entry_write, &(struct walk){o, &packed, root});
+    return erofs_list(&packed, &top, entry_write, &(struct owners_walk){o, &packed, root});
 }

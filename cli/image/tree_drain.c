@@ -158,7 +158,7 @@ static struct status deleted_replace(const struct tree_drain *d, struct errmsg *
     return status_ok();
 }
 
-struct census {
+struct tree_census {
     struct erofs image;
     size_t large_names;
 };
@@ -166,7 +166,7 @@ struct census {
 /* The unpacker has bounded the depth. */
 static struct status entry_count(void *data, const char *, const struct erofs_inode *n)
 {
-    struct census *c = data;
+    struct tree_census *c = data;
     c->large_names += S_ISREG(n->mode) && n->bytes >= FILE_BYTES_MIN;
     return S_ISDIR(n->mode) ? erofs_list(&c->image, n, entry_count, c) : status_ok();
 }
@@ -174,7 +174,7 @@ static struct status entry_count(void *data, const char *, const struct erofs_in
 /* mkfs.erofs cannot notice a file that was deleted before it listed the directory. */
 static struct status image_check(const struct tree_drain *d, const char *image, struct errmsg *msg)
 {
-    struct census c = {.large_names = 0};
+    struct tree_census c = {.large_names = 0};
     struct erofs_inode root = {};
     AUTO_CLOSE int fd = open(image, O_RDONLY | O_CLOEXEC);
     if (fd < 0) {

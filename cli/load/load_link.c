@@ -4,7 +4,7 @@
 #include "common/check.h"
 #include "common/mem.h"
 
-struct slot {
+struct load_link_slot {
     uint64_t request; /* 0: free; the low bits are the slot's number */
     uint64_t late_us;
     const struct server_slot *to;
@@ -16,7 +16,7 @@ struct load_link {
     /* When each scheduler got the first request since its last message; 0: none. */
     uint64_t silent_us[CLIENT_ADDRESSES_MAX];
     uint64_t turned_us; /* when the client last turned away from a silent scheduler */
-    struct slot *slots;
+    struct load_link_slot *slots;
     uint32_t slots_count, slots_used;
 };
 
@@ -110,9 +110,9 @@ bool load_link_ask(struct load_link *l, uint32_t slot, const struct message *m, 
     struct server_slot *to = client_ready_slot(l->client);
     const uint64_t now = client_now_us();
     l->slots_used = slot < l->slots_used ? l->slots_used : slot + 1;
-    l->slots[slot] = (struct slot){.request = send_to(l, to, slot, *m, now),
-                                   .late_us = now + (uint64_t)timeout_ms * 1000,
-                                   .to = to};
+    l->slots[slot] = (struct load_link_slot){.request = send_to(l, to, slot, *m, now),
+                                             .late_us = now + (uint64_t)timeout_ms * 1000,
+                                             .to = to};
     return load_link_busy(l, slot);
 }
 

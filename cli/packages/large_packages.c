@@ -7,7 +7,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-struct search {
+struct large_packages_search {
     struct build *build;
     struct large_package *found;
 };
@@ -32,7 +32,7 @@ static struct words entries(struct build *b, const char *folder, const char *pat
     return matching;
 }
 
-static void package_add(struct search *s, const char *name, struct words paths)
+static void package_add(struct large_packages_search *s, const char *name, struct words paths)
 {
     struct large_package package = {.name = name}, **place = &s->found;
     for (size_t i = 0; i < paths.count; i++) {
@@ -51,7 +51,7 @@ static void package_add(struct search *s, const char *name, struct words paths)
 }
 
 /* RECORD is a CSV file. The rare paths in quotes stay in the tree. */
-static void wheel_add(struct search *s, const char *site, const char *info)
+static void wheel_add(struct large_packages_search *s, const char *site, const char *info)
 {
     struct build *b = s->build;
     const char *name = build_text(b, "%.*s", (int)strcspn(name_of(info), "-"), name_of(info));
@@ -68,7 +68,7 @@ static void wheel_add(struct search *s, const char *site, const char *info)
     package_add(s, name, paths.count > 0 ? paths : entries(b, site, name));
 }
 
-static void wheels_add(struct search *s, const char *site)
+static void wheels_add(struct large_packages_search *s, const char *site)
 {
     const struct words infos = entries(s->build, site, "*.dist-info");
     for (size_t i = 0; i < infos.count; i++) {
@@ -76,7 +76,7 @@ static void wheels_add(struct search *s, const char *site)
     }
 }
 
-static void each_add(struct search *s, struct words paths)
+static void each_add(struct large_packages_search *s, struct words paths)
 {
     for (size_t i = 0; i < paths.count; i++) {
         package_add(s, name_of(paths.items[i]),
@@ -85,7 +85,7 @@ static void each_add(struct search *s, struct words paths)
 }
 
 /* A conda layer has no lists of files, so each module and each library counts as a package. */
-static void environment_add(struct search *s)
+static void environment_add(struct large_packages_search *s)
 {
     struct build *b = s->build;
     const char *lib = build_text(b, "%s/lib", b->tree);
@@ -100,7 +100,7 @@ static void environment_add(struct search *s)
     each_add(s, entries(b, b->tree, "targets")); /* CUDA's libraries */
 }
 
-static void modules_add(struct search *s, const char *folder)
+static void modules_add(struct large_packages_search *s, const char *folder)
 {
     const struct words modules = entries(s->build, folder, "[!.@]*");
     for (size_t i = 0; i < modules.count; i++) {
@@ -111,7 +111,7 @@ static void modules_add(struct search *s, const char *folder)
 
 struct large_package *large_packages_find(struct build *b)
 {
-    struct search s = {.build = b};
+    struct large_packages_search s = {.build = b};
     if (b->ecosystem == &ecosystem_npm) {
         const struct words scopes = entries(b, b->tree, "@*");
         modules_add(&s, b->tree);

@@ -48,7 +48,7 @@ const char *python_program_find(struct build *b)
 
 /* ---- What the project asks for ---- */
 
-struct wish {
+struct python_version_wish {
     const char *own;      /* this machine's version */
     const char *named;    /* by the version file; or NULL */
     struct words allowed; /* without a named version: by that file's range and requires-python */
@@ -65,7 +65,7 @@ static const char *pyproject_path(struct build *b)
 }
 
 /* The version file has a version such as 3.11 or cpython@3.11, or a range. */
-static struct status wish_read(struct build *b, struct wish *w)
+static struct status wish_read(struct build *b, struct python_version_wish *w)
 {
     const char *path, *line = "";
     if ((w->own = program_ask(b, uv_host_python(b), &path)) == nullptr) {
@@ -110,7 +110,7 @@ struct status python_version_settle(struct build *b)
         p->python_version = named != nullptr ? named : p->python_version;
     }
     if (p->python_version == nullptr) {
-        struct wish w = {};
+        struct python_version_wish w = {};
         TRY(wish_read(b, &w));
         p->python_version = w.named != nullptr ? w.named : w.own;
     }
@@ -134,7 +134,7 @@ enum conda_use { CONDA_NO, CONDA_IF_INSTALLED, CONDA_REQUIRED };
 
 /* For a project that names no version. A lock file keeps the version that it was written for, and
  * a project's own tool needs an interpreter on this machine. */
-static struct status default_choose(struct build *b, const struct wish *w,
+static struct status default_choose(struct build *b, const struct python_version_wish *w,
                                     const struct words *nodes, enum conda_use *use)
 {
     const bool allows_own = words_have(&w->allowed, w->own);
@@ -158,7 +158,7 @@ static struct status default_choose(struct build *b, const struct wish *w,
 
 struct status python_version_choose(struct build *b, const struct words *nodes, bool *from_conda)
 {
-    struct wish w = {};
+    struct python_version_wish w = {};
     TRY(wish_read(b, &w));
     enum conda_use use = w.named != nullptr && nodes->count > 0 ? CONDA_IF_INSTALLED : CONDA_NO;
     b->project->python_version = w.named;

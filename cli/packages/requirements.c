@@ -10,14 +10,14 @@
 
 enum { INCLUDES_MAX = 64 };
 
-struct scan {
+struct requirements_scan {
     struct build *build;
     struct python_build *to;
     unsigned includes;
 };
 
-static struct status file_scan(struct scan *s, const char *file, const struct words *lines,
-                               struct words *to);
+static struct status file_scan(struct requirements_scan *s, const char *file,
+                               const struct words *lines, struct words *to);
 
 /* Returns the value of an option that the line begins with; NULL for any other line. */
 static const char *option_value(const char *line, const char *brief, const char *name)
@@ -74,7 +74,8 @@ struct words requirements_lines(struct build *b, const char *text)
     return joined;
 }
 
-static struct status include(struct scan *s, const char *from, const char *path, struct words *to)
+static struct status include(struct requirements_scan *s, const char *from, const char *path,
+                             struct words *to)
 {
     struct build *b = s->build;
     char *text;
@@ -131,7 +132,8 @@ static struct status source_check(struct build *b, const char *source)
                : status_fail(b->msg, STATUS_INVALID, "%s has no packages; " BUILD_NOT_SENT, source);
 }
 
-static struct status line_scan(struct scan *s, const char *file, const char *line, struct words *to)
+static struct status line_scan(struct requirements_scan *s, const char *file, const char *line,
+                               struct words *to)
 {
     struct build *b = s->build;
     const char *required = option_value(line, "-r", "--requirement");
@@ -159,8 +161,8 @@ static struct status line_scan(struct scan *s, const char *file, const char *lin
 }
 
 /* Existing lock files record the digest of the inputs in this order. */
-static struct status file_scan(struct scan *s, const char *file, const struct words *lines,
-                               struct words *to)
+static struct status file_scan(struct requirements_scan *s, const char *file,
+                               const struct words *lines, struct words *to)
 {
     for (size_t i = 0; i < lines->count; i++) {
         size_t first = i;
@@ -175,7 +177,7 @@ static struct status file_scan(struct scan *s, const char *file, const struct wo
 
 struct status requirements_scan(struct build *b, const struct words *lines)
 {
-    struct scan s = {.build = b, .to = b->own};
+    struct requirements_scan s = {.build = b, .to = b->own};
     const struct words trimmed = build_lines(b, words_join(b, lines));
     return file_scan(&s, "skep.yaml", &trimmed, &s.to->requirements);
 }

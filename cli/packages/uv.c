@@ -44,7 +44,7 @@ struct status uv_project_words(struct build *b, struct words *command)
 }
 
 /* A run of run_uv.py. */
-struct step {
+struct uv_step {
     const char *name, *target;
     const struct python_build *inputs;
     struct words lock;
@@ -64,7 +64,7 @@ static struct status words_set(struct build *b, json_t *plan, const char *key,
 }
 
 /* The plan is a file, since other users can read the arguments of a process. */
-static struct status plan_write(struct build *b, const char *path, const struct step *step)
+static struct status plan_write(struct build *b, const char *path, const struct uv_step *step)
 {
     const struct python_build *p = step->inputs;
     const bool checked = b->foreign && b->native.lock_name == nullptr;
@@ -83,7 +83,7 @@ static struct status plan_write(struct build *b, const char *path, const struct 
     return build_write(b, path, build_json_text(b, plan));
 }
 
-static struct status step_run(struct build *b, const struct step *step)
+static struct status step_run(struct build *b, const struct uv_step *step)
 {
     struct words command = {};
     const char *plan = build_text(b, "%s/plan.json", b->work);
@@ -105,15 +105,15 @@ struct status uv_install_tool(struct build *b, const char *target, const char *c
 {
     struct python_build inputs = {.program = uv_host_python(b)};
     words_add_all(b, &inputs.requirements, requirements);
-    return step_run(b, &(struct step){.name = "tool", .target = target, .inputs = &inputs});
+    return step_run(b, &(struct uv_step){.name = "tool", .target = target, .inputs = &inputs});
 }
 
 struct status uv_install_only(struct build *b, const struct words *requirements)
 {
-    return step_run(b, &(struct step){.name = "install",
-                                      .target = build_text(b, "%s/parts/requirements", b->work),
-                                      .inputs = b->own,
-                                      .lock = *requirements});
+    return step_run(b, &(struct uv_step){.name = "install",
+                                         .target = build_text(b, "%s/parts/requirements", b->work),
+                                         .inputs = b->own,
+                                         .lock = *requirements});
 }
 
 struct status uv_install_lock(struct build *b)
@@ -122,7 +122,7 @@ struct status uv_install_lock(struct build *b)
         const struct words earlier =
             requirements_lines(b, b->outdated != nullptr ? b->outdated : "");
         char *text;
-        TRY(step_run(b, &(struct step){.name = "resolve", .inputs = b->own, .lock = earlier}));
+        TRY(step_run(b, &(struct uv_step){.name = "resolve", .inputs = b->own, .lock = earlier}));
         TRY(build_read(b, build_text(b, "%s/lock.txt", b->work), &text));
         b->lock = text;
     }

@@ -78,13 +78,13 @@ uint64_t host_facts_ca(const char *pem, size_t size)
 }
 
 /* One KEY=VALUE line; value is cut to FACT_BYTES, and whole is all of it. */
-struct line {
+struct fact_line {
     char key[FACT_BYTES], value[FACT_BYTES];
     const char *whole;
     size_t whole_size;
 };
 
-static void text_take(const struct line *l, const char *key, const char *wanted,
+static void text_take(const struct fact_line *l, const char *key, const char *wanted,
                       char out[FACT_BYTES])
 {
     if (strcmp(key, wanted) == 0) {
@@ -93,7 +93,7 @@ static void text_take(const struct line *l, const char *key, const char *wanted,
 }
 
 /* The script has replaced each newline with a bar. */
-static void certificate_take(const struct line *l, struct identity *out)
+static void certificate_take(const struct fact_line *l, struct identity *out)
 {
     char pem[4096];
     (void)snprintf(pem, sizeof pem, "%.*s", (int)l->whole_size, l->whole);
@@ -105,7 +105,7 @@ static void certificate_take(const struct line *l, struct identity *out)
     }
 }
 
-static void role_take(const struct line *l, size_t role, struct role_facts *f)
+static void role_take(const struct fact_line *l, size_t role, struct role_facts *f)
 {
     size_t prefix = strlen(host_roles[role].name);
     if (strcmp(l->key, "listens") == 0 && strtoul(l->value, nullptr, 16) == host_roles[role].port) {
@@ -130,7 +130,7 @@ static void role_take(const struct line *l, size_t role, struct role_facts *f)
     f->stale |= strcmp(key, ".stale") == 0;
 }
 
-static void line_take(const struct line *l, struct host_facts *f)
+static void line_take(const struct fact_line *l, struct host_facts *f)
 {
     text_take(l, l->key, "identity", f->identity);
     text_take(l, l->key, "address", f->address);
@@ -168,7 +168,7 @@ struct status host_facts_parse(const char *text, struct host_facts *out, struct 
     for (const char *at = text; *at != '\0'; at += strspn(at, "\n")) {
         size_t size = strcspn(at, "\n"), key_size = strcspn(at, "=\n");
         if (key_size < size && key_size < FACT_BYTES) {
-            struct line l = {.whole = at + key_size + 1, .whole_size = size - key_size - 1};
+            struct fact_line l = {.whole = at + key_size + 1, .whole_size = size - key_size - 1};
             memcpy(l.key, at, key_size);
             memcpy(l.value, l.whole, l.whole_size < FACT_BYTES ? l.whole_size : FACT_BYTES - 1);
             line_take(&l, &f);

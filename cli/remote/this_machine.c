@@ -12,17 +12,17 @@
 #include <string.h>
 #include <unistd.h>
 
-struct answer {
+struct host_answer {
     char destination[SSH_DESTINATION_BYTES_MAX + 1];
     bool is_this;
-    struct answer *next;
+    struct host_answer *next;
 };
 
-static struct answer *answers;
+static struct host_answer *answers;
 
 static bool remember(const char *destination, bool is_this)
 {
-    struct answer *a = mem_must(mem_zalloc(1, sizeof *a));
+    struct host_answer *a = mem_must(mem_zalloc(1, sizeof *a));
     (void)snprintf(a->destination, sizeof a->destination, "%s", destination);
     a->is_this = is_this;
     a->next = answers;
@@ -81,7 +81,7 @@ static bool has_root(struct errmsg *msg)
 
 bool this_machine_is(const char *destination)
 {
-    for (const struct answer *a = answers; a != nullptr; a = a->next) {
+    for (const struct host_answer *a = answers; a != nullptr; a = a->next) {
         if (strcmp(a->destination, destination) == 0) {
             return a->is_this;
         }

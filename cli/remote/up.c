@@ -27,15 +27,15 @@
 
 enum { LEADER_MS = 10000, HEALTHY_MS = 2 * 60 * 1000, AGAIN_MS = 250 };
 
-static void survey_close(struct survey *s)
+static void survey_close(struct up_survey *s)
 {
     health_close(&s->health);
     arena_close(&s->arena);
     arena_close(&s->revoked_arena);
-    *s = (struct survey){.nodes = {.rows_count = 0}};
+    *s = (struct up_survey){.nodes = {.rows_count = 0}};
 }
 
-static void staying_find(const struct up *u, struct survey *s)
+static void staying_find(const struct up *u, struct up_survey *s)
 {
     const struct records *all = &s->health.rows;
     s->staying.rows = mem_must(arena_zalloc(&s->arena, all->rows_count + 1, sizeof *all->rows));
@@ -47,7 +47,8 @@ static void staying_find(const struct up *u, struct survey *s)
 }
 
 /* Waits until the cluster is at least in that state; known.members is NULL if it never is. */
-static int survey_take(struct up *u, struct survey *s, enum health_state wanted, uint64_t wait_ms)
+static int survey_take(struct up *u, struct up_survey *s, enum health_state wanted,
+                       uint64_t wait_ms)
 {
     int code = CLI_DONE;
     u->known.members = u->known.nodes = u->known.revoked = nullptr;
@@ -70,7 +71,7 @@ static int survey_take(struct up *u, struct survey *s, enum health_state wanted,
     return code;
 }
 
-static int survey_require(struct up *u, struct survey *s, enum health_state wanted)
+static int survey_require(struct up *u, struct up_survey *s, enum health_state wanted)
 {
     struct errmsg msg;
     int code = survey_take(u, s, wanted, HEALTHY_MS);
@@ -207,7 +208,7 @@ static void context_identify(struct up *u, const struct context *context)
     mem_free(pem);
 }
 
-static int context_look(struct up *u, struct survey *s)
+static int context_look(struct up *u, struct up_survey *s)
 {
     const struct context *context = nullptr;
     struct errmsg msg = {.text = ""};
@@ -447,7 +448,7 @@ static int stopped(void)
                     "stopped; fix the cause and repeat the command, which adds what is missing");
 }
 
-static int cluster_start(struct up *u, struct survey *s)
+static int cluster_start(struct up *u, struct up_survey *s)
 {
     struct errmsg msg = {.text = ""};
     int code = CLI_DONE;
@@ -481,7 +482,7 @@ static const struct remote_host *mover_find(const struct up *u)
 }
 
 /* The context, the gateways and the join tokens take their addresses from the cluster. */
-static int moves_await(struct up *u, struct survey *s, enum health_state wanted)
+static int moves_await(struct up *u, struct up_survey *s, enum health_state wanted)
 {
     int code = survey_require(u, s, wanted);
     for (const uint64_t until_ms = rolling_now_ms() + HEALTHY_MS;
@@ -497,7 +498,7 @@ static int moves_await(struct up *u, struct survey *s, enum health_state wanted)
     return code;
 }
 
-static int schedulers_add(struct up *u, struct survey *s)
+static int schedulers_add(struct up *u, struct up_survey *s)
 {
     struct errmsg msg = {.text = ""};
     if (!up_steps_join(u, HOST_SCHEDULER)) {
@@ -540,7 +541,7 @@ static bool changes_any(const struct up *u)
 }
 
 /* New hosts have their files only now, and the schedulers may be others. */
-static int hosts_set_up(struct up *u, struct survey *s)
+static int hosts_set_up(struct up *u, struct up_survey *s)
 {
     if (!changes_any(u)) {
         return CLI_DONE;
@@ -583,7 +584,7 @@ static void alerts_tell(struct up *u)
     }
 }
 
-static int cluster_test(struct up *u, struct survey *s)
+static int cluster_test(struct up *u, struct up_survey *s)
 {
     struct errmsg msg = {.text = ""};
     int code = survey_require(u, s, HEALTH_DEGRADED);
@@ -619,7 +620,7 @@ static int cluster_test(struct up *u, struct survey *s)
 
 int up_run(struct up *u)
 {
-    struct survey *s = &u->survey;
+    struct up_survey *s = &u->survey;
     if (!up_steps_prepare(u)) {
         return stopped();
     }

@@ -30,7 +30,7 @@ static const char PROBE_SCRIPT[] =
     "wait\n";
 
 /* The host's scheduler, or else its agent. */
-struct target {
+struct address_target {
     struct remote_host *host;
     size_t role;
     const char *given;
@@ -40,9 +40,9 @@ struct target {
     char *said; /* by the script on that host; NULL: it has not run */
 };
 
-struct probe {
+struct address_probe {
     struct up *up;
-    struct target *targets; /* one for each host */
+    struct address_target *targets; /* one for each host */
     size_t count;
     const char **words; /* HOST:PORT: those of schedulers, a NULL, and those of agents */
     size_t schedulers_count, words_count;
@@ -140,7 +140,7 @@ static bool is_known_by_addresses(const struct up *u)
 
 /* ssh has shown that the typed address leads to a scheduler's host, which users must reach. Agents
  * are better reached inside their network. */
-static void candidates_find(const struct up *u, struct target *t)
+static void candidates_find(const struct up *u, struct address_target *t)
 {
     const struct remote_host *h = t->host;
     struct ssh_target ssh;
@@ -166,12 +166,12 @@ static void candidates_find(const struct up *u, struct target *t)
     }
 }
 
-static void target_make(const struct up *u, struct remote_host *h, struct target *t)
+static void target_make(const struct up *u, struct remote_host *h, struct address_target *t)
 {
     const struct remote_host *given = remote_hosts_find(&u->addresses, h->name);
-    *t = (struct target){.host = h,
-                         .role = has_role(h, HOST_SCHEDULER) ? HOST_SCHEDULER : HOST_AGENT,
-                         .given = given != nullptr ? given->destination : nullptr};
+    *t = (struct address_target){.host = h,
+                                 .role = has_role(h, HOST_SCHEDULER) ? HOST_SCHEDULER : HOST_AGENT,
+                                 .given = given != nullptr ? given->destination : nullptr};
     if (!has_role(h, t->role)) {
         return;
     }
@@ -190,16 +190,16 @@ static void target_make(const struct up *u, struct remote_host *h, struct target
 
 /* ---- Probing ---- */
 
-static void word_add(struct probe *p, const struct target *t, const char *address)
+static void word_add(struct address_probe *p, const struct address_target *t, const char *address)
 {
     char *word = mem_must(arena_alloc(&p->arena, UP_ADDRESS_BYTES));
     with_port(t->host, t->role, address, word);
     p->words[p->words_count++] = word;
 }
 
-static void words_add(struct probe *p, size_t role)
+static void words_add(struct address_probe *p, size_t role)
 {
-    for (const struct target *t = p->targets; t < p->targets + p->count; t++) {
+    for (const struct address_target *t = p->targets; t < p->targets + p->count; t++) {
         for (size_t i = 0; t->role == role && t->candidates[i] != nullptr; i++) {
             word_add(p, t, t->candidates[i]);
         }
@@ -211,8 +211,8 @@ static void words_add(struct probe *p, size_t role)
 
 static enum step_result step_probe(void *data, struct rolling_item *item)
 {
-    struct probe *p = data;
-    struct target *t = p->targets;
+    struct address_probe *p = data;
+    struct address_target *t = p->targets;
     while (t->host != remote_host_of(item)) {
         t++;
     }
@@ -228,7 +228,7 @@ static enum step_result step_probe(void *data, struct rolling_item *item)
     return result;
 }
 
-static bool probe_run(struct probe *p)
+static bool probe_run(struct address_probe *p)
 {
     static const struct rolling_step steps[] = {{step_probe, PROBE_MS}, {nullptr, 0}};
     static const char *const shell[] = {"sh", "-c", PROBE_SCRIPT, "sh"};
@@ -259,7 +259,8 @@ static bool probe_run(struct probe *p)
 }
 
 /* state NULL: any. */
-static bool says(const char *said, const struct target *t, const char *address, const char *state)
+static bool says(const char *said, const struct address_target *t, const char *address,
+                 const char *state)
 {
     char word[UP_ADDRESS_BYTES], line[UP_ADDRESS_BYTES + 32];
     with_port(t->host, t->role, address, word);
@@ -267,7 +268,7 @@ static bool says(const char *said, const struct target *t, const char *address, 
     return said != nullptr && strstr(said, line) != nullptr;
 }
 
-static bool misses(const char *said, const struct target *t, const char *address)
+static bool misses(const char *said, const struct address_target *t, const char *address)
 {
     return says(said, t, address, nullptr) && !says(said, t, address, "open") &&
            !says(said, t, address, "closed");
@@ -277,14 +278,14 @@ static bool misses(const char *said, const struct target *t, const char *address
 
 /* Who cannot use the address; NULL: all can. A host only has to resolve its own name, since its
  * daemons meet over loopback. */
-static const char *objector(const struct probe *p, const struct target *t, const char *address,
-                            bool only_schedulers)
+static const char *objector(const struct address_probe *p, const struct address_target *t,
+                            const char *address, bool only_schedulers)
 {
     const bool must_connect = t->role == HOST_SCHEDULER && !this_machine_is(t->host->destination);
     if (must_connect ? misses(p->said, t, address) : says(p->said, t, address, "unresolved")) {
         return "this machine";
     }
-    for (const struct target *k = p->targets; k < p->targets + p->count; k++) {
+    for (const struct address_target *k = p->targets; k < p->targets + p->count; k++) {
         if (k == t
                 ? says(k->said, t, address, "unresolved")
                 : misses(k->said, t, address) && (!only_schedulers || k->role == HOST_SCHEDULER)) {
@@ -295,7 +296,7 @@ static const char *objector(const struct probe *p, const struct target *t, const
 }
 
 /* Another machine may have got the address, and that machine would refuse the connection. */
-static bool is_still_reached(const struct probe *p, const struct target *t)
+static bool is_still_reached(const struct address_probe *p, const struct address_target *t)
 {
     const bool runs = t->host->facts.roles[t->role].active;
     bool reached = t->role == HOST_AGENT && p->count == 1; /* No host can tell. */
@@ -308,7 +309,7 @@ static bool is_still_reached(const struct probe *p, const struct target *t)
 }
 
 /* NULL: there is none. One agent with a broken network must not decide against an IP address. */
-static const char *best_find(const struct probe *p, const struct target *t)
+static const char *best_find(const struct address_probe *p, const struct address_target *t)
 {
     for (int lenient = 0; lenient < 2; lenient++) {
         for (const char *const *c = t->candidates; *c != nullptr; c++) {
@@ -321,7 +322,7 @@ static const char *best_find(const struct probe *p, const struct target *t)
     return nullptr;
 }
 
-static void refusal_say(const struct probe *p, const struct target *t)
+static void refusal_say(const struct address_probe *p, const struct address_target *t)
 {
     for (const char *const *c = t->candidates; *c != nullptr; c++) {
         char word[UP_ADDRESS_BYTES];
@@ -336,7 +337,7 @@ static void refusal_say(const struct probe *p, const struct target *t)
 }
 
 /* An agent beside a scheduler follows it, unless the agent has an address of its own. */
-static void address_set(const struct target *t, const char *address)
+static void address_set(const struct address_target *t, const char *address)
 {
     struct remote_host *h = t->host;
     (void)snprintf(h->address, sizeof h->address, "%s", address);
@@ -350,7 +351,7 @@ static void address_set(const struct target *t, const char *address)
     }
 }
 
-static bool target_settle(const struct probe *p, const struct target *t)
+static bool target_settle(const struct address_probe *p, const struct address_target *t)
 {
     const bool is_new = !is_configured(t->host, t->role);
     if (!t->is_open) {
@@ -379,9 +380,9 @@ static bool target_settle(const struct probe *p, const struct target *t)
 }
 
 /* The names that the first hosts resolved may be unknown to a later host. */
-static bool joiner_check(const struct probe *p, const struct target *joiner)
+static bool joiner_check(const struct address_probe *p, const struct address_target *joiner)
 {
-    for (const struct target *t = p->targets; t < p->targets + p->count; t++) {
+    for (const struct address_target *t = p->targets; t < p->targets + p->count; t++) {
         const char *address = t->host->address[0] != '\0' ? t->host->address : t->current;
         if (t->role == HOST_SCHEDULER && says(joiner->said, t, address, "unresolved")) {
             rolling_say(joiner->host->name,
@@ -396,7 +397,7 @@ static bool joiner_check(const struct probe *p, const struct target *joiner)
 }
 
 /* A gateway that is named by its host's IP address gets the new address as its name. */
-static void gateway_settle(const struct up *u, const struct target *t)
+static void gateway_settle(const struct up *u, const struct address_target *t)
 {
     struct remote_host *h = t->host;
     const char *has = h->facts.roles[HOST_WEB].name;
@@ -416,7 +417,7 @@ static void gateway_settle(const struct up *u, const struct target *t)
 
 bool up_address_choose(struct up *u)
 {
-    struct probe p = {.up = u, .count = u->hosts.count};
+    struct address_probe p = {.up = u, .count = u->hosts.count};
     bool needs_probe = false;
     p.targets = mem_must(arena_zalloc(&p.arena, p.count + 1, sizeof *p.targets));
     for (size_t i = 0; i < p.count; i++) {

@@ -8,7 +8,7 @@
 #include <string.h>
 
 /* A setting that holds a list of hosts. */
-struct names {
+struct host_names_setting {
     char key[CATALOG_TEXT_BYTES_MAX];
     struct host_list hosts;
 };
@@ -33,11 +33,11 @@ static void hosts_append(struct host_list *l, const char *more)
 }
 
 /* gateway NULL: the setting for all gateways. */
-static bool names_read(struct up *u, const char *gateway, struct names *out)
+static bool names_read(struct up *u, const char *gateway, struct host_names_setting *out)
 {
     struct records settings;
     struct errmsg msg = {.text = ""};
-    *out = (struct names){.key = GATEWAY_NAMES_SETTING};
+    *out = (struct host_names_setting){.key = GATEWAY_NAMES_SETTING};
     if (gateway != nullptr) {
         (void)snprintf(out->key, sizeof out->key, GATEWAY_OWN_NAMES_FORMAT, gateway);
     }
@@ -52,7 +52,8 @@ static bool names_read(struct up *u, const char *gateway, struct names *out)
 }
 
 /* Returns whether the setting has changed. */
-static bool names_replace(struct up *u, const struct names *old, const struct host_list *hosts)
+static bool names_replace(struct up *u, const struct host_names_setting *old,
+                          const struct host_list *hosts)
 {
     struct errmsg msg = {.text = ""};
     const struct admin set = {.action = "setting.set",
@@ -71,7 +72,8 @@ static bool names_replace(struct up *u, const struct names *old, const struct ho
 }
 
 /* URLs get a setting's first name. */
-static void names_add(struct up *u, const struct names *old, const char *more, bool in_front)
+static void names_add(struct up *u, const struct host_names_setting *old, const char *more,
+                      bool in_front)
 {
     struct host_list hosts = {""};
     hosts_append(&hosts, in_front ? more : old->hosts.text);
@@ -122,9 +124,10 @@ static void ssh_names_find(const struct up *u, const struct remote_host *h, cons
     host_list_add(out, name.text);
 }
 
-static void gateway_certify(struct up *u, const struct remote_host *h, const struct names *of_all)
+static void gateway_certify(struct up *u, const struct remote_host *h,
+                            const struct host_names_setting *of_all)
 {
-    struct names own;
+    struct host_names_setting own;
     if (!names_read(u, h->role_names[HOST_WEB], &own)) {
         return;
     }
@@ -146,7 +149,7 @@ static void gateway_certify(struct up *u, const struct remote_host *h, const str
 }
 
 /* On one machine, --advertise is the operator's name for the whole cluster. */
-static void cluster_name_add(struct up *u, const struct names *of_all)
+static void cluster_name_add(struct up *u, const struct host_names_setting *of_all)
 {
     const struct remote_host *h = remote_host_of(u->hosts.items[0]);
     const char *given = u->cli->options.advertise;
@@ -158,7 +161,7 @@ static void cluster_name_add(struct up *u, const struct names *of_all)
 
 void up_names_certify(struct up *u)
 {
-    struct names of_all;
+    struct host_names_setting of_all;
     if (!names_read(u, nullptr, &of_all)) {
         return;
     }
@@ -226,7 +229,7 @@ static void host_names_find(const struct remote_host *h, struct host_list *out)
 
 static void gateway_forget(struct up *u, const char *gateway)
 {
-    struct names own;
+    struct host_names_setting own;
     if (gateway[0] != '\0' && names_read(u, gateway, &own)) {
         (void)names_replace(u, &own, &(struct host_list){""});
     }
@@ -234,7 +237,7 @@ static void gateway_forget(struct up *u, const char *gateway)
 
 void up_names_forget(struct up *u, const struct remote_host *h)
 {
-    struct names of_all;
+    struct host_names_setting of_all;
     struct host_list of_host = {""}, kept = {""}, dropped = {""};
     gateway_forget(u, h->name);
     gateway_forget(u, h->removal.gateway);
@@ -298,7 +301,7 @@ void up_names_tell(struct up *u)
                     "invitations now have %s instead of %s, and function URLs may have changed too",
                     url, u->url_before);
     }
-    struct names of_all;
+    struct host_names_setting of_all;
     struct host_list host = {""};
     if (!u->adds_gateway || !names_read(u, nullptr, &of_all)) {
         return;

@@ -13,7 +13,7 @@
 enum { UP_URL_BYTES = 320 };
 
 /* The cluster's last answers, which up_known points into. */
-struct survey {
+struct up_survey {
     struct health health;
     struct records nodes, revoked;
     struct records staying; /* the members that are not marked for removal */
@@ -38,7 +38,7 @@ struct up {
     char url_before[UP_URL_BYTES], url[UP_URL_BYTES]; /* up_names.h; may be empty */
     bool tests_always;                                /* also when no host has changed */
     struct up_known known;
-    struct survey survey;
+    struct up_survey survey;
     struct up_plan plan;
     char default_recovery_path[NAME_BYTES_MAX + 16];
     bool has_packages;

@@ -5,7 +5,7 @@
 
 #include <string.h>
 
-struct search {
+struct upgrade_hosts_search {
     struct cluster_view *view;
     const struct records *members, *nodes;
     const struct package_set *packages;
@@ -17,7 +17,7 @@ struct search {
 };
 
 /* Makes a scheduler's address its destination. False: that was tried, or the user has chosen. */
-static bool address_try(const struct search *s, struct remote_host *h)
+static bool address_try(const struct upgrade_hosts_search *s, struct remote_host *h)
 {
     const struct record *member = records_find(s->members, "name", h->name);
     if (s->role != HOST_SCHEDULER || member == nullptr ||
@@ -37,7 +37,7 @@ static bool address_try(const struct search *s, struct remote_host *h)
 }
 
 /* The host's other daemons restart with the same packages, so they are waited for too. */
-static void roles_add(const struct search *s, struct remote_host *h)
+static void roles_add(const struct upgrade_hosts_search *s, struct remote_host *h)
 {
     for (size_t role = 0; role < HOST_ROLES; role++) {
         const struct role_facts *f = &h->facts.roles[role];
@@ -51,7 +51,7 @@ static void roles_add(const struct search *s, struct remote_host *h)
     }
 }
 
-static enum step_result on_unreachable(const struct search *s, struct remote_host *h)
+static enum step_result on_unreachable(const struct upgrade_hosts_search *s, struct remote_host *h)
 {
     if (address_try(s, h)) {
         h->item.started = false;
@@ -67,7 +67,7 @@ static enum step_result on_unreachable(const struct search *s, struct remote_hos
 
 static enum step_result step_examine(void *data, struct rolling_item *item)
 {
-    const struct search *s = data;
+    const struct upgrade_hosts_search *s = data;
     struct remote_host *h = remote_host_of(item);
     enum step_result result = remote_host_examine(h, s->packages->version);
     if (result != STEP_DONE) {
@@ -86,7 +86,8 @@ static enum step_result step_examine(void *data, struct rolling_item *item)
 }
 
 /* known: how many hosts were found for earlier roles. */
-static struct status host_add(struct search *s, const char *name, size_t known, struct errmsg *msg)
+static struct status host_add(struct upgrade_hosts_search *s, const char *name, size_t known,
+                              struct errmsg *msg)
 {
     for (size_t i = 0; i < known; i++) {
         if (strcmp(remote_host_of(s->hosts->items[i])->role_names[s->role], name) == 0) {
@@ -128,7 +129,7 @@ static void doubles_remove(struct remote_hosts *hosts, size_t known)
     }
 }
 
-static int role_search(struct search *s, size_t role, const struct records *daemons)
+static int role_search(struct upgrade_hosts_search *s, size_t role, const struct records *daemons)
 {
     static const struct rolling_step steps[] = {{step_skip_pools, REMOTE_EXAMINE_MS}, {nullptr, 0}};
     struct errmsg msg = {.text = ""};
@@ -161,7 +162,7 @@ static int role_search(struct search *s, size_t role, const struct records *daem
     return CLI_DONE;
 }
 
-static void gateways_read(struct search *s, struct arena *a)
+static void gateways_read(struct upgrade_hosts_search *s, struct arena *a)
 {
     s->gateways = health_gateways(s->members->rows, "web_builds", a);
     if (s->gateways.rows_count == 0 && s->view->cli->options.web_hosts == nullptr) {
@@ -170,7 +171,7 @@ static void gateways_read(struct search *s, struct arena *a)
 }
 
 /* A mistyped name would otherwise do nothing. */
-static struct status given_check(const struct search *s, struct errmsg *msg)
+static struct status given_check(const struct upgrade_hosts_search *s, struct errmsg *msg)
 {
     for (size_t i = 0; i < s->given.count; i++) {
         const struct remote_host *h = remote_host_of(s->given.items[i]);
@@ -185,7 +186,7 @@ static struct status given_check(const struct search *s, struct errmsg *msg)
     return status_ok();
 }
 
-static struct status search_prepare(struct search *s, struct errmsg *msg)
+static struct status search_prepare(struct upgrade_hosts_search *s, struct errmsg *msg)
 {
     const struct options *o = &s->view->cli->options;
     TRY(status_prefix(msg, remote_hosts_parse(&s->given, o->ssh, 0, o->user, msg), "--ssh"));
@@ -200,7 +201,7 @@ int upgrade_hosts_find(struct cluster_view *v, const struct records *members,
                        const struct records *nodes, const struct package_set *p,
                        struct remote_hosts *hosts)
 {
-    struct search s = {
+    struct upgrade_hosts_search s = {
         .view = v, .members = members, .nodes = nodes, .packages = p, .hosts = hosts};
     struct arena a = {}, names = {};
     struct errmsg msg = {.text = ""};

@@ -17,7 +17,7 @@ static bool has_role(const struct remote_host *h, size_t role)
 /* ---- Steps ---- */
 
 /* A scheduler that has the build, or "" for the leader's own choice. */
-static const char *successor_of(const struct upgrade *u, const struct remote_host *leader)
+static const char *successor_of(const struct cluster_upgrade *u, const struct remote_host *leader)
 {
     for (size_t i = 0; i < u->hosts.count; i++) {
         const struct remote_host *h = remote_host_of(u->hosts.items[i]);
@@ -29,7 +29,7 @@ static const char *successor_of(const struct upgrade *u, const struct remote_hos
     return "";
 }
 
-static enum step_result hand_over(struct upgrade *u, struct remote_host *h)
+static enum step_result hand_over(struct cluster_upgrade *u, struct remote_host *h)
 {
     const struct admin action = {.action = "cluster.transfer", .name = successor_of(u, h)};
     rolling_say(h->name, "handing leadership to %s",
@@ -48,7 +48,7 @@ static enum step_result hand_over(struct upgrade *u, struct remote_host *h)
  * changed since the plan was made. */
 static enum step_result step_may_restart(void *data, struct rolling_item *item)
 {
-    struct upgrade *u = data;
+    struct cluster_upgrade *u = data;
     struct remote_host *h = remote_host_of(item);
     if (!has_role(h, HOST_SCHEDULER)) {
         return STEP_DONE;
@@ -74,7 +74,7 @@ static enum step_result step_may_restart(void *data, struct rolling_item *item)
 static enum step_result step_calls_finish(void *data, struct rolling_item *item)
 {
     struct remote_host *h = remote_host_of(item);
-    const struct upgrade *u = data;
+    const struct cluster_upgrade *u = data;
     if (h != u->former_leader || u->configure != nullptr || h->roles == ROLE_BIT(HOST_SCHEDULER)) {
         return STEP_DONE;
     }
@@ -106,7 +106,7 @@ static enum step_result step_unmark(void *, struct rolling_item *item)
 
 static enum step_result step_install(void *data, struct rolling_item *item)
 {
-    struct upgrade *u = data;
+    struct cluster_upgrade *u = data;
     struct remote_host *h = remote_host_of(item);
     return u->configure != nullptr ? u->configure(h)
                                    : remote_host_install(h, u->packages, remote_host_packages(h));
@@ -114,7 +114,7 @@ static enum step_result step_install(void *data, struct rolling_item *item)
 
 static enum step_result step_scheduler_back(void *data, struct rolling_item *item)
 {
-    struct upgrade *u = data;
+    struct cluster_upgrade *u = data;
     const struct remote_host *h = remote_host_of(item);
     if (!has_role(h, HOST_SCHEDULER)) {
         return STEP_DONE;
@@ -141,14 +141,14 @@ static enum step_result step_nodes_settle(void *data, struct rolling_item *item)
     struct records nodes;
     int code = CLI_DONE;
     bool listed = !has_role(remote_host_of(item), HOST_SCHEDULER) ||
-                  cluster_view_nodes(((struct upgrade *)data)->view, &a, &nodes, &code);
+                  cluster_view_nodes(((struct cluster_upgrade *)data)->view, &a, &nodes, &code);
     arena_close(&a);
     return listed ? STEP_DONE : step_because(item, STEP_WAIT, "the leader does not list the nodes");
 }
 
 static enum step_result step_node_back(void *data, struct rolling_item *item)
 {
-    struct upgrade *u = data;
+    struct cluster_upgrade *u = data;
     const struct remote_host *h = remote_host_of(item);
     const struct record *node = nullptr;
     if (!has_role(h, HOST_AGENT)) {
@@ -164,7 +164,7 @@ static enum step_result step_node_back(void *data, struct rolling_item *item)
 /* The host's own word, which also covers gateways. */
 static enum step_result step_services(void *data, struct rolling_item *item)
 {
-    struct upgrade *u = data;
+    struct cluster_upgrade *u = data;
     struct remote_host *h = remote_host_of(item);
     enum step_result result = remote_host_examine(h, u->version);
     for (size_t role = 0; result == STEP_DONE && role < HOST_ROLES; role++) {
@@ -179,7 +179,7 @@ static enum step_result step_services(void *data, struct rolling_item *item)
 
 static enum step_result step_note_gpus(void *data, struct rolling_item *item)
 {
-    struct upgrade *u = data;
+    struct cluster_upgrade *u = data;
     struct remote_host *h = remote_host_of(item);
     if (h->facts.gpus_before[0] != '\0') {
         char *at = h->facts.gpus_before;
@@ -200,7 +200,7 @@ static enum step_result step_note_gpus(void *data, struct rolling_item *item)
 
 static enum step_result step_node_works(void *data, struct rolling_item *item)
 {
-    struct upgrade *u = data;
+    struct cluster_upgrade *u = data;
     const struct remote_host *h = remote_host_of(item);
     return has_role(h, HOST_AGENT) && u->options->no_test == 0
                ? node_proof_await(&h->proof, u->view, item, h->role_names[HOST_AGENT])
@@ -210,7 +210,7 @@ static enum step_result step_node_works(void *data, struct rolling_item *item)
 /* An earlier run has cordoned the node, which must take the test call. */
 static enum step_result step_uncordon(void *data, struct rolling_item *item)
 {
-    struct upgrade *u = data;
+    struct cluster_upgrade *u = data;
     const struct remote_host *h = remote_host_of(item);
     const struct admin action = {.action = "node.uncordon", .name = h->role_names[HOST_AGENT]};
     const struct record *node = nullptr;
@@ -222,14 +222,14 @@ static enum step_result step_uncordon(void *data, struct rolling_item *item)
                : result;
 }
 
-static bool is_tested(const struct upgrade *u, const struct remote_host *h)
+static bool is_tested(const struct cluster_upgrade *u, const struct remote_host *h)
 {
     return has_role(h, HOST_AGENT) && h->stage != STAGE_NODE && u->options->no_test == 0;
 }
 
 static enum step_result step_isolation(void *data, struct rolling_item *item)
 {
-    struct upgrade *u = data;
+    struct cluster_upgrade *u = data;
     const struct remote_host *h = remote_host_of(item);
     return is_tested(u, h) ? cluster_view_isolation(u->view, item, h->role_names[HOST_AGENT])
                            : STEP_DONE;
@@ -237,7 +237,7 @@ static enum step_result step_isolation(void *data, struct rolling_item *item)
 
 static enum step_result step_test_call(void *data, struct rolling_item *item)
 {
-    struct upgrade *u = data;
+    struct cluster_upgrade *u = data;
     const struct remote_host *h = remote_host_of(item);
     const struct record *node = nullptr;
     if (!is_tested(u, h)) {
@@ -253,7 +253,7 @@ static enum step_result step_test_call(void *data, struct rolling_item *item)
 
 static enum step_result step_done(void *data, struct rolling_item *item)
 {
-    const struct upgrade *u = data;
+    const struct cluster_upgrade *u = data;
     rolling_say(item->name, "runs %s",
                 u->configure != nullptr ? "with its new configuration" : u->version);
     return STEP_DONE;
@@ -279,7 +279,7 @@ static const struct rolling_step steps[] = {{step_note_gpus, STEP_TIMEOUT},
 static size_t admit(void *data, struct rolling_item *const *next, size_t count)
 {
     size_t size = 0;
-    while (size < count && size < ((struct upgrade *)data)->parallel &&
+    while (size < count && size < ((struct cluster_upgrade *)data)->parallel &&
            remote_host_of(next[size])->stage == STAGE_NODE) {
         size++;
     }
@@ -288,7 +288,7 @@ static size_t admit(void *data, struct rolling_item *const *next, size_t count)
 
 /* ---- Running ---- */
 
-size_t upgrade_hosts_in(const struct upgrade *u, enum upgrade_stage stage)
+size_t upgrade_hosts_in(const struct cluster_upgrade *u, enum upgrade_stage stage)
 {
     size_t count = 0;
     for (size_t i = 0; i < u->hosts.count; i++) {
@@ -299,7 +299,7 @@ size_t upgrade_hosts_in(const struct upgrade *u, enum upgrade_stage stage)
 
 /* A node that fails before its installation is unchanged, and an operator's cordon keeps its
  * reason. */
-static void failure_cordon(struct upgrade *u, const struct remote_host *h)
+static void failure_cordon(struct cluster_upgrade *u, const struct remote_host *h)
 {
     size_t installs = 0;
     while (steps[installs].run != step_install) {
@@ -331,7 +331,7 @@ static void failure_cordon(struct upgrade *u, const struct remote_host *h)
     }
 }
 
-const struct remote_host *upgrade_steps_run(struct upgrade *u)
+const struct remote_host *upgrade_steps_run(struct cluster_upgrade *u)
 {
     const size_t first = upgrade_hosts_in(u, STAGE_CURRENT);
     const size_t count =
@@ -360,7 +360,7 @@ const struct remote_host *upgrade_steps_run(struct upgrade *u)
     return failed;
 }
 
-int upgrade_steps_restart(struct upgrade *u)
+int upgrade_steps_restart(struct cluster_upgrade *u)
 {
     struct arena a = {};
     struct records nodes;

@@ -13,7 +13,7 @@
 
 enum { UPGRADE_TIMEOUT_MS_DEFAULT = 5 * 60 * 1000 };
 
-struct upgrade {
+struct cluster_upgrade {
     struct cluster_view *view;
     const struct options *options;
     struct package_set *packages;                         /* what is installed, or else */
@@ -29,10 +29,10 @@ struct upgrade {
     const struct remote_host *former_leader;
 };
 
-size_t upgrade_hosts_in(const struct upgrade *u, enum upgrade_stage stage);
+size_t upgrade_hosts_in(const struct cluster_upgrade *u, enum upgrade_stage stage);
 /* Runs a plan, and sets the hosts' actions. Returns the first host that has failed, or NULL. */
-const struct remote_host *upgrade_steps_run(struct upgrade *u);
+const struct remote_host *upgrade_steps_run(struct cluster_upgrade *u);
 /* Plans and runs the restart of all its hosts. Returns the exit code; a failure is printed. */
-int upgrade_steps_restart(struct upgrade *u);
+int upgrade_steps_restart(struct cluster_upgrade *u);
 
 #endif

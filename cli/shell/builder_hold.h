@@ -15,8 +15,8 @@
 #include <jansson.h>
 
 struct builder_hold {
-    struct sandbox sandbox; /* first: gives_up gets it */
-    struct client *client;  /* borrowed; NULL: the hold is not open */
+    struct shell_sandbox sandbox; /* first: gives_up gets it */
+    struct client *client;        /* borrowed; NULL: the hold is not open */
     struct name function;
     uint64_t until_ms; /* of the wait for an instance */
     unsigned commands;

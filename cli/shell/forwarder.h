@@ -16,7 +16,7 @@
 #include <termios.h>
 
 struct forwarder {
-    const struct sandbox *sandbox;
+    const struct shell_sandbox *sandbox;
     struct client *client; /* that no other thread uses */
     const char *key;       /* of the command */
     bool tty;              /* the command has a terminal */

@@ -14,7 +14,7 @@ enum { CREATE_TRIES_MAX = 10, NOTICE_BYTES = 128, NOTICE_NEAR_MS = 10000 };
 /* Another thread may end the sandbox while its hold is replaced. */
 static pthread_mutex_t hold_lock = PTHREAD_MUTEX_INITIALIZER;
 
-struct status sandbox_create(struct sandbox *s, struct client *c, struct errmsg *msg)
+struct status sandbox_create(struct shell_sandbox *s, struct client *c, struct errmsg *msg)
 {
     const bool has_options = hold_options_are_set(&s->options);
     char key[SPAWN_KEY_BYTES_MAX + 1];
@@ -36,7 +36,7 @@ struct status sandbox_create(struct sandbox *s, struct client *c, struct errmsg 
     return status;
 }
 
-static void wait_tell(struct sandbox *s, const struct outcome *o)
+static void wait_tell(struct shell_sandbox *s, const struct outcome *o)
 {
     const char *why = o->held[0] != '\0' ? o->held : o->result_message;
     if (why[0] != '\0' && !s->told) {
@@ -48,7 +48,7 @@ static void wait_tell(struct sandbox *s, const struct outcome *o)
 }
 
 /* NOT_LEADER: a change of the leader has ended the hold. */
-static struct status hold_await(struct sandbox *s, struct client *c, struct errmsg *msg)
+static struct status hold_await(struct shell_sandbox *s, struct client *c, struct errmsg *msg)
 {
     const struct message m = {
         .type = MESSAGE_OUTCOME_QUERY,
@@ -79,7 +79,7 @@ static struct status hold_await(struct sandbox *s, struct client *c, struct errm
     return status;
 }
 
-struct status sandbox_await(struct sandbox *s, struct client *c, struct errmsg *msg)
+struct status sandbox_await(struct shell_sandbox *s, struct client *c, struct errmsg *msg)
 {
     struct status status = hold_await(s, c, msg);
     for (int tries = 1; status.code == STATUS_NOT_LEADER && tries < CREATE_TRIES_MAX; tries++) {
@@ -89,7 +89,7 @@ struct status sandbox_await(struct sandbox *s, struct client *c, struct errmsg *
     return status;
 }
 
-struct status sandbox_attach(struct sandbox *s, struct client *c, struct name *function,
+struct status sandbox_attach(struct shell_sandbox *s, struct client *c, struct name *function,
                              struct errmsg *msg)
 {
     const struct message m = {.type = MESSAGE_OUTCOME_QUERY, .outcome_query.invocation = s->hold};
@@ -167,8 +167,8 @@ static struct status call_repeat(struct client *c, const struct message *m,
     }
 }
 
-struct status sandbox_ask(const struct sandbox *s, struct client *c, struct sandbox_exchange *x,
-                          struct errmsg *msg)
+struct status sandbox_ask(const struct shell_sandbox *s, struct client *c,
+                          struct sandbox_exchange *x, struct errmsg *msg)
 {
     struct buffer payload = {};
     struct status status = exec_message_encode(&x->request, &payload);
@@ -184,7 +184,7 @@ struct status sandbox_ask(const struct sandbox *s, struct client *c, struct sand
     return status;
 }
 
-void sandbox_end(const struct sandbox *s, struct client *c)
+void sandbox_end(const struct shell_sandbox *s, struct client *c)
 {
     char id[ID_STRING_BYTES];
     (void)pthread_mutex_lock(&hold_lock);

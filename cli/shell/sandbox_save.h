@@ -18,8 +18,8 @@ struct sandbox_save {
 
 /* Waits until the image is committed, also across a leader change. The sandbox continues.
  * NOT_FOUND: the sandbox has ended. LIMIT: a quota or a disk is full. CANCELED: see gives_up. */
-struct status sandbox_save_run(const struct sandbox *s, struct client *c, struct sandbox_save *save,
-                               struct errmsg *msg);
+struct status sandbox_save_run(const struct shell_sandbox *s, struct client *c,
+                               struct sandbox_save *save, struct errmsg *msg);
 
 struct cli;
 int verb_sandbox_save(struct cli *cli);

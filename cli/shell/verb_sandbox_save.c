@@ -5,7 +5,7 @@
 
 static int files_save(struct cli *cli, struct cli_answer *with)
 {
-    struct sandbox box = {};
+    struct shell_sandbox box = {};
     struct sandbox_save save = {.name = cli->args[1]};
     struct name function;
     struct errmsg msg = {.text = ""};

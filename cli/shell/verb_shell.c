@@ -50,7 +50,7 @@ static bool output_write(struct sandbox_exchange *x)
 }
 
 /* x->request starts the command. Sets *code to its exit code, also after a failure to start. */
-static struct status command_run(const struct sandbox *s, struct client *c,
+static struct status command_run(const struct shell_sandbox *s, struct client *c,
                                  struct sandbox_exchange *x, int *code, struct errmsg *msg)
 {
     const struct exec_message *r = &x->response;
@@ -86,7 +86,7 @@ static struct status command_run(const struct sandbox *s, struct client *c,
 }
 
 /* After a failure the sandbox stays open, so that its files are not lost. */
-static int files_save(const struct sandbox *s, struct client *c, const char *name)
+static int files_save(const struct shell_sandbox *s, struct client *c, const char *name)
 {
     struct errmsg msg = {.text = ""};
     char id[ID_STRING_BYTES];
@@ -102,7 +102,7 @@ static int files_save(const struct sandbox *s, struct client *c, const char *nam
 }
 
 /* Without this notice, a user may take the old code for the code that they have just deployed. */
-static void release_tell(const struct sandbox *s)
+static void release_tell(const struct shell_sandbox *s)
 {
     char runs[DIGEST_STRING_BYTES], canary[DIGEST_STRING_BYTES];
     if (digest_is_zero(&s->canary)) {
@@ -117,7 +117,7 @@ static void release_tell(const struct sandbox *s)
     (void)fprintf(stderr, "its canary revision %.12s\n", canary);
 }
 
-static int sandbox_use(const struct cli *cli, struct sandbox *s, struct client *c,
+static int sandbox_use(const struct cli *cli, struct shell_sandbox *s, struct client *c,
                        struct forwarder *f, const struct exec_message *start)
 {
     struct errmsg msg = {.text = ""};
@@ -201,11 +201,11 @@ static int command_verb(struct cli *cli, struct exec_words words, const char *pr
                                  .output = 1};
     forwarder_size(&start);
     int code = CLI_DONE;
-    struct sandbox s = {.function = cli->args[0],
-                        .options = {.saved = cli->options.saved,
-                                    .subdirectory = cli->options.subdirectory,
-                                    .revision = cli->options.revision},
-                        .timeout_ms = timeout_ms != 0 ? timeout_ms : TIMEOUT_MS_DEFAULT};
+    struct shell_sandbox s = {.function = cli->args[0],
+                              .options = {.saved = cli->options.saved,
+                                          .subdirectory = cli->options.subdirectory,
+                                          .revision = cli->options.revision},
+                              .timeout_ms = timeout_ms != 0 ? timeout_ms : TIMEOUT_MS_DEFAULT};
     struct client *c = cli_connect(cli, &code);
     struct forwarder f = {.sandbox = &s, .key = key, .tty = tty, .visits = visits};
     struct name function;

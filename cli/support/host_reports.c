@@ -39,7 +39,7 @@ static const struct visit_kind {
 };
 enum { KINDS = countof(kinds), VISITS_AT_ONCE = KINDS * REMOTE_AT_ONCE };
 
-struct visit {
+struct host_report_visit {
     const struct remote_host *host; /* NULL: the slot is free */
     const struct visit_kind *kind;
     size_t source;
@@ -71,11 +71,11 @@ static size_t source_add(struct bundle *b, const char *prefix, const char *name,
 {
     char file[FILE_NAME_BYTES];
     (void)snprintf(file, sizeof file, "%s-%s%s", prefix, name, kind->suffix);
-    return bundle_add(b, &(struct source){.file = file, .about = kind->about});
+    return bundle_add(b, &(struct evidence_source){.file = file, .about = kind->about});
 }
 
 /* Leaves the slot free if the visit cannot begin. */
-static void visit_start(struct bundle *b, struct visit *v, uint64_t until_ms)
+static void visit_start(struct bundle *b, struct host_report_visit *v, uint64_t until_ms)
 {
     const uint64_t now_ms = rolling_now_ms();
     struct errmsg why = {.text = "the host was not asked, because --timeout had passed"};
@@ -96,7 +96,7 @@ static void visit_start(struct bundle *b, struct visit *v, uint64_t until_ms)
 }
 
 /* Ends a visit that has finished, is late or is interrupted. */
-static struct status visit_look(struct bundle *b, struct visit *v, uint64_t until_ms,
+static struct status visit_look(struct bundle *b, struct host_report_visit *v, uint64_t until_ms,
                                 struct errmsg *msg)
 {
     const bool ended = child_has_ended(&v->child);
@@ -130,14 +130,15 @@ struct status host_reports_write(struct bundle *b, const struct remote_hosts *ho
                                  uint64_t timeout_ms, struct errmsg *msg)
 {
     const uint64_t until_ms = rolling_now_ms() + timeout_ms;
-    struct visit *visits = mem_must(mem_zalloc(VISITS_AT_ONCE, sizeof *visits));
+    struct host_report_visit *visits = mem_must(mem_zalloc(VISITS_AT_ONCE, sizeof *visits));
     struct status s = status_ok();
     size_t next = 0;
     struct sigaction before[SIGNALS];
     signals_catch(before);
     for (bool busy = true; busy && status_is_ok(s); (void)poll(nullptr, 0, POLL_MS)) {
         busy = false;
-        for (struct visit *v = visits; v < visits + VISITS_AT_ONCE && status_is_ok(s); v++) {
+        for (struct host_report_visit *v = visits; v < visits + VISITS_AT_ONCE && status_is_ok(s);
+             v++) {
             s = v->host != nullptr ? visit_look(b, v, until_ms, msg) : s;
             for (; v->host == nullptr && next < KINDS * hosts->count; next++) {
                 v->host = remote_host_of(hosts->items[next / KINDS]);

@@ -29,7 +29,7 @@ static const char heading[] =
     "The bundle leaves out secrets, tokens, keys, payloads, and the logs, error texts, environment "
     "and commands of functions. It does contain names and addresses. Read it before you send it.\n";
 
-struct request {
+struct support_request {
     char path[PATH_MAX];
     uint64_t now_ms, since_ms, timeout_ms;
     struct remote_hosts hosts; /* those that the options name */
@@ -37,7 +37,8 @@ struct request {
 
 /* ---- Options ---- */
 
-static struct status file_hosts_add(struct request *q, const struct options *o, struct errmsg *msg)
+static struct status file_hosts_add(struct support_request *q, const struct options *o,
+                                    struct errmsg *msg)
 {
     struct cluster_file file = {.doc = nullptr};
     struct file_hosts listed = {.present = false};
@@ -61,7 +62,8 @@ static struct status target_create(const char *path, struct errmsg *msg)
     return fd >= 0 ? status_ok() : file_error(msg, "create", path);
 }
 
-static struct status request_read(struct request *q, const struct options *o, struct errmsg *msg)
+static struct status request_read(struct support_request *q, const struct options *o,
+                                  struct errmsg *msg)
 {
     q->now_ms = clock_unix_ms(clock_real());
     q->since_ms = q->now_ms - SINCE_MS_DEFAULT;
@@ -96,7 +98,7 @@ static bool dev_of_cli(const struct cli *cli, struct dev *d)
            dev_context_read(k, d);
 }
 
-static struct status hosts_write(const struct cli *cli, struct request *q,
+static struct status hosts_write(const struct cli *cli, struct support_request *q,
                                  const struct cluster_report *r, struct bundle *b,
                                  struct errmsg *msg)
 {
@@ -111,7 +113,8 @@ static struct status hosts_write(const struct cli *cli, struct request *q,
     const bool here = !by_ssh && access("/etc/skep", F_OK) == 0;
     const bool lacks_nodes = !r->lists_nodes && !r->is_local;
     if (lacks_nodes || (!by_ssh && !here)) {
-        const struct source others = {.file = "host-*", .about = "Hosts that no scheduler named"};
+        const struct evidence_source others = {.file = "host-*",
+                                               .about = "Hosts that no scheduler named"};
         support_files_missing(
             b, bundle_add(b, &others),
             lacks_nodes ? "the list of nodes is missing; name the hosts with --file or --hosts"
@@ -129,10 +132,10 @@ static struct status hosts_write(const struct cli *cli, struct request *q,
     return host_reports_write(b, &q->hosts, q->timeout_ms, msg);
 }
 
-static struct status summary_write(const struct request *q, const struct cluster_report *r,
+static struct status summary_write(const struct support_request *q, const struct cluster_report *r,
                                    struct bundle *b, struct errmsg *msg)
 {
-    const struct source summary = {
+    const struct evidence_source summary = {
         .file = "summary.txt", .about = "The time, the build of skep, and the cluster's health"};
     char date[DATE_STRING_BYTES], text[2 * ERRMSG_BYTES_MAX];
     date_format(q->now_ms, date);
@@ -141,7 +144,7 @@ static struct status summary_write(const struct request *q, const struct cluster
     return support_files_text(b, bundle_add(b, &summary), bytes_of(text, strlen(text)), msg);
 }
 
-static struct status collect(struct cli *cli, struct request *q, struct bundle *b,
+static struct status collect(struct cli *cli, struct support_request *q, struct bundle *b,
                              struct errmsg *msg)
 {
     struct cluster_report r = {.is_local = false};
@@ -186,7 +189,7 @@ static int result_print(const struct cli *cli, const char *path, const struct bu
                        gaps);
 }
 
-static int bundle_make(struct cli *cli, struct request *q)
+static int bundle_make(struct cli *cli, struct support_request *q)
 {
     const char *parent = getenv("TMPDIR");
     char temporary[PATH_MAX], directory[PATH_MAX + sizeof FOLDER];
@@ -210,7 +213,7 @@ static int bundle_make(struct cli *cli, struct request *q)
 
 int verb_support_bundle(struct cli *cli)
 {
-    struct request q = {.path = ""};
+    struct support_request q = {.path = ""};
     struct errmsg msg = {.text = ""};
     const struct status s = request_read(&q, &cli->options, &msg);
     const int code = status_is_ok(s) ? bundle_make(cli, &q) : cli_fail(s, msg.text);

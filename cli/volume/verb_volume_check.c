@@ -40,7 +40,7 @@ static const struct test {
 };
 enum { TESTS = countof(tests) };
 
-struct check {
+struct volume_check {
     struct cli *cli;
     struct client *client;
     struct arena arena;
@@ -52,13 +52,13 @@ struct check {
     bool confined, failed, unavailable;
 };
 
-static const char *keep(struct check *c, const char *text)
+static const char *keep(struct volume_check *c, const char *text)
 {
     return mem_must(arena_text(&c->arena, text, strlen(text)));
 }
 
-static void row_add(struct check *c, const char *test, const char *where, const char *problem,
-                    bool warns)
+static void row_add(struct volume_check *c, const char *test, const char *where,
+                    const char *problem, bool warns)
 {
     const char *result = problem[0] == '\0' ? "ok" : warns ? "warning" : "failed";
     const struct pair fields[] = {{.key = "test", .value = test},
@@ -73,7 +73,7 @@ static void row_add(struct check *c, const char *test, const char *where, const 
 }
 
 /* A node reports a new setting, mount or marker only with one of its next heartbeats. */
-static bool pause_once(struct check *c)
+static bool pause_once(struct volume_check *c)
 {
     enum { PAUSE_MS = 100, PAUSES_MAX = 30 };
     if (c->pauses == PAUSES_MAX) {
@@ -84,7 +84,8 @@ static bool pause_once(struct check *c)
     return true;
 }
 
-static struct status node_check(struct check *c, const struct record *node, struct errmsg *msg)
+static struct status node_check(struct volume_check *c, const struct record *node,
+                                struct errmsg *msg)
 {
     const char *name = record_value(node, "name");
     struct arena a = {};
@@ -113,7 +114,7 @@ static struct status node_check(struct check *c, const struct record *node, stru
     return s;
 }
 
-static struct status nodes_check(struct check *c, struct errmsg *msg)
+static struct status nodes_check(struct volume_check *c, struct errmsg *msg)
 {
     struct records nodes;
     TRY(cli_records_ask(c->client, "nodes", "", &c->arena, &nodes, msg));
@@ -138,7 +139,7 @@ static struct status nodes_check(struct check *c, struct errmsg *msg)
                              c->space);
 }
 
-static struct status step_run(struct check *c, const char *step, struct errmsg *msg)
+static struct status step_run(struct volume_check *c, const char *step, struct errmsg *msg)
 {
     char path[32];
     (void)snprintf(path, sizeof path, ".check-%s", c->tools[0].id);
@@ -150,7 +151,7 @@ static struct status step_run(struct check *c, const char *step, struct errmsg *
 }
 
 /* The other tests need the first two. */
-static struct status tests_run(struct check *c, struct errmsg *msg)
+static struct status tests_run(struct volume_check *c, struct errmsg *msg)
 {
     char where[2 * NAME_BYTES_MAX + 3], problem[sizeof msg->text + 256];
     struct status s = status_ok();
@@ -174,7 +175,7 @@ static struct status tests_run(struct check *c, struct errmsg *msg)
     return status_ok();
 }
 
-static void marker_advise(struct check *c)
+static void marker_advise(struct volume_check *c)
 {
     struct arena a = {};
     struct records r = {.rows_count = 0};
@@ -202,7 +203,7 @@ int verb_volume_check(struct cli *cli)
     static const char *const columns[] = {"test", "nodes", "result", "?problem", nullptr};
     struct errmsg msg = {.text = ""};
     int code = CLI_DONE;
-    struct check c = {.cli = cli, .client = cli_connect(cli, &code)};
+    struct volume_check c = {.cli = cli, .client = cli_connect(cli, &code)};
     if (c.client == nullptr) {
         return code;
     }

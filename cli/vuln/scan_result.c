@@ -14,7 +14,7 @@
 enum { TEXT_BYTES = VULN_TEXT_BYTES_MAX + 1 };
 
 /* One match as a scanner's reader collects it. */
-struct entry {
+struct scan_entry {
     const char *id, *package, *installed, *summary;
     bool is_python, of_system, has_fix, exploited;
     enum vuln_severity severity;
@@ -23,7 +23,7 @@ struct entry {
     bool several_cves;
 };
 
-struct reading {
+struct scan_reading {
     struct scan_result out;
     size_t capacity;
     const struct exploited_list *exploited;
@@ -110,12 +110,12 @@ static void word_add(char list[TEXT_BYTES], const char *word)
     }
 }
 
-static void related_note(const struct reading *r, struct entry *e, const char *id)
+static void related_note(const struct scan_reading *r, struct scan_entry *e, const char *id)
 {
     e->exploited = e->exploited || json_object_get(r->exploited->ids, id) != nullptr;
 }
 
-static void alias_add(const struct reading *r, struct entry *e, const char *id)
+static void alias_add(const struct scan_reading *r, struct scan_entry *e, const char *id)
 {
     if (!vuln_id_is_valid(id)) {
         return;
@@ -128,7 +128,7 @@ static void alias_add(const struct reading *r, struct entry *e, const char *id)
     }
 }
 
-static void aliases_add(const struct reading *r, struct entry *e, const json_t *list)
+static void aliases_add(const struct scan_reading *r, struct scan_entry *e, const json_t *list)
 {
     const json_t *id;
     JSON_EACH(id, list) {
@@ -148,14 +148,14 @@ static void line_copy(const char *text, char out[TEXT_BYTES])
     out[used] = '\0';
 }
 
-static const char *kept(struct reading *r, const char *text)
+static const char *kept(struct scan_reading *r, const char *text)
 {
     char line[TEXT_BYTES];
     line_copy(text, line);
     return arena_text(&r->out.arena, line, strlen(line));
 }
 
-static struct status match_add(struct reading *r, const struct entry *e, const char *id,
+static struct status match_add(struct scan_reading *r, const struct scan_entry *e, const char *id,
                                const char *package)
 {
     const struct vuln_match m = {.id = kept(r, id),
@@ -178,7 +178,7 @@ static struct status match_add(struct reading *r, const struct entry *e, const c
 }
 
 /* An entry that cannot be understood fails the report, since skipping it could close a finding. */
-static struct status entry_take(struct reading *r, const struct entry *e)
+static struct status entry_take(struct scan_reading *r, const struct scan_entry *e)
 {
     const json_t *source = e->of_system ? json_object_get(r->sources, e->package) : nullptr;
     const char *id = e->cve != nullptr && !e->several_cves ? e->cve : e->id;
@@ -255,7 +255,7 @@ static bool osv_applies(const json_t *affected, const json_t *package)
            names_equal(text_at(listed, "name"), text_at(package, "name"));
 }
 
-static void osv_fixes_add(struct entry *e, const json_t *affected)
+static void osv_fixes_add(struct scan_entry *e, const json_t *affected)
 {
     const json_t *range, *event;
     JSON_EACH(range, json_object_get(affected, "ranges")) {
@@ -269,7 +269,7 @@ static void osv_fixes_add(struct entry *e, const json_t *affected)
 }
 
 /* Records that are aliases of each other form a group, which has the highest score. */
-static void osv_group_add(const struct reading *r, struct entry *e, const json_t *groups)
+static void osv_group_add(const struct scan_reading *r, struct scan_entry *e, const json_t *groups)
 {
     const json_t *group, *id;
     JSON_EACH(group, groups) {
@@ -283,15 +283,15 @@ static void osv_group_add(const struct reading *r, struct entry *e, const json_t
     }
 }
 
-static struct status osv_record_read(struct reading *r, const json_t *found, const json_t *v)
+static struct status osv_record_read(struct scan_reading *r, const json_t *found, const json_t *v)
 {
     const json_t *package = json_object_get(found, "package"), *each;
-    struct entry e = {.id = text_at(v, "id"),
-                      .package = text_at(package, "name"),
-                      .installed = text_at(package, "version"),
-                      .summary =
-                          text_at(v, text_at(v, "summary")[0] != '\0' ? "summary" : "details"),
-                      .is_python = strcmp(text_at(package, "ecosystem"), "PyPI") == 0};
+    struct scan_entry e = {.id = text_at(v, "id"),
+                           .package = text_at(package, "name"),
+                           .installed = text_at(package, "version"),
+                           .summary =
+                               text_at(v, text_at(v, "summary")[0] != '\0' ? "summary" : "details"),
+                           .is_python = strcmp(text_at(package, "ecosystem"), "PyPI") == 0};
     const char *word = text_at(json_object_get(v, "database_specific"), "severity");
     alias_add(r, &e, e.id);
     aliases_add(r, &e, json_object_get(v, "aliases"));
@@ -312,7 +312,7 @@ static struct status osv_record_read(struct reading *r, const json_t *found, con
     return entry_take(r, &e);
 }
 
-static struct status osv_read(struct reading *r, const json_t *result)
+static struct status osv_read(struct scan_reading *r, const json_t *result)
 {
     const json_t *found, *v;
     if (!json_is_array(json_object_get(result, "packages"))) {
@@ -328,18 +328,18 @@ static struct status osv_read(struct reading *r, const json_t *result)
 
 /* ---- trivy and grype ---- */
 
-static struct status trivy_read(struct reading *r, const json_t *result)
+static struct status trivy_read(struct scan_reading *r, const json_t *result)
 {
     const json_t *v;
     JSON_EACH(v, json_object_get(result, "Vulnerabilities")) {
-        struct entry e = {.id = text_at(v, "VulnerabilityID"),
-                          .package = text_at(v, "PkgName"),
-                          .installed = text_at(v, "InstalledVersion"),
-                          .summary = text_at(v, "Title"),
-                          .is_python = strcmp(text_at(result, "Type"), "python-pkg") == 0,
-                          .of_system = strcmp(text_at(result, "Class"), "os-pkgs") == 0,
-                          .has_fix = text_at(v, "FixedVersion")[0] != '\0',
-                          .severity = severity_of_word(text_at(v, "Severity"))};
+        struct scan_entry e = {.id = text_at(v, "VulnerabilityID"),
+                               .package = text_at(v, "PkgName"),
+                               .installed = text_at(v, "InstalledVersion"),
+                               .summary = text_at(v, "Title"),
+                               .is_python = strcmp(text_at(result, "Type"), "python-pkg") == 0,
+                               .of_system = strcmp(text_at(result, "Class"), "os-pkgs") == 0,
+                               .has_fix = text_at(v, "FixedVersion")[0] != '\0',
+                               .severity = severity_of_word(text_at(v, "Severity"))};
         line_copy(text_at(v, "FixedVersion"), e.fixed);
         alias_add(r, &e, e.id);
         aliases_add(r, &e, json_object_get(v, "VendorIDs"));
@@ -348,20 +348,20 @@ static struct status trivy_read(struct reading *r, const json_t *result)
     return status_ok();
 }
 
-static struct status grype_read(struct reading *r, const json_t *match)
+static struct status grype_read(struct scan_reading *r, const json_t *match)
 {
     const json_t *v = json_object_get(match, "vulnerability"), *fix = json_object_get(v, "fix");
     const json_t *artifact = json_object_get(match, "artifact"), *each;
     const char *type = text_at(artifact, "type");
-    struct entry e = {.id = text_at(v, "id"),
-                      .package = text_at(artifact, "name"),
-                      .installed = text_at(artifact, "version"),
-                      .summary = text_at(v, "description"),
-                      .is_python = strcmp(type, "python") == 0,
-                      .of_system = strcmp(type, "deb") == 0 || strcmp(type, "apk") == 0,
-                      .has_fix = strcmp(text_at(fix, "state"), "fixed") == 0,
-                      .exploited = json_array_size(json_object_get(v, "knownExploited")) > 0,
-                      .severity = severity_of_word(text_at(v, "severity"))};
+    struct scan_entry e = {.id = text_at(v, "id"),
+                           .package = text_at(artifact, "name"),
+                           .installed = text_at(artifact, "version"),
+                           .summary = text_at(v, "description"),
+                           .is_python = strcmp(type, "python") == 0,
+                           .of_system = strcmp(type, "deb") == 0 || strcmp(type, "apk") == 0,
+                           .has_fix = strcmp(text_at(fix, "state"), "fixed") == 0,
+                           .exploited = json_array_size(json_object_get(v, "knownExploited")) > 0,
+                           .severity = severity_of_word(text_at(v, "severity"))};
     alias_add(r, &e, e.id);
     JSON_EACH(each, json_object_get(match, "relatedVulnerabilities")) {
         alias_add(r, &e, text_at(each, "id"));
@@ -378,18 +378,18 @@ static struct status grype_read(struct reading *r, const json_t *match)
 /* ---- A report ---- */
 
 /* mark: the key that tells whose report it is. trivy leaves out a list that is empty. */
-static const struct format {
+static const struct scan_format {
     const char *scanner, *mark, *list;
-    struct status (*read)(struct reading *r, const json_t *item);
+    struct status (*read)(struct scan_reading *r, const json_t *item);
 } formats[] = {
     {"osv-scanner", "results", "results", osv_read},
     {"trivy", "SchemaVersion", "Results", trivy_read},
     {"grype", "matches", "matches", grype_read},
 };
 
-static struct status report_read(struct reading *r, const json_t *root)
+static struct status report_read(struct scan_reading *r, const json_t *root)
 {
-    for (const struct format *f = formats; f < formats + countof(formats); f++) {
+    for (const struct scan_format *f = formats; f < formats + countof(formats); f++) {
         const json_t *list = json_object_get(root, f->list), *item;
         if (json_object_get(root, f->mark) == nullptr) {
             continue;
@@ -410,7 +410,7 @@ static struct status report_read(struct reading *r, const json_t *root)
                        "it is not the JSON report of osv-scanner, trivy or grype");
 }
 
-static struct status sources_read(struct reading *r, struct bytes inventory)
+static struct status sources_read(struct scan_reading *r, struct bytes inventory)
 {
     struct package_line p;
     while (package_inventory_next(&inventory, &p)) {
@@ -428,7 +428,7 @@ struct status scan_result_parse(struct bytes json, struct bytes inventory,
 {
     json_t *root = nullptr;
     TRY(document_load(json, &root, msg));
-    struct reading r = {
+    struct scan_reading r = {
         .exploited = exploited, .sources = json_object(), .seen = json_object(), .msg = msg};
     struct status s = r.sources == nullptr || r.seen == nullptr ? status_of(STATUS_NOMEM)
                                                                 : sources_read(&r, inventory);

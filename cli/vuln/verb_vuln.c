@@ -16,7 +16,7 @@ enum {
 
 /* ---- Scanning ---- */
 
-struct scan {
+struct vuln_scan_run {
     struct cli *cli;
     struct client *client;
     struct scanner scanner;
@@ -25,7 +25,7 @@ struct scan {
     bool lossy; /* findings did not fit into the cluster */
 };
 
-static struct status ask(struct scan *s, const struct message *m, struct arena *a,
+static struct status ask(struct vuln_scan_run *s, const struct message *m, struct arena *a,
                          struct message *answer, struct errmsg *msg)
 {
     const char *text, *leader;
@@ -34,7 +34,7 @@ static struct status ask(struct scan *s, const struct message *m, struct arena *
     return status_fail(msg, status.code, "%s", text);
 }
 
-static struct status result_send(struct scan *s, const struct digest *inventory,
+static struct status result_send(struct vuln_scan_run *s, const struct digest *inventory,
                                  const struct scan_result *r, struct arena *a, struct errmsg *msg)
 {
     /* Reading a large report may outlast the connection. A query connects again, whereas a report
@@ -64,8 +64,8 @@ static struct status result_send(struct scan *s, const struct digest *inventory,
 }
 
 /* A scanner's failure is counted and printed. The status is that of the cluster's answers. */
-static struct status inventory_scan(struct scan *s, const struct record *row, struct arena *a,
-                                    struct errmsg *msg)
+static struct status inventory_scan(struct vuln_scan_run *s, const struct record *row,
+                                    struct arena *a, struct errmsg *msg)
 {
     const char *hex = record_value(row, "inventory");
     const struct message get = {.type = MESSAGE_QUERY, .query = {.what = "inventory", .name = hex}};
@@ -100,7 +100,7 @@ static int by_inventory(const void *a, const void *b)
     return strcmp(record_value(a, "inventory"), record_value(b, "inventory"));
 }
 
-static void uncovered_warn(struct scan *s, const struct records *all)
+static void uncovered_warn(struct vuln_scan_run *s, const struct records *all)
 {
     for (size_t i = 0; i < all->rows_count; i++) {
         const struct record *row = &all->rows[i];
@@ -119,7 +119,7 @@ static void uncovered_warn(struct scan *s, const struct records *all)
     }
 }
 
-static int scan_end(struct scan *s, struct arena *a)
+static int scan_end(struct vuln_scan_run *s, struct arena *a)
 {
     const struct message end = {.type = MESSAGE_ADMIN,
                                 .admin = {.action = "vuln.scan", .name = s->name}};
@@ -156,10 +156,10 @@ static int scan_end(struct scan *s, struct arena *a)
 
 static int scan_all(struct cli *cli, struct cli_answer *answer)
 {
-    struct scan s = {.cli = cli,
-                     .client = answer->client,
-                     .scanner = *(const struct scanner *)answer->data,
-                     .name = "none"};
+    struct vuln_scan_run s = {.cli = cli,
+                              .client = answer->client,
+                              .scanner = *(const struct scanner *)answer->data,
+                              .name = "none"};
     s.scanner.client = s.client;
     s.scanner.architecture = target_architecture_ask(s.client);
     struct records *all = &answer->records;

@@ -52,13 +52,14 @@ static struct status compare(const struct audit_head *h, const struct audit_span
     return status_ok();
 }
 
-struct walk {
+struct audit_verify_walk {
     const struct audit_head *own, *others;
     size_t count, next; /* of others */
     struct audit_verdict verdict;
 };
 
-static struct status take(struct walk *w, const struct audit_span *one, struct errmsg *msg)
+static struct status take(struct audit_verify_walk *w, const struct audit_span *one,
+                          struct errmsg *msg)
 {
     struct audit_span *records = &w->verdict.records;
     if (records->last == 0 && one->first > w->own->first) {
@@ -107,7 +108,8 @@ struct status audit_verify(FILE *records, const struct audit_head *own, struct a
     if (count > 0) {
         qsort(others, count, sizeof *others, by_number);
     }
-    struct walk w = {.own = own, .others = others, .count = count, .verdict = {.heads = 1}};
+    struct audit_verify_walk w = {
+        .own = own, .others = others, .count = count, .verdict = {.heads = 1}};
     for (uint64_t line = 1;; line++) {
         struct audit_span one = {.last = 0};
         struct status s = line_next(records, &one, msg);

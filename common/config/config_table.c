@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-struct loader {
+struct config_loader {
     const struct yamldoc *doc;
     bool partial;
     struct errmsg *msg;
@@ -129,10 +129,10 @@ static bool is_repeated(const struct yamlnode *n)
     return false;
 }
 
-static struct status record_load(const struct loader *l, const struct config_key *keys,
+static struct status record_load(const struct config_loader *l, const struct config_key *keys,
                                  const struct yamlnode *map, char *record);
 
-static struct status value_load(const struct loader *l, const struct config_key *k,
+static struct status value_load(const struct config_loader *l, const struct config_key *k,
                                 const struct yamlnode *n, void *member)
 {
     if (n->empty) {
@@ -151,7 +151,7 @@ static struct status value_load(const struct loader *l, const struct config_key 
     return k->unique && is_repeated(n) ? REFUSE(l, n, "%s is given twice", n->text) : status_ok();
 }
 
-static struct status list_load(const struct loader *l, const struct config_key *k,
+static struct status list_load(const struct config_loader *l, const struct config_key *k,
                                const struct yamlnode *n, char *record)
 {
     const bool fits = n->count >= k->entries_min && n->count <= k->entries_max;
@@ -181,13 +181,13 @@ static struct status list_load(const struct loader *l, const struct config_key *
     return status_ok();
 }
 
-static bool is_required(const struct loader *l, const struct config_key *k,
+static bool is_required(const struct config_loader *l, const struct config_key *k,
                         const struct yamlnode *map)
 {
     return k->required && !(l->partial && map->parent == nullptr);
 }
 
-static struct status key_load(const struct loader *l, const struct config_key *k,
+static struct status key_load(const struct config_loader *l, const struct config_key *k,
                               const struct yamlnode *map, char *record)
 {
     const struct yamlnode *n = yamlkeys_value(map, k->path);
@@ -211,7 +211,7 @@ static struct status key_load(const struct loader *l, const struct config_key *k
     return default_set(k, record + k->offset, l->msg);
 }
 
-static struct status record_load(const struct loader *l, const struct config_key *keys,
+static struct status record_load(const struct config_loader *l, const struct config_key *keys,
                                  const struct yamlnode *map, char *record)
 {
     struct yamlkeys known = {.top = map->parent == nullptr};
@@ -268,7 +268,7 @@ bool config_has_values(const struct yamlnode *map)
 static struct status document_load(const struct config_table *t, const struct yamldoc *d,
                                    void *record, struct errmsg *msg)
 {
-    const struct loader l = {.doc = d, .partial = t->partial, .msg = msg};
+    const struct config_loader l = {.doc = d, .partial = t->partial, .msg = msg};
     TRY(d->root != nullptr ? record_load(&l, t->keys, d->root, record) : status_ok());
     return config_has_values(d->root) ? t->finish(d, record, msg)
                                       : status_fail(msg, STATUS_INVALID, "%s: is empty", d->name);

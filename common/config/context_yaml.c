@@ -61,7 +61,7 @@ static struct status document_emit(yaml_emitter_t *emitter, const struct context
     return status_ok();
 }
 
-struct output {
+struct context_output {
     struct buffer text;
     struct status status;
 };
@@ -69,7 +69,7 @@ struct output {
 /* Keeps the first error for the caller, and lets the emitter finish the document. */
 static int output_append(void *data, unsigned char *bytes, size_t size)
 {
-    struct output *o = data;
+    struct context_output *o = data;
     if (status_is_ok(o->status)) {
         o->status = o->text.size + size > YAMLDOC_BYTES_MAX ? status_of(STATUS_LIMIT)
                                                             : buffer_append(&o->text, bytes, size);
@@ -80,7 +80,7 @@ static int output_append(void *data, unsigned char *bytes, size_t size)
 struct status context_yaml_write(const struct context_config *c, struct buffer *out)
 {
     yaml_emitter_t emitter;
-    struct output o = {.status = status_ok()};
+    struct context_output o = {.status = status_ok()};
     if (!yaml_emitter_initialize(&emitter)) {
         return status_of(STATUS_NOMEM);
     }

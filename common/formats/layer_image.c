@@ -11,7 +11,7 @@
 #define MAGIC "SKEPLYR1"
 
 /* erofs ignores the first 1,024 bytes. */
-struct header {
+struct layer_image_header {
     char magic[8];
     uint64_t listing_at;
     uint32_t entries, text_bytes;
@@ -22,7 +22,7 @@ enum { BLOCK = LAYER_BLOCK_BYTES };
 enum { INODE_LONG = 1, INODE_INLINE = LAYOUT_INLINE_TAIL << 1 }; /* an inode's first byte */
 
 /* What is computed for an entry. The body is a directory's names or a link's target. */
-struct node {
+struct layer_image_node {
     uint64_t content_at;
     uint32_t inode_at, body_at, body_bytes; /* in the metadata */
     uint32_t first_child, children, links;
@@ -33,7 +33,7 @@ struct encoder {
     uint32_t count;
     const char *text;
     size_t text_bytes;
-    struct node *nodes;
+    struct layer_image_node *nodes;
     uint64_t listing_at, metadata_at, metadata_bytes, bytes;
     uint8_t *metadata;
     uint8_t head[BLOCK];
@@ -143,7 +143,7 @@ static bool tree_read(struct encoder *c)
             c->nodes[i].content_at = layer_image_place(&c->listing_at, e->bytes);
         }
         if (i > 0) {
-            struct node *parent = &c->nodes[e->parent];
+            struct layer_image_node *parent = &c->nodes[e->parent];
             parent->first_child = i - parent->children++;
             parent->links += S_ISDIR(e->mode) ? 1 : 0;
         }
@@ -161,7 +161,7 @@ struct cursor {
 /* Returns the next name and its inode's entry, or NULL. */
 static const char *cursor_next(const struct encoder *c, struct cursor *at, uint32_t *entry)
 {
-    const struct node *n = &c->nodes[at->directory];
+    const struct layer_image_node *n = &c->nodes[at->directory];
     const uint32_t child = n->first_child + at->child;
     const char *name = at->child < n->children ? c->text + c->entries[child].name : nullptr;
     const char *dot = at->dots == 0 ? "." : "..";
@@ -246,7 +246,7 @@ static void metadata_place(struct encoder *c)
         if (c->entries[i].first != 0) {
             continue;
         }
-        struct node *n = &c->nodes[i];
+        struct layer_image_node *n = &c->nodes[i];
         const size_t inode = LONG_BYTES + xattrs_encode(c, i, nullptr);
         n->body_bytes = (uint32_t)body_encode(c, i, nullptr);
         const bool fits = inode + n->body_bytes < BLOCK;
@@ -265,7 +265,7 @@ static void metadata_place(struct encoder *c)
 static void inode_encode(const struct encoder *c, uint32_t i)
 {
     const struct layer_entry *e = &c->entries[i];
-    const struct node *n = &c->nodes[i];
+    const struct layer_image_node *n = &c->nodes[i];
     uint8_t *out = c->metadata + n->inode_at;
     const size_t xattrs = xattrs_encode(c, i, out + LONG_BYTES);
     const size_t body = body_encode(c, i, c->metadata + n->body_at);
@@ -286,7 +286,7 @@ static void inode_encode(const struct encoder *c, uint32_t i)
 
 static void head_encode(struct encoder *c, const uint8_t *uuid)
 {
-    struct header h = {
+    struct layer_image_header h = {
         .listing_at = c->listing_at, .entries = c->count, .text_bytes = (uint32_t)c->text_bytes};
     memcpy(h.magic, MAGIC, sizeof h.magic);
     memcpy(h.uuid, uuid, sizeof h.uuid);
@@ -376,7 +376,7 @@ static bool range_equals(int fd, uint64_t from, struct bytes expected, uint64_t 
 
 static struct status listing_read(int fd, struct layer_listing *l, struct errmsg *msg)
 {
-    struct header h;
+    struct layer_image_header h;
     struct stat file;
     if (file_read_at(fd, &h, sizeof h, 0) != sizeof h || fstat(fd, &file) != 0 ||
         memcmp(h.magic, MAGIC, sizeof h.magic) != 0) {

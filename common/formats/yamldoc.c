@@ -195,7 +195,7 @@ static void yamlnode_free(struct yamlnode *root)
     }
 }
 
-struct builder {
+struct yamldoc_builder {
     struct yamldoc *d;
     struct yamlnode *at; /* the open map or list; NULL at the top */
     size_t depth;
@@ -204,7 +204,7 @@ struct builder {
     bool ended; /* the first document's end came */
 };
 
-static struct status key_take(struct builder *b, const yaml_event_t *e, struct errmsg *msg)
+static struct status key_take(struct yamldoc_builder *b, const yaml_event_t *e, struct errmsg *msg)
 {
     const char *text = (const char *)e->data.scalar.value;
     size_t size = e->data.scalar.length;
@@ -246,7 +246,7 @@ static struct status key_take(struct builder *b, const yaml_event_t *e, struct e
     return status_ok();
 }
 
-static struct status node_add(struct builder *b, enum yamlnode_kind kind, size_t line,
+static struct status node_add(struct yamldoc_builder *b, enum yamlnode_kind kind, size_t line,
                               struct yamlnode **out, struct errmsg *msg)
 {
     if (b->d->nodes_count == b->d->nodes_max) {
@@ -273,8 +273,8 @@ static struct status node_add(struct builder *b, enum yamlnode_kind kind, size_t
     return status_ok();
 }
 
-static struct status container_start(struct builder *b, enum yamlnode_kind kind, size_t line,
-                                     struct errmsg *msg)
+static struct status container_start(struct yamldoc_builder *b, enum yamlnode_kind kind,
+                                     size_t line, struct errmsg *msg)
 {
     if (b->depth == YAMLDOC_DEPTH_MAX) {
         return status_fail(msg, STATUS_LIMIT, "%s:%zu: is nested deeper than %d levels", b->d->name,
@@ -287,7 +287,8 @@ static struct status container_start(struct builder *b, enum yamlnode_kind kind,
     return status_ok();
 }
 
-static struct status scalar_add(struct builder *b, const yaml_event_t *e, struct errmsg *msg)
+static struct status scalar_add(struct yamldoc_builder *b, const yaml_event_t *e,
+                                struct errmsg *msg)
 {
     struct yamlnode *n;
     const char *text = (const char *)e->data.scalar.value;
@@ -323,7 +324,8 @@ static bool has_tag_or_anchor(const yaml_event_t *e)
     }
 }
 
-static struct status event_take(struct builder *b, const yaml_event_t *e, struct errmsg *msg)
+static struct status event_take(struct yamldoc_builder *b, const yaml_event_t *e,
+                                struct errmsg *msg)
 {
     size_t line = e->start_mark.line;
     if (has_tag_or_anchor(e)) {
@@ -486,7 +488,7 @@ static struct status tree_build(struct yamldoc *d, struct errmsg *msg)
         return status_of(STATUS_NOMEM);
     }
     yaml_parser_set_input_string(&parser, d->bytes, d->size);
-    struct builder b = {.d = d};
+    struct yamldoc_builder b = {.d = d};
     struct status s = status_ok();
     for (bool more = true; more && status_is_ok(s);) {
         yaml_event_t event;

@@ -12,7 +12,7 @@
 /* 29 February on a given weekday may be 40 years away. */
 enum { MONTHS_SEARCHED_MAX = 41 * 12, FIELDS = 5, NAME_BYTES = 3 };
 
-struct field {
+struct cron_field {
     const char *title;
     uint32_t min, max;
     const char *const *names; /* of min and those after it */
@@ -24,7 +24,7 @@ static const char *const month_names[] = {"jan", "feb", "mar", "apr", "may", "ju
 static const char *const weekday_names[] = {"sun", "mon", "tue", "wed", "thu", "fri", "sat"};
 
 enum { MINUTE, HOUR, DAY, MONTH, WEEKDAY };
-static const struct field fields[FIELDS] = {
+static const struct cron_field fields[FIELDS] = {
     [MINUTE] = {"minute", 0, 59, nullptr, 0},        [HOUR] = {"hour", 0, 23, nullptr, 0},
     [DAY] = {"day of month", 1, 31, nullptr, 0},     [MONTH] = {"month", 1, 12, month_names, 12},
     [WEEKDAY] = {"weekday", 0, 7, weekday_names, 7},
@@ -49,7 +49,7 @@ static bool blank(char c)
 }
 
 /* A number or a name of the field. */
-static bool take_value(const struct field *f, const char **at, uint32_t *out)
+static bool take_value(const struct cron_field *f, const char **at, uint32_t *out)
 {
     if (**at >= '0' && **at <= '9') {
         uint32_t value = 0;
@@ -75,7 +75,7 @@ static bool take_value(const struct field *f, const char **at, uint32_t *out)
 }
 
 /* One entry of a list: *, N, N-M, with /STEP. */
-static bool take_entry(const struct field *f, const char **at, uint64_t *bits)
+static bool take_entry(const struct cron_field *f, const char **at, uint64_t *bits)
 {
     uint32_t from = f->min, to = f->max, step = 1;
     bool one = false;
@@ -112,7 +112,7 @@ static bool take_entry(const struct field *f, const char **at, uint64_t *bits)
 }
 
 /* *star: it begins with *. */
-static bool take_field(const struct field *f, const char **at, uint64_t *bits, bool *star)
+static bool take_field(const struct cron_field *f, const char **at, uint64_t *bits, bool *star)
 {
     *bits = 0;
     *star = **at == '*';
@@ -229,7 +229,7 @@ static uint32_t field_span(size_t field)
 /* A number, or a name of which three letters or more are there. */
 static bool loose_value(size_t field, const char **at, uint32_t *out)
 {
-    const struct field *f = &fields[field];
+    const struct cron_field *f = &fields[field];
     const char *const *texts = field == MONTH ? month_texts : weekday_texts;
     size_t size = 0;
     while (lower((*at)[size]) >= 'a' && lower((*at)[size]) <= 'z') {

@@ -23,16 +23,16 @@ const char ignore_defaults[] =
 /* ---- Reading ---- */
 
 /* The file that is being read. */
-struct source {
+struct ignore_source {
     char name[PATH_MAX];
     size_t base;  /* as in struct ignore_rule */
     size_t first; /* the index of its first rule */
     size_t line;
 };
 
-static struct source source_of(const struct ignore *i, const char *base)
+static struct ignore_source source_of(const struct ignore *i, const char *base)
 {
-    struct source s = {.base = base[0] == '\0' ? 0 : strlen(base) + 1, .first = i->count};
+    struct ignore_source s = {.base = base[0] == '\0' ? 0 : strlen(base) + 1, .first = i->count};
     (void)snprintf(s.name, sizeof s.name, "%s%s" IGNORE_FILE, base, s.base > 0 ? "/" : "");
     return s;
 }
@@ -80,7 +80,7 @@ static const char *mistake_in(const char *pattern)
                : nullptr;
 }
 
-static struct status line_take(struct ignore *i, const struct source *from, const char *line,
+static struct status line_take(struct ignore *i, const struct ignore_source *from, const char *line,
                                size_t size, struct errmsg *msg)
 {
     struct ignore_rule r = {.base = from->base};
@@ -151,7 +151,7 @@ static size_t line_size(const char *text, size_t size)
     return at;
 }
 
-static struct status lines_take(struct ignore *i, struct source *from, const char *text,
+static struct status lines_take(struct ignore *i, struct ignore_source *from, const char *text,
                                 size_t size, struct errmsg *msg)
 {
     if (text_file_mark(bytes_of(text, size)) == TEXT_MARK_UTF8) {
@@ -176,7 +176,7 @@ static struct status lines_take(struct ignore *i, struct source *from, const cha
 struct status ignore_parse(struct ignore *i, const char *base, struct bytes text,
                            struct errmsg *msg)
 {
-    struct source from = source_of(i, base);
+    struct ignore_source from = source_of(i, base);
     struct status s = text.size > IGNORE_BYTES_MAX
                           ? status_fail(msg, STATUS_LIMIT, "%s: has more than %d bytes", from.name,
                                         IGNORE_BYTES_MAX)
@@ -202,7 +202,7 @@ struct status ignore_open(struct ignore *out, struct errmsg *msg)
 static struct status read_failed(const struct ignore *i, const char *base, int error,
                                  struct errmsg *msg)
 {
-    const struct source from = source_of(i, base);
+    const struct ignore_source from = source_of(i, base);
     return error == ENOENT || error == EISDIR
                ? status_ok()
                : status_fail(msg, status_from_errno(error), "%s: %s", from.name, strerror(error));

@@ -283,12 +283,12 @@ struct status package_unpack_bytes(struct bytes archive, const char *folder, str
 
 /* A function can write a tree of any depth into a volume. To bound the stack and the descriptors,
  * a directory below PACKAGE_DEPTH_MAX moves to the top, where the next pass finds it. */
-struct removal {
+struct tree_removal {
     int top;
     unsigned long moves;
 };
 
-static int folder_move_up(struct removal *r, int parent, const char *name)
+static int folder_move_up(struct tree_removal *r, int parent, const char *name)
 {
     int moved;
     do {
@@ -312,7 +312,7 @@ static int folder_unlock(int parent, const char *name)
 }
 
 /* Empties the folder, whose descriptor it takes. */
-static int folder_empty(struct removal *r, int fd, unsigned depth)
+static int folder_empty(struct tree_removal *r, int fd, unsigned depth)
 {
     DIR *dir = fd >= 0 ? fdopendir(fd) : nullptr;
     if (dir == nullptr) {
@@ -353,7 +353,7 @@ struct status package_remove(const char *folder, struct errmsg *msg)
     if (top < 0 && errno == ENOENT) {
         return status_ok();
     }
-    struct removal r = {.top = top};
+    struct tree_removal r = {.top = top};
     bool failed = top < 0;
     for (bool again = true; again && !failed;) {
         const unsigned long before = r.moves;

@@ -16,7 +16,7 @@ enum { SEARCHES_MAX = 64 }; /* for $NAME, since each reads the text again */
 #define OPEN_QUOTE_MISTAKE "a quote is not closed"
 static_assert(MANIFEST_ENV_KEY_BYTES_MAX == 127, "as NAME_MISTAKE says");
 
-struct parser {
+struct variable_parser {
     struct bytes text;
     size_t at;
     uint8_t *out;
@@ -28,42 +28,42 @@ struct parser {
     unsigned searches;
 };
 
-static int peek(const struct parser *p)
+static int peek(const struct variable_parser *p)
 {
     return p->at < p->text.size ? p->text.data[p->at] : END;
 }
 
-static bool next_is_among(const struct parser *p, const char *bytes)
+static bool next_is_among(const struct variable_parser *p, const char *bytes)
 {
     return peek(p) > 0 && strchr(bytes, peek(p)) != nullptr;
 }
 
-static bool looks_at(const struct parser *p, const char *word)
+static bool looks_at(const struct variable_parser *p, const char *word)
 {
     const size_t size = strlen(word);
     return size <= p->text.size - p->at && memcmp(p->text.data + p->at, word, size) == 0;
 }
 
-static bool take(struct parser *p, const char *word)
+static bool take(struct variable_parser *p, const char *word)
 {
     const bool there = looks_at(p, word);
     p->at += there ? strlen(word) : 0;
     return there;
 }
 
-static void skip(struct parser *p, const char *bytes)
+static void skip(struct variable_parser *p, const char *bytes)
 {
     while (next_is_among(p, bytes)) {
         p->at++;
     }
 }
 
-static bool at_line_end(const struct parser *p)
+static bool at_line_end(const struct variable_parser *p)
 {
     return peek(p) == END || next_is_among(p, "\r\n");
 }
 
-static void put(struct parser *p, int byte)
+static void put(struct variable_parser *p, int byte)
 {
     CHECK(p->size <= p->text.size);
     if (p->out != nullptr) {
@@ -73,7 +73,7 @@ static void put(struct parser *p, int byte)
 }
 
 /* Returns false. */
-static bool fail(struct parser *p, size_t at, const char *mistake)
+static bool fail(struct variable_parser *p, size_t at, const char *mistake)
 {
     if (p->mistake == nullptr) {
         p->mistake = mistake;
@@ -82,7 +82,7 @@ static bool fail(struct parser *p, size_t at, const char *mistake)
     return false;
 }
 
-static bool name_read(struct parser *p)
+static bool name_read(struct variable_parser *p)
 {
     const size_t from = p->at;
     if (looks_at(p, RESERVED_PREFIX)) {
@@ -101,7 +101,7 @@ static bool name_read(struct parser *p)
 }
 
 /* Reads the letter behind a backslash, if it is one of these. */
-static bool escape_read(struct parser *p, const char *letters)
+static bool escape_read(struct variable_parser *p, const char *letters)
 {
     static const char controls[] = "b\bf\fn\nr\rt\t";
     if (!next_is_among(p, letters)) {
@@ -120,7 +120,7 @@ static bool is_name_byte(uint8_t byte)
     return byte == '_' || (byte < 0x80 && isalnum(byte) != 0);
 }
 
-static bool is_assigned_earlier(struct parser *p, struct bytes name)
+static bool is_assigned_earlier(struct variable_parser *p, struct bytes name)
 {
     if (p->searches == SEARCHES_MAX) {
         return false;
@@ -138,7 +138,7 @@ static bool is_assigned_earlier(struct parser *p, struct bytes name)
 }
 
 /* Call it behind a $. Passwords often have that sign, so without a brace the name must be known. */
-static bool reference_follows(struct parser *p)
+static bool reference_follows(struct variable_parser *p)
 {
     const bool has_brace = peek(p) == '{';
     const size_t from = p->at + has_brace;
@@ -150,7 +150,7 @@ static bool reference_follows(struct parser *p)
     return size > 0 && (has_brace || is_assigned_earlier(p, bytes_of(p->text.data + from, size)));
 }
 
-static void reference_note(struct parser *p)
+static void reference_note(struct variable_parser *p)
 {
     static const char more[] = ", ...";
     if (p->referrers == nullptr || p->name.size == 0 || !reference_follows(p)) {
@@ -169,7 +169,7 @@ static void reference_note(struct parser *p)
 
 /* ---- .env ---- */
 
-static bool quoted_read(struct parser *p)
+static bool quoted_read(struct variable_parser *p)
 {
     const size_t from = p->at;
     const int quote = p->text.data[p->at++];
@@ -193,7 +193,7 @@ static bool quoted_read(struct parser *p)
 }
 
 /* A # begins a comment only after a blank. */
-static void unquoted_read(struct parser *p)
+static void unquoted_read(struct variable_parser *p)
 {
     size_t end = p->size;
     while (!at_line_end(p) && (peek(p) != '#' || isblank(p->text.data[p->at - 1]) == 0)) {
@@ -207,7 +207,7 @@ static void unquoted_read(struct parser *p)
     p->size = end;
 }
 
-static bool assignment_read(struct parser *p)
+static bool assignment_read(struct variable_parser *p)
 {
     const size_t from = p->at;
     if (take(p, "export ") || take(p, "export\t")) {
@@ -229,7 +229,7 @@ static bool assignment_read(struct parser *p)
     return true;
 }
 
-static void lines_read(struct parser *p)
+static void lines_read(struct variable_parser *p)
 {
     while (peek(p) != END) {
         const size_t size = p->size;
@@ -248,7 +248,7 @@ static void lines_read(struct parser *p)
 /* ---- JSON ---- */
 
 /* Reads uXXXX. 0: it is not there. */
-static uint32_t code_unit_read(struct parser *p)
+static uint32_t code_unit_read(struct variable_parser *p)
 {
     uint32_t unit = 0;
     bool valid = take(p, "u");
@@ -261,7 +261,7 @@ static uint32_t code_unit_read(struct parser *p)
 }
 
 /* Reads an escaped character as UTF-8. */
-static bool character_read(struct parser *p)
+static bool character_read(struct variable_parser *p)
 {
     uint32_t code = code_unit_read(p);
     if (code >> 10 == 0xD800 >> 10 && take(p, "\\")) {
@@ -280,7 +280,7 @@ static bool character_read(struct parser *p)
     return true;
 }
 
-static bool string_read(struct parser *p)
+static bool string_read(struct variable_parser *p)
 {
     while (!take(p, "\"")) {
         if (at_line_end(p)) {
@@ -297,7 +297,7 @@ static bool string_read(struct parser *p)
 }
 
 /* A number, true or false becomes its text. */
-static bool json_value_read(struct parser *p)
+static bool json_value_read(struct variable_parser *p)
 {
     const size_t from = p->at;
     if (take(p, "\"")) {
@@ -312,13 +312,13 @@ static bool json_value_read(struct parser *p)
     return p->at > from || fail(p, from, "a value is not a string, a number, true or false");
 }
 
-static bool token_read(struct parser *p, const char *token, const char *mistake)
+static bool token_read(struct variable_parser *p, const char *token, const char *mistake)
 {
     skip(p, " \t\r\n");
     return take(p, token) || fail(p, p->at, mistake);
 }
 
-static bool member_read(struct parser *p)
+static bool member_read(struct variable_parser *p)
 {
     if (!token_read(p, "\"", "expected a name in double quotes") || !name_read(p) ||
         !(take(p, "\"") || fail(p, p->at, NAME_MISTAKE)) || !token_read(p, ":", "expected ':'")) {
@@ -329,7 +329,7 @@ static bool member_read(struct parser *p)
     return json_value_read(p);
 }
 
-static void object_read(struct parser *p)
+static void object_read(struct variable_parser *p)
 {
     skip(p, " \t\r\n");
     for (bool more = peek(p) != '}'; more; more = take(p, ",")) {
@@ -349,7 +349,7 @@ static void object_read(struct parser *p)
 
 /* ---- Both ---- */
 
-static void text_read(struct parser *p)
+static void text_read(struct variable_parser *p)
 {
     const uint8_t *nul = p->text.size > 0 ? memchr(p->text.data, '\0', p->text.size) : nullptr;
     (void)take(p, TEXT_UTF8_MARK);
@@ -366,14 +366,14 @@ static void text_read(struct parser *p)
 bool variable_set_find_references(struct bytes text, char out[VARIABLE_SET_NAMES_BYTES])
 {
     out[0] = '\0';
-    struct parser p = {.text = text, .referrers = out};
+    struct variable_parser p = {.text = text, .referrers = out};
     text_read(&p);
     return p.mistake == nullptr && out[0] != '\0';
 }
 
 struct status variable_set_parse(struct bytes text, uint8_t *out, size_t *size, struct errmsg *msg)
 {
-    struct parser p = {.text = text};
+    struct variable_parser p = {.text = text};
     p.out = out;
     text_read(&p);
     *size = p.size;

@@ -26,7 +26,7 @@ static bool is_name(const char *name)
 enum { HEADER_BYTES = 44, TYPE_BYTES = 6 };
 
 /* One data block of the file. */
-struct table {
+struct zone_table {
     struct bytes times;   /* of the transitions */
     struct bytes indexes; /* a byte per transition: the type that applies from then on */
     struct bytes types;   /* each begins with its offset */
@@ -41,7 +41,7 @@ static uint64_t big_endian(const uint8_t *from, size_t size)
     return value;
 }
 
-static bool table_read(struct reader *r, size_t time_bytes, struct table *out)
+static bool table_read(struct reader *r, size_t time_bytes, struct zone_table *out)
 {
     enum { UT_FLAGS, STANDARD_FLAGS, LEAPS, TIMES, TYPES, CHARACTERS, COUNTS };
     const struct bytes header = reader_bytes(r, HEADER_BYTES);
@@ -73,7 +73,7 @@ static bool footer_read(struct bytes rest, char out[ZONE_TEXT_BYTES_MAX + 1])
 }
 
 /* The offset that applies until the transition with that number. */
-static bool offset_before(const struct table *t, size_t transition, int32_t *out)
+static bool offset_before(const struct zone_table *t, size_t transition, int32_t *out)
 {
     size_t at = transition == 0 ? 0 : (size_t)t->indexes.data[transition - 1] * TYPE_BYTES;
     if (at >= t->types.size) {
@@ -106,7 +106,7 @@ static struct status period_compare(const struct zone *rule, struct zone_excepti
 struct status zone_decode(struct bytes file, struct zone_texts *out, struct errmsg *msg)
 {
     struct reader r = reader_of(file);
-    struct table t;
+    struct zone_table t;
     struct zone rule, z = {};
     char text[ZONE_TEXT_BYTES_MAX + 1] = "";
     /* The first table repeats the second with 32-bit times. */

@@ -25,7 +25,7 @@ enum {
  * step, oldest first. */
 enum step_state { STEP_UNUSED, STEP_ORDERED, STEP_ACTIVE, STEP_ENDED };
 
-struct step {
+struct injector_step {
     enum step_state state;
     struct id128 run;
     uint32_t number;
@@ -39,7 +39,7 @@ struct step {
 struct injector {
     struct injector_config config;
     uv_timer_t timer;
-    struct step steps[INJECTOR_STEPS_MAX];
+    struct injector_step steps[INJECTOR_STEPS_MAX];
     struct fault_order taken;   /* the latest drill */
     struct fault_order network; /* of the network fault that is ordered or active */
     struct link_fault link;
@@ -70,7 +70,7 @@ static bool mark_create(const struct injector *j, const char *name)
     return fd >= 0;
 }
 
-static void kill_start(struct injector *j, const struct step *)
+static void kill_start(struct injector *j, const struct injector_step *)
 {
     (void)mark_create(j, FAULT_KILLED_FILE);
     (void)kill(getpid(), SIGKILL);
@@ -78,7 +78,7 @@ static void kill_start(struct injector *j, const struct step *)
 
 /* Blocks the loop. A signal, such as that of `systemctl stop`, ends the pause early. The exit of an
  * agent's child must not. */
-static void pause_start(struct injector *j, const struct step *s)
+static void pause_start(struct injector *j, const struct injector_step *s)
 {
     const struct timespec hold = {.tv_sec = s->hold_ms / 1000,
                                   .tv_nsec = (long)(s->hold_ms % 1000) * 1000000};
@@ -116,7 +116,7 @@ static void clients_cut(const struct injector *j, bool is_cut)
     }
 }
 
-static void network_start(struct injector *j, const struct step *s)
+static void network_start(struct injector *j, const struct injector_step *s)
 {
     j->link.run = s->run;
     j->link.delay_ms = s->delay_ms;
@@ -137,7 +137,7 @@ static uint64_t network_total(const struct injector *j)
 }
 
 /* Below raft.free_min a leader refuses writes; below half of it a follower would drop entries. */
-static void full_start(struct injector *j, const struct step *)
+static void full_start(struct injector *j, const struct injector_step *)
 {
     disk_fault_set_free(j->config.free_bytes_min - j->config.free_bytes_min / 4);
 }
@@ -152,7 +152,7 @@ static uint64_t full_total(const struct injector *)
     return disk_fault_full_total();
 }
 
-static void slow_start(struct injector *, const struct step *s)
+static void slow_start(struct injector *, const struct injector_step *s)
 {
     disk_fault_set_delay(s->delay_ms);
 }
@@ -169,7 +169,7 @@ static uint64_t slow_total(const struct injector *)
 
 /* Faults with the same start exclude each other. */
 static const struct fault_row {
-    void (*start)(struct injector *j, const struct step *s);
+    void (*start)(struct injector *j, const struct injector_step *s);
     void (*end)(struct injector *j);             /* NULL: the fault is over when start returns */
     uint64_t (*total)(const struct injector *j); /* rises while the fault has an effect */
 } rows[FAULT_KINDS_COUNT_] = {
@@ -183,17 +183,17 @@ static const struct fault_row {
 
 /* ---- Steps ---- */
 
-static bool is_open(const struct step *s)
+static bool is_open(const struct injector_step *s)
 {
     return s->state == STEP_ORDERED || s->state == STEP_ACTIVE;
 }
 
-static uint64_t total_of(const struct injector *j, const struct step *s)
+static uint64_t total_of(const struct injector *j, const struct injector_step *s)
 {
     return rows[s->kind].total != nullptr ? rows[s->kind].total(j) : 0;
 }
 
-static void step_measure(const struct injector *j, struct step *s)
+static void step_measure(const struct injector *j, struct injector_step *s)
 {
     if (s->state == STEP_ACTIVE) {
         s->held_us = now_us() - s->started_us;
@@ -201,7 +201,7 @@ static void step_measure(const struct injector *j, struct step *s)
     }
 }
 
-static void step_end(struct injector *j, struct step *s, const char *why)
+static void step_end(struct injector *j, struct injector_step *s, const char *why)
 {
     char run[ID_STRING_BYTES];
     step_measure(j, s);
@@ -215,7 +215,7 @@ static void step_end(struct injector *j, struct step *s, const char *why)
              LOG_UINT("held_ms", s->held_us / 1000), LOG_UINT("count", s->count));
 }
 
-static void step_start(struct injector *j, struct step *s)
+static void step_start(struct injector *j, struct injector_step *s)
 {
     char run[ID_STRING_BYTES];
     id_format(s->run, EXERCISE_RUN_PREFIX, run);
@@ -230,7 +230,7 @@ static void step_start(struct injector *j, struct step *s)
     }
 }
 
-static uint64_t step_due_us(const struct step *s)
+static uint64_t step_due_us(const struct injector_step *s)
 {
     if (s->state == STEP_ORDERED) {
         return s->ordered_us + (uint64_t)START_MS * 1000;
@@ -243,7 +243,7 @@ static void on_timer(uv_timer_t *timer);
 static void timer_arm(struct injector *j)
 {
     uint64_t due_us = UINT64_MAX, now = now_us();
-    for (const struct step *s = j->steps; s < j->steps + INJECTOR_STEPS_MAX; s++) {
+    for (const struct injector_step *s = j->steps; s < j->steps + INJECTOR_STEPS_MAX; s++) {
         due_us = step_due_us(s) < due_us ? step_due_us(s) : due_us;
     }
     if (due_us == UINT64_MAX) {
@@ -260,7 +260,7 @@ static void timer_arm(struct injector *j)
 static void on_timer(uv_timer_t *timer)
 {
     struct injector *j = timer->data;
-    for (struct step *s = j->steps; s < j->steps + INJECTOR_STEPS_MAX; s++) {
+    for (struct injector_step *s = j->steps; s < j->steps + INJECTOR_STEPS_MAX; s++) {
         if (step_due_us(s) > now_us()) {
             continue;
         }
@@ -275,16 +275,16 @@ static void on_timer(uv_timer_t *timer)
 
 static void stop_run(struct injector *j, struct id128 run, const char *why)
 {
-    for (struct step *s = j->steps; s < j->steps + INJECTOR_STEPS_MAX; s++) {
+    for (struct injector_step *s = j->steps; s < j->steps + INJECTOR_STEPS_MAX; s++) {
         if (is_open(s) && (id_is_zero(run) || id_compare(s->run, run) == 0)) {
             step_end(j, s, why);
         }
     }
 }
 
-static struct step *step_find(struct injector *j, const struct drill *d)
+static struct injector_step *step_find(struct injector *j, const struct drill *d)
 {
-    for (struct step *s = j->steps; s < j->steps + INJECTOR_STEPS_MAX; s++) {
+    for (struct injector_step *s = j->steps; s < j->steps + INJECTOR_STEPS_MAX; s++) {
         if (s->state != STEP_UNUSED && s->number == d->step && id_compare(s->run, d->run) == 0) {
             return s;
         }
@@ -312,7 +312,7 @@ static struct status order_check(struct injector *j, const struct drill *d, stru
                            "disk.full would have no effect: raft.free_min is 0 in %s",
                            j->config.file);
     }
-    for (const struct step *s = j->steps; s < j->steps + INJECTOR_STEPS_MAX; s++) {
+    for (const struct injector_step *s = j->steps; s < j->steps + INJECTOR_STEPS_MAX; s++) {
         if (is_open(s) && rows[s->kind].start == rows[kind].start) {
             return status_fail(msg, STATUS_CONFLICT, "%s of step %u is still active",
                                fault_kind_name(s->kind), s->number);
@@ -322,23 +322,23 @@ static struct status order_check(struct injector *j, const struct drill *d, stru
 }
 
 /* Records the order that order_check has accepted, in place of the oldest step that has ended. */
-static struct step *order_accept(struct injector *j, const struct drill *d)
+static struct injector_step *order_accept(struct injector *j, const struct drill *d)
 {
     static_assert(INJECTOR_STEPS_MAX > (int)FAULT_KINDS_COUNT_, "some step is not open");
-    struct step *oldest = nullptr;
-    for (struct step *s = j->steps; s < j->steps + INJECTOR_STEPS_MAX; s++) {
+    struct injector_step *oldest = nullptr;
+    for (struct injector_step *s = j->steps; s < j->steps + INJECTOR_STEPS_MAX; s++) {
         if (!is_open(s) && (oldest == nullptr || s->ordered_us < oldest->ordered_us)) {
             oldest = s;
         }
     }
     CHECK(oldest != nullptr);
-    *oldest = (struct step){.state = STEP_ORDERED,
-                            .run = d->run,
-                            .number = d->step,
-                            .kind = j->taken.kind,
-                            .hold_ms = j->taken.hold_ms,
-                            .delay_ms = j->taken.delay_ms,
-                            .ordered_us = now_us()};
+    *oldest = (struct injector_step){.state = STEP_ORDERED,
+                                     .run = d->run,
+                                     .number = d->step,
+                                     .kind = j->taken.kind,
+                                     .hold_ms = j->taken.hold_ms,
+                                     .delay_ms = j->taken.delay_ms,
+                                     .ordered_us = now_us()};
     if (rows[oldest->kind].start == network_start) {
         j->network = j->taken;
     }
@@ -362,7 +362,7 @@ void injector_take(struct injector *j, const struct drill *d, struct drill_state
         stop_run(j, d->run, "stopped");
     }
     /* A repeated order finds its step, and so prolongs nothing. */
-    struct step *s = d->check ? nullptr : step_find(j, d);
+    struct injector_step *s = d->check ? nullptr : step_find(j, d);
     if (s == nullptr && !d->stop && !d->status) {
         j->message.text[0] = '\0';
         bool able = status_is_ok(order_check(j, d, &j->message));

@@ -16,9 +16,9 @@ enum {
 constexpr uint64_t IDLE_NS = 2000000000;   /* until an unused lane is closed */
 constexpr uint64_t PAUSE_NS = 60000000000; /* after a dial without an answer */
 
-struct item {
+struct lane_put_item {
     struct letter letter; /* first, so that a letter is its item */
-    struct item *prev, *next;
+    struct lane_put_item *prev, *next;
     char address[ADDRESS_BYTES];
     struct lane_request request;
     struct lane_put_tag tag;
@@ -27,15 +27,15 @@ struct item {
 };
 
 /* Belongs to its thread, except that `peer` and changes of `canceled` need the lock. */
-struct worker {
+struct lane_put_worker {
     struct lane_puts *puts;
     uv_thread_t thread;
     uint64_t peer;        /* of the window */
     atomic_bool canceled; /* The window is given up. */
     struct lane *lane;
     char address[ADDRESS_BYTES];
-    bool proven;         /* The lane has stored a chunk. */
-    struct item *window; /* the oldest first */
+    bool proven;                  /* The lane has stored a chunk. */
+    struct lane_put_item *window; /* the oldest first */
     size_t count, written;
 };
 
@@ -46,19 +46,19 @@ struct lane_puts {
     uv_async_t wake;
     struct mailbox finished;
     size_t count; /* of all items */
-    struct worker workers[WORKERS];
+    struct lane_put_worker workers[WORKERS];
     size_t workers_count;
     atomic_bool closing;
     uv_mutex_t lock; /* for the rest */
     uv_cond_t added;
-    struct item *queue;
+    struct lane_put_item *queue;
     struct digest failed_ticket;
     uint64_t pause_until_ns;
 };
 
 /* ---- On a worker's thread ---- */
 
-static void lane_drop(struct worker *w)
+static void lane_drop(struct lane_put_worker *w)
 {
     lane_close(w->lane);
     w->lane = nullptr;
@@ -72,17 +72,17 @@ static bool has_failed(const struct lane_puts *p, const struct digest *ticket)
     return digest_compare(ticket, &p->failed_ticket) == 0 || uv_hrtime() < p->pause_until_ns;
 }
 
-static bool is_same_upload(const struct item *a, const struct item *b)
+static bool is_same_upload(const struct lane_put_item *a, const struct lane_put_item *b)
 {
     return a->tag.peer == b->tag.peer && digest_compare(&a->request.owner, &b->request.owner) == 0;
 }
 
 /* A refusal ends the lane, so a window has the chunks of one upload. The caller holds the lock. */
-static void window_fill(struct worker *w)
+static void window_fill(struct lane_put_worker *w)
 {
     struct lane_puts *p = w->puts;
     while (p->queue != nullptr && w->count < WINDOW) {
-        struct item *i = p->queue;
+        struct lane_put_item *i = p->queue;
         if (w->window != nullptr && !is_same_upload(i, w->window)) {
             return;
         }
@@ -101,7 +101,7 @@ static void window_fill(struct worker *w)
 }
 
 /* Returns with an empty window when the lane has been idle for long, or at the end. */
-static void window_await(struct worker *w)
+static void window_await(struct lane_put_worker *w)
 {
     struct lane_puts *p = w->puts;
     bool idle = false;
@@ -118,10 +118,10 @@ static void window_await(struct worker *w)
     uv_mutex_unlock(&p->lock);
 }
 
-static void oldest_finish(struct worker *w, bool stored)
+static void oldest_finish(struct lane_put_worker *w, bool stored)
 {
     struct lane_puts *p = w->puts;
-    struct item *i = w->window;
+    struct lane_put_item *i = w->window;
     DL_DELETE(w->window, i);
     w->count--;
     i->stored = stored;
@@ -133,7 +133,7 @@ static void oldest_finish(struct worker *w, bool stored)
     mailbox_put(&p->finished, &i->letter);
 }
 
-static struct status dial(struct worker *w)
+static struct status dial(struct lane_put_worker *w)
 {
     struct lane_puts *p = w->puts;
     memcpy(w->address, w->window->address, sizeof w->address);
@@ -151,7 +151,7 @@ static struct status dial(struct worker *w)
 }
 
 /* Sends the window's new chunks, and takes one answer. */
-static struct status exchange(struct worker *w)
+static struct status exchange(struct lane_put_worker *w)
 {
     if (w->canceled) {
         return status_of(STATUS_CANCELED);
@@ -163,7 +163,7 @@ static struct status exchange(struct worker *w)
         TRY(dial(w));
     }
     size_t place = 0;
-    for (const struct item *i = w->window; i != nullptr; i = i->next, place++) {
+    for (const struct lane_put_item *i = w->window; i != nullptr; i = i->next, place++) {
         if (place >= w->written) {
             TRY(lane_request_write(w->lane, &i->request, bytes_of(i->chunk, i->request.size),
                                    nullptr));
@@ -184,7 +184,7 @@ static struct status exchange(struct worker *w)
 }
 
 /* A scheduler ends a lane with its ticket, so a lane of an earlier ticket gets a second dial. */
-static void failure_take(struct worker *w, struct status why)
+static void failure_take(struct lane_put_worker *w, struct status why)
 {
     const bool redials = w->proven && why.code == STATUS_UNAVAILABLE;
     lane_drop(w);
@@ -195,7 +195,7 @@ static void failure_take(struct worker *w, struct status why)
 
 static void on_thread(void *data)
 {
-    struct worker *w = data;
+    struct lane_put_worker *w = data;
     while (!w->puts->closing) {
         window_await(w);
         if (w->window == nullptr) {
@@ -220,7 +220,7 @@ static void on_wake(uv_async_t *wake)
     struct lane_puts *p = wake->data;
     struct letter *next;
     for (struct letter *l = mailbox_take(&p->finished); l != nullptr; l = next) {
-        struct item *i = (struct item *)l;
+        struct lane_put_item *i = (struct lane_put_item *)l;
         next = l->next;
         p->count--;
         if (!p->closing) {
@@ -234,7 +234,7 @@ static void on_wake(uv_async_t *wake)
 static bool workers_ensure(struct lane_puts *p)
 {
     if (p->workers_count < WORKERS && p->count >= p->workers_count * WINDOW / 2) {
-        struct worker *w = &p->workers[p->workers_count];
+        struct lane_put_worker *w = &p->workers[p->workers_count];
         w->puts = p;
         p->workers_count += uv_thread_create(&w->thread, on_thread, w) == 0;
     }
@@ -251,15 +251,15 @@ bool lane_puts_add(struct lane_puts *p, const struct lane_put *put)
     if (!fits || failed || !workers_ensure(p)) {
         return false;
     }
-    struct item *i = mem_alloc(sizeof *i + put->chunk.size);
+    struct lane_put_item *i = mem_alloc(sizeof *i + put->chunk.size);
     if (i == nullptr) {
         return false;
     }
-    *i = (struct item){.request = {.kind = LANE_PUT,
-                                   .size = (uint32_t)put->chunk.size,
-                                   .owner = put->ticket,
-                                   .chunk = put->digest},
-                       .tag = put->tag};
+    *i = (struct lane_put_item){.request = {.kind = LANE_PUT,
+                                            .size = (uint32_t)put->chunk.size,
+                                            .owner = put->ticket,
+                                            .chunk = put->digest},
+                                .tag = put->tag};
     memcpy(i->address, put->address, strlen(put->address) + 1);
     memcpy(i->chunk, put->chunk.data, put->chunk.size);
     p->count++;
@@ -275,7 +275,7 @@ void lane_puts_abandon(struct lane_puts *p, uint64_t peer)
     if (p == nullptr) {
         return;
     }
-    struct item *i, *next;
+    struct lane_put_item *i, *next;
     uv_mutex_lock(&p->lock);
     DL_FOREACH_SAFE(p->queue, i, next) {
         if (i->tag.peer == peer) {
@@ -283,7 +283,7 @@ void lane_puts_abandon(struct lane_puts *p, uint64_t peer)
             mailbox_put(&p->finished, &i->letter);
         }
     }
-    for (struct worker *w = p->workers; w < p->workers + p->workers_count; w++) {
+    for (struct lane_put_worker *w = p->workers; w < p->workers + p->workers_count; w++) {
         if (w->peer == peer) {
             w->canceled = true;
         }
@@ -314,7 +314,7 @@ static void on_closed(uv_handle_t *wake)
     struct lane_puts *p = wake->data;
     on_wake(&p->wake);
     while (p->queue != nullptr) {
-        struct item *i = p->queue;
+        struct lane_put_item *i = p->queue;
         DL_DELETE(p->queue, i);
         mem_free(i);
     }

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-struct entry {
+struct revocation_entry {
     char *what;       /* a serial, or role/name */
     const char *kept; /* the family that may still connect, within `what`; NULL: none */
 };
@@ -17,7 +17,7 @@ struct range {
 };
 
 struct revocations {
-    struct entry *items; /* sorted */
+    struct revocation_entry *items; /* sorted */
     size_t count;
     struct range *ranges; /* sorted, and without overlaps */
     size_t ranges_count;
@@ -28,7 +28,7 @@ struct revocations *revocations_new(void)
     return mem_zalloc(1, sizeof(struct revocations));
 }
 
-static void list_free(struct entry *items, size_t count)
+static void list_free(struct revocation_entry *items, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
         mem_free(items[i].what);
@@ -48,10 +48,11 @@ void revocations_free(struct revocations *r)
 
 static int compare(const void *a, const void *b)
 {
-    return strcmp(((const struct entry *)a)->what, ((const struct entry *)b)->what);
+    return strcmp(((const struct revocation_entry *)a)->what,
+                  ((const struct revocation_entry *)b)->what);
 }
 
-static bool entry_make(const char *text, struct entry *out)
+static bool entry_make(const char *text, struct revocation_entry *out)
 {
     out->what = mem_strdup(text);
     char *mark = out->what == nullptr ? nullptr : strchr(out->what, '#');
@@ -145,8 +146,8 @@ struct status revocations_add(struct revocations *r, const char *what)
     if (range_parse(what, &range)) {
         return range_add(r, range);
     }
-    struct entry e = {};
-    struct entry *items =
+    struct revocation_entry e = {};
+    struct revocation_entry *items =
         entry_make(what, &e) ? mem_realloc(r->items, (r->count + 1) * sizeof *items) : nullptr;
     if (items == nullptr) {
         mem_free(e.what);
@@ -183,14 +184,14 @@ static bool in_ranges(const struct revocations *r, const char *serial)
 
 static int compare_family(const void *a, const void *b)
 {
-    return strncmp(((const struct entry *)a)->what, ((const struct entry *)b)->what,
-                   SERIAL_FAMILY_DIGITS);
+    return strncmp(((const struct revocation_entry *)a)->what,
+                   ((const struct revocation_entry *)b)->what, SERIAL_FAMILY_DIGITS);
 }
 
-static const struct entry *find(const struct revocations *r, const char *what,
-                                int (*by)(const void *, const void *))
+static const struct revocation_entry *find(const struct revocations *r, const char *what,
+                                           int (*by)(const void *, const void *))
 {
-    const struct entry wanted = {.what = (char *)(uintptr_t)what};
+    const struct revocation_entry wanted = {.what = (char *)(uintptr_t)what};
     return r->count == 0 ? nullptr : bsearch(&wanted, r->items, r->count, sizeof *r->items, by);
 }
 
@@ -198,7 +199,7 @@ bool revocations_hit(const struct revocations *r, const struct identity *peer)
 {
     char who[IDENTITY_URI_BYTES];
     (void)snprintf(who, sizeof who, "%s/%s", role_name(peer->role), peer->name.text);
-    const struct entry *name = find(r, who, compare);
+    const struct revocation_entry *name = find(r, who, compare);
     return in_ranges(r, peer->serial) ||
            (name != nullptr &&
             (name->kept == nullptr || !serial_is_of(peer->serial, name->kept))) ||

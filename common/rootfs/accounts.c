@@ -13,7 +13,7 @@
 /* The columns of both files. */
 enum { NAME = 0, ID = 2, USER_GROUP = 3, GROUP_MEMBERS = 3, USER_HOME = 5, COLUMNS = 6 };
 
-struct row {
+struct account_row {
     struct bytes columns[COLUMNS];
     uint64_t id;
 };
@@ -41,7 +41,7 @@ static bool number_parse(struct bytes text, uint64_t *out)
     return text.size > 0;
 }
 
-static bool row_take(struct bytes *file, struct row *row)
+static bool row_take(struct bytes *file, struct account_row *row)
 {
     while (file->size > 0) {
         struct bytes line = piece_take(file, '\n');
@@ -59,7 +59,7 @@ static bool row_take(struct bytes *file, struct row *row)
 
 /* Without an entry, a number or root gives a row with empty columns. */
 static struct status row_find(struct bytes file, const char *path, struct bytes wanted,
-                              struct row *row, struct errmsg *msg)
+                              struct account_row *row, struct errmsg *msg)
 {
     uint64_t id = 0;
     const bool by_id = wanted.size == 0 || number_parse(wanted, &id);
@@ -68,7 +68,7 @@ static struct status row_find(struct bytes file, const char *path, struct bytes 
             return status_ok();
         }
     }
-    *row = (struct row){.id = id};
+    *row = (struct account_row){.id = id};
     if (by_id || bytes_equal(wanted, bytes_of("root", 4))) {
         return status_ok();
     }
@@ -90,7 +90,7 @@ static bool is_member(struct bytes members, struct bytes name)
 static struct status groups_add(struct account *a, struct bytes group, struct bytes name,
                                 struct errmsg *msg)
 {
-    for (struct row row; name.size > 0 && row_take(&group, &row);) {
+    for (struct account_row row; name.size > 0 && row_take(&group, &row);) {
         if (!is_member(row.columns[GROUP_MEMBERS], name)) {
             continue;
         }
@@ -107,7 +107,7 @@ struct status accounts_resolve(const char *user, struct bytes passwd, struct byt
                                struct account *out, struct errmsg *msg)
 {
     struct bytes rest = bytes_of(user, strlen(user));
-    struct row own = {}, primary = {};
+    struct account_row own = {}, primary = {};
     TRY(row_find(passwd, "/etc/passwd", piece_take(&rest, ':'), &own, msg));
     struct account a = {.uid = image_id_narrow(own.id)};
     if (rest.size > 0) {
@@ -157,7 +157,7 @@ struct status accounts_find(int root, const char *user, struct account *out, str
 
 bool accounts_have_id(struct bytes file, uint32_t id)
 {
-    for (struct row row; row_take(&file, &row);) {
+    for (struct account_row row; row_take(&file, &row);) {
         if (row.id == id) {
             return true;
         }

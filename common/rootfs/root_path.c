@@ -7,7 +7,7 @@
 
 enum { LINKS_MAX = 40 }; /* the kernel's limit, too */
 
-struct walk {
+struct root_path_walk {
     char rest[2 * ROOT_PATH_BYTES_MAX + 2]; /* what is still to be walked */
     char *out;
     size_t size; /* of out */
@@ -15,7 +15,7 @@ struct walk {
 };
 
 /* Adds a part to out. False when it does not fit. */
-static bool part_push(struct walk *w, const char *part, size_t size)
+static bool part_push(struct root_path_walk *w, const char *part, size_t size)
 {
     size_t slash = w->size > 0 ? 1 : 0;
     if (w->size + slash + size > ROOT_PATH_BYTES_MAX || w->depth == ROOT_DEPTH_MAX) {
@@ -32,7 +32,7 @@ static bool part_push(struct walk *w, const char *part, size_t size)
     return true;
 }
 
-static void part_pop(struct walk *w)
+static void part_pop(struct root_path_walk *w)
 {
     if (w->depth > 0) {
         const char *slash = strrchr(w->out, '/');
@@ -43,7 +43,7 @@ static void part_pop(struct walk *w)
 }
 
 /* Walks on from a link, if out is one. False when there are too many, or it is too long. */
-static bool link_follow(struct walk *w, int root)
+static bool link_follow(struct root_path_walk *w, int root)
 {
     char target[ROOT_PATH_BYTES_MAX + 1];
     ssize_t size = readlinkat(root, w->out, target, sizeof target);
@@ -67,7 +67,7 @@ static bool link_follow(struct walk *w, int root)
 
 bool beneath_resolve(int root, const char *path, bool last, char *out)
 {
-    struct walk w = {.out = out};
+    struct root_path_walk w = {.out = out};
     if (strlen(path) > ROOT_PATH_BYTES_MAX) {
         errno = ENAMETOOLONG;
         return false;

@@ -8,7 +8,7 @@ enum field_kind { FIELD_TEXT, FIELD_NUMBER, FIELD_WORDS };
 
 #define FIELD(kind, name) {#name, FIELD_##kind, offsetof(struct exec_message, name)}
 
-static const struct field {
+static const struct exec_message_field {
     const char *key;
     enum field_kind kind;
     size_t offset;
@@ -96,8 +96,8 @@ static struct status words_decode(const char *head, const char *key, struct aren
     return status_ok();
 }
 
-static struct status field_decode(const char *head, const struct field *field, struct arena *arena,
-                                  void *out, struct errmsg *msg)
+static struct status field_decode(const char *head, const struct exec_message_field *field,
+                                  struct arena *arena, void *out, struct errmsg *msg)
 {
     if (field->kind == FIELD_WORDS) {
         return words_decode(head, field->key, arena, out, msg);
@@ -124,7 +124,7 @@ struct status exec_message_decode(struct bytes bytes, struct arena *arena, struc
                            EXEC_HEAD_BYTES_MAX);
     }
     struct exec_message m = {.data = bytes_of(bytes.data + size, bytes.size - size)};
-    for (const struct field *f = fields; f < fields + FIELDS_COUNT; f++) {
+    for (const struct exec_message_field *f = fields; f < fields + FIELDS_COUNT; f++) {
         TRY(field_decode((const char *)bytes.data, f, arena, (char *)&m + f->offset, msg));
     }
     if (m.out_size > m.data.size) {
@@ -142,7 +142,8 @@ static struct status text_put(struct buffer *out, const char *key, const char *v
     return buffer_append(out, value, strlen(value) + 1);
 }
 
-static struct status field_encode(const struct field *field, const void *value, struct buffer *out)
+static struct status field_encode(const struct exec_message_field *field, const void *value,
+                                  struct buffer *out)
 {
     if (field->kind == FIELD_WORDS) {
         const struct exec_words *words = value;
@@ -161,7 +162,7 @@ static struct status field_encode(const struct field *field, const void *value, 
 
 struct status exec_message_encode(const struct exec_message *m, struct buffer *out)
 {
-    for (const struct field *f = fields; f < fields + FIELDS_COUNT; f++) {
+    for (const struct exec_message_field *f = fields; f < fields + FIELDS_COUNT; f++) {
         TRY(field_encode(f, (const char *)m + f->offset, out));
     }
     TRY(buffer_put_u8(out, 0));

@@ -6,7 +6,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-struct slot {
+struct keyring_slot {
     uint32_t id;
     struct seal_key key;
 };
@@ -15,7 +15,7 @@ struct slot {
  * them. Sorted by nothing: at most KEYRING_KEYS_MAX are walked. */
 struct keyring {
     pthread_mutex_t lock;
-    struct slot *slots;
+    struct keyring_slot *slots;
     size_t slots_bytes;
     size_t count;
     bool locked;
@@ -56,7 +56,7 @@ void keyring_free(struct keyring *k)
     mem_free(k);
 }
 
-static const struct slot *slot_find(const struct keyring *k, uint32_t id)
+static const struct keyring_slot *slot_find(const struct keyring *k, uint32_t id)
 {
     for (size_t i = 0; i < k->count; i++) {
         if (k->slots[i].id == id) {
@@ -67,11 +67,11 @@ static const struct slot *slot_find(const struct keyring *k, uint32_t id)
 }
 
 /* The place of the oldest key but key 1. */
-static struct slot *slot_oldest(struct keyring *k)
+static struct keyring_slot *slot_oldest(struct keyring *k)
 {
-    struct slot *oldest = nullptr;
+    struct keyring_slot *oldest = nullptr;
     for (size_t i = 0; i < k->count; i++) {
-        struct slot *s = &k->slots[i];
+        struct keyring_slot *s = &k->slots[i];
         oldest = s->id != KEYRING_FIRST && (oldest == nullptr || s->id < oldest->id) ? s : oldest;
     }
     return oldest;
@@ -79,12 +79,12 @@ static struct slot *slot_oldest(struct keyring *k)
 
 static struct status put_locked(struct keyring *k, uint32_t id, const struct seal_key *key)
 {
-    const struct slot *known = slot_find(k, id);
+    const struct keyring_slot *known = slot_find(k, id);
     if (known != nullptr) {
         return status_of(seal_key_equal(&known->key, key) ? STATUS_OK : STATUS_CONFLICT);
     }
-    struct slot *at = k->count < KEYRING_KEYS_MAX ? &k->slots[k->count++] : slot_oldest(k);
-    *at = (struct slot){.id = id, .key = *key};
+    struct keyring_slot *at = k->count < KEYRING_KEYS_MAX ? &k->slots[k->count++] : slot_oldest(k);
+    *at = (struct keyring_slot){.id = id, .key = *key};
     return status_ok();
 }
 
@@ -102,7 +102,7 @@ struct status keyring_put(struct keyring *k, uint32_t id, const struct seal_key 
 struct status keyring_find(struct keyring *k, uint32_t id, struct seal_key *out)
 {
     (void)pthread_mutex_lock(&k->lock);
-    const struct slot *found = slot_find(k, id);
+    const struct keyring_slot *found = slot_find(k, id);
     if (found != nullptr) {
         *out = found->key;
     }

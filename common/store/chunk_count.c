@@ -10,14 +10,14 @@
 
 enum { MARGIN_PART = 8 };
 
-struct tally {
+struct chunk_tally {
     uint64_t bytes, files[2];
 };
 
 static struct status tally_add(struct chunk_store *s, const struct chunk_file *f, void *arg,
                                struct errmsg *)
 {
-    struct tally *t = arg;
+    struct chunk_tally *t = arg;
     struct stat st;
     if (chunk_file_stat(s, f, &st)) {
         t->bytes += chunk_file_bytes(f, &st);
@@ -31,7 +31,7 @@ struct status chunk_count_next(struct chunk_store *s, struct errmsg *msg)
 {
     CHECK(s->uncounted > 0);
     const unsigned folder = s->uncounted - 1;
-    struct tally t = {};
+    struct chunk_tally t = {};
     CHECK(pthread_mutex_lock(&s->lock) == 0);
     s->next_changed = false;
     CHECK(pthread_mutex_unlock(&s->lock) == 0);
@@ -40,7 +40,7 @@ struct status chunk_count_next(struct chunk_store *s, struct errmsg *msg)
     struct status st = status_ok();
     CHECK(pthread_mutex_lock(&s->lock) == 0);
     if (s->next_changed) {
-        t = (struct tally){};
+        t = (struct chunk_tally){};
         st = chunk_files_each(s, folder, tally_add, &t, msg);
     }
     if (status_is_ok(st)) {

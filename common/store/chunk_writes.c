@@ -23,7 +23,7 @@ struct chunk_publication {
 };
 
 /* A chunk on its way. */
-struct draft {
+struct chunk_draft {
     struct chunk_write *write;
     struct chunk_file file, plain;
     char temporary[32];
@@ -34,7 +34,7 @@ struct draft {
     bool found; /* The store had the chunk. */
 };
 
-static void draft_close(struct chunk_store *s, struct draft *d)
+static void draft_close(struct chunk_store *s, struct chunk_draft *d)
 {
     if (d->fd >= 0 && !d->published) {
         (void)unlinkat(s->folder, d->temporary, 0);
@@ -45,7 +45,7 @@ static void draft_close(struct chunk_store *s, struct draft *d)
     d->reserved = 0;
 }
 
-static void draft_fail(struct chunk_store *s, struct draft *d, int error)
+static void draft_fail(struct chunk_store *s, struct chunk_draft *d, int error)
 {
     d->write->status = chunk_store_fail(s, d->file.name, error, &d->write->msg);
     if (d->published && !d->replaced) {
@@ -54,7 +54,7 @@ static void draft_fail(struct chunk_store *s, struct draft *d, int error)
     draft_close(s, d);
 }
 
-static struct status content_check(const struct draft *d)
+static struct status content_check(const struct chunk_draft *d)
 {
     struct chunk_write *w = d->write;
     const char *name = d->plain.name;
@@ -74,7 +74,7 @@ static struct status content_check(const struct draft *d)
                              name);
 }
 
-static struct status reserve(struct chunk_store *s, struct draft *d)
+static struct status reserve(struct chunk_store *s, struct chunk_draft *d)
 {
     CHECK(pthread_mutex_lock(&s->lock) == 0);
     const uint64_t used = s->bytes + s->reserved;
@@ -89,7 +89,8 @@ static struct status reserve(struct chunk_store *s, struct draft *d)
                               s->path, (unsigned long long)s->bytes_max);
 }
 
-static struct status temporary_write(struct chunk_store *s, struct draft *d, struct bytes data)
+static struct status temporary_write(struct chunk_store *s, struct chunk_draft *d,
+                                     struct bytes data)
 {
     if (s->has_floor && !d->write->essential) {
         TRY(disk_floor_check(s->path, s->raft_free_min, data.size, &d->write->msg));
@@ -105,7 +106,7 @@ static struct status temporary_write(struct chunk_store *s, struct draft *d, str
     return status_ok();
 }
 
-static struct status draft_write(struct chunk_store *s, struct draft *d, bool rewrites)
+static struct status draft_write(struct chunk_store *s, struct chunk_draft *d, bool rewrites)
 {
     struct chunk_write *w = d->write;
     struct chunk_file files[2];
@@ -136,7 +137,7 @@ static struct status draft_write(struct chunk_store *s, struct draft *d, bool re
 }
 
 /* Gives the file its name, under the lock. Returns errno. */
-static int publish(struct chunk_store *s, struct draft *d, bool rewrites)
+static int publish(struct chunk_store *s, struct chunk_draft *d, bool rewrites)
 {
     struct stat old, own;
     d->replaced = chunk_file_stat(s, &d->file, &old);
@@ -169,14 +170,14 @@ static int publish(struct chunk_store *s, struct draft *d, bool rewrites)
     return 0;
 }
 
-static void fan_of(const struct draft *d, char out[CHUNK_FAN_BYTES + 1])
+static void fan_of(const struct chunk_draft *d, char out[CHUNK_FAN_BYTES + 1])
 {
     memcpy(out, d->file.name, CHUNK_FAN_BYTES);
     out[CHUNK_FAN_BYTES] = '\0';
 }
 
 /* *made: whether the store has a new directory. */
-static void draft_publish(struct chunk_store *s, struct draft *d, bool rewrites, bool *made)
+static void draft_publish(struct chunk_store *s, struct chunk_draft *d, bool rewrites, bool *made)
 {
     char fan[CHUNK_FAN_BYTES + 1];
     fan_of(d, fan);
@@ -194,7 +195,7 @@ static void draft_publish(struct chunk_store *s, struct draft *d, bool rewrites,
     }
 }
 
-static int fan_sync(const struct chunk_store *s, const struct draft *d)
+static int fan_sync(const struct chunk_store *s, const struct chunk_draft *d)
 {
     return file_sync_name(s->folder, d->file.name) ? 0 : errno;
 }
@@ -228,18 +229,18 @@ void chunk_store_settle(struct chunk_store *s)
 static void batch_write(struct chunk_store *s, struct chunk_write *writes, size_t count,
                         bool rewrites)
 {
-    struct draft drafts[CHUNK_BATCH_MAX];
-    struct draft *const end = drafts + count;
+    struct chunk_draft drafts[CHUNK_BATCH_MAX];
+    struct chunk_draft *const end = drafts + count;
     CHECK(count <= CHUNK_BATCH_MAX);
-    for (struct draft *d = drafts; d < end; d++) {
-        *d = (struct draft){.write = &writes[d - drafts], .fd = -1};
+    for (struct chunk_draft *d = drafts; d < end; d++) {
+        *d = (struct chunk_draft){.write = &writes[d - drafts], .fd = -1};
         d->write->msg.text[0] = '\0';
         d->write->status = draft_write(s, d, rewrites);
         if (!status_is_ok(d->write->status)) {
             draft_close(s, d);
         }
     }
-    for (struct draft *d = drafts; d < end; d++) {
+    for (struct chunk_draft *d = drafts; d < end; d++) {
         if (d->fd >= 0 && fsync(d->fd) != 0) {
             draft_fail(s, d, errno);
         }
@@ -247,20 +248,20 @@ static void batch_write(struct chunk_store *s, struct chunk_write *writes, size_
     struct chunk_publication publication;
     publication_begin(s, &publication);
     bool made = false, found = false;
-    for (struct draft *d = drafts; d < end; d++) {
+    for (struct chunk_draft *d = drafts; d < end; d++) {
         if (d->fd >= 0) {
             draft_publish(s, d, rewrites, &made);
         }
     }
     const int root_error = made && fsync(s->folder) != 0 ? errno : 0;
-    for (struct draft *d = drafts; d < end; d++) {
+    for (struct chunk_draft *d = drafts; d < end; d++) {
         const int error = d->fd < 0 ? 0 : root_error != 0 ? root_error : fan_sync(s, d);
         if (error != 0) {
             draft_fail(s, d, error);
         }
     }
     publication_end(s, &publication);
-    for (struct draft *d = drafts; d < end; d++) {
+    for (struct chunk_draft *d = drafts; d < end; d++) {
         found = found || d->found;
         if (d->fd >= 0 && rewrites) {
             d->write->status = chunk_file_remove(s, &d->plain, &d->write->msg);

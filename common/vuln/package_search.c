@@ -18,7 +18,7 @@ enum { IMAGE_DEPTH_MAX = 64, NODE_DEPTH_MAX = 6 };
 /* Debian installs these packages, and its fixes do not change their upstream versions. */
 static const char *const of_distribution[] = {"usr/lib/python3/dist-packages", "usr/share/nodejs"};
 
-struct search {
+struct package_search {
     const atomic_bool *cancel; /* may be NULL */
     bool is_node_modules;      /* the root holds what npm installed, as a layer does */
     struct package_inventory found;
@@ -59,7 +59,7 @@ void package_search_file(int root, const char *path, struct package_inventory *t
     }
 }
 
-static void installed_read(struct search *s, int parent, const char *name)
+static void installed_read(struct package_search *s, int parent, const char *name)
 {
     enum package_file kind = package_file_of(s->path);
     if (kind == PACKAGE_FILE_NONE && s->is_node_modules) {
@@ -82,14 +82,14 @@ static bool is_of_distribution(const char *path)
     return false;
 }
 
-static bool is_canceled(const struct search *s)
+static bool is_canceled(const struct package_search *s)
 {
     return s->cancel != nullptr && atomic_load(s->cancel);
 }
 
 /* Searches s->path, which is a file or a directory, and leaves it unchanged. It is opened as `name`
  * in `parent`, since a running instance could put a link into the path. */
-static void tree_search(struct search *s, int parent, const char *name, unsigned depth)
+static void tree_search(struct package_search *s, int parent, const char *name, unsigned depth)
 {
     const size_t size = strlen(s->path);
     DIR *dir = folders_list(parent, name);
@@ -118,14 +118,15 @@ static void tree_search(struct search *s, int parent, const char *name, unsigned
 
 struct status package_search_image(int root, struct buffer *out)
 {
-    struct search s = {.is_node_modules = faccessat(root, ".package-lock.json", F_OK, 0) == 0};
+    struct package_search s = {.is_node_modules =
+                                   faccessat(root, ".package-lock.json", F_OK, 0) == 0};
     tree_search(&s, root, ".", IMAGE_DEPTH_MAX);
     return package_inventory_finish(&s.found, out);
 }
 
 struct status package_search_root(int root, const atomic_bool *cancel, struct buffer *out)
 {
-    struct search s = {.cancel = cancel};
+    struct package_search s = {.cancel = cancel};
     tree_search(&s, root, ".", IMAGE_DEPTH_MAX);
     TRY(package_inventory_finish(&s.found, out));
     return status_of(is_canceled(&s) ? STATUS_CANCELED : STATUS_OK);
@@ -137,7 +138,7 @@ struct status package_search_node(int root, const atomic_bool *cancel, struct bu
                                          "var/lib/dpkg/status",  "var/lib/rpm/rpmdb.sqlite",
                                          "lib/apk/db/installed", "usr/lib/node_modules",
                                          "usr/local/lib"};
-    struct search s = {.cancel = cancel};
+    struct package_search s = {.cancel = cancel};
     for (size_t i = 0; i < countof(places) && !is_canceled(&s); i++) {
         (void)snprintf(s.path, sizeof s.path, "%s", places[i]);
         tree_search(&s, root, places[i], NODE_DEPTH_MAX);

@@ -33,7 +33,7 @@ struct profile {
     unsigned conflict_line; /* gives a field a second value; 0: no line does */
 };
 
-struct parser {
+struct credentials_parser {
     const char *wanted_name;
     struct profile unnamed, wanted, other; /* `other` collects all other profiles */
     struct profile *current;
@@ -122,7 +122,7 @@ static enum field field_find(const char *name, size_t size)
     return f;
 }
 
-static void value_put(struct parser *p, enum field f, char *text)
+static void value_put(struct credentials_parser *p, enum field f, char *text)
 {
     struct profile *to = p->current;
     const char *value = p->literal ? trim(text) : value_clean(text);
@@ -136,7 +136,7 @@ static void value_put(struct parser *p, enum field f, char *text)
     to->lines[f] = p->line;
 }
 
-static void section_begin(struct parser *p, char *text)
+static void section_begin(struct credentials_parser *p, char *text)
 {
     text[strcspn(text, "]")] = '\0';
     const char *name = value_clean(word_skip(trim(text), "profile "));
@@ -146,7 +146,7 @@ static void section_begin(struct parser *p, char *text)
 }
 
 /* Notes the columns if the line is the header row of a CSV file. */
-static bool header_parse(struct parser *p, const char *line)
+static bool header_parse(struct credentials_parser *p, const char *line)
 {
     const char separator[2] = {line[strcspn(line, ",;\t")]};
     bool found[FIELDS + 1] = {false};
@@ -162,7 +162,7 @@ static bool header_parse(struct parser *p, const char *line)
     return p->separator[0] != '\0';
 }
 
-static void row_parse(struct parser *p, char *line)
+static void row_parse(struct credentials_parser *p, char *line)
 {
     for (size_t i = 0; i < COLUMNS_MAX && line != nullptr; i++) {
         char *end = line;
@@ -176,7 +176,7 @@ static void row_parse(struct parser *p, char *line)
     }
 }
 
-static void line_parse(struct parser *p, char *line)
+static void line_parse(struct credentials_parser *p, char *line)
 {
     char *text = line + strspn(line, BLANKS);
     if (p->separator[0] != '\0' && text[0] != '#') {
@@ -245,7 +245,7 @@ static struct status text_parse(char *text, bool literal, struct s3_credentials 
 {
     const char *name = getenv("AWS_PROFILE");
     const bool named = name != nullptr && name[0] != '\0';
-    struct parser p = {.wanted_name = named ? name : "default", .literal = literal};
+    struct credentials_parser p = {.wanted_name = named ? name : "default", .literal = literal};
     p.current = &p.unnamed;
     for (p.line = 1; text != nullptr; p.line++) {
         line_parse(&p, strsep(&text, "\n"));

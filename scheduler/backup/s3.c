@@ -433,13 +433,13 @@ static void prepare_put(struct s3 *s, const char *url, struct body *body)
 
 /* Object Lock requires a checksum besides the signed digest, and every service knows
  * Content-MD5. */
-struct checksums {
+struct s3_checksums {
     char sha256[DIGEST_STRING_BYTES];
     char md5_header[64];
 };
 
 static struct status checksums_compute(const struct s3 *s, const struct body *body,
-                                       struct checksums *out, struct errmsg *msg)
+                                       struct s3_checksums *out, struct errmsg *msg)
 {
     struct digest digest;
     uint8_t md5[MD5_BYTES];
@@ -455,7 +455,7 @@ struct status s3_put(struct s3 *s, const char *name, int fd, uint64_t bytes, str
 {
     char url[URL_BYTES], what[TARGET_PATH_BYTES + 16];
     struct body body = {.fd = fd, .size = bytes};
-    struct checksums sums;
+    struct s3_checksums sums;
     TRY(checksums_compute(s, &body, &sums, msg));
     (void)snprintf(url, sizeof url, "%s/%s%s", s->base, s->prefix, name);
     struct curl_slist *headers = nullptr;
@@ -511,7 +511,7 @@ static struct status part_put(struct s3 *s, struct s3_upload *u, unsigned number
                               struct errmsg *msg)
 {
     char url[URL_BYTES], what[TARGET_PATH_BYTES + 32], line[S3_ETAG_BYTES + 96];
-    struct checksums sums;
+    struct s3_checksums sums;
     TRY(checksums_compute(s, body, &sums, msg));
     (void)snprintf(url, sizeof url, "%s/%s%s?partNumber=%u&uploadId=%s", s->base, s->prefix,
                    u->name, number, u->id);

@@ -21,7 +21,7 @@ static const uint32_t checks[QUOTA_RESOURCES] = {
     [QUOTA_GPUS] = 1u << FLEET_CHECK_GPU,
 };
 
-struct finding {
+struct minimum_finding {
     bool passes;                         /* some node will be free without a quota */
     const struct namespace_state *space; /* that holds most for its weight */
     enum quota_resource resource;        /* of its quota */
@@ -62,8 +62,8 @@ static size_t minimums_gather(struct blocked *b, const struct namespace_state *s
 }
 
 /* Visits the nodes that would fit the function without the minimums of other namespaces. */
-static void blocked_each(const struct claimant *k, struct finding *found,
-                         void (*visit)(struct finding *found, struct blocked *b))
+static void blocked_each(const struct claimant *k, struct minimum_finding *found,
+                         void (*visit)(struct minimum_finding *found, struct blocked *b))
 {
     for (const struct node *n = k->core->nodes; n != nullptr && !found->passes; n = n->hh.next) {
         if (fleet_failing_empty(k->function->group, n->placed) != 0) {
@@ -90,7 +90,7 @@ static double share_of(const struct namespace_state *n, enum quota_resource r)
     return (double)quota_amount(n->share.held[HOLDING_STAYING], r) / n->quota.weight;
 }
 
-static void namespace_choose(struct finding *found, struct blocked *b)
+static void namespace_choose(struct minimum_finding *found, struct blocked *b)
 {
     if (found->space == nullptr) {
         found->resource = (b->failing & checks[QUOTA_GPUS]) != 0 ? QUOTA_GPUS
@@ -150,7 +150,7 @@ static int64_t least_blocking(const struct blocked *b, size_t end, enum quota_re
     return exact && by_count <= spare ? blocked_by(spare + 1, r) : by_count;
 }
 
-static void quota_add(struct finding *found, struct blocked *b)
+static void quota_add(struct minimum_finding *found, struct blocked *b)
 {
     const size_t end = minimums_gather(b, found->space);
     const uint32_t sizes = checks[QUOTA_CPU] | checks[QUOTA_MEMORY] | checks[QUOTA_GPUS];
@@ -182,7 +182,7 @@ static void quota_add(struct finding *found, struct blocked *b)
 static void examine(struct core *c, struct core_time now, const struct function_state *f)
 {
     const struct claimant k = claimant_of(c, now, f);
-    struct finding found = {.space = nullptr};
+    struct minimum_finding found = {.space = nullptr};
     const struct function_state *g = c->reservations != nullptr ? f->space->functions : nullptr;
     for (; g != nullptr; g = g->space_next) {
         found.reserved = resources_add(found.reserved, g->share.on_own_nodes, 1);

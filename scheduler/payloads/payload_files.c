@@ -80,18 +80,19 @@ static struct status folder_each(const struct payload_store *s, const char *name
 }
 
 /* What the name of a payload's file stands for: a digest, or what only the key can read. */
-struct file_id {
+struct payload_file_id {
     uint8_t v[PAYLOAD_STORE_NAME_BYTES];
     bool keyed;
 };
 
-struct walk {
+struct payload_files_walk {
     struct payload_store *store;
     char fan[FAN_BYTES + 1];
     /* Called for each payload's file. */
-    void (*file)(struct walk *w, const char *name, const struct file_id *id, const struct stat *st);
+    void (*file)(struct payload_files_walk *w, const char *name, const struct payload_file_id *id,
+                 const struct stat *st);
     /* Called for each key file; NULL: passed over. */
-    void (*key)(struct walk *w, int at, const char *name, size_t stem);
+    void (*key)(struct payload_files_walk *w, int at, const char *name, size_t stem);
     bool (*fn)(void *data, const struct digest *digest, uint64_t bytes, int64_t written_s);
     void *data;
     struct status status; /* of what was done with the files */
@@ -99,7 +100,7 @@ struct walk {
     bool stopped;
 };
 
-static bool id_of_name(const char *fan, const char *name, size_t size, struct file_id *out)
+static bool id_of_name(const char *fan, const char *name, size_t size, struct payload_file_id *out)
 {
     char hex[KEYED_DIGITS + 1];
     out->keyed = size == KEYED_DIGITS - FAN_BYTES;
@@ -111,7 +112,7 @@ static bool id_of_name(const char *fan, const char *name, size_t size, struct fi
 }
 
 /* CORRUPT: a name that another cluster's key has made. */
-static struct status digest_of_id(const struct payload_store *s, const struct file_id *id,
+static struct status digest_of_id(const struct payload_store *s, const struct payload_file_id *id,
                                   struct digest *out)
 {
     if (!id->keyed) {
@@ -125,8 +126,8 @@ static struct status digest_of_id(const struct payload_store *s, const struct fi
 
 static bool walk_name(void *arg, int at, const char *name)
 {
-    struct walk *w = arg;
-    struct file_id id;
+    struct payload_files_walk *w = arg;
+    struct payload_file_id id;
     struct stat st;
     size_t size = strlen(name);
     size_t stem = size > KEY_SUFFIX_BYTES ? size - KEY_SUFFIX_BYTES : 0;
@@ -141,7 +142,7 @@ static bool walk_name(void *arg, int at, const char *name)
     return !w->stopped;
 }
 
-static struct status walk_all(struct walk *w, struct errmsg *msg)
+static struct status walk_all(struct payload_files_walk *w, struct errmsg *msg)
 {
     for (unsigned fan = 0; fan < FANS && !w->stopped; fan++) {
         (void)snprintf(w->fan, sizeof w->fan, "%02x", fan);
@@ -150,14 +151,15 @@ static struct status walk_all(struct walk *w, struct errmsg *msg)
     return w->status;
 }
 
-static void path_of(const struct walk *w, const char *name, char out[NAME_BYTES])
+static void path_of(const struct payload_files_walk *w, const char *name, char out[NAME_BYTES])
 {
     (void)snprintf(out, NAME_BYTES, "%s/%.*s", w->fan, NAME_BYTES - FAN_BYTES - 2, name);
 }
 
 /* ---- Each ---- */
 
-static void tell(struct walk *w, const char *name, const struct file_id *id, const struct stat *st)
+static void tell(struct payload_files_walk *w, const char *name, const struct payload_file_id *id,
+                 const struct stat *st)
 {
     struct digest digest;
     struct status known = digest_of_id(w->store, id, &digest);
@@ -175,14 +177,14 @@ struct status payload_store_each(struct payload_store *s,
                                             int64_t written_s),
                                  void *data, struct errmsg *msg)
 {
-    struct walk w = {.store = s, .file = tell, .fn = fn, .data = data, .msg = msg};
+    struct payload_files_walk w = {.store = s, .file = tell, .fn = fn, .data = data, .msg = msg};
     return walk_all(&w, msg);
 }
 
 /* ---- Clearing ---- */
 
-static void clear_file(struct walk *w, const char *name, const struct file_id *,
-                       const struct stat *)
+static void clear_file(struct payload_files_walk *w, const char *name,
+                       const struct payload_file_id *, const struct stat *)
 {
     char path[NAME_BYTES];
     path_of(w, name, path);
@@ -192,7 +194,7 @@ static void clear_file(struct walk *w, const char *name, const struct file_id *,
 
 struct status payload_store_clear(struct payload_store *s, struct errmsg *msg)
 {
-    struct walk w = {.store = s, .file = clear_file, .msg = msg};
+    struct payload_files_walk w = {.store = s, .file = clear_file, .msg = msg};
     TRY(walk_all(&w, msg));
     return payload_store_sync(s, msg);
 }
@@ -229,8 +231,8 @@ static struct status files_rename(struct payload_store *s, const char *from, con
                       : payload_fail(s, from, error == PAYLOAD_FAULT_CRASH ? EIO : error, msg);
 }
 
-static void rename_plain(struct walk *w, const char *name, const struct file_id *id,
-                         const struct stat *)
+static void rename_plain(struct payload_files_walk *w, const char *name,
+                         const struct payload_file_id *id, const struct stat *)
 {
     struct payload_store *s = w->store;
     struct digest digest;
@@ -269,7 +271,7 @@ struct status payload_store_rename(struct payload_store *s, struct errmsg *msg)
         payload_lock(s, &of_stripe);
         payload_unlock(s, &of_stripe);
     }
-    struct walk w = {.store = s, .file = rename_plain, .msg = msg};
+    struct payload_files_walk w = {.store = s, .file = rename_plain, .msg = msg};
     TRY(walk_all(&w, msg));
     atomic_store(&s->renamed, true);
     return status_ok();
@@ -278,7 +280,7 @@ struct status payload_store_rename(struct payload_store *s, struct errmsg *msg)
 /* ---- Opening ---- */
 
 /* A key file: counted while its payload is there, removed otherwise. */
-static void count_key(struct walk *w, int at, const char *name, size_t stem)
+static void count_key(struct payload_files_walk *w, int at, const char *name, size_t stem)
 {
     char payload[NAME_BYTES];
     struct stat st;
@@ -290,7 +292,8 @@ static void count_key(struct walk *w, int at, const char *name, size_t stem)
     }
 }
 
-static void count_file(struct walk *w, const char *, const struct file_id *, const struct stat *st)
+static void count_file(struct payload_files_walk *w, const char *, const struct payload_file_id *,
+                       const struct stat *st)
 {
     w->store->stats.count++;
     w->store->stats.bytes += (uint64_t)st->st_size;
@@ -307,6 +310,6 @@ static bool remove_temporary(void *, int at, const char *name)
 struct status payload_files_count(struct payload_store *s, struct errmsg *msg)
 {
     TRY(folder_each(s, ".", remove_temporary, nullptr, msg));
-    struct walk w = {.store = s, .file = count_file, .key = count_key, .msg = msg};
+    struct payload_files_walk w = {.store = s, .file = count_file, .key = count_key, .msg = msg};
     return walk_all(&w, msg);
 }

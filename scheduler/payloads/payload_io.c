@@ -11,7 +11,7 @@ struct chain {
     UT_hash_handle hh;
 };
 
-struct worker {
+struct payload_io_worker {
     uv_work_t work;
     struct payload_io *io;
     struct payload_op *op; /* NULL: idle */
@@ -22,7 +22,7 @@ struct payload_io {
     struct payload_store *store;
     struct chain *chains;
     struct payload_op *ready;
-    struct worker workers[PAYLOAD_IO_WORKERS];
+    struct payload_io_worker workers[PAYLOAD_IO_WORKERS];
     size_t active;
     bool closing;
     void (*closed)(void *data);
@@ -105,7 +105,7 @@ static struct status get(struct payload_io *io, struct payload_op *op)
 
 static void on_thread(uv_work_t *work)
 {
-    struct worker *w = work->data;
+    struct payload_io_worker *w = work->data;
     struct payload_op *op = w->op;
     struct payload_store *store = w->io->store;
     struct bytes data;
@@ -190,7 +190,7 @@ static void drain(struct payload_io *io)
 
 static void on_done(uv_work_t *work, int result)
 {
-    struct worker *w = work->data;
+    struct payload_io_worker *w = work->data;
     struct payload_io *io = w->io;
     struct payload_op *op = w->op;
     CHECK(result == 0); /* Nothing is canceled once it was given to libuv. */
@@ -208,7 +208,7 @@ static void on_done(uv_work_t *work, int result)
 static void pump(struct payload_io *io)
 {
     for (size_t i = 0; i < PAYLOAD_IO_WORKERS && io->ready != nullptr && !io->closing; i++) {
-        struct worker *w = &io->workers[i];
+        struct payload_io_worker *w = &io->workers[i];
         if (w->op != nullptr) {
             continue;
         }

@@ -87,7 +87,7 @@ static uint32_t devices_among(const struct gpu_inventory *inventory)
     return count;
 }
 
-bool devices_match(const struct devices *d, const struct gpu_inventory *inventory)
+bool devices_match(const struct placement_devices *d, const struct gpu_inventory *inventory)
 {
     if (d->count != devices_among(inventory)) {
         return false;
@@ -106,11 +106,11 @@ bool devices_match(const struct devices *d, const struct gpu_inventory *inventor
     return d->count == 0 || d->shared == inventory->shared;
 }
 
-void devices_init(struct devices *d, struct device_kinds *kinds,
+void devices_init(struct placement_devices *d, struct device_kinds *kinds,
                   const struct gpu_inventory *inventory)
 {
     const uint32_t count = devices_among(inventory);
-    *d = (struct devices){};
+    *d = (struct placement_devices){};
     if (count == 0) {
         return;
     }
@@ -132,7 +132,7 @@ void devices_init(struct devices *d, struct device_kinds *kinds,
     }
 }
 
-void devices_close(struct devices *d, struct device_kinds *kinds)
+void devices_close(struct placement_devices *d, struct device_kinds *kinds)
 {
     for (uint32_t i = 0; i < d->count; i++) {
         struct device_kind *k = d->all[i].kind;
@@ -143,10 +143,10 @@ void devices_close(struct devices *d, struct device_kinds *kinds)
         mem_free(d->all[i].uuid);
     }
     mem_free(d->all);
-    *d = (struct devices){};
+    *d = (struct placement_devices){};
 }
 
-uint64_t devices_options(const struct devices *d, const struct fleet_group *g,
+uint64_t devices_options(const struct placement_devices *d, const struct fleet_group *g,
                          const struct shape *s)
 {
     uint64_t options = 0;

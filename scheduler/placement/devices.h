@@ -66,7 +66,7 @@ struct device {
     char *uuid;
 };
 
-struct devices {
+struct placement_devices {
     struct device *all;
     uint32_t count;
     bool shared;
@@ -75,7 +75,7 @@ struct devices {
 /* What is free of a node. */
 struct vacancy {
     float cpu_millis, memory_bytes;
-    const struct devices *devices;
+    const struct placement_devices *devices;
 };
 
 /* The devices that a policy would give, as bits, and what that costs. */
@@ -96,11 +96,11 @@ static inline bool device_kind_suits(struct device_kind *k, const struct shape *
 uint64_t device_kinds_suiting(const struct device_kinds *kinds, const struct shape *s);
 
 /* Whether devices_init would make the same of this inventory, which may be NULL. */
-bool devices_match(const struct devices *d, const struct gpu_inventory *inventory);
+bool devices_match(const struct placement_devices *d, const struct gpu_inventory *inventory);
 /* Nothing is held of them. */
-void devices_init(struct devices *d, struct device_kinds *kinds,
+void devices_init(struct placement_devices *d, struct device_kinds *kinds,
                   const struct gpu_inventory *inventory);
-void devices_close(struct devices *d, struct device_kinds *kinds);
+void devices_close(struct placement_devices *d, struct device_kinds *kinds);
 
 /* Whether what is left of a device is enough for an instance of the group. */
 static inline bool device_use_admits(struct device_use use, const struct fleet_group *g,
@@ -119,7 +119,7 @@ static inline uint32_t device_rest(const struct device *d)
 
 /* As bits: the whole devices that s gets, or those among which its share has the choice, which are
  * the group's own and the first idle one. 0: there are too few. g: NULL stands for every group. */
-uint64_t devices_options(const struct devices *d, const struct fleet_group *g,
+uint64_t devices_options(const struct placement_devices *d, const struct fleet_group *g,
                          const struct shape *s);
 
 #endif

@@ -18,7 +18,7 @@ static uint32_t failing_size(const struct shape *s, const struct fleet_node *n,
            bit_if(exceeds(use.memory_bytes, s->memory_bytes, n->memory_bytes), FLEET_CHECK_MEMORY);
 }
 
-static uint32_t failing_tags(const struct ask *a, const struct fleet_node *n)
+static uint32_t failing_tags(const struct group_ask *a, const struct fleet_node *n)
 {
     uint32_t bits =
         bit_if(n->reserved_for != nullptr && n->reserved_for != a->own, FLEET_CHECK_RESERVED);
@@ -32,7 +32,7 @@ static uint32_t failing_tags(const struct ask *a, const struct fleet_node *n)
 }
 
 /* An agent that is too old would leave out what it does not know. */
-static uint32_t failing_facts(const struct ask *a, const struct fleet_node *n)
+static uint32_t failing_facts(const struct group_ask *a, const struct fleet_node *n)
 {
     const uint64_t unable = a->able & ~n->able;
     return bit_if(!n->ready, FLEET_CHECK_READY) | bit_if(!n->normal, FLEET_CHECK_MODE) |
@@ -47,7 +47,7 @@ static uint32_t failing_gpus(const struct fleet_group *g, const struct fleet_nod
                              const struct gone *gone)
 {
     const struct shape *s = &g->ask.shape;
-    const struct devices *d = &n->devices;
+    const struct placement_devices *d = &n->devices;
     uint32_t clean = 0, dirty = 0;
     for (uint32_t i = 0; i < d->count && clean < s->gpus; i++) {
         const struct device_use use = gone == nullptr ? d->all[i].use : fleet_holds_on(n, i, gone);

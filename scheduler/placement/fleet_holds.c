@@ -47,7 +47,7 @@ struct device_use fleet_holds_on(const struct fleet_node *n, uint32_t device,
 
 static uint64_t devices_of(const struct fleet_hold *h)
 {
-    const struct devices *d = &h->node->devices;
+    const struct placement_devices *d = &h->node->devices;
     uint64_t bits = 0;
     for (uint32_t i = 0; h->uuids_count > 0 && i < d->count; i++) {
         bits |= (uint64_t)fleet_hold_has_gpu(h, d->all[i].uuid) << i;

@@ -74,7 +74,7 @@ struct fleet_node {
     uint32_t reads; /* UINT32_MAX: not known */
     bool ready, normal, encrypted_only;
     bool writable_root; /* its tags include TAG_WRITABLE_ROOT */
-    struct devices devices;
+    struct placement_devices devices;
     struct node_volumes volumes;
     uint64_t id;                /* never given twice */
     struct packer_node *packed; /* NULL unless it has GPUs and takes instances */
@@ -107,7 +107,7 @@ struct fleet_hold {
 };
 
 /* A number that a group keeps about a node or a label. */
-struct tally {
+struct fleet_tally {
     uint64_t id, value;
     UT_hash_handle hh;
 };
@@ -118,7 +118,7 @@ struct tag_list {
 };
 
 /* What a group asks for. It holds a reference of each tag. */
-struct ask {
+struct group_ask {
     struct shape shape;
     uint64_t able;
     uint32_t version; /* that an agent must read */
@@ -137,11 +137,11 @@ struct fleet_group {
     bool arrived;                /* the packer has counted its next instance */
     uint64_t floor, floor_since; /* see fleet_choose.c */
     enum fleet_reach reach;
-    struct ask ask;
+    struct group_ask ask;
     struct tag *name;
-    struct tag_list shuns; /* anti_affinity; it outlasts the asking, as the instances do */
-    struct tally *avoids;  /* by node: until when */
-    struct tally *crowds;  /* by what it spreads over: instances of the asked revision */
+    struct tag_list shuns;      /* anti_affinity; it outlasts the asking, as the instances do */
+    struct fleet_tally *avoids; /* by node: until when */
+    struct fleet_tally *crowds; /* by what it spreads over: instances of the asked revision */
     struct fleet_hold *holds;
     struct tag *taken;  /* TAG_TAKEN; NULL before it spreads over nodes */
     struct tag *opened; /* TAG_OPENED; NULL before its first share */

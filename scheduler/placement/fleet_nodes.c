@@ -113,7 +113,7 @@ static void offer_put(struct fleet *f, struct fleet_node *n, enum tag_sort kind,
 
 static void devices_put(struct fleet *f, struct fleet_node *n, const struct gpu_inventory *gpus)
 {
-    struct devices old = n->devices;
+    struct placement_devices old = n->devices;
     fleet_index_drop(f, n);
     devices_init(&n->devices, &f->kinds, gpus);
     fleet_holds_attach(f, n);

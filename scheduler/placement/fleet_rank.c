@@ -24,7 +24,7 @@ static uint64_t free_share(uint64_t total, uint64_t used)
     return (uint64_t)((unsigned __int128)(total - used) * SHARE_ONE / total);
 }
 
-static uint64_t load_on(const struct ask *a, const struct fleet_node *n)
+static uint64_t load_on(const struct group_ask *a, const struct fleet_node *n)
 {
     return load_of(free_share(n->cpu_millis, n->use.cpu_millis + a->shape.cpu_millis) +
                        free_share(n->memory_bytes, n->use.memory_bytes + a->shape.memory_bytes),
@@ -32,7 +32,7 @@ static uint64_t load_on(const struct ask *a, const struct fleet_node *n)
 }
 
 /* The idle devices of the kind; for a function that wants none, all that the node has. */
-static uint32_t gpus_left(const struct shape *s, const struct devices *d)
+static uint32_t gpus_left(const struct shape *s, const struct placement_devices *d)
 {
     uint32_t left = 0;
     for (uint32_t i = 0; i < d->count; i++) {
@@ -42,7 +42,7 @@ static uint32_t gpus_left(const struct shape *s, const struct devices *d)
     return left;
 }
 
-static uint64_t held_among(const struct devices *d, uint64_t devices)
+static uint64_t held_among(const struct placement_devices *d, uint64_t devices)
 {
     uint64_t held = 0;
     for (uint32_t i = 0; i < d->count; i++) {
@@ -81,9 +81,9 @@ void contest_enter(struct contest *c, struct fleet_node *n)
     if (!fleet_fits(g, n)) {
         return;
     }
-    struct rank rank = {.avoided_until_us = fleet_group_avoids(g, n, c->now_us),
-                        .tier = fleet_rank_tier(g, n),
-                        .name = &n->name};
+    struct fleet_rank rank = {.avoided_until_us = fleet_group_avoids(g, n, c->now_us),
+                              .tier = fleet_rank_tier(g, n),
+                              .name = &n->name};
     uint64_t cost = n->devices.count > 0 ? COST_WITH_GPUS : 0, devices = 0;
     rank.packing = packing_of(cost, 0, true);
     if (c->winner != nullptr && !rank_beats(&rank, &c->rank)) {

@@ -7,7 +7,7 @@
 #include "scheduler/placement/fleet_internal.h"
 
 /* The smaller is the better, field by field. */
-struct rank {
+struct fleet_rank {
     uint64_t avoided_until_us;
     uint64_t tier;    /* tier_of */
     uint64_t packing; /* packing_of */
@@ -42,7 +42,7 @@ static inline uint64_t load_of(uint64_t free_shares, bool image)
 /* The least cost of a node with GPUs. */
 constexpr uint64_t COST_WITH_GPUS = UINT64_C(1) << 33;
 
-static inline bool rank_beats(const struct rank *a, const struct rank *b)
+static inline bool rank_beats(const struct fleet_rank *a, const struct fleet_rank *b)
 {
     if (a->avoided_until_us != b->avoided_until_us) {
         return a->avoided_until_us < b->avoided_until_us;
@@ -64,7 +64,7 @@ struct contest {
     const struct packer *packer; /* NULL: no place costs anything */
     uint64_t now_us;
     struct fleet_node *winner; /* NULL: none so far */
-    struct rank rank;
+    struct fleet_rank rank;
     uint64_t devices; /* of the winner, as bits */
     size_t weighed;   /* nodes that the packer was asked about, in the winner's tier */
     uint64_t looks;

@@ -16,10 +16,10 @@ enum {
 /* More than the doubles of a summary can be off by, in millionths. */
 static const double ROUNDING = 1e-6;
 
-struct search {
+struct fleet_search {
     struct fleet *fleet;
     struct contest *contest;
-    const struct ask *ask;
+    const struct group_ask *ask;
     uint64_t floor;  /* no node that fits has a lower tier */
     uint64_t needed; /* marks */
     uint64_t kinds;  /* of devices that suit; 0 without GPUs */
@@ -39,7 +39,7 @@ struct search {
     size_t visits;
 };
 
-static void enter_carriers(struct search *s, const struct tag *tag)
+static void enter_carriers(struct fleet_search *s, const struct tag *tag)
 {
     for (size_t i = 0; i < tag->carriers_count; i++) {
         contest_enter(s->contest, fleet_carrier(tag, i));
@@ -47,7 +47,7 @@ static void enter_carriers(struct search *s, const struct tag *tag)
 }
 
 /* The mark of a tag that makes a node better; 0 when all its nodes have been entered instead. */
-static uint64_t mark_or_enter(struct search *s, struct tag *tag)
+static uint64_t mark_or_enter(struct fleet_search *s, struct tag *tag)
 {
     if (tag == nullptr || fleet_index_mark(s->fleet, tag)) {
         return tag == nullptr ? 0 : tag->mark;
@@ -56,7 +56,7 @@ static uint64_t mark_or_enter(struct search *s, struct tag *tag)
     return 0;
 }
 
-static void require_tag(struct search *s, struct tag *tag, const struct tag **rarest)
+static void require_tag(struct fleet_search *s, struct tag *tag, const struct tag **rarest)
 {
     if (fleet_index_mark(s->fleet, tag)) {
         s->needed |= tag->mark;
@@ -66,7 +66,7 @@ static void require_tag(struct search *s, struct tag *tag, const struct tag **ra
 }
 
 /* Returns the rarest required label or directory that has no mark; NULL when all have one. */
-static const struct tag *require(struct search *s)
+static const struct tag *require(struct fleet_search *s)
 {
     const struct tag *rarest = nullptr;
     for (size_t i = 0; i < s->ask->require.count; i++) {
@@ -80,9 +80,9 @@ static const struct tag *require(struct search *s)
     return rarest;
 }
 
-static void wishes_prepare(struct search *s)
+static void wishes_prepare(struct fleet_search *s)
 {
-    const struct ask *a = s->ask;
+    const struct group_ask *a = s->ask;
     for (size_t i = 0; i < a->prefer.count; i++) {
         (void)mark_or_enter(s, a->prefer.all[i]);
     }
@@ -104,7 +104,7 @@ static void wishes_prepare(struct search *s)
     s->image = mark_or_enter(s, a->image);
 }
 
-static bool may_fit(const struct search *s, const struct node_offer *o)
+static bool may_fit(const struct fleet_search *s, const struct node_offer *o)
 {
     const struct shape *shape = &s->ask->shape;
     if (o->cpu_millis < shape->cpu_millis || o->memory_bytes < shape->memory_bytes ||
@@ -115,7 +115,7 @@ static bool may_fit(const struct search *s, const struct node_offer *o)
                                 (shape_shares(shape) || o->idle >= shape->gpus));
 }
 
-static uint64_t tier_bound(const struct search *s, uint64_t marks)
+static uint64_t tier_bound(const struct fleet_search *s, uint64_t marks)
 {
     size_t missed = 0;
     uint32_t crowd = s->by_values ? UINT32_MAX : (s->untaken & ~marks) != 0;
@@ -142,7 +142,7 @@ static uint64_t whole_part(double share)
 
 /* A node's two shares are rounded down each. The bound on their sum is the tighter one for unlike
  * nodes, the sum of their bounds is exact for like ones. */
-static uint64_t free_shares_bound(const struct search *s, const struct node_offer *o)
+static uint64_t free_shares_bound(const struct fleet_search *s, const struct node_offer *o)
 {
     const double cpu = s->cpu_millis * o->cpu_unit, memory = s->memory_bytes * o->memory_unit;
     const uint64_t apart = whole_part(o->cpu_share - cpu) + whole_part(o->memory_share - memory);
@@ -151,12 +151,12 @@ static uint64_t free_shares_bound(const struct search *s, const struct node_offe
 }
 
 /* No node of the offer that is yet to be entered has a better rank. False: none of them fits. */
-static bool bound(const struct search *s, const struct node_offer *o, struct rank *out)
+static bool bound(const struct fleet_search *s, const struct node_offer *o, struct fleet_rank *out)
 {
     if (!may_fit(s, o)) {
         return false;
     }
-    *out = (struct rank){.tier = tier_bound(s, o->marks), .name = &o->name};
+    *out = (struct fleet_rank){.tier = tier_bound(s, o->marks), .name = &o->name};
     if (s->weighs) {
         out->packing = packing_of(COST_WITH_GPUS, 0, true);
         return true;
@@ -167,7 +167,7 @@ static bool bound(const struct search *s, const struct node_offer *o, struct ran
     return true;
 }
 
-static bool may_win(const struct search *s, const struct rank *rank)
+static bool may_win(const struct fleet_search *s, const struct fleet_rank *rank)
 {
     const struct contest *c = s->contest;
     if (c->winner == nullptr) {
@@ -183,13 +183,13 @@ static bool may_win(const struct search *s, const struct rank *rank)
  * bounds say little, and the tree's order leads to the nodes with the fewest idle devices. Where
  * the branch begins with equal nodes, their order is that of the names, and a smaller name further
  * on is most likely that of a fuller node. */
-static bool overtakes(const struct search *s, const struct node_branch *b, const struct rank *later,
-                      const struct rank *earlier)
+static bool overtakes(const struct fleet_search *s, const struct node_branch *b,
+                      const struct fleet_rank *later, const struct fleet_rank *earlier)
 {
     if (s->weighs) {
         return later->tier < earlier->tier;
     }
-    struct rank rank = *later;
+    struct fleet_rank rank = *later;
     if (b->own.both_shares == b->all.both_shares) {
         rank.name = earlier->name;
     }
@@ -197,10 +197,10 @@ static bool overtakes(const struct search *s, const struct node_branch *b, const
 }
 
 /* Takes the two sides and the branch's own node, the most promising first. */
-static void descend(struct search *s, struct node_branch *b)
+static void descend(struct fleet_search *s, struct node_branch *b)
 {
     struct node_branch *parts[] = {b->sides[0], b, b->sides[1]};
-    struct rank ranks[3];
+    struct fleet_rank ranks[3];
     size_t order[3], count = 0;
     node_branch_prefetch(b);
     s->contest->looks++;
@@ -226,17 +226,17 @@ static void descend(struct search *s, struct node_branch *b)
     }
 }
 
-static bool is_promising(const struct search *s, const struct node_tree *t)
+static bool is_promising(const struct fleet_search *s, const struct node_tree *t)
 {
-    struct rank rank;
+    struct fleet_rank rank;
     return t->root != nullptr && bound(s, &t->root->all, &rank) && may_win(s, &rank);
 }
 
 /* Searches the tree with the best bound, then the best of the others, as long as one may win. */
-static void plain_search(struct search *s)
+static void plain_search(struct fleet_search *s)
 {
     struct node_branch *roots[FLEET_PLAIN_TREES];
-    struct rank ranks[FLEET_PLAIN_TREES];
+    struct fleet_rank ranks[FLEET_PLAIN_TREES];
     size_t count = 0;
     for (size_t i = 0; i < FLEET_PLAIN_TREES; i++) {
         roots[count] = s->fleet->plain[i].root;
@@ -258,19 +258,19 @@ static void plain_search(struct search *s)
 
 static bool visit(void *context, struct fleet_node *n)
 {
-    struct search *s = context;
+    struct fleet_search *s = context;
     contest_enter(s->contest, n);
     return ++s->visits < VISITS_MAX && s->contest->weighed < WEIGHED_MAX;
 }
 
-static void visits_begin(struct search *s)
+static void visits_begin(struct fleet_search *s)
 {
     s->visits = 0;
     s->contest->weighed = 0;
 }
 
 /* Begins at another of the tag's nodes each time. */
-static void visit_carriers(struct search *s, const struct tag *tag)
+static void visit_carriers(struct fleet_search *s, const struct tag *tag)
 {
     const size_t count = tag == nullptr ? 0 : tag->carriers_count;
     bool more = true;
@@ -282,7 +282,7 @@ static void visit_carriers(struct search *s, const struct tag *tag)
 
 /* Enters the likely nodes. Once one of them is in the best tier, the tree need not add any.
  * FGD is the exception: it finds many places equal, and does better with the fullest nodes too. */
-static void visit_candidates(struct search *s)
+static void visit_candidates(struct fleet_search *s)
 {
     const struct fleet_group *g = s->contest->group;
     const struct shape demand = fleet_group_demand(g);
@@ -306,15 +306,15 @@ static void visit_candidates(struct search *s)
 void fleet_search(struct fleet *f, struct fleet_group *g, struct contest *c)
 {
     const struct shape *shape = &g->ask.shape;
-    struct search s = {.fleet = f,
-                       .contest = c,
-                       .ask = &g->ask,
-                       .floor = g->floor,
-                       .needed = g->ask.able | (shape_shares(shape) ? ABLE_SHARES : 0),
-                       .kinds = shape->gpus > 0 ? device_kinds_suiting(&f->kinds, shape) : 0,
-                       .cpu_millis = shape->cpu_millis,
-                       .memory_bytes = (double)shape->memory_bytes,
-                       .weighed_max = SIZE_MAX};
+    struct fleet_search s = {.fleet = f,
+                             .contest = c,
+                             .ask = &g->ask,
+                             .floor = g->floor,
+                             .needed = g->ask.able | (shape_shares(shape) ? ABLE_SHARES : 0),
+                             .kinds = shape->gpus > 0 ? device_kinds_suiting(&f->kinds, shape) : 0,
+                             .cpu_millis = shape->cpu_millis,
+                             .memory_bytes = (double)shape->memory_bytes,
+                             .weighed_max = SIZE_MAX};
     f->decisions++;
     const struct tag *rare = require(&s);
     if (rare != nullptr) {

@@ -8,7 +8,7 @@ enum { BLOCK = GPU_MIX_BLOCK };
 static float fragments_after(const struct gpu_mix *mix, const struct vacancy *v,
                              const struct shape *s, uint64_t taken)
 {
-    const struct devices *d = v->devices;
+    const struct placement_devices *d = v->devices;
     const float cpu_millis = v->cpu_millis - (float)s->cpu_millis;
     const float memory_bytes = v->memory_bytes - (float)s->memory_bytes;
     float sums[BLOCK] = {};

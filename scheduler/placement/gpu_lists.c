@@ -8,7 +8,7 @@ struct gpu_listing {
     struct fleet_node *node;
     struct gpu_group *group;
     uint8_t grades[SAMPLES];
-    struct link {
+    struct gpu_list_link {
         struct gpu_listing *prev, *next;
     } links[SAMPLES];
 };
@@ -22,7 +22,7 @@ struct gpu_group {
     struct gpu_listing *heads[SAMPLES][GPU_LISTS_GRADES];
 };
 
-static struct gpu_group *group_for(struct gpu_lists *l, const struct devices *d)
+static struct gpu_group *group_for(struct gpu_lists *l, const struct placement_devices *d)
 {
     uint64_t kinds = 0;
     for (uint32_t i = 0; i < d->count; i++) {
@@ -42,7 +42,7 @@ static struct gpu_group *group_for(struct gpu_lists *l, const struct devices *d)
 }
 
 struct gpu_listing *gpu_lists_add(struct gpu_lists *l, struct fleet_node *node,
-                                  const struct devices *d)
+                                  const struct placement_devices *d)
 {
     struct gpu_listing *listing = mem_must(mem_zalloc(1, sizeof *listing));
     listing->node = node;
@@ -68,7 +68,7 @@ void gpu_lists_remove(struct gpu_lists *l, struct gpu_listing *listing)
 static void leave(struct gpu_listing *listing, size_t sample)
 {
     struct gpu_group *group = listing->group;
-    const struct link link = listing->links[sample];
+    const struct gpu_list_link link = listing->links[sample];
     const uint8_t grade = listing->grades[sample];
     if (link.next != nullptr) {
         link.next->links[sample].prev = link.prev;
@@ -83,7 +83,7 @@ static void leave(struct gpu_listing *listing, size_t sample)
 static void join(struct gpu_listing *listing, size_t sample, uint8_t grade)
 {
     struct gpu_listing **head = &listing->group->heads[sample][grade];
-    listing->links[sample] = (struct link){.next = *head};
+    listing->links[sample] = (struct gpu_list_link){.next = *head};
     if (*head != nullptr) {
         (*head)->links[sample].prev = listing;
     }

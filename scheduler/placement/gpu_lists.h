@@ -20,7 +20,7 @@ struct gpu_lists {
 
 /* The node is in no list yet. Its devices stay the same kinds while it is listed. */
 struct gpu_listing *gpu_lists_add(struct gpu_lists *l, struct fleet_node *node,
-                                  const struct devices *d);
+                                  const struct placement_devices *d);
 void gpu_lists_remove(struct gpu_lists *l, struct gpu_listing *listing);
 void gpu_lists_grade(struct gpu_listing *listing, size_t sample, uint8_t grade);
 

@@ -8,18 +8,18 @@ static const double TINY = 1e-9;
 
 /* The revised simplex method. Each row is one pattern of the basis: a way to fill a device, or a
  * surplus of one size, which uses no device. */
-struct problem {
+struct simplex_problem {
     size_t count;
     uint32_t cells[SIZES_MAX];
     double prices[SIZES_MAX];
-    struct row {
+    struct simplex_row {
         double inverse[SIZES_MAX];
         double amount;
         double devices;
     } rows[SIZES_MAX];
 };
 
-struct pattern {
+struct gpu_pattern {
     double pieces[SIZES_MAX];
     double devices;
 };
@@ -31,7 +31,7 @@ struct fillings {
 };
 
 /* Begins with one pattern for each size: as many of it as fit. */
-static void problem_init(struct problem *p, const struct gpu_mix *mix)
+static void problem_init(struct simplex_problem *p, const struct gpu_mix *mix)
 {
     double demand[CELLS + 1] = {};
     for (size_t i = 0; i < mix->columns_count; i++) {
@@ -43,15 +43,15 @@ static void problem_init(struct problem *p, const struct gpu_mix *mix)
     for (uint32_t cells = CELLS; cells > 0; cells--) {
         if (demand[cells] > 0) {
             const uint32_t pieces = CELLS / cells;
-            struct row *row = &p->rows[p->count];
-            *row = (struct row){.amount = demand[cells] / pieces, .devices = 1};
+            struct simplex_row *row = &p->rows[p->count];
+            *row = (struct simplex_row){.amount = demand[cells] / pieces, .devices = 1};
             row->inverse[p->count] = 1.0 / pieces;
             p->cells[p->count++] = cells;
         }
     }
 }
 
-static void prices_derive(struct problem *p)
+static void prices_derive(struct simplex_problem *p)
 {
     memset(p->prices, 0, sizeof p->prices);
     for (size_t r = 0; r < p->count; r++) {
@@ -61,7 +61,7 @@ static void prices_derive(struct problem *p)
     }
 }
 
-static void fillings_init(struct fillings *f, const struct problem *p)
+static void fillings_init(struct fillings *f, const struct simplex_problem *p)
 {
     f->worth[0] = 0;
     for (uint32_t room = 1; room <= CELLS; room++) {
@@ -78,9 +78,9 @@ static void fillings_init(struct fillings *f, const struct problem *p)
 }
 
 /* False: no pattern would save devices. */
-static bool pattern_find(const struct problem *p, struct pattern *out)
+static bool pattern_find(const struct simplex_problem *p, struct gpu_pattern *out)
 {
-    *out = (struct pattern){};
+    *out = (struct gpu_pattern){};
     for (size_t i = 0; i < p->count; i++) {
         if (p->prices[i] < -TINY) {
             out->pieces[i] = -1;
@@ -101,7 +101,7 @@ static bool pattern_find(const struct problem *p, struct pattern *out)
 }
 
 /* The pattern takes the row that it uses up first. False: there is none. */
-static bool pivot(struct problem *p, const struct pattern *pattern)
+static bool pivot(struct simplex_problem *p, const struct gpu_pattern *pattern)
 {
     double uses[SIZES_MAX] = {};
     size_t leaves = SIZES_MAX;
@@ -117,7 +117,7 @@ static bool pivot(struct problem *p, const struct pattern *pattern)
     if (leaves == SIZES_MAX) {
         return false;
     }
-    struct row *taken = &p->rows[leaves];
+    struct simplex_row *taken = &p->rows[leaves];
     taken->devices = pattern->devices;
     taken->amount /= uses[leaves];
     for (size_t i = 0; i < p->count; i++) {
@@ -137,8 +137,8 @@ static bool pivot(struct problem *p, const struct pattern *pattern)
 
 void gpu_prices_init(struct gpu_prices *prices, const struct gpu_mix *mix)
 {
-    struct problem *p = mem_must(mem_alloc(sizeof *p));
-    struct pattern pattern;
+    struct simplex_problem *p = mem_must(mem_alloc(sizeof *p));
+    struct gpu_pattern pattern;
     struct fillings f;
     problem_init(p, mix);
     prices_derive(p);

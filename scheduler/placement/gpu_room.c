@@ -49,7 +49,7 @@ void gpu_room_adopt(struct gpu_room *r, const struct gpu_mix *mix)
 static void node_after(struct gpu_room_node *out, const struct gpu_room *r, const struct vacancy *v,
                        const struct shape *s, uint64_t taken)
 {
-    const struct devices *d = v->devices;
+    const struct placement_devices *d = v->devices;
     const struct device_kind *kind = nullptr;
     struct gpu_room_bank *bank = nullptr;
     out->cpu_millis = most(v->cpu_millis - (float)s->cpu_millis, 0);
@@ -127,7 +127,7 @@ void gpu_room_count(struct gpu_room *r, const struct gpu_room_node *n, bool come
     }
 }
 
-static uint64_t device_for_share(const struct gpu_room *r, const struct devices *d,
+static uint64_t device_for_share(const struct gpu_room *r, const struct placement_devices *d,
                                  const struct shape *s, uint64_t options)
 {
     uint64_t best = 0;

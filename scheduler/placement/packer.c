@@ -41,18 +41,19 @@ union baseline {
     float fragments;
 };
 
-struct trial {
+struct packer_trial {
     const struct packer *packer;
     const struct packer_node *node;
     union baseline baseline;
 };
 
 struct policy {
-    void (*begin)(struct trial *t);
-    struct device_move (*move)(const struct trial *t, const struct shape *s, uint64_t options);
+    void (*begin)(struct packer_trial *t);
+    struct device_move (*move)(const struct packer_trial *t, const struct shape *s,
+                               uint64_t options);
     uint32_t (*rank)(float cost);
     /* Any number: the caller cuts it. */
-    int (*grade)(const struct trial *t, const struct shape *s, float cost);
+    int (*grade)(const struct packer_trial *t, const struct shape *s, float cost);
 };
 
 static uint32_t float_bits(float value)
@@ -62,12 +63,13 @@ static uint32_t float_bits(float value)
     return bits;
 }
 
-static void room_begin(struct trial *t)
+static void room_begin(struct packer_trial *t)
 {
     gpu_room_copies(&t->packer->room, &t->node->room, t->baseline.copies);
 }
 
-static struct device_move room_move(const struct trial *t, const struct shape *s, uint64_t options)
+static struct device_move room_move(const struct packer_trial *t, const struct shape *s,
+                                    uint64_t options)
 {
     return gpu_room_move(&t->packer->room, &t->node->vacancy, t->baseline.copies, s, options);
 }
@@ -80,18 +82,19 @@ static uint32_t room_rank(float cost)
 
 /* Four grades for each doubling, from 1/64 of a device on. Costs rise as the room shrinks; times
  * the worth that is left they do not, so that grades of different ages can be compared. */
-static int room_grade(const struct trial *t, const struct shape *, float cost)
+static int room_grade(const struct packer_trial *t, const struct shape *, float cost)
 {
     const float devices = cost * fabsf((float)t->packer->room.worth);
     return (int)(float_bits(devices) >> 21) - (int)(float_bits(1.0F / 64) >> 21);
 }
 
-static void fgd_begin(struct trial *t)
+static void fgd_begin(struct packer_trial *t)
 {
     t->baseline.fragments = gpu_fgd_fragments(&t->packer->mix, &t->node->vacancy);
 }
 
-static struct device_move fgd_move(const struct trial *t, const struct shape *s, uint64_t options)
+static struct device_move fgd_move(const struct packer_trial *t, const struct shape *s,
+                                   uint64_t options)
 {
     return gpu_fgd_move(&t->packer->mix, &t->node->vacancy, t->baseline.fragments, s, options);
 }
@@ -104,7 +107,7 @@ static uint32_t fgd_rank(float cost)
 
 /* Without GPUs a place costs nothing until the node's CPU is nearly gone, and never less. The
  * grades below that of no cost sort such nodes by the devices that the CPU is taken from. */
-static int fgd_grade(const struct trial *t, const struct shape *s, float cost)
+static int fgd_grade(const struct packer_trial *t, const struct shape *s, float cost)
 {
     const int half = GPU_LISTS_GRADES / 2, steps = (int)fgd_rank(cost) - (int)fgd_rank(0);
     if (s->gpus > 0 || steps > 0) {
@@ -114,12 +117,12 @@ static int fgd_grade(const struct trial *t, const struct shape *s, float cost)
     return at_stake < half ? at_stake : half;
 }
 
-static void best_fit_begin(struct trial *)
+static void best_fit_begin(struct packer_trial *)
 {
 }
 
 /* A share goes to the fullest device. */
-static struct device_move best_fit_move(const struct trial *t, const struct shape *s,
+static struct device_move best_fit_move(const struct packer_trial *t, const struct shape *s,
                                         uint64_t options)
 {
     const struct vacancy *v = &t->node->vacancy;
@@ -145,7 +148,7 @@ static uint32_t best_fit_rank(float cost)
 }
 
 /* The upper half of the grades is four times as coarse. */
-static int best_fit_grade(const struct trial *, const struct shape *, float cost)
+static int best_fit_grade(const struct packer_trial *, const struct shape *, float cost)
 {
     const int steps = (int)best_fit_rank(cost), half = GPU_LISTS_GRADES / 2;
     return steps < half ? steps : half + (steps - half) / 4;
@@ -184,7 +187,7 @@ bool packer_prepare(struct packer *p)
     return p->mix.columns_count > 0;
 }
 
-static uint8_t grade_of(const struct trial *t, const struct shape *s)
+static uint8_t grade_of(const struct packer_trial *t, const struct shape *s)
 {
     const struct vacancy *v = &t->node->vacancy;
     if ((float)s->cpu_millis > v->cpu_millis || (float)s->memory_bytes > v->memory_bytes) {
@@ -207,7 +210,7 @@ static void grade(struct packer *p, struct packer_node *n)
     if (n->listing == nullptr) {
         n->listing = gpu_lists_add(&p->lists, n->node, n->vacancy.devices);
     }
-    struct trial t;
+    struct packer_trial t;
     t.packer = p;
     t.node = n;
     p->policy->begin(&t);
@@ -318,7 +321,7 @@ void packer_note_departure(struct packer *p)
 uint32_t packer_cost(const struct packer *p, const struct packer_node *n, const struct shape *s,
                      uint64_t options, uint64_t *devices)
 {
-    struct trial t;
+    struct packer_trial t;
     t.packer = p;
     t.node = n;
     p->policy->begin(&t);

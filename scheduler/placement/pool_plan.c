@@ -31,7 +31,7 @@ struct plan_item {
 static void take(struct pool_plan *p, struct plan_item *i, struct plan_node *to, uint64_t devices)
 {
     struct fleet_group *g = i->need->group;
-    const struct devices *all = &to->placed->devices;
+    const struct placement_devices *all = &to->placed->devices;
     const bool counts = i->use != PLAN_FUTURE || fleet_groups_clash(g, g);
     const bool weighs = i->use != PLAN_SURPLUS;
     /* The replacement of a waiting parent lends nothing yet. */

@@ -10,14 +10,14 @@ enum {
     MARK_CARRIERS_FACTOR = 2,
 };
 
-struct name {
+struct tag_name {
     enum tag_sort sort;
     struct tag *key;
     const void *bytes;
     size_t size;
 };
 
-static void name_write(const struct name *name, char *out)
+static void name_write(const struct tag_name *name, char *out)
 {
     const uint64_t key = name->key == nullptr ? 0 : name->key->id;
     out[0] = (char)name->sort;
@@ -25,7 +25,7 @@ static void name_write(const struct name *name, char *out)
     memcpy(out + HEAD_BYTES, name->bytes, name->size);
 }
 
-static struct tag *find(const struct tags *t, const struct name *name)
+static struct tag *find(const struct tags *t, const struct tag_name *name)
 {
     char room[SHORT_BYTES_MAX];
     const size_t size = HEAD_BYTES + name->size;
@@ -39,7 +39,7 @@ static struct tag *find(const struct tags *t, const struct name *name)
     return tag;
 }
 
-static struct tag *hold(struct tags *t, const struct name *name)
+static struct tag *hold(struct tags *t, const struct tag_name *name)
 {
     struct tag *tag = find(t, name);
     if (tag == nullptr) {
@@ -58,7 +58,7 @@ static struct tag *hold(struct tags *t, const struct name *name)
 
 struct tag *tags_hold(struct tags *t, enum tag_sort sort, const void *bytes, size_t size)
 {
-    return hold(t, &(struct name){sort, nullptr, bytes, size});
+    return hold(t, &(struct tag_name){sort, nullptr, bytes, size});
 }
 
 struct tag *tags_hold_text(struct tags *t, enum tag_sort sort, const char *text)
@@ -69,7 +69,7 @@ struct tag *tags_hold_text(struct tags *t, enum tag_sort sort, const char *text)
 struct tag *tags_hold_label(struct tags *t, const char *key, const char *value)
 {
     struct tag *above = tags_hold_text(t, TAG_KEY, key);
-    struct tag *label = hold(t, &(struct name){TAG_LABEL, above, value, strlen(value)});
+    struct tag *label = hold(t, &(struct tag_name){TAG_LABEL, above, value, strlen(value)});
     tags_release(t, above);
     return label;
 }
@@ -97,7 +97,7 @@ void tags_release(struct tags *t, struct tag *tag)
 
 struct tag *tags_find(const struct tags *t, enum tag_sort sort, const void *bytes, size_t size)
 {
-    return find(t, &(struct name){sort, nullptr, bytes, size});
+    return find(t, &(struct tag_name){sort, nullptr, bytes, size});
 }
 
 static void mark_set(struct tag *tag, uint64_t mark)

@@ -110,16 +110,16 @@ static unsigned count_voters(const struct raft *raft)
 }
 
 /* What one try to begin came to: libraft has it (0), a code of libraft's, or an answer of ours. */
-struct attempt {
+struct change_attempt {
     int code;
     bool answered;
     struct status status;
     char why[96];
 };
 
-static struct attempt attempt_answer(enum status_code code, const char *why)
+static struct change_attempt attempt_answer(enum status_code code, const char *why)
 {
-    struct attempt a = {.answered = true, .status = status_of(code)};
+    struct change_attempt a = {.answered = true, .status = status_of(code)};
     (void)snprintf(a.why, sizeof a.why, "%s", why);
     return a;
 }
@@ -129,7 +129,7 @@ static int role_of(enum replica_member_role role)
     return role == REPLICA_VOTER ? RAFT_VOTER : role == REPLICA_SPARE ? RAFT_SPARE : RAFT_STANDBY;
 }
 
-static struct attempt begin_add(struct change *ch, struct raft *raft)
+static struct change_attempt begin_add(struct change *ch, struct raft *raft)
 {
     const struct raft_server *s = find_server(raft, ch->member.id);
     int wanted = role_of(ch->member.role);
@@ -137,7 +137,7 @@ static struct attempt begin_add(struct change *ch, struct raft *raft)
         if (raft->configuration.n >= REPLICA_MEMBERS_MAX) {
             return attempt_answer(STATUS_LIMIT, "too many members");
         }
-        return (struct attempt){
+        return (struct change_attempt){
             .code = raft_add(raft, &ch->req, ch->member.id, ch->member.address, change_done)};
     }
     if (strcmp(s->address, ch->member.address) != 0) {
@@ -151,10 +151,11 @@ static struct attempt begin_add(struct change *ch, struct raft *raft)
                               "the leader's role cannot change: transfer leadership first");
     }
     int next = s->role == RAFT_SPARE && wanted == RAFT_VOTER ? RAFT_STANDBY : wanted;
-    return (struct attempt){.code = raft_assign(raft, &ch->req, ch->member.id, next, change_done)};
+    return (struct change_attempt){
+        .code = raft_assign(raft, &ch->req, ch->member.id, next, change_done)};
 }
 
-static struct attempt begin_transfer(struct change *ch, struct raft *raft, uint64_t id)
+static struct change_attempt begin_transfer(struct change *ch, struct raft *raft, uint64_t id)
 {
     if (id == raft->id) {
         return attempt_answer(STATUS_OK, "");
@@ -164,7 +165,7 @@ static struct attempt begin_transfer(struct change *ch, struct raft *raft, uint6
         return attempt_answer(STATUS_NOMEM, "out of memory");
     }
     ch->transfer->data = ch;
-    struct attempt a = {.code = raft_transfer(raft, ch->transfer, id, transfer_done)};
+    struct change_attempt a = {.code = raft_transfer(raft, ch->transfer, id, transfer_done)};
     if (a.code != 0) {
         mem_free(ch->transfer);
         ch->transfer = nullptr;
@@ -176,25 +177,25 @@ static struct attempt begin_transfer(struct change *ch, struct raft *raft, uint6
 
 /* Only here is it known who the members are: others may have changed since this was asked for. Who
  * is there answers the next heartbeat. */
-static struct attempt check_majority(const struct change *ch, const struct raft *raft,
-                                     const struct contacts *contacts, uint64_t now_ms)
+static struct change_attempt check_majority(const struct change *ch, const struct raft *raft,
+                                            const struct contacts *contacts, uint64_t now_ms)
 {
     uint64_t since_ms = ch->deadline_ms - CHANGE_TIMEOUT_MS;
     unsigned voters, answering;
     char why[96];
     if (contacts_suffice(contacts, raft, ch->member.id, since_ms, &voters, &answering)) {
-        return (struct attempt){.code = 0};
+        return (struct change_attempt){.code = 0};
     }
     if (now_ms - since_ms < CONTACTS_SILENT_MS + 2 * raft->heartbeat_timeout) {
-        return (struct attempt){.code = RAFT_CANTCHANGE};
+        return (struct change_attempt){.code = RAFT_CANTCHANGE};
     }
     (void)snprintf(why, sizeof why, "of the %u voters that would remain %u answer%s, %u are needed",
                    voters, answering, answering == 1 ? "s" : "", voters / 2 + 1);
     return attempt_answer(STATUS_FAILED, why);
 }
 
-static struct attempt begin_remove(struct change *ch, struct raft *raft,
-                                   const struct contacts *contacts, uint64_t now_ms)
+static struct change_attempt begin_remove(struct change *ch, struct raft *raft,
+                                          const struct contacts *contacts, uint64_t now_ms)
 {
     const struct raft_server *s = find_server(raft, ch->member.id);
     if (s == nullptr) {
@@ -204,7 +205,7 @@ static struct attempt begin_remove(struct change *ch, struct raft *raft,
         return attempt_answer(STATUS_INVALID, "the last voter cannot be removed");
     }
     if (ch->careful && s->role == RAFT_VOTER) {
-        struct attempt a = check_majority(ch, raft, contacts, now_ms);
+        struct change_attempt a = check_majority(ch, raft, contacts, now_ms);
         if (a.answered || a.code != 0) {
             return a;
         }
@@ -212,11 +213,11 @@ static struct attempt begin_remove(struct change *ch, struct raft *raft,
     if (ch->member.id == raft->id) {
         return begin_transfer(ch, raft, 0);
     }
-    return (struct attempt){.code = raft_remove(raft, &ch->req, ch->member.id, change_done)};
+    return (struct change_attempt){.code = raft_remove(raft, &ch->req, ch->member.id, change_done)};
 }
 
-static struct attempt begin(struct change *ch, struct raft *raft, const struct contacts *contacts,
-                            uint64_t now_ms)
+static struct change_attempt begin(struct change *ch, struct raft *raft,
+                                   const struct contacts *contacts, uint64_t now_ms)
 {
     ch->req.data = ch;
     switch (ch->kind) {
@@ -289,12 +290,13 @@ static bool nothing_happened(int code)
 
 /* begin, where libraft either does what it is asked or nothing: otherwise the guard has failed, and
  * the change stays with libraft until that is closed. */
-static struct attempt begin_or_fail(struct changes *c, struct raft *raft, struct guard *guard)
+static struct change_attempt begin_or_fail(struct changes *c, struct raft *raft,
+                                           struct guard *guard)
 {
     struct change *ch = c->first;
     const struct raft_server *servers = raft->configuration.servers;
     guard_enter(guard);
-    struct attempt a = begin(ch, raft, c->contacts, guard->io.time(&guard->io));
+    struct change_attempt a = begin(ch, raft, c->contacts, guard->io.time(&guard->io));
     guard_leave(guard);
     if (a.answered || a.code == 0 || nothing_happened(a.code)) {
         return a;
@@ -319,7 +321,7 @@ static bool step_begin(struct changes *c, struct raft *raft, struct guard *guard
         return false;
     }
     ch->tried_tick = guard->ticks + 1;
-    struct attempt a = begin_or_fail(c, raft, guard);
+    struct change_attempt a = begin_or_fail(c, raft, guard);
     if (guard->failed) {
         return false;
     }

@@ -20,7 +20,7 @@
 #include <uv.h>
 
 /* raft_uv on a folder, for as long as it takes to look at it. */
-struct visit {
+struct recover_visit {
     uv_loop_t loop;
     struct raft_uv_transport transport;
     struct raft_io io;
@@ -37,10 +37,10 @@ static struct status folder_take(const char *folder, int *lock, struct errmsg *m
 }
 
 /* The folder is locked. */
-static struct status visit_open(struct visit *v, const char *folder, uint64_t id,
+static struct status visit_open(struct recover_visit *v, const char *folder, uint64_t id,
                                 const char *address, struct errmsg *msg)
 {
-    *v = (struct visit){};
+    *v = (struct recover_visit){};
     TRY(folder_fill_segments(folder, SEGMENT_BYTES, msg));
     if (uv_loop_init(&v->loop) != 0) {
         return status_fail(msg, STATUS_NOMEM, "event loop");
@@ -64,7 +64,7 @@ static void visit_closed(struct raft_io *)
 {
 }
 
-static void visit_close(struct visit *v)
+static void visit_close(struct recover_visit *v)
 {
     v->io.close(&v->io, visit_closed);
     (void)uv_run(&v->loop, UV_RUN_DEFAULT);
@@ -72,7 +72,7 @@ static void visit_close(struct visit *v)
     (void)uv_loop_close(&v->loop);
 }
 
-static struct status visit_last(struct visit *v, const char *folder, uint64_t *term,
+static struct status visit_last(struct recover_visit *v, const char *folder, uint64_t *term,
                                 uint64_t *index, struct errmsg *msg)
 {
     raft_term current;
@@ -96,7 +96,7 @@ static struct status visit_last(struct visit *v, const char *folder, uint64_t *t
 static struct status folder_last(const char *folder, uint64_t *term, uint64_t *index,
                                  struct errmsg *msg)
 {
-    struct visit v;
+    struct recover_visit v;
     TRY(visit_open(&v, folder, 1, "127.0.0.1:1", msg));
     struct status s = visit_last(&v, folder, term, index, msg);
     visit_close(&v);
@@ -126,7 +126,7 @@ struct status replica_recover(const struct replica_config *config,
     uint64_t mark = folder_mark_read(config->folder);
     struct raft_configuration conf;
     TRY(replica_configuration(member, 1, &conf, msg));
-    struct visit v;
+    struct recover_visit v;
     struct status s = visit_open(&v, config->folder, config->id, config->address, msg);
     if (status_is_ok(s)) {
         int rv = v.io.recover(&v.io, &conf);

@@ -9,7 +9,7 @@
 
 #include <string.h>
 
-struct gathering {
+struct facts_gathering {
     struct server *server;
     struct arena *arena;
     uint64_t own_machine;
@@ -17,13 +17,13 @@ struct gathering {
     struct machine_facts facts;
 };
 
-static const char *text_copy(struct gathering *g, const char *text, size_t size)
+static const char *text_copy(struct facts_gathering *g, const char *text, size_t size)
 {
     return mem_must(arena_text(g->arena, text, size));
 }
 
 /* A daemon that can read neither a machine ID nor a boot ID names no machine. */
-static uint64_t machine_of(const struct gathering *g, const struct session *p)
+static uint64_t machine_of(const struct facts_gathering *g, const struct session *p)
 {
     if (p->machine != 0) {
         return p->machine;
@@ -32,7 +32,7 @@ static uint64_t machine_of(const struct gathering *g, const struct session *p)
     return address_is_loopback(address) || address_is_local(address) ? g->own_machine : 0;
 }
 
-static void scheduler_add(struct gathering *g, const struct member_view *m)
+static void scheduler_add(struct facts_gathering *g, const struct member_view *m)
 {
     struct server *s = g->server;
     struct connected_daemon d = {.role = ROLE_SCHEDULER,
@@ -53,7 +53,7 @@ static void scheduler_add(struct gathering *g, const struct member_view *m)
 }
 
 /* The leader comes first, since a loopback address of the backups means its machine. */
-static void schedulers_add(struct gathering *g)
+static void schedulers_add(struct facts_gathering *g)
 {
     const struct member_health *h = member_reports_refresh(g->server);
     for (const struct member_view *m = h->members; m < h->members + h->count; m++) {
@@ -69,7 +69,7 @@ static void schedulers_add(struct gathering *g)
     }
 }
 
-static void sessions_add(struct gathering *g, enum role role)
+static void sessions_add(struct facts_gathering *g, enum role role)
 {
     for (const struct session *p = g->server->sessions; p != nullptr; p = p->hh.next) {
         if (p->hello && p->who.role == role && p->carrier == nullptr && !p->agent.standby) {
@@ -83,7 +83,7 @@ static void sessions_add(struct gathering *g, enum role role)
 }
 
 /* Each leader writes to its own disk. If the last writer is away, the leader has the next. */
-static const char *last_backup_writer(const struct gathering *g)
+static const char *last_backup_writer(const struct facts_gathering *g)
 {
     uint64_t made_ms;
     const char *writer = setting_backup_stored(
@@ -96,7 +96,7 @@ static const char *last_backup_writer(const struct gathering *g)
     return g->server->config->id.text;
 }
 
-static void backups_locate(struct gathering *g)
+static void backups_locate(struct facts_gathering *g)
 {
     struct config_backup target = {.to = nullptr};
     backup_settings_copy(g->server, &target);
@@ -118,7 +118,7 @@ static void backups_locate(struct gathering *g)
 struct machine_facts machine_facts_gather(struct server *s, struct arena *a)
 {
     const size_t most = HASH_COUNT(s->sessions) + MEMBER_HEALTH_MEMBERS_MAX;
-    struct gathering g = {.server = s, .arena = a, .own_machine = own_machine_id()};
+    struct facts_gathering g = {.server = s, .arena = a, .own_machine = own_machine_id()};
     g.daemons = mem_must(arena_zalloc(a, most, sizeof *g.daemons));
     g.facts.daemons = g.daemons;
     schedulers_add(&g);

@@ -19,7 +19,7 @@ static const char *option(const struct idp *p, enum sso_option which)
 
 /* ---- HTTP ---- */
 
-struct request {
+struct idp_request {
     const char *url;
     const char *form;        /* NULL: GET */
     const char *credentials; /* USER:PASSWORD for basic authentication; may be NULL */
@@ -28,7 +28,7 @@ struct request {
     struct buffer answer;
 };
 
-static void request_close(struct request *r)
+static void request_close(struct idp_request *r)
 {
     buffer_close(&r->answer);
 }
@@ -49,7 +49,7 @@ static int on_progress(void *arg, curl_off_t, curl_off_t, curl_off_t, curl_off_t
     return atomic_load(p->cancelled);
 }
 
-static void request_configure(const struct idp *p, struct request *r, CURL *c)
+static void request_configure(const struct idp *p, struct idp_request *r, CURL *c)
 {
     (void)curl_lib.easy_setopt(c, CURLOPT_URL, r->url);
     (void)curl_lib.easy_setopt(c, CURLOPT_NOSIGNAL, 1L);
@@ -77,7 +77,7 @@ static void request_configure(const struct idp *p, struct request *r, CURL *c)
 }
 
 /* Succeeds with any HTTP status. Redirects are not followed. */
-static struct status request_run(const struct idp *p, struct request *r, struct errmsg *msg)
+static struct status request_run(const struct idp *p, struct idp_request *r, struct errmsg *msg)
 {
     char error[CURL_ERROR_SIZE] = "";
     TRY(curl_lib_load(msg));
@@ -111,14 +111,15 @@ static struct status request_run(const struct idp *p, struct request *r, struct 
                                                : "break-glass users do not need the provider");
 }
 
-static json_t *answer_load(const struct request *r)
+static json_t *answer_load(const struct idp_request *r)
 {
     return r->answer.size == 0
                ? nullptr
                : json_loadb((const char *)r->answer.data, r->answer.size, 0, nullptr);
 }
 
-static struct status answer_fail(const struct request *r, const char *expected, struct errmsg *msg)
+static struct status answer_fail(const struct idp_request *r, const char *expected,
+                                 struct errmsg *msg)
 {
     return status_fail(msg, STATUS_UNAVAILABLE,
                        "the identity provider answered HTTP %ld without %s at %.200s", r->status,
@@ -198,7 +199,7 @@ static struct status discover(const struct idp *p, json_t **out, struct errmsg *
     char url[2 * SSO_TEXT_BYTES], quoted[QUOTE_STRING_BYTES];
     (void)snprintf(url, sizeof url, "%s%s.well-known/openid-configuration", issuer,
                    issuer[strlen(issuer) - 1] == '/' ? "" : "/");
-    AUTO_REQUEST struct request r = {.url = url};
+    AUTO_REQUEST struct idp_request r = {.url = url};
     TRY(request_run(p, &r, msg));
     json_auto_t *document = answer_load(&r);
     const char *named = text_of(document, "issuer");
@@ -328,9 +329,9 @@ static struct status exchange(const struct idp *p, const json_t *document,
     AUTO_BUFFER struct buffer form = {};
     AUTO_BUFFER struct buffer credentials = {};
     TRY(form_make(p, document, code, &form, &credentials));
-    AUTO_REQUEST struct request r = {.url = text_of(document, "token_endpoint"),
-                                     .form = (const char *)form.data,
-                                     .credentials = (const char *)credentials.data};
+    AUTO_REQUEST struct idp_request r = {.url = text_of(document, "token_endpoint"),
+                                         .form = (const char *)form.data,
+                                         .credentials = (const char *)credentials.data};
     TRY(request_run(p, &r, msg));
     json_auto_t *answer = answer_load(&r);
     if (r.status >= 400 && r.status <= 403) {
@@ -351,7 +352,7 @@ static struct status exchange(const struct idp *p, const json_t *document,
 
 struct userinfo {
     const struct idp *idp;
-    struct request request;
+    struct idp_request request;
 };
 
 static bool is_header_safe(const char *text)
@@ -365,7 +366,7 @@ static bool is_header_safe(const char *text)
 static struct status userinfo_fetch(void *data, struct bytes *out, struct errmsg *msg)
 {
     struct userinfo *u = data;
-    struct request *r = &u->request;
+    struct idp_request *r = &u->request;
     if (!is_usable(r->url, option(u->idp, SSO_ISSUER)) || r->bearer[0] == '\0' ||
         !is_header_safe(r->bearer)) {
         return status_fail(msg, STATUS_NOT_FOUND, "the provider offers no UserInfo");
@@ -386,7 +387,7 @@ struct status idp_redeem(const struct idp *p, const struct idp_code *code, struc
     json_auto_t *answer = nullptr;
     TRY(discover(p, &document, msg));
     TRY(exchange(p, document, code, &answer, msg));
-    AUTO_REQUEST struct request keys = {.url = text_of(document, "jwks_uri")};
+    AUTO_REQUEST struct idp_request keys = {.url = text_of(document, "jwks_uri")};
     TRY(request_run(p, &keys, msg));
     if (keys.status != 200) {
         return answer_fail(&keys, "its keys", msg);

@@ -248,12 +248,12 @@ bool exercise_same_namespace(const char *function, const char *other)
 }
 
 /* The records that count against one limit. */
-struct group {
+struct exercise_record_group {
     size_t count;
     struct catalog_exercise *expendable;
 };
 
-static void group_add(struct group *g, struct catalog_exercise *e)
+static void group_add(struct exercise_record_group *g, struct catalog_exercise *e)
 {
     g->count++;
     if (e->record.verdict != EXERCISE_RUNNING &&
@@ -269,7 +269,7 @@ static struct status record_displaced(const struct catalog *c, const struct stat
                                       struct catalog_exercise **out, struct errmsg *msg)
 {
     const bool of_cluster = exercise_is_of_cluster(fresh);
-    struct group kind = {}, space = {};
+    struct exercise_record_group kind = {}, space = {};
     for (struct catalog_exercise *e = c->exercises; e != nullptr; e = e->next) {
         if (e != replaced && exercise_is_of_cluster(&e->record) == of_cluster) {
             group_add(&kind, e);

@@ -53,12 +53,12 @@ struct holder {
 };
 
 /* The result of one scan of a table. */
-struct tally {
+struct limit_tally {
     struct holder *holders;
     uint64_t total;
 };
 
-static void tally_add(struct tally *t, struct access_scope scope, uint64_t amount)
+static void tally_add(struct limit_tally *t, struct access_scope scope, uint64_t amount)
 {
     const struct access_scope space = access_scope_namespace(&scope);
     struct holder *h;
@@ -72,7 +72,7 @@ static void tally_add(struct tally *t, struct access_scope scope, uint64_t amoun
     t->total += amount;
 }
 
-static void tally_close(struct tally *t)
+static void tally_close(struct limit_tally *t)
 {
     struct holder *h, *next;
     HASH_ITER(hh, t->holders, h, next) {
@@ -90,7 +90,7 @@ static uint64_t secret_bytes(const struct secret *s)
     return bytes;
 }
 
-static void tally_access(const struct catalog *c, enum stored kind, struct tally *t)
+static void tally_access(const struct catalog *c, enum stored kind, struct limit_tally *t)
 {
     if (kind == STORED_API_TOKENS) {
         for (const struct access_token *k = c->access.tokens; k != nullptr; k = k->hh.next) {
@@ -110,9 +110,9 @@ static void tally_access(const struct catalog *c, enum stored kind, struct tally
     }
 }
 
-static struct tally tally_of(const struct catalog *c, enum stored kind)
+static struct limit_tally tally_of(const struct catalog *c, enum stored kind)
 {
-    struct tally t = {.total = 0};
+    struct limit_tally t = {.total = 0};
     if (kind == STORED_FUNCTIONS || kind == STORED_SPEC_BYTES) {
         for (const struct catalog_function *f = c->functions; f != nullptr; f = f->hh.next) {
             tally_add(&t, access_scope_of(f->name), kind == STORED_FUNCTIONS ? 1 : f->spec_bytes);
@@ -155,7 +155,7 @@ static struct stored_use use_of(const struct catalog *c, enum stored kind, struc
 
 struct stored_use namespace_use(const struct catalog *c, enum stored kind, const char *space)
 {
-    struct tally t = tally_of(c, kind);
+    struct limit_tally t = tally_of(c, kind);
     const struct holder *h;
     HASH_FIND_STR(t.holders, space, h);
     const struct share_use use = {.own = h == nullptr ? 0 : h->held, .total = t.total};
@@ -201,7 +201,7 @@ void namespaces_full(const struct catalog *c, enum stored kind,
     if (has_plenty(c, kind, kinds[kind].step)) {
         return;
     }
-    struct tally t = tally_of(c, kind);
+    struct limit_tally t = tally_of(c, kind);
     for (const struct holder *h = t.holders; h != nullptr; h = h->hh.next) {
         const struct stored_use use = use_of(c, kind, (struct share_use){h->held, t.total});
         if (use.used + kinds[kind].step > use.bound && !access_scope_is_cluster(&h->space)) {

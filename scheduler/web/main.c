@@ -26,7 +26,7 @@
 
 enum { EXIT_USAGE = 2 };
 
-struct options {
+struct web_options {
     char *config;
     char *token_file, *name, *data, *config_out;
     char *contexts, *context;
@@ -89,7 +89,7 @@ static struct status on_listening(void *data, uint16_t port, uint16_t local_port
     return status_ok();
 }
 
-static int main_run(const struct options *o)
+static int main_run(const struct web_options *o)
 {
     if (o->config == nullptr) {
         return usage("--config FILE is required");
@@ -107,7 +107,7 @@ static int main_run(const struct options *o)
     return exit_code(s, &msg);
 }
 
-static int main_dashboard(const struct options *o, const char *link)
+static int main_dashboard(const struct web_options *o, const char *link)
 {
     if (o->contexts == nullptr || o->port < 0 || o->port > UINT16_MAX) {
         return usage("dashboard needs --contexts, and a port from 0 to 65535");
@@ -123,7 +123,7 @@ static int main_dashboard(const struct options *o, const char *link)
 }
 
 /* For `skep run --port`. It stops with its parent. */
-static int main_preview(const struct options *o)
+static int main_preview(const struct web_options *o)
 {
     struct text paths[WEB_PATHS_MAX];
     struct web_route route = {
@@ -148,7 +148,7 @@ static int main_preview(const struct options *o)
 /* ---- Joining ---- */
 
 /* web.yaml says who it is and where the schedulers are by the keys of agent.yaml. */
-static struct status join_into(struct config_edit *e, const struct options *o,
+static struct status join_into(struct config_edit *e, const struct web_options *o,
                                const struct pki_token *token, const char *data, struct errmsg *msg)
 {
     const struct join_request request = {
@@ -171,7 +171,7 @@ static struct status join_into(struct config_edit *e, const struct options *o,
 }
 
 /* All that can fail here comes before the token is used up. */
-static struct status join_with(const struct options *o, const struct pki_token *token,
+static struct status join_with(const struct web_options *o, const struct pki_token *token,
                                struct errmsg *msg)
 {
     char data[PATH_MAX];
@@ -192,7 +192,7 @@ static struct status join_with(const struct options *o, const struct pki_token *
     return s;
 }
 
-static int main_join(const struct options *o)
+static int main_join(const struct web_options *o)
 {
     if (o->token_file == nullptr || o->name == nullptr || o->data == nullptr ||
         o->config_out == nullptr) {
@@ -209,7 +209,7 @@ static int main_join(const struct options *o)
     return exit_code(s, &msg);
 }
 
-static int dispatch(poptContext context, const struct options *o)
+static int dispatch(poptContext context, const struct web_options *o)
 {
     if (o->version != 0) {
         (void)printf("skep-web %s\n", build_version);
@@ -236,7 +236,7 @@ int main(int argc, const char **argv)
     (void)prctl(PR_SET_DUMPABLE, 0);
     (void)signal(SIGPIPE, SIG_IGN);
     allocator_keep_buffers(PAYLOAD_BYTES_MAX);
-    struct options o = {.config = nullptr};
+    struct web_options o = {.config = nullptr};
     const struct poptOption table[] = {
         {"config", 'c', POPT_ARG_STRING, &o.config, 0, "the configuration file", "FILE"},
         {"token-file", 0, POPT_ARG_STRING, &o.token_file, 0,

@@ -69,13 +69,13 @@ void linear_drop(struct linear *l, size_t operation)
 
 /* ---- One key's history as a list of calls and answers, in order of time ---- */
 
-struct entry {
+struct history_entry {
     const struct linear_operation *operation;
     bool is_call;
     uint64_t stamp;
-    uint32_t number;     /* of the operation, within its key */
-    struct entry *other; /* the call's answer, the answer's call */
-    struct entry *prev, *next;
+    uint32_t number;             /* of the operation, within its key */
+    struct history_entry *other; /* the call's answer, the answer's call */
+    struct history_entry *prev, *next;
 };
 
 /* The set of configurations seen: open addressing over records of bits and state. */
@@ -86,21 +86,21 @@ struct seen {
     size_t count, capacity, words; /* words: of one record */
 };
 
-struct search {
-    struct entry *entries;
-    struct entry head;
+struct linear_search {
+    struct history_entry *entries;
+    struct history_entry head;
     struct seen seen;
     uint64_t *bits; /* of linearized operations, then the state */
     uint32_t words; /* of bits */
     struct linear_state state;
     struct {
-        struct entry *call;
+        struct history_entry *call;
         struct linear_state before;
     } *stack;
     size_t depth;
     uint64_t left; /* answered operations that are not linearized */
     uint64_t steps;
-    const struct entry *furthest; /* the answer that could not be passed, latest */
+    const struct history_entry *furthest; /* the answer that could not be passed, latest */
 };
 
 static uint64_t hash_words(const uint64_t *words, size_t count)
@@ -160,14 +160,14 @@ static size_t seen_bytes(const struct seen *s)
 
 static int by_stamp(const void *a, const void *b)
 {
-    const struct entry *x = a, *y = b;
+    const struct history_entry *x = a, *y = b;
     return x->stamp < y->stamp ? -1 : x->stamp > y->stamp;
 }
 
-static void search_open(struct search *x, const struct linear_operation *const *operations,
+static void search_open(struct linear_search *x, const struct linear_operation *const *operations,
                         uint32_t count)
 {
-    *x = (struct search){.words = (count + 63) / 64};
+    *x = (struct linear_search){.words = (count + 63) / 64};
     x->entries = mem_must(mem_zalloc(2 * (size_t)count, sizeof *x->entries));
     x->stack = mem_must(mem_zalloc(count, sizeof *x->stack));
     x->bits = mem_must(mem_zalloc(x->words + STATE_WORDS, sizeof *x->bits));
@@ -176,15 +176,15 @@ static void search_open(struct search *x, const struct linear_operation *const *
         const struct linear_operation *o = operations[i];
         x->left += !o->open;
         x->entries[2 * i] =
-            (struct entry){.operation = o, .is_call = true, .stamp = o->begun, .number = i};
-        x->entries[2 * i + 1] = (struct entry){
+            (struct history_entry){.operation = o, .is_call = true, .stamp = o->begun, .number = i};
+        x->entries[2 * i + 1] = (struct history_entry){
             .operation = o, .stamp = o->open ? UINT64_MAX - i : o->ended, .number = i};
     }
     qsort(x->entries, 2 * (size_t)count, sizeof *x->entries, by_stamp);
-    struct entry **calls = mem_must(mem_zalloc(count, sizeof(struct entry *)));
-    struct entry *last = &x->head;
+    struct history_entry **calls = mem_must(mem_zalloc(count, sizeof(struct history_entry *)));
+    struct history_entry *last = &x->head;
     for (size_t i = 0; i < 2 * (size_t)count; i++) {
-        struct entry *e = &x->entries[i];
+        struct history_entry *e = &x->entries[i];
         e->prev = last;
         last->next = e;
         last = e;
@@ -198,7 +198,7 @@ static void search_open(struct search *x, const struct linear_operation *const *
     mem_free(calls);
 }
 
-static void search_close(struct search *x)
+static void search_close(struct linear_search *x)
 {
     mem_free(x->entries);
     mem_free(x->stack);
@@ -207,7 +207,7 @@ static void search_close(struct search *x)
     mem_free(x->seen.records);
 }
 
-static void unlink_entry(struct entry *e)
+static void unlink_entry(struct history_entry *e)
 {
     e->prev->next = e->next;
     if (e->next != nullptr) {
@@ -215,7 +215,7 @@ static void unlink_entry(struct entry *e)
     }
 }
 
-static void relink_entry(struct entry *e)
+static void relink_entry(struct history_entry *e)
 {
     e->prev->next = e;
     if (e->next != nullptr) {
@@ -224,7 +224,7 @@ static void relink_entry(struct entry *e)
 }
 
 /* Takes this call as the next one to happen, if the model allows it and it leads somewhere new. */
-static bool linearize(struct search *x, struct entry *call)
+static bool linearize(struct linear_search *x, struct history_entry *call)
 {
     struct linear_state after = x->state;
     const struct linear_operation *o = call->operation;
@@ -249,12 +249,12 @@ static bool linearize(struct search *x, struct entry *call)
 }
 
 /* Takes the last one back; NULL when there is none. */
-static struct entry *back_track(struct search *x)
+static struct history_entry *back_track(struct linear_search *x)
 {
     if (x->depth == 0) {
         return nullptr;
     }
-    struct entry *call = x->stack[--x->depth].call;
+    struct history_entry *call = x->stack[--x->depth].call;
     x->state = x->stack[x->depth].before;
     x->left += !call->operation->open;
     x->bits[call->number / 64] &= ~(UINT64_C(1) << (call->number % 64));
@@ -263,9 +263,9 @@ static struct entry *back_track(struct search *x)
     return call;
 }
 
-static enum linear_verdict search_run(struct search *x, const struct linear_limits *limits)
+static enum linear_verdict search_run(struct linear_search *x, const struct linear_limits *limits)
 {
-    struct entry *e = x->head.next;
+    struct history_entry *e = x->head.next;
     while (x->left > 0) {
         CHECK(e != nullptr);
         if (x->steps > limits->steps_max || seen_bytes(&x->seen) > limits->bytes_max) {
@@ -334,7 +334,7 @@ static void check_key(struct linear_report *r, const struct linear_operation *co
         report_key(r, LINEAR_GAVE_UP, operations, (uint32_t)count, nullptr);
         return;
     }
-    struct search x;
+    struct linear_search x;
     search_open(&x, operations, (uint32_t)count);
     enum linear_verdict verdict = search_run(&x, limits);
     r->steps += x.steps;

@@ -27,7 +27,7 @@ struct machine_state {
 };
 
 struct member {
-    struct run *run;
+    struct lost_disks_run *run;
     uint64_t id;
     char address[16];
     struct replica *replica; /* NULL: down */
@@ -42,21 +42,21 @@ struct member {
 };
 
 /* Without data it is a hello. Any packet says what its sender's hello would. */
-struct packet {
+struct lost_disks_packet {
     struct member *from, *to;
     struct cluster_id cluster;
     uint64_t at_us;
     struct buffer data;
-    struct packet *prev, *next;
+    struct lost_disks_packet *prev, *next;
 };
 
-struct run {
+struct lost_disks_run {
     struct lost_disks_options options;
     struct lost_disks_result result;
     struct sim_raft *world;
     struct member members[MEMBERS_MAX];
     size_t count;
-    struct packet *packets;
+    struct lost_disks_packet *packets;
     uint64_t random, tickets;
     uint32_t version; /* the cluster's */
     bool without_ids; /* All members write logs as the formats 1 and 5 have them. */
@@ -65,7 +65,7 @@ struct run {
     struct machine_state kept; /* the state when the disks were lost; count 0: not yet */
 };
 
-static uint64_t below(struct run *r, uint64_t limit)
+static uint64_t below(struct lost_disks_run *r, uint64_t limit)
 {
     r->random = r->random * UINT64_C(6364136223846793005) + UINT64_C(1442695040888963407);
     return (r->random >> 33) % limit;
@@ -79,12 +79,12 @@ static void trace(const struct member *m, const char *what)
     }
 }
 
-static bool holds(const struct run *r)
+static bool holds(const struct lost_disks_run *r)
 {
     return r->result.failure[0] == '\0';
 }
 
-static void violated(struct run *r, const char *what)
+static void violated(struct lost_disks_run *r, const char *what)
 {
     if (holds(r)) {
         (void)snprintf(r->result.failure, sizeof r->result.failure, "%s", what);
@@ -100,27 +100,27 @@ static bool is_guarded(const struct member *m)
 
 static void post(struct member *from, struct member *to, struct bytes data)
 {
-    struct run *r = from->run;
+    struct lost_disks_run *r = from->run;
     if (to == from || to->replica == nullptr || from->cut || to->cut) {
         return;
     }
-    struct packet *p = mem_must(mem_zalloc(1, sizeof *p));
-    *p = (struct packet){.from = from,
-                         .to = to,
-                         .cluster = from->origin.record.cluster,
-                         .at_us = sim_raft_now_us(r->world) + below(r, 5000)};
+    struct lost_disks_packet *p = mem_must(mem_zalloc(1, sizeof *p));
+    *p = (struct lost_disks_packet){.from = from,
+                                    .to = to,
+                                    .cluster = from->origin.record.cluster,
+                                    .at_us = sim_raft_now_us(r->world) + below(r, 5000)};
     CHECK(status_is_ok(buffer_append(&p->data, data.data, data.size)));
     DL_APPEND(r->packets, p);
 }
 
-static void packet_free(struct run *r, struct packet *p)
+static void packet_free(struct lost_disks_run *r, struct lost_disks_packet *p)
 {
     DL_DELETE(r->packets, p);
     buffer_close(&p->data);
     mem_free(p);
 }
 
-static void deliver(const struct packet *p)
+static void deliver(const struct lost_disks_packet *p)
 {
     struct member *to = p->to;
     const struct bytes data = bytes_of(p->data.data, p->data.size);
@@ -242,7 +242,7 @@ static struct replica_member member_row(const struct member *m)
 /* As the daemon does, a member bootstraps unless it has a disk, be it a wiped one. */
 static void start(struct member *m)
 {
-    struct run *r = m->run;
+    struct lost_disks_run *r = m->run;
     const struct replica_config config = {.folder = "-",
                                           .id = m->id,
                                           .address = m->address,
@@ -291,8 +291,8 @@ static void start(struct member *m)
 
 static void crash(struct member *m)
 {
-    struct run *r = m->run;
-    struct packet *p, *next;
+    struct lost_disks_run *r = m->run;
+    struct lost_disks_packet *p, *next;
     trace(m, "stops");
     sim_raft_crash(r->world, m->id);
     m->replica = nullptr;
@@ -327,18 +327,18 @@ static bool leads(const struct member *m)
 /* Once the disks are lost, only a leader without the first bootstrap's state is given commands. */
 static void propose(struct member *m)
 {
-    struct run *r = m->run;
+    struct lost_disks_run *r = m->run;
     const uint8_t command[2] = {r->kept.count == 0 ? FIRST : SECOND, (uint8_t)r->tickets};
     if (r->kept.count == 0 || m->state.count == 0) {
         (void)!status_is_ok(replica_propose(m->replica, r->tickets++, bytes_of(command, 2)));
     }
 }
 
-static void pass(struct run *r, uint64_t ms, bool work)
+static void pass(struct lost_disks_run *r, uint64_t ms, bool work)
 {
     for (; ms > 0 && holds(r); ms--) {
         uint64_t now_us = sim_raft_now_us(r->world) + STEP_US;
-        struct packet *p, *next;
+        struct lost_disks_packet *p, *next;
         sim_raft_advance(r->world, now_us);
         DL_FOREACH_SAFE(r->packets, p, next) {
             if (p->at_us <= now_us) {
@@ -357,7 +357,7 @@ static void pass(struct run *r, uint64_t ms, bool work)
     }
 }
 
-static struct member *leader_of(struct run *r)
+static struct member *leader_of(struct lost_disks_run *r)
 {
     for (struct member *m = r->members; m < r->members + r->count; m++) {
         if (leads(m)) {
@@ -367,7 +367,7 @@ static struct member *leader_of(struct run *r)
     return nullptr;
 }
 
-static bool all_agree(struct run *r)
+static bool all_agree(struct lost_disks_run *r)
 {
     const struct member *l = leader_of(r);
     if (l == nullptr) {
@@ -383,7 +383,7 @@ static bool all_agree(struct run *r)
     return agree;
 }
 
-static void heal(struct run *r)
+static void heal(struct lost_disks_run *r)
 {
     for (struct member *m = r->members; m < r->members + r->count; m++) {
         m->cut = false;
@@ -392,7 +392,7 @@ static void heal(struct run *r)
 }
 
 /* Heals everything, and waits until all members have one ID and one state. */
-static void settle(struct run *r, const char *otherwise)
+static void settle(struct lost_disks_run *r, const char *otherwise)
 {
     heal(r);
     for (unsigned ms = 0; ms < SETTLE_MS_MAX && holds(r); ms += 10) {
@@ -407,7 +407,7 @@ static void settle(struct run *r, const char *otherwise)
 /* ---- The steps ---- */
 
 /* Strikes a member as soon as it has an entry of its own, which a leader has first. */
-static void shake(struct run *r)
+static void shake(struct lost_disks_run *r)
 {
     for (unsigned ms = 0; ms < 2000 && holds(r); ms++) {
         struct member *m = &r->members[below(r, r->count)];
@@ -424,7 +424,7 @@ static void shake(struct run *r)
     }
 }
 
-static void work_a_while(struct run *r)
+static void work_a_while(struct lost_disks_run *r)
 {
     for (unsigned i = 0; i < 100 && holds(r) && (i == 0 || r->members[0].state.count == 0); i++) {
         pass(r, 50 + below(r, 500), true);
@@ -433,7 +433,7 @@ static void work_a_while(struct run *r)
 }
 
 /* All members stop, and start with IDs. Half of the runs lose their disks before the migration. */
-static void upgrade(struct run *r)
+static void upgrade(struct lost_disks_run *r)
 {
     for (struct member *m = r->members; m < r->members + r->count; m++) {
         crash(m);
@@ -448,7 +448,7 @@ static void upgrade(struct run *r)
     work_a_while(r);
 }
 
-static void bootstrap(struct run *r)
+static void bootstrap(struct lost_disks_run *r)
 {
     r->without_ids = below(r, 3) == 0;
     r->version = r->without_ids ? (uint32_t)VERSION_5 : VERSION_OLDEST;
@@ -468,7 +468,7 @@ static void bootstrap(struct run *r)
     }
 }
 
-static void lose_one(struct run *r)
+static void lose_one(struct lost_disks_run *r)
 {
     struct member *m = &r->members[below(r, r->count)];
     disk_lose(m);
@@ -479,7 +479,7 @@ static void lose_one(struct run *r)
 }
 
 /* Returns a survivor. */
-static struct member *lose_majority(struct run *r)
+static struct member *lose_majority(struct lost_disks_run *r)
 {
     size_t first = below(r, r->count), lost = r->count / 2 + 1 + below(r, r->count / 2);
     r->kept = r->members[0].state;
@@ -510,12 +510,12 @@ static struct member *lose_majority(struct run *r)
 
 static void on_added(void *data, struct status s, const char *)
 {
-    struct run *r = data;
+    struct lost_disks_run *r = data;
     r->adding = false;
     r->added = status_is_ok(s);
 }
 
-static void add(struct run *r, struct member *leader, const struct member *m)
+static void add(struct lost_disks_run *r, struct member *leader, const struct member *m)
 {
     const struct replica_member row = member_row(m);
     r->adding = true;
@@ -528,7 +528,7 @@ static void add(struct run *r, struct member *leader, const struct member *m)
     }
 }
 
-static void recover(struct run *r, struct member *survivor)
+static void recover(struct lost_disks_run *r, struct member *survivor)
 {
     for (struct member *m = r->members; m < r->members + r->count; m++) {
         crash(m);
@@ -557,7 +557,7 @@ static void recover(struct run *r, struct member *survivor)
 
 void lost_disks_run(const struct lost_disks_options *options, struct lost_disks_result *out)
 {
-    struct run *r = mem_must(mem_zalloc(1, sizeof *r));
+    struct lost_disks_run *r = mem_must(mem_zalloc(1, sizeof *r));
     r->options = *options;
     r->random = options->seed * UINT64_C(0x9e3779b97f4a7c15);
     r->world = sim_raft_new(options->seed);

@@ -25,12 +25,12 @@ enum {
 
 /* ---- Network ---- */
 
-static bool sooner(const struct packet *a, const struct packet *b)
+static bool sooner(const struct chaos_packet *a, const struct chaos_packet *b)
 {
     return a->at_us < b->at_us || (a->at_us == b->at_us && a->sequence < b->sequence);
 }
 
-static void heap_push(struct chaos *c, struct packet p)
+static void heap_push(struct chaos *c, struct chaos_packet p)
 {
     if (c->packets == c->capacity) {
         c->capacity = c->capacity == 0 ? 256 : c->capacity * 2;
@@ -44,10 +44,10 @@ static void heap_push(struct chaos *c, struct packet p)
     c->heap[at] = p;
 }
 
-static struct packet heap_pop(struct chaos *c)
+static struct chaos_packet heap_pop(struct chaos *c)
 {
-    struct packet top = c->heap[0];
-    struct packet last = c->heap[--c->packets];
+    struct chaos_packet top = c->heap[0];
+    struct chaos_packet last = c->heap[--c->packets];
     size_t at = 0;
     for (;;) {
         size_t child = 2 * at + 1;
@@ -72,12 +72,12 @@ static struct packet heap_pop(struct chaos *c)
 static void packet_put(struct chaos *c, uint64_t from, uint64_t to, struct bytes message,
                        uint64_t after_us)
 {
-    heap_push(c, (struct packet){.at_us = chaos_now_us(c) + after_us,
-                                 .sequence = c->sequence++,
-                                 .from = (uint32_t)from,
-                                 .to = (uint32_t)to,
-                                 .size = message.size,
-                                 .data = mem_must(mem_dup(message.data, message.size))});
+    heap_push(c, (struct chaos_packet){.at_us = chaos_now_us(c) + after_us,
+                                       .sequence = c->sequence++,
+                                       .from = (uint32_t)from,
+                                       .to = (uint32_t)to,
+                                       .size = message.size,
+                                       .data = mem_must(mem_dup(message.data, message.size))});
 }
 
 static uint64_t delay(struct chaos *c)
@@ -88,15 +88,15 @@ static uint64_t delay(struct chaos *c)
 
 void chaos_tell_closed(struct chaos *c, uint64_t from, uint64_t to)
 {
-    heap_push(c, (struct packet){.at_us = chaos_now_us(c) + delay(c),
-                                 .sequence = c->sequence++,
-                                 .from = (uint32_t)from,
-                                 .to = (uint32_t)to});
+    heap_push(c, (struct chaos_packet){.at_us = chaos_now_us(c) + delay(c),
+                                       .sequence = c->sequence++,
+                                       .from = (uint32_t)from,
+                                       .to = (uint32_t)to});
 }
 
 static void on_send(void *data, uint64_t to, const char *, bool, struct bytes message)
 {
-    struct node *n = data;
+    struct chaos_node *n = data;
     struct chaos *c = n->chaos;
     CHECK(to < CHAOS_IDS);
     chaos_sent(&c->checks, n->id, to, message);
@@ -111,8 +111,8 @@ static void on_send(void *data, uint64_t to, const char *, bool, struct bytes me
 
 static void packet_deliver(struct chaos *c)
 {
-    struct packet p = heap_pop(c);
-    struct node *to = &c->nodes[p.to];
+    struct chaos_packet p = heap_pop(c);
+    struct chaos_node *to = &c->nodes[p.to];
     bool arrives = to->replica != nullptr && !to->closing && !c->cut[p.from][p.to];
     if (arrives && p.data == nullptr) {
         c->result.leaders_closed += replica_member_closed(to->replica, p.from);
@@ -128,13 +128,13 @@ static void packet_deliver(struct chaos *c)
 
 static void on_apply(void *data, uint64_t index, uint64_t, struct bytes command)
 {
-    struct node *n = data;
+    struct chaos_node *n = data;
     chaos_applied(&n->chaos->checks, n->id, &n->state, index, command);
 }
 
 static void on_proposed(void *data, uint64_t ticket, struct status s, uint64_t index)
 {
-    struct node *n = data;
+    struct chaos_node *n = data;
     struct chaos *c = n->chaos;
     if (!status_is_ok(s)) {
         return;
@@ -146,14 +146,14 @@ static void on_proposed(void *data, uint64_t ticket, struct status s, uint64_t i
 
 static void on_role(void *data, const struct replica_status *st)
 {
-    struct node *n = data;
+    struct chaos_node *n = data;
     TRACE(n->chaos, "server %" PRIu64 " %s in term %" PRIu64, n->id,
           st->leader ? "leads" : "follows", st->term);
 }
 
 static void *on_pin(void *data)
 {
-    struct node *n = data;
+    struct chaos_node *n = data;
     return mem_must(mem_dup(&n->state, sizeof n->state));
 }
 
@@ -169,7 +169,7 @@ static void on_unpin(void *, void *pin)
 
 static struct status on_restore(void *data, struct bytes state)
 {
-    struct node *n = data;
+    struct chaos_node *n = data;
     if (state.size != sizeof n->state) {
         return status_of(STATUS_CORRUPT);
     }
@@ -181,12 +181,12 @@ static struct status on_restore(void *data, struct bytes state)
 
 static void on_fatal(void *data, const char *why)
 {
-    struct node *n = data;
+    struct chaos_node *n = data;
     n->fatal = true;
     TRACE(n->chaos, "server %" PRIu64 " stops: %s", n->id, why);
 }
 
-static struct replica_events events_of(struct node *n)
+static struct replica_events events_of(struct chaos_node *n)
 {
     return (struct replica_events){
         .data = n,
@@ -204,7 +204,7 @@ static struct replica_events events_of(struct node *n)
 
 /* ---- Servers ---- */
 
-static struct replica_config config_of(const struct chaos *c, const struct node *n)
+static struct replica_config config_of(const struct chaos *c, const struct chaos_node *n)
 {
     return (struct replica_config){
         .folder = "-",
@@ -218,16 +218,16 @@ static struct replica_config config_of(const struct chaos *c, const struct node 
     };
 }
 
-struct node *chaos_node_new(struct chaos *c, uint64_t id)
+struct chaos_node *chaos_node_new(struct chaos *c, uint64_t id)
 {
-    struct node *n = &c->nodes[id];
+    struct chaos_node *n = &c->nodes[id];
     n->chaos = c;
     n->id = id;
     (void)snprintf(n->address, sizeof n->address, "10.0.0.%u:1", (unsigned)id);
     return n;
 }
 
-void chaos_node_start(struct node *n)
+void chaos_node_start(struct chaos_node *n)
 {
     struct chaos *c = n->chaos;
     struct replica_config config = config_of(c, n);
@@ -255,7 +255,7 @@ void chaos_node_start(struct node *n)
     n->start_us = chaos_now_us(c) + 100 * MS;
 }
 
-static void node_down(struct node *n)
+static void node_down(struct chaos_node *n)
 {
     struct chaos *c = n->chaos;
     n->replica = nullptr;
@@ -275,7 +275,7 @@ static void node_down(struct node *n)
     }
 }
 
-void chaos_node_crash(struct node *n)
+void chaos_node_crash(struct chaos_node *n)
 {
     TRACE(n->chaos, "server %" PRIu64 " crashes", n->id);
     sim_raft_crash(n->chaos->world, n->id);
@@ -284,11 +284,11 @@ void chaos_node_crash(struct node *n)
 
 static void on_closed(void *data)
 {
-    struct node *n = data;
+    struct chaos_node *n = data;
     n->closed = true;
 }
 
-void chaos_node_close(struct node *n)
+void chaos_node_close(struct chaos_node *n)
 {
     if (!n->closing) {
         TRACE(n->chaos, "server %" PRIu64 " is closed", n->id);
@@ -298,9 +298,9 @@ void chaos_node_close(struct node *n)
 }
 
 /* One that is up and not on its way out; NULL: none. */
-struct node *chaos_random_node(struct chaos *c)
+struct chaos_node *chaos_random_node(struct chaos *c)
 {
-    struct node *found[CHAOS_IDS];
+    struct chaos_node *found[CHAOS_IDS];
     size_t count = 0;
     for (size_t i = 1; i < CHAOS_IDS; i++) {
         if (c->nodes[i].replica != nullptr && !c->nodes[i].closing) {
@@ -310,12 +310,12 @@ struct node *chaos_random_node(struct chaos *c)
     return count == 0 ? nullptr : found[chaos_below(c, count)];
 }
 
-struct node *chaos_leader(struct chaos *c)
+struct chaos_node *chaos_leader(struct chaos *c)
 {
-    struct node *best = nullptr;
+    struct chaos_node *best = nullptr;
     uint64_t term = 0;
     for (size_t i = 1; i < CHAOS_IDS; i++) {
-        struct node *n = &c->nodes[i];
+        struct chaos_node *n = &c->nodes[i];
         if (n->replica == nullptr || n->closing) {
             continue;
         }
@@ -329,7 +329,7 @@ struct node *chaos_leader(struct chaos *c)
 }
 /* ---- Work ---- */
 
-static void propose(struct chaos *c, struct node *n)
+static void propose(struct chaos *c, struct chaos_node *n)
 {
     uint8_t command[PAYLOAD_BYTES_MAX];
     size_t size = (size_t)chaos_between(c, 8, PAYLOAD_BYTES_MAX);
@@ -348,7 +348,7 @@ static void propose(struct chaos *c, struct node *n)
 static void work(struct chaos *c)
 {
     for (size_t i = 1; i < CHAOS_IDS; i++) {
-        struct node *n = &c->nodes[i];
+        struct chaos_node *n = &c->nodes[i];
         if (n->replica == nullptr || n->closing || !replica_status(n->replica).leader) {
             continue;
         }
@@ -362,7 +362,7 @@ static void work(struct chaos *c)
 static void care(struct chaos *c)
 {
     for (size_t i = 1; i < CHAOS_IDS; i++) {
-        struct node *n = &c->nodes[i];
+        struct chaos_node *n = &c->nodes[i];
         if (n->closed) {
             node_down(n);
         } else if (n->fatal && n->replica != nullptr && !n->closing) {
@@ -439,7 +439,7 @@ static void heal(struct chaos *c)
     c->delay_us_max = 2 * MS;
     chaos_heal_cuts(c);
     for (uint64_t i = 1; i < CHAOS_IDS; i++) {
-        struct node *n = &c->nodes[i];
+        struct chaos_node *n = &c->nodes[i];
         if (n->life == LIFE_NONE) {
             continue;
         }
@@ -461,7 +461,7 @@ static bool members_equal(const struct replica *a, const struct replica *b)
 /* NULL: all is well; else what is not. */
 static const char *unequal(struct chaos *c)
 {
-    const struct node *l = chaos_leader(c);
+    const struct chaos_node *l = chaos_leader(c);
     if (l == nullptr) {
         return "no leader";
     }
@@ -471,7 +471,7 @@ static const char *unequal(struct chaos *c)
     struct replica_member members[REPLICA_MEMBERS_MAX];
     size_t count = replica_members(l->replica, members);
     for (size_t i = 0; i < count; i++) {
-        const struct node *n = &c->nodes[members[i].id];
+        const struct chaos_node *n = &c->nodes[members[i].id];
         if (members[i].role == REPLICA_SPARE || n->life == LIFE_ROTTEN) {
             continue; /* the one gets no entries, the other does not run */
         }
@@ -491,7 +491,7 @@ static const char *unequal(struct chaos *c)
 static void trace_servers(struct chaos *c)
 {
     for (size_t i = 1; i < CHAOS_IDS; i++) {
-        const struct node *n = &c->nodes[i];
+        const struct chaos_node *n = &c->nodes[i];
         if (n->replica == nullptr) {
             continue;
         }
@@ -518,7 +518,7 @@ static void run_healing(struct chaos *c)
     for (unsigned round = 0; chaos_now_us(c) < end_us && c->checks.verdict == CHAOS_CLEAN;
          round++) {
         care(c);
-        struct node *l = chaos_leader(c);
+        struct chaos_node *l = chaos_leader(c);
         if (l != nullptr && (!c->probe_acknowledged || round % 20 == 0)) {
             propose(c, l);
         }
@@ -556,12 +556,12 @@ static void begin(struct chaos *c)
     }
     struct replica_member members[REPLICA_MEMBERS_MAX];
     for (size_t i = 0; i < servers; i++) {
-        struct node *n = chaos_node_new(c, i + 1);
+        struct chaos_node *n = chaos_node_new(c, i + 1);
         members[i] = (struct replica_member){.id = n->id, .role = REPLICA_VOTER};
         memcpy(members[i].address, n->address, sizeof n->address);
     }
     for (size_t i = 0; i < servers; i++) {
-        struct node *n = &c->nodes[i + 1];
+        struct chaos_node *n = &c->nodes[i + 1];
         struct replica_config config = config_of(c, n);
         CHECK(status_is_ok(sim_raft_bootstrap(c->world, &config, members, servers, nullptr)));
         chaos_node_start(n);

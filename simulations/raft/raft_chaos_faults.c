@@ -18,7 +18,7 @@ static void cut_all(struct chaos *c, uint64_t id)
 
 static void fault_crash(struct chaos *c)
 {
-    struct node *n = chaos_chance(c, 50) ? chaos_leader(c) : chaos_random_node(c);
+    struct chaos_node *n = chaos_chance(c, 50) ? chaos_leader(c) : chaos_random_node(c);
     if (n != nullptr && chaos_does(c, CHAOS_STOP) && chaos_chance(c, 30)) {
         chaos_node_close(n);
     } else if (n != nullptr) {
@@ -28,7 +28,7 @@ static void fault_crash(struct chaos *c)
 
 static void fault_cut(struct chaos *c)
 {
-    struct node *a = chaos_chance(c, 40) ? chaos_leader(c) : chaos_random_node(c);
+    struct chaos_node *a = chaos_chance(c, 40) ? chaos_leader(c) : chaos_random_node(c);
     unsigned what = (unsigned)chaos_below(c, 4);
     for (size_t i = 1; i < CHAOS_IDS && a != nullptr; i++) {
         bool hit = what > 1 || chaos_chance(c, 40);
@@ -53,8 +53,8 @@ void chaos_heal_cuts(struct chaos *c)
 /* The connections of a live leader are reset: those to one server, or to all. */
 static void fault_reset(struct chaos *c)
 {
-    const struct node *l = chaos_leader(c);
-    const struct node *only = chaos_chance(c, 60) ? chaos_random_node(c) : nullptr;
+    const struct chaos_node *l = chaos_leader(c);
+    const struct chaos_node *only = chaos_chance(c, 60) ? chaos_random_node(c) : nullptr;
     for (uint64_t id = 1; l != nullptr && id < CHAOS_IDS; id++) {
         if (id != l->id && c->nodes[id].replica != nullptr && (only == nullptr || only->id == id)) {
             TRACE(c, "connections of %" PRIu64 " and %" PRIu64 " are reset", l->id, id);
@@ -75,7 +75,7 @@ static void fault_delay(struct chaos *c)
 
 static void fault_slow(struct chaos *c)
 {
-    struct node *n = chaos_random_node(c);
+    struct chaos_node *n = chaos_random_node(c);
     if (n != nullptr) {
         uint64_t max = chaos_between(c, 1, chaos_chance(c, 60) ? 10 : 250) * MS;
         sim_raft_disk_speed(c->world, n->id, (struct sim_disk_speed){max / 4, max});
@@ -84,7 +84,7 @@ static void fault_slow(struct chaos *c)
 
 static void fault_error(struct chaos *c)
 {
-    struct node *n = chaos_random_node(c);
+    struct chaos_node *n = chaos_random_node(c);
     if (n != nullptr) {
         sim_raft_disk_errors(c->world, n->id,
                              chaos_chance(c, 50) ? 0 : (uint32_t)chaos_between(c, 1, 30) * 1000);
@@ -93,7 +93,7 @@ static void fault_error(struct chaos *c)
 
 static void fault_full(struct chaos *c)
 {
-    struct node *n = chaos_chance(c, 50) ? chaos_leader(c) : chaos_random_node(c);
+    struct chaos_node *n = chaos_chance(c, 50) ? chaos_leader(c) : chaos_random_node(c);
     if (n != nullptr) {
         sim_raft_disk_full(c->world, n->id, true);
         TRACE(c, "server %" PRIu64 " has a full disk", n->id);
@@ -113,7 +113,7 @@ static void heal_full(struct chaos *c)
  * go on without it. At most one server: with more, no majority may have everything. */
 static void fault_rot(struct chaos *c)
 {
-    struct node *n = chaos_random_node(c);
+    struct chaos_node *n = chaos_random_node(c);
     if (n == nullptr) {
         return;
     }
@@ -152,7 +152,7 @@ static void on_changed(void *data, struct status s, const char *message)
 static void on_removed(void *data, struct status s, const char *message)
 {
     struct chaos *c = data;
-    struct node *n = &c->nodes[c->removing];
+    struct chaos_node *n = &c->nodes[c->removing];
     TRACE(c, "removal of %" PRIu64 ": %s %s", n->id, status_name(s.code), message);
     c->changer = 0;
     if (status_is_ok(s)) {
@@ -173,7 +173,7 @@ static size_t count_voters(const struct replica *r)
     return voters;
 }
 
-static void change_remove(struct chaos *c, struct node *l)
+static void change_remove(struct chaos *c, struct chaos_node *l)
 {
     struct replica_member members[REPLICA_MEMBERS_MAX];
     size_t count = replica_members(l->replica, members);
@@ -189,7 +189,7 @@ static void change_remove(struct chaos *c, struct node *l)
 
 static void fault_members(struct chaos *c)
 {
-    struct node *l = chaos_leader(c);
+    struct chaos_node *l = chaos_leader(c);
     if (l == nullptr || c->changer != 0) {
         return;
     }
@@ -230,8 +230,8 @@ static void on_transferred(void *data, struct status s, const char *message)
 
 static void fault_transfer(struct chaos *c)
 {
-    struct node *l = chaos_leader(c);
-    struct node *to = chaos_random_node(c);
+    struct chaos_node *l = chaos_leader(c);
+    struct chaos_node *to = chaos_random_node(c);
     if (l != nullptr && to != nullptr) {
         replica_transfer(l->replica, chaos_chance(c, 30) ? 0 : to->id, on_transferred, c);
     }
@@ -266,14 +266,14 @@ static void cut_pair(struct chaos *c, uint64_t a, uint64_t b)
 }
 
 /* It leads and has not committed anything in this term yet. */
-static bool is_fresh(const struct node *n)
+static bool is_fresh(const struct chaos_node *n)
 {
     return n->replica->raft.state == RAFT_LEADER &&
            n->replica->ready_term != n->replica->raft.current_term;
 }
 
 /* Old servers come back into the network, one of the others leaves it, the own disk gets slow. */
-static void moment_of_election(struct chaos *c, struct node *n)
+static void moment_of_election(struct chaos *c, struct chaos_node *n)
 {
     if (chaos_chance(c, 20)) {
         chaos_heal_cuts(c);
@@ -291,7 +291,7 @@ static void moment_of_election(struct chaos *c, struct node *n)
 }
 
 /* A leader is crashed or cut off while its latest commands are on their way. */
-static void moment_of_leading(struct chaos *c, struct node *n)
+static void moment_of_leading(struct chaos *c, struct chaos_node *n)
 {
     unsigned what = (unsigned)chaos_below(c, 300);
     if (what == 0) {
@@ -310,7 +310,7 @@ void chaos_fault_moment(struct chaos *c)
 {
     bool installing = false;
     for (size_t i = 1; i < CHAOS_IDS; i++) {
-        struct node *n = &c->nodes[i];
+        struct chaos_node *n = &c->nodes[i];
         if (n->replica == nullptr || n->closing) {
             continue;
         }
@@ -321,7 +321,7 @@ void chaos_fault_moment(struct chaos *c)
             moment_of_leading(c, n);
         }
     }
-    struct node *l = installing && chaos_chance(c, 3) ? chaos_leader(c) : nullptr;
+    struct chaos_node *l = installing && chaos_chance(c, 3) ? chaos_leader(c) : nullptr;
     if (l != nullptr) {
         cut_all(c, l->id);
     }

@@ -8,7 +8,7 @@
 #include "simulations/raft/sim_io.h"
 
 constexpr uint64_t MS = (uint64_t)1000;
-struct packet {
+struct chaos_packet {
     uint64_t at_us;
     uint64_t sequence;
     uint32_t from;
@@ -19,7 +19,7 @@ struct packet {
 
 enum life { LIFE_NONE, LIFE_UP, LIFE_DOWN, LIFE_REMOVED, LIFE_ROTTEN };
 
-struct node {
+struct chaos_node {
     struct chaos *chaos;
     struct replica *replica; /* NULL unless up */
     uint64_t id;
@@ -35,8 +35,8 @@ struct node {
 struct chaos {
     struct raft_chaos_options options;
     struct sim_raft *world;
-    struct node nodes[CHAOS_IDS]; /* by id; 0 is unused */
-    struct packet *heap;
+    struct chaos_node nodes[CHAOS_IDS]; /* by id; 0 is unused */
+    struct chaos_packet *heap;
     size_t packets;
     size_t capacity;
     uint64_t sequence;
@@ -108,13 +108,13 @@ static inline uint64_t chaos_now_us(const struct chaos *c)
 /* raft_chaos.c: the network and the servers. */
 /* `to` learns soon that its connections to `from` have closed. */
 void chaos_tell_closed(struct chaos *c, uint64_t from, uint64_t to);
-struct node *chaos_node_new(struct chaos *c, uint64_t id);
-void chaos_node_start(struct node *n);
-void chaos_node_crash(struct node *n);
-void chaos_node_close(struct node *n);
+struct chaos_node *chaos_node_new(struct chaos *c, uint64_t id);
+void chaos_node_start(struct chaos_node *n);
+void chaos_node_crash(struct chaos_node *n);
+void chaos_node_close(struct chaos_node *n);
 /* One that is up and not on its way out; NULL: none. */
-struct node *chaos_random_node(struct chaos *c);
-struct node *chaos_leader(struct chaos *c);
+struct chaos_node *chaos_random_node(struct chaos *c);
+struct chaos_node *chaos_leader(struct chaos *c);
 
 /* raft_chaos_faults.c */
 /* Some faults, or none. */

@@ -41,7 +41,7 @@ struct op {
     } cb;
 };
 
-struct member {
+struct sim_io_member {
     struct sim_disk disk;
     uint64_t id; /* 0: unused slot */
     struct sim_disk_speed speed;
@@ -56,7 +56,7 @@ struct member {
 struct sim_host {
     struct replica_host base; /* first: its io is cast to it */
     struct sim_raft *world;
-    struct member *member;
+    struct sim_io_member *member;
     uint64_t random;
     struct op *first; /* in order of submission */
     struct op *last;
@@ -78,7 +78,7 @@ struct sim_raft {
     uint64_t sequence;
     bool running;
     uint32_t cures_off;
-    struct member members[SIM_REPLICAS_MAX];
+    struct sim_io_member members[SIM_REPLICAS_MAX];
 };
 
 /* SplitMix64 (Steele, Lea, Flood 2014). */
@@ -210,13 +210,13 @@ static int io_recover(struct raft_io *, const struct raft_configuration *)
 /* Whether the next write fails although the disk as a whole works. */
 static bool write_fails(struct sim_host *h)
 {
-    struct member *m = h->member;
+    struct sim_io_member *m = h->member;
     return m->errors_ppm > 0 && random_below(&h->random, 1000000) < m->errors_ppm;
 }
 
 static int io_set_term(struct raft_io *io, raft_term term)
 {
-    struct member *m = host_of(io)->member;
+    struct sim_io_member *m = host_of(io)->member;
     if (m->fails || write_fails(host_of(io))) {
         return RAFT_IOERR;
     }
@@ -227,7 +227,7 @@ static int io_set_term(struct raft_io *io, raft_term term)
 
 static int io_set_vote(struct raft_io *io, raft_id id)
 {
-    struct member *m = host_of(io)->member;
+    struct sim_io_member *m = host_of(io)->member;
     if (m->fails || write_fails(host_of(io))) {
         return RAFT_IOERR;
     }
@@ -299,7 +299,7 @@ static int io_random(struct raft_io *io, int min, int max)
 }
 
 /* The operation's effect on the disk; of an append, only the first `entries`. */
-static void op_write(struct member *m, struct op *op, size_t entries)
+static void op_write(struct sim_io_member *m, struct op *op, size_t entries)
 {
     if (m->fails || op->doomed) {
         return;
@@ -317,7 +317,7 @@ static void op_write(struct member *m, struct op *op, size_t entries)
 }
 
 /* Tells libraft, and frees the operation. */
-static void op_answer(struct member *m, struct op *op, int status)
+static void op_answer(struct sim_io_member *m, struct op *op, int status)
 {
     switch (op->kind) {
     case OP_APPEND:
@@ -395,7 +395,7 @@ static void host_let_go(struct sim_host *h)
     replica_released(r);
 }
 
-static struct sim_host *host_new(struct sim_raft *w, struct member *m)
+static struct sim_host *host_new(struct sim_raft *w, struct sim_io_member *m)
 {
     struct sim_host *h = mem_must(mem_zalloc(1, sizeof *h));
     h->world = w;
@@ -442,21 +442,21 @@ struct sim_raft *sim_raft_new(uint64_t seed)
     return w;
 }
 
-static struct member *member_find(const struct sim_raft *w, uint64_t id)
+static struct sim_io_member *member_find(const struct sim_raft *w, uint64_t id)
 {
     for (size_t i = 0; i < SIM_REPLICAS_MAX; i++) {
         if (w->members[i].id == id) {
-            return (struct member *)&w->members[i];
+            return (struct sim_io_member *)&w->members[i];
         }
     }
     return nullptr;
 }
 
 /* The member with that id, made on first mention. */
-static struct member *member_get(struct sim_raft *w, uint64_t id)
+static struct sim_io_member *member_get(struct sim_raft *w, uint64_t id)
 {
     CHECK(id != 0);
-    struct member *m = member_find(w, id);
+    struct sim_io_member *m = member_find(w, id);
     if (m == nullptr) {
         m = member_find(w, 0);
         CHECK(m != nullptr); /* SIM_REPLICAS_MAX */
@@ -470,7 +470,7 @@ static struct member *member_get(struct sim_raft *w, uint64_t id)
 void sim_raft_free(struct sim_raft *w)
 {
     for (size_t i = 0; i < SIM_REPLICAS_MAX; i++) {
-        struct member *m = &w->members[i];
+        struct sim_io_member *m = &w->members[i];
         if (m->id != 0) {
             sim_raft_crash(w, m->id);
             sim_disk_close(&m->disk);
@@ -554,7 +554,7 @@ static void settle(struct sim_raft *w)
  * to the disk in part. */
 static int op_do(struct sim_host *h, struct op *op)
 {
-    struct member *m = h->member;
+    struct sim_io_member *m = h->member;
     bool write = op->kind == OP_APPEND || op->kind == OP_PUT;
     if ((m->fails && op->kind != OP_WORK) || op->doomed) {
         return RAFT_IOERR;
@@ -624,7 +624,7 @@ struct status sim_raft_bootstrap(struct sim_raft *w, const struct replica_config
                                  struct errmsg *msg)
 {
     TRY(replica_config_check(config, msg));
-    struct member *m = member_get(w, config->id);
+    struct sim_io_member *m = member_get(w, config->id);
     struct raft_configuration conf;
     TRY(replica_configuration(members, count, &conf, msg));
     struct sim_host *h = host_new(w, m);
@@ -641,7 +641,7 @@ struct status replica_open_sim(struct replica **out, struct sim_raft *w,
                                const struct replica_events *events, struct errmsg *msg)
 {
     TRY(replica_config_check(config, msg));
-    struct member *m = member_get(w, config->id);
+    struct sim_io_member *m = member_get(w, config->id);
     if (m->host != nullptr) {
         return status_fail(msg, STATUS_EXISTS, "member %llu is running already",
                            (unsigned long long)m->id);
@@ -682,7 +682,7 @@ static void crash_writes(struct sim_host *h)
 
 void sim_raft_crash(struct sim_raft *w, uint64_t id)
 {
-    struct member *m = member_find(w, id);
+    struct sim_io_member *m = member_find(w, id);
     if (m == nullptr || m->host == nullptr) {
         return;
     }
@@ -701,7 +701,7 @@ void sim_raft_crash(struct sim_raft *w, uint64_t id)
 
 void sim_raft_wipe(struct sim_raft *w, uint64_t id)
 {
-    struct member *m = member_get(w, id);
+    struct sim_io_member *m = member_get(w, id);
     CHECK(m->host == nullptr);
     sim_disk_close(&m->disk);
     m->mark = 0;
@@ -709,7 +709,7 @@ void sim_raft_wipe(struct sim_raft *w, uint64_t id)
 
 void sim_raft_recover(struct sim_raft *w, const struct replica_member *member)
 {
-    struct member *m = member_get(w, member->id);
+    struct sim_io_member *m = member_get(w, member->id);
     struct raft_configuration conf;
     struct raft_buffer encoded;
     CHECK(m->host == nullptr);
@@ -723,7 +723,7 @@ void sim_raft_recover(struct sim_raft *w, const struct replica_member *member)
 
 uint64_t sim_raft_rot(struct sim_raft *w, uint64_t id, uint64_t entries)
 {
-    struct member *m = member_get(w, id);
+    struct sim_io_member *m = member_get(w, id);
     CHECK(m->host == nullptr);
     uint64_t last = sim_disk_last_index(&m->disk);
     uint64_t behind = last > m->mark ? last - m->mark : 0;
@@ -760,7 +760,7 @@ void sim_raft_disk_space(struct sim_raft *w, uint64_t id, uint64_t free_bytes)
 
 void sim_raft_pause(struct sim_raft *w, uint64_t id, bool paused)
 {
-    struct member *m = member_find(w, id);
+    struct sim_io_member *m = member_find(w, id);
     if (m == nullptr || m->host == nullptr || m->host->paused == paused) {
         return;
     }
@@ -787,14 +787,14 @@ void sim_raft_disk_speed(struct sim_raft *w, uint64_t id, struct sim_disk_speed 
 
 uint64_t sim_raft_disk_last_index(const struct sim_raft *w, uint64_t id)
 {
-    const struct member *m = member_find(w, id);
+    const struct sim_io_member *m = member_find(w, id);
     return m == nullptr || id == 0 ? 0 : sim_disk_last_index(&m->disk);
 }
 
 void sim_raft_disk_each(const struct sim_raft *w, uint64_t id,
                         void (*fn)(void *data, struct bytes stored), void *data)
 {
-    const struct member *m = member_find(w, id);
+    const struct sim_io_member *m = member_find(w, id);
     CHECK(m != nullptr);
     for (size_t i = 0; i < m->disk.count; i++) {
         fn(data, bytes_of(m->disk.entries[i].data, m->disk.entries[i].size));

@@ -39,7 +39,7 @@ struct plots {
     double tops[SERIES_COUNT]; /* the same for all runs, so that they can be compared */
 };
 
-struct stack {
+struct chart_stack {
     double tops[BANDS][TALLY_POINTS];
 };
 
@@ -82,9 +82,9 @@ static void groups_choose(struct plots *p)
 }
 
 static void stack_fill(const struct plots *p, const struct replay_run *run,
-                       enum figures_series series, struct stack *out)
+                       enum figures_series series, struct chart_stack *out)
 {
-    *out = (struct stack){};
+    *out = (struct chart_stack){};
     for (size_t i = 0; i < p->all->workload->functions_count; i++) {
         size_t band = 0;
         while (band < p->named_count && p->named[band] != p->groups[i]) {
@@ -110,7 +110,7 @@ static double step_for(double top)
 
 static void tops_find(struct plots *p)
 {
-    struct stack stack;
+    struct chart_stack stack;
     for (enum figures_series series = 0; series < SERIES_COUNT; series++) {
         double top = 0;
         for (size_t run = 0; run < p->all->runs_count; run++) {
@@ -218,7 +218,7 @@ static void machines_write(const struct workload *w, const struct replay_run *ru
 static void plot_write(const struct plots *p, const struct replay_run *run,
                        enum figures_series series, FILE *out)
 {
-    struct stack stack;
+    struct chart_stack stack;
     double highest = fmax(p->tops[series], 0.01), step = step_for(highest);
     double top = step * ceil(highest / step);
     stack_fill(p, run, series, &stack);

@@ -9,7 +9,7 @@
 
 enum { SECOND_US = 1000000, SETUP_S = 20, ORDERS_MAX = 64, NUMBER_BYTES = 32 };
 
-struct machine {
+struct model_machine {
     struct model_pools *pools;
     const struct workload_pool *pool; /* NULL: the slot is free */
     struct name name;
@@ -17,18 +17,18 @@ struct machine {
     struct agenda_alarm boot;
 };
 
-struct order {
+struct model_pool_order {
     const char *id, *verb, *machine;
 };
 
 struct model_pools {
     struct model_pools_env env;
-    struct machine *machines;
+    struct model_machine *machines;
     struct agenda_alarm second;
     struct node_keys fixed; /* the sum of the nodes that are in no pool */
     /* The last answer. */
     struct arena arena;
-    struct order orders[ORDERS_MAX];
+    struct model_pool_order orders[ORDERS_MAX];
     size_t orders_count;
     struct status answer;
     struct errmsg refusal;
@@ -55,7 +55,7 @@ void model_pools_receive(struct model_pools *p, const struct message *m)
     for (size_t k = 0; m->type == MESSAGE_RECORDS && k < m->records.rows_count; k++) {
         const struct record *r = &m->records.rows[k];
         CHECK(p->orders_count < ORDERS_MAX);
-        p->orders[p->orders_count++] = (struct order){
+        p->orders[p->orders_count++] = (struct model_pool_order){
             field_keep(p, r, "order"), field_keep(p, r, "do"), field_keep(p, r, "machine")};
     }
 }
@@ -96,15 +96,15 @@ static struct status pool_set(struct model_pools *p, const struct workload_pool 
 
 /* ---- Orders ---- */
 
-static struct machine *machines_end(const struct model_pools *p)
+static struct model_machine *machines_end(const struct model_pools *p)
 {
     return p->machines + p->env.workload->machines_max;
 }
 
 /* name NULL: a free slot. */
-static struct machine *machine_find(const struct model_pools *p, const char *name)
+static struct model_machine *machine_find(const struct model_pools *p, const char *name)
 {
-    for (struct machine *m = p->machines; m < machines_end(p); m++) {
+    for (struct model_machine *m = p->machines; m < machines_end(p); m++) {
         if (name == nullptr ? m->pool == nullptr
                             : m->pool != nullptr && strcmp(m->name.text, name) == 0) {
             return m;
@@ -115,7 +115,7 @@ static struct machine *machine_find(const struct model_pools *p, const char *nam
 
 static void boot_ring(void *data)
 {
-    struct machine *m = data;
+    struct model_machine *m = data;
     const struct model_pools_env *env = &m->pools->env;
     m->joined = true;
     env->join(env->data, (size_t)(m - m->pools->machines), m->name.text, &m->pool->keys.node);
@@ -123,16 +123,16 @@ static void boot_ring(void *data)
 
 static void machine_add(struct model_pools *p, const struct workload_pool *pool, const char *name)
 {
-    struct machine *m = machine_find(p, nullptr);
+    struct model_machine *m = machine_find(p, nullptr);
     struct agenda *agenda = p->env.agenda;
     CHECK(m != nullptr); /* The leader keeps to max. */
-    *m = (struct machine){.pools = p, .pool = pool, .boot = {.ring = boot_ring, .data = m}};
+    *m = (struct model_machine){.pools = p, .pool = pool, .boot = {.ring = boot_ring, .data = m}};
     (void)snprintf(m->name.text, sizeof m->name.text, "%s", name);
     agenda_set(agenda, &m->boot, agenda->now_us + (int64_t)(pool->keys.boot * SECOND_US));
     p->env.sum->boots += agenda->now_us >= 0;
 }
 
-static void machine_remove(struct model_pools *p, struct machine *m)
+static void machine_remove(struct model_pools *p, struct model_machine *m)
 {
     agenda_cancel(p->env.agenda, &m->boot);
     if (m->joined) {
@@ -145,7 +145,7 @@ static size_t machines_list(struct model_pools *p, const struct workload_pool *p
                             struct pair *out)
 {
     size_t count = 0;
-    for (const struct machine *m = p->machines; m < machines_end(p); m++) {
+    for (const struct model_machine *m = p->machines; m < machines_end(p); m++) {
         if (m->pool == pool) {
             const size_t size = strlen(m->name.text) + sizeof " running";
             char *text = mem_must(arena_alloc(&p->arena, size));
@@ -157,9 +157,9 @@ static size_t machines_list(struct model_pools *p, const struct workload_pool *p
 }
 
 static void order_run(struct model_pools *p, const struct workload_pool *pool,
-                      const struct order *o)
+                      const struct model_pool_order *o)
 {
-    struct machine *m = machine_find(p, o->machine);
+    struct model_machine *m = machine_find(p, o->machine);
     struct pair *args =
         mem_must(arena_zalloc(&p->arena, (size_t)pool->keys.max + 1, sizeof(struct pair)));
     size_t count = 1;
@@ -228,7 +228,7 @@ static void second_count(const struct model_pools *p)
 {
     struct machine_sums *sum = p->env.sum;
     double ready = 0, booting = 0;
-    for (const struct machine *m = p->machines; m < machines_end(p); m++) {
+    for (const struct model_machine *m = p->machines; m < machines_end(p); m++) {
         if (m->pool != nullptr) {
             *(m->joined ? &ready : &booting) += 1;
             sum->cpu_s += m->pool->keys.node.cpu / 1000;

@@ -72,16 +72,16 @@ static const char help[] =
     "The manual has the details: /usr/share/skep/docs/reference/replay.md\n";
 
 /* An option that changes the workload after the files are read. */
-struct change {
+struct workload_change {
     enum option option;
     char *text;
-    struct change *prev, *next;
+    struct workload_change *prev, *next;
 };
 
 struct command_line {
     struct arena arena;
     char *values[OPTIONS]; /* the last of each option */
-    struct change *changes;
+    struct workload_change *changes;
     const char **files;
     uint64_t first_seed, seeds_count;
     struct workload workload;
@@ -104,7 +104,7 @@ static struct status options_read(struct command_line *c, poptContext context, s
     int option;
     while ((option = poptGetNextOpt(context)) > 0) {
         char *value = poptGetOptArg(context);
-        struct change *change = mem_must(arena_zalloc(&c->arena, 1, sizeof *change));
+        struct workload_change *change = mem_must(arena_zalloc(&c->arena, 1, sizeof *change));
         change->option = (enum option)option;
         change->text = c->values[option] = text_keep(c, value == nullptr ? "" : value);
         DL_APPEND(c->changes, change);
@@ -219,7 +219,7 @@ static struct status input_read(struct command_line *c, const char *path, struct
     return status_ok();
 }
 
-static struct status change_apply(struct workload *w, const struct change *change,
+static struct status change_apply(struct workload *w, const struct workload_change *change,
                                   struct errmsg *msg)
 {
     switch (change->option) {
@@ -248,7 +248,8 @@ static struct status workload_load(struct command_line *c, struct errmsg *msg)
         TRY(input_read(c, *file, msg));
     }
     TRY(workload_complete(w, c->files[0], msg));
-    for (const struct change *change = c->changes; change != nullptr; change = change->next) {
+    for (const struct workload_change *change = c->changes; change != nullptr;
+         change = change->next) {
         TRY(blame(change->option, change_apply(w, change, msg), msg));
     }
     size_t guessed = 0;

@@ -47,21 +47,22 @@ enum {
 static const char magic_plain[] = "skeplog1";
 static const char magic_sealed[] = "skeplog2";
 
-struct header {
+struct logring_header {
     char magic[MAGIC_BYTES];
     uint64_t ring_bytes;
     uint64_t reserved;
     uint64_t end;
     struct logring_hole hole;
 };
-static_assert(sizeof(struct header) <= PLAIN_HEAD_BYTES, "the header has its place");
+static_assert(sizeof(struct logring_header) <= PLAIN_HEAD_BYTES, "the header has its place");
 
 /* Follows the header of a sealed ring. Only logring_replace_note changes it. */
 struct lock {
     uint8_t check[CHECK_BYTES];
     uint8_t note[LOGRING_NOTE_BYTES];
 };
-static_assert(sizeof(struct header) + sizeof(struct lock) == SEALED_HEAD_BYTES, "without a gap");
+static_assert(sizeof(struct logring_header) + sizeof(struct lock) == SEALED_HEAD_BYTES,
+              "without a gap");
 
 /* ---- The cipher ---- */
 
@@ -124,12 +125,12 @@ static bool size_is_valid(uint64_t bytes)
     return bytes >= LOGRING_BYTES_MIN && bytes <= LOGRING_BYTES_MAX && (bytes & (bytes - 1)) == 0;
 }
 
-static bool header_is_sealed(const struct header *h)
+static bool header_is_sealed(const struct logring_header *h)
 {
     return memcmp(h->magic, magic_sealed, sizeof h->magic) == 0;
 }
 
-static bool header_is_valid(const struct header *h)
+static bool header_is_valid(const struct logring_header *h)
 {
     return (header_is_sealed(h) || memcmp(h->magic, magic_plain, sizeof h->magic) == 0) &&
            size_is_valid(h->ring_bytes) && h->end <= h->reserved &&
@@ -142,15 +143,15 @@ static uint64_t head_bytes(const struct logring *r)
     return r->state == LOGRING_PLAIN ? PLAIN_HEAD_BYTES : SEALED_HEAD_BYTES;
 }
 
-static bool header_read(int fd, struct header *out)
+static bool header_read(int fd, struct logring_header *out)
 {
     return pread(fd, out, sizeof *out, 0) == (ssize_t)sizeof *out;
 }
 
 /* Until two reads agree: one read is not atomic against the writer. */
-static struct status header_read_stable(int fd, struct header *out)
+static struct status header_read_stable(int fd, struct logring_header *out)
 {
-    struct header again;
+    struct logring_header again;
     for (int i = 0; i < HEADER_TRIES_MAX; i++) {
         if (!header_read(fd, out) || !header_read(fd, &again)) {
             return status_of(STATUS_IO);
@@ -165,7 +166,7 @@ static struct status header_read_stable(int fd, struct header *out)
 
 static bool header_write(const struct logring *r, uint64_t reserved)
 {
-    struct header h = {
+    struct logring_header h = {
         .ring_bytes = r->ring_bytes, .reserved = reserved, .end = r->end, .hole = r->hole};
     memcpy(h.magic, r->state == LOGRING_PLAIN ? magic_plain : magic_sealed, sizeof h.magic);
     return file_write_at(r->fd, bytes_of(&h, sizeof h), 0);
@@ -188,14 +189,14 @@ static void hole_add(struct logring *r, uint64_t until)
 static bool lock_is(int fd, const struct lock *wanted)
 {
     struct lock lock;
-    return pread(fd, &lock, sizeof lock, sizeof(struct header)) == (ssize_t)sizeof lock &&
+    return pread(fd, &lock, sizeof lock, sizeof(struct logring_header)) == (ssize_t)sizeof lock &&
            memcmp(&lock, wanted, sizeof lock) == 0;
 }
 
 /* Goes on where another writer ended. False: the file is no such ring. */
 static bool file_continue(struct logring *r, const struct lock *lock)
 {
-    struct header h;
+    struct logring_header h;
     bool sealed = r->state != LOGRING_PLAIN;
     if (!header_read(r->fd, &h) || !header_is_valid(&h) || h.ring_bytes != r->ring_bytes ||
         header_is_sealed(&h) != sealed || (sealed && !lock_is(r->fd, lock))) {
@@ -215,7 +216,7 @@ static bool file_renew(const struct logring *r, const struct lock *lock)
     return ftruncate(r->fd, 0) == 0 &&
            ftruncate(r->fd, (off_t)(head_bytes(r) + r->ring_bytes)) == 0 &&
            (r->state == LOGRING_PLAIN ||
-            file_write_at(r->fd, bytes_of(lock, sizeof *lock), sizeof(struct header)));
+            file_write_at(r->fd, bytes_of(lock, sizeof *lock), sizeof(struct logring_header)));
 }
 
 /* ---- Times ---- */
@@ -366,7 +367,7 @@ struct status logring_open(struct logring *r, const char *path, struct errmsg *m
     if (fd < 0 || fstat(fd, &st) != 0) {
         return status_fail(msg, status_from_errno(errno), "open %s: %s", path, strerror(errno));
     }
-    struct header h;
+    struct logring_header h;
     struct lock lock = {.check = {}};
     if (!S_ISREG(st.st_mode) || !header_read(fd, &h)) {
         return status_fail(msg, STATUS_CORRUPT, "open %s: not a log ring", path);
@@ -394,7 +395,7 @@ struct status logring_unlock(struct logring *r, const uint8_t *key)
     uint8_t expected[CHECK_BYTES], check[CHECK_BYTES];
     CHECK(r->state == LOGRING_LOCKED);
     check_of(key, expected);
-    if (pread(r->fd, check, sizeof check, sizeof(struct header)) != (ssize_t)sizeof check ||
+    if (pread(r->fd, check, sizeof check, sizeof(struct logring_header)) != (ssize_t)sizeof check ||
         memcmp(check, expected, sizeof check) != 0) {
         return status_of(STATUS_CORRUPT);
     }
@@ -411,7 +412,7 @@ struct status logring_replace_note(struct logring *r, const char *path,
     AUTO_CLOSE int fd = open(path, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
     if (fd < 0 || fstat(fd, &st) != 0 ||
         !file_write_at(fd, bytes_of(note, LOGRING_NOTE_BYTES),
-                       sizeof(struct header) + CHECK_BYTES)) {
+                       sizeof(struct logring_header) + CHECK_BYTES)) {
         return status_fail(msg, status_from_errno(errno), "write %s: %s", path, strerror(errno));
     }
     const struct timespec times[2] = {st.st_atim, st.st_mtim};
@@ -489,7 +490,7 @@ static uint64_t oldest(const struct logring *r, uint64_t reserved)
 }
 
 /* The first byte from `from` on that is there, and how many follow it without a gap. */
-static uint64_t start_find(const struct logring *r, const struct header *h, uint64_t from,
+static uint64_t start_find(const struct logring *r, const struct logring_header *h, uint64_t from,
                            uint64_t *count)
 {
     uint64_t start = from < oldest(r, h->reserved) ? oldest(r, h->reserved) : from;
@@ -516,7 +517,7 @@ struct status logring_read(const struct logring *r, uint64_t *offset, size_t max
                            struct buffer *out, uint64_t *missed)
 {
     CHECK(r->ring_bytes != 0);
-    struct header h;
+    struct logring_header h;
     if (r->state == LOGRING_LOCKED) {
         return status_of(STATUS_DENIED);
     }
@@ -534,7 +535,7 @@ struct status logring_read(const struct logring *r, uint64_t *offset, size_t max
         return status_of(STATUS_IO);
     }
     atomic_thread_fence(memory_order_seq_cst);
-    struct header after;
+    struct logring_header after;
     TRY(header_read_stable(r->fd, &after));
     uint64_t lost = oldest(r, after.reserved) > start ? oldest(r, after.reserved) - start : 0;
     size_t cut = lost < size ? (size_t)lost : size;
@@ -552,7 +553,7 @@ struct status logring_read(const struct logring *r, uint64_t *offset, size_t max
 
 uint64_t logring_end(const struct logring *r)
 {
-    struct header h;
+    struct logring_header h;
     return status_is_ok(header_read_stable(r->fd, &h)) ? h.end : 0;
 }
 
@@ -560,7 +561,7 @@ uint64_t logring_end(const struct logring *r)
 
 bool logring_since(const struct logring *r, uint64_t *unix_ms)
 {
-    struct header h;
+    struct logring_header h;
     struct logring_mark first = {.unix_ms = 0};
     uint64_t count = 0;
     if (!status_is_ok(header_read_stable(r->fd, &h))) {
@@ -605,7 +606,7 @@ static bool zeros_write(int fd, uint64_t at, uint64_t size)
 /* Not what the writer has taken for newer bytes by now. */
 static bool erase(const struct logring *r, int fd, uint64_t until)
 {
-    struct header h;
+    struct logring_header h;
     if (!status_is_ok(header_read_stable(r->fd, &h))) {
         return false;
     }

@@ -18,8 +18,8 @@
 
 enum { SECOND_NS = 1000000000, SECOND_US = 1000000, TICK_US = 10000 /* USER_HZ is 100 */ };
 
-struct asking {
-    const struct call *call;
+struct cpu_time_call {
+    const struct sentry_call *call;
     struct origin_times before;
     uint64_t to; /* where the program wants the answer */
     int (*add)(const struct guest *g, uint64_t to, const struct origin_times *before);
@@ -52,8 +52,8 @@ static int ticks_add(const struct guest *g, uint64_t to, const struct origin_tim
 
 static int64_t ask(struct detour *d, const void *plan)
 {
-    const struct asking *p = plan;
-    const struct call *c = p->call;
+    const struct cpu_time_call *p = plan;
+    const struct sentry_call *c = p->call;
     const uint64_t a[6] = {c->a[0], c->a[1], 0, 0, 0, RESTORED_REMAP_MARK};
     int64_t result = detour_call(d, c->number, a);
     if (result >= 0) {
@@ -63,7 +63,8 @@ static int64_t ask(struct detour *d, const void *plan)
 }
 
 /* What has no past, a program that was started since for example, the kernel answers alone. */
-static struct answer take(struct sentry *s, const struct call *c, bool thread, struct asking p)
+static struct answer take(struct sentry *s, const struct sentry_call *c, bool thread,
+                          struct cpu_time_call p)
 {
     p.call = c;
     if (!origin_times(&c->guest, thread, &p.before)) {
@@ -94,7 +95,7 @@ static bool clock_read(const struct guest *g, pid_t process, bool thread, uint64
     return got > 0 && *ns != 0;
 }
 
-struct answer call_clock_gettime(struct sentry *, const struct call *c)
+struct answer call_clock_gettime(struct sentry *, const struct sentry_call *c)
 {
     struct origin_times before;
     uint64_t ns = 0;
@@ -109,13 +110,13 @@ struct answer call_clock_gettime(struct sentry *, const struct call *c)
     return answer(guest_write(&c->guest, c->a[1], &t, sizeof t));
 }
 
-struct answer call_getrusage(struct sentry *s, const struct call *c)
+struct answer call_getrusage(struct sentry *s, const struct sentry_call *c)
 {
     bool thread = (int)c->a[0] == RUSAGE_THREAD;
-    return take(s, c, thread, (struct asking){.to = c->a[1], .add = usage_add});
+    return take(s, c, thread, (struct cpu_time_call){.to = c->a[1], .add = usage_add});
 }
 
-struct answer call_times(struct sentry *s, const struct call *c)
+struct answer call_times(struct sentry *s, const struct sentry_call *c)
 {
-    return take(s, c, false, (struct asking){.to = c->a[0], .add = ticks_add});
+    return take(s, c, false, (struct cpu_time_call){.to = c->a[0], .add = ticks_add});
 }

@@ -34,13 +34,14 @@ struct detour {
 typedef int64_t detour_steps(struct detour *d, const void *plan);
 
 /* Answers the call by what the steps return. */
-struct answer detour_take(struct sentry *s, const struct call *c, detour_steps *steps,
+struct answer detour_take(struct sentry *s, const struct sentry_call *c, detour_steps *steps,
                           const void *plan);
 /* One of the steps: what the kernel answers, -ESRCH when the thread is gone. */
 int64_t detour_call(struct detour *d, long number, const uint64_t a[6]);
 
 /* Has the thread look up the path at that address, with O_PATH and these flags. Returns the
  * sentry's descriptor of the file, or a negative errno. */
-int detour_open(struct detour *d, const struct call *c, int directory, uint64_t path, int flags);
+int detour_open(struct detour *d, const struct sentry_call *c, int directory, uint64_t path,
+                int flags);
 
 #endif

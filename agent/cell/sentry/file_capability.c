@@ -7,7 +7,7 @@
 
 #define ATTRIBUTE "security.capability"
 
-struct answer call_change_attribute(struct sentry *s, const struct call *c)
+struct answer call_change_attribute(struct sentry *s, const struct sentry_call *c)
 {
     char name[sizeof ATTRIBUTE];
     const bool is_ignored = s->is_step && guest_read(&c->guest, c->a[1], name, sizeof name) == 0 &&

@@ -9,7 +9,7 @@
  * may be the agent, to which the cell has passed it, and all cells of the node would wait along. It
  * is off here whatever the program wants, so that closing goes on behind its back; that a
  * connection is cut at once (a time of 0) stays possible. */
-struct answer call_setsockopt(struct sentry *, const struct call *c)
+struct answer call_setsockopt(struct sentry *, const struct sentry_call *c)
 {
     struct linger l;
     if ((int)c->a[1] != SOL_SOCKET || (int)c->a[2] != SO_LINGER) {

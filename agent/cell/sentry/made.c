@@ -27,7 +27,7 @@ enum {
 /* ---- Text ---- */
 
 /* A file while it is written. */
-struct text {
+struct made_text {
     int fd;
     off_t flushed;
     size_t size;
@@ -35,14 +35,14 @@ struct text {
     char bytes[TEXT_BYTES];
 };
 
-static void flush(struct text *t)
+static void flush(struct made_text *t)
 {
     t->failed = t->failed || pwrite(t->fd, t->bytes, t->size, t->flushed) != (ssize_t)t->size;
     t->flushed += (off_t)t->size;
     t->size = 0;
 }
 
-static void put_bytes(struct text *t, const char *bytes, size_t size)
+static void put_bytes(struct made_text *t, const char *bytes, size_t size)
 {
     while (size > 0) {
         size_t part = size < sizeof t->bytes - t->size ? size : sizeof t->bytes - t->size;
@@ -56,7 +56,7 @@ static void put_bytes(struct text *t, const char *bytes, size_t size)
     }
 }
 
-__attribute__((format(printf, 2, 3))) static void put(struct text *t, const char *format, ...)
+__attribute__((format(printf, 2, 3))) static void put(struct made_text *t, const char *format, ...)
 {
     char line[512];
     va_list args;
@@ -101,7 +101,7 @@ void made_memory_parse(const char *text, struct made_memory *out)
 }
 
 /* Free is what nobody holds; available is that and what the kernel gives back. */
-struct memory {
+struct cell_memory {
     struct made_memory of;
     uint64_t total_bytes, free_bytes, available_bytes;
 };
@@ -111,10 +111,10 @@ static uint64_t rest(uint64_t whole, uint64_t part)
     return whole > part ? whole - part : 0;
 }
 
-static struct memory memory_of(const struct made *m)
+static struct cell_memory memory_of(const struct made *m)
 {
     char text[TEXT_BYTES];
-    struct memory out = {.total_bytes = m->memory_bytes};
+    struct cell_memory out = {.total_bytes = m->memory_bytes};
     file_read(m->memory_fd, text, sizeof text);
     made_memory_parse(text, &out.of);
     out.available_bytes = rest(out.total_bytes, out.of.held_bytes);
@@ -157,11 +157,11 @@ static struct timespec uptime_of(const struct made *cell)
 
 /* ---- The files ---- */
 
-typedef void maker(struct text *t, struct made *cell);
+typedef void maker(struct made_text *t, struct made *cell);
 
-static void make_meminfo(struct text *t, struct made *cell)
+static void make_meminfo(struct made_text *t, struct made *cell)
 {
-    const struct memory m = memory_of(cell);
+    const struct cell_memory m = memory_of(cell);
     const uint64_t anonymous = rest(m.of.held_bytes, m.of.shared_bytes);
     const struct {
         const char *name;
@@ -221,7 +221,7 @@ static const char *processor_of(struct made *cell)
 }
 
 /* One line, where numbers of processors are the cell's. */
-static void put_processor_line(struct text *t, const char *line, size_t size, uint32_t cpu,
+static void put_processor_line(struct made_text *t, const char *line, size_t size, uint32_t cpu,
                                uint32_t cpus)
 {
     const struct {
@@ -241,7 +241,7 @@ static void put_processor_line(struct text *t, const char *line, size_t size, ui
     put_bytes(t, line, size);
 }
 
-static void make_cpuinfo(struct text *t, struct made *cell)
+static void make_cpuinfo(struct made_text *t, struct made *cell)
 {
     const char *processor = processor_of(cell);
     for (uint32_t cpu = 0; cpu < cell->cpus; cpu++) {
@@ -257,12 +257,12 @@ static void make_cpuinfo(struct text *t, struct made *cell)
     }
 }
 
-static void put_times(struct text *t, const char *name, uint64_t used, uint64_t all)
+static void put_times(struct made_text *t, const char *name, uint64_t used, uint64_t all)
 {
     put(t, "%s %" PRIu64 " 0 0 %" PRIu64 " 0 0 0 0 0 0\n", name, used, rest(all, used));
 }
 
-static void make_stat(struct text *t, struct made *cell)
+static void make_stat(struct made_text *t, struct made *cell)
 {
     const uint32_t cpus = cell->cpus;
     const struct timespec up = uptime_of(cell);
@@ -281,7 +281,7 @@ static void make_stat(struct text *t, struct made *cell)
     put(t, "softirq 0 0 0 0 0 0 0 0 0 0 0\n");
 }
 
-static void make_uptime(struct text *t, struct made *cell)
+static void make_uptime(struct made_text *t, struct made *cell)
 {
     const struct timespec up = uptime_of(cell);
     const uint64_t all = (uint64_t)up.tv_sec * TICKS_PER_S * cell->cpus;
@@ -290,9 +290,9 @@ static void make_uptime(struct text *t, struct made *cell)
         up.tv_nsec / (1000000000 / TICKS_PER_S), idle / TICKS_PER_S, idle % TICKS_PER_S);
 }
 
-static void make_vmstat(struct text *t, struct made *cell)
+static void make_vmstat(struct made_text *t, struct made *cell)
 {
-    const struct memory m = memory_of(cell);
+    const struct cell_memory m = memory_of(cell);
     put(t, "nr_free_pages %" PRIu64 "\npgpgin 0\npgpgout 0\npswpin 0\npswpout 0\n",
         m.free_bytes / (uint64_t)getpagesize());
 }
@@ -317,7 +317,7 @@ bool made_is_constant(size_t file)
 
 bool made_write(struct made *cell, size_t file, int fd)
 {
-    struct text t = {.fd = fd};
+    struct made_text t = {.fd = fd};
     files[file].make(&t, cell);
     flush(&t);
     return !t.failed && ftruncate(fd, t.flushed) == 0;
@@ -357,9 +357,9 @@ int made_mask(const struct made *cell, uint32_t buffer_bytes, uint64_t out[stati
 
 /* ---- System calls ---- */
 
-struct answer call_sysinfo(struct sentry *, const struct call *c)
+struct answer call_sysinfo(struct sentry *, const struct sentry_call *c)
 {
-    const struct memory m = memory_of(c->guest.made);
+    const struct cell_memory m = memory_of(c->guest.made);
     const struct sysinfo info = {
         .uptime = uptime_of(c->guest.made).tv_sec,
         .totalram = m.total_bytes,
@@ -371,7 +371,7 @@ struct answer call_sysinfo(struct sentry *, const struct call *c)
     return answer(guest_write(&c->guest, c->a[0], &info, sizeof info));
 }
 
-struct answer call_sched_getaffinity(struct sentry *, const struct call *c)
+struct answer call_sched_getaffinity(struct sentry *, const struct sentry_call *c)
 {
     uint64_t set[MADE_MASK_WORDS];
     const int size = made_mask(c->guest.made, (uint32_t)c->a[1], set);

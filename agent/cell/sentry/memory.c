@@ -47,7 +47,7 @@ bool memory_map_parse(const char *line, struct memory_map *out)
     return true;
 }
 
-struct search {
+struct sentry_memory_search {
     struct memory_range range;
     dev_t device;
     struct memory_map *out;
@@ -55,7 +55,7 @@ struct search {
     bool over; /* the lines that follow are above the range */
 };
 
-static void search_take(struct search *s, const struct memory_map *m)
+static void search_take(struct sentry_memory_search *s, const struct memory_map *m)
 {
     s->over = m->start >= s->range.end || s->count == MEMORY_MAPS_MAX;
     bool wanted = s->device == MEMORY_ANY_DEVICE || (!m->shared && m->device == s->device);
@@ -68,7 +68,7 @@ static void search_take(struct search *s, const struct memory_map *m)
     }
 }
 
-static void search_line(struct search *s, const char *line)
+static void search_line(struct sentry_memory_search *s, const char *line)
 {
     /* Most lines are below the range: their second number suffices. */
     const char *dash = strchr(line, '-');
@@ -79,7 +79,7 @@ static void search_line(struct search *s, const char *line)
     }
 }
 
-static int search_text(struct search *s, int fd)
+static int search_text(struct sentry_memory_search *s, int fd)
 {
     char chunk[CHUNK_BYTES];
     char line[MEMORY_LINE_BYTES];
@@ -100,7 +100,7 @@ static int search_text(struct search *s, int fd)
 }
 
 /* Linux 6.11: one question for each map instead of a line for all below it. */
-static int search_ask(struct search *s, int fd)
+static int search_ask(struct sentry_memory_search *s, int fd)
 {
     uint64_t at = s->range.start;
     uint64_t flags = QUERY_FROM | (s->device == MEMORY_ANY_DEVICE ? 0 : QUERY_OF_FILE);
@@ -128,7 +128,7 @@ static int search_ask(struct search *s, int fd)
 int memory_maps_search(int fd, bool asks, struct memory_range range, dev_t device,
                        struct memory_map out[MEMORY_MAPS_MAX])
 {
-    struct search s = {.range = range, .device = device, .out = out};
+    struct sentry_memory_search s = {.range = range, .device = device, .out = out};
     int error = asks ? search_ask(&s, fd) : search_text(&s, fd);
     return error < 0 ? error : s.count;
 }

@@ -18,7 +18,7 @@ static bool may_name(const char *name, size_t file)
     return is_descriptor || strcmp(name, made_name(file)) == 0;
 }
 
-struct answer call_open(struct sentry *s, const struct call *c)
+struct answer call_open(struct sentry *s, const struct sentry_call *c)
 {
     if (c->number == SYS_openat && (c->a[2] & O_DIRECTORY) != 0) {
         live_files_wake_for_search(&s->live, &s->made);

@@ -20,7 +20,7 @@
 
 static int64_t keys_set(struct detour *d, const void *plan)
 {
-    const struct call *c = plan;
+    const struct sentry_call *c = plan;
     struct snapshot_pointer_keys keys;
     struct iovec address = {.iov_base = keys.address, .iov_len = sizeof keys.address};
     struct iovec generic = {.iov_base = keys.generic, .iov_len = sizeof keys.generic};
@@ -33,7 +33,7 @@ static int64_t keys_set(struct detour *d, const void *plan)
     return result;
 }
 
-struct answer call_prctl(struct sentry *s, const struct call *c)
+struct answer call_prctl(struct sentry *s, const struct sentry_call *c)
 {
     const bool restorer_asks = s->kind == SENTRY_RESTORED && c->a[0] == PR_PAC_RESET_KEYS &&
                                guest_has_capability(&c->guest, CAP_CHECKPOINT_RESTORE);

@@ -13,7 +13,7 @@ bool registers_read(pid_t tid, struct user_regs_struct *out);
 bool registers_write(pid_t tid, struct user_regs_struct *r);
 /* Reads the registers of the call's thread, as they are behind the call's instruction. Returns
  * false if the thread has stopped anywhere else. */
-bool registers_read_behind(const struct call *c, struct user_regs_struct *out);
+bool registers_read_behind(const struct sentry_call *c, struct user_regs_struct *out);
 
 int64_t registers_result(const struct user_regs_struct *r);
 

@@ -19,7 +19,7 @@ bool registers_write(pid_t tid, struct user_regs_struct *r)
     return ptrace(PTRACE_SETREGSET, tid, NT_PRSTATUS, &set) == 0;
 }
 
-bool registers_read_behind(const struct call *c, struct user_regs_struct *out)
+bool registers_read_behind(const struct sentry_call *c, struct user_regs_struct *out)
 {
     if (!registers_read(c->guest.tid, out)) {
         return false;

@@ -14,7 +14,7 @@ bool registers_write(pid_t tid, struct user_regs_struct *r)
     return ptrace(PTRACE_SETREGS, tid, 0, r) == 0;
 }
 
-bool registers_read_behind(const struct call *c, struct user_regs_struct *out)
+bool registers_read_behind(const struct sentry_call *c, struct user_regs_struct *out)
 {
     return registers_read(c->guest.tid, out) && out->orig_rax == (unsigned long long)c->number &&
            out->rdi == c->a[0] && out->rsi == c->a[1];

@@ -138,7 +138,7 @@ static bool comes_here(long number)
     return call_handler((int)number) != nullptr || row == nullptr || row->class == SYSCALL_REFUSED;
 }
 
-static bool names_live_file(const struct call *c, greg_t address)
+static bool names_live_file(const struct sentry_call *c, greg_t address)
 {
     for (size_t i = 0; i < MADE_FILES; i++) {
         char live[32];
@@ -168,7 +168,7 @@ static bool are_nonblocking_flags(greg_t argument)
     return (argument & ~others) == O_NONBLOCK && are_mediated_flags(argument);
 }
 
-static bool are_openat2_arguments(const struct call *c, const greg_t *registers)
+static bool are_openat2_arguments(const struct sentry_call *c, const greg_t *registers)
 {
     struct open_how how;
     return registers[REG_R10] == sizeof how &&
@@ -179,7 +179,7 @@ static bool are_openat2_arguments(const struct call *c, const greg_t *registers)
 /* Returns the number of an open that has waited for the sentry (opens.c) or for one of its leases
  * (live_files.h), or -1. `number` is -1 with syscall(2), musl and glibc 2.41, which pass it in a
  * register. Then only arguments that no other call has identify an open. */
-static long open_number(const struct call *c, long number, const greg_t *registers)
+static long open_number(const struct sentry_call *c, long number, const greg_t *registers)
 {
     const greg_t first = registers[REG_RDI], second = registers[REG_RSI];
     if ((number == SYS_open && are_mediated_flags(second)) ||
@@ -201,7 +201,7 @@ static long open_number(const struct call *c, long number, const greg_t *registe
 
 /* ---- The return ---- */
 
-static long number_of(const struct call *c, uint64_t at)
+static long number_of(const struct sentry_call *c, uint64_t at)
 {
     uint8_t code[CODE_BYTES];
     if (at == c->at) {
@@ -213,7 +213,7 @@ static long number_of(const struct call *c, uint64_t at)
 }
 
 /* stack: where the handler's frame lies. */
-static void repair(const struct call *c, uint64_t stack)
+static void repair(const struct sentry_call *c, uint64_t stack)
 {
     greg_t registers[REGISTERS];
     uint64_t at = stack + offsetof(ucontext_t, uc_mcontext.gregs);
@@ -240,7 +240,7 @@ static int64_t repair_by_detour(struct detour *d, const void *plan)
 }
 
 /* /proc does not tell where the stack of an undumpable process is (prctl(2)): its registers do. */
-struct answer call_rt_sigreturn(struct sentry *s, const struct call *c)
+struct answer call_rt_sigreturn(struct sentry *s, const struct sentry_call *c)
 {
     uint64_t stack = 0;
     int error = guest_stack_read(&c->guest, &stack);

@@ -13,7 +13,7 @@
 #include <sys/syscall.h>
 
 /* Returns the sentry's descriptor of the file, or a negative errno. */
-static int file_find(struct detour *d, const struct call *c)
+static int file_find(struct detour *d, const struct sentry_call *c)
 {
     if (c->number == SYS_fchmod) {
         return guest_take_fd(&c->guest, (int)c->a[0]);
@@ -32,15 +32,15 @@ static bool is_own(const struct own_mounts *mounts, const struct statx *file)
     return false;
 }
 
-struct change {
-    const struct call *call;
+struct set_id_change {
+    const struct sentry_call *call;
     const struct own_mounts *mounts;
 };
 
 static int64_t mode_change(struct detour *d, const void *plan)
 {
-    const struct change *change = plan;
-    const struct call *c = change->call;
+    const struct set_id_change *change = plan;
+    const struct sentry_call *c = change->call;
     struct statx file;
     AUTO_CLOSE int fd = file_find(d, c);
     if (fd < 0) {
@@ -60,13 +60,13 @@ static int64_t mode_change(struct detour *d, const void *plan)
     return fchmodat(AT_FDCWD, name, mode, 0) == 0 ? 0 : -errno;
 }
 
-static struct answer change_by_detour(struct sentry *s, const struct call *c)
+static struct answer change_by_detour(struct sentry *s, const struct sentry_call *c)
 {
-    return detour_take(s, c, mode_change, &(struct change){c, &s->own_mounts});
+    return detour_take(s, c, mode_change, &(struct set_id_change){c, &s->own_mounts});
 }
 
 /* A lookup in the operator's directory may block. */
-struct answer call_chmod(struct sentry *s, const struct call *c)
+struct answer call_chmod(struct sentry *s, const struct sentry_call *c)
 {
     return sentry_help(s, c, change_by_detour);
 }

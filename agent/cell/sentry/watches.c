@@ -17,7 +17,7 @@
 #include <unistd.h>
 
 /* Returns the sentry's descriptor of the file, or a negative errno. */
-static int file_find(struct detour *d, const struct call *c)
+static int file_find(struct detour *d, const struct sentry_call *c)
 {
     const bool follows = (c->a[2] & IN_DONT_FOLLOW) == 0;
     const uint64_t readable[6] = {(uint64_t)AT_FDCWD, c->a[1], R_OK,
@@ -29,7 +29,7 @@ static int file_find(struct detour *d, const struct call *c)
 
 static int64_t watch_add(struct detour *d, const void *plan)
 {
-    const struct call *c = plan;
+    const struct sentry_call *c = plan;
     AUTO_CLOSE int watches = guest_take_fd(&c->guest, (int)c->a[0]);
     AUTO_CLOSE int fd = watches < 0 ? watches : file_find(d, c);
     if (fd < 0) {
@@ -50,12 +50,12 @@ static int64_t watch_add(struct detour *d, const void *plan)
     return watch < 0 ? -errno : watch;
 }
 
-static struct answer watch_by_detour(struct sentry *s, const struct call *c)
+static struct answer watch_by_detour(struct sentry *s, const struct sentry_call *c)
 {
     return detour_take(s, c, watch_add, c);
 }
 
-struct answer call_inotify_add_watch(struct sentry *s, const struct call *c)
+struct answer call_inotify_add_watch(struct sentry *s, const struct sentry_call *c)
 {
     return s->has_directories ? sentry_help(s, c, watch_by_detour) : watch_by_detour(s, c);
 }

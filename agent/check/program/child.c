@@ -14,7 +14,7 @@ static void answer_send(int fd, struct status s, struct errmsg *msg)
     (void)send(fd, msg, sizeof *msg, MSG_NOSIGNAL);
 }
 
-static struct status answer_await(const struct child *c, struct errmsg *msg)
+static struct status answer_await(const struct check_child *c, struct errmsg *msg)
 {
     struct errmsg answer;
     ssize_t size;
@@ -31,7 +31,7 @@ static struct status answer_await(const struct child *c, struct errmsg *msg)
 }
 
 /* The process ends with its cell. */
-static void serve(const struct child *c, struct steps *s, int fd)
+static void serve(const struct check_child *c, struct steps *s, int fd)
 {
     struct errmsg msg = {""};
     char question;
@@ -45,7 +45,7 @@ static void serve(const struct child *c, struct steps *s, int fd)
     }
 }
 
-struct status child_start(struct child *c, struct steps *s, struct errmsg *msg)
+struct status child_start(struct check_child *c, struct steps *s, struct errmsg *msg)
 {
     int ends[2];
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) != 0) {
@@ -65,7 +65,7 @@ struct status child_start(struct child *c, struct steps *s, struct errmsg *msg)
     return answer_await(c, msg);
 }
 
-struct status child_ask(const struct child *c, struct errmsg *msg)
+struct status child_ask(const struct check_child *c, struct errmsg *msg)
 {
     (void)send(c->fd, "?", 1, MSG_NOSIGNAL); /* The answer shows whether the child is there. */
     return answer_await(c, msg);

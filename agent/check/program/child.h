@@ -9,7 +9,7 @@
 
 struct steps;
 
-struct child {
+struct check_child {
     const char *name; /* for people */
     struct status (*before)(struct steps *s, struct errmsg *msg);
     struct status (*after)(struct steps *s, struct errmsg *msg); /* NULL: it only answers */
@@ -18,8 +18,8 @@ struct child {
 
 /* Forks, and waits until `before` has run on the child's copy of the steps. CUDA does not work in a
  * child that is forked after cuInit. FAILED. */
-struct status child_start(struct child *c, struct steps *s, struct errmsg *msg);
+struct status child_start(struct check_child *c, struct steps *s, struct errmsg *msg);
 /* Waits until `after` has run. FAILED. */
-struct status child_ask(const struct child *c, struct errmsg *msg);
+struct status child_ask(const struct check_child *c, struct errmsg *msg);
 
 #endif

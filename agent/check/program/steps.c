@@ -327,9 +327,9 @@ struct status steps_before_snapshot(struct steps *s, struct errmsg *msg)
     if (!s->has_children) {
         return device_save(s, msg);
     }
-    s->cuda_child =
-        (struct child){.name = "a child with CUDA", .before = device_save, .after = device_verify};
-    s->nvml_child = (struct child){.name = "a child with only NVML", .before = nvml_begin};
+    s->cuda_child = (struct check_child){
+        .name = "a child with CUDA", .before = device_save, .after = device_verify};
+    s->nvml_child = (struct check_child){.name = "a child with only NVML", .before = nvml_begin};
     TRY(child_start(&s->cuda_child, s, msg));
     TRY(child_start(&s->nvml_child, s, msg));
     TRY(step_init(s, msg));

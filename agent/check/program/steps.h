@@ -20,7 +20,7 @@ struct steps {
     int second_fd;  /* the socket to the second process of the step ipc */
     uint64_t saved; /* device memory that was written before the snapshot; 0: none */
     bool has_children;
-    struct child cuda_child, nvml_child;
+    struct check_child cuda_child, nvml_child;
     uint32_t words[STEPS_WORDS];
     char passed[256]; /* what has passed, for people */
 };

@@ -10,12 +10,12 @@
 #include <string.h>
 #include <unistd.h>
 
-struct symbol {
+struct cuda_symbol {
     const char *name;
     size_t offset;
 };
 
-static const struct symbol symbols[] = {
+static const struct cuda_symbol symbols[] = {
 #define CUDA_SYMBOL(member, symbol, arguments) {symbol, offsetof(struct cuda, member)},
     CUDA_FUNCTIONS(CUDA_SYMBOL)
 #undef CUDA_SYMBOL
@@ -96,7 +96,7 @@ static struct status version_check(int pid, struct errmsg *msg)
 }
 
 /* The processes of a cell that use CUDA, and what is asked of the driver for each. */
-struct job {
+struct cuda_job {
     const struct cuda *cuda;
     int first_pid;
     struct processes users;
@@ -106,7 +106,7 @@ struct job {
 };
 
 /* As in skep-checkpoint, a message does not name process 1. */
-static struct status blame(const struct job *j, int pid, struct status s, struct errmsg *msg)
+static struct status blame(const struct cuda_job *j, int pid, struct status s, struct errmsg *msg)
 {
     if (status_is_ok(s) || pid == j->first_pid) {
         return s;
@@ -114,7 +114,7 @@ static struct status blame(const struct job *j, int pid, struct status s, struct
     return process_blame(pid, s, msg);
 }
 
-static struct status users_find(struct job *j, struct errmsg *msg)
+static struct status users_find(struct cuda_job *j, struct errmsg *msg)
 {
     struct processes all;
     TRY(processes_list(j->first_pid, &all, msg));
@@ -131,7 +131,7 @@ static struct status users_find(struct job *j, struct errmsg *msg)
 
 /* ---- Stages ---- */
 
-static struct status lock(const struct job *j, int pid, struct errmsg *msg)
+static struct status lock(const struct cuda_job *j, int pid, struct errmsg *msg)
 {
     struct cuda_lock_args args = {.timeout_ms = j->lock_ms};
     const int code = j->cuda->lock(pid, &args);
@@ -142,13 +142,13 @@ static struct status lock(const struct job *j, int pid, struct errmsg *msg)
     return answer(j->cuda, code, "cuCheckpointProcessLock", msg);
 }
 
-static struct status checkpoint(const struct job *j, int pid, struct errmsg *msg)
+static struct status checkpoint(const struct cuda_job *j, int pid, struct errmsg *msg)
 {
     struct cuda_checkpoint_args args = {};
     return answer(j->cuda, j->cuda->checkpoint(pid, &args), "cuCheckpointProcessCheckpoint", msg);
 }
 
-static struct status restore(const struct job *j, int pid, struct errmsg *msg)
+static struct status restore(const struct cuda_job *j, int pid, struct errmsg *msg)
 {
     struct cuda_restore_args args = {.pairs_count = (unsigned)j->pairs_count};
     if (j->pairs_count > 0) {
@@ -157,17 +157,17 @@ static struct status restore(const struct job *j, int pid, struct errmsg *msg)
     return answer(j->cuda, j->cuda->restore(pid, &args), "cuCheckpointProcessRestore", msg);
 }
 
-static struct status unlock(const struct job *j, int pid, struct errmsg *msg)
+static struct status unlock(const struct cuda_job *j, int pid, struct errmsg *msg)
 {
     struct cuda_unlock_args args = {};
     return answer(j->cuda, j->cuda->unlock(pid, &args), "cuCheckpointProcessUnlock", msg);
 }
 
 /* One stage for one process, on a thread of its own. */
-struct call {
+struct cuda_stage_call {
     pthread_t thread;
-    struct status (*stage)(const struct job *j, int pid, struct errmsg *msg);
-    const struct job *job;
+    struct status (*stage)(const struct cuda_job *j, int pid, struct errmsg *msg);
+    const struct cuda_job *job;
     int pid;
     struct status result;
     struct errmsg msg;
@@ -177,7 +177,7 @@ struct call {
  * goes to a process of another cell. So the PID is checked just before each call. */
 static void *call_run(void *data)
 {
-    struct call *call = data;
+    struct cuda_stage_call *call = data;
     if (!process_descends_from(call->pid, call->job->first_pid)) {
         call->result = status_fail(&call->msg, STATUS_FAILED, "a process with CUDA has exited");
         return nullptr;
@@ -189,16 +189,16 @@ static void *call_run(void *data)
 
 /* Runs a stage for all processes at once, and returns the first failure. The calls may
  * wait for each other, and each GPU copies its memory over a link of its own. */
-static struct status stage_run(const struct job *j,
-                               struct status (*stage)(const struct job *, int, struct errmsg *),
-                               struct errmsg *msg)
+static struct status
+stage_run(const struct cuda_job *j,
+          struct status (*stage)(const struct cuda_job *, int, struct errmsg *), struct errmsg *msg)
 {
-    struct call calls[PROCESSES_MAX];
+    struct cuda_stage_call calls[PROCESSES_MAX];
     size_t started = 0;
     int error = 0;
     for (; started < j->users.count; started++) {
-        struct call *call = &calls[started];
-        *call = (struct call){.stage = stage, .job = j, .pid = j->users.pids[started]};
+        struct cuda_stage_call *call = &calls[started];
+        *call = (struct cuda_stage_call){.stage = stage, .job = j, .pid = j->users.pids[started]};
         error = pthread_create(&call->thread, nullptr, call_run, call);
         if (error != 0) {
             break;
@@ -210,7 +210,7 @@ static struct status stage_run(const struct job *j,
     if (error != 0) {
         return status_fail(msg, status_from_errno(error), "start a thread: %s", strerror(error));
     }
-    for (const struct call *call = calls; call < calls + started; call++) {
+    for (const struct cuda_stage_call *call = calls; call < calls + started; call++) {
         if (!status_is_ok(call->result)) {
             return status_fail(msg, call->result.code, "%s", call->msg.text);
         }
@@ -221,7 +221,7 @@ static struct status stage_run(const struct job *j,
 /* All processes are locked first, because work that one has begun may wait for another. */
 struct status cuda_park(const struct cuda *c, int pid, unsigned lock_ms, struct errmsg *msg)
 {
-    struct job j = {.cuda = c, .first_pid = pid, .lock_ms = lock_ms};
+    struct cuda_job j = {.cuda = c, .first_pid = pid, .lock_ms = lock_ms};
     TRY(users_find(&j, msg));
     TRY(stage_run(&j, lock, msg));
     return stage_run(&j, checkpoint, msg);
@@ -231,7 +231,7 @@ struct status cuda_park(const struct cuda *c, int pid, unsigned lock_ms, struct 
 struct status cuda_resume(const struct cuda *c, int pid, struct cuda_pair *pairs, size_t count,
                           struct errmsg *msg)
 {
-    struct job j = {.cuda = c, .first_pid = pid, .pairs = pairs, .pairs_count = count};
+    struct cuda_job j = {.cuda = c, .first_pid = pid, .pairs = pairs, .pairs_count = count};
     TRY(users_find(&j, msg));
     if (j.users.count == 0) {
         return status_ok();

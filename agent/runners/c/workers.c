@@ -20,14 +20,14 @@ void workers_send(struct workers *p, const struct runner_frame *frame)
 }
 
 /* Under the lock: the next job of the queue, NULL when the workers stop. */
-static struct job *queue_take(struct workers *p)
+static struct worker_job *queue_take(struct workers *p)
 {
     while (p->head == nullptr && !p->stopping) {
         p->idle_count++;
         (void)pthread_cond_wait(&p->queued, &p->lock);
         p->idle_count--;
     }
-    struct job *j = p->head;
+    struct worker_job *j = p->head;
     if (j == nullptr) {
         return nullptr;
     }
@@ -41,7 +41,7 @@ static struct job *queue_take(struct workers *p)
     return j;
 }
 
-static void job_release(struct workers *p, struct job *j)
+static void job_release(struct workers *p, struct worker_job *j)
 {
     if (j->input.capacity > CALL_KEPT_BYTES_MAX) {
         buffer_close(&j->input);
@@ -58,7 +58,7 @@ static void *worker_main(void *arg)
     struct workers *p = arg;
     (void)pthread_mutex_lock(&p->lock);
     for (;;) {
-        struct job *j = queue_take(p);
+        struct worker_job *j = queue_take(p);
         if (j == nullptr) {
             break;
         }
@@ -91,7 +91,7 @@ struct status workers_open(struct workers *p, struct channel *channel, skep_hand
     (void)pthread_cond_init(&p->done, nullptr);
     bool enough = p->jobs != nullptr && p->threads != nullptr;
     while (enough && p->jobs_count < jobs_count) {
-        struct job *j = &p->jobs[p->jobs_count];
+        struct worker_job *j = &p->jobs[p->jobs_count];
         enough = call_state_open(&j->state, channel, &p->send_lock);
         if (enough) {
             j->call = (struct skep_call){.context = context, .state = &j->state};
@@ -137,10 +137,10 @@ void workers_close(struct workers *p)
 }
 
 /* Under the lock: the job that has not answered yet. */
-static struct job *job_find(struct workers *p, uint64_t id)
+static struct worker_job *job_find(struct workers *p, uint64_t id)
 {
     for (unsigned i = 0; i < p->jobs_count; i++) {
-        struct job *j = &p->jobs[i];
+        struct worker_job *j = &p->jobs[i];
         if ((j->now == JOB_QUEUED || j->now == JOB_RUNNING) && j->call.id == id) {
             return j;
         }
@@ -164,7 +164,7 @@ static bool thread_ensure(struct workers *p)
 /* Under the lock. NULL when it was queued, the reason when not. */
 static const char *invoke_locked(struct workers *p, const struct runner_frame *frame)
 {
-    struct job *j = p->free;
+    struct worker_job *j = p->free;
     if (j == nullptr) {
         return "more concurrent invocations than the runner offered";
     }
@@ -205,7 +205,7 @@ void workers_invoke(struct workers *p, const struct runner_frame *frame)
 void workers_notify(struct workers *p, uint64_t id, struct channel_news news)
 {
     (void)pthread_mutex_lock(&p->lock);
-    struct job *j = job_find(p, id);
+    struct worker_job *j = job_find(p, id);
     if (j != nullptr) {
         call_notify(&j->state, news);
     }

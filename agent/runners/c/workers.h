@@ -18,12 +18,12 @@
 
 enum job_state { JOB_FREE, JOB_QUEUED, JOB_RUNNING, JOB_ANSWERING };
 
-struct job {
+struct worker_job {
     struct skep_call call;
     struct skep_call_state state;
     struct buffer input;
     enum job_state now;
-    struct job *next; /* in the free list or in the queue */
+    struct worker_job *next; /* in the free list or in the queue */
 };
 
 struct workers {
@@ -33,11 +33,11 @@ struct workers {
     pthread_mutex_t lock;      /* of all below */
     pthread_cond_t queued;
     pthread_cond_t done;
-    struct job *jobs;
+    struct worker_job *jobs;
     unsigned jobs_count;
-    struct job *free;
-    struct job *head;
-    struct job **tail;
+    struct worker_job *free;
+    struct worker_job *head;
+    struct worker_job **tail;
     unsigned busy_count;   /* jobs not free */
     unsigned queued_count; /* jobs in the queue */
     unsigned idle_count;   /* threads that wait for a job */

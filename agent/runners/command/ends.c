@@ -36,13 +36,13 @@ bool ends_are_blank(const struct ends *e)
 }
 
 /* The lines of a text, from one side. */
-struct lines {
+struct ends_lines {
     const uint8_t *data;
     size_t size;
 };
 
 /* Takes the next line that is not blank off the text; false when there is none. */
-static bool line_first(struct lines *l, struct bytes *line)
+static bool line_first(struct ends_lines *l, struct bytes *line)
 {
     while (l->size > 0) {
         const uint8_t *end = memchr(l->data, '\n', l->size);
@@ -63,20 +63,20 @@ static bool line_first(struct lines *l, struct bytes *line)
 
 /* The text from which the last lines come: what remains behind the first ones. *cut: something lies
  * between. */
-static struct lines rest_of(const struct ends *e, struct lines head, uint8_t join[2 * ENDS_BYTES],
-                            bool *cut)
+static struct ends_lines rest_of(const struct ends *e, struct ends_lines head,
+                                 uint8_t join[2 * ENDS_BYTES], bool *cut)
 {
     *cut = e->size > 2 * (uint64_t)ENDS_BYTES;
     if (*cut) {
         /* The first line of the tail has lost its beginning, unless it is the only one. */
         const uint8_t *begin = memchr(e->tail, '\n', ENDS_BYTES - 1);
         size_t skip = begin == nullptr ? 0 : (size_t)(begin - e->tail) + 1;
-        return (struct lines){e->tail + skip, ENDS_BYTES - skip};
+        return (struct ends_lines){e->tail + skip, ENDS_BYTES - skip};
     }
     size_t more = e->size > ENDS_BYTES ? (size_t)e->size - ENDS_BYTES : 0;
     memcpy(join, head.data, head.size);
     memcpy(join + head.size, e->tail + ENDS_BYTES - more, more);
-    return (struct lines){join, head.size + more};
+    return (struct ends_lines){join, head.size + more};
 }
 
 static void put(struct bytes line, char *out, size_t size, size_t *used)
@@ -94,7 +94,7 @@ static void put(struct bytes line, char *out, size_t size, size_t *used)
 void ends_text(const struct ends *e, char *out, size_t size)
 {
     CHECK(size > 0);
-    struct lines head = {e->head, kept(e)};
+    struct ends_lines head = {e->head, kept(e)};
     struct bytes line;
     size_t used = 0;
     out[0] = '\0';
@@ -103,7 +103,7 @@ void ends_text(const struct ends *e, char *out, size_t size)
     }
     uint8_t join[2 * ENDS_BYTES];
     bool cut;
-    struct lines rest = rest_of(e, head, join, &cut);
+    struct ends_lines rest = rest_of(e, head, join, &cut);
     struct bytes last[ENDS_LINES];
     size_t count = 0;
     while (line_first(&rest, &line)) {

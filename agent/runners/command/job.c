@@ -84,8 +84,8 @@ static bool for_lack_of_room(int error)
     return error == EAGAIN || error == ENOMEM || error == EMFILE || error == ENFILE;
 }
 
-struct status job_start(struct job *j, const struct runner_frame *invoke, char **argv, char **envp,
-                        struct errmsg *msg)
+struct status job_start(struct command_job *j, const struct runner_frame *invoke, char **argv,
+                        char **envp, struct errmsg *msg)
 {
     CHECK(j->pid == 0);
     const bool in_parts = (invoke->flags & RUNNER_FLAG_INPUT_IN_PARTS) != 0;
@@ -119,7 +119,7 @@ struct status job_start(struct job *j, const struct runner_frame *invoke, char *
     (void)close(in[0]);
     (void)close(out[1]);
     (void)close(err[1]);
-    *j = (struct job){
+    *j = (struct command_job){
         .id = invoke->id,
         .pid = pid,
         .input_fd = in[1],
@@ -141,7 +141,7 @@ static void fd_end(int *fd)
     *fd = -1;
 }
 
-void job_write(struct job *j)
+void job_write(struct command_job *j)
 {
     while (j->input_fd >= 0 && j->written < j->input.size) {
         ssize_t n = write(j->input_fd, j->input.data + j->written, j->input.size - j->written);
@@ -160,7 +160,7 @@ void job_write(struct job *j)
     buffer_close(&j->input);
 }
 
-bool job_has_input(const struct job *j)
+bool job_has_input(const struct command_job *j)
 {
     return j->written < j->input.size || !part_transfer_has_input(&j->parts);
 }
@@ -183,7 +183,7 @@ static size_t pipe_read(int *fd, uint8_t chunk[CHUNK_BYTES])
     }
 }
 
-bool job_read_output(struct job *j)
+bool job_read_output(struct command_job *j)
 {
     uint8_t chunk[CHUNK_BYTES];
     size_t size = j->output_fd < 0 ? 0 : pipe_read(&j->output_fd, chunk);
@@ -199,17 +199,17 @@ bool job_read_output(struct job *j)
 }
 
 /* Nobody gets the output of a job that is told to end. */
-static bool output_waits(const struct job *j)
+static bool output_waits(const struct command_job *j)
 {
     return j->streams && j->killed == STATUS_OK && j->sent < j->output.size;
 }
 
-bool job_wants_output(const struct job *j)
+bool job_wants_output(const struct command_job *j)
 {
     return !output_waits(j) && j->output.size <= RUNNER_FRAME_BYTES_MAX;
 }
 
-bool job_item(struct job *j, struct runner_frame *out)
+bool job_item(struct command_job *j, struct runner_frame *out)
 {
     if (j->streams && !output_waits(j)) {
         j->sent = j->output.size = 0;
@@ -228,13 +228,13 @@ bool job_item(struct job *j, struct runner_frame *out)
     return true;
 }
 
-static bool has_succeeded(const struct job *j)
+static bool has_succeeded(const struct command_job *j)
 {
     return j->exited && j->killed == STATUS_OK && WIFEXITED(j->wait_status) &&
            WEXITSTATUS(j->wait_status) == 0;
 }
 
-bool job_ask(struct job *j, uint64_t now_ms, struct runner_frame *out)
+bool job_ask(struct command_job *j, uint64_t now_ms, struct runner_frame *out)
 {
     if (j->killed != STATUS_OK || (j->exited && !has_succeeded(j))) {
         return false;
@@ -252,7 +252,7 @@ bool job_ask(struct job *j, uint64_t now_ms, struct runner_frame *out)
     return part_transfer_next(&j->parts, now_ms, out);
 }
 
-bool job_is_done(const struct job *j)
+bool job_is_done(const struct command_job *j)
 {
     return j->exited && !output_waits(j) && (j->is_stored || !has_succeeded(j));
 }
@@ -270,7 +270,7 @@ static void log_write_all(const uint8_t *data, size_t size)
     }
 }
 
-bool job_read_error(struct job *j)
+bool job_read_error(struct command_job *j)
 {
     uint8_t chunk[CHUNK_BYTES];
     size_t size = j->error_fd < 0 ? 0 : pipe_read(&j->error_fd, chunk);
@@ -279,7 +279,7 @@ bool job_read_error(struct job *j)
     return size > 0;
 }
 
-void job_stop(struct job *j, enum status_code why, uint64_t kill_ms)
+void job_stop(struct command_job *j, enum status_code why, uint64_t kill_ms)
 {
     CHECK(j->pid > 1);
     if (j->killed != STATUS_OK) {
@@ -293,18 +293,18 @@ void job_stop(struct job *j, enum status_code why, uint64_t kill_ms)
     }
 }
 
-void job_linger(struct job *j, int wait_status)
+void job_linger(struct command_job *j, int wait_status)
 {
     j->lingers = true;
     j->wait_status = wait_status;
 }
 
-bool job_is_empty(const struct job *j)
+bool job_is_empty(const struct command_job *j)
 {
     return kill(-j->pid, 0) != 0 && errno == ESRCH;
 }
 
-void job_kill(struct job *j, enum status_code why)
+void job_kill(struct command_job *j, enum status_code why)
 {
     CHECK(j->pid > 1);
     if (j->killed == STATUS_OK) {
@@ -313,7 +313,7 @@ void job_kill(struct job *j, enum status_code why)
     (void)kill(-j->pid, SIGKILL);
 }
 
-void job_exited(struct job *j, int wait_status)
+void job_exited(struct command_job *j, int wait_status)
 {
     CHECK(j->pid > 1);
     if (!j->lingers || !job_is_empty(j)) {
@@ -335,7 +335,7 @@ void job_exited(struct job *j, int wait_status)
 }
 
 /* Nobody gets the output of a failure, and it may be all that the program said. */
-static void log_output(const struct job *j)
+static void log_output(const struct command_job *j)
 {
     size_t size = j->output.size;
     size_t from = size > OUTPUT_LOGGED_BYTES_MAX ? size - OUTPUT_LOGGED_BYTES_MAX : 0;
@@ -350,7 +350,7 @@ static void log_output(const struct job *j)
 }
 
 /* The text of a job that ended badly by itself. */
-static enum status_code describe(struct job *j)
+static enum status_code describe(struct command_job *j)
 {
     log_output(j);
     if (WIFSIGNALED(j->wait_status)) {
@@ -371,7 +371,7 @@ static enum status_code describe(struct job *j)
     return STATUS_FAILED;
 }
 
-struct runner_frame job_result(struct job *j)
+struct runner_frame job_result(struct command_job *j)
 {
     struct runner_frame result = {.type = RUNNER_RESULT, .id = j->id};
     enum status_code code = j->killed;
@@ -397,7 +397,7 @@ struct runner_frame job_result(struct job *j)
     return result;
 }
 
-void job_close(struct job *j)
+void job_close(struct command_job *j)
 {
     if (j->pid == 0) {
         return;
@@ -408,5 +408,5 @@ void job_close(struct job *j)
     buffer_close(&j->input);
     buffer_close(&j->output);
     part_transfer_close(&j->parts);
-    *j = (struct job){};
+    *j = (struct command_job){};
 }

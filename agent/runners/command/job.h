@@ -23,7 +23,7 @@ enum {
     JOB_EXIT_FINAL = 100, /* by which a command says that another attempt would fail as well */
 };
 
-struct job {
+struct command_job {
     uint64_t id;
     pid_t pid; /* also the process group; 0: the job is not in use */
     int input_fd;
@@ -51,48 +51,48 @@ struct job {
 /* Starts argv with envp in a process group of its own. FAILED when the program cannot be executed,
  * LIMIT when the machine has no room; the message is for the caller of the function. *j is then not
  * in use. */
-struct status job_start(struct job *j, const struct runner_frame *invoke, char **argv, char **envp,
-                        struct errmsg *msg);
+struct status job_start(struct command_job *j, const struct runner_frame *invoke, char **argv,
+                        char **envp, struct errmsg *msg);
 
 /* Writes what can be written without waiting. A pipe that ended is closed and its descriptor
  * becomes -1. */
-void job_write(struct job *j);
+void job_write(struct command_job *j);
 /* Reads at most one chunk, so that one busy process does not hold up the others; false when there
  * is nothing now. */
-bool job_read_output(struct job *j);
-bool job_read_error(struct job *j);
+bool job_read_output(struct command_job *j);
+bool job_read_error(struct command_job *j);
 /* False while output waits for credit: the pipe then fills, and the process waits. */
-bool job_wants_output(const struct job *j);
+bool job_wants_output(const struct command_job *j);
 /* Takes the next ITEM that the credit allows; it borrows from the job. False: there is none. */
-bool job_item(struct job *j, struct runner_frame *out);
+bool job_item(struct command_job *j, struct runner_frame *out);
 
 /* False while the next part of the input is on its way. */
-bool job_has_input(const struct job *j);
+bool job_has_input(const struct command_job *j);
 /* Moves the parts of a large input and output, and takes the next ASK that is due; it borrows from
  * the job. False: there is none. */
-bool job_ask(struct job *j, uint64_t now_ms, struct runner_frame *out);
+bool job_ask(struct command_job *j, uint64_t now_ms, struct runner_frame *out);
 
 /* Tells the process group to end: SIGTERM, and SIGKILL at kill_ms by whoever looks at that. The
  * first reason and time are kept. */
-void job_stop(struct job *j, enum status_code why, uint64_t kill_ms);
+void job_stop(struct command_job *j, enum status_code why, uint64_t kill_ms);
 /* Kills the process group; the first reason is kept. */
-void job_kill(struct job *j, enum status_code why);
+void job_kill(struct command_job *j, enum status_code why);
 
 /* The process has exited as it was told to, and is about to be reaped; others of its group may
  * still tidy up. */
-void job_linger(struct job *j, int wait_status);
+void job_linger(struct command_job *j, int wait_status);
 /* Whether nothing of the group is left. */
-bool job_is_empty(const struct job *j);
+bool job_is_empty(const struct command_job *j);
 
 /* The process has ended: ends the rest of its group too and takes what is still in its pipes. Call
  * it before the process is reaped, so that its number still means this group; a job that lingers
  * has been reaped, and its number stands for the group while something is in it. */
-void job_exited(struct job *j, int wait_status);
+void job_exited(struct command_job *j, int wait_status);
 
 /* Whether the job has exited, and no output waits for credit. */
-bool job_is_done(const struct job *j);
+bool job_is_done(const struct command_job *j);
 /* The RESULT of a job that is done; borrows from it. */
-struct runner_frame job_result(struct job *j);
-void job_close(struct job *j);
+struct runner_frame job_result(struct command_job *j);
+void job_close(struct command_job *j);
 
 #endif

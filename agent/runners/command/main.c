@@ -58,10 +58,10 @@ enum {
 
 static volatile sig_atomic_t terminated;
 
-struct runner {
+struct command_runner {
     char **argv;
     struct channel channel;
-    struct job *jobs;
+    struct command_job *jobs;
     unsigned jobs_max;
     unsigned jobs_count; /* in use */
     struct pollfd *fds;  /* the channel, then JOB_FDS of each job */
@@ -88,7 +88,7 @@ static void on_signal(int signal)
     }
 }
 
-static void stop_all(struct runner *r)
+static void stop_all(struct command_runner *r)
 {
     for (unsigned i = 0; i < r->jobs_max; i++) {
         if (r->jobs[i].pid != 0) {
@@ -97,21 +97,21 @@ static void stop_all(struct runner *r)
     }
 }
 
-static void channel_lost(struct runner *r)
+static void channel_lost(struct command_runner *r)
 {
     r->stopping = true;
     r->lost = true;
     stop_all(r);
 }
 
-static void runner_send(struct runner *r, const struct runner_frame *frame)
+static void runner_send(struct command_runner *r, const struct runner_frame *frame)
 {
     if (!r->lost && !status_is_ok(channel_send(&r->channel, frame))) {
         channel_lost(r);
     }
 }
 
-static void answer(struct runner *r, uint64_t id, enum status_code code, const char *text)
+static void answer(struct command_runner *r, uint64_t id, enum status_code code, const char *text)
 {
     struct runner_frame result = {
         .type = RUNNER_RESULT,
@@ -122,7 +122,7 @@ static void answer(struct runner *r, uint64_t id, enum status_code code, const c
     runner_send(r, &result);
 }
 
-static struct job *job_find(struct runner *r, uint64_t id)
+static struct command_job *job_find(struct command_runner *r, uint64_t id)
 {
     for (unsigned i = 0; i < r->jobs_max; i++) {
         if (r->jobs[i].pid != 0 && r->jobs[i].id == id) {
@@ -132,7 +132,7 @@ static struct job *job_find(struct runner *r, uint64_t id)
     return nullptr;
 }
 
-static struct job *job_free(struct runner *r)
+static struct command_job *job_free(struct command_runner *r)
 {
     unsigned i = 0;
     while (i < r->jobs_max && r->jobs[i].pid != 0) {
@@ -141,13 +141,13 @@ static struct job *job_free(struct runner *r)
     return i < r->jobs_max ? &r->jobs[i] : nullptr;
 }
 
-static void on_invoke(struct runner *r, const struct runner_frame *frame)
+static void on_invoke(struct command_runner *r, const struct runner_frame *frame)
 {
     if (job_find(r, frame->id) != nullptr) {
         channel_log("skep-runner: invocation %" PRIu64 " is already running", frame->id);
         return;
     }
-    struct job *j = job_free(r);
+    struct command_job *j = job_free(r);
     if (j == nullptr) {
         answer(r, frame->id, STATUS_LIMIT, "more concurrent invocations than the runner offered");
         return;
@@ -168,7 +168,7 @@ static void on_invoke(struct runner *r, const struct runner_frame *frame)
 }
 
 /* Sends the items that the credit allows, and the result behind the last one. */
-static void output_send(struct runner *r, struct job *j)
+static void output_send(struct command_runner *r, struct command_job *j)
 {
     struct runner_frame frame;
     while (job_item(j, &frame) || job_ask(j, now_ms(), &frame)) {
@@ -183,15 +183,15 @@ static void output_send(struct runner *r, struct job *j)
     }
 }
 
-static void on_credit(struct runner *r, const struct runner_frame *frame)
+static void on_credit(struct command_runner *r, const struct runner_frame *frame)
 {
-    struct job *j = job_find(r, frame->id);
+    struct command_job *j = job_find(r, frame->id);
     if (j != nullptr) {
         (void)item_flow_allow(&j->flow, frame->arg);
     }
 }
 
-static void on_answer(struct runner *r, const struct runner_frame *frame)
+static void on_answer(struct command_runner *r, const struct runner_frame *frame)
 {
     for (unsigned i = 0;
          i < r->jobs_max && !part_transfer_answer(&r->jobs[i].parts, frame, now_ms()); i++) {
@@ -199,7 +199,7 @@ static void on_answer(struct runner *r, const struct runner_frame *frame)
 }
 
 /* Each invocation is a new process: there is nothing to reseed. */
-static void on_restored(struct runner *r, const struct runner_frame *frame)
+static void on_restored(struct command_runner *r, const struct runner_frame *frame)
 {
     uint8_t data[RUNNER_RESTORED_BYTES_MAX];
     const struct runner_frame answer = {.type = RUNNER_RESTORED,
@@ -210,9 +210,9 @@ static void on_restored(struct runner *r, const struct runner_frame *frame)
     runner_send(r, &answer);
 }
 
-static void on_cancel(struct runner *r, uint64_t id)
+static void on_cancel(struct command_runner *r, uint64_t id)
 {
-    struct job *j = job_find(r, id);
+    struct command_job *j = job_find(r, id);
     if (j != nullptr) {
         job_stop(j, STATUS_CANCELED, now_ms() + r->grace_ms);
     } else if (runner_frames_drop(&r->channel.frames, RUNNER_INVOKE, id)) {
@@ -220,7 +220,7 @@ static void on_cancel(struct runner *r, uint64_t id)
     }
 }
 
-static void on_frame(struct runner *r, const struct runner_frame *frame)
+static void on_frame(struct command_runner *r, const struct runner_frame *frame)
 {
     switch (frame->type) {
     case RUNNER_INVOKE:
@@ -246,7 +246,7 @@ static void on_frame(struct runner *r, const struct runner_frame *frame)
     }
 }
 
-static void receive(struct runner *r)
+static void receive(struct command_runner *r)
 {
     struct runner_frame frame;
     while (!r->stopping) {
@@ -270,7 +270,7 @@ static int wait_status_of(const siginfo_t *info)
     return W_EXITCODE(0, info->si_status);
 }
 
-static struct job *job_led_by(struct runner *r, pid_t pid)
+static struct command_job *job_led_by(struct command_runner *r, pid_t pid)
 {
     for (unsigned i = 0; i < r->jobs_max; i++) {
         if (r->jobs[i].pid == pid && !r->jobs[i].lingers && !r->jobs[i].exited) {
@@ -282,14 +282,14 @@ static struct job *job_led_by(struct runner *r, pid_t pid)
 
 /* Reaps all that has ended: the processes of jobs, and orphans that have become ours. A job's group
  * is killed while its leader is not reaped, since afterwards the number could be another's. */
-static void reap(struct runner *r)
+static void reap(struct command_runner *r)
 {
     for (;;) {
         siginfo_t info = {};
         if (waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) != 0 || info.si_pid == 0) {
             return;
         }
-        struct job *j = job_led_by(r, info.si_pid);
+        struct command_job *j = job_led_by(r, info.si_pid);
         if (j != nullptr && j->kill_ms != UINT64_MAX) {
             job_linger(j, wait_status_of(&info));
         } else if (j != nullptr) {
@@ -301,10 +301,10 @@ static void reap(struct runner *r)
 
 /* Sends what the jobs have. A job whose leader has gone before the time that it was given ends with
  * the last of its group, or when the time is over. */
-static void answer_jobs(struct runner *r)
+static void answer_jobs(struct command_runner *r)
 {
     for (unsigned i = 0; i < r->jobs_max; i++) {
-        struct job *j = &r->jobs[i];
+        struct command_job *j = &r->jobs[i];
         if (j->pid != 0 && j->lingers && (job_is_empty(j) || j->kill_ms <= now_ms())) {
             job_exited(j, j->wait_status);
         }
@@ -331,12 +331,12 @@ static void sweep(void)
 }
 
 /* Ends what is late; returns the milliseconds until the next deadline, -1 without one. */
-static int64_t check_deadlines(struct runner *r)
+static int64_t check_deadlines(struct command_runner *r)
 {
     uint64_t now = now_ms();
     uint64_t next = UINT64_MAX;
     for (unsigned i = 0; i < r->jobs_max; i++) {
-        struct job *j = &r->jobs[i];
+        struct command_job *j = &r->jobs[i];
         if (j->pid == 0) {
             continue;
         }
@@ -357,11 +357,11 @@ static int64_t check_deadlines(struct runner *r)
     return next == UINT64_MAX ? -1 : next > now ? (int64_t)(next - now) : 0;
 }
 
-static nfds_t fill_fds(struct runner *r)
+static nfds_t fill_fds(struct command_runner *r)
 {
     r->fds[0] = (struct pollfd){.fd = r->stopping ? -1 : r->channel.fd, .events = POLLIN};
     for (unsigned i = 0; i < r->jobs_max; i++) {
-        const struct job *j = &r->jobs[i];
+        const struct command_job *j = &r->jobs[i];
         struct pollfd *p = &r->fds[1 + i * JOB_FDS];
         bool used = j->pid != 0;
         p[0] =
@@ -373,7 +373,7 @@ static nfds_t fill_fds(struct runner *r)
     return 1 + (nfds_t)r->jobs_max * JOB_FDS;
 }
 
-static void serve_jobs(struct runner *r)
+static void serve_jobs(struct command_runner *r)
 {
     for (unsigned i = 0; i < r->jobs_max; i++) {
         const struct pollfd *p = &r->fds[1 + i * JOB_FDS];
@@ -389,7 +389,7 @@ static void serve_jobs(struct runner *r)
     }
 }
 
-static void serve(struct runner *r)
+static void serve(struct command_runner *r)
 {
     while (!r->stopping || r->jobs_count > 0) {
         int64_t left = check_deadlines(r);
@@ -415,7 +415,7 @@ static void serve(struct runner *r)
     }
 }
 
-static void signals_open(struct runner *r)
+static void signals_open(struct command_runner *r)
 {
     sigset_t blocked;
     (void)sigemptyset(&blocked);
@@ -458,7 +458,7 @@ static uint64_t grace_ms(void)
     return ms < STOP_GRACE_MS_MAX ? ms : STOP_GRACE_MS_MAX;
 }
 
-static void runner_open(struct runner *r)
+static void runner_open(struct command_runner *r)
 {
     r->grace_ms = grace_ms();
     r->jobs_max = concurrency();
@@ -469,7 +469,7 @@ static void runner_open(struct runner *r)
     (void)prctl(PR_SET_CHILD_SUBREAPER, 1); /* As process 1 it is that anyway. */
 }
 
-static void runner_close(struct runner *r)
+static void runner_close(struct command_runner *r)
 {
     channel_close(&r->channel);
     environment_close(&r->environment);
@@ -489,7 +489,7 @@ int main(int argc, char **argv)
         return EXIT_USAGE;
     }
     descriptors_open();
-    struct runner r = {.argv = argv + 2};
+    struct command_runner r = {.argv = argv + 2};
     struct errmsg msg = {};
     if (!status_is_ok(variables_load(&msg)) ||
         !status_is_ok(channel_open(&r.channel, RUNNER_FD, &msg))) {

@@ -17,7 +17,7 @@
 #include <unistd.h>
 
 /* The variables that the agent extends for a step's packages and GPUs. */
-static const struct list {
+static const struct setup_list {
     const char *name, *fallback;
 } lists[] = {
     {"PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"},
@@ -27,7 +27,7 @@ static const struct list {
 enum { LISTS = countof(lists) };
 
 /* Puts the command's value into the runner's list. */
-static void list_merge(const struct list *l, const char *runners)
+static void list_merge(const struct setup_list *l, const char *runners)
 {
     const char *mark = runners != nullptr ? strstr(runners, STEP_OWN_LIST) : nullptr;
     if (mark == nullptr) {

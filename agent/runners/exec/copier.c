@@ -38,11 +38,11 @@ struct copier {
     struct ignore excludes;
     struct arena arena;
     struct names matches;
-    void *linked; /* a tsearch(3) tree of struct linked, for one source */
+    void *linked; /* a tsearch(3) tree of struct copied_hard_link, for one source */
 };
 
 /* A file with several names. */
-struct linked {
+struct copied_hard_link {
     uint64_t identity[2];
     char first[]; /* its first copy */
 };
@@ -123,19 +123,19 @@ static const char *name_next(DIR *directory)
 
 static int by_identity(const void *a, const void *b)
 {
-    return memcmp(a, b, sizeof(struct linked));
+    return memcmp(a, b, sizeof(struct copied_hard_link));
 }
 
 static struct status first_name_find(struct copier *c, const char *path, struct copy_file *f)
 {
-    struct linked *own = mem_alloc(sizeof *own + strlen(path) + 1);
+    struct copied_hard_link *own = mem_alloc(sizeof *own + strlen(path) + 1);
     if (own == nullptr) {
         return status_of(STATUS_NOMEM);
     }
     own->identity[0] = f->st.st_dev;
     own->identity[1] = f->st.st_ino;
     memcpy(own->first, path, strlen(path) + 1);
-    struct linked **found = tsearch(own, &c->linked, by_identity);
+    struct copied_hard_link **found = tsearch(own, &c->linked, by_identity);
     if (found == nullptr || *found != own) {
         f->link = found != nullptr ? (*found)->first : "";
         mem_free(own);

@@ -40,7 +40,7 @@ enum {
 };
 
 /* A request that waits. Its texts and data are gone. */
-struct call {
+struct waiting_exec_call {
     uint64_t id;
     struct process *process; /* NULL: this place is free */
     struct exec_message request;
@@ -54,7 +54,7 @@ struct runner {
     struct visits visits;
     int guard_fd;              /* -1 in a cell */
     struct process *processes; /* oldest first */
-    struct call calls[CALLS_MAX];
+    struct waiting_exec_call calls[CALLS_MAX];
     uint64_t busy_ms; /* when the agent was last told of a running process */
     bool stopping;
 };
@@ -107,7 +107,7 @@ static void respond_error(struct runner *r, uint64_t id, int error, const char *
     respond(r, id, exec_message_encode(&m, &response), &response);
 }
 
-static void call_finish(struct runner *r, struct call *k)
+static void call_finish(struct runner *r, struct waiting_exec_call *k)
 {
     struct buffer response = {};
     respond(r, k->id, process_respond(k->process, &k->request, &response), &response);
@@ -221,8 +221,9 @@ static void process_request(struct runner *r, uint64_t id, const struct exec_mes
         return;
     }
     const uint64_t wait_ms = m->wait_ms < EXEC_WAIT_MS_MAX ? m->wait_ms : EXEC_WAIT_MS_MAX;
-    struct call call = {.id = id, .process = p, .request = *m, .until_ms = now_ms() + wait_ms};
-    struct call *place = r->calls;
+    struct waiting_exec_call call = {
+        .id = id, .process = p, .request = *m, .until_ms = now_ms() + wait_ms};
+    struct waiting_exec_call *place = r->calls;
     while (place < r->calls + CALLS_MAX && place->process != nullptr) {
         place++;
     }
@@ -295,7 +296,7 @@ static void on_invoke(struct runner *r, const struct runner_frame *frame)
 static void on_cancel(struct runner *r, uint64_t id)
 {
     bool known = runner_frames_drop(&r->channel.frames, RUNNER_INVOKE, id);
-    for (struct call *k = r->calls; k < r->calls + CALLS_MAX; k++) {
+    for (struct waiting_exec_call *k = r->calls; k < r->calls + CALLS_MAX; k++) {
         if (k->process != nullptr && k->id == id) {
             k->process = nullptr;
             known = true;
@@ -359,7 +360,7 @@ static uint64_t look(struct runner *r, uint64_t at_ms)
     for (struct process *p = r->processes; p != nullptr; p = p->next) {
         p->output_bytes_max = output_max;
     }
-    for (struct call *k = r->calls; k < r->calls + CALLS_MAX; k++) {
+    for (struct waiting_exec_call *k = r->calls; k < r->calls + CALLS_MAX; k++) {
         if (k->process != nullptr &&
             (at_ms >= k->until_ms || process_has_news(k->process, &k->request))) {
             call_finish(r, k);

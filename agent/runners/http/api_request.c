@@ -65,7 +65,7 @@ static const struct {
     [FORGET] = {"forget", 4, 5},
 };
 
-struct options {
+struct api_request_options {
     unsigned given;
     uint64_t numbers[KEY];
     const char *texts[OPTIONS_COUNT]; /* borrowed */
@@ -85,7 +85,7 @@ static struct status option_find(unsigned allowed, const char *name, enum option
 }
 
 /* text: NULL for a number. */
-static struct status option_put(struct options *all, enum option o, const char *text,
+static struct status option_put(struct api_request_options *all, enum option o, const char *text,
                                 uint64_t number, struct errmsg *msg)
 {
     const uint64_t value = text != nullptr ? strlen(text) : number;
@@ -107,7 +107,7 @@ static struct status option_put(struct options *all, enum option o, const char *
     return status_ok();
 }
 
-static struct status query_read(char *query, unsigned allowed, struct options *out,
+static struct status query_read(char *query, unsigned allowed, struct api_request_options *out,
                                 struct errmsg *msg)
 {
     char *rest = nullptr;
@@ -132,7 +132,7 @@ static struct status query_read(char *query, unsigned allowed, struct options *o
 }
 
 static struct status member_read(const char *name, const json_t *value, unsigned allowed,
-                                 struct options *out, struct errmsg *msg)
+                                 struct api_request_options *out, struct errmsg *msg)
 {
     enum option o = 0;
     if (json_is_null(value)) {
@@ -155,7 +155,7 @@ static void text_fill(char out[RUNNER_ASK_TEXT_BYTES], const char *text)
     }
 }
 
-static struct status flag_fill(const struct options *all, enum option o, uint8_t flag,
+static struct status flag_fill(const struct api_request_options *all, enum option o, uint8_t flag,
                                struct runner_ask *ask, struct errmsg *msg)
 {
     const char *text = all->texts[o];
@@ -170,7 +170,8 @@ static struct status flag_fill(const struct options *all, enum option o, uint8_t
     return status_ok();
 }
 
-static struct status ask_fill(const struct options *o, struct runner_ask *ask, struct errmsg *msg)
+static struct status ask_fill(const struct api_request_options *o, struct runner_ask *ask,
+                              struct errmsg *msg)
 {
     if ((o->given & BIT(DELAY_MS)) != 0 && (o->given & BIT(AT_MS)) != 0) {
         return status_fail(msg, STATUS_INVALID, "give one of delay_ms and at_ms");
@@ -241,7 +242,7 @@ static struct status payload_read(const json_t *string, bool is_base64, struct a
 static struct status item_read(json_t *item, struct arena *arena, struct runner_ask *ask,
                                struct errmsg *msg)
 {
-    struct options options = {};
+    struct api_request_options options = {};
     const char *name;
     json_t *value;
     if (!json_is_object(item)) {
@@ -274,7 +275,7 @@ static struct status batch_read(json_t *body, struct arena *arena, struct api_re
         return status_fail(msg, STATUS_INVALID, "%s: a list of at most %d is expected", list_name,
                            API_BATCH_ITEMS_MAX);
     }
-    struct options options = {};
+    struct api_request_options options = {};
     json_t *value;
     json_object_foreach(body, name, value) {
         if (value != list) {
@@ -404,7 +405,7 @@ static struct bytes header_bytes(const struct http_request *r, const char *name)
 static struct status options_read(const struct http_request *r, char *query, enum api_route route,
                                   struct runner_ask *ask, struct errmsg *msg)
 {
-    struct options options = {};
+    struct api_request_options options = {};
     const char *key = http_header_find(r, "idempotency-key");
     TRY(query_read(query, route_rows[route].allowed, &options, msg));
     if (key != nullptr) {

@@ -68,7 +68,7 @@ enum {
 static volatile sig_atomic_t terminated;
 static int signal_fd = -1; /* an eventfd; a snapshot cannot carry a signalfd */
 
-struct runner {
+struct http_runner {
     struct channel channel;
     struct backend backend;
     struct readiness readiness;
@@ -103,14 +103,14 @@ static void on_signal(int signal)
     errno = saved;
 }
 
-static void signals_take(struct runner *r)
+static void signals_take(struct http_runner *r)
 {
     uint64_t signals;
     (void)!read(signal_fd, &signals, sizeof signals);
     backend_reap(&r->backend);
 }
 
-static void frame_send(struct runner *r, const struct runner_frame *frame)
+static void frame_send(struct http_runner *r, const struct runner_frame *frame)
 {
     if (!status_is_ok(channel_send(&r->channel, frame))) {
         r->relays.channel_lost = true;
@@ -125,7 +125,7 @@ static bool wants_snapshot(void)
 
 /* ---- Waiting ---- */
 
-static void receive(struct runner *r);
+static void receive(struct http_runner *r);
 
 /* -1 means no limit. */
 static int sooner(int a_ms, int b_ms)
@@ -134,7 +134,7 @@ static int sooner(int a_ms, int b_ms)
 }
 
 /* What after_restore has left running may write for as long as the instance lives. */
-static void hook_output_take(struct runner *r, struct hook *h)
+static void hook_output_take(struct http_runner *r, struct hook *h)
 {
     if (!hook_read(h)) {
         (void)epoll_ctl(r->relays.epoll_fd, EPOLL_CTL_DEL, h->output_fd, nullptr);
@@ -143,7 +143,7 @@ static void hook_output_take(struct runner *r, struct hook *h)
 }
 
 /* Waits for so long, and handles all events but the channel's. Returns whether that has one. */
-static bool events_take(struct runner *r, int wait_ms)
+static bool events_take(struct http_runner *r, int wait_ms)
 {
     struct relays *relays = &r->relays;
     struct epoll_event events[EVENTS_MAX];
@@ -174,7 +174,7 @@ static bool events_take(struct runner *r, int wait_ms)
 
 /* A wait outside `serve`, when the epoll set does not have the channel. Reads the channel only for
  * the sake of answers. Returns whether fd is readable. */
-static bool aside_wait(struct runner *r, int fd, int wait_ms)
+static bool aside_wait(struct http_runner *r, int fd, int wait_ms)
 {
     const bool awaits_answers = r->api.calls.open != nullptr && !r->relays.channel_lost;
     struct pollfd fds[] = {{.fd = fd, .events = POLLIN},
@@ -198,7 +198,7 @@ static void on_ask(void *data, const struct runner_frame *frame)
 
 /* The client comes last on PYTHONPATH, so a function's own skep.py wins. A server runs without the
  * socket if that cannot be made. */
-static void api_open(struct runner *r, char **argv)
+static void api_open(struct http_runner *r, char **argv)
 {
     const char *path = getenv(RUNNER_API_VARIABLE), *before = getenv("PYTHONPATH");
     struct buffer python = {};
@@ -237,7 +237,7 @@ static void on_not_ready(void *data, const char *why)
 
 static bool start_is_over(void *data)
 {
-    struct runner *r = data;
+    struct http_runner *r = data;
     backend_reap(&r->backend);
     return r->backend.exited || terminated;
 }
@@ -248,14 +248,14 @@ static void on_wait(void *data, int fd, int ms)
 }
 
 /* The server may create the start file, and then listen, between the first look and the probe. */
-static bool server_is_ready(struct runner *r)
+static bool server_is_ready(struct http_runner *r)
 {
     return start_file_state() == START_FILE_ABSENT && readiness_probe(&r->readiness) &&
            start_file_state() == START_FILE_ABSENT;
 }
 
 /* Tells the agent and the log if the server's other ports have changed. */
-static void listeners_tell(struct runner *r, struct listeners now)
+static void listeners_tell(struct http_runner *r, struct listeners now)
 {
     struct listeners *before = &r->readiness.elsewhere;
     if ((now.count == 0 && before->count == 0) || memcmp(&now, before, sizeof now) == 0) {
@@ -273,7 +273,7 @@ static void listeners_tell(struct runner *r, struct listeners now)
 }
 
 /* False: the server has exited, or the runner is to. */
-static bool server_wait(struct runner *r)
+static bool server_wait(struct http_runner *r)
 {
     struct readiness *probe = &r->readiness;
     readiness_init(probe, &r->backend, getenv("SKEP_READY"), wants_snapshot(),
@@ -298,7 +298,8 @@ static bool server_wait(struct runner *r)
 }
 
 /* Runs the command, if there is one, and waits as the probes do. False: `why` has the reason. */
-static bool hook_run(struct runner *r, struct hook *h, uint32_t event, char why[HOOK_TEXT_BYTES])
+static bool hook_run(struct http_runner *r, struct hook *h, uint32_t event,
+                     char why[HOOK_TEXT_BYTES])
 {
     const struct readiness_events *events = &r->readiness.events;
     struct errmsg msg = {};
@@ -325,7 +326,7 @@ static bool hook_run(struct runner *r, struct hook *h, uint32_t event, char why[
 
 /* Waits for the first frame after a snapshot, without epoll: in a sandbox that Debian 12's runsc
  * has restored, an epoll set gets no more events from the channel. */
-static void park(struct runner *r)
+static void park(struct http_runner *r)
 {
     char why[HOOK_TEXT_BYTES];
     struct runner_frame frame = {.type = RUNNER_PARK};
@@ -346,7 +347,7 @@ static void park(struct runner *r)
 }
 
 /* False: the server never became ready. */
-static bool become_ready(struct runner *r)
+static bool become_ready(struct http_runner *r)
 {
     if (!server_wait(r)) {
         return false;
@@ -366,7 +367,7 @@ static bool become_ready(struct runner *r)
 
 /* The server may work on a canceled request until its timeout. A relay does not keep its own, so
  * the latest of all stands in for it. */
-static void busy_note(struct runner *r, const struct runner_frame *frame)
+static void busy_note(struct http_runner *r, const struct runner_frame *frame)
 {
     const uint64_t due_ms = r->relays.now_ms + frame->arg;
     if (frame->type == RUNNER_INVOKE && due_ms > r->deadline_ms) {
@@ -376,7 +377,7 @@ static void busy_note(struct runner *r, const struct runner_frame *frame)
     }
 }
 
-static void on_frame(struct runner *r, const struct runner_frame *frame)
+static void on_frame(struct http_runner *r, const struct runner_frame *frame)
 {
     switch (frame->type) {
     case RUNNER_INVOKE:
@@ -409,7 +410,7 @@ static void on_frame(struct runner *r, const struct runner_frame *frame)
 }
 
 /* Takes one batch: the channel is level-triggered. */
-static void receive(struct runner *r)
+static void receive(struct http_runner *r)
 {
     struct runner_frame frame;
     enum channel_event event;
@@ -422,7 +423,7 @@ static void receive(struct runner *r)
     r->relays.channel_lost = r->relays.channel_lost || event == CHANNEL_END;
 }
 
-static void server_tell(struct runner *r)
+static void server_tell(struct http_runner *r)
 {
     if (!r->told_server) {
         r->told_server = r->stopping = true;
@@ -432,7 +433,7 @@ static void server_tell(struct runner *r)
     }
 }
 
-static bool is_over(const struct runner *r)
+static bool is_over(const struct http_runner *r)
 {
     return r->relays.channel_lost || r->relays.unreachable ||
            (r->stopping && r->relays.running == 0) ||
@@ -440,13 +441,13 @@ static bool is_over(const struct runner *r)
 }
 
 /* Returns how long a wait may last, at most wait_ms. */
-static int wait_limit_ms(const struct runner *r, int wait_ms)
+static int wait_limit_ms(const struct http_runner *r, int wait_ms)
 {
     return sooner(sooner(r->relays.needs_tick ? RELAYS_TICK_MS : -1, r->api_wait_ms), wait_ms);
 }
 
 /* Connections come first, so that no request reuses one whose end is already known. */
-static void turn(struct runner *r, int wait_ms)
+static void turn(struct http_runner *r, int wait_ms)
 {
     struct relays *relays = &r->relays;
     const bool ticked = relays->needs_tick, was_busy = relays->running > 0;
@@ -471,14 +472,14 @@ static void turn(struct runner *r, int wait_ms)
 
 static bool probes_are_over(void *data)
 {
-    const struct runner *r = data;
+    const struct http_runner *r = data;
     return r->stopping || is_over(r);
 }
 
 /* Requests go on while a probe waits. */
 static void on_probe_wait(void *data, int fd, int ms)
 {
-    struct runner *r = data;
+    struct http_runner *r = data;
     struct pollfd fds[] = {{.fd = fd, .events = POLLIN},
                            {.fd = r->relays.epoll_fd, .events = POLLIN}};
     (void)poll(fds, countof(fds), wait_limit_ms(r, ms));
@@ -486,7 +487,7 @@ static void on_probe_wait(void *data, int fd, int ms)
 }
 
 /* A snapshot cannot hold a probe's connection, so a runner that parks begins after its restore. */
-static void probes_begin(struct runner *r)
+static void probes_begin(struct http_runner *r)
 {
     const char *text = getenv("SKEP_PROBE_MS");
     readiness_watch(&r->readiness, text == nullptr ? 0 : strtoul(text, nullptr, 10),
@@ -494,7 +495,7 @@ static void probes_begin(struct runner *r)
 }
 
 /* Returns whether the restored server passes web.ready in time. */
-static bool server_wakes(struct runner *r)
+static bool server_wakes(struct http_runner *r)
 {
     struct readiness *probe = &r->readiness;
     const uint64_t part_ms = r->startup_ms / WAKE_TIME_PART;
@@ -518,7 +519,7 @@ static bool server_wakes(struct runner *r)
 
 /* FAILED: the command has failed, which need not be the snapshot's fault. TIMEOUT: the server fails
  * web.ready, as the last NOT_READY has described. IO. */
-static struct status server_resume(struct runner *r, char why[HOOK_TEXT_BYTES])
+static struct status server_resume(struct http_runner *r, char why[HOOK_TEXT_BYTES])
 {
     struct errmsg msg = {};
     r->api.calls.for_snapshot = false;
@@ -541,7 +542,7 @@ static struct status server_resume(struct runner *r, char why[HOOK_TEXT_BYTES])
 }
 
 /* If the server exits meanwhile, the agent gets no answer, and learns the reason from the exit. */
-static void restored_answer(struct runner *r)
+static void restored_answer(struct http_runner *r)
 {
     char why[HOOK_TEXT_BYTES];
     uint8_t data[RUNNER_RESTORED_BYTES_MAX];
@@ -565,7 +566,7 @@ static void restored_answer(struct runner *r)
 }
 
 /* -1: no probe will be due. */
-static int probe_wait_ms(const struct runner *r)
+static int probe_wait_ms(const struct http_runner *r)
 {
     const struct readiness *p = &r->readiness;
     return p->interval_ms == 0 || r->stopping ? -1
@@ -573,7 +574,7 @@ static int probe_wait_ms(const struct runner *r)
                                               : 0;
 }
 
-static void serve(struct runner *r)
+static void serve(struct http_runner *r)
 {
     struct relays *relays = &r->relays;
     struct epoll_event frames = {.events = EPOLLIN, .data.u32 = EVENT_CHANNEL};
@@ -601,7 +602,7 @@ static void serve(struct runner *r)
 /* ---- The end ---- */
 
 /* Returns the exit code. */
-static int end(struct runner *r, bool was_ready)
+static int end(struct http_runner *r, bool was_ready)
 {
     char text[BACKEND_TEXT_BYTES] = "the server no longer accepts connections";
     const int wait_status = r->backend.wait_status;
@@ -643,7 +644,7 @@ static unsigned concurrency(void)
     return wanted < CONCURRENCY_MAX ? (unsigned)wanted : CONCURRENCY_MAX;
 }
 
-static void hooks_take(struct runner *r)
+static void hooks_take(struct http_runner *r)
 {
     const char *startup = getenv(HOOK_STARTUP_VARIABLE);
     r->startup_ms = startup == nullptr ? 0 : strtoull(startup, nullptr, 10);
@@ -670,7 +671,7 @@ static struct status events_open(int epoll_fd, struct errmsg *msg)
 
 int main(int argc, char **argv)
 {
-    static struct runner r;
+    static struct http_runner r;
     struct errmsg msg = {};
     if (argc < 3) {
         channel_log("usage: skep-server-runner DIRECTORY PROGRAM...");

@@ -16,7 +16,7 @@ struct socket_row {
     bool is_wildcard, is_loopback;
 };
 
-struct survey {
+struct port_survey {
     const struct backend *backend;
     const struct api_socket *api;
     bool is_reachable; /* The server has begun to listen on an expected port. */
@@ -80,7 +80,7 @@ static enum rank rank_of(const struct socket_row *row)
 }
 
 /* A port may have a socket of each address family. */
-static void port_keep(struct survey *s, uint16_t port, enum rank rank)
+static void port_keep(struct port_survey *s, uint16_t port, enum rank rank)
 {
     uint32_t entry = (uint32_t)rank << 16 | port;
     for (size_t i = 0; i < s->count; i++) {
@@ -100,7 +100,7 @@ static void port_keep(struct survey *s, uint16_t port, enum rank rank)
     }
 }
 
-static void table_read(struct survey *s, const char *path)
+static void table_read(struct port_survey *s, const char *path)
 {
     FILE *table = fopen(path, "re");
     if (table == nullptr) {
@@ -125,7 +125,7 @@ static void table_read(struct survey *s, const char *path)
 
 struct listeners port_survey(const struct backend *b, const struct api_socket *api)
 {
-    struct survey s = {.backend = b, .api = api};
+    struct port_survey s = {.backend = b, .api = api};
     table_read(&s, "/proc/net/tcp");
     table_read(&s, "/proc/net/tcp6");
     struct listeners found = {.key = (uint16_t)b->port_key, .expected = b->port};

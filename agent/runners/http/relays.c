@@ -27,7 +27,7 @@ enum {
     EVENTS = EPOLLIN | EPOLLRDHUP | EPOLLET,
 };
 
-struct relay {
+struct runner_relay {
     int fd;             /* -1: no connection */
     bool running;       /* else the connection is idle */
     bool reused;        /* the connection has served an earlier request */
@@ -71,7 +71,7 @@ static void result_fail(struct relays *all, uint64_t id, enum status_code code, 
                                            .data = bytes_of(text, strlen(text))});
 }
 
-static void disconnect(struct relay *r)
+static void disconnect(struct runner_relay *r)
 {
     if (r->fd >= 0) {
         (void)close(r->fd);
@@ -88,7 +88,7 @@ static void buffer_reset(struct buffer *b)
     }
 }
 
-static void release(struct relays *all, struct relay *r)
+static void release(struct relays *all, struct runner_relay *r)
 {
     http_response_close(&r->response);
     request_body_close(&r->body);
@@ -100,7 +100,8 @@ static void release(struct relays *all, struct relay *r)
     all->free[all->count - all->running--] = (unsigned)(r - all->all);
 }
 
-static void fail(struct relays *all, struct relay *r, enum status_code code, const char *text)
+static void fail(struct relays *all, struct runner_relay *r, enum status_code code,
+                 const char *text)
 {
     /* The only limit is on the response's size, which another attempt would exceed as well. */
     result_fail(all, r->id, code, code == STATUS_LIMIT ? RUNNER_ARG_FINAL : 0, text);
@@ -123,7 +124,7 @@ static bool is_open_and_silent(int fd)
 }
 
 /* The server has closed an idle connection, or written to it. An old one may have timed out. */
-static void idle_end_note(struct relays *all, const struct relay *r)
+static void idle_end_note(struct relays *all, const struct runner_relay *r)
 {
     if (!is_old(all, r->since_ms)) {
         all->keep_alive = KEEP_ALIVE_BROKEN;
@@ -131,7 +132,7 @@ static void idle_end_note(struct relays *all, const struct relay *r)
 }
 
 /* Sets the connection aside, where no request takes it. */
-static void trial_begin(struct relays *all, struct relay *r)
+static void trial_begin(struct relays *all, struct runner_relay *r)
 {
     if (epoll_ctl(all->epoll_fd, EPOLL_CTL_DEL, r->fd, nullptr) == 0) {
         all->keep_alive = KEEP_ALIVE_ON_TRIAL;
@@ -161,7 +162,7 @@ static void trial_tick(struct relays *all)
 
 /* For a request that fails if the idle connection ends. An end that followed the last response at
  * once may have had no event of its own. */
-static bool is_dependable(struct relays *all, const struct relay *r)
+static bool is_dependable(struct relays *all, const struct runner_relay *r)
 {
     if (all->by_port || all->keep_alive != KEEP_ALIVE_KEPT || is_old(all, r->since_ms)) {
         return false;
@@ -174,14 +175,14 @@ static bool is_dependable(struct relays *all, const struct relay *r)
 
 /* ---- Towards the server ---- */
 
-static bool watch(struct relays *all, struct relay *r, int operation)
+static bool watch(struct relays *all, struct runner_relay *r, int operation)
 {
     struct epoll_event event = {.events = EVENTS | (r->watches_write ? EPOLLOUT : 0),
                                 .data.u32 = (uint32_t)(r - all->all)};
     return epoll_ctl(all->epoll_fd, operation, r->fd, &event) == 0;
 }
 
-static void note_refusal(struct relays *all, struct relay *r)
+static void note_refusal(struct relays *all, struct runner_relay *r)
 {
     r->refusals++;
     r->v6 = !r->v6;
@@ -189,7 +190,7 @@ static void note_refusal(struct relays *all, struct relay *r)
     all->unreachable = all->now_ms - all->refused_ms > REFUSED_MS_MAX;
 }
 
-static void tunnel_drained(struct relays *all, struct relay *r)
+static void tunnel_drained(struct relays *all, struct runner_relay *r)
 {
     r->input.size = r->written = 0;
     if (r->input.capacity > 2 * ITEM_WINDOW_BYTES) { /* The window may shrink again. */
@@ -205,7 +206,7 @@ static void tunnel_drained(struct relays *all, struct relay *r)
 }
 
 /* After an error there is no more credit, and the read finds out what has happened. */
-static void body_write(struct relays *all, struct relay *r)
+static void body_write(struct relays *all, struct runner_relay *r)
 {
     if (!request_body_write(&r->body, r->fd)) {
         if (errno == EAGAIN && !r->watches_write) {
@@ -221,7 +222,7 @@ static void body_write(struct relays *all, struct relay *r)
 }
 
 /* After an error, the read finds the end of the connection, or an answer that came before it. */
-static void input_write(struct relays *all, struct relay *r)
+static void input_write(struct relays *all, struct runner_relay *r)
 {
     while (r->written < r->input.size) {
         const ssize_t n = write(r->fd, r->input.data + r->written, r->input.size - r->written);
@@ -247,11 +248,11 @@ static void input_write(struct relays *all, struct relay *r)
 
 /* A burst of connections overflows a small backlog, and gVisor then stalls some for minutes. So
  * only a few new ones await their first answer, in the order of their requests. */
-static bool waits_to_connect(const struct relays *all, const struct relay *r)
+static bool waits_to_connect(const struct relays *all, const struct runner_relay *r)
 {
     unsigned ahead = 0;
-    for (const struct relay *k = all->all; k < all->all + all->count && ahead < PORT_OPENING_MAX;
-         k++) {
+    for (const struct runner_relay *k = all->all;
+         k < all->all + all->count && ahead < PORT_OPENING_MAX; k++) {
         ahead += k->running && k->port == r->port && !k->answered && !k->reused &&
                  (k->fd < 0 ? k->number < r->number : !is_old(all, k->since_ms));
     }
@@ -259,7 +260,7 @@ static bool waits_to_connect(const struct relays *all, const struct relay *r)
 }
 
 /* Without a connection afterwards, the next tick tries again: the backlog may be full. */
-static void connect_anew(struct relays *all, struct relay *r)
+static void connect_anew(struct relays *all, struct runner_relay *r)
 {
     if (all->by_port && r->refusals >= PORT_REFUSALS_MAX) {
         char text[64];
@@ -328,7 +329,7 @@ static void begin(struct relays *all, const struct runner_frame *invoke)
         return;
     }
     port_review(all);
-    struct relay *r = &all->all[all->free[all->count - ++all->running]];
+    struct runner_relay *r = &all->all[all->free[all->count - ++all->running]];
     r->running = true;
     r->id = invoke->id;
     r->number = ++all->requests;
@@ -361,7 +362,7 @@ static void begin(struct relays *all, const struct runner_frame *invoke)
     }
 }
 
-static void item_take(struct relays *all, struct relay *r, const struct runner_frame *item)
+static void item_take(struct relays *all, struct runner_relay *r, const struct runner_frame *item)
 {
     (void)item_flow_extend(&r->received, STREAM_WINDOW_EXTRA_MAX); /* The agent has the budget. */
     if ((r->response.state != HTTP_RESPONSE_TUNNEL && !r->body.asked) ||
@@ -380,7 +381,7 @@ static void item_take(struct relays *all, struct relay *r, const struct runner_f
 /* ---- From the server ---- */
 
 /* Each setsockopt goes through the sentry, so the usual request makes none. */
-static void tcp_option_set(const struct relays *all, const struct relay *r, int option)
+static void tcp_option_set(const struct relays *all, const struct runner_relay *r, int option)
 {
     const int on = 1;
     if (all->backend->address.any.sa_family != AF_UNIX) {
@@ -388,12 +389,12 @@ static void tcp_option_set(const struct relays *all, const struct relay *r, int 
     }
 }
 
-static bool streams(const struct relay *r)
+static bool streams(const struct runner_relay *r)
 {
     return r->takes_items && (r->is_http || !plain_call_has_failed(&r->response));
 }
 
-static void item_send(struct relays *all, struct relay *r, struct bytes data)
+static void item_send(struct relays *all, struct runner_relay *r, struct bytes data)
 {
     frame_send(all, &(struct runner_frame){.type = RUNNER_ITEM,
                                            .status = r->is_http ? ITEM_KIND_HTTP : ITEM_KIND_BYTES,
@@ -404,7 +405,7 @@ static void item_send(struct relays *all, struct relay *r, struct bytes data)
     r->output_bytes += data.size;
 }
 
-static void output_send(struct relays *all, struct relay *r)
+static void output_send(struct relays *all, struct runner_relay *r)
 {
     item_send(all, r, bytes_of(r->output.data, r->output.size));
     r->output.size = 0;
@@ -412,7 +413,7 @@ static void output_send(struct relays *all, struct relay *r)
 
 /* A small response in two writes is worth waiting for, until the next tick: a result without items
  * is the cheapest on every hop. */
-static bool is_worth_holding(const struct relay *r)
+static bool is_worth_holding(const struct runner_relay *r)
 {
     return r->sent.offset == 0 && r->output.size < ITEM_DATA_MAX &&
            (r->response.state == HTTP_RESPONSE_HEAD ||
@@ -422,7 +423,7 @@ static bool is_worth_holding(const struct relay *r)
 
 /* Careless servers send a body where none belongs, which the next request would get. After an
  * error, servers close without announcing it, or leave the request's body unread. */
-static bool may_keep_connection(const struct relay *r)
+static bool may_keep_connection(const struct runner_relay *r)
 {
     return r->response.state == HTTP_RESPONSE_DONE && r->response.keep_alive &&
            r->written == r->input.size && !r->body.follows &&
@@ -439,7 +440,7 @@ static bool yields(struct relays *all, bool starved)
     if (!starved || all->has_yielded) {
         return false;
     }
-    for (struct relay *r = all->all; r < all->all + all->count; r++) {
+    for (struct runner_relay *r = all->all; r < all->all + all->count; r++) {
         if (r->running && !r->answered && !r->reused && r->written > 0 &&
             is_old(all, r->since_ms)) {
             r->since_ms = all->now_ms;
@@ -451,7 +452,7 @@ static bool yields(struct relays *all, bool starved)
     return false;
 }
 
-static void finish(struct relays *all, struct relay *r)
+static void finish(struct relays *all, struct runner_relay *r)
 {
     struct runner_frame result = {
         .type = RUNNER_RESULT, .id = r->id, .data = bytes_of(r->output.data, r->output.size)};
@@ -475,7 +476,7 @@ static void finish(struct relays *all, struct relay *r)
     release(all, r);
 }
 
-static void on_end(struct relays *all, struct relay *r, int error)
+static void on_end(struct relays *all, struct runner_relay *r, int error)
 {
     if (!r->answered && r->reused) {
         all->keep_alive = KEEP_ALIVE_BROKEN;
@@ -501,7 +502,7 @@ static void on_end(struct relays *all, struct relay *r, int error)
     }
 }
 
-static void on_data(struct relays *all, struct relay *r, struct bytes data)
+static void on_data(struct relays *all, struct runner_relay *r, struct bytes data)
 {
     struct errmsg msg;
     const bool first = !r->answered, in_head = r->response.state == HTTP_RESPONSE_HEAD;
@@ -549,7 +550,7 @@ static void on_data(struct relays *all, struct relay *r, struct bytes data)
     }
 }
 
-static void backlog_send(struct relays *all, struct relay *r)
+static void backlog_send(struct relays *all, struct runner_relay *r)
 {
     const size_t size = r->backlog < ITEM_DATA_MAX ? r->backlog : ITEM_DATA_MAX;
     item_send(all, r, bytes_of(r->output.data + r->output.size - r->backlog, size));
@@ -562,7 +563,7 @@ static void backlog_send(struct relays *all, struct relay *r)
 
 /* Without credit the connection is not read, so the server waits for the client. A short read does
  * not show that it is drained: gVisor reports no EPOLLRDHUP for an end that follows the data. */
-static void output_read(struct relays *all, struct relay *r)
+static void output_read(struct relays *all, struct runner_relay *r)
 {
     static uint8_t data[ITEM_DATA_MAX];
     while (r->running && (r->readable || r->backlog > 0) && item_flow_is_open(&r->sent)) {
@@ -585,8 +586,8 @@ static void output_read(struct relays *all, struct relay *r)
 
 static void waiting_connect(struct relays *all, uint16_t port)
 {
-    struct relay *first = nullptr;
-    for (struct relay *r = all->all; r < all->all + all->count; r++) {
+    struct runner_relay *first = nullptr;
+    for (struct runner_relay *r = all->all; r < all->all + all->count; r++) {
         if (r->running && r->fd < 0 && r->port == port &&
             (first == nullptr || r->number < first->number)) {
             first = r;
@@ -599,7 +600,7 @@ static void waiting_connect(struct relays *all, uint16_t port)
 
 void relays_on_event(struct relays *all, unsigned number, uint32_t events)
 {
-    struct relay *r = &all->all[number];
+    struct runner_relay *r = &all->all[number];
     const bool input = (events & ~(uint32_t)EPOLLOUT) != 0;
     if (r->fd < 0 || !r->running) {
         if (input && r->fd >= 0) {
@@ -620,7 +621,7 @@ void relays_on_event(struct relays *all, unsigned number, uint32_t events)
     }
 }
 
-static struct relay *find(const struct relays *all, uint64_t id)
+static struct runner_relay *find(const struct relays *all, uint64_t id)
 {
     for (unsigned i = 0, left = all->running; left > 0; i++) {
         if (all->all[i].running && all->all[i].id == id) {
@@ -633,7 +634,7 @@ static struct relay *find(const struct relays *all, uint64_t id)
 
 void relays_take(struct relays *all, const struct runner_frame *frame)
 {
-    struct relay *r = find(all, frame->id);
+    struct runner_relay *r = find(all, frame->id);
     if (r == nullptr) {
         if (frame->type == RUNNER_INVOKE) {
             begin(all, frame);
@@ -658,7 +659,7 @@ void relays_tick(struct relays *all)
     all->needs_tick = all->starved = false;
     port_review(all);
     trial_tick(all);
-    for (struct relay *r = all->all; r < all->all + all->count; r++) {
+    for (struct runner_relay *r = all->all; r < all->all + all->count; r++) {
         const bool old = is_old(all, r->since_ms);
         if (!r->running) {
             if (r->fd >= 0 && (old || yields(all, was_starved))) {
@@ -680,7 +681,7 @@ void relays_tick(struct relays *all)
 void relays_rest(struct relays *all)
 {
     trial_close(all);
-    for (struct relay *r = all->all; r < all->all + all->count; r++) {
+    for (struct runner_relay *r = all->all; r < all->all + all->count; r++) {
         if (!r->running) {
             disconnect(r);
         }
@@ -689,7 +690,7 @@ void relays_rest(struct relays *all)
 
 void relays_abort(struct relays *all, const char *text)
 {
-    for (struct relay *r = all->all; r < all->all + all->count; r++) {
+    for (struct runner_relay *r = all->all; r < all->all + all->count; r++) {
         r->readable = r->running && r->fd >= 0;
         r->reused = false;
         output_read(all, r);

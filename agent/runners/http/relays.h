@@ -21,7 +21,7 @@ enum { RELAYS_TICK_MS = 10 };
 
 enum keep_alive { KEEP_ALIVE_UNTRIED, KEEP_ALIVE_ON_TRIAL, KEEP_ALIVE_KEPT, KEEP_ALIVE_BROKEN };
 
-struct relay;
+struct runner_relay;
 
 /* The owner sets the first six fields, and keeps now_ms current. */
 struct relays {
@@ -38,7 +38,7 @@ struct relays {
     bool unreachable;  /* the server has refused connections for seconds */
 
     uint64_t requests; /* so far */
-    struct relay *all;
+    struct runner_relay *all;
     unsigned *free;      /* a stack, so that few connections serve a low load */
     bool starved;        /* a new connection has long waited for its first answer */
     bool has_yielded;    /* a connection was closed for it; the owner clears this in each turn */

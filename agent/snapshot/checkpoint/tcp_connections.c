@@ -23,14 +23,14 @@ enum { DELIVERY_MS_MAX = 1000, DELIVERY_PAUSE_MS = 5 };
 /* SO_BUF_LOCK and its bits (socket(7), Linux 5.14). */
 enum { BUFFER_LOCKS = 72, SEND_BUFFER_LOCKED = 1, RECEIVE_BUFFER_LOCKED = 2 };
 
-struct end {
+struct saved_tcp_end {
     struct descriptor *descriptor;
     union tcp_address own, peer;
     bool peer_has_shut_down;
 };
 
-struct ends {
-    struct end *items;
+struct saved_tcp_ends {
+    struct saved_tcp_end *items;
     size_t count;
 };
 
@@ -48,14 +48,14 @@ static int state_of(int fd)
 }
 
 /* False: the descriptor is no end of a connection on loopback addresses. */
-static bool end_read(struct descriptor *d, struct end *out)
+static bool end_read(struct descriptor *d, struct saved_tcp_end *out)
 {
     if (d->done || d->given || strncmp(d->link, "socket:", strlen("socket:")) != 0) {
         return false;
     }
     AUTO_CLOSE int fd = descriptor_borrow(d);
     const int state = state_of(fd);
-    struct end e = {.descriptor = d, .peer_has_shut_down = state == TCP_CLOSE_WAIT};
+    struct saved_tcp_end e = {.descriptor = d, .peer_has_shut_down = state == TCP_CLOSE_WAIT};
     socklen_t own_size = sizeof e.own;
     socklen_t peer_size = sizeof e.peer;
     if (state < 0 || getsockname(fd, &e.own.any, &own_size) != 0 ||
@@ -66,7 +66,7 @@ static bool end_read(struct descriptor *d, struct end *out)
     return tcp_address_is_local(&e.own) && tcp_address_is_local(&e.peer);
 }
 
-static bool is_duplicate(const struct ends *ends, const struct descriptor *d)
+static bool is_duplicate(const struct saved_tcp_ends *ends, const struct descriptor *d)
 {
     for (size_t i = 0; i < ends->count; i++) {
         if (ends->items[i].descriptor->inode == d->inode) {
@@ -95,9 +95,10 @@ static bool is_same_address(const union tcp_address *a, const union tcp_address 
 }
 
 /* NULL: no process holds the other end. */
-static const struct end *other_end_find(const struct ends *ends, const struct end *e)
+static const struct saved_tcp_end *other_end_find(const struct saved_tcp_ends *ends,
+                                                  const struct saved_tcp_end *e)
 {
-    for (const struct end *o = ends->items; o < ends->items + ends->count; o++) {
+    for (const struct saved_tcp_end *o = ends->items; o < ends->items + ends->count; o++) {
         if (o != e && is_same_address(&o->own, &e->peer) && is_same_address(&o->peer, &e->own)) {
             return o;
         }
@@ -109,7 +110,7 @@ static const struct end *other_end_find(const struct ends *ends, const struct en
 
 /* Only received bytes can be read, so all that the end has sent must have arrived. The kernel
  * goes on delivering while the processes are frozen. */
-static struct status delivery_await(const struct end *e, struct errmsg *msg)
+static struct status delivery_await(const struct saved_tcp_end *e, struct errmsg *msg)
 {
     AUTO_CLOSE int fd = descriptor_borrow(e->descriptor);
     for (int waited_ms = 0; waited_ms < DELIVERY_MS_MAX; waited_ms += DELIVERY_PAUSE_MS) {
@@ -179,8 +180,8 @@ static struct status content_write(struct descriptors *all, struct descriptor *d
     return memory_put(all->memory, unread, (size_t)size, d->row.offset + sizeof *head, msg);
 }
 
-static struct status end_write(struct descriptors *all, const struct end *e, uint32_t other_fd,
-                               struct errmsg *msg)
+static struct status end_write(struct descriptors *all, const struct saved_tcp_end *e,
+                               uint32_t other_fd, struct errmsg *msg)
 {
     struct descriptor *d = e->descriptor;
     struct snapshot_tcp_end head;
@@ -195,13 +196,13 @@ static struct status end_write(struct descriptors *all, const struct end *e, uin
     return content_write(all, d, fd, &head, msg);
 }
 
-static struct status connection_write(struct descriptors *all, const struct ends *ends,
-                                      const struct end *e, struct errmsg *msg)
+static struct status connection_write(struct descriptors *all, const struct saved_tcp_ends *ends,
+                                      const struct saved_tcp_end *e, struct errmsg *msg)
 {
     if (e->descriptor->done) {
         return status_ok();
     }
-    const struct end *other = other_end_find(ends, e);
+    const struct saved_tcp_end *other = other_end_find(ends, e);
     if (other != nullptr) {
         TRY(delivery_await(e, msg));
         TRY(delivery_await(other, msg));
@@ -216,7 +217,7 @@ static struct status connection_write(struct descriptors *all, const struct ends
 
 struct status tcp_connections_write(struct descriptors *all, struct errmsg *msg)
 {
-    struct ends ends = {.items = mem_zalloc(all->count + 1, sizeof *ends.items)};
+    struct saved_tcp_ends ends = {.items = mem_zalloc(all->count + 1, sizeof *ends.items)};
     if (ends.items == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "TCP connections");
     }

@@ -142,28 +142,28 @@ bool snapshot_ranges_ascend(const struct snapshot_range *ranges, size_t count,
 }
 
 /* One part whose sections lie inside it. */
-struct view {
+struct state_view {
     const struct snapshot_header *header;
-    const struct view *first; /* process 1's; itself there */
+    const struct state_view *first; /* process 1's; itself there */
     struct errmsg *msg;
 };
 
-static const void *rows(const struct view *v, enum snapshot_section_kind section)
+static const void *rows(const struct state_view *v, enum snapshot_section_kind section)
 {
     return (const char *)v->header + v->header->sections[section].offset;
 }
 
-static uint32_t count(const struct view *v, enum snapshot_section_kind section)
+static uint32_t count(const struct state_view *v, enum snapshot_section_kind section)
 {
     return v->header->sections[section].count;
 }
 
-static bool is_first(const struct view *v)
+static bool is_first(const struct state_view *v)
 {
     return v->first == v;
 }
 
-static struct status bad(const struct view *v, const char *what, uint64_t which)
+static struct status bad(const struct state_view *v, const char *what, uint64_t which)
 {
     return status_fail(v->msg, STATUS_CORRUPT, "snapshot: %s (%llu)", what,
                        (unsigned long long)which);
@@ -211,7 +211,7 @@ static bool is_range(uint64_t start, uint64_t end)
            (end <= SNAPSHOT_WINDOW_START || start >= SNAPSHOT_WINDOW_END);
 }
 
-static bool is_content(const struct view *v, uint64_t offset, uint64_t bytes)
+static bool is_content(const struct state_view *v, uint64_t offset, uint64_t bytes)
 {
     uint64_t size = v->header->memory_bytes;
     return offset <= size && bytes <= size - offset;
@@ -232,7 +232,7 @@ static bool map_makes_sense(const struct snapshot_map *m)
             (m->flags & (SNAPSHOT_MAP_SHARED | SNAPSHOT_MAP_GROWS_DOWN)) == 0);
 }
 
-static struct status check_maps(const struct view *v)
+static struct status check_maps(const struct state_view *v)
 {
     const struct snapshot_map *m = rows(v, SNAPSHOT_MAPS);
     uint64_t content = 0;
@@ -253,7 +253,7 @@ static struct status check_maps(const struct view *v)
     return status_ok();
 }
 
-static const struct snapshot_descriptor *find(const struct view *v, uint32_t fd)
+static const struct snapshot_descriptor *find(const struct state_view *v, uint32_t fd)
 {
     const struct snapshot_descriptor *d = rows(v, SNAPSHOT_DESCRIPTORS);
     uint32_t low = 0;
@@ -272,14 +272,14 @@ static const struct snapshot_descriptor *find(const struct view *v, uint32_t fd)
 }
 
 /* What process 1 makes for all; NULL: nothing under this number. */
-static const struct snapshot_descriptor *find_common(const struct view *v, uint32_t fd)
+static const struct snapshot_descriptor *find_common(const struct state_view *v, uint32_t fd)
 {
     uint32_t from = v->header->common_fd;
     return from != 0 && fd >= from ? find(v->first, fd) : nullptr;
 }
 
 /* What a descriptor is a copy of in the end; NULL: something without a row. */
-static const struct snapshot_descriptor *original(const struct view *v,
+static const struct snapshot_descriptor *original(const struct state_view *v,
                                                   const struct snapshot_descriptor *d)
 {
     while (d != nullptr && d->kind == SNAPSHOT_FD_COPY) {
@@ -295,7 +295,7 @@ static bool is_file(const struct snapshot_descriptor *d)
 }
 
 /* They lie between the maps. */
-static struct status check_shares(const struct view *v)
+static struct status check_shares(const struct state_view *v)
 {
     const struct snapshot_map *m = rows(v, SNAPSHOT_MAPS);
     const struct snapshot_share *s = rows(v, SNAPSHOT_SHARES);
@@ -319,7 +319,7 @@ static struct status check_shares(const struct view *v)
     return status_ok();
 }
 
-static struct status check_guards(const struct view *v)
+static struct status check_guards(const struct state_view *v)
 {
     const struct snapshot_guard *g = rows(v, SNAPSHOT_GUARDS);
     for (uint32_t i = 0; i < count(v, SNAPSHOT_GUARDS); i++) {
@@ -330,7 +330,7 @@ static struct status check_guards(const struct view *v)
     return status_ok();
 }
 
-static bool is_mapped(const struct view *v, uint64_t start, uint64_t end)
+static bool is_mapped(const struct state_view *v, uint64_t start, uint64_t end)
 {
     const struct snapshot_map *m = rows(v, SNAPSHOT_MAPS);
     const struct snapshot_share *s = rows(v, SNAPSHOT_SHARES);
@@ -347,7 +347,7 @@ static bool is_mapped(const struct view *v, uint64_t start, uint64_t end)
     return false;
 }
 
-static struct status check_specials(const struct view *v)
+static struct status check_specials(const struct state_view *v)
 {
     const struct snapshot_special *s = rows(v, SNAPSHOT_SPECIALS);
     for (uint32_t i = 0; i < count(v, SNAPSHOT_SPECIALS); i++) {
@@ -371,7 +371,7 @@ static bool is_scheduled(const struct snapshot_thread *t)
            (t->policy == SCHED_OTHER || t->policy == SCHED_BATCH || t->policy == SCHED_IDLE);
 }
 
-static struct status check_threads(const struct view *v)
+static struct status check_threads(const struct state_view *v)
 {
     const struct snapshot_thread *t = rows(v, SNAPSHOT_THREADS);
     const struct snapshot_header *h = v->header;
@@ -391,7 +391,7 @@ static struct status check_threads(const struct view *v)
     return status_ok();
 }
 
-static const char *text_at(const struct view *v, uint32_t offset)
+static const char *text_at(const struct state_view *v, uint32_t offset)
 {
     const char *text = rows(v, SNAPSHOT_TEXT);
     return offset < count(v, SNAPSHOT_TEXT) ? text + offset : nullptr;
@@ -402,13 +402,13 @@ static bool is_path(const char *path)
     return path != nullptr && path[0] == '/' && strlen(path) < SNAPSHOT_PATH_BYTES_MAX;
 }
 
-static bool is_open(const struct view *v, uint32_t fd)
+static bool is_open(const struct state_view *v, uint32_t fd)
 {
     return (is_first(v) && fd < SNAPSHOT_DESCRIPTOR_FIRST) || find(v, fd) != nullptr;
 }
 
 /* Process 1 makes them, all others inherit. */
-static bool number_fits(const struct view *v, const struct snapshot_descriptor *d)
+static bool number_fits(const struct state_view *v, const struct snapshot_descriptor *d)
 {
     return is_first(v) ? d->fd != SNAPSHOT_DESCRIPTOR_CHANNEL && d->fd <= SNAPSHOT_DESCRIPTOR_MAX &&
                              d->kind < SNAPSHOT_FD_KINDS_COUNT_ && d->kind != SNAPSHOT_FD_COMMON
@@ -416,7 +416,7 @@ static bool number_fits(const struct view *v, const struct snapshot_descriptor *
 }
 
 /* That a descriptor and the one it names agree. */
-static bool other_fits(const struct view *v, const struct snapshot_descriptor *d)
+static bool other_fits(const struct state_view *v, const struct snapshot_descriptor *d)
 {
     const struct snapshot_descriptor *other = find(v, d->other);
     switch (d->kind) {
@@ -439,7 +439,7 @@ static bool other_fits(const struct view *v, const struct snapshot_descriptor *d
     }
 }
 
-static bool is_listener(const struct view *v, const struct snapshot_descriptor *d)
+static bool is_listener(const struct state_view *v, const struct snapshot_descriptor *d)
 {
     const char *path = text_at(v, d->text);
     return is_path(path) && strlen(path) <= SNAPSHOT_NAME_OF_SOCKET_BYTES_MAX && d->other <= 0777 &&
@@ -466,7 +466,7 @@ static bool is_abstract_listener(const struct snapshot_descriptor *d)
            d->position <= INT32_MAX;
 }
 
-static bool is_epoll(const struct view *v, uint32_t fd)
+static bool is_epoll(const struct state_view *v, uint32_t fd)
 {
     const struct snapshot_descriptor *d = find(v, fd);
     if (d != nullptr && d->kind == SNAPSHOT_FD_COMMON) {
@@ -476,7 +476,7 @@ static bool is_epoll(const struct view *v, uint32_t fd)
     return d != nullptr && d->kind == SNAPSHOT_FD_EPOLL;
 }
 
-static struct status check_descriptors(const struct view *v)
+static struct status check_descriptors(const struct state_view *v)
 {
     const struct snapshot_descriptor *d = rows(v, SNAPSHOT_DESCRIPTORS);
     const struct snapshot_watch *w = rows(v, SNAPSHOT_WATCHES);
@@ -506,7 +506,7 @@ static struct status check_descriptors(const struct view *v)
     return status_ok();
 }
 
-static struct status check_files(const struct view *v)
+static struct status check_files(const struct state_view *v)
 {
     const struct snapshot_file *f = rows(v, SNAPSHOT_FILES);
     for (uint32_t i = 0; i < count(v, SNAPSHOT_FILES); i++) {
@@ -528,7 +528,7 @@ static struct status check_files(const struct view *v)
 }
 
 /* What PR_SET_MM_MAP refuses (kernel/sys.c, validate_prctl_map_addr). */
-static struct status check_fields(const struct view *v)
+static struct status check_fields(const struct state_view *v)
 {
     const struct snapshot_header *h = v->header;
     const uint64_t pairs[][2] = {
@@ -555,7 +555,7 @@ static struct status check_fields(const struct view *v)
     return status_ok();
 }
 
-static struct status check_process(const struct view *v)
+static struct status check_process(const struct state_view *v)
 {
     const char *text = rows(v, SNAPSHOT_TEXT);
     uint32_t size = count(v, SNAPSHOT_TEXT);
@@ -578,14 +578,14 @@ static struct status check_process(const struct view *v)
 
 /* ---- The tree ---- */
 
-struct tree {
-    struct view parts[SNAPSHOT_PROCESSES_MAX];
+struct state_tree {
+    struct state_view parts[SNAPSHOT_PROCESSES_MAX];
     uint32_t count;
     uint32_t threads;
     uint8_t taken[SNAPSHOT_TID_MAX / 8 + 1]; /* a bit a number */
 };
 
-static const struct snapshot_header *find_process(const struct tree *t, uint32_t pid)
+static const struct snapshot_header *find_process(const struct state_tree *t, uint32_t pid)
 {
     for (uint32_t i = 0; i < t->count; i++) {
         if (t->parts[i].header->pid == pid) {
@@ -596,7 +596,7 @@ static const struct snapshot_header *find_process(const struct tree *t, uint32_t
 }
 
 /* A child is made by its parent, in the parent's session, and may begin one of its own. */
-static struct status check_family(const struct tree *t, const struct view *v)
+static struct status check_family(const struct state_tree *t, const struct state_view *v)
 {
     const struct snapshot_header *h = v->header;
     const struct snapshot_header *before = is_first(v) ? nullptr : v[-1].header;
@@ -620,7 +620,7 @@ static struct status check_family(const struct tree *t, const struct view *v)
 }
 
 /* A group is led by one of its session; who leads a session leads his group. */
-static struct status check_group(const struct tree *t, const struct view *v)
+static struct status check_group(const struct state_tree *t, const struct state_view *v)
 {
     const struct snapshot_header *h = v->header;
     const struct snapshot_header *leader = find_process(t, h->group);
@@ -632,7 +632,7 @@ static struct status check_group(const struct tree *t, const struct view *v)
                : bad(v, "a process in an invalid group", h->pid);
 }
 
-static bool take_number(struct tree *t, uint32_t number)
+static bool take_number(struct state_tree *t, uint32_t number)
 {
     uint8_t *byte = &t->taken[number / 8];
     uint8_t bit = (uint8_t)(1U << number % 8);
@@ -642,7 +642,7 @@ static bool take_number(struct tree *t, uint32_t number)
 }
 
 /* No two threads of the tree have one number. */
-static struct status check_numbers(struct tree *t, const struct view *v)
+static struct status check_numbers(struct state_tree *t, const struct state_view *v)
 {
     const struct snapshot_thread *threads = rows(v, SNAPSHOT_THREADS);
     if ((v->header->flags & SNAPSHOT_ENDED) != 0) {
@@ -658,7 +658,7 @@ static struct status check_numbers(struct tree *t, const struct view *v)
     return status_ok();
 }
 
-static struct status check_ended(const struct view *v)
+static struct status check_ended(const struct state_view *v)
 {
     for (uint32_t i = 0; i < SNAPSHOT_SECTIONS_COUNT_; i++) {
         if (count(v, i) != 0) {
@@ -669,15 +669,15 @@ static struct status check_ended(const struct view *v)
                                               : bad(v, "its header is invalid", v->header->flags);
 }
 
-static struct status check_tree(struct tree *t, struct bytes state, struct errmsg *msg)
+static struct status check_tree(struct state_tree *t, struct bytes state, struct errmsg *msg)
 {
     while (state.size > 0) {
-        struct view *v = &t->parts[t->count];
+        struct state_view *v = &t->parts[t->count];
         if (t->count == SNAPSHOT_PROCESSES_MAX) {
             return status_fail(msg, STATUS_CORRUPT, "snapshot: too many processes");
         }
         TRY(check_header(state, msg));
-        *v = (struct view){.header = (const void *)state.data, .first = t->parts, .msg = msg};
+        *v = (struct state_view){.header = (const void *)state.data, .first = t->parts, .msg = msg};
         t->count++;
         TRY(check_family(t, v));
         TRY((v->header->flags & SNAPSHOT_ENDED) != 0 ? check_ended(v) : check_process(v));
@@ -697,7 +697,7 @@ static struct status check_tree(struct tree *t, struct bytes state, struct errms
 
 struct status snapshot_state_check(struct bytes state, struct errmsg *msg)
 {
-    struct tree t = {.count = 0};
+    struct state_tree t = {.count = 0};
     return check_tree(&t, state, msg);
 }
 
@@ -705,7 +705,7 @@ struct snapshot_summary snapshot_state_summary(struct bytes state)
 {
     struct snapshot_summary sum = {};
     while (state.size > 0) {
-        const struct view v = {.header = (const void *)state.data};
+        const struct state_view v = {.header = (const void *)state.data};
         const struct snapshot_map *m = rows(&v, SNAPSHOT_MAPS);
         sum.processes++;
         sum.threads += count(&v, SNAPSHOT_THREADS);

@@ -12,7 +12,7 @@
 #include <linux/prctl.h>
 
 /* The kernel's struct rt_sigframe. */
-struct frame {
+struct signal_frame {
     siginfo_t unused;
     struct ucontext context;
 };
@@ -118,7 +118,7 @@ void processor_set_thread_pointer(const struct snapshot_thread *t)
 
 uint64_t processor_frame_bytes(const struct restore *)
 {
-    return sizeof(struct frame) + FRAME_ALIGN;
+    return sizeof(struct signal_frame) + FRAME_ALIGN;
 }
 
 /* The zeros behind the record of the vector registers end the list of records. */
@@ -128,7 +128,8 @@ const void *processor_build_frame(const struct restore *r, uint32_t thread, uint
     const struct snapshot_vectors *vectors = restore_rows(r, SNAPSHOT_XSAVE);
     t += thread;
     vectors += thread;
-    struct frame *frame = (void *)(uintptr_t)((end - sizeof *frame) & ~(uint64_t)(FRAME_ALIGN - 1));
+    struct signal_frame *frame =
+        (void *)(uintptr_t)((end - sizeof *frame) & ~(uint64_t)(FRAME_ALIGN - 1));
     struct ucontext *context = &frame->context;
     context->uc_stack.ss_sp = (void *)(uintptr_t)t->altstack_start;
     context->uc_stack.ss_size = t->altstack_bytes;

@@ -66,13 +66,14 @@ static void socket_bind(uint64_t fd, const uint8_t *address, uint32_t bytes)
 
 /* ---- Connections ---- */
 
-struct end {
+struct restored_tcp_end {
     const struct snapshot_descriptor *row; /* NULL: this end was closed */
     uint32_t family;
     struct snapshot_tcp_end saved;
 };
 
-static void end_read(const struct restore *r, const struct snapshot_descriptor *d, struct end *out)
+static void end_read(const struct restore *r, const struct snapshot_descriptor *d,
+                     struct restored_tcp_end *out)
 {
     out->row = d;
     out->family = d->type;
@@ -82,7 +83,7 @@ static void end_read(const struct restore *r, const struct snapshot_descriptor *
 }
 
 /* Only the address of a closed end is known, from the end that is still open. */
-static void closed_end_describe(const struct end *open, struct end *out)
+static void closed_end_describe(const struct restored_tcp_end *open, struct restored_tcp_end *out)
 {
     out->row = nullptr;
     out->family = open->family;
@@ -92,7 +93,7 @@ static void closed_end_describe(const struct end *open, struct end *out)
     }
 }
 
-static void ends_connect(const struct end ends[2], int32_t fds[2])
+static void ends_connect(const struct restored_tcp_end ends[2], int32_t fds[2])
 {
     const struct snapshot_tcp_end *caller = &ends[0].saved;
     const struct snapshot_tcp_end *callee = &ends[1].saved;
@@ -110,7 +111,8 @@ static void ends_connect(const struct end ends[2], int32_t fds[2])
 }
 
 /* Sends the bytes that the receiver had not read. Nobody reads them yet, so this must not wait. */
-static void unread_send(const struct restore *r, const struct end *receiver, uint64_t sender_fd)
+static void unread_send(const struct restore *r, const struct restored_tcp_end *receiver,
+                        uint64_t sender_fd)
 {
     static uint8_t unread[SNAPSHOT_TCP_UNREAD_BYTES_MAX];
     if (receiver->row == nullptr) {
@@ -127,7 +129,7 @@ static void unread_send(const struct restore *r, const struct end *receiver, uin
     }
 }
 
-static void end_finish(const struct end *e, uint64_t fd)
+static void end_finish(const struct restored_tcp_end *e, uint64_t fd)
 {
     if (e->row == nullptr) {
         (void)sys1(__NR_close, fd);
@@ -145,7 +147,7 @@ static void end_finish(const struct end *e, uint64_t fd)
 
 static void connection_make(const struct restore *r, const struct snapshot_descriptor *d)
 {
-    static struct end ends[2];
+    static struct restored_tcp_end ends[2];
     int32_t fds[2];
     end_read(r, d, &ends[0]);
     const struct snapshot_descriptor *other = fd_find(r, d->other);

@@ -149,27 +149,27 @@ static void await_ended(const struct restore *r)
 /* ---- Turns ---- */
 
 /* A thread or process to be made. */
-struct task {
+struct restore_task {
     uint32_t number;                       /* 0: there is none */
     const struct snapshot_header *process; /* its own, or that it is a thread of */
     uint32_t thread;                       /* 0: the process itself */
 };
 
 /* The one with the next higher number than this, whoever makes it. */
-static struct task next_task(const struct restore *r, uint32_t above)
+static struct restore_task next_task(const struct restore *r, uint32_t above)
 {
-    struct task found = {};
+    struct restore_task found = {};
     for (const struct snapshot_header *h = r->first; h < r->end; h = restore_next_part(h)) {
         const struct restore part = {.header = h};
         const struct snapshot_thread *t = restore_rows(&part, SNAPSHOT_THREADS);
         uint32_t count = restore_count(&part, SNAPSHOT_THREADS);
         if (count == 0 && h->pid > above && (found.number == 0 || h->pid < found.number)) {
-            found = (struct task){.number = h->pid, .process = h};
+            found = (struct restore_task){.number = h->pid, .process = h};
         }
         for (uint32_t i = 0; i < count; i++) {
             if (t[i].tid > above) {
                 if (found.number == 0 || t[i].tid < found.number) {
-                    found = (struct task){.number = t[i].tid, .process = h, .thread = i};
+                    found = (struct restore_task){.number = t[i].tid, .process = h, .thread = i};
                 }
                 break; /* They are in order. */
             }
@@ -197,7 +197,7 @@ static long start_child(struct restore *r, const struct snapshot_header *child)
     restore_process(r);
 }
 
-static void take_turn(struct restore *r, uint32_t before, const struct task *task)
+static void take_turn(struct restore *r, uint32_t before, const struct restore_task *task)
 {
     await(r->tree, &r->tree->last, before);
     restore_skip_numbers(before + 1, task->number);
@@ -242,7 +242,7 @@ void restore_tree(struct restore *r)
         set_ties(h);
     }
     set_plain_action(SIGCHLD, 0); /* One that ignores it would not keep those that have ended. */
-    for (struct task t = next_task(r, before); t.number != 0; t = next_task(r, before)) {
+    for (struct restore_task t = next_task(r, before); t.number != 0; t = next_task(r, before)) {
         if (t.thread != 0 ? t.process == h : t.process->parent == h->pid) {
             take_turn(r, before, &t);
         }

@@ -229,14 +229,14 @@ static bool is_zero(const uint8_t *data, size_t size)
 }
 
 /* What a put works with. */
-struct putting {
+struct draft_put {
     struct draft draft;
     struct chunk_sealer *sealer;
     struct buffer sealed;
     const atomic_bool *cancel;
 };
 
-static struct status chunk_put(struct putting *p, uint32_t place, struct bytes content,
+static struct status chunk_put(struct draft_put *p, uint32_t place, struct bytes content,
                                struct errmsg *msg)
 {
     if (p->cancel != nullptr && atomic_load(p->cancel)) {
@@ -263,7 +263,7 @@ static struct status chunk_put(struct putting *p, uint32_t place, struct bytes c
     return status_fail(msg, st.code, "%s", status_text(st.code));
 }
 
-static struct status state_put(struct putting *p, struct bytes state, struct errmsg *msg)
+static struct status state_put(struct draft_put *p, struct bytes state, struct errmsg *msg)
 {
     uint32_t places = snapshot_state_places(&p->draft.manifest.info);
     for (uint32_t i = 0; i < places; i++) {
@@ -283,7 +283,7 @@ static struct status memory_read(int fd, uint64_t at, uint8_t *out, size_t size,
 }
 
 /* Chunk by chunk, skipping holes. */
-static struct status memory_put(struct putting *p, int fd, struct errmsg *msg)
+static struct status memory_put(struct draft_put *p, int fd, struct errmsg *msg)
 {
     const struct snapshot_info *info = &p->draft.manifest.info;
     uint32_t first = snapshot_state_places(info);
@@ -336,7 +336,7 @@ static struct status info_fill(const struct snapshot_made *made, const struct cl
 struct status snapshot_store_put(struct snapshot_store *s, const struct snapshot_made *made,
                                  const atomic_bool *cancel, struct digest *name, struct errmsg *msg)
 {
-    struct putting p = {.cancel = cancel};
+    struct draft_put p = {.cancel = cancel};
     struct status st = draft_open(&p.draft, s, msg);
     st = status_is_ok(st) ? info_fill(made, s->clock, &p.draft.manifest.info, msg) : st;
     if (status_is_ok(st)) {

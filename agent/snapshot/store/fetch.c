@@ -10,7 +10,7 @@
 
 /* ---- Giving ---- */
 
-static struct status manifest_give(const struct reading *r, uint64_t offset, size_t size,
+static struct status manifest_give(const struct snapshot_reading *r, uint64_t offset, size_t size,
                                    struct buffer *out, struct errmsg *msg)
 {
     const struct snapshot_store *s = r->store;
@@ -38,7 +38,7 @@ struct status snapshot_store_manifest(struct snapshot_store *s, const struct dig
                                       uint64_t offset, size_t size, struct buffer *out,
                                       struct errmsg *msg)
 {
-    struct reading r;
+    struct snapshot_reading r;
     TRY(reading_hold(s, name, &r, msg));
     const struct status st = manifest_give(&r, offset, size, out, msg);
     reading_end(&r, false);
@@ -46,11 +46,12 @@ struct status snapshot_store_manifest(struct snapshot_store *s, const struct dig
 }
 
 /* Where a chunk lies does not change while a snapshot refers to it, so no lock is needed. */
-static struct status chunk_give(const struct reading *r, const struct chunk *k, struct buffer *out,
-                                struct errmsg *msg)
+static struct status chunk_give(const struct snapshot_reading *r, const struct chunk *k,
+                                struct buffer *out, struct errmsg *msg)
 {
     struct file_id pack = k->pack->id;
-    const struct reading one = {.store = r->store, .manifest = {.packs = &pack, .packs_count = 1}};
+    const struct snapshot_reading one = {.store = r->store,
+                                         .manifest = {.packs = &pack, .packs_count = 1}};
     const struct stored_chunk c = {.offset = k->offset, .size = k->size};
     if (!status_is_ok(buffer_reserve(out, c.size))) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
@@ -64,7 +65,7 @@ static struct status chunk_give(const struct reading *r, const struct chunk *k, 
 struct status snapshot_store_chunk(struct snapshot_store *s, const struct digest *name,
                                    uint64_t number, struct buffer *out, struct errmsg *msg)
 {
-    struct reading r;
+    struct snapshot_reading r;
     TRY(reading_hold(s, name, &r, msg));
     const struct snapshot *p = r.snapshot;
     if (p->chunks == nullptr) { /* Its manifest is damaged, and reading it says how. */

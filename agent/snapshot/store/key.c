@@ -8,7 +8,7 @@
 #include <stdcountof.h>
 #include <string.h>
 
-struct part {
+struct snapshot_key_part {
     const char *name;
     const char *label;
     const char *was;
@@ -16,7 +16,7 @@ struct part {
     size_t offset;
 };
 
-static const struct part parts[] = {
+static const struct snapshot_key_part parts[] = {
 #define PART_ROW(name, label, was, is) {#name, label, was, is, offsetof(struct snapshot_key, name)},
     SNAPSHOT_KEY_PARTS(PART_ROW)
 #undef PART_ROW
@@ -28,7 +28,7 @@ static_assert((int)PARTS_COUNT * (6 * (int)SNAPSHOT_KEY_PART_BYTES + 32) <
                   (int)SNAPSHOT_KEY_JSON_BYTES_MAX,
               "every key can be written");
 
-static const char *text_of(const struct snapshot_key *key, const struct part *p)
+static const char *text_of(const struct snapshot_key *key, const struct snapshot_key_part *p)
 {
     return (const char *)key + p->offset;
 }
@@ -142,7 +142,7 @@ bool snapshot_key_differs(const struct snapshot_key *made, const struct snapshot
                           struct errmsg *msg)
 {
     for (size_t i = 0; i < PARTS_COUNT; i++) {
-        const struct part *p = &parts[i];
+        const struct snapshot_key_part *p = &parts[i];
         const char *was = text_of(made, p);
         const char *is = text_of(now, p);
         if (strcmp(was, is) == 0) {

@@ -25,7 +25,7 @@ enum {
 
 /* The whole job. */
 struct opening {
-    const struct reading *reading;
+    const struct snapshot_reading *reading;
     const atomic_bool *cancel;
     uint8_t *state;
     int memory_fd;      /* -1: only check, the names too */
@@ -34,7 +34,7 @@ struct opening {
 };
 
 /* One thread's part. */
-struct lane {
+struct opening_lane {
     struct opening *opening;
     pthread_t thread;
     struct chunk_sealer *sealer;
@@ -48,14 +48,14 @@ struct lane {
     struct errmsg msg;
 };
 
-static bool is_large(const struct reading *r)
+static bool is_large(const struct snapshot_reading *r)
 {
     return r->manifest.info.stored_bytes > SNAPSHOT_STORE_LARGE_BYTES;
 }
 
-static struct status lane_open(struct lane *l, struct opening *o)
+static struct status lane_open(struct opening_lane *l, struct opening *o)
 {
-    *l = (struct lane){.opening = o, .direct = is_large(o->reading)};
+    *l = (struct opening_lane){.opening = o, .direct = is_large(o->reading)};
     for (size_t i = 0; i < PACKS_OPEN; i++) {
         l->packs[i] = -1;
     }
@@ -67,7 +67,7 @@ static struct status lane_open(struct lane *l, struct opening *o)
     return status_of(made ? STATUS_OK : STATUS_NOMEM);
 }
 
-static void lane_close(struct lane *l)
+static void lane_close(struct opening_lane *l)
 {
     for (size_t i = 0; i < PACKS_OPEN; i++) {
         cleanup_close(&l->packs[i]);
@@ -82,7 +82,7 @@ static void lane_close(struct lane *l)
 
 /* ---- One chunk ---- */
 
-static struct status pack_fail(const struct reading *r, const struct stored_chunk *c,
+static struct status pack_fail(const struct snapshot_reading *r, const struct stored_chunk *c,
                                enum status_code code, const char *text, struct errmsg *msg)
 {
     char name[STORE_NAME_BYTES];
@@ -91,14 +91,14 @@ static struct status pack_fail(const struct reading *r, const struct stored_chun
                        (unsigned long long)c->offset, text);
 }
 
-int pack_open(const struct reading *r, uint32_t number)
+int pack_open(const struct snapshot_reading *r, uint32_t number)
 {
     char name[STORE_NAME_BYTES];
     store_file_name(&r->manifest.packs[number], CHUNKS_SUFFIX, name);
     return openat(r->store->folder, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
 }
 
-struct status sealed_read(const struct reading *r, int fd, const struct stored_chunk *c,
+struct status sealed_read(const struct snapshot_reading *r, int fd, const struct stored_chunk *c,
                           uint8_t *out, struct errmsg *msg)
 {
     if (fd < 0) {
@@ -114,7 +114,7 @@ struct status sealed_read(const struct reading *r, int fd, const struct stored_c
                                   : pack_fail(r, c, STATUS_CORRUPT, "the file is truncated", msg);
 }
 
-static int lane_pack(struct lane *l, uint32_t number)
+static int lane_pack(struct opening_lane *l, uint32_t number)
 {
     size_t at = number % PACKS_OPEN;
     if (l->packs[at] < 0 || l->numbers[at] != number) {
@@ -130,7 +130,7 @@ static int lane_pack(struct lane *l, uint32_t number)
 
 /* After any failure of a direct read the lane goes on with ordinary reads, which tell what is
  * wrong. */
-static struct status lane_read(struct lane *l, const struct stored_chunk *c)
+static struct status lane_read(struct opening_lane *l, const struct stored_chunk *c)
 {
     if (l->direct) {
         const int fd = lane_pack(l, c->pack);
@@ -176,10 +176,10 @@ static struct status memory_write(int fd, const uint8_t *content, size_t size, u
 }
 
 /* Reads the chunk and opens it into the lane's buffer. */
-static struct status lane_content(struct lane *l, const struct stored_chunk *c, size_t size)
+static struct status lane_content(struct opening_lane *l, const struct stored_chunk *c, size_t size)
 {
     const struct opening *o = l->opening;
-    const struct reading *r = o->reading;
+    const struct snapshot_reading *r = o->reading;
     TRY(lane_read(l, c));
     struct status s =
         chunk_open(l->sealer, &c->name, bytes_of(l->sealed, c->size), l->content, size);
@@ -195,17 +195,17 @@ static struct status lane_content(struct lane *l, const struct stored_chunk *c, 
 }
 
 /* A chunk that does not open may be another snapshot's too: the next one does without it. */
-static void chunk_spoil(const struct reading *r, const struct stored_chunk *c)
+static void chunk_spoil(const struct snapshot_reading *r, const struct stored_chunk *c)
 {
     pthread_mutex_lock(&r->store->lock);
     chunk_files_spoil(&r->store->files, &r->manifest.packs[c->pack], c);
     pthread_mutex_unlock(&r->store->lock);
 }
 
-static struct status lane_chunk(struct lane *l, const struct stored_chunk *c)
+static struct status lane_chunk(struct opening_lane *l, const struct stored_chunk *c)
 {
     struct opening *o = l->opening;
-    const struct reading *r = o->reading;
+    const struct snapshot_reading *r = o->reading;
     const struct snapshot_info *info = &r->manifest.info;
     size_t size = snapshot_place_bytes(info, c->place);
     struct status s = lane_content(l, c, size);
@@ -228,7 +228,7 @@ static struct status lane_chunk(struct lane *l, const struct stored_chunk *c)
 
 static void *lane_run(void *arg)
 {
-    struct lane *l = arg;
+    struct opening_lane *l = arg;
     struct opening *o = l->opening;
     const struct snapshot_manifest *m = &o->reading->manifest;
     while (status_is_ok(l->status) && !atomic_load(&o->failed)) {
@@ -251,7 +251,7 @@ static void *lane_run(void *arg)
 }
 
 /* The disk reads ahead while the first chunks are opened. */
-static void packs_expect(const struct reading *r)
+static void packs_expect(const struct snapshot_reading *r)
 {
     for (uint32_t i = 0; i < r->manifest.packs_count && i < PACKS_OPEN && !is_large(r); i++) {
         AUTO_CLOSE int fd = pack_open(r, i);
@@ -264,7 +264,7 @@ static void packs_expect(const struct reading *r)
 /* Runs as many lanes as the store may have; the first is this thread. */
 static struct status opening_run(struct opening *o, struct errmsg *msg)
 {
-    struct lane lanes[SNAPSHOT_STORE_THREADS_MAX];
+    struct opening_lane lanes[SNAPSHOT_STORE_THREADS_MAX];
     unsigned wanted =
         is_large(o->reading) ? SNAPSHOT_STORE_THREADS_MAX : o->reading->store->threads;
     unsigned made = 0;
@@ -337,7 +337,7 @@ struct status snapshot_store_get(struct snapshot_store *s, const struct digest *
                                  const atomic_bool *cancel, struct snapshot_content *out,
                                  struct errmsg *msg)
 {
-    struct reading r;
+    struct snapshot_reading r;
     struct snapshot_content c = SNAPSHOT_CONTENT_NONE;
     TRY(reading_begin(s, name, &r, msg));
     struct status st = content_make(&r.manifest.info, &c, msg);
@@ -362,7 +362,7 @@ struct status snapshot_store_get(struct snapshot_store *s, const struct digest *
 struct status snapshot_store_verify(struct snapshot_store *s, const struct digest *name,
                                     const atomic_bool *cancel, struct errmsg *msg)
 {
-    struct reading r;
+    struct snapshot_reading r;
     TRY(reading_begin(s, name, &r, msg));
     struct opening o = {.reading = &r, .cancel = cancel, .memory_fd = -1};
     struct status st = opening_run(&o, msg);

@@ -20,7 +20,7 @@ struct status snapshot_store_set_ranges(struct snapshot_store *s, const struct d
                                         const struct snapshot_range *ranges, size_t count,
                                         struct errmsg *msg)
 {
-    struct reading r;
+    struct snapshot_reading r;
     if (count > SNAPSHOT_RANGES_MAX) {
         return status_fail(msg, STATUS_LIMIT, "over %d ranges of pages", SNAPSHOT_RANGES_MAX);
     }
@@ -43,7 +43,7 @@ struct status snapshot_store_set_ranges(struct snapshot_store *s, const struct d
     return st;
 }
 
-void reading_ranges(const struct reading *r, struct snapshot_range **out, size_t *count)
+void reading_ranges(const struct snapshot_reading *r, struct snapshot_range **out, size_t *count)
 {
     char name[STORE_NAME_BYTES];
     struct buffer file = {};

@@ -336,8 +336,8 @@ void snapshot_store_touch(struct snapshot_store *s, const struct digest *name)
 
 /* ---- Reading ---- */
 
-struct status reading_hold(struct snapshot_store *s, const struct digest *name, struct reading *out,
-                           struct errmsg *msg)
+struct status reading_hold(struct snapshot_store *s, const struct digest *name,
+                           struct snapshot_reading *out, struct errmsg *msg)
 {
     pthread_mutex_lock(&s->lock);
     struct snapshot *p = find(s, name);
@@ -351,12 +351,12 @@ struct status reading_hold(struct snapshot_store *s, const struct digest *name, 
     }
     pthread_mutex_unlock(&s->lock);
     TRY(st);
-    *out = (struct reading){.store = s, .snapshot = p};
+    *out = (struct snapshot_reading){.store = s, .snapshot = p};
     return st;
 }
 
 struct status reading_begin(struct snapshot_store *s, const struct digest *name,
-                            struct reading *out, struct errmsg *msg)
+                            struct snapshot_reading *out, struct errmsg *msg)
 {
     char file_name[STORE_NAME_BYTES];
     struct buffer file = {};
@@ -378,7 +378,7 @@ struct status reading_begin(struct snapshot_store *s, const struct digest *name,
     return st;
 }
 
-void reading_end(struct reading *r, bool used)
+void reading_end(struct snapshot_reading *r, bool used)
 {
     pthread_mutex_lock(&r->store->lock);
     CHECK(r->snapshot->readers > 0);

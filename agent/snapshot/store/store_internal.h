@@ -74,7 +74,7 @@ struct status store_read(const struct snapshot_store *s, const char *name, size_
                          struct buffer *out, struct errmsg *msg);
 
 /* A snapshot that is being read; it cannot be removed until reading_end. */
-struct reading {
+struct snapshot_reading {
     struct snapshot_store *store;
     struct snapshot *snapshot;
     struct snapshot_manifest manifest;
@@ -82,19 +82,19 @@ struct reading {
 /* Begins to read a snapshot. NOT_FOUND, DENIED (in quarantine), CORRUPT, IO, NOMEM; reading_end is
  * not needed then. */
 struct status reading_begin(struct snapshot_store *s, const struct digest *name,
-                            struct reading *out, struct errmsg *msg);
+                            struct snapshot_reading *out, struct errmsg *msg);
 /* The same without reading the manifest, which is megabytes long for a large snapshot. */
-struct status reading_hold(struct snapshot_store *s, const struct digest *name, struct reading *out,
-                           struct errmsg *msg);
-void reading_end(struct reading *r, bool used);
+struct status reading_hold(struct snapshot_store *s, const struct digest *name,
+                           struct snapshot_reading *out, struct errmsg *msg);
+void reading_end(struct snapshot_reading *r, bool used);
 /* Reads the working set, which is only advice; NULL when there is none that can be used. The caller
  * frees it with mem_free. */
-void reading_ranges(const struct reading *r, struct snapshot_range **out, size_t *count);
+void reading_ranges(const struct snapshot_reading *r, struct snapshot_range **out, size_t *count);
 /* Opens a pack of the manifest, by its number there; -1 with errno. The caller closes it. */
-int pack_open(const struct reading *r, uint32_t number);
+int pack_open(const struct snapshot_reading *r, uint32_t number);
 /* Reads a sealed chunk from its pack (fd, as pack_open gave it) to out, which has room for it.
  * CORRUPT (msg names the file), IO. */
-struct status sealed_read(const struct reading *r, int fd, const struct stored_chunk *c,
+struct status sealed_read(const struct snapshot_reading *r, int fd, const struct stored_chunk *c,
                           uint8_t *out, struct errmsg *msg);
 
 #endif

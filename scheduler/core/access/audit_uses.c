@@ -14,7 +14,7 @@ enum {
 };
 
 /* Records of one event, with the same user and origin. */
-struct writer {
+struct audit_uses_writer {
     struct audit_entry event;
     const char *function;
     bool hold;
@@ -24,7 +24,7 @@ struct writer {
     char detail[TEXT_BYTES];
 };
 
-static void record_begin(struct writer *w, const char *action, const char *object)
+static void record_begin(struct audit_uses_writer *w, const char *action, const char *object)
 {
     w->open = w->event;
     w->open.action = action;
@@ -33,20 +33,21 @@ static void record_begin(struct writer *w, const char *action, const char *objec
     (void)snprintf(w->detail, sizeof w->detail, "in=%s", access_scope_of(w->function).text);
 }
 
-static void event_begin(struct writer *w)
+static void event_begin(struct audit_uses_writer *w)
 {
     record_begin(w, w->event.action, w->event.object);
     (void)snprintf(w->detail, sizeof w->detail, "%s", w->event.detail);
 }
 
-static void record_end(const struct writer *w)
+static void record_end(const struct audit_uses_writer *w)
 {
     w->put(w->data, &w->open);
 }
 
 /* Adds KEY=NAME, without an image's digest. A word is never cut, since a deployer could then hide a
  * name behind long ones. */
-static void word_add(struct writer *w, const char *key, const char *name, const char *suffix)
+static void word_add(struct audit_uses_writer *w, const char *key, const char *name,
+                     const char *suffix)
 {
     char word[WORD_BYTES];
     if (name == nullptr || name[0] == '\0') {
@@ -64,7 +65,7 @@ static void word_add(struct writer *w, const char *key, const char *name, const 
     memcpy(w->detail + used, word, strlen(word) + 1);
 }
 
-static void mount_record(struct writer *w, const struct function_spec *spec,
+static void mount_record(struct audit_uses_writer *w, const struct function_spec *spec,
                          const struct volume_use *v)
 {
     char object[TEXT_BYTES];
@@ -86,7 +87,7 @@ static void mount_record(struct writer *w, const struct function_spec *spec,
 }
 
 /* Completes the open record. */
-static void revision_record(struct writer *w, const struct function_spec *spec)
+static void revision_record(struct audit_uses_writer *w, const struct function_spec *spec)
 {
     for (size_t i = 0; i < spec->volumes_count; i++) {
         const struct volume_use *v = &spec->volumes[i];
@@ -112,7 +113,8 @@ static void revision_record(struct writer *w, const struct function_spec *spec)
 void audit_uses_of_hold(const struct audit_entry *e, const struct function_spec *spec,
                         audit_uses_put put, void *data)
 {
-    struct writer w = {.event = *e, .function = spec->name, .hold = true, .put = put, .data = data};
+    struct audit_uses_writer w = {
+        .event = *e, .function = spec->name, .hold = true, .put = put, .data = data};
     event_begin(&w);
     revision_record(&w, spec);
 }
@@ -125,7 +127,8 @@ static void chain_put(void *catalog, const struct audit_entry *e)
 }
 
 /* Completes the open record with a stored revision; NULL: the current one. */
-static void stored_record(struct writer *w, const struct catalog *c, const struct digest *revision)
+static void stored_record(struct audit_uses_writer *w, const struct catalog *c,
+                          const struct digest *revision)
 {
     const struct catalog_function *f = catalog_function_find(c, w->function);
     const struct catalog_revision *r =
@@ -139,7 +142,7 @@ static void stored_record(struct writer *w, const struct catalog *c, const struc
 }
 
 /* Each function of an application gets its own record. */
-static void rollback_record(struct writer *w, const struct catalog *c,
+static void rollback_record(struct audit_uses_writer *w, const struct catalog *c,
                             const struct command_function_rollback *m)
 {
     event_begin(w);
@@ -156,7 +159,7 @@ static void rollback_record(struct writer *w, const struct catalog *c,
 
 void audit_uses_add(struct catalog *c, const struct command *cmd, const struct audit_entry *e)
 {
-    struct writer w = {.event = *e, .function = e->object, .put = chain_put, .data = c};
+    struct audit_uses_writer w = {.event = *e, .function = e->object, .put = chain_put, .data = c};
     switch (catalog_cluster_version(c) >= VERSION_20 ? cmd->type : COMMAND_NONE) {
     case COMMAND_DEPLOY:
         w.event.serial = cmd->command_deploy.serial;

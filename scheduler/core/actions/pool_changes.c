@@ -12,7 +12,7 @@
 #include <string.h>
 
 /* Borrows from the pool's record and from the request. */
-struct draft {
+struct pool_draft {
     struct pool_spec spec;
     struct machine_size size;
     bool images, external;
@@ -31,7 +31,7 @@ static struct status number_parse(enum unit unit, const char *text, uint64_t max
     return *out <= max ? status_ok() : status_fail(msg, STATUS_INVALID, "%s is too large", text);
 }
 
-static struct status spare_take(struct draft *d, const char *text, struct errmsg *msg)
+static struct status spare_take(struct pool_draft *d, const char *text, struct errmsg *msg)
 {
     const size_t size = strlen(text);
     uint64_t milli_percent = 0;
@@ -56,8 +56,8 @@ static struct status flag_parse(const char *text, bool *out, struct errmsg *msg)
 }
 
 /* KEY=VALUE sets, and KEY= removes. The pairs stay sorted by key, so equal sets compare equal. */
-static struct status pair_take(struct draft *d, const char *text, struct pair *pairs, size_t *count,
-                               struct errmsg *msg)
+static struct status pair_take(struct pool_draft *d, const char *text, struct pair *pairs,
+                               size_t *count, struct errmsg *msg)
 {
     const char *equals = strchr(text, '=');
     if (equals == nullptr) {
@@ -83,7 +83,7 @@ static struct status pair_take(struct draft *d, const char *text, struct pair *p
     return status_ok();
 }
 
-#define AT(field) offsetof(struct draft, field), sizeof((struct draft *)nullptr)->field
+#define AT(field) offsetof(struct pool_draft, field), sizeof((struct pool_draft *)nullptr)->field
 static const struct {
     const char *key;
     enum unit unit;
@@ -100,7 +100,7 @@ static const struct {
     {"gpu_memory", UNIT_BYTES, AT(size.gpu_memory_bytes)},
 };
 
-static struct status number_take(struct draft *d, const struct pair *arg, struct errmsg *msg)
+static struct status number_take(struct pool_draft *d, const struct pair *arg, struct errmsg *msg)
 {
     for (size_t i = 0; i < countof(numbers); i++) {
         if (strcmp(arg->key, numbers[i].key) == 0) {
@@ -117,7 +117,7 @@ static struct status number_take(struct draft *d, const struct pair *arg, struct
     return status_fail(msg, STATUS_INVALID, "a pool has no such setting");
 }
 
-static struct status arg_take(struct draft *d, const struct pair *arg, struct errmsg *msg)
+static struct status arg_take(struct pool_draft *d, const struct pair *arg, struct errmsg *msg)
 {
     const char *key = arg->key, *text = arg->value;
     bool *flag = strcmp(key, "gvisor") == 0     ? &d->size.gvisor
@@ -150,9 +150,9 @@ static struct status arg_take(struct draft *d, const struct pair *arg, struct er
     return number_take(d, arg, msg);
 }
 
-static struct draft *draft_new(const struct action *a, const struct catalog_pool *p)
+static struct pool_draft *draft_new(const struct action *a, const struct catalog_pool *p)
 {
-    struct draft *d = mem_must(arena_zalloc(a->arena, 1, sizeof *d));
+    struct pool_draft *d = mem_must(arena_zalloc(a->arena, 1, sizeof *d));
     d->arena = a->arena;
     d->size.gpu_model = "";
     if (p != nullptr) {
@@ -170,7 +170,7 @@ static struct draft *draft_new(const struct action *a, const struct catalog_pool
     return d;
 }
 
-static struct status draft_fill(struct draft *d, const struct action *a)
+static struct status draft_fill(struct pool_draft *d, const struct action *a)
 {
     for (size_t i = 0; i < a->admin->args_count; i++) {
         const struct pair *arg = &a->admin->args[i];
@@ -191,7 +191,7 @@ struct status pool_changes_parse(const struct admin *request, struct arena *aren
                                  struct pool_spec *out, struct errmsg *msg)
 {
     const struct action a = {.admin = request, .arena = arena, .msg = msg};
-    struct draft *d = draft_new(&a, nullptr);
+    struct pool_draft *d = draft_new(&a, nullptr);
     TRY(draft_fill(d, &a));
     *out = d->spec;
     return status_ok();
@@ -200,7 +200,7 @@ struct status pool_changes_parse(const struct admin *request, struct arena *aren
 struct status make_pool_set(const struct action *a, struct command *out)
 {
     const struct catalog_pool *p = catalog_pool_find(&a->core->catalog, a->admin->name);
-    struct draft *d = draft_new(a, p);
+    struct pool_draft *d = draft_new(a, p);
     TRY(draft_fill(d, a));
     out->type = COMMAND_POOL_PUT;
     out->command_pool_put =

@@ -86,7 +86,7 @@ struct core {
     struct core_env env;
     struct core_config config;
     struct catalog catalog;
-    struct restore restore;
+    struct backup_restore restore;
     struct retention_watch retention;
     struct recovery_watch recovery;
     struct member_health member_health;
@@ -171,7 +171,7 @@ struct core {
     uint64_t work_bytes_max;     /* as memory_room.c counts */
     struct wheel wheel;
     uint64_t ticket_last;
-    struct proposal *proposals;
+    struct submitted_proposal *proposals;
     uint32_t changes_pending;
     uint64_t changes_pending_bytes; /* that they may add to the state */
     uint32_t functions_pending;     /* deploys, rollbacks and deletions among them */

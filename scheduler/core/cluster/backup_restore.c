@@ -50,16 +50,16 @@ static struct restore_piece *piece_release(struct restore_piece *p)
     return next;
 }
 
-void restore_close(struct restore *r)
+void restore_close(struct backup_restore *r)
 {
     for (struct restore_piece *p = r->first; p != nullptr;) {
         p = piece_release(p);
     }
-    *r = (struct restore){.total = 0};
+    *r = (struct backup_restore){.total = 0};
 }
 
 /* Out of memory ends the process, as everywhere in the apply. */
-static void piece_add(struct restore *r, struct bytes data)
+static void piece_add(struct backup_restore *r, struct bytes data)
 {
     struct restore_piece *p = mem_must(mem_alloc(sizeof *p + data.size));
     p->next = nullptr;
@@ -255,7 +255,7 @@ void restore_check(struct core *c)
 static struct status piece_check(const struct core *c, const struct command_restore *p,
                                  struct errmsg *msg)
 {
-    const struct restore *r = &c->restore;
+    const struct backup_restore *r = &c->restore;
     if (c->catalog.functions == nullptr && c->catalog.secrets.secrets != nullptr) {
         return status_fail(msg, STATUS_CONFLICT,
                            "this cluster has secrets; a backup includes its secrets and can be "
@@ -294,7 +294,7 @@ struct status restore_apply(struct core *c, struct core_time now, const struct c
                             struct errmsg *msg)
 {
     const struct command_restore *p = &cmd->command_restore;
-    struct restore *r = &c->restore;
+    struct backup_restore *r = &c->restore;
     if (p->total == 0) {
         restore_close(r);
         return status_ok();
@@ -315,7 +315,8 @@ struct status restore_apply(struct core *c, struct core_time now, const struct c
 /* ---- Judging ---- */
 
 /* Appends the catalog's frame, which may lie across pieces, and what follows in its last piece. */
-static struct status head_gather(const struct restore *r, struct bytes last, struct buffer *out)
+static struct status head_gather(const struct backup_restore *r, struct bytes last,
+                                 struct buffer *out)
 {
     const struct restore_piece *p = r->first;
     for (bool more = true; more;) {
@@ -356,13 +357,13 @@ static struct status time_judge(const struct state *from, struct errmsg *msg)
 struct status core_restore_judge(const struct core *c, const struct command_restore *p,
                                  struct errmsg *msg)
 {
-    const struct restore *r = &c->restore;
+    const struct backup_restore *r = &c->restore;
     TRY(setting_check(HOLD_SETTING, p->hold == nullptr ? "" : p->hold, msg));
     bool last = p->data.size > 0 && p->offset + p->data.size == p->total;
     if (!last || (p->offset != 0 && p->offset != r->size)) {
         return status_ok();
     }
-    const struct restore none = {.total = 0};
+    const struct backup_restore none = {.total = 0};
     struct arena a = {.bytes_max = SIZE_MAX / 2};
     struct buffer gathered = {};
     struct state from = {.functions_count = 0};
@@ -394,7 +395,7 @@ struct status core_restore_judge(const struct core *c, const struct command_rest
 
 /* ---- Snapshots ---- */
 
-struct restore_pin *restore_pin(const struct restore *r)
+struct restore_pin *restore_pin(const struct backup_restore *r)
 {
     if (r->first == nullptr) {
         return nullptr;
@@ -444,7 +445,7 @@ void restore_unpin(struct restore_pin *p)
     mem_free(p);
 }
 
-static struct status load_one(struct restore *r, struct bytes frame, struct arena *a,
+static struct status load_one(struct backup_restore *r, struct bytes frame, struct arena *a,
                               struct errmsg *msg)
 {
     struct command cmd;
@@ -461,7 +462,7 @@ static struct status load_one(struct restore *r, struct bytes frame, struct aren
     return status_ok();
 }
 
-struct status restore_load(struct restore *r, struct bytes frames, struct errmsg *msg)
+struct status restore_load(struct backup_restore *r, struct bytes frames, struct errmsg *msg)
 {
     struct reader in = reader_of(frames);
     struct arena a = {.bytes_max = SIZE_MAX / 2};

@@ -32,7 +32,7 @@ struct core_time;
 struct restore_piece;
 
 /* All zeros: no restore is under way. */
-struct restore {
+struct backup_restore {
     struct id128 id;
     uint64_t total, size; /* of the whole, of the pieces so far */
     struct restore_piece *first, *last;
@@ -46,16 +46,16 @@ struct status restore_apply(struct core *c, struct core_time now, const struct c
                             struct errmsg *msg);
 /* Ends a restore that can no longer finish. Call it after any other command. */
 void restore_check(struct core *c);
-void restore_close(struct restore *r);
+void restore_close(struct backup_restore *r);
 
 /* The pieces for a state snapshot. They stay readable until restore_unpin. */
 struct restore_pin;
 /* Pins the pieces. NULL without any. */
-struct restore_pin *restore_pin(const struct restore *r);
+struct restore_pin *restore_pin(const struct backup_restore *r);
 /* Any thread: appends a frame (u32 size | an encoded command_restore) a piece. */
 struct status restore_pin_encode(const struct restore_pin *p, struct parts *out);
 void restore_unpin(struct restore_pin *p); /* NULL is fine */
 /* Takes the frames that follow the jobs of a snapshot, replacing what r holds. CORRUPT. */
-struct status restore_load(struct restore *r, struct bytes frames, struct errmsg *msg);
+struct status restore_load(struct backup_restore *r, struct bytes frames, struct errmsg *msg);
 
 #endif

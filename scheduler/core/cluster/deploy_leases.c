@@ -118,7 +118,7 @@ static void lease_free(struct core *c, struct deploy_lease *l)
 
 /* Copies, since a proposal may change the state. */
 struct deletions {
-    struct deletion {
+    struct lease_deletion {
         struct name object, lease;
         char by[2 * NAME_BYTES_MAX];
         bool is_secret;
@@ -130,8 +130,8 @@ static void deletion_add(struct deletions *d, const struct deploy_lease *l, cons
                          const struct name *lease, bool is_secret)
 {
     if (d->count < PROPOSALS_MAX) {
-        struct deletion *item = &d->items[d->count++];
-        *item = (struct deletion){.lease = *lease, .is_secret = is_secret};
+        struct lease_deletion *item = &d->items[d->count++];
+        *item = (struct lease_deletion){.lease = *lease, .is_secret = is_secret};
         (void)snprintf(item->object.text, sizeof item->object.text, "%s", object);
         (void)snprintf(item->by, sizeof item->by, "%s", l->by[0] != '\0' ? l->by : "scheduler");
     }
@@ -205,7 +205,7 @@ static void on_deleted(void *data, struct status s, const char *, uint64_t)
     t->pass_us = status_is_ok(s) ? 0 : t->pass_us;
 }
 
-static void deletion_propose(struct core *c, struct core_time now, const struct deletion *d)
+static void deletion_propose(struct core *c, struct core_time now, const struct lease_deletion *d)
 {
     uint64_t words[2 * JOB_EXPIRE_MAX];
     const char *name = d->object.text;

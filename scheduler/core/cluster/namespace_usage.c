@@ -123,14 +123,14 @@ struct status ask_namespace_usage(const struct core *c, const struct query *q, s
     return status_ok();
 }
 
-struct pass {
+struct namespace_usage_pass {
     struct core *core;
     struct core_time now;
 };
 
 static void raise_full(void *data, const char *space, const struct stored_use *use)
 {
-    const struct pass *p = data;
+    const struct namespace_usage_pass *p = data;
     const struct alert_found full = {.kind = ALERT_NAMESPACE_FULL,
                                      .object = space,
                                      .command = "skep namespace usage",
@@ -141,7 +141,7 @@ static void raise_full(void *data, const char *space, const struct stored_use *u
 
 void namespace_usage_alert(struct core *c, struct core_time now)
 {
-    struct pass p = {c, now};
+    struct namespace_usage_pass p = {c, now};
     for (enum stored kind = 0; kind < STORED_KINDS; kind++) {
         namespaces_full(&c->catalog, kind, raise_full, &p);
     }

@@ -19,7 +19,7 @@ enum { FUNCTIONS_NAMED = 3, HOST_BYTES = 256, WHAT_BYTES = 320 };
 
 #define EVERYTHING "everything"
 
-struct machine {
+struct single_point_machine {
     char key[HOST_BYTES];
     const char *name;
     size_t voters, gateways;
@@ -32,23 +32,23 @@ struct machine {
 
 struct placed_node {
     const struct node *node;
-    struct machine *machine;
+    struct single_point_machine *machine;
 };
 
 /* An address from which a machine's daemons connect. */
-struct host {
+struct connecting_host {
     const char *address;
-    struct machine *machine;
+    struct single_point_machine *machine;
     UT_hash_handle hh;
 };
 
-struct search {
+struct single_points_search {
     const struct core *core;
     const struct machine_facts *facts;
     struct arena *arena;
-    struct machine *machines;
-    struct host *hosts;
-    struct machine **of_daemon;
+    struct single_point_machine *machines;
+    struct connecting_host *hosts;
+    struct single_point_machine **of_daemon;
     struct placed_node *nodes; /* the ready ones */
     size_t nodes_count;
     struct pool_list pools;
@@ -56,11 +56,11 @@ struct search {
 
 /* The machines that have some thing. */
 struct holders {
-    struct machine *first;
+    struct single_point_machine *first;
     bool several;
 };
 
-static void holders_add(struct holders *h, struct machine *m)
+static void holders_add(struct holders *h, struct single_point_machine *m)
 {
     if (h->first == nullptr) {
         h->first = m;
@@ -70,18 +70,19 @@ static void holders_add(struct holders *h, struct machine *m)
 }
 
 /* NULL: no machine has it, or several do. */
-static struct machine *holders_only(const struct holders *h)
+static struct single_point_machine *holders_only(const struct holders *h)
 {
     return h->several ? nullptr : h->first;
 }
 
-static const char *text_copy(struct search *s, const char *text)
+static const char *text_copy(struct single_points_search *s, const char *text)
 {
     return mem_must(arena_text(s->arena, text, strlen(text)));
 }
 
 /* Does nothing without a machine. */
-static void point_add(struct search *s, struct machine *m, struct single_point point)
+static void point_add(struct single_points_search *s, struct single_point_machine *m,
+                      struct single_point point)
 {
     if (m == nullptr) {
         return;
@@ -108,10 +109,11 @@ static void host_of(const char *address, char out[HOST_BYTES])
     (void)snprintf(out, HOST_BYTES, "%.*s", (int)size, address);
 }
 
-static struct machine *machine_put(struct search *s, const struct connected_daemon *d)
+static struct single_point_machine *machine_put(struct single_points_search *s,
+                                                const struct connected_daemon *d)
 {
     char key[HOST_BYTES];
-    struct machine *m;
+    struct single_point_machine *m;
     if (d->machine != 0) {
         (void)snprintf(key, sizeof key, "#%" PRIx64, d->machine);
     } else {
@@ -127,10 +129,11 @@ static struct machine *machine_put(struct search *s, const struct connected_daem
     return m;
 }
 
-static void host_put(struct search *s, const struct connected_daemon *d, struct machine *m)
+static void host_put(struct single_points_search *s, const struct connected_daemon *d,
+                     struct single_point_machine *m)
 {
     char address[HOST_BYTES];
-    struct host *h;
+    struct connecting_host *h;
     host_of(d->address, address);
     HASH_FIND_STR(s->hosts, address, h);
     if (h == nullptr) {
@@ -141,15 +144,16 @@ static void host_put(struct search *s, const struct connected_daemon *d, struct 
     }
 }
 
-static void machines_list(struct search *s)
+static void machines_list(struct single_points_search *s)
 {
     const size_t count = s->facts->daemons_count;
-    s->of_daemon = mem_must(arena_zalloc(s->arena, count + 1, sizeof(struct machine *)));
+    s->of_daemon =
+        mem_must(arena_zalloc(s->arena, count + 1, sizeof(struct single_point_machine *)));
     s->nodes = mem_must(arena_zalloc(s->arena, count + 1, sizeof *s->nodes));
     for (size_t i = 0; i < count; i++) {
         const struct connected_daemon *d = &s->facts->daemons[i];
         const struct node *n = d->role == ROLE_AGENT ? node_find(s->core, d->name) : nullptr;
-        struct machine *m = machine_put(s, d);
+        struct single_point_machine *m = machine_put(s, d);
         s->of_daemon[i] = m;
         host_put(s, d, m);
         m->voters += d->votes;
@@ -162,7 +166,9 @@ static void machines_list(struct search *s)
 }
 
 /* own is the machine that uses the address. NULL: the address is outside the cluster. */
-static struct machine *machine_at(const struct search *s, const char *address, struct machine *own)
+static struct single_point_machine *machine_at(const struct single_points_search *s,
+                                               const char *address,
+                                               struct single_point_machine *own)
 {
     char host[HOST_BYTES];
     host_of(address, host);
@@ -170,13 +176,14 @@ static struct machine *machine_at(const struct search *s, const char *address, s
         strcmp(host, "localhost") == 0) {
         return own;
     }
-    const struct host *h;
+    const struct connecting_host *h;
     HASH_FIND_STR(s->hosts, host, h);
     return h != nullptr ? h->machine : nullptr;
 }
 
 /* NULL: the daemon is not connected. */
-static struct machine *machine_of(const struct search *s, enum role role, const char *name)
+static struct single_point_machine *machine_of(const struct single_points_search *s, enum role role,
+                                               const char *name)
 {
     for (size_t i = 0; i < s->facts->daemons_count; i++) {
         const struct connected_daemon *d = &s->facts->daemons[i];
@@ -189,11 +196,11 @@ static struct machine *machine_of(const struct search *s, enum role role, const 
 
 /* ---- Schedulers and gateways ---- */
 
-static void quorum_check(struct search *s)
+static void quorum_check(struct single_points_search *s)
 {
     const size_t voters = s->facts->voters;
     size_t connected = 0;
-    for (const struct machine *m = s->machines; m != nullptr; m = m->hh.next) {
+    for (const struct single_point_machine *m = s->machines; m != nullptr; m = m->hh.next) {
         connected += m->voters;
     }
     const struct single_point point = {
@@ -201,17 +208,17 @@ static void quorum_check(struct search *s)
         .what = voters == 1 ? "the scheduler" : "schedulers that the quorum needs",
         .remedy = connected < voters ? "start the schedulers that are down, or replace them"
                                      : "run three schedulers, each on a machine of its own"};
-    for (struct machine *m = s->machines; m != nullptr; m = m->hh.next) {
+    for (struct single_point_machine *m = s->machines; m != nullptr; m = m->hh.next) {
         if (m->voters > 0 && connected - m->voters <= voters / 2) {
             point_add(s, m, point);
         }
     }
 }
 
-static void ca_key_check(struct search *s)
+static void ca_key_check(struct single_points_search *s)
 {
     struct holders keys = {}, voters = {};
-    for (struct machine *m = s->machines; m != nullptr; m = m->hh.next) {
+    for (struct single_point_machine *m = s->machines; m != nullptr; m = m->hh.next) {
         holders_add(&keys, m->has_ca_key ? m : nullptr);
         holders_add(&voters, m->voters > 0 ? m : nullptr);
     }
@@ -226,7 +233,7 @@ static void ca_key_check(struct search *s)
 }
 
 /* Skep's clients try each gateway, but a browser knows only the host in its URL. */
-static void urls_check(struct search *s)
+static void urls_check(struct single_points_search *s)
 {
     const struct core *c = s->core;
     const struct gateway *named = gateway_for_urls(c);
@@ -249,10 +256,10 @@ static void urls_check(struct search *s)
                                               "setting set " GATEWAY_NAMES_SETTING " NAME"});
 }
 
-static void gateways_check(struct search *s)
+static void gateways_check(struct single_points_search *s)
 {
     struct holders h = {};
-    for (struct machine *m = s->machines; m != nullptr; m = m->hh.next) {
+    for (struct single_point_machine *m = s->machines; m != nullptr; m = m->hh.next) {
         holders_add(&h, m->gateways > 0 ? m : nullptr);
     }
     point_add(s, holders_only(&h),
@@ -268,7 +275,7 @@ static void gateways_check(struct search *s)
 
 /* If several machines see the volumes on a local disk, they are containers or guests that share
  * their host's directory, and the daemons cannot see that host. */
-static void volumes_check(struct search *s)
+static void volumes_check(struct single_points_search *s)
 {
     struct holders disks = {}, mounts = {}, nodes = {};
     for (const struct placed_node *p = s->nodes; p < s->nodes + s->nodes_count; p++) {
@@ -299,10 +306,10 @@ static void volumes_check(struct search *s)
     }
 }
 
-static void backups_check(struct search *s)
+static void backups_check(struct single_points_search *s)
 {
     const struct machine_facts *f = s->facts;
-    struct machine *holder = nullptr;
+    struct single_point_machine *holder = nullptr;
     if (f->backups_server != nullptr) {
         holder = machine_at(s, f->backups_server, s->machines);
     }
@@ -323,13 +330,13 @@ static bool takes_work(const struct node *n)
     return n->mode == NODE_MODE_NORMAL && !node_cells_fail(n);
 }
 
-static bool is_replaced_by_pool(const struct search *s, const struct node *n)
+static bool is_replaced_by_pool(const struct single_points_search *s, const struct node *n)
 {
     const struct catalog_pool *p = catalog_pool_of(&s->core->catalog, n->name);
     return p != nullptr && p->spec.managed && pool_machines_max(p) > 0;
 }
 
-static bool pools_add_machines(const struct search *s, bool with_gpus)
+static bool pools_add_machines(const struct single_points_search *s, bool with_gpus)
 {
     for (uint32_t i = 0; i < s->pools.count; i++) {
         const struct catalog_pool *p = s->pools.pools[i];
@@ -340,14 +347,15 @@ static bool pools_add_machines(const struct search *s, bool with_gpus)
     return false;
 }
 
-static void holders_add_node(const struct search *s, struct holders *h, const struct placed_node *p)
+static void holders_add_node(const struct single_points_search *s, struct holders *h,
+                             const struct placed_node *p)
 {
     holders_add(h, p->machine);
     h->several = h->several || is_replaced_by_pool(s, p->node);
 }
 
 /* Returns whether one machine has all nodes, which covers each kind of node. */
-static bool nodes_check(struct search *s)
+static bool nodes_check(struct single_points_search *s)
 {
     struct holders h = {.several = pools_add_machines(s, false)};
     for (const struct placed_node *p = s->nodes; p < s->nodes + s->nodes_count; p++) {
@@ -366,7 +374,8 @@ struct gpu_model {
     UT_hash_handle hh;
 };
 
-static struct gpu_model *gpu_model_put(struct search *s, struct gpu_model **all, const char *name)
+static struct gpu_model *gpu_model_put(struct single_points_search *s, struct gpu_model **all,
+                                       const char *name)
 {
     struct gpu_model *m;
     HASH_FIND_STR(*all, name, m);
@@ -378,7 +387,7 @@ static struct gpu_model *gpu_model_put(struct search *s, struct gpu_model **all,
     return m;
 }
 
-static void gpus_check(struct search *s)
+static void gpus_check(struct single_points_search *s)
 {
     struct holders any = {.several = pools_add_machines(s, true)};
     struct gpu_model *models = nullptr;
@@ -417,7 +426,7 @@ static unsigned build_rank(const struct node *n, const struct pair *label)
     return 1u + n->egress + 2u * n->writable_root;
 }
 
-static void builds_check(struct search *s)
+static void builds_check(struct single_points_search *s)
 {
     const char *setting = catalog_setting_find(&s->core->catalog, BUILDER_SETTINGS "nodes", "");
     const char *equals = strchr(setting, '=');
@@ -458,7 +467,7 @@ static bool is_deployed(const struct core *c, const struct function_state *f)
            application_of(k).kind != APPLICATION_RUN;
 }
 
-static void functions_count(struct search *s)
+static void functions_count(struct single_points_search *s)
 {
     size_t checks = 0;
     for (const struct function_state *f = s->core->functions;
@@ -472,7 +481,7 @@ static void functions_count(struct search *s)
                 holders_add(&h, s->nodes[i].machine);
             }
         }
-        struct machine *m = holders_only(&h);
+        struct single_point_machine *m = holders_only(&h);
         if (m == nullptr || pool_prospect_of(s->core, f).fits) {
             continue;
         }
@@ -483,10 +492,10 @@ static void functions_count(struct search *s)
     }
 }
 
-static void functions_check(struct search *s)
+static void functions_check(struct single_points_search *s)
 {
     functions_count(s);
-    for (struct machine *m = s->machines; m != nullptr; m = m->hh.next) {
+    for (struct single_point_machine *m = s->machines; m != nullptr; m = m->hh.next) {
         if (m->functions == 0) {
             continue;
         }
@@ -515,7 +524,7 @@ static void functions_check(struct search *s)
 const struct single_point *single_points_find(const struct core *c,
                                               const struct machine_facts *facts, struct arena *a)
 {
-    struct search s = {.core = c, .facts = facts, .arena = a};
+    struct single_points_search s = {.core = c, .facts = facts, .arena = a};
     machines_list(&s);
     pool_list_init(&s.pools, c);
     if (HASH_COUNT(s.machines) == 1) {
@@ -535,7 +544,7 @@ const struct single_point *single_points_find(const struct core *c,
         }
     }
     struct single_point *all = nullptr;
-    for (struct machine *m = s.machines; m != nullptr; m = m->hh.next) {
+    for (struct single_point_machine *m = s.machines; m != nullptr; m = m->hh.next) {
         DL_CONCAT(all, m->points);
     }
     HASH_CLEAR(hh, s.machines);

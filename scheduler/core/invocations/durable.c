@@ -376,13 +376,13 @@ static bool has_failed_on_canary(const struct core *c, const struct function_sta
 }
 
 /* The instances that would get a job now. In a release, a child needs its parent's side. */
-struct places {
+struct durable_places {
     const struct core *core;
     const struct function_state *function;
     struct instance *root, *sides[2];
 };
 
-static struct instance *place_of(const struct places *p, const struct job *j)
+static struct instance *place_of(const struct durable_places *p, const struct job *j)
 {
     if (p->function->canary == nullptr) {
         return p->root;
@@ -397,7 +397,8 @@ static bool has_place(const void *data, const struct job *j)
 }
 
 /* During a hold, only the jobs that a running parent waits for start. */
-static struct job *awaited_pick(struct core *c, struct core_time now, const struct places *p)
+static struct job *awaited_pick(struct core *c, struct core_time now,
+                                const struct durable_places *p)
 {
     struct job_function *f = p->function->jobs;
     for (uint32_t priority = SPAWN_PRIORITY_MAX; priority > 0; priority--) {
@@ -427,7 +428,8 @@ static bool avoids_canary(const struct core *c, const struct function_state *f, 
 }
 
 /* NULL: the job must wait for another instance. */
-static struct instance *instance_for(const struct core *c, const struct places *p, struct job *j)
+static struct instance *instance_for(const struct core *c, const struct durable_places *p,
+                                     struct job *j)
 {
     const struct function_state *f = p->function;
     struct instance *i = place_of(p, j);
@@ -444,7 +446,7 @@ static struct instance *instance_for(const struct core *c, const struct places *
 
 /* Takes the next job, and sets *i to its instance. A job that no free instance takes goes to the
  * end of its lane, so that other jobs pass it. */
-static struct job *pick(struct core *c, struct core_time now, const struct places *p,
+static struct job *pick(struct core *c, struct core_time now, const struct durable_places *p,
                         struct instance **i)
 {
     const struct job_filter filter = {has_place, p};
@@ -496,7 +498,7 @@ bool durable_run(struct core *c, struct core_time now, struct function_state *f)
         return false;
     }
     /* A larger payload lies outside the log, and is sent when there is room for it. */
-    struct places p = {
+    struct durable_places p = {
         .core = c, .function = f, .root = attempt_place(c, f, SPAWN_INLINE_BYTES_MAX, true)};
     if (f->canary != nullptr) {
         p.sides[false] = attempt_place_on(c, f, nullptr, SPAWN_INLINE_BYTES_MAX, true);

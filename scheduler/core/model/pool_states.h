@@ -24,7 +24,7 @@ struct pool_order {
     uint64_t sent_us;
 };
 
-struct pool_runner {
+struct pool_runner_presence {
     char id[POOL_RUNNER_ID_BYTES_MAX + 1];
     uint64_t number; /* 0: the place is free */
     uint64_t seen_us;
@@ -88,7 +88,7 @@ struct pool_watch {
     uint32_t proposals;  /* in flight; no look happens meanwhile */
     struct pool_want want;
     uint64_t at_max_us; /* since when want.at_max holds; 0: it does not */
-    struct pool_runner runners[POOL_RUNNERS_MAX];
+    struct pool_runner_presence runners[POOL_RUNNERS_MAX];
     uint64_t polled_us; /* by any runner; 0: never */
     struct pool_order list;
     uint64_t listed_us;   /* when the last list that was believed was ordered; 0: none yet */

@@ -15,7 +15,7 @@
  * take a small part of the leader's time. An agent repeats a question that gets no answer. */
 enum { SEARCH_US_PER_FUNCTION = 20, SEARCH_AHEAD_US_MAX = 200 * 1000 };
 
-struct sought {
+struct sought_image {
     const struct image_table *images;
     const struct stored_item *item;
     char hex[DIGEST_STRING_BYTES];
@@ -38,7 +38,7 @@ static bool stack_has(const struct catalog_image *top, const char *hex)
 
 /* No revision names a saved sandbox, or a cached layer or step. But the next sandbox, build or run
  * of an application may need it, and its base. The agent evicts them when it needs the space. */
-static bool is_cached(const struct sought *s)
+static bool is_cached(const struct sought_image *s)
 {
     struct name space;
     qname_namespace(s->item->function, &space);
@@ -55,7 +55,7 @@ static bool is_cached(const struct sought *s)
     return false;
 }
 
-static bool revision_names(const struct catalog_revision *r, const struct sought *s)
+static bool revision_names(const struct catalog_revision *r, const struct sought_image *s)
 {
     const struct function_spec *spec = &r->spec;
     bool named = false;
@@ -81,7 +81,7 @@ static bool revision_names(const struct catalog_revision *r, const struct sought
     return named;
 }
 
-static bool function_names(const struct catalog_function *f, const struct sought *s)
+static bool function_names(const struct catalog_function *f, const struct sought_image *s)
 {
     const struct catalog_revision *r = f == nullptr ? nullptr : f->revisions;
     while (r != nullptr && !revision_names(r, s)) {
@@ -94,7 +94,7 @@ static bool function_names(const struct catalog_function *f, const struct sought
 static const char *correction_of(struct core *c, struct core_time now,
                                  const struct stored_item *item)
 {
-    struct sought s = {.images = &c->catalog.images, .item = item};
+    struct sought_image s = {.images = &c->catalog.images, .item = item};
     digest_format(&item->id, s.hex);
     if (item->kind == STORED_SNAPSHOT || item->kind >= STORED_KINDS ||
         function_names(catalog_function_find(&c->catalog, item->function), &s) || is_cached(&s)) {

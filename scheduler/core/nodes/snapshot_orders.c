@@ -136,13 +136,13 @@ void order_round_close(struct core *c, struct snapshot_round *round, const char 
 }
 
 /* What was asked; node "": on all that have one. */
-struct asked {
+struct asked_snapshot_order {
     const char *action, *function, *node;
 };
 
 /* Only one that is in use is worth being read again; only the current revision's is made again. */
-static bool concerns(const struct core *c, const struct asked *a, const struct node *n,
-                     const struct snapshot_report *s)
+static bool concerns(const struct core *c, const struct asked_snapshot_order *a,
+                     const struct node *n, const struct snapshot_report *s)
 {
     if ((a->node[0] != '\0' && strcmp(a->node, n->name) != 0) ||
         strcmp(s->function, a->function) != 0) {
@@ -157,7 +157,7 @@ static bool concerns(const struct core *c, const struct asked *a, const struct n
     return strcmp(a->action, "renew") != 0 || (side != nullptr && side->revision != nullptr);
 }
 
-static void order_all(struct core *c, struct core_time now, const struct asked *a,
+static void order_all(struct core *c, struct core_time now, const struct asked_snapshot_order *a,
                       struct snapshot_round *round)
 {
     for (const struct node *n = c->nodes; n != nullptr; n = n->hh.next) {
@@ -181,7 +181,7 @@ static void round_begin(struct core *c, struct core_time now, uint64_t peer,
                         const struct message *m, const char *order)
 {
     const char *node = arg_find(&m->admin, "node");
-    const struct asked a = {order, m->admin.name, node};
+    const struct asked_snapshot_order a = {order, m->admin.name, node};
     char text[REASON_BYTES_MAX];
     struct snapshot_round *round = order_round_open(c, peer, m, "snapshot");
     if (round == nullptr) {

@@ -38,7 +38,7 @@ struct census_entry {
 };
 
 /* A function's instances on nodes that keep them. */
-struct tally {
+struct pool_census_tally {
     uint64_t counted, busy, starting;
     uint64_t staying_busy;   /* of the busy and starting ones: nothing replaces them */
     uint64_t lending;        /* of those: they wait for children, and have lent their CPU */
@@ -156,10 +156,10 @@ static bool is_load_without_drain(const struct pool_census *s, const struct inst
     return !is_lending(s, i) && (reason == LEAVE_NONE || reason == LEAVE_DRAIN);
 }
 
-static struct tally tally_of(const struct pool_census *s, struct core_time now,
-                             const struct function_state *f)
+static struct pool_census_tally tally_of(const struct pool_census *s, struct core_time now,
+                                         const struct function_state *f)
 {
-    struct tally t = {.youngest_us = 0};
+    struct pool_census_tally t = {.youngest_us = 0};
     for (const struct instance *i = f->instances; i != nullptr; i = i->next) {
         if (i->attempts != nullptr) {
             const uint64_t age_us = now.mono_us - i->attempts->prev->sent_us + 1;
@@ -182,7 +182,7 @@ static struct tally tally_of(const struct pool_census *s, struct core_time now,
 }
 
 /* If all running attempts are older than the mean, the mean is out of date. */
-static uint64_t run_us_of(const struct function_state *f, const struct tally *t)
+static uint64_t run_us_of(const struct function_state *f, const struct pool_census_tally *t)
 {
     const uint64_t mean_us = (uint64_t)run_times_mean_us(&f->times);
     return larger(mean_us != 0 ? mean_us : RUN_US_ASSUMED, t->youngest_us);
@@ -191,7 +191,7 @@ static uint64_t run_us_of(const struct function_state *f, const struct tally *t)
 /* The slots that waiting work needs, without what a limit of the function or of a tenant holds
  * back. */
 static uint64_t backlog_slots(const struct core *c, const struct function_state *f,
-                              const struct tally *t, uint64_t boot_ms)
+                              const struct pool_census_tally *t, uint64_t boot_ms)
 {
     if (f->free != nullptr) {
         return 0;
@@ -240,7 +240,7 @@ static uint64_t within_quota(struct pool_census *s, const struct function_state 
 
 /* Sets the need's counts. So far, all but its busy instances are lacking. */
 static void demand_count(struct pool_census *s, const struct function_state *f,
-                         const struct tally *t, struct plan_need *need)
+                         const struct pool_census_tally *t, struct plan_need *need)
 {
     struct pool_load none = {.work = 0};
     const uint32_t first = need->pools == 0 ? 0 : (uint32_t)__builtin_ctzll(need->pools);
@@ -352,7 +352,7 @@ static void function_count(struct pool_census *s, struct core_time now,
     if (f->current == nullptr) {
         return;
     }
-    const struct tally t = tally_of(s, now, f);
+    const struct pool_census_tally t = tally_of(s, now, f);
     if (!f->awake && t.counted + t.draining_slots + f->bounds.min == 0) {
         return;
     }

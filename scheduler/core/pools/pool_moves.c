@@ -9,7 +9,7 @@
 /* Pools leave room for other changes. */
 enum { LOOK_PROPOSALS_MAX = 32, PENDING_MAX = CORE_PENDING_MAX / 2 };
 
-struct move_sent {
+struct pool_move_sent {
     struct core *core;
     uint64_t term, began_us; /* of the watch */
     char pool[NAME_BYTES_MAX + 1];
@@ -24,7 +24,7 @@ bool pool_may_propose(const struct pool_look *k)
 
 static void on_done(void *data, struct status s, const char *, uint64_t)
 {
-    struct move_sent *sent = data;
+    struct pool_move_sent *sent = data;
     struct core *c = sent->core;
     struct pool_watch *w = pool_watch_find(c, sent->pool);
     if (w != nullptr && c->term == sent->term && w->began_us == sent->began_us) {
@@ -44,7 +44,7 @@ static void on_done(void *data, struct status s, const char *, uint64_t)
     mem_free(sent);
 }
 
-static void submit(struct pool_look *k, struct command *cmd, struct move_sent *sent)
+static void submit(struct pool_look *k, struct command *cmd, struct pool_move_sent *sent)
 {
     sent->core = k->core;
     sent->term = k->core->term;
@@ -59,7 +59,7 @@ static void submit(struct pool_look *k, struct command *cmd, struct move_sent *s
 void pool_propose(struct pool_look *k, struct command *cmd)
 {
     if (pool_may_propose(k)) {
-        submit(k, cmd, &(struct move_sent){.decision = ""});
+        submit(k, cmd, &(struct pool_move_sent){.decision = ""});
     }
 }
 
@@ -76,9 +76,9 @@ void machine_propose(struct pool_look *k, struct command_machine_move move)
     move.moves = m == nullptr ? 0 : m->moves;
     move.id = move.id == nullptr ? "" : move.id;
     move.why = move.why == nullptr ? "" : move.why;
-    struct move_sent sent = {.totals = {.added = move.state == MACHINE_WANTED,
-                                        .removed = move.state == MACHINE_GONE,
-                                        .join_failures = move.failed}};
+    struct pool_move_sent sent = {.totals = {.added = move.state == MACHINE_WANTED,
+                                             .removed = move.state == MACHINE_GONE,
+                                             .join_failures = move.failed}};
     if (verbs[move.state] != nullptr) {
         (void)snprintf(sent.decision, sizeof sent.decision, "%s %s%s%s", verbs[move.state],
                        move.name, move.why[0] == '\0' ? "" : ": ", move.why);

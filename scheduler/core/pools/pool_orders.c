@@ -50,9 +50,9 @@ struct poll {
  * refusal. */
 static uint64_t runner_note(struct core *c, struct pool_watch *w, const char *id, uint64_t now_us)
 {
-    struct pool_runner *r = &w->runners[0];
+    struct pool_runner_presence *r = &w->runners[0];
     for (size_t i = 0; i < POOL_RUNNERS_MAX && (r->number == 0 || strcmp(r->id, id) != 0); i++) {
-        struct pool_runner *each = &w->runners[i];
+        struct pool_runner_presence *each = &w->runners[i];
         r = (each->number != 0 && strcmp(each->id, id) == 0) || each->seen_us < r->seen_us ? each
                                                                                            : r;
     }
@@ -177,7 +177,7 @@ struct status pool_orders_fill(struct core *c, const struct query *q, struct tab
 
 /* ---- Reports ---- */
 
-struct report {
+struct pool_order_report {
     struct core *core;
     struct core_time now;
     const struct catalog_pool *pool;
@@ -197,12 +197,12 @@ static void text_take(const char *text, char out[MACHINE_TEXT_BYTES])
     out[i] = '\0';
 }
 
-static bool error_is(const struct report *r, const char *one, const char *other)
+static bool error_is(const struct pool_order_report *r, const char *one, const char *other)
 {
     return strcmp(r->error, one) == 0 || strcmp(r->error, other) == 0;
 }
 
-static uint64_t backoff_s(const struct report *r, uint32_t failures)
+static uint64_t backoff_s(const struct pool_order_report *r, uint32_t failures)
 {
     const char *text = arg_find(r->args, "retry_after_s");
     const bool add = r->order.verb == ORDER_ADD;
@@ -226,7 +226,7 @@ static uint64_t backoff_s(const struct report *r, uint32_t failures)
 }
 
 /* Orders that were out together count as one failure. */
-static void fault_note(const struct report *r, struct provider_fault *f)
+static void fault_note(const struct pool_order_report *r, struct provider_fault *f)
 {
     char text[2 * MACHINE_TEXT_BYTES], subject[NAME_BYTES_MAX + 1];
     const uint64_t now_us = r->now.mono_us;
@@ -248,7 +248,7 @@ static void fault_note(const struct report *r, struct provider_fault *f)
     decisions_add(r->core, r->now, subject, "%s failed (%s)", verbs[r->order.verb], f->text);
 }
 
-static void add_reported(const struct report *r, struct machine_watch *m)
+static void add_reported(const struct pool_order_report *r, struct machine_watch *m)
 {
     struct provider_fault *f = &r->watch->add_fault;
     const uint64_t now_us = r->now.mono_us;
@@ -269,7 +269,7 @@ static void add_reported(const struct report *r, struct machine_watch *m)
     }
 }
 
-static void remove_reported(const struct report *r, struct machine_watch *m)
+static void remove_reported(const struct pool_order_report *r, struct machine_watch *m)
 {
     if (r->error[0] == '\0') {
         m->removed_us = r->now.mono_us;
@@ -290,7 +290,7 @@ static struct status row_parse(const char *row, struct name *name, bool *alive, 
     return name_parse("machine", row, size, name, msg);
 }
 
-static struct status list_check(const struct report *r, size_t *rows, struct errmsg *msg)
+static struct status list_check(const struct pool_order_report *r, size_t *rows, struct errmsg *msg)
 {
     for (size_t i = 0; i < r->args->args_count; i++) {
         struct name name;
@@ -306,7 +306,7 @@ static struct status list_check(const struct report *r, size_t *rows, struct err
 }
 
 /* For how long the longest-serving connected node of the pool has served; -1: none is connected. */
-static int64_t connected_ms(const struct report *r)
+static int64_t connected_ms(const struct pool_order_report *r)
 {
     int64_t longest = -1;
     for (const struct catalog_machine *m = r->pool->machines; m != nullptr; m = m->next) {
@@ -319,7 +319,7 @@ static int64_t connected_ms(const struct report *r)
     return longest;
 }
 
-static void list_take(const struct report *r)
+static void list_take(const struct pool_order_report *r)
 {
     struct pool_watch *w = r->watch;
     for (const struct catalog_machine *m = r->pool->machines; m != nullptr; m = m->next) {
@@ -356,7 +356,7 @@ static void list_take(const struct report *r)
     w->list_fault = (struct provider_fault){.count = 0};
 }
 
-static void list_reported(struct report *r)
+static void list_reported(struct pool_order_report *r)
 {
     struct errmsg msg = {.text = ""};
     size_t rows = 0;
@@ -384,7 +384,7 @@ static void list_reported(struct report *r)
 }
 
 /* Takes the order back if the report names it. */
-static bool order_take(struct report *r, struct pool_order *o)
+static bool order_take(struct pool_order_report *r, struct pool_order *o)
 {
     char text[ORDER_TEXT_BYTES];
     if (o->number == 0) {
@@ -400,7 +400,7 @@ static bool order_take(struct report *r, struct pool_order *o)
     return true;
 }
 
-static void report_take(struct report *r)
+static void report_take(struct pool_order_report *r)
 {
     if (order_take(r, &r->watch->list)) {
         list_reported(r);
@@ -422,13 +422,13 @@ void pool_orders_report(struct core *c, struct core_time now, uint64_t peer,
     struct catalog_pool *pool;
     const struct status s = pool_or_fail(&c->catalog, m->admin.name, &pool, &msg);
     if (status_is_ok(s)) {
-        report_take(&(struct report){.core = c,
-                                     .now = now,
-                                     .pool = pool,
-                                     .watch = pool_watch_get(c, now, pool),
-                                     .args = &m->admin,
-                                     .error = arg_find(&m->admin, "error"),
-                                     .message = arg_find(&m->admin, "message")});
+        report_take(&(struct pool_order_report){.core = c,
+                                                .now = now,
+                                                .pool = pool,
+                                                .watch = pool_watch_get(c, now, pool),
+                                                .args = &m->admin,
+                                                .error = arg_find(&m->admin, "error"),
+                                                .message = arg_find(&m->admin, "message")});
     }
     send_reply(c, peer, m->request, s.code, msg.text);
 }

@@ -15,7 +15,7 @@ struct search {
     const struct job_search *wanted;
     uint8_t state; /* enum invocation_state; 0: any */
     struct short_id id;
-    struct verdict {
+    struct job_search_verdict {
         const struct job_function *function;
         bool wanted;
     } verdicts[VERDICTS]; /* a cache, since the gate is slow for millions of invocations */
@@ -50,7 +50,7 @@ static bool state_parse(const char *name, uint8_t *out)
 
 static bool wants_function(struct search *s, const struct job_function *f)
 {
-    struct verdict *v = &s->verdicts[(uintptr_t)f % VERDICTS];
+    struct job_search_verdict *v = &s->verdicts[(uintptr_t)f % VERDICTS];
     if (v->function != f) {
         v->function = f;
         v->wanted = query_selects(

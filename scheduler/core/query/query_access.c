@@ -304,7 +304,7 @@ struct status ask_roles(const struct core *c, const struct query *, struct table
 
 /* ---- Namespaces ---- */
 
-struct tally {
+struct access_tally {
     struct access_scope space;
     uint64_t time_ms, functions;
     char owners[OWNERS_TEXT_BYTES];
@@ -312,13 +312,13 @@ struct tally {
 };
 
 static void tally_add(const struct core *c, const struct query *q, struct table *t,
-                      struct tally **all, const struct access_namespace *n)
+                      struct access_tally **all, const struct access_namespace *n)
 {
     struct access_scope space = {.text = ""};
     memcpy(space.text, n->name, sizeof n->name);
     if ((q->name[0] == '\0' || strcmp(q->name, n->name) == 0) && gate_may(c, RIGHTS_ALL, &space)) {
-        struct tally *k = mem_must(arena_zalloc(&t->arena, 1, sizeof *k));
-        *k = (struct tally){.space = space, .time_ms = n->time_ms};
+        struct access_tally *k = mem_must(arena_zalloc(&t->arena, 1, sizeof *k));
+        *k = (struct access_tally){.space = space, .time_ms = n->time_ms};
         HASH_ADD_STR(*all, space.text, k);
     }
 }
@@ -366,7 +366,7 @@ static void put_switches(const struct core *c, struct table *t, const struct acc
 struct status ask_namespaces(const struct core *c, const struct query *q, struct table *t,
                              struct errmsg *msg)
 {
-    struct tally *all = nullptr, *k;
+    struct access_tally *all = nullptr, *k;
     tally_add(c, q, t, &all, &(struct access_namespace){.name = NAMESPACE_DEFAULT});
     for (const struct access_namespace *n = c->catalog.access.namespaces; n != nullptr;
          n = n->hh.next) {
@@ -575,17 +575,17 @@ struct status ask_access_can(const struct core *c, const struct query *q, struct
 
 /* ---- From what people did to bindings ---- */
 
-struct wanted {
+struct wanted_rights {
     struct access_use_key key; /* its permission is zero */
     uint32_t rights;
     UT_hash_handle hh;
 };
 
-static void wanted_add(struct table *t, struct wanted **all, const char *user,
+static void wanted_add(struct table *t, struct wanted_rights **all, const char *user,
                        const struct access_scope *scope, uint32_t right)
 {
     const struct access_use_key key = access_use_key(user, scope, 0);
-    struct wanted *w;
+    struct wanted_rights *w;
     HASH_FIND(hh, *all, &key, sizeof key, w);
     if (w == nullptr) {
         w = mem_must(arena_zalloc(&t->arena, 1, sizeof *w));
@@ -596,7 +596,7 @@ static void wanted_add(struct table *t, struct wanted **all, const char *user,
 }
 
 /* The strongest role that a use needs comes first, and may make others needless. */
-static void wanted_rows(const struct access *a, struct table *t, const struct wanted *w)
+static void wanted_rows(const struct access *a, struct table *t, const struct wanted_rights *w)
 {
     for (uint32_t left = w->rights; left != 0;) {
         size_t strongest = 0;
@@ -629,14 +629,14 @@ struct status ask_access_adopt(const struct core *c, const struct query *q, stru
          days == 0 || days > ADOPT_DAYS_MAX)) {
         return status_fail(msg, STATUS_INVALID, "--days: not between 1 and %d", ADOPT_DAYS_MAX);
     }
-    struct wanted *all = nullptr;
+    struct wanted_rights *all = nullptr;
     for (const struct access_use *u = a->uses; u != nullptr; u = u->hh.next) {
         if (u->time_ms + days * DAY_MS > now_ms && !access_use_allowed(a, u, now_ms)) {
             wanted_add(t, &all, u->key.user, u->key.scope.text[0] == '\0' ? &usual : &u->key.scope,
                        UINT32_C(1) << u->key.permission);
         }
     }
-    for (const struct wanted *w = all; w != nullptr; w = w->hh.next) {
+    for (const struct wanted_rights *w = all; w != nullptr; w = w->hh.next) {
         wanted_rows(a, t, w);
     }
     HASH_CLEAR(hh, all);

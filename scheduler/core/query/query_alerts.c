@@ -82,7 +82,7 @@ struct status ask_function_alerts(const struct core *c, const struct query *q, s
     return status_ok();
 }
 
-/* The ranks of struct health. */
+/* The ranks of struct function_health. */
 enum {
     HEALTH_START_FAILS,
     HEALTH_CALLS_FAIL,
@@ -96,42 +96,42 @@ enum {
 };
 
 /* It asks the rules of the alerts, and not their table, which is bounded. */
-static struct health health_of(const struct core *c, struct core_time now,
-                               const struct function_state *f)
+static struct function_health health_of(const struct core *c, struct core_time now,
+                                        const struct function_state *f)
 {
     char ignored[REASON_BYTES_MAX];
     if (trial_fails(c, now, f)) {
-        return (struct health){alert_kind_name(ALERT_START_FAILS), HEALTH_START_FAILS};
+        return (struct function_health){alert_kind_name(ALERT_START_FAILS), HEALTH_START_FAILS};
     }
     if (failing_calls_found(now, f)) {
-        return (struct health){alert_kind_name(ALERT_CALLS_FAIL), HEALTH_CALLS_FAIL};
+        return (struct function_health){alert_kind_name(ALERT_CALLS_FAIL), HEALTH_CALLS_FAIL};
     }
     if (crash_loop_explain(now, f, ignored)) {
-        return (struct health){alert_kind_name(ALERT_CRASH_LOOP), HEALTH_CRASH_LOOP};
+        return (struct function_health){alert_kind_name(ALERT_CRASH_LOOP), HEALTH_CRASH_LOOP};
     }
     if (allocation_is_short(f) || (f->pending_us != 0 && f->obstacles.never)) {
-        return (struct health){"waiting", HEALTH_WAITING};
+        return (struct function_health){"waiting", HEALTH_WAITING};
     }
     if (f->queued + f->named + f->jobs->waiting > 0 && function_serving(f) >= f->bounds.max) {
-        return (struct health){"at_limit", HEALTH_AT_LIMIT};
+        return (struct function_health){"at_limit", HEALTH_AT_LIMIT};
     }
     if (f->jobs->dead > f->jobs->dead_once) {
-        return (struct health){alert_kind_name(ALERT_DEAD_LETTERS), HEALTH_DEAD_LETTERS};
+        return (struct function_health){alert_kind_name(ALERT_DEAD_LETTERS), HEALTH_DEAD_LETTERS};
     }
     if (f->side->starting > 0 && function_serving(f) == 0) {
-        return (struct health){"starting", HEALTH_STARTING};
+        return (struct function_health){"starting", HEALTH_STARTING};
     }
     if (f->instances_count > 0) {
-        return (struct health){"healthy", HEALTH_HEALTHY};
+        return (struct function_health){"healthy", HEALTH_HEALTHY};
     }
-    return (struct health){"idle", HEALTH_IDLE};
+    return (struct function_health){"idle", HEALTH_IDLE};
 }
 
-struct health function_health(const struct core *c, struct core_time now,
-                              const struct function_state *f)
+struct function_health function_health(const struct core *c, struct core_time now,
+                                       const struct function_state *f)
 {
     if (f == nullptr || f->current == nullptr) {
-        return (struct health){"idle", HEALTH_IDLE};
+        return (struct function_health){"idle", HEALTH_IDLE};
     }
     return health_of(c, now, f);
 }

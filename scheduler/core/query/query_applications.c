@@ -9,14 +9,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-struct member {
+struct application_member {
     struct application_id application;
     const struct catalog_function *function;
 };
 
 /* Functions, ordered by application and then by name. */
 struct members {
-    struct member *items;
+    struct application_member *items;
     size_t count;
 };
 
@@ -36,7 +36,7 @@ static struct application_id application_shown(const struct core *c,
 
 static int member_compare(const void *a, const void *b)
 {
-    const struct member *x = a, *y = b;
+    const struct application_member *x = a, *y = b;
     const int order = application_id_compare(&x->application, &y->application);
     return order != 0 ? order : strcmp(x->function->name, y->function->name);
 }
@@ -53,7 +53,7 @@ static struct members members_list(const struct core *c, const struct query *q, 
         }
         const struct application_id id = application_shown(c, f);
         if (name == nullptr || strcmp(id.name.text, name) == 0) {
-            all.items[all.count++] = (struct member){id, f};
+            all.items[all.count++] = (struct application_member){id, f};
         }
     }
     qsort(all.items, all.count, sizeof *all.items, member_compare);
@@ -83,24 +83,24 @@ static struct status application_named(const struct core *c, const struct query 
 
 /* ---- Rows ---- */
 
-struct deployer {
+struct last_deployer {
     uint64_t time_ms;
     const char *by;
 };
 
 /* A revision has only its first deploy, and a function from before version 10 has no changes. */
-static struct deployer last_deployer(const struct catalog_function *f)
+static struct last_deployer last_deployer(const struct catalog_function *f)
 {
     for (size_t k = f->changes != nullptr ? f->changes->count : 0; k > 0; k--) {
         const struct function_change *change = &f->changes->items[k - 1];
         if (change->kind == CHANGE_DEPLOY) {
-            return (struct deployer){change->time_ms, change->by};
+            return (struct last_deployer){change->time_ms, change->by};
         }
     }
-    return (struct deployer){catalog_current(f)->time_ms, catalog_current(f)->by};
+    return (struct last_deployer){catalog_current(f)->time_ms, catalog_current(f)->by};
 }
 
-static void put_deployer(struct table *t, struct deployer last)
+static void put_deployer(struct table *t, struct last_deployer last)
 {
     const char *slash = strchr(last.by, '/'); /* ROLE/NAME */
     put(t, "owner", VALUE_TEXT, slash != nullptr ? slash + 1 : last.by);
@@ -119,8 +119,8 @@ static void put_function_url(const struct core *c, struct table *t,
 struct totals {
     uint64_t instances, queued, web_functions;
     const struct catalog_function *first_web;
-    struct health worst;
-    struct deployer last;
+    struct function_health worst;
+    struct last_deployer last;
     bool is_internal;
 };
 
@@ -137,11 +137,11 @@ static struct totals totals_of(const struct core *c, struct core_time now, struc
         if (catalog_current(f)->spec.web && sum.web_functions++ == 0) {
             sum.first_web = f;
         }
-        const struct health health = function_health(c, now, soft);
+        const struct function_health health = function_health(c, now, soft);
         if (k == 0 || health.rank < sum.worst.rank) {
             sum.worst = health;
         }
-        const struct deployer deployer = last_deployer(f);
+        const struct last_deployer deployer = last_deployer(f);
         if (k == 0 || deployer.time_ms > sum.last.time_ms) {
             sum.last = deployer;
         }
@@ -152,7 +152,7 @@ static struct totals totals_of(const struct core *c, struct core_time now, struc
 
 static void application_row(const struct core *c, struct table *t, struct members members)
 {
-    const struct member *first = &members.items[0];
+    const struct application_member *first = &members.items[0];
     row_begin(t);
     put(t, "name", VALUE_TEXT, first->application.name.text);
     if (t->row_elsewhere) {

@@ -5,14 +5,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-struct found {
+struct found_change {
     const char *function;
     const struct function_change *change;
 };
 
 static int newest_first(const void *a, const void *b)
 {
-    const struct found *x = a, *y = b;
+    const struct found_change *x = a, *y = b;
     if (x->change->time_ms != y->change->time_ms) {
         return x->change->time_ms > y->change->time_ms ? -1 : 1;
     }
@@ -20,7 +20,7 @@ static int newest_first(const void *a, const void *b)
                                       : (x->change < y->change) - (x->change > y->change);
 }
 
-static void change_row(struct table *t, const struct found *f)
+static void change_row(struct table *t, const struct found_change *f)
 {
     static const char *const actions[CHANGE_KINDS] = {[CHANGE_DEPLOY] = "deploy",
                                                       [CHANGE_ROLLBACK] = "rollback",
@@ -40,7 +40,8 @@ struct status ask_changes(const struct core *c, const struct query *q, struct ta
 {
     TRY(query_selection_check(c, q, msg));
     const size_t limit = query_limit(q);
-    struct found *all = arena_zalloc(&t->arena, 2 * limit + FUNCTION_CHANGES_MAX, sizeof *all);
+    struct found_change *all =
+        arena_zalloc(&t->arena, 2 * limit + FUNCTION_CHANGES_MAX, sizeof *all);
     if (all == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
@@ -49,7 +50,7 @@ struct status ask_changes(const struct core *c, const struct query *q, struct ta
     for (const struct catalog_function *f = c->catalog.functions; f != nullptr; f = f->hh.next) {
         size_t k = f->changes != nullptr && query_selects(c, q, f->name) ? f->changes->count : 0;
         while (k-- > 0 && f->changes->items[k].time_ms >= floor_ms) {
-            all[count++] = (struct found){f->name, &f->changes->items[k]};
+            all[count++] = (struct found_change){f->name, &f->changes->items[k]};
         }
         if (count >= 2 * limit) {
             qsort(all, count, sizeof *all, newest_first);

@@ -11,7 +11,7 @@
 
 enum { QUOTED_BYTES_MAX = 200 };
 
-struct found {
+struct found_failure {
     const char *function;
     const struct failure *failure;
     size_t order; /* among failures of the same millisecond */
@@ -19,7 +19,7 @@ struct found {
 
 static int newest_first(const void *a, const void *b)
 {
-    const struct found *x = a, *y = b;
+    const struct found_failure *x = a, *y = b;
     if (x->failure->time_ms != y->failure->time_ms) {
         return x->failure->time_ms > y->failure->time_ms ? -1 : 1;
     }
@@ -27,7 +27,7 @@ static int newest_first(const void *a, const void *b)
 }
 
 /* The result may lie in the arena. */
-static const char *message_of(const struct core *c, const struct found *f, struct arena *a)
+static const char *message_of(const struct core *c, const struct found_failure *f, struct arena *a)
 {
     const struct catalog_function *known = catalog_function_find(&c->catalog, f->function);
     if (known == nullptr || spec_is_sensitive(&catalog_current(known)->spec)) {
@@ -68,7 +68,7 @@ const char *failure_quote(const struct core *c, struct table *t, const char *fun
         return "";
     }
     struct arena scratch = {};
-    const char *message = message_of(c, &(struct found){function, last, 0}, &scratch);
+    const char *message = message_of(c, &(struct found_failure){function, last, 0}, &scratch);
     size_t size = strcspn(message, "\r\n");
     while (size > QUOTED_BYTES_MAX || (size > 0 && (message[size] & 0xc0) == 0x80)) {
         size--; /* The cut must not split a UTF-8 character. */
@@ -79,8 +79,8 @@ const char *failure_quote(const struct core *c, struct table *t, const char *fun
 }
 
 /* Skep's own text stands in for a message that is gone, or that the asker may not read. */
-static const char *message_shown(const struct core *c, const struct found *found, bool reads,
-                                 struct arena *a)
+static const char *message_shown(const struct core *c, const struct found_failure *found,
+                                 bool reads, struct arena *a)
 {
     const char *message =
         reads ? gate_error_shown(c, found->function, message_of(c, found, a)) : "";
@@ -92,7 +92,7 @@ static const char *message_shown(const struct core *c, const struct found *found
                : "the call's node was lost, or a connection broke; the call may have been done";
 }
 
-static void failure_row(const struct core *c, struct table *t, const struct found *found)
+static void failure_row(const struct core *c, struct table *t, const struct found_failure *found)
 {
     const struct failure *f = found->failure;
     const bool reads = gate_reads_words(c, found->function);
@@ -115,14 +115,14 @@ static void failure_row(const struct core *c, struct table *t, const struct foun
     arena_close(&a);
 }
 
-struct search {
+struct failure_search {
     struct id128 invocation; /* zero: any */
     uint64_t floor_ms;       /* An older failure cannot be among the newest. */
     size_t limit, count, seen;
-    struct found *found; /* for twice the limit, and a function's more */
+    struct found_failure *found; /* for twice the limit, and a function's more */
 };
 
-static void search_function(const struct core *c, struct core_time now, struct search *s,
+static void search_function(const struct core *c, struct core_time now, struct failure_search *s,
                             const struct activity *a)
 {
     const struct failure_entry *e = a->failures.entries;
@@ -131,7 +131,7 @@ static void search_function(const struct core *c, struct core_time now, struct s
         if (e->failure.time_ms >= s->floor_ms &&
             (id_is_zero(s->invocation) || id_compare(s->invocation, e->failure.invocation) == 0) &&
             !quote_has_expired(c, now, e->failure.time_ms)) {
-            s->found[s->count++] = (struct found){a->key.name.text, &e->failure, s->seen++};
+            s->found[s->count++] = (struct found_failure){a->key.name.text, &e->failure, s->seen++};
         }
     }
     if (s->count >= 2 * s->limit) {
@@ -144,7 +144,7 @@ static void search_function(const struct core *c, struct core_time now, struct s
 struct status ask_failures(const struct core *c, const struct query *q, struct table *t,
                            struct errmsg *msg)
 {
-    struct search s = {.limit = query_limit(q), .floor_ms = q->since_ms};
+    struct failure_search s = {.limit = query_limit(q), .floor_ms = q->since_ms};
     TRY(query_selection_check(c, q, msg));
     if (query_has(q->object)) {
         TRY(id_parse(q->object, INVOCATION_PREFIX, &s.invocation, msg));

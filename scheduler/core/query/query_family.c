@@ -15,7 +15,7 @@
 enum { NAMED_MAX = 10, MEMBER_BYTES = ID_STRING_BYTES + NAME_BYTES_MAX + 32 };
 
 /* Some invocations, of which the first are named. */
-struct members {
+struct family_members {
     uint32_t count, named;
     char text[NAMED_MAX * MEMBER_BYTES];
 };
@@ -30,7 +30,7 @@ static void member_format(struct id128 invocation, char out[ID_STRING_BYTES])
     }
 }
 
-static void member_add(const struct core *c, struct members *m, struct id128 invocation,
+static void member_add(const struct core *c, struct family_members *m, struct id128 invocation,
                        const char *function, const char *state)
 {
     m->count++;
@@ -44,7 +44,7 @@ static void member_add(const struct core *c, struct members *m, struct id128 inv
     }
 }
 
-static const char *members_text(struct members *m)
+static const char *members_text(struct family_members *m)
 {
     const size_t used = strlen(m->text);
     if (m->count > m->named) {
@@ -54,7 +54,7 @@ static const char *members_text(struct members *m)
     return m->text;
 }
 
-static void spawned_add(const struct core *c, const struct job_family *f, struct members *m)
+static void spawned_add(const struct core *c, const struct job_family *f, struct family_members *m)
 {
     const struct job_child *const lists[] = {f->attached, f->others};
     const uint32_t before = m->count;
@@ -69,7 +69,7 @@ static void spawned_add(const struct core *c, const struct job_family *f, struct
 
 /* calls_only: the spawned children are listed otherwise. */
 static void awaited_add(const struct core *c, const struct nested_parent *p, bool calls_only,
-                        struct members *m)
+                        struct family_members *m)
 {
     for (const struct nested_wait *w = p == nullptr ? nullptr : p->waits; w != nullptr;
          w = w->next) {
@@ -97,7 +97,7 @@ void family_put(const struct core *c, struct table *t, const struct job *j)
     const struct job_family *own = job_family_find(&c->catalog.jobs, j->id);
     const bool shows = up != nullptr && gate_sees(c, up->function.text);
     char parent[ID_STRING_BYTES] = "";
-    struct members children = {};
+    struct family_members children = {};
     if (shows) {
         id_format(up->parent, INVOCATION_PREFIX, parent);
     }
@@ -125,7 +125,7 @@ static void why_parent(const struct core *c, const char *name, struct id128 id, 
 {
     const struct job *j = jobs_find(&c->catalog.jobs, id);
     const struct attempt *a = attempt_find(c, id);
-    struct members m = {};
+    struct family_members m = {};
     if (j != nullptr && j->child != nullptr) {
         member_add(c, &m, j->child->family->parent, j->child->family->function.text, "");
     } else if (a != nullptr && a->wait != nullptr && gate_sees(c, a->function->name)) {
@@ -145,7 +145,7 @@ static void why_waits(const struct core *c, const char *name, const struct neste
         return;
     }
     char id[ID_STRING_BYTES], lead[REASON_BYTES_MAX];
-    struct members m = {};
+    struct family_members m = {};
     awaited_add(c, p, false, &m);
     member_format(p->key.invocation, id);
     (void)snprintf(lead, sizeof lead, "%s %swaits for children", id,
@@ -155,7 +155,7 @@ static void why_waits(const struct core *c, const char *name, const struct neste
 
 static void why_function(const struct core *c, const struct function_state *f, struct table *t)
 {
-    struct members callers = {};
+    struct family_members callers = {};
     uint32_t rows = 0;
     for (const struct nested_parent *p = c->nested->parents; p != nullptr; p = p->hh.next) {
         if (strcmp(p->function.text, f->name) == 0 && rows++ < NAMED_MAX) {
@@ -190,7 +190,7 @@ void why_family(const struct core *c, const char *name, struct table *t)
     const struct job_family *f = job_family_find(&c->catalog.jobs, id);
     if (f != nullptr && gate_sees(c, f->function.text)) {
         char lead[REASON_BYTES_MAX];
-        struct members m = {};
+        struct family_members m = {};
         spawned_add(c, f, &m);
         (void)snprintf(lead, sizeof lead, "spawned children, %u of %u unfinished", f->queued,
                        f->count);

@@ -134,12 +134,12 @@ void why_family(const struct core *c, const char *name, struct table *t);
 /* The field health: the worst that is true of the function now. f may be NULL. */
 void put_health(const struct core *c, struct table *t, const struct function_state *f);
 /* The value of that field. A lower rank is worse. */
-struct health {
+struct function_health {
     const char *name;
     unsigned rank;
 };
-struct health function_health(const struct core *c, struct core_time now,
-                              const struct function_state *f);
+struct function_health function_health(const struct core *c, struct core_time now,
+                                       const struct function_state *f);
 /* Fills the answer to the query "alerts" with what the last pass found. */
 struct status alerts_list(const struct core *c, const struct query *q, struct table *t,
                           struct errmsg *msg);

@@ -51,14 +51,14 @@ static const struct {
 };
 
 /* Nodes that fail the same checks. */
-struct group {
+struct failing_node_group {
     uint32_t failing, lasting;
     uint32_t count;
     const struct node *named[NAMES_SHOWN];
 };
 
 struct matrix {
-    struct group groups[GROUPS_MAX];
+    struct failing_node_group groups[GROUPS_MAX];
     size_t groups_count;
     uint32_t nodes, possible; /* possible: without a lasting obstacle */
     const struct node *cheapest;
@@ -122,7 +122,7 @@ static void matrix_add(struct matrix *m, const struct node *n, const struct func
         m->cheapest = n;
         m->cost = cost;
     }
-    struct group *g = m->groups;
+    struct failing_node_group *g = m->groups;
     while (g < m->groups + m->groups_count && (g->failing != failing || g->lasting != lasting)) {
         g++;
     }
@@ -130,7 +130,7 @@ static void matrix_add(struct matrix *m, const struct node *n, const struct func
         return;
     }
     if (g == m->groups + m->groups_count) {
-        *g = (struct group){.failing = failing, .lasting = lasting};
+        *g = (struct failing_node_group){.failing = failing, .lasting = lasting};
         m->groups_count++;
     }
     if (g->count < NAMES_SHOWN) {
@@ -142,7 +142,7 @@ static void matrix_add(struct matrix *m, const struct node *n, const struct func
 /* What can pass before what cannot, then the largest. */
 static int by_interest(const void *a, const void *b)
 {
-    const struct group *x = a, *y = b;
+    const struct failing_node_group *x = a, *y = b;
     if ((x->lasting == 0) != (y->lasting == 0)) {
         return x->lasting == 0 ? -1 : 1;
     }
@@ -183,7 +183,7 @@ static const char *check_text(enum fleet_check k, bool lasting)
                                                 : obstacle_text(k);
 }
 
-static void group_row(struct table *t, const char *subject, const struct group *g)
+static void group_row(struct table *t, const char *subject, const struct failing_node_group *g)
 {
     struct line l = {.text = ""}, names = {.text = ""};
     uint32_t named = g->count < NAMES_SHOWN ? g->count : NAMES_SHOWN;

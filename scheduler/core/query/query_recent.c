@@ -17,7 +17,7 @@ enum {
     ROW_WORK_BYTES = 2048,
 };
 
-struct totals {
+struct recent_totals {
     uint64_t last; /* the number of the step that has begun */
     struct series_step sum;
     uint64_t trend[TREND_NUMBERS]; /* the newest first */
@@ -26,7 +26,7 @@ struct totals {
 
 static void on_step(void *data, const struct series_step *step)
 {
-    struct totals *all = data;
+    struct recent_totals *all = data;
     const uint64_t ago = all->last - step->number;
     series_step_add(&all->sum, step, true);
     all->trend[ago / TREND_STEPS] += step->values[SERIES_CALLS];
@@ -60,7 +60,7 @@ static void put_last_failure(const struct core *c, struct table *t, const char *
 
 static void put_usage(const struct core *c, struct table *t, const struct function_state *f)
 {
-    struct totals all = {.last = t->now.unix_ms / SERIES_STEP_MS};
+    struct recent_totals all = {.last = t->now.unix_ms / SERIES_STEP_MS};
     const struct meter_subject subject = {ACTIVITY_FUNCTION, f->name,
                                           f->usage == nullptr ? nullptr : f->usage->meter};
     const uint64_t first = all.last < SERIES_STEPS_MAX ? 0 : all.last + 1 - SERIES_STEPS_MAX;

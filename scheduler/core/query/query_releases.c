@@ -45,12 +45,12 @@ static void put_figures(struct table *t, const struct function_state *f,
 }
 
 /* A list of the functions that the asker may see. */
-struct names {
+struct function_names {
     char text[RELEASE_MEMBERS_MAX * (NAME_BYTES_MAX + 2)];
     size_t used;
 };
 
-static void name_add(const struct core *c, struct names *n, const char *function)
+static void name_add(const struct core *c, struct function_names *n, const char *function)
 {
     if (gate_sees(c, function) && n->used < sizeof n->text) {
         n->used += (size_t)snprintf(n->text + n->used, sizeof n->text - n->used, "%s%s",
@@ -61,7 +61,7 @@ static void name_add(const struct core *c, struct names *n, const char *function
 /* The other functions that have a canary in the same open release. */
 static void put_others(const struct core *c, struct table *t, const struct function_state *f)
 {
-    struct names names = {.used = 0};
+    struct function_names names = {.used = 0};
     for (const struct function_state *g =
              f == nullptr || f->canary == nullptr ? nullptr : f->release_group->members;
          g != nullptr && g->canary != nullptr; g = g->member_next) {
@@ -74,7 +74,7 @@ static void put_others(const struct core *c, struct table *t, const struct funct
 
 void put_application(const struct core *c, struct table *t, const struct catalog_function *k)
 {
-    struct names names = {.used = 0};
+    struct function_names names = {.used = 0};
     for (const struct catalog_function *g = k->application == 0 ? nullptr : c->catalog.functions;
          g != nullptr; g = g->hh.next) {
         if (g != k && g->application == k->application) {

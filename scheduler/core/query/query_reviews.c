@@ -6,7 +6,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-struct listing {
+struct review_listing {
     const struct core *core;
     struct access_scope scope;
     struct table *table;
@@ -14,7 +14,7 @@ struct listing {
 
 static void review_row(void *data, const struct review_item *item)
 {
-    const struct listing *l = data;
+    const struct review_listing *l = data;
     const struct access_binding *b = item->binding;
     const struct access_token *k = item->token;
     const char *reviewer = item->review->by;
@@ -47,7 +47,7 @@ static void review_row(void *data, const struct review_item *item)
 struct status ask_access_review(const struct core *c, const struct query *q, struct table *t,
                                 struct errmsg *msg)
 {
-    struct listing l = {.core = c, .scope = access_cluster, .table = t};
+    struct review_listing l = {.core = c, .scope = access_cluster, .table = t};
     TRY(q->name[0] == '\0' ? status_ok() : access_scope_parse(q->name, &l.scope, msg));
     const struct access_scope space = access_scope_namespace(&l.scope);
     if (!access_scope_is_cluster(&space) && !access_has_namespace(&c->catalog.access, space.text)) {

@@ -63,13 +63,13 @@ static const struct {
     [KEEP_STOP_HANGS] = {EVICTION, "has an instance that is slow to stop"},
 };
 
-struct answer {
+struct rule_answer {
     enum rule rule;
     struct line cause;
     const char *remedy; /* NULL: the rule's; empty: none */
 };
 
-static void answer_row(struct table *t, const char *subject, const struct answer *a)
+static void answer_row(struct table *t, const char *subject, const struct rule_answer *a)
 {
     const char *remedy = a->remedy != nullptr ? a->remedy : rules[a->rule].remedy;
     struct line l = {.text = ""};
@@ -81,7 +81,7 @@ static void answer_row(struct table *t, const char *subject, const struct answer
 
 /* ---- One instance ---- */
 
-static void say_holder(struct answer *a, const struct claimant *k, const struct victim *v)
+static void say_holder(struct rule_answer *a, const struct claimant *k, const struct victim *v)
 {
     const struct function_state *g = v->instance->function;
     line_say(&a->cause, "%s%s ", g->hold != HOLD_NONE ? "a sandbox or shell of " : "",
@@ -92,7 +92,7 @@ static void say_holder(struct answer *a, const struct claimant *k, const struct 
     }
 }
 
-static void say_verdict(struct answer *a, const struct claimant *k, const struct victim *v)
+static void say_verdict(struct rule_answer *a, const struct claimant *k, const struct victim *v)
 {
     const struct instance *i = v->instance;
     const enum preemption_rule rule = v->verdict.rule;
@@ -124,7 +124,7 @@ static void say_verdict(struct answer *a, const struct claimant *k, const struct
 
 /* ---- A function that may evict ---- */
 
-static void say_work(struct answer *a, const struct claimant *k, const struct victim *v)
+static void say_work(struct rule_answer *a, const struct claimant *k, const struct victim *v)
 {
     a->rule = v->verdict.rule == PREEMPT_REPLACED ? DEPLOYS : EVICTION;
     say_holder(a, k, v);
@@ -141,7 +141,8 @@ static void say_work(struct answer *a, const struct claimant *k, const struct vi
 }
 
 /* A grace period decides unless an attempt is likely to outlast it. */
-static void say_plan(struct answer *a, const struct claimant *k, const struct preemption_plan *p)
+static void say_plan(struct rule_answer *a, const struct claimant *k,
+                     const struct preemption_plan *p)
 {
     const struct plan_wait w = plan_wait_of(k, p);
     if (w.graced != nullptr &&
@@ -166,7 +167,7 @@ static void say_plan(struct answer *a, const struct claimant *k, const struct pr
 
 /* ---- A function without a plan ---- */
 
-static void say_callee(struct answer *a, const struct claimant *k, const char *callee)
+static void say_callee(struct rule_answer *a, const struct claimant *k, const char *callee)
 {
     a->rule = CALLERS;
     line_say(&a->cause, "it leaves the remaining capacity to its callee, %s, until other work ends",
@@ -174,7 +175,7 @@ static void say_callee(struct answer *a, const struct claimant *k, const char *c
 }
 
 /* The first `needed` instances are all evictable, and yet the function has no plan. */
-static void say_unplanned(struct answer *a, const struct claimant *k, const struct blockers *b,
+static void say_unplanned(struct rule_answer *a, const struct claimant *k, const struct blockers *b,
                           size_t needed)
 {
     const struct function_state *f = k->function;
@@ -229,7 +230,7 @@ static bool easiest_open(struct blockers *out, const struct claimant *k)
     return best != nullptr;
 }
 
-static void say_blockers(struct answer *a, const struct claimant *k)
+static void say_blockers(struct rule_answer *a, const struct claimant *k)
 {
     struct blockers b;
     if (k->function->obstacles.quota) {
@@ -246,7 +247,7 @@ static void say_blockers(struct answer *a, const struct claimant *k)
     blockers_close(&b);
 }
 
-static void say_capacity(struct answer *a, const struct claimant *k)
+static void say_capacity(struct rule_answer *a, const struct claimant *k)
 {
     const struct function_state *f = k->function;
     struct preemption_plan plan;
@@ -284,7 +285,7 @@ void line_quota_command(struct line *l, const struct namespace_state *n, enum qu
 
 /* `within` says what happens inside the quota. */
 static void quota_row(struct table *t, const char *subject, const struct function_state *f,
-                      struct answer *within)
+                      struct rule_answer *within)
 {
     static const struct resources nothing[HOLDINGS];
     const enum quota_resource r = quota_exceeded(f, nothing);
@@ -299,7 +300,7 @@ static void quota_row(struct table *t, const char *subject, const struct functio
     const int64_t wanted =
         quota_amount(resources_add(holdings_total(f->space->share.held), one, 1), r);
     const int64_t limit = f->space->quota.limits[r]; /* A reservation may fill the rest. */
-    struct answer a = {.rule = QUOTA};
+    struct rule_answer a = {.rule = QUOTA};
     line_say(&a.cause,
              "another instance would exceed the quota of namespace %s%s%s; to allow it, run ",
              f->space->name.text, within->rule != NONE ? ", where " : "",
@@ -315,7 +316,7 @@ static void rule_row(const struct core *c, const struct function_state *f, const
     if (f->current == nullptr || f->pending_us == 0) {
         return;
     }
-    struct answer a = {.rule = NONE};
+    struct rule_answer a = {.rule = NONE};
     if (!f->obstacles.never && !f->pending_for_good && c->nodes != nullptr) {
         const struct claimant k = claimant_of(c, t->now, f);
         line_say(&a.cause, "%s",
@@ -372,7 +373,7 @@ void why_rule_of_parent(const struct core *c, const char *subject, struct table 
         return;
     }
     const bool named = gate_sees(c, callee);
-    struct answer a = {.rule = stuck ? STUCK : CHILDREN, .remedy = stuck ? nullptr : ""};
+    struct rule_answer a = {.rule = stuck ? STUCK : CHILDREN, .remedy = stuck ? nullptr : ""};
     line_say(&a.cause, "its children are queued for %s",
              named ? callee : "a function that you may not see");
     if (stuck) {

@@ -11,7 +11,7 @@
 
 enum { RANGE_MS_MIN = 60000 };
 
-struct chart {
+struct series_chart {
     const struct core *core;
     struct core_time now;
     struct series_reader reader;
@@ -24,32 +24,32 @@ struct chart {
 
 static void on_step(void *data, const struct series_step *step)
 {
-    struct chart *k = data;
+    struct series_chart *k = data;
     series_step_add(&k->sums[step->number - k->reader.first], step, false);
     k->web = k->web || series_step_requests(step) > 0;
 }
 
 static void on_seen(void *data, const struct series_step *step)
 {
-    struct chart *k = data;
+    struct series_chart *k = data;
     k->seen_ms[step->number - k->reader.first] = step->values[SERIES_SEEN] / SERIES_SEEN_LEVEL;
 }
 
-static void subject_read(struct chart *k, struct meter_subject subject,
+static void subject_read(struct series_chart *k, struct meter_subject subject,
                          void (*visit)(void *data, const struct series_step *step))
 {
     k->reader.visit = visit;
     meter_read(k->core, k->now, &subject, &k->reader);
 }
 
-static void function_add(struct chart *k, const struct function_state *f)
+static void function_add(struct series_chart *k, const struct function_state *f)
 {
     const struct meter *m = f->usage == nullptr ? nullptr : f->usage->meter;
     subject_read(k, (struct meter_subject){ACTIVITY_FUNCTION, f->name, m}, on_step);
 }
 
 /* An asker who sees only some of its functions gets their sum. */
-static void namespace_add(struct chart *k, const char *space)
+static void namespace_add(struct series_chart *k, const char *space)
 {
     const struct namespace_state *n;
     struct access_scope scope;
@@ -68,7 +68,7 @@ static void namespace_add(struct chart *k, const char *space)
     }
 }
 
-static struct status node_add(struct chart *k, const char *name, struct errmsg *msg)
+static struct status node_add(struct series_chart *k, const char *name, struct errmsg *msg)
 {
     if (!gate_may(k->core, MAY(CLUSTER_READ), &access_cluster)) {
         return status_fail(msg, STATUS_DENIED, "the statistics of a node require cluster.read");
@@ -84,7 +84,7 @@ static struct status node_add(struct chart *k, const char *name, struct errmsg *
     return status_ok();
 }
 
-static struct status subjects_add(struct chart *k, const struct query *q, struct errmsg *msg)
+static struct status subjects_add(struct series_chart *k, const struct query *q, struct errmsg *msg)
 {
     const struct core *c = k->core;
     const struct meter_subject cluster = {ACTIVITY_CLUSTER, "", c->usages.cluster};
@@ -116,7 +116,7 @@ static struct status subjects_add(struct chart *k, const struct query *q, struct
     return status_ok();
 }
 
-static struct status range_take(struct chart *k, uint64_t range_ms, struct errmsg *msg)
+static struct status range_take(struct series_chart *k, uint64_t range_ms, struct errmsg *msg)
 {
     const struct series_tier *tier = series_tiers;
     range_ms = range_ms != 0 ? range_ms : (uint64_t)tier->step_ms * tier->steps;
@@ -189,7 +189,7 @@ static void values_put(struct table *t, const struct series_step *step, uint64_t
 }
 
 /* A client cannot compute these from the steps, so the last step has them. */
-static void range_put(struct table *t, const struct chart *k)
+static void range_put(struct table *t, const struct series_chart *k)
 {
     put_number(t, "range_p50_us", value_of(&k->range, SERIES_P50));
     put_number(t, "range_p99_us", value_of(&k->range, SERIES_P99));
@@ -203,7 +203,7 @@ static void range_put(struct table *t, const struct chart *k)
 struct status ask_recent(const struct core *c, const struct query *q, struct table *t,
                          struct errmsg *msg)
 {
-    struct chart *k = arena_zalloc(&t->arena, 1, sizeof *k);
+    struct series_chart *k = arena_zalloc(&t->arena, 1, sizeof *k);
     if (k == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }

@@ -20,7 +20,7 @@ enum {
 /* ---- Shares ---- */
 
 /* What a namespace held at the last update, split by whether the claimant can use it. */
-struct share_holder {
+struct hold_share_holder {
     const struct namespace_state *space; /* only compared, since it may be gone */
     struct resources usable, unusable;
 };
@@ -29,7 +29,7 @@ struct hold_shares {
     uint64_t updated_us;
     struct resources unit; /* the share for a weight of 1 */
     size_t count;
-    struct share_holder holders[]; /* the claimant's namespace, and those with holds */
+    struct hold_share_holder holders[]; /* the claimant's namespace, and those with holds */
 };
 
 /* Reserved nodes are in no share. */
@@ -114,7 +114,7 @@ void hold_shares_update(struct core *c, struct core_time now, struct function_st
         weights += n != f->space && held.instances > 0 ? n->quota.weight : 0;
         gpu_weights += n != f->space && held.gpu_millis > 0 ? n->quota.weight : 0;
         if (n == f->space || n->holds_run) {
-            s->holders[s->count++] = (struct share_holder){n, held, n->unusable};
+            s->holders[s->count++] = (struct hold_share_holder){n, held, n->unusable};
         }
     }
     /* Rounded up, so that exactly the share is not too much. */
@@ -134,7 +134,7 @@ static int64_t excess_of(const struct claimant *k, const struct namespace_state 
                          enum quota_resource r)
 {
     const struct hold_shares *s = k->function->hold_shares;
-    for (const struct share_holder *h = s->holders; h < s->holders + s->count; h++) {
+    for (const struct hold_share_holder *h = s->holders; h < s->holders + s->count; h++) {
         if (h->space == n) {
             const int64_t before = reserved_amount(h->usable, r);
             const int64_t held =

@@ -49,7 +49,7 @@ static uint32_t covered_mark(const struct core *c, const struct function_state *
     return plain;
 }
 
-struct search {
+struct hold_instance_search {
     uint32_t plain; /* instances that are not dedicated, and that no hold has counted on yet */
     bool skips_options;
     const struct job *best;
@@ -58,7 +58,7 @@ struct search {
 
 /* The next instance goes to the owner who has the least. */
 static void lane_search(const struct core *c, struct core_time now, const struct job_lane *l,
-                        struct search *s)
+                        struct hold_instance_search *s)
 {
     const uint64_t allowed =
         jobs_tenant_allowance(l->key.tenant, l->jobs->function, now.mono_us, 0);
@@ -86,7 +86,8 @@ static void lane_search(const struct core *c, struct core_time now, const struct
 static const struct job *next_find(const struct core *c, struct core_time now,
                                    const struct function_state *f, bool skips_options)
 {
-    struct search s = {.plain = covered_mark(c, f, true), .skips_options = skips_options};
+    struct hold_instance_search s = {.plain = covered_mark(c, f, true),
+                                     .skips_options = skips_options};
     for (uint32_t priority = SPAWN_PRIORITY_MAX; priority > 0 && s.best == nullptr; priority--) {
         for (const struct job_lane *l = f->jobs->lanes[priority]; l != nullptr; l = l->next) {
             lane_search(c, now, l, &s);

@@ -76,7 +76,7 @@ uint32_t obstacles_lasting(const struct node *n, const struct function_state *f)
                : fleet_failing_empty(f->group, n->placed) & ~passing;
 }
 
-struct census {
+struct obstacle_census {
     uint32_t first[FLEET_CHECKS];
     uint32_t reserved;    /* pass all checks, while room is made there for another function */
     uint32_t refused;     /* for their architecture */
@@ -89,7 +89,7 @@ struct census {
     uint64_t memory_bytes;
 };
 
-static void count(struct census *s, const struct node *n, const struct function_state *f)
+static void count(struct obstacle_census *s, const struct node *n, const struct function_state *f)
 {
     if (n->refused) {
         s->refused++;
@@ -118,8 +118,8 @@ static void count(struct census *s, const struct node *n, const struct function_
     }
 }
 
-static void never_write(const struct census *s, const struct function_spec *spec, char *out,
-                        size_t out_size)
+static void never_write(const struct obstacle_census *s, const struct function_spec *spec,
+                        char *out, size_t out_size)
 {
     char wanted[UNIT_STRING_BYTES], there[UNIT_STRING_BYTES];
     if (spec->cpu_millis > s->cpu_millis) {
@@ -141,8 +141,8 @@ static void never_write(const struct census *s, const struct function_spec *spec
 }
 
 /* "2 nodes: 1 cordoned or draining, 1 with too little memory left" */
-static void line_write(const struct census *s, uint32_t nodes, const struct function_spec *spec,
-                       char out[REASON_BYTES_MAX])
+static void line_write(const struct obstacle_census *s, uint32_t nodes,
+                       const struct function_spec *spec, char out[REASON_BYTES_MAX])
 {
     size_t used =
         (size_t)snprintf(out, REASON_BYTES_MAX, "%u node%s", nodes, nodes == 1 ? "" : "s");
@@ -172,7 +172,7 @@ static void line_write(const struct census *s, uint32_t nodes, const struct func
 /* True: the line is another than before. */
 static bool explain(struct core *c, struct core_time now, struct function_state *f)
 {
-    struct census s = {.possible = false};
+    struct obstacle_census s = {.possible = false};
     uint32_t nodes = HASH_COUNT(c->nodes);
     for (const struct node *n = c->nodes; n != nullptr; n = n->hh.next) {
         count(&s, n, f);

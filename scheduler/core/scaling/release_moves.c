@@ -22,7 +22,7 @@ enum {
 
 /* ---- The verdict ---- */
 
-struct verdict {
+struct release_move_verdict {
     enum release_verdict verdict;
     const struct function_state *of; /* NULL: of the roots of all members */
 };
@@ -128,13 +128,13 @@ static int precedence_of(enum release_verdict verdict)
                                               : verdict < RELEASE_GO_STEP;
 }
 
-static struct verdict verdict_of(const struct core *c, struct core_time now,
-                                 const struct release_group *g)
+static struct release_move_verdict verdict_of(const struct core *c, struct core_time now,
+                                              const struct release_group *g)
 {
     const struct state_release *r = release_group_record(g);
     const bool ends =
         r->steps_count == 0 || (r->state == RELEASE_SHIFTING && r->step + 1 == r->steps_count);
-    struct verdict v = {ends ? RELEASE_GO_DONE : RELEASE_GO_STEP, g->members};
+    struct release_move_verdict v = {ends ? RELEASE_GO_DONE : RELEASE_GO_STEP, g->members};
     bool traffic = false;
     for (const struct function_state *f = g->members; f != nullptr && f->canary != nullptr;
          f = f->member_next) {
@@ -142,15 +142,16 @@ static struct verdict verdict_of(const struct core *c, struct core_time now,
     }
     for (const struct function_state *f = g->members; f != nullptr; f = f->member_next) {
         const enum release_verdict own = member_verdict(c, now, f, traffic);
-        v = precedence_of(own) > precedence_of(v.verdict) ? (struct verdict){own, f} : v;
+        v = precedence_of(own) > precedence_of(v.verdict) ? (struct release_move_verdict){own, f}
+                                                          : v;
     }
     if (precedence_of(v.verdict) == 0 && r->state == RELEASE_SHIFTING &&
         release_group_tests(g) > 1) {
         const struct release_view view = roots_view(now, g);
-        v = (struct verdict){release_rule_next(&view), nullptr};
+        v = (struct release_move_verdict){release_rule_next(&view), nullptr};
     }
     return g->worse && v.verdict < RELEASE_BACK_FAILURES
-               ? (struct verdict){RELEASE_BACK_FAILURES, nullptr}
+               ? (struct release_move_verdict){RELEASE_BACK_FAILURES, nullptr}
                : v;
 }
 
@@ -164,8 +165,8 @@ static bool spans_namespaces(const struct release_group *g)
     return f != nullptr;
 }
 
-static enum release_cause cause_explain(const struct release_group *g, struct verdict v, char *out,
-                                        size_t size)
+static enum release_cause cause_explain(const struct release_group *g,
+                                        struct release_move_verdict v, char *out, size_t size)
 {
     const struct release_run *run =
         v.of == nullptr || v.of->canary == nullptr ? nullptr : v.of->release;
@@ -277,7 +278,7 @@ static size_t member_name(const struct release_group *g, const struct function_s
 
 static void verdict_propose(struct core *c, struct core_time now, struct release_group *g)
 {
-    const struct verdict v = verdict_of(c, now, g);
+    const struct release_move_verdict v = verdict_of(c, now, g);
     char reason[REASON_BYTES_MAX] = "";
     struct command_release_move m = {
         .state = v.verdict == RELEASE_GO_STEP ? RELEASE_SHIFTING : RELEASE_DONE, .reason = reason};
@@ -365,7 +366,7 @@ void release_moves_explain(const struct core *c, struct core_time now,
 {
     const struct release_group *g = f->release_group;
     const struct state_release *r = f->release->record;
-    const struct verdict v = verdict_of(c, now, g);
+    const struct release_move_verdict v = verdict_of(c, now, g);
     if (r->pending) {
         (void)snprintf(out, REASON_BYTES_MAX, "the deploy of the other functions of its manifest");
     } else if (r->ending != 0) {

@@ -11,7 +11,7 @@
 /* A minimum stays spread over at most so many nodes or label values. */
 enum { DOMAINS_MAX = 64 };
 
-struct member {
+struct surplus_member {
     struct instance *instance;
     struct fleet_standing standing;
     uint32_t crowd; /* how many instances of its domain stay rather than it */
@@ -35,7 +35,7 @@ static int larger_first(uint64_t a, uint64_t b)
 
 static int by_stop(const void *left, const void *right)
 {
-    const struct member *a = left, *b = right;
+    const struct surplus_member *a = left, *b = right;
     const struct instance *x = a->instance, *y = b->instance;
     const int keys[] = {
         larger_first(a->standing.missed, b->standing.missed),
@@ -53,19 +53,19 @@ static int by_stop(const void *left, const void *right)
 
 static int by_domain(const void *left, const void *right)
 {
-    const struct member *a = left, *b = right;
+    const struct surplus_member *a = left, *b = right;
     const int order = larger_first(a->standing.domain, b->standing.domain);
     return order != 0 ? order : by_stop(right, left);
 }
 
 struct instance **surplus_order(const struct function_state *f)
 {
-    struct member *all = mem_must(mem_zalloc(f->instances_count + 1, sizeof *all));
+    struct surplus_member *all = mem_must(mem_zalloc(f->instances_count + 1, sizeof *all));
     struct instance **order = mem_must(mem_zalloc(f->instances_count + 1, sizeof(void *)));
     size_t count = 0;
     for (struct instance *i = f->instances; i != nullptr; i = i->next) {
         if (is_staying(i)) {
-            all[count++] = (struct member){.instance = i, .standing = standing_of(i)};
+            all[count++] = (struct surplus_member){.instance = i, .standing = standing_of(i)};
         }
     }
     qsort(all, count, sizeof *all, by_domain);

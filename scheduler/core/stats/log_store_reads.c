@@ -109,7 +109,7 @@ static bool extent_find(const struct stored_log *l, const struct logs *request,
     return out->end != 0;
 }
 
-struct listing {
+struct log_store_listing {
     const struct logs *request;
     const struct log_filter *filter;
     struct buffer *extents;
@@ -117,7 +117,7 @@ struct listing {
     uint32_t function_at;
 };
 
-static void entry_list(const struct listing *to, const struct log_entry *e)
+static void entry_list(const struct log_store_listing *to, const struct log_entry *e)
 {
     struct log_extent extent;
     if (e == nullptr || !extent_find(&e->log, to->request, &extent) ||
@@ -132,7 +132,8 @@ static void entry_list(const struct listing *to, const struct log_entry *e)
     }
 }
 
-static void function_list(const struct log_store *s, const struct listing *to, const char *name)
+static void function_list(const struct log_store *s, const struct log_store_listing *to,
+                          const char *name)
 {
     const struct log_function *f = log_store_find_function(s, name);
     for (const struct log_entry *e = f != nullptr ? f->entries : nullptr; e != nullptr;
@@ -147,7 +148,7 @@ static void function_list(const struct log_store *s, const struct listing *to, c
 void log_store_list(const struct log_store *s, const struct logs *request,
                     const struct log_filter *filter, struct buffer *extents, struct log_data *out)
 {
-    struct listing to = {request, filter, extents, out, 0};
+    struct log_store_listing to = {request, filter, extents, out, 0};
     *out = (struct log_data){.listed = true, .message = "", .function = ""};
     if (!id_is_zero(request->instance)) {
         entry_list(&to, log_store_find(s, request->instance));

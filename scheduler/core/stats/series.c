@@ -294,20 +294,20 @@ void series_put(struct series *s, const struct series_step *step)
 /* ---- Reading ---- */
 
 /* The parts of one wanted step. */
-struct gathering {
+struct series_gathering {
     const struct series_reader *reader;
     bool has_part;
     struct series_step sum;
 };
 
-static void gathering_end(const struct gathering *g)
+static void gathering_end(const struct series_gathering *g)
 {
     if (g->has_part) {
         g->reader->visit(g->reader->data, &g->sum);
     }
 }
 
-static void gathering_add(struct gathering *g, unsigned tier, const struct series_step *step)
+static void gathering_add(struct series_gathering *g, unsigned tier, const struct series_step *step)
 {
     const uint64_t number = number_in(step->number, tier, g->reader->tier);
     if (number < g->reader->first || number > g->reader->last) {
@@ -325,7 +325,7 @@ static void gathering_add(struct gathering *g, unsigned tier, const struct serie
 
 void series_read(const struct series *s, const struct series_reader *r)
 {
-    struct gathering g = {.reader = r};
+    struct series_gathering g = {.reader = r};
     for (unsigned k = r->tier + 1; s != nullptr && k-- > 0;) {
         struct series_step step;
         for (struct reader bytes = tier_reader(&s->tiers[k]); step_take(&bytes, &step);) {

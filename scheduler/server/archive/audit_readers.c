@@ -89,30 +89,32 @@ void audit_readers_add(struct audit_files *a, struct session *from, const struct
 }
 
 /* What a reader gets. Neither file nor segment: nothing. */
-struct piece {
+struct audit_reader_piece {
     const struct audit_file *file;
     const struct audit_segment *segment;
     bool behind_gap;
 };
 
-static struct piece member_piece(const struct audit_files *a, const struct audit_reader *r)
+static struct audit_reader_piece member_piece(const struct audit_files *a,
+                                              const struct audit_reader *r)
 {
     const struct audit_segment *s = audit_files_chain(a)->segments;
     for (; s != nullptr && s->closed; s = s->next) {
         if (s->span.last == r->number) {
-            return (struct piece){.segment = s};
+            return (struct audit_reader_piece){.segment = s};
         }
     }
     for (size_t i = a->shelf.count; i > 0; i--) {
         const struct audit_file *f = &a->shelf.files[i - 1];
         if (f->used && f->last <= r->number) {
-            return (struct piece){.file = f};
+            return (struct audit_reader_piece){.file = f};
         }
     }
-    return (struct piece){.file = nullptr};
+    return (struct audit_reader_piece){.file = nullptr};
 }
 
-static struct piece user_piece(const struct audit_files *a, const struct audit_reader *r)
+static struct audit_reader_piece user_piece(const struct audit_files *a,
+                                            const struct audit_reader *r)
 {
     const struct audit_chain *chain = audit_files_chain(a);
     uint64_t wanted = r->number > chain->first ? r->number : chain->first;
@@ -121,7 +123,7 @@ static struct piece user_piece(const struct audit_files *a, const struct audit_r
         const struct audit_file *f = &a->shelf.files[i];
         if (f->used && f->last >= wanted) {
             if (f->last_ms >= since_ms) {
-                return (struct piece){.file = f, .behind_gap = f->first > wanted};
+                return (struct audit_reader_piece){.file = f, .behind_gap = f->first > wanted};
             }
             wanted = f->last + 1;
         }
@@ -129,36 +131,39 @@ static struct piece user_piece(const struct audit_files *a, const struct audit_r
     for (const struct audit_segment *s = chain->segments; s != nullptr; s = s->next) {
         if (s->span.last >= wanted) {
             if (s->span.last_ms >= since_ms) {
-                return (struct piece){.segment = s, .behind_gap = s->span.first > wanted};
+                return (struct audit_reader_piece){.segment = s,
+                                                   .behind_gap = s->span.first > wanted};
             }
             wanted = s->span.last + 1;
         }
     }
-    return (struct piece){.behind_gap = wanted <= chain->number};
+    return (struct audit_reader_piece){.behind_gap = wanted <= chain->number};
 }
 
 /* The piece with the newest record that is not above the reader's number. */
-static struct piece newest_piece(const struct audit_files *a, const struct audit_reader *r)
+static struct audit_reader_piece newest_piece(const struct audit_files *a,
+                                              const struct audit_reader *r)
 {
     const struct audit_chain *chain = audit_files_chain(a);
     const uint64_t wanted = r->number < chain->number ? r->number : chain->number;
-    struct piece p = {.behind_gap = wanted > 0 && wanted >= chain->first};
+    struct audit_reader_piece p = {.behind_gap = wanted > 0 && wanted >= chain->first};
     if (!p.behind_gap) {
         return p;
     }
     for (const struct audit_segment *s = chain->segments; s != nullptr; s = s->next) {
-        p = s->span.first <= wanted ? (struct piece){.segment = s} : p;
+        p = s->span.first <= wanted ? (struct audit_reader_piece){.segment = s} : p;
     }
     for (size_t i = a->shelf.count; i > 0 && p.segment == nullptr; i--) {
         const struct audit_file *f = &a->shelf.files[i - 1];
         if (f->used && f->first <= wanted) {
-            return (struct piece){.file = f, .behind_gap = f->last < wanted};
+            return (struct audit_reader_piece){.file = f, .behind_gap = f->last < wanted};
         }
     }
     return p;
 }
 
-static void answer_at_once(struct audit_files *a, const struct audit_reader *r, struct piece p)
+static void answer_at_once(struct audit_files *a, const struct audit_reader *r,
+                           struct audit_reader_piece p)
 {
     static const struct buffer none = {};
     if (p.segment != nullptr) {
@@ -174,9 +179,9 @@ const struct audit_file *audit_readers_serve(struct audit_files *a)
 {
     for (size_t i = 0; a->looked && i < a->readers_count;) {
         const struct audit_reader r = a->readers[i];
-        struct piece p = r.member   ? member_piece(a, &r)
-                         : r.newest ? newest_piece(a, &r)
-                                    : user_piece(a, &r);
+        struct audit_reader_piece p = r.member   ? member_piece(a, &r)
+                                      : r.newest ? newest_piece(a, &r)
+                                                 : user_piece(a, &r);
         bool waits = p.behind_gap && audit_files_fetching(a->server);
         if (waits && server_now(a->server).mono_us < r.until_us) {
             i++;

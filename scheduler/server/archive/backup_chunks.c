@@ -11,14 +11,14 @@ enum { GROUP_CHUNKS_MEAN = 64, GROUP_CHUNKS_MAX = 128, SLOTS_MIN = 1024 };
 enum fate { FATE_NONE, FATE_TAKEN, FATE_LOST };
 
 /* A hash table with open addressing, because a cluster may have millions of chunks. */
-struct slot {
+struct backup_chunk_slot {
     struct digest digest;
     uint8_t fate;
 };
 
-struct walk {
+struct backup_chunks_walk {
     struct backup_chunks *c;
-    struct slot *slots;
+    struct backup_chunk_slot *slots;
     size_t slots_count, used;
     struct digests named, group, missing;
     struct buffer chunk, object;
@@ -26,26 +26,27 @@ struct walk {
 };
 
 /* Returns the digest's slot, or the free slot where it belongs. */
-static struct slot *slot_find(const struct walk *w, const struct digest *d)
+static struct backup_chunk_slot *slot_find(const struct backup_chunks_walk *w,
+                                           const struct digest *d)
 {
     size_t at;
     memcpy(&at, d->v, sizeof at);
     for (;; at++) {
-        struct slot *s = &w->slots[at % w->slots_count];
+        struct backup_chunk_slot *s = &w->slots[at % w->slots_count];
         if (s->fate == FATE_NONE || digest_compare(&s->digest, d) == 0) {
             return s;
         }
     }
 }
 
-static struct status slot_reserve(struct walk *w)
+static struct status slot_reserve(struct backup_chunks_walk *w)
 {
-    struct slot *old = w->slots;
+    struct backup_chunk_slot *old = w->slots;
     const size_t count = w->slots_count;
     if (4 * w->used < 3 * count) {
         return status_ok();
     }
-    struct slot *slots = mem_zalloc(2 * count + SLOTS_MIN, sizeof *slots);
+    struct backup_chunk_slot *slots = mem_zalloc(2 * count + SLOTS_MIN, sizeof *slots);
     if (slots == nullptr) {
         return status_of(STATUS_NOMEM);
     }
@@ -68,7 +69,8 @@ static bool is_unreadable(struct status s)
 /* ---- Groups ---- */
 
 /* Writes the chunk if it is readable, and records its fate. */
-static struct status chunk_write(struct walk *w, struct backup_writer *to, const struct digest *d)
+static struct status chunk_write(struct backup_chunks_walk *w, struct backup_writer *to,
+                                 const struct digest *d)
 {
     if (atomic_load(w->c->canceled)) {
         return status_fail(w->msg, STATUS_CANCELED, "the backup was canceled");
@@ -82,7 +84,7 @@ static struct status chunk_write(struct walk *w, struct backup_writer *to, const
 }
 
 /* Writes the group's chunks, and removes the lost chunks from the group. */
-static struct status group_write(struct walk *w, struct backup_writer *to)
+static struct status group_write(struct backup_chunks_walk *w, struct backup_writer *to)
 {
     w->missing.count = 0;
     for (size_t i = 0; i < w->group.count; i++) {
@@ -108,7 +110,7 @@ static struct status group_write(struct walk *w, struct backup_writer *to)
 }
 
 /* The key hides from the target's readers whether an object has content that they know. */
-static struct status group_reuse(struct walk *w, struct seal_key *id, bool *reused)
+static struct status group_reuse(struct backup_chunks_walk *w, struct seal_key *id, bool *reused)
 {
     const struct bytes digests = bytes_of(w->group.items, w->group.count * sizeof(struct digest));
     struct digest all;
@@ -117,7 +119,7 @@ static struct status group_reuse(struct walk *w, struct seal_key *id, bool *reus
     return object_run_reuse(w->c->run, id->v, reused, w->msg);
 }
 
-static struct status group_store(struct walk *w)
+static struct status group_store(struct backup_chunks_walk *w)
 {
     struct seal_key id;
     bool reused = false;
@@ -149,7 +151,7 @@ static struct status group_store(struct walk *w)
     return object_run_put(w->c->run, id.v, bytes_of(w->object.data, w->object.size), w->msg);
 }
 
-static struct status group_end(struct walk *w)
+static struct status group_end(struct backup_chunks_walk *w)
 {
     if (w->group.count > 0) {
         TRY(w->c->run != nullptr ? group_store(w) : group_write(w, w->c->file));
@@ -158,14 +160,14 @@ static struct status group_end(struct walk *w)
     return status_ok();
 }
 
-static struct status group_add(struct walk *w, const struct digest *d)
+static struct status group_add(struct backup_chunks_walk *w, const struct digest *d)
 {
     TRY(slot_reserve(w));
-    struct slot *slot = slot_find(w, d);
+    struct backup_chunk_slot *slot = slot_find(w, d);
     if (slot->fate != FATE_NONE) {
         return status_ok();
     }
-    *slot = (struct slot){.digest = *d, .fate = FATE_TAKEN};
+    *slot = (struct backup_chunk_slot){.digest = *d, .fate = FATE_TAKEN};
     w->used++;
     TRY(digests_add(&w->group, d));
     const bool last =
@@ -176,7 +178,8 @@ static struct status group_add(struct walk *w, const struct digest *d)
 /* ---- Revisions and images ---- */
 
 /* If a chunk list is lost, only the image's lists are named. */
-static struct status image_list(struct walk *w, const struct image_spec *image, bool *complete)
+static struct status image_list(struct backup_chunks_walk *w, const struct image_spec *image,
+                                bool *complete)
 {
     struct image_map map;
     struct digest last;
@@ -196,7 +199,7 @@ static struct status image_list(struct walk *w, const struct image_spec *image, 
     return s;
 }
 
-static struct status owner_write(struct walk *w, const struct chunk_owner *o)
+static struct status owner_write(struct backup_chunks_walk *w, const struct chunk_owner *o)
 {
     if (o->image != nullptr && w->c->without_images) {
         return w->c->incomplete(w->c->data, o->name, w->msg);
@@ -220,7 +223,7 @@ static struct status owner_write(struct walk *w, const struct chunk_owner *o)
 /* The oldest version of an image comes first, so that a new version leaves its groups unchanged. */
 struct status backup_chunks_write(struct backup_chunks *c, struct errmsg *msg)
 {
-    struct walk w = {.c = c, .msg = msg};
+    struct backup_chunks_walk w = {.c = c, .msg = msg};
     size_t count = 0, left = 0;
     for (const struct chunk_owner *o = c->owners; o != nullptr; o = o->next) {
         count++;

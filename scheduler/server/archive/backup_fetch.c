@@ -14,7 +14,7 @@ struct fetching {
     struct target_entry entry;
     struct offload offload;
     atomic_bool canceled;
-    struct made made;
+    struct made_backup made;
     struct errmsg msg;
     made_fn done;
     struct backup_stream *stream;

@@ -29,7 +29,7 @@ struct making_order {
     struct object_actor actor; /* Its time is the backup's, also for a stream. */
 };
 
-struct made {
+struct made_backup {
     struct status status;
     const char *why; /* After a success, a warning or empty. */
     uint64_t bytes;  /* of the file and the new objects */
@@ -39,7 +39,7 @@ struct made {
 
 struct making;
 /* Called once, on the loop. */
-typedef void (*made_fn)(void *data, const struct made *made);
+typedef void (*made_fn)(void *data, const struct made_backup *made);
 
 /* Starts a backup. UNAVAILABLE: not possible for a moment; other failures last longer. On failure
  * `done` is not called. */

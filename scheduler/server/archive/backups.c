@@ -121,7 +121,7 @@ static void send_piece(void *data)
 }
 
 /* The file was made or fetched, or that has failed. */
-static void on_file(void *data, const struct made *made)
+static void on_file(void *data, const struct made_backup *made)
 {
     struct backup_read *r = data;
     struct backups *b = r->b;
@@ -141,7 +141,7 @@ static void on_file(void *data, const struct made *made)
     backups_ended(b);
 }
 
-static void on_made(void *data, const struct made *made)
+static void on_made(void *data, const struct made_backup *made)
 {
     struct backup_read *r = data;
     if (status_is_ok(made->status)) {

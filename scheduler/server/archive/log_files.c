@@ -32,7 +32,7 @@ enum {
 };
 
 /* A file to replace, or without content to delete. */
-struct change {
+struct log_file_change {
     struct id128 instance;
     struct buffer content;
     bool failed;
@@ -49,7 +49,7 @@ struct log_files {
     void (*stopped)(struct server *s);
     /* The thread's, while it writes. */
     struct offload offload;
-    struct change changes[BATCH_FILES_MAX];
+    struct log_file_change changes[BATCH_FILES_MAX];
     size_t count;
     uint32_t key_id;
     struct errmsg msg;
@@ -155,7 +155,7 @@ static struct status file_store(struct log_files *f, int folder, const char *nam
 }
 
 /* A file that cannot be replaced is deleted, since it may have expired lines. */
-static void change_apply(struct log_files *f, int folder, struct change *c)
+static void change_apply(struct log_files *f, int folder, struct log_file_change *c)
 {
     char name[ID_STRING_BYTES];
     id_format(c->instance, INSTANCE_PREFIX, name);
@@ -181,17 +181,17 @@ static void changes_apply(void *data)
         status_ignore(file_error(&f->msg, "open", f->folder));
         return;
     }
-    for (struct change *c = f->changes; c < f->changes + f->count; c++) {
+    for (struct log_file_change *c = f->changes; c < f->changes + f->count; c++) {
         c->failed = false;
         change_apply(f, folder, c);
     }
 }
 
 /* A change counts as failed until the thread has made it. */
-static struct change *change_add(struct log_files *f, struct id128 instance)
+static struct log_file_change *change_add(struct log_files *f, struct id128 instance)
 {
-    struct change *c = &f->changes[f->count++];
-    *c = (struct change){.instance = instance, .failed = true};
+    struct log_file_change *c = &f->changes[f->count++];
+    *c = (struct log_file_change){.instance = instance, .failed = true};
     return c;
 }
 
@@ -224,7 +224,7 @@ static void changes_end(struct log_files *f)
     struct log_store *store = f->server->log_store;
     bool failed = false;
     f->undeleted.text[0] = '\0';
-    for (struct change *c = f->changes; c < f->changes + f->count; c++) {
+    for (struct log_file_change *c = f->changes; c < f->changes + f->count; c++) {
         struct log_entry *e = c->failed ? log_store_find(store, c->instance) : nullptr;
         if (e != nullptr) {
             e->saved_as = 0;

@@ -25,7 +25,7 @@ enum stage { STAGE_IDLE, STAGE_SCANNING, STAGE_COPYING, STAGE_FETCHING };
 /* What is known of a missing chunk in this pass. */
 enum fate { FATE_UNKNOWN, FATE_FETCHED, FATE_LOST };
 
-struct ask {
+struct chunk_ask {
     uint64_t request; /* 0: unused */
     uint64_t peer, deadline_us;
     size_t chunk;   /* its position in the scan's list */
@@ -33,7 +33,7 @@ struct ask {
     bool doubt;     /* a member has not said that it lacks the chunk */
 };
 
-struct pass {
+struct chunk_pull_pass {
     struct chunk_scan scan;
     struct offload offload;
     struct status status;
@@ -47,12 +47,12 @@ struct pass {
     struct chunk_copy copy;
     unsigned sources_tried;
     size_t next;
-    struct ask asks[ASKS_MAX];
+    struct chunk_ask asks[ASKS_MAX];
 };
 
 struct chunk_pull {
     enum stage stage;
-    struct pass pass;
+    struct chunk_pull_pass pass;
     bool has_space;
     bool full_due;
     uint64_t verified_index; /* catalog.chunks_index at the last complete scan */
@@ -81,9 +81,9 @@ static void pass_end(struct chunk_pull *p)
 
 /* Asks the next member, or ends the ask. Every second chunk takes the members in reverse order, to
  * spread the load. */
-static void ask_next(struct server *s, struct ask *a)
+static void ask_next(struct server *s, struct chunk_ask *a)
 {
-    struct pass *pass = &s->pull->pass;
+    struct chunk_pull_pass *pass = &s->pull->pass;
     while (a->tried < OUTBOUND_MAX) {
         const size_t step = a->tried++;
         const struct outbound *o = &s->outbound[a->chunk % 2 == 0 ? step : OUTBOUND_MAX - 1 - step];
@@ -134,13 +134,13 @@ void chunk_pull_continue(struct server *s)
     if (p->stage != STAGE_FETCHING || s->closing) {
         return;
     }
-    struct pass *pass = &p->pass;
+    struct chunk_pull_pass *pass = &p->pass;
     const size_t count = pass->scan.missing.count;
     const bool writer_free = chunk_queue_bytes(s) < (uint64_t)ASKS_MAX * CHUNK_BYTES;
     size_t open = 0, steps = 0;
-    for (struct ask *a = pass->asks; a < pass->asks + ASKS_MAX; a++) {
+    for (struct chunk_ask *a = pass->asks; a < pass->asks + ASKS_MAX; a++) {
         for (; a->request == 0 && writer_free && pass->next < count && steps < STEPS_MAX; steps++) {
-            *a = (struct ask){.chunk = pass->next++};
+            *a = (struct chunk_ask){.chunk = pass->next++};
             if (pass->copied != nullptr && pass->copied[a->chunk]) {
                 pass->fates[a->chunk] = FATE_FETCHED;
             } else if (!pass->lists_only || is_list(p, &pass->scan.missing.items[a->chunk])) {
@@ -166,7 +166,7 @@ void chunk_pull_receive(struct server *s, const struct message *m)
         p->pass.lists_only = true;
     }
     for (size_t i = 0; p->stage == STAGE_FETCHING && m->request != 0 && i < ASKS_MAX; i++) {
-        struct ask *a = &p->pass.asks[i];
+        struct chunk_ask *a = &p->pass.asks[i];
         if (a->request == m->request && answer->code == STATUS_OK) {
             a->request = 0;
             p->pass.fates[a->chunk] = FATE_FETCHED;
@@ -182,7 +182,7 @@ void chunk_pull_receive(struct server *s, const struct message *m)
 static void asks_expire(struct server *s, uint64_t now_us)
 {
     for (size_t i = 0; i < ASKS_MAX; i++) {
-        struct ask *a = &s->pull->pass.asks[i];
+        struct chunk_ask *a = &s->pull->pass.asks[i];
         if (a->request != 0 && (now_us >= a->deadline_us || session_find(s, a->peer) == nullptr)) {
             a->doubt = true;
             ask_next(s, a);
@@ -195,7 +195,7 @@ static void asks_expire(struct server *s, uint64_t now_us)
 /* Goes over the members twice, and takes the leader only in the second round. NULL: the end. */
 static const struct outbound *source_next(struct server *s)
 {
-    struct pass *pass = &s->pull->pass;
+    struct chunk_pull_pass *pass = &s->pull->pass;
     const uint64_t leader = replica_status(s->replica).leader_id;
     while (pass->sources_tried < 2 * OUTBOUND_MAX) {
         const unsigned step = pass->sources_tried++;
@@ -213,7 +213,7 @@ static void on_copied(void *data);
 static void copy_next(struct server *s)
 {
     struct chunk_pull *p = s->pull;
-    struct pass *pass = &p->pass;
+    struct chunk_pull_pass *pass = &p->pass;
     const bool has_space = p->has_space && pass->copy.refusal.text[0] == '\0';
     const bool worthwhile = p->missing_count > p->lost_count + p->fetched_count + ASKS_MAX;
     const struct outbound *source = nullptr;
@@ -248,7 +248,7 @@ static void on_copied(void *data)
 static void on_thread(void *data)
 {
     struct server *s = data;
-    struct pass *pass = &s->pull->pass;
+    struct chunk_pull_pass *pass = &s->pull->pass;
     pass->status = chunk_scan_run(&pass->scan, s->chunks, &s->pull->lost, &pass->msg);
 }
 
@@ -263,7 +263,7 @@ static void damaged_remove(struct server *s, const struct digests *damaged)
 
 static void scan_take(struct chunk_pull *p)
 {
-    struct pass *pass = &p->pass;
+    struct chunk_pull_pass *pass = &p->pass;
     struct chunk_scan *scan = &pass->scan;
     if (scan->missing.count == scan->lost_count) {
         p->verified_index = pass->chunks_index;
@@ -289,7 +289,7 @@ static void on_scanned(void *data)
 {
     struct server *s = data;
     struct chunk_pull *p = s->pull;
-    struct pass *pass = &p->pass;
+    struct chunk_pull_pass *pass = &p->pass;
     if (p->stopped != nullptr || pass->obsolete) {
         pass_end(p);
         if (p->stopped != nullptr) {
@@ -319,13 +319,14 @@ static void scan_start(struct server *s, uint64_t applied_index, bool full)
 {
     struct chunk_pull *p = s->pull;
     const struct catalog *c = core_catalog(s->core);
-    p->pass = (struct pass){.offload = {.work = on_thread, .done = on_scanned, .data = s},
-                            .status = status_of(STATUS_NOMEM),
-                            .msg = {"out of memory or threads"},
-                            .chunks_index = c->chunks_index,
-                            .applied_index = applied_index,
-                            .began_us = server_now(s).mono_us,
-                            .full = full};
+    p->pass =
+        (struct chunk_pull_pass){.offload = {.work = on_thread, .done = on_scanned, .data = s},
+                                 .status = status_of(STATUS_NOMEM),
+                                 .msg = {"out of memory or threads"},
+                                 .chunks_index = c->chunks_index,
+                                 .applied_index = applied_index,
+                                 .began_us = server_now(s).mono_us,
+                                 .full = full};
     if (full) {
         p->full_due = true;
         p->misses = chunk_store_misses(s->chunks);

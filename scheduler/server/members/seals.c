@@ -489,7 +489,7 @@ struct status seals_open_entry(struct server *s, struct bytes entry, struct byte
 
 /* ---- New keys ---- */
 
-struct putting {
+struct sealed_put {
     struct server *server;
     bool reencrypts;
     core_done done;
@@ -505,7 +505,7 @@ static void put_later(struct server *s, struct status status)
 
 static void on_put(void *data, struct status status, const char *message, uint64_t index)
 {
-    struct putting p = *(struct putting *)data;
+    struct sealed_put p = *(struct sealed_put *)data;
     mem_free(data);
     p.server->seals->putting = false;
     if (!status_is_ok(status)) {
@@ -519,7 +519,7 @@ static void on_put(void *data, struct status status, const char *message, uint64
 }
 
 static struct status put_wrapped(struct server *s, const char *by, struct buffer *wrapped,
-                                 struct putting *p, struct errmsg *msg)
+                                 struct sealed_put *p, struct errmsg *msg)
 {
     AUTO_SEAL_KEY struct seal_key key;
     struct seals *k = s->seals;
@@ -548,11 +548,11 @@ struct status seals_put_key(struct server *s, const char *by, bool reencrypts, c
     }
     TRY(keys_room(keys_of(s), core_cluster_version(s->core), core_wall_ms(s->core, server_now(s)),
                   msg));
-    struct putting *p = mem_zalloc(1, sizeof *p);
+    struct sealed_put *p = mem_zalloc(1, sizeof *p);
     if (p == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
-    *p = (struct putting){.server = s, .reencrypts = reencrypts, .done = done, .data = data};
+    *p = (struct sealed_put){.server = s, .reencrypts = reencrypts, .done = done, .data = data};
     struct buffer wrapped = {};
     struct status status = put_wrapped(s, by, &wrapped, p, msg);
     if (!status_is_ok(status)) {

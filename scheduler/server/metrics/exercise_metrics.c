@@ -6,7 +6,7 @@
 #include <inttypes.h>
 
 enum { RUNNING, LAST_RUN };
-static const struct family {
+static const struct exercise_metric_family {
     const char *name, *help, *type;
 } families[] = {
     {"skep_exercise_running", "Exercises that are running." /* by scope (cluster, function) */,
@@ -15,7 +15,7 @@ static const struct family {
      "When an exercise's last run ended." /* by name, function, verdict */, "gauge"},
 };
 
-static struct status print_head(const struct family *f, struct buffer *out)
+static struct status print_head(const struct exercise_metric_family *f, struct buffer *out)
 {
     return buffer_printf(out, "# HELP %s %s\n# TYPE %s %s\n", f->name, f->help, f->name, f->type);
 }

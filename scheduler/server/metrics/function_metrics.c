@@ -11,7 +11,7 @@
 
 #define AT(field) offsetof(struct usage_row, field)
 
-static const struct family {
+static const struct function_metric_family {
     const char *name, *help, *type;
     size_t offset;
     unsigned outcomes; /* so many numbers follow each other there; 0: one, without the label */
@@ -29,17 +29,17 @@ static const struct family {
     {"skep_function_instances", "Instances in any state.", "gauge", AT(instances), 0},
 };
 
-static const struct family durations = {
+static const struct function_metric_family durations = {
     "skep_function_duration_seconds",
     "Time from call arrival, or durable attempt start, to completion.", "histogram", 0, 0};
 
-static struct status print_head(const struct family *f, struct buffer *out)
+static struct status print_head(const struct function_metric_family *f, struct buffer *out)
 {
     return buffer_printf(out, "# HELP %s %s\n# TYPE %s %s\n", f->name, f->help, f->name, f->type);
 }
 
-static struct status print_numbers(const struct family *f, const struct usage_row *row,
-                                   struct buffer *out)
+static struct status print_numbers(const struct function_metric_family *f,
+                                   const struct usage_row *row, struct buffer *out)
 {
     static const char *const outcomes[USAGE_OUTCOMES] = {"ok",    "failed",  "timeout",
                                                          "limit", "crashed", "unknown"};
@@ -75,11 +75,12 @@ static struct status print_durations(const char *name, const struct usage_row *r
                          count);
 }
 
-static const struct family requests = {"skep_function_http_requests_total",
-                                       "Finished HTTP requests." /* by status */, "counter", 0, 0};
-static const struct family latencies = {"skep_function_http_latency_seconds",
-                                        "Time from an HTTP request's head to its response's head.",
-                                        "histogram", 0, 0};
+static const struct function_metric_family requests = {"skep_function_http_requests_total",
+                                                       "Finished HTTP requests." /* by status */,
+                                                       "counter", 0, 0};
+static const struct function_metric_family latencies = {
+    "skep_function_http_latency_seconds",
+    "Time from an HTTP request's head to its response's head.", "histogram", 0, 0};
 
 static struct status print_statuses(const struct usage_row *row, struct buffer *out)
 {
@@ -138,9 +139,9 @@ static struct status print_rows(const struct usage_row *rows, unsigned count, st
     return print_requests(rows, count, &bounds, out);
 }
 
-static const struct family alerts = {"skep_function_alert",
-                                     "1 for each active alert about the function." /* by kind */,
-                                     "gauge", 0, 0};
+static const struct function_metric_family alerts = {
+    "skep_function_alert", "1 for each active alert about the function." /* by kind */, "gauge", 0,
+    0};
 
 struct alert_lines {
     struct buffer *out;

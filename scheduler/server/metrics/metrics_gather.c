@@ -22,7 +22,7 @@ enum {
     GATHER_US = 4000000,
 };
 
-struct gathered {
+struct gathered_daemon {
     char name[NAME_BYTES_MAX + 1];
     bool agent, up;
     uint64_t awaited; /* the session that is to answer; 0: none */
@@ -35,10 +35,10 @@ struct gather {
     unsigned count, awaited, left_out;
     struct metrics_merge merge;
     struct gather *prev, *next;
-    struct gathered daemons[GATHER_DAEMONS_MAX];
+    struct gathered_daemon daemons[GATHER_DAEMONS_MAX];
 };
 
-static const char *role_of(const struct gathered *d)
+static const char *role_of(const struct gathered_daemon *d)
 {
     return d->agent ? "agent" : "scheduler";
 }
@@ -64,7 +64,7 @@ static struct status gather_print(const struct gather *g, struct buffer *out)
     static const struct metric_def left_out = {
         "skep_daemons_left_out", "Daemons omitted by the scrape's limits.", 1, nullptr, 0};
     TRY(print_head(&up, out));
-    for (const struct gathered *d = g->daemons; d < g->daemons + g->count; d++) {
+    for (const struct gathered_daemon *d = g->daemons; d < g->daemons + g->count; d++) {
         TRY(buffer_printf(out, "%s{daemon=\"%s\",role=\"%s\"} %d\n", up.name, d->name, role_of(d),
                           d->up));
     }
@@ -91,7 +91,7 @@ static void gather_end(struct server *s, struct gather *g)
     buffer_close(&text);
 }
 
-static void gather_take(struct gather *g, struct gathered *d, struct bytes text)
+static void gather_take(struct gather *g, struct gathered_daemon *d, struct bytes text)
 {
     struct errmsg msg = {.text = ""};
     struct status s =
@@ -108,15 +108,15 @@ static void gather_take(struct gather *g, struct gathered *d, struct bytes text)
 /* ---- Asking ---- */
 
 /* to: NULL when it is not connected. Returns NULL when there is no room. */
-static struct gathered *gather_ask(struct server *s, struct gather *g, const char *name, bool agent,
-                                   struct session *to)
+static struct gathered_daemon *gather_ask(struct server *s, struct gather *g, const char *name,
+                                          bool agent, struct session *to)
 {
     if (g->count == GATHER_DAEMONS_MAX) {
         g->left_out++;
         return nullptr;
     }
     const struct message ask = {.type = MESSAGE_METRICS_QUERY, .request = g->first_id + g->count};
-    struct gathered *d = &g->daemons[g->count++];
+    struct gathered_daemon *d = &g->daemons[g->count++];
     (void)snprintf(d->name, sizeof d->name, "%s", name);
     d->agent = agent;
     if (to != nullptr && to->hello) {
@@ -129,7 +129,7 @@ static struct gathered *gather_ask(struct server *s, struct gather *g, const cha
 
 static void ask_schedulers(struct server *s, struct gather *g)
 {
-    struct gathered *own = gather_ask(s, g, s->config->id.text, false, nullptr);
+    struct gathered_daemon *own = gather_ask(s, g, s->config->id.text, false, nullptr);
     struct buffer text = {};
     if (own != nullptr && status_is_ok(server_metrics_print(s, &text))) {
         gather_take(g, own, bytes_of(text.data, text.size));
@@ -216,7 +216,7 @@ bool metrics_gather_answer(struct server *s, struct session *from, const struct 
     while (g != nullptr && m->request - g->first_id >= g->count) {
         g = g->next;
     }
-    struct gathered *d = g == nullptr ? nullptr : &g->daemons[m->request - g->first_id];
+    struct gathered_daemon *d = g == nullptr ? nullptr : &g->daemons[m->request - g->first_id];
     if (d == nullptr || d->awaited != from->handle) {
         return false;
     }
@@ -234,7 +234,7 @@ void metrics_gather_session_closed(struct server *s, uint64_t handle)
 {
     struct gather *g, *next;
     DL_FOREACH_SAFE(s->gathers, g, next) {
-        for (struct gathered *d = g->daemons; d < g->daemons + g->count; d++) {
+        for (struct gathered_daemon *d = g->daemons; d < g->daemons + g->count; d++) {
             if (d->awaited == handle) {
                 d->awaited = 0;
                 g->awaited--;

@@ -7,7 +7,7 @@
 
 #define AT(field) offsetof(struct namespace_capacity, field)
 
-static const struct family {
+static const struct namespace_metric_family {
     const char *name, *help;
     size_t offset;
     double divisor;
@@ -33,7 +33,7 @@ static const struct family {
 };
 
 struct printer {
-    const struct family *family;
+    const struct namespace_metric_family *family;
     struct buffer *out;
     bool has_head;
 };
@@ -41,7 +41,7 @@ struct printer {
 static struct status print_series(void *data, const struct namespace_capacity *n)
 {
     struct printer *p = data;
-    const struct family *f = p->family;
+    const struct namespace_metric_family *f = p->family;
     const void *field = (const char *)n + f->offset;
     const bool is_counter = f->offset >= AT(cpu_milli_seconds);
     if (!is_counter && *(const uint64_t *)field == CAPACITY_NO_QUOTA) {

@@ -8,7 +8,7 @@
 
 #define AT(field) offsetof(struct pool_tally, field)
 
-static const struct family {
+static const struct pool_metric_family {
     const char *name, *help, *type;
     size_t offset;
 } families[] = {
@@ -23,13 +23,13 @@ static const struct family {
     {"skep_pool_provider_errors_total", "Failed orders.", "counter", AT(provider_errors)},
 };
 
-struct printer {
-    const struct family *family;
+struct pool_metrics_printer {
+    const struct pool_metric_family *family;
     struct buffer *out;
     bool has_head;
 };
 
-static struct status print_states(const struct printer *p, const struct pool_tally *n)
+static struct status print_states(const struct pool_metrics_printer *p, const struct pool_tally *n)
 {
     const struct {
         const char *name;
@@ -45,8 +45,8 @@ static struct status print_states(const struct printer *p, const struct pool_tal
 
 static struct status print_series(void *data, const struct pool_tally *n)
 {
-    struct printer *p = data;
-    const struct family *f = p->family;
+    struct pool_metrics_printer *p = data;
+    const struct pool_metric_family *f = p->family;
     const uint64_t value = *(const uint64_t *)(const void *)((const char *)n + f->offset);
     if (value == POOL_NO_FIGURE) {
         return status_ok();
@@ -64,7 +64,7 @@ static struct status print_series(void *data, const struct pool_tally *n)
 struct status pool_metrics_print(const struct core *c, struct buffer *out)
 {
     for (size_t k = 0; k < countof(families); k++) {
-        struct printer p = {.family = &families[k], .out = out};
+        struct pool_metrics_printer p = {.family = &families[k], .out = out};
         TRY(pool_tally_each(c, print_series, &p));
     }
     return status_ok();

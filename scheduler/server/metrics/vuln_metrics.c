@@ -5,7 +5,7 @@
 #include <inttypes.h>
 
 enum { FINDINGS, SCANNED, MISSING };
-static const struct family {
+static const struct vuln_metric_family {
     const char *name, *help, *type;
 } families[] = {
     {"skep_vuln_findings", "Open vulnerability findings." /* by severity, state */, "gauge"},
@@ -14,12 +14,13 @@ static const struct family {
     {"skep_vuln_without_inventory", "Nodes, images and functions that have no inventory.", "gauge"},
 };
 
-static struct status print_head(const struct family *f, struct buffer *out)
+static struct status print_head(const struct vuln_metric_family *f, struct buffer *out)
 {
     return buffer_printf(out, "# HELP %s %s\n# TYPE %s %s\n", f->name, f->help, f->name, f->type);
 }
 
-static struct status print_one(const struct family *f, uint64_t value, struct buffer *out)
+static struct status print_one(const struct vuln_metric_family *f, uint64_t value,
+                               struct buffer *out)
 {
     TRY(print_head(f, out));
     return buffer_printf(out, "%s %" PRIu64 "\n", f->name, value);

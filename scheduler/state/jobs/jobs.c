@@ -407,14 +407,14 @@ void job_file(struct job_table *t, struct job *j, uint64_t now_ms, bool first)
 }
 
 /* A million jobs lie all over the memory: they are sorted by copies of their indexes. */
-struct place {
+struct job_place {
     uint64_t index;
     struct job *job;
 };
 
 static int compare_places(const void *a, const void *b)
 {
-    const struct place *x = a, *y = b;
+    const struct job_place *x = a, *y = b;
     return x->index != y->index ? compare_numbers(x->index, y->index)
                                 : compare_order(x->job, y->job);
 }
@@ -424,9 +424,9 @@ static void lane_order(struct job_lane *l)
     struct job *j;
     size_t count, i = 0;
     DL_COUNT(l->jobs, j, count);
-    struct place *places = mem_must(mem_alloc(count * sizeof *places));
+    struct job_place *places = mem_must(mem_alloc(count * sizeof *places));
     DL_FOREACH(l->jobs, j) {
-        places[i++] = (struct place){j->index, j};
+        places[i++] = (struct job_place){j->index, j};
     }
     qsort(places, count, sizeof *places, compare_places);
     l->jobs = nullptr;
@@ -448,7 +448,7 @@ int jobs_compare_spawns(const struct job *a, const struct job *b)
 
 static int compare_spawns(const void *a, const void *b)
 {
-    const struct place *x = a, *y = b;
+    const struct job_place *x = a, *y = b;
     return x->index != y->index ? compare_numbers(x->index, y->index)
                                 : jobs_compare_spawns(x->job, y->job);
 }
@@ -460,9 +460,9 @@ static void table_order(struct job_table *t)
     if (count == 0) {
         return;
     }
-    struct place *places = mem_must(mem_alloc(count * sizeof *places));
+    struct job_place *places = mem_must(mem_alloc(count * sizeof *places));
     for (struct job *j = t->jobs; j != nullptr; j = j->hh.next) {
-        places[i++] = (struct place){j->index, j};
+        places[i++] = (struct job_place){j->index, j};
     }
     qsort(places, count, sizeof *places, compare_spawns);
     for (i = 0; i < count; i++) {

@@ -150,14 +150,14 @@ static struct status key_conflict(const struct command_spawn *s, struct errmsg *
 }
 
 /* With its place in the log. */
-struct spawning {
+struct applied_spawn {
     uint64_t index, time_ms;
     const struct command_spawn *command;
     struct bytes parts;
 };
 
 /* A key compares a large input by the digest of its list. */
-static struct command_spawn compared(const struct spawning *w)
+static struct command_spawn compared(const struct applied_spawn *w)
 {
     struct command_spawn s = *w->command;
     if (w->parts.size > 0) {
@@ -175,7 +175,7 @@ static bool has_side_of(const struct job *j, const struct command_spawn *s)
 }
 
 /* A dead letter that the spawn repeats keeps its ID, so that it finds its own children again. */
-static bool revive(struct job_table *t, const struct spawning *w, const struct job *j,
+static bool revive(struct job_table *t, const struct applied_spawn *w, const struct job *j,
                    const struct function_spec *spec)
 {
     const struct command_spawn input = compared(w);
@@ -185,7 +185,7 @@ static bool revive(struct job_table *t, const struct spawning *w, const struct j
 }
 
 /* A key names a sandbox only while that lives. */
-static bool key_is_released(struct job_table *t, const struct spawning *w, const struct job *j,
+static bool key_is_released(struct job_table *t, const struct applied_spawn *w, const struct job *j,
                             const struct function_spec *spec)
 {
     if (j->function->hold != HOLD_NONE) {
@@ -196,10 +196,10 @@ static bool key_is_released(struct job_table *t, const struct spawning *w, const
            !revive(t, w, j, spec);
 }
 
-static struct status hold_reopen(struct job_table *t, const struct spawning *w, struct job *j,
+static struct status hold_reopen(struct job_table *t, const struct applied_spawn *w, struct job *j,
                                  struct errmsg *msg);
 
-static struct status spawn(struct job_table *t, const struct spawning *w,
+static struct status spawn(struct job_table *t, const struct applied_spawn *w,
                            const struct function_spec *spec, struct errmsg *msg)
 {
     const struct command_spawn *s = w->command, input = compared(w);
@@ -308,7 +308,7 @@ struct status jobs_spawn(struct job_table *t, uint64_t index, uint64_t time_ms,
     if (job_is_marker(t, s->function)) {
         return marker_spawn(t, index, time_ms, s, msg);
     }
-    struct spawning w = {.index = index, .time_ms = time_ms, .command = s};
+    struct applied_spawn w = {.index = index, .time_ms = time_ms, .command = s};
     if (s->upload == nullptr || s->upload[0] == '\0') {
         return spawn(t, &w, spec, msg);
     }
@@ -329,23 +329,23 @@ struct status jobs_spawn(struct job_table *t, uint64_t index, uint64_t time_ms,
 /* ---- Changing one ---- */
 
 /* A job whose content is being changed. */
-struct change {
+struct job_content_change {
     struct job_table *table;
     struct job *job;
     struct arena arena;
     struct state_job content;
 };
 
-static struct change change_begin(struct job_table *t, struct job *j)
+static struct job_content_change change_begin(struct job_table *t, struct job *j)
 {
-    struct change c = {.table = t, .job = j};
+    struct job_content_change c = {.table = t, .job = j};
     jobs_content(t, j, &c.arena, &c.content);
     t->sum -= job_sum(j);
     job_unfile(t, j); /* Its times may change: they are its place. */
     return c;
 }
 
-static void change_end(struct change *c, enum invocation_state state, uint64_t end_ms)
+static void change_end(struct job_content_change *c, enum invocation_state state, uint64_t end_ms)
 {
     struct job *j = c->job;
     j->attempts = c->content.attempts;
@@ -359,7 +359,7 @@ static void change_end(struct change *c, enum invocation_state state, uint64_t e
     arena_close(&c->arena);
 }
 
-static void drop_input(struct change *c)
+static void drop_input(struct job_content_change *c)
 {
     jobs_payload_unref(c->table, c->job->function->space, &c->content.payload_ref);
     jobs_parts_unref(c->table, c->job->function->space, c->content.payload_parts);
@@ -380,8 +380,8 @@ static uint64_t expires_ms(const struct job_table *t, const struct state_job *s,
 
 /* Its end. Dead letters keep their input, so that they can be tried again. A hold has no result,
  * and cannot be repeated, so each of its ends counts as a cancellation. */
-static void end(struct change *c, uint64_t time_ms, enum invocation_state state, uint32_t code,
-                const char *message)
+static void end(struct job_content_change *c, uint64_t time_ms, enum invocation_state state,
+                uint32_t code, const char *message)
 {
     struct state_job *s = &c->content;
     state = s->hold != HOLD_NONE ? INVOCATION_CANCELED : state;
@@ -416,7 +416,7 @@ static uint64_t backoff_ms(const struct function_spec *spec, uint32_t n)
     return ms < cap ? ms : cap;
 }
 
-static void again(struct change *c, uint64_t time_ms, uint64_t wait_ms)
+static void again(struct job_content_change *c, uint64_t time_ms, uint64_t wait_ms)
 {
     struct state_job *s = &c->content;
     if (time_ms + wait_ms >= s->deadline_at_ms) {
@@ -439,7 +439,8 @@ static void again(struct change *c, uint64_t time_ms, uint64_t wait_ms)
 }
 
 /* Replaces the job's output by that of the attempt. parts: of a large output. */
-static void output_put(struct change *c, const struct command_finish *f, struct bytes parts)
+static void output_put(struct job_content_change *c, const struct command_finish *f,
+                       struct bytes parts)
 {
     struct state_job *s = &c->content;
     struct job_table *t = c->table;
@@ -456,12 +457,12 @@ static void output_put(struct change *c, const struct command_finish *f, struct 
                                                        : f->output_bytes;
 }
 
-static void output_drop(struct change *c)
+static void output_drop(struct job_content_change *c)
 {
     output_put(c, &(struct command_finish){.code = STATUS_OK}, bytes_of(nullptr, 0));
 }
 
-static void failed(struct change *c, uint64_t time_ms, const struct command_finish *f,
+static void failed(struct job_content_change *c, uint64_t time_ms, const struct command_finish *f,
                    const struct function_spec *spec)
 {
     struct state_job *s = &c->content;
@@ -567,7 +568,7 @@ struct status jobs_finish(struct job_table *t, uint64_t time_ms, const struct co
         t->late++;
         return status_fail(msg, STATUS_CONFLICT, "late: the attempt's outcome is already recorded");
     }
-    struct change c = change_begin(t, j);
+    struct job_content_change c = change_begin(t, j);
     struct state_job *s = &c.content;
     if (f->attempt == 0) {
         end(&c, time_ms, INVOCATION_DEAD, f->code, f->message);
@@ -612,7 +613,7 @@ static uint64_t life_left_ms(const struct job_table *t, const struct state_job *
 
 static void hold_renew(struct job_table *t, struct job *j, uint64_t time_ms, uint64_t timeout_ms)
 {
-    struct change c = change_begin(t, j);
+    struct job_content_change c = change_begin(t, j);
     struct state_job *s = &c.content;
     s->renewed_ms = time_ms;
     s->timeout_ms = (uint32_t)timeout_ms;
@@ -633,7 +634,7 @@ static const char *revision_of(const struct hold_options *o, size_t count)
 
 /* A repeated key never shortens a hold, since the library in an older revision always sends its
  * default timeout. */
-static struct status hold_reopen(struct job_table *t, const struct spawning *w, struct job *j,
+static struct status hold_reopen(struct job_table *t, const struct applied_spawn *w, struct job *j,
                                  struct errmsg *msg)
 {
     const struct command_spawn *s = w->command;
@@ -699,7 +700,7 @@ struct status jobs_cancel(struct job_table *t, uint64_t time_ms,
     char text[REASON_TEXT];
     (void)snprintf(text, sizeof text, "canceled%s%.200s", k->reason[0] == '\0' ? "" : ": ",
                    k->reason);
-    struct change c = change_begin(t, j);
+    struct job_content_change c = change_begin(t, j);
     if (c.content.hold != HOLD_NONE) {
         c.content.hold_end = k->hold_end;
         c.content.exit_code = k->exit_code;
@@ -741,7 +742,7 @@ struct status jobs_redrive(struct job_table *t, uint64_t time_ms, const struct c
     }
     uint64_t until_ms = 0;
     TRY(redrive_until(t, j, time_ms, &until_ms, msg));
-    struct change c = change_begin(t, j);
+    struct job_content_change c = change_begin(t, j);
     struct state_job *s = &c.content;
     uint64_t end_ms = time_ms + (s->patience_ms == 0 ? s->ttl_ms : s->patience_ms);
     output_drop(&c);
@@ -864,7 +865,7 @@ static void discard_listed(struct job_table *t, uint64_t time_ms, const char *fu
             continue;
         }
         if (j->state == INVOCATION_QUEUED) {
-            struct change c = change_begin(t, j);
+            struct job_content_change c = change_begin(t, j);
             end(&c, time_ms, INVOCATION_CANCELED, STATUS_CANCELED,
                 "canceled: its temporary function has ended");
         }
@@ -888,7 +889,7 @@ bool jobs_function_discard(struct job_table *t, uint64_t time_ms, const char *fu
 /* The hold's outcome stays readable, for its exit code. */
 static void hold_output_drop(struct job_table *t, struct job *j)
 {
-    struct change c = change_begin(t, j);
+    struct job_content_change c = change_begin(t, j);
     c.content.release = OUTPUT_KEPT;
     output_drop(&c);
     change_end(&c, INVOCATION_CANCELED, j->end_ms);
@@ -921,7 +922,7 @@ struct status jobs_release_output(struct job_table *t, const struct command_rele
     if (j->release >= wanted) {
         return status_ok();
     }
-    struct change c = change_begin(t, j);
+    struct job_content_change c = change_begin(t, j);
     c.content.release = wanted;
     if (wanted == OUTPUT_DELETED) {
         output_drop(&c);
@@ -944,7 +945,7 @@ bool jobs_outlives(const struct job_table *t, const struct job *j, uint64_t now_
 static void cut(struct job_table *t, struct job *j, uint64_t time_ms)
 {
     uint64_t end_ms = end_allowed_ms(t, j);
-    struct change c = change_begin(t, j);
+    struct job_content_change c = change_begin(t, j);
     *(j->state == INVOCATION_QUEUED ? &c.content.deadline_at_ms : &c.content.expires_ms) = end_ms;
     change_end(&c, j->state, end_ms);
     job_file(t, j, time_ms, false);
@@ -974,7 +975,7 @@ struct status jobs_expire(struct job_table *t, uint64_t time_ms, const struct co
             job_free(t, j);
             continue;
         }
-        struct change c = change_begin(t, j);
+        struct job_content_change c = change_begin(t, j);
         char text[REASON_TEXT];
         (void)snprintf(text, sizeof text, "the deadline passed after %u attempts%s%.200s",
                        c.content.attempts,

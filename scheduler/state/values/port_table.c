@@ -78,7 +78,7 @@ uint32_t port_table_find(const struct port_table *t, struct port_range range, co
 
 /* ---- Choosing ---- */
 
-struct survey {
+struct port_table_survey {
     struct share_use taken;          /* ports that functions have, or that rest */
     uint32_t unused;                 /* the first port without an entry; 0: there is none */
     const struct port_entry *former; /* the port that the function has lost last */
@@ -108,11 +108,11 @@ static bool is_nearer(const struct port_entry *e, const struct port_entry *best,
            common_prefix_size(e->function, function) > common_prefix_size(best->function, function);
 }
 
-static struct survey survey_of(const struct port_table *t, struct port_range range,
-                               struct port_user user, uint64_t now_ms)
+static struct port_table_survey survey_of(const struct port_table *t, struct port_range range,
+                                          struct port_user user, uint64_t now_ms)
 {
     const char *function = user.function;
-    struct survey s = {.unused = 0};
+    struct port_table_survey s = {.unused = 0};
     struct name space;
     qname_namespace(function, &space);
     for (uint32_t port = range.first; range_has(range, port); port++) {
@@ -145,7 +145,7 @@ struct status port_table_choose(const struct port_table *t, struct port_range ra
                                 struct port_user user, uint64_t now_ms, uint32_t *out,
                                 struct errmsg *msg)
 {
-    const struct survey s = survey_of(t, range, user, now_ms);
+    const struct port_table_survey s = survey_of(t, range, user, now_ms);
     const bool may_return = s.former != nullptr && port_table_find(t, range, user.function) == 0;
     const struct port_entry *former = may_return ? s.former : s.of_run;
     if (former != nullptr && is_taken(former, now_ms)) {

@@ -183,21 +183,21 @@ static struct ledger_namespace *namespace_get(struct ledger_month *m, struct led
 }
 
 /* Where records are added. */
-struct place {
+struct ledger_place {
     struct usage_ledger *ledger;
     struct ledger_month *month;
     struct ledger_owner owner;
     bool admitted; /* the records have passed the bounds before, in another order */
 };
 
-static bool may_name(const struct place *p, const struct ledger_namespace *n)
+static bool may_name(const struct ledger_place *p, const struct ledger_namespace *n)
 {
     const struct share_use use = {HASH_COUNT(n->functions) + 1, p->month->named + 1};
     return n->owner.name.text[0] != '\0' && use.total <= LEDGER_NAMED_MAX &&
            (p->admitted || use.own <= LEDGER_NAMED_ASSURED || share_fits(use, LEDGER_NAMED_SHARED));
 }
 
-static void function_add(const struct place *p, struct name name,
+static void function_add(const struct ledger_place *p, struct name name,
                          const struct ledger_amounts *amounts)
 {
     struct ledger_namespace *n = namespace_get(p->month, p->owner);
@@ -223,7 +223,7 @@ void usage_ledger_add(struct usage_ledger **l, uint32_t month, const char *funct
     const char *slash = strchr(function, '/'), *name = slash == nullptr ? function : slash + 1;
     struct name space;
     qname_namespace(function, &space);
-    struct place p = {.ledger = ledger_get(l), .owner = {key_of(space.text), created_ms}};
+    struct ledger_place p = {.ledger = ledger_get(l), .owner = {key_of(space.text), created_ms}};
     p.month = month_get(p.ledger, month);
     function_add(&p, key_of(name), amounts);
 }
@@ -248,7 +248,7 @@ static void pool_merge(struct usage_ledger **l, const struct usage_pool *from, u
     }
 }
 
-static void month_add(struct place p, const struct usage_month *month)
+static void month_add(struct ledger_place p, const struct usage_month *month)
 {
     p.month = month_get(p.ledger, month->month);
     for (size_t i = 0; i < month->namespaces_count; i++) {
@@ -268,7 +268,7 @@ static void counted_raise(struct usage_ledger *l, uint64_t counted_ms, uint64_t 
     l->counted_ms = counted_ms > l->counted_ms ? counted_ms : l->counted_ms;
 }
 
-static void months_add(struct place p, const struct command_usage *from, uint64_t now_ms)
+static void months_add(struct ledger_place p, const struct command_usage *from, uint64_t now_ms)
 {
     counted_raise(p.ledger, from->counted_ms, now_ms);
     for (size_t i = 0; i < from->months_count; i++) {
@@ -280,7 +280,7 @@ static void months_add(struct place p, const struct command_usage *from, uint64_
 
 void usage_ledger_apply(struct usage_ledger **l, const struct command_usage *cmd, uint64_t now_ms)
 {
-    months_add((struct place){.ledger = ledger_get(l)}, cmd, now_ms);
+    months_add((struct ledger_place){.ledger = ledger_get(l)}, cmd, now_ms);
 }
 
 /* ---- Exports ---- */
@@ -388,7 +388,8 @@ void usage_ledger_import(struct usage_ledger **l, const struct state *s)
     const struct command_usage all = {
         .counted_ms = s->usage_counted_ms, .months = s->usage, .months_count = s->usage_count};
     if (all.counted_ms != 0 || all.months_count > 0) {
-        months_add((struct place){.ledger = ledger_get(l), .admitted = true}, &all, s->time_ms);
+        months_add((struct ledger_place){.ledger = ledger_get(l), .admitted = true}, &all,
+                   s->time_ms);
     }
     for (size_t i = 0; i < s->pool_usage_count; i++) {
         pool_merge(l, &s->pool_usage[i], s->time_ms);
@@ -407,7 +408,7 @@ static double weight_of(const struct ledger_namespace *n)
     return weight;
 }
 
-static void namespace_restore(struct place p, const struct ledger_namespace *own)
+static void namespace_restore(struct ledger_place p, const struct ledger_namespace *own)
 {
     struct ledger_namespace *saved = namespace_find(p.month, &own->owner);
     if (saved != nullptr && weight_of(saved) >= weight_of(own)) {
@@ -428,7 +429,7 @@ void usage_ledger_restore(struct usage_ledger **restored, const struct usage_led
     if (own == nullptr) {
         return;
     }
-    struct place p = {.ledger = ledger_get(restored), .admitted = true};
+    struct ledger_place p = {.ledger = ledger_get(restored), .admitted = true};
     counted_raise(p.ledger, own->counted_ms, now_ms);
     for (size_t i = 0; i < own->pools.count; i++) {
         const struct usage_pool record = pool_export(&own->pools.records[i]);

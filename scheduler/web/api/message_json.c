@@ -237,7 +237,7 @@ struct status message_json_read_query(const char *text, const char *what, struct
 
 /* ---- Actions ---- */
 
-struct arguments {
+struct message_arguments {
     const char *known; /* NULL: any */
     struct arena *arena;
     struct admin *admin;
@@ -258,8 +258,9 @@ static bool argument_find(const char *known, struct bytes key, struct bytes *wor
     return known == nullptr;
 }
 
-static struct status argument_put(const struct arguments *all, const char *key, struct bytes word,
-                                  const struct json_in *value, struct errmsg *msg)
+static struct status argument_put(const struct message_arguments *all, const char *key,
+                                  struct bytes word, const struct json_in *value,
+                                  struct errmsg *msg)
 {
     char number[NUMBER_BYTES];
     struct bytes text = value->text;
@@ -279,8 +280,8 @@ static struct status argument_put(const struct arguments *all, const char *key, 
     return copy == nullptr ? nomem(msg) : status_ok();
 }
 
-static struct status argument_read(const struct arguments *all, const struct json_in *member,
-                                   struct errmsg *msg)
+static struct status argument_read(const struct message_arguments *all,
+                                   const struct json_in *member, struct errmsg *msg)
 {
     const char *key = (const char *)member->key.data;
     char quoted[QUOTE_STRING_BYTES];
@@ -303,8 +304,8 @@ static struct status argument_read(const struct arguments *all, const struct jso
     return status_ok();
 }
 
-static struct status arguments_read(const struct arguments *all, const struct json_in *object,
-                                    struct errmsg *msg)
+static struct status arguments_read(const struct message_arguments *all,
+                                    const struct json_in *object, struct errmsg *msg)
 {
     if (object->kind != JSON_IN_OBJECT) {
         return status_fail(msg, STATUS_INVALID, "an object is expected");
@@ -324,7 +325,7 @@ struct status message_json_read_action(const struct json_in *object, const char 
                                        struct arena *a, struct admin *out, struct errmsg *msg)
 {
     struct admin read = {.name = nullptr};
-    const struct arguments all = {
+    const struct message_arguments all = {
         .known = arguments == nullptr || strcmp(arguments, "*") == 0 ? nullptr : arguments,
         .arena = a,
         .admin = &read};

@@ -15,7 +15,7 @@
 enum { STRAY_BODY_BYTES_MAX = 4096 }; /* are read, to tell their sender what is wrong */
 
 /* A path, as the table has it, and the parts that vary. */
-struct place {
+struct route_place {
     const struct route *route;
     struct bytes space, value;
     const char *variable; /* "{function}...", in the route's path */
@@ -27,7 +27,7 @@ static bool begins(const char *text, const char *head)
     return strncmp(text, head, strlen(head)) == 0;
 }
 
-static bool path_fits(const char *pattern, const char *path, struct place *p)
+static bool path_fits(const char *pattern, const char *path, struct route_place *p)
 {
     p->variable = nullptr;
     for (; *pattern != '\0'; pattern++) {
@@ -51,7 +51,7 @@ static const char *pattern_in_namespace(const struct route *k)
                                              : nullptr;
 }
 
-static void place_find(const struct http_request *r, struct place *p)
+static void place_find(const struct http_request *r, struct route_place *p)
 {
     const char *path = r->path, *method = strcmp(r->method, "HEAD") == 0 ? "GET" : r->method;
     bool spaced = begins(path, ROUTE_NAMESPACES);
@@ -87,7 +87,7 @@ static struct status qualified_take(struct exchange *x, const char *what, struct
     return qname_parse(what, text, strlen(text), &x->name, msg);
 }
 
-static struct status names_take(struct exchange *x, const struct place *p, struct errmsg *msg)
+static struct status names_take(struct exchange *x, const struct route_place *p, struct errmsg *msg)
 {
     if (p->space.data != nullptr) {
         TRY(name_parse("namespace", (const char *)p->space.data, p->space.size, &x->space, msg));
@@ -261,7 +261,7 @@ static bool method_is_known(const char *method)
     return false;
 }
 
-static void stray_answer(struct http_request *r, const struct place *p)
+static void stray_answer(struct http_request *r, const struct route_place *p)
 {
     bool reads = strcmp(r->method, "GET") == 0 || strcmp(r->method, "HEAD") == 0;
     if (p->allow[0] == '\0' && reads && serve_page(r)) {
@@ -285,7 +285,8 @@ static void stray_answer(struct http_request *r, const struct place *p)
     problem_respond(r, &problem);
 }
 
-static struct status request_take(struct exchange *x, const struct place *p, struct errmsg *msg)
+static struct status request_take(struct exchange *x, const struct route_place *p,
+                                  struct errmsg *msg)
 {
     TRY(names_take(x, p, msg));
     TRY(headers_take(x, msg));
@@ -353,7 +354,7 @@ static void on_head(void *data, struct http_request *r)
     if (sandbox_visits_forward(r)) {
         return;
     }
-    struct place p = {};
+    struct route_place p = {};
     place_find(r, &p);
     if (p.route == nullptr) {
         stray_answer(r, &p);

@@ -40,17 +40,17 @@ enum {
     QUEUE_BYTES_MAX = 2 * TOPICS * TOPIC_BYTES_MAX, /* all resets, and as much of changes behind */
 };
 
-struct seen {
+struct seen_row {
     const char *key;
     uint64_t hash;
 };
 
 /* What one answer said. */
-struct view {
+struct events_view {
     enum status_code code;
     bool more;
-    uint64_t hash;     /* of all rows */
-    struct seen *rows; /* sorted; none with `more` */
+    uint64_t hash;         /* of all rows */
+    struct seen_row *rows; /* sorted; none with `more` */
     size_t count;
     struct arena arena;
     struct buffer reset; /* the event that says all of it; empty: nothing is known */
@@ -61,7 +61,7 @@ struct topic {
     struct feed *feed;
     size_t streams;
     unsigned rest; /* polls that are left out */
-    struct view view;
+    struct events_view view;
 };
 
 struct stream {
@@ -83,19 +83,19 @@ struct feed {
 
 /* ---- Views ---- */
 
-static void view_close(struct view *v)
+static void view_close(struct events_view *v)
 {
     arena_close(&v->arena);
     buffer_close(&v->reset);
-    *v = (struct view){};
+    *v = (struct events_view){};
 }
 
 static int by_key(const void *a, const void *b)
 {
-    return strcmp(((const struct seen *)a)->key, ((const struct seen *)b)->key);
+    return strcmp(((const struct seen_row *)a)->key, ((const struct seen_row *)b)->key);
 }
 
-static const struct seen *view_find(const struct view *v, const struct seen *row)
+static const struct seen_row *view_find(const struct events_view *v, const struct seen_row *row)
 {
     return v->count == 0 ? nullptr : bsearch(row, v->rows, v->count, sizeof *row, by_key);
 }
@@ -119,7 +119,7 @@ struct news {
     struct json_out all, put, gone;
 };
 
-static bool rows_compare(const struct topic *t, const struct records *r, struct view *now,
+static bool rows_compare(const struct topic *t, const struct records *r, struct events_view *now,
                          struct news *news)
 {
     size_t topic = (size_t)(t - t->feed->topics), limit = topics[topic].limit;
@@ -136,9 +136,9 @@ static bool rows_compare(const struct topic *t, const struct records *r, struct 
         if (now->more) {
             continue;
         }
-        const struct seen seen = {key_make(topic, &r->rows[i], &now->arena), hash};
+        const struct seen_row seen = {key_make(topic, &r->rows[i], &now->arena), hash};
         whole = !row.failed && seen.key != nullptr;
-        const struct seen *before = whole ? view_find(&t->view, &seen) : nullptr;
+        const struct seen_row *before = whole ? view_find(&t->view, &seen) : nullptr;
         json_out_raw(&news->all, nullptr, json_out_bytes(&row));
         if (before == nullptr || before->hash != hash) {
             json_out_raw(&news->put, nullptr, json_out_bytes(&row));
@@ -161,7 +161,7 @@ static bool rows_compare(const struct topic *t, const struct records *r, struct 
 }
 
 /* gone: NULL for a reset. */
-static bool event_make(const char *name, const struct view *v, const struct json_out *put,
+static bool event_make(const char *name, const struct events_view *v, const struct json_out *put,
                        const struct json_out *gone, struct buffer *out)
 {
     struct json_out o = {.failed = put->failed || (gone != nullptr && gone->failed)};
@@ -198,12 +198,12 @@ static void topic_tell(const struct topic *t, const struct buffer *event)
 static void topic_take(struct topic *t, enum status_code code, const struct records *r)
 {
     const char *name = topics[t - t->feed->topics].name;
-    const struct view *old = &t->view;
-    struct view now = {.code = code};
+    const struct events_view *old = &t->view;
+    struct events_view now = {.code = code};
     struct news news = {};
     struct buffer change = {};
     if (code == STATUS_LIMIT && r != nullptr && r->pages > 0) { /* More than a message holds. */
-        now = (struct view){.more = true, .hash = old->hash + 1};
+        now = (struct events_view){.more = true, .hash = old->hash + 1};
     }
     bool made = code != STATUS_OK || rows_compare(t, r, &now, &news);
     bool alike = old->reset.size > 0 && old->code == now.code && old->more == now.more;

@@ -22,7 +22,7 @@ struct relayed {
     struct call_stream stream;
 };
 
-struct relay {
+struct frames_relay {
     size_t count, open;
     bool begun, failed;
     struct buffer frames; /* not written yet */
@@ -39,7 +39,7 @@ bool serve_has_frames(const struct http_request *r)
 
 static void on_drained(struct http_request *http)
 {
-    struct relay *r = ((struct exchange *)http->data)->part;
+    struct frames_relay *r = ((struct exchange *)http->data)->part;
     for (struct relayed *i = r->items; i < r->items + r->count; i++) {
         call_stream_consumed(&i->stream, &i->upstream_request);
     }
@@ -54,7 +54,7 @@ static void on_gone(struct http_request *http)
 static void head_write(struct exchange *x)
 {
     static const struct http_handler handler = {.on_gone = on_gone, .on_drained = on_drained};
-    struct relay *r = x->part;
+    struct frames_relay *r = x->part;
     /* Fields that this build does not know are lost here, as at an older leader. */
     const uint32_t leader = upstream_leader_speaks(x->front->upstream);
     char version[16];
@@ -82,7 +82,7 @@ static void on_silence(struct exchange *x);
 /* May free the exchange. To the client, an answer that the response lacks is lost. */
 static void frames_write(struct exchange *x)
 {
-    struct relay *r = x->part;
+    struct frames_relay *r = x->part;
     const bool ends = r->open == 0 || r->failed;
     if (!r->begun) {
         head_write(x);
@@ -105,14 +105,14 @@ static void frames_write(struct exchange *x)
 
 static void on_silence(struct exchange *x)
 {
-    struct relay *r = x->part;
+    struct frames_relay *r = x->part;
     r->failed = !status_is_ok(frame_put(&r->frames, nullptr));
     frames_write(x);
 }
 
 static void answer_put(struct relayed *i, struct message answer)
 {
-    struct relay *r = i->exchange->part;
+    struct frames_relay *r = i->exchange->part;
     answer.request = i->request;
     r->failed = r->failed || !status_is_ok(frame_put(&r->frames, &answer));
     r->open -= frame_ends_request(&answer);
@@ -144,7 +144,8 @@ static void on_answer(struct upstream_request *e, const struct message *m)
     } else {
         answer_put(i, *m);
     }
-    if (m->type == MESSAGE_LOG_DATA && !m->log_data.end && ((struct relay *)x->part)->begun &&
+    if (m->type == MESSAGE_LOG_DATA && !m->log_data.end &&
+        ((struct frames_relay *)x->part)->begun &&
         http_stream_queued(x->http) > LOG_QUEUE_BYTES_MAX) {
         reply_put(i, STATUS_NOT_LEADER, "the log is read too slowly");
     }
@@ -153,7 +154,7 @@ static void on_answer(struct upstream_request *e, const struct message *m)
 
 static void on_stop(struct exchange *x)
 {
-    struct relay *r = x->part;
+    struct frames_relay *r = x->part;
     for (struct relayed *i = r->items; i < r->items + r->count; i++) {
         if (i->upstream_request.upstream != nullptr) {
             reply_put(i, STATUS_NOT_LEADER, "skep-web stops");
@@ -218,7 +219,7 @@ static void message_send(struct exchange *x, struct relayed *i, const struct mes
 
 static void relay_close(struct exchange *x)
 {
-    struct relay *r = x->part;
+    struct frames_relay *r = x->part;
     for (size_t i = 0; i < r->count; i++) {
         upstream_request_cancel(&r->items[i].upstream_request);
         call_stream_close(&r->items[i].stream);
@@ -228,7 +229,7 @@ static void relay_close(struct exchange *x)
 
 static void relay_start(struct exchange *x, const struct message *all, size_t count)
 {
-    struct relay *r = exchange_part(x, sizeof *r + count * sizeof r->items[0], relay_close);
+    struct frames_relay *r = exchange_part(x, sizeof *r + count * sizeof r->items[0], relay_close);
     if (r == nullptr) {
         return;
     }

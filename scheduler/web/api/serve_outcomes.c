@@ -153,7 +153,7 @@ void serve_sandbox_wait(struct exchange *x)
  * asks again. So the leader first tells only the size of an output, unless that is small. An output
  * is fetched only if it fits the answer, and the answer waits for it. ---- */
 
-struct wanted {
+struct wanted_outcome {
     struct upstream_request upstream_request; /* its data is this */
     struct exchange *exchange;
     struct id128 id;
@@ -161,7 +161,7 @@ struct wanted {
     bool fetching, told;
 };
 
-struct gathering {
+struct outcomes_gathering {
     size_t count, open, told;
     size_t fetching;         /* of those that are open */
     uint64_t fetching_bytes; /* that their outputs will take in the answer */
@@ -172,12 +172,12 @@ struct gathering {
     struct verdict failure; /* the last one that may pass */
     const char *blocked;    /* why a pending invocation cannot finish; NULL: none is blocked */
     const char *stalled, *stalled_why; /* of a pending invocation; NULL: none is stalled */
-    struct wanted wanted[];
+    struct wanted_outcome wanted[];
 };
 
 static void gathering_answer(struct exchange *x)
 {
-    struct gathering *g = x->part;
+    struct outcomes_gathering *g = x->part;
     json_out_end(&x->json, ']');
     json_out_begin(&x->json, "errors", '[');
     json_out_raw(&x->json, nullptr, json_out_bytes(&g->errors));
@@ -201,7 +201,7 @@ static void gathering_answer(struct exchange *x)
 /* Work that is held is answered at once as not ended: its caller still waits as long as he said. */
 static void gathering_go_on(struct exchange *x)
 {
-    struct gathering *g = x->part;
+    struct outcomes_gathering *g = x->part;
     uint64_t now_ms = uv_now(x->front->loop);
     if (g->due ? g->fetching > 0 : g->open > 0) {
         return;
@@ -217,7 +217,7 @@ static void gathering_go_on(struct exchange *x)
 
 static void failure_keep(struct exchange *x, struct verdict v)
 {
-    struct gathering *g = x->part;
+    struct outcomes_gathering *g = x->part;
     const char *text = arena_text(&x->arena, v.text, strlen(v.text));
     g->failure = v;
     g->failure.text = text != nullptr ? text : "";
@@ -234,15 +234,15 @@ static void error_write(struct json_out *o, struct id128 id, struct verdict v)
 
 static void gathering_due(struct exchange *x)
 {
-    struct gathering *g = x->part;
+    struct outcomes_gathering *g = x->part;
     g->due = true;
     gathering_go_on(x);
 }
 
 static void on_wanted(struct upstream_request *e, const struct message *m);
 
-static struct status wanted_ask(struct exchange *x, struct wanted *w, const struct message *m,
-                                struct errmsg *msg)
+static struct status wanted_ask(struct exchange *x, struct wanted_outcome *w,
+                                const struct message *m, struct errmsg *msg)
 {
     w->exchange = x;
     w->upstream_request = (struct upstream_request){.credential = exchange_credential(x),
@@ -258,9 +258,9 @@ static uint64_t base64_bytes(uint64_t bytes)
 }
 
 /* Fetches w's output, if the leader has left it out and the answer has space. */
-static void output_fetch(struct exchange *x, struct wanted *w)
+static void output_fetch(struct exchange *x, struct wanted_outcome *w)
 {
-    struct gathering *g = x->part;
+    struct outcomes_gathering *g = x->part;
     if (w->output_bytes == 0 || w->fetching || g->due ||
         x->json.text.size + g->fetching_bytes >= ANSWER_BYTES_MAX) {
         return;
@@ -278,9 +278,9 @@ static void output_fetch(struct exchange *x, struct wanted *w)
     g->fetching_bytes += base64_bytes(w->output_bytes);
 }
 
-static void wanted_take(struct exchange *x, struct wanted *w, const struct message *m)
+static void wanted_take(struct exchange *x, struct wanted_outcome *w, const struct message *m)
 {
-    struct gathering *g = x->part;
+    struct outcomes_gathering *g = x->part;
     struct verdict v = outcome_verdict(x, m);
     if (v.code == STATUS_UNAVAILABLE || v.code == STATUS_LIMIT) {
         failure_keep(x, v);
@@ -307,9 +307,9 @@ static void wanted_take(struct exchange *x, struct wanted *w, const struct messa
 }
 
 /* An output that cannot be read leaves its space to the others. */
-static void fetch_end(struct exchange *x, struct wanted *w)
+static void fetch_end(struct exchange *x, struct wanted_outcome *w)
 {
-    struct gathering *g = x->part;
+    struct outcomes_gathering *g = x->part;
     g->fetching--;
     g->fetching_bytes -= base64_bytes(w->output_bytes);
     w->fetching = false;
@@ -321,9 +321,9 @@ static void fetch_end(struct exchange *x, struct wanted *w)
 
 static void on_wanted(struct upstream_request *e, const struct message *m)
 {
-    struct wanted *w = e->data;
+    struct wanted_outcome *w = e->data;
     struct exchange *x = w->exchange;
-    struct gathering *g = x->part;
+    struct outcomes_gathering *g = x->part;
     struct verdict v = verdict_of(m, MESSAGE_OUTCOME);
     g->open--;
     if (v.stranger) {
@@ -345,7 +345,7 @@ static void on_wanted(struct upstream_request *e, const struct message *m)
 
 static void gathering_close(struct exchange *x)
 {
-    struct gathering *g = x->part;
+    struct outcomes_gathering *g = x->part;
     for (size_t i = 0; i < g->count; i++) {
         upstream_request_cancel(&g->wanted[i].upstream_request);
     }
@@ -375,7 +375,8 @@ static struct status ids_find(struct exchange *x, bool waits, const struct json_
     return status_ok();
 }
 
-static struct status ids_read(struct gathering *g, const struct json_in *ids, struct errmsg *msg)
+static struct status ids_read(struct outcomes_gathering *g, const struct json_in *ids,
+                              struct errmsg *msg)
 {
     for (const struct json_in *k = ids->first; k != nullptr; k = k->next, g->count++) {
         const char *text = (const char *)k->text.data;
@@ -387,10 +388,11 @@ static struct status ids_read(struct gathering *g, const struct json_in *ids, st
     return status_ok();
 }
 
-static struct status questions_send(struct exchange *x, struct gathering *g, struct errmsg *msg)
+static struct status questions_send(struct exchange *x, struct outcomes_gathering *g,
+                                    struct errmsg *msg)
 {
     for (; g->open < g->count; g->open++) {
-        struct wanted *w = &g->wanted[g->open];
+        struct wanted_outcome *w = &g->wanted[g->open];
         struct message m = question_of(w->id, g->wait_ms);
         m.outcome_query.output_max = SMALL_OUTPUT_BYTES;
         TRY(wanted_ask(x, w, &m, msg));
@@ -399,7 +401,7 @@ static struct status questions_send(struct exchange *x, struct gathering *g, str
 }
 
 /* Reads the body's ids. NULL: the request has been answered. */
-static struct gathering *gathering_new(struct exchange *x, bool waits)
+static struct outcomes_gathering *gathering_new(struct exchange *x, bool waits)
 {
     struct errmsg msg;
     const struct json_in *ids = nullptr;
@@ -408,7 +410,7 @@ static struct gathering *gathering_new(struct exchange *x, bool waits)
         exchange_fail(x, s, msg.text);
         return nullptr;
     }
-    struct gathering *g =
+    struct outcomes_gathering *g =
         exchange_part(x, sizeof *g + ids->count * sizeof g->wanted[0], gathering_close);
     s = g == nullptr ? s : ids_read(g, ids, &msg);
     if (!status_is_ok(s)) {
@@ -421,7 +423,7 @@ static struct gathering *gathering_new(struct exchange *x, bool waits)
 void serve_outcomes(struct exchange *x)
 {
     struct errmsg msg;
-    struct gathering *g = gathering_new(x, true);
+    struct outcomes_gathering *g = gathering_new(x, true);
     if (g == nullptr) {
         return;
     }
@@ -449,9 +451,9 @@ static void releases_answer(struct exchange *x)
 
 static void on_released(struct upstream_request *e, const struct message *m)
 {
-    struct wanted *w = e->data;
+    struct wanted_outcome *w = e->data;
     struct exchange *x = w->exchange;
-    struct gathering *g = x->part;
+    struct outcomes_gathering *g = x->part;
     struct verdict v = verdict_of(m, MESSAGE_REPLY);
     if (v.stranger || v.code == STATUS_UNAVAILABLE || v.code == STATUS_LIMIT ||
         v.code == STATUS_UNKNOWN || v.code == STATUS_UNSUPPORTED) {
@@ -466,13 +468,14 @@ static void on_released(struct upstream_request *e, const struct message *m)
     }
 }
 
-static struct status releases_send(struct exchange *x, struct gathering *g, struct errmsg *msg)
+static struct status releases_send(struct exchange *x, struct outcomes_gathering *g,
+                                   struct errmsg *msg)
 {
     struct pair args[] = {
         {.key = "lazy", .value = x->params.numbers[PARAM_LAZY] != 0 ? "yes" : ""},
         {.key = "forget", .value = x->params.numbers[PARAM_FORGET] != 0 ? "yes" : ""}};
     for (; g->open < g->count; g->open++) {
-        struct wanted *w = &g->wanted[g->open];
+        struct wanted_outcome *w = &g->wanted[g->open];
         char id[ID_STRING_BYTES];
         id_format(w->id, INVOCATION_PREFIX, id);
         const struct message m = {
@@ -489,7 +492,7 @@ static struct status releases_send(struct exchange *x, struct gathering *g, stru
 void serve_releases(struct exchange *x)
 {
     struct errmsg msg;
-    struct gathering *g = gathering_new(x, false);
+    struct outcomes_gathering *g = gathering_new(x, false);
     if (g == nullptr) {
         return;
     }

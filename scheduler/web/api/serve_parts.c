@@ -45,7 +45,7 @@ void serve_part_put(struct exchange *x)
 
 /* ---- Inputs and outputs ---- */
 
-struct download {
+struct parts_download {
     uint64_t bytes;
     uint32_t number; /* of the part that is asked for next */
     uint32_t agains;
@@ -71,7 +71,7 @@ static void download_ask(struct exchange *x);
 
 static void download_fail(struct exchange *x, enum status_code code)
 {
-    struct download *d = x->part;
+    struct parts_download *d = x->part;
     if ((code == STATUS_LIMIT || code == STATUS_UNAVAILABLE) && d->agains++ < AGAINS_MAX) {
         exchange_after(x, AGAIN_MS, download_ask);
     } else {
@@ -82,7 +82,7 @@ static void download_fail(struct exchange *x, enum status_code code)
 static void on_download_part(struct upstream_request *e, const struct message *m)
 {
     struct exchange *x = e->data;
-    struct download *d = x->part;
+    struct parts_download *d = x->part;
     const enum status_code code = verdict_of(m, MESSAGE_OUTCOME).code;
     if (code != STATUS_OK || m->outcome.output.size != payload_part_bytes(d->bytes, d->number)) {
         download_fail(x, code);
@@ -101,7 +101,7 @@ static void on_download_part(struct upstream_request *e, const struct message *m
 
 static void download_ask(struct exchange *x)
 {
-    const struct download *d = x->part;
+    const struct parts_download *d = x->part;
     const struct message m = question_of(x, d->number);
     struct errmsg msg;
     x->upstream_request.answered = on_download_part;
@@ -115,7 +115,7 @@ static void download_ask(struct exchange *x)
 static void on_drained(struct http_request *r)
 {
     struct exchange *x = r->data;
-    struct download *d = x->part;
+    struct parts_download *d = x->part;
     if (d->writing) {
         d->writing = false;
         download_ask(x);
@@ -146,9 +146,9 @@ static void on_output(struct upstream_request *e, const struct message *m)
         exchange_respond(x, &answer);
         return;
     }
-    struct download *d = exchange_part(x, sizeof *d, nullptr);
+    struct parts_download *d = exchange_part(x, sizeof *d, nullptr);
     if (d != nullptr) {
-        *d = (struct download){.bytes = o->output_bytes, .number = 1};
+        *d = (struct parts_download){.bytes = o->output_bytes, .number = 1};
         answer.sized = true;
         answer.length = d->bytes;
         x->http->handler = &handler;

@@ -10,7 +10,7 @@
 enum { NUMBER_BYTES = 24 };
 
 /* A body's fields are named like those of the pool that GET returns. */
-static const struct field {
+static const struct pool_field {
     const char *name;
     enum json_in_kind kind; /* a list has strings */
     const char *argument;
@@ -36,7 +36,7 @@ static const struct field {
 };
 enum { FIELDS = countof(fields) };
 
-struct arguments {
+struct pool_arguments {
     struct pair items[EXCHANGE_ITEMS_MAX];
     size_t count;
     char numbers[FIELDS][NUMBER_BYTES];
@@ -44,8 +44,8 @@ struct arguments {
     bool has_max, has_kind;
 };
 
-static struct status argument_add(struct arguments *a, const struct field *f, const char *value,
-                                  struct errmsg *msg)
+static struct status argument_add(struct pool_arguments *a, const struct pool_field *f,
+                                  const char *value, struct errmsg *msg)
 {
     if (a->count == EXCHANGE_ITEMS_MAX) {
         return status_fail(msg, STATUS_INVALID, "the body has more than %d values",
@@ -56,8 +56,8 @@ static struct status argument_add(struct arguments *a, const struct field *f, co
 }
 
 /* The leader would take an empty value for one that is not given. */
-static struct status text_add(struct arguments *a, const struct field *f, const struct json_in *v,
-                              struct errmsg *msg)
+static struct status text_add(struct pool_arguments *a, const struct pool_field *f,
+                              const struct json_in *v, struct errmsg *msg)
 {
     const char *text = (const char *)v->text.data;
     if (v->kind != JSON_IN_STRING || v->text.size == 0 || strlen(text) != v->text.size) {
@@ -72,8 +72,8 @@ static struct status text_add(struct arguments *a, const struct field *f, const 
                              "only \"external\" can be set; max makes a pool managed");
 }
 
-static struct status field_add(struct arguments *a, const struct field *f, const struct json_in *v,
-                               struct errmsg *msg)
+static struct status field_add(struct pool_arguments *a, const struct pool_field *f,
+                               const struct json_in *v, struct errmsg *msg)
 {
     if (f->kind == JSON_IN_STRING) {
         return text_add(a, f, v, msg);
@@ -108,7 +108,7 @@ static struct status member_refuse(const struct json_in *member, struct errmsg *
     return exchange_member_refuse(member, known, msg);
 }
 
-static struct status body_read(struct exchange *x, struct arguments *a, struct errmsg *msg)
+static struct status body_read(struct exchange *x, struct pool_arguments *a, struct errmsg *msg)
 {
     const struct json_in *body = nullptr;
     TRY(exchange_body(x, &body, msg));
@@ -126,13 +126,13 @@ static struct status body_read(struct exchange *x, struct arguments *a, struct e
         TRY(status_prefix(msg, field_add(a, &fields[at], member, msg), "%s", fields[at].name));
     }
     return a->has_kind && !a->has_max
-               ? argument_add(a, &(struct field){.argument = "max"}, "none", msg)
+               ? argument_add(a, &(struct pool_field){.argument = "max"}, "none", msg)
                : status_ok();
 }
 
 void serve_pool_set(struct exchange *x)
 {
-    struct arguments a = {.count = 0};
+    struct pool_arguments a = {.count = 0};
     struct errmsg msg = {.text = ""};
     const struct status s = body_read(x, &a, &msg);
     if (status_is_ok(s)) {

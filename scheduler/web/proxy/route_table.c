@@ -10,7 +10,7 @@
 
 /* Its key is the prefix without a final slash. */
 struct route_path {
-    const struct function_route *route;
+    const struct proxy_function_route *route;
     UT_hash_handle hh;
 };
 
@@ -44,7 +44,7 @@ static struct route_host *host_put(struct route_table *t, const char *name)
 }
 
 static struct status host_add(struct route_table *t, const char *name, const struct web_route *r,
-                              const struct function_route *route)
+                              const struct proxy_function_route *route)
 {
     struct route_host *h = host_put(t, name);
     for (size_t i = 0; i < r->paths_count || i == 0; i++) {
@@ -74,15 +74,15 @@ struct status route_table_add(struct route_table *t, const struct web_route *r)
     char credential[sizeof PUBLIC_CREDENTIAL + sizeof space.text];
     qname_namespace(r->function, &space);
     (void)snprintf(credential, sizeof credential, PUBLIC_CREDENTIAL "%s", space.text);
-    struct function_route *route = arena_zalloc(&t->arena, 1, sizeof *route);
+    struct proxy_function_route *route = arena_zalloc(&t->arena, 1, sizeof *route);
     if (route == nullptr) {
         return status_of(STATUS_NOMEM);
     }
-    *route =
-        (struct function_route){.function = copy(t, r->function),
-                                .public_credential = r->is_public ? copy(t, credential) : nullptr,
-                                .idle_ms = r->idle_ms,
-                                .affinity = r->affinity};
+    *route = (struct proxy_function_route){.function = copy(t, r->function),
+                                           .public_credential =
+                                               r->is_public ? copy(t, credential) : nullptr,
+                                           .idle_ms = r->idle_ms,
+                                           .affinity = r->affinity};
     if (route->function == nullptr || (r->is_public && route->public_credential == nullptr)) {
         return status_of(STATUS_NOMEM);
     }
@@ -113,8 +113,8 @@ void route_table_close(struct route_table *t)
 }
 
 /* Tries the path's own prefixes, so the work does not grow with the functions on the host. */
-const struct function_route *route_table_find(const struct route_table *t, const char *host,
-                                              const char *path)
+const struct proxy_function_route *route_table_find(const struct route_table *t, const char *host,
+                                                    const char *path)
 {
     const struct route_host *h = host_find(t, host);
     const struct route_path *p = nullptr;

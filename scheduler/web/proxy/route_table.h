@@ -8,7 +8,7 @@
 #include "common/status.h"
 #include "proto/message.h"
 
-struct function_route {
+struct proxy_function_route {
     const char *function;
     const char *public_credential; /* proto/public_caller.h; NULL: the function needs a token */
     uint64_t idle_ms;
@@ -48,8 +48,8 @@ void route_table_close(struct route_table *t);
 
 /* host: a custom host, or the label of a default host. A label has no dot, so the two never meet.
  * Returns the route with the longest matching path; NULL: there is none. */
-const struct function_route *route_table_find(const struct route_table *t, const char *host,
-                                              const char *path);
+const struct proxy_function_route *route_table_find(const struct route_table *t, const char *host,
+                                                    const char *path);
 /* Whether a public function serves any path of the host. */
 bool route_table_has_public(const struct route_table *t, const char *host);
 /* Whether the host has functions, and none is confidential. */

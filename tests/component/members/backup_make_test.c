@@ -28,7 +28,7 @@ static void on_ready(void *)
 {
 }
 
-static void on_made(void *, const struct made *made)
+static void on_made(void *, const struct made_backup *made)
 {
     backup.done = true;
     backup.code = made->status.code;

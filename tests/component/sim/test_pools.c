@@ -172,7 +172,7 @@ static struct world *with_machines(void **state, const char *args, uint32_t coun
     return w;
 }
 
-static struct name name_of(const struct host *h)
+static struct name name_of(const struct cloud_host *h)
 {
     struct name name;
     memcpy(name.text, h->name, sizeof name.text);
@@ -405,7 +405,7 @@ static void a_cordoned_machine_may_reboot_and_is_removed_if_it_stays_lost(void *
     assert_null(host_find(w->cloud, held.text));
 }
 
-static void gpus_set(const struct host *h, enum gpu_state state)
+static void gpus_set(const struct cloud_host *h, enum gpu_state state)
 {
     h->agent->inventory.state = state;
     h->agent->gpu_changes = UINT64_MAX; /* The next heartbeat reports it. */
@@ -437,7 +437,7 @@ static void gpus_break(void **state, const char *args, uint32_t working_min)
     set(w, "option=image=broken");
     run(w, UINT64_C(40) * MINUTE_S);
     uint32_t working = 0;
-    for (const struct host *h = w->cloud->hosts; h != nullptr; h = h->next) {
+    for (const struct cloud_host *h = w->cloud->hosts; h != nullptr; h = h->next) {
         working += h->agent != nullptr && h->agent->inventory.state == GPU_STATE_OK;
     }
     assert_int_equal(working, working_min);

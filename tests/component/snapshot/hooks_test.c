@@ -103,7 +103,7 @@ static uint64_t wait_after_serving(struct fixture *t, uint64_t served_ms)
 {
     const struct digest *revision = &t->all.start.revision;
     node_make(&t->n, t->memory_fd);
-    struct entry *e = snapshots_find(t->n.snapshots, revision);
+    struct snapshots_entry *e = snapshots_find(t->n.snapshots, revision);
     snapshots_resumed(t->n.snapshots, revision, false);
     e->first_resumed_ms -= served_ms;
     snapshots_resumed(t->n.snapshots, revision, false);

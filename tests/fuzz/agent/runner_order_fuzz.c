@@ -245,7 +245,7 @@ static void instance_begin(struct world *w, uint8_t kind)
     char attempts[INSTANCE_PATH_BYTES_MAX + 16];
     int cell[2], runner[2];
     const uint8_t hello = CELL_HELLO;
-    struct instance *i = instance_new(w->table, w->id);
+    struct agent_instance *i = instance_new(w->table, w->id);
     CHECK(i != nullptr && status_is_ok(instance_folder_make(i->folder, true, &msg)));
     (void)snprintf(attempts, sizeof attempts, "%s/attempts", i->folder);
     CHECK(status_is_ok(attempt_file_create(&i->attempts, attempts, CONCURRENCY, &msg)));

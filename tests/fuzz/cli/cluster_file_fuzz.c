@@ -13,7 +13,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct cluster_file f;
     struct file_hosts hosts;
     struct live_entries live = {.caller = nullptr};
-    struct changes changes = {.file = &f, .prune = true, .only_plan = true};
+    struct cluster_file_changes changes = {.file = &f, .prune = true, .only_plan = true};
     struct errmsg msg = {.text = ""};
     struct status s = cluster_file_parse(&f, "/nonexistent/x.yaml", bytes_of(data, size), &msg);
     s = status_is_ok(s) ? file_hosts_read(&hosts, &f, &msg) : s;

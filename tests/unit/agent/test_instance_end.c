@@ -54,10 +54,10 @@ static int teardown(void **state)
 }
 
 /* Its restored cell is gone, and a cold one is to follow once the handles are closed. */
-static struct instance *failed_restore(struct fixture *x)
+static struct agent_instance *failed_restore(struct fixture *x)
 {
     struct errmsg msg = {""};
-    struct instance *i = instance_new(x->table, failed);
+    struct agent_instance *i = instance_new(x->table, failed);
     assert_non_null(i);
     assert_true(status_is_ok(instance_folder_make(i->folder, true, &msg)));
     i->phase = PHASE_RUNNING;
@@ -71,7 +71,7 @@ static struct instance *failed_restore(struct fixture *x)
 static void on_turn(uv_idle_t *turn)
 {
     struct fixture *x = turn->data;
-    struct instance *i = failed_restore(x);
+    struct agent_instance *i = failed_restore(x);
     instance_settle(i);
     instance_table_stop(x->table, i->id, false);
     assert_int_equal(x->ended, 0);

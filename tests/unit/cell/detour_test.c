@@ -32,7 +32,7 @@ __attribute__((noreturn)) static void pause_for_ever(void)
 }
 
 /* Looks without tracing: a child that is stopped again and again may never get to its call. */
-static struct call pause_await(pid_t child)
+static struct sentry_call pause_await(pid_t child)
 {
     static const uint64_t none[6] = {};
     char path[64], text[256] = "";
@@ -45,7 +45,7 @@ static struct call pause_await(pid_t child)
     }
     text[strcspn(text, "\n")] = '\0';
     const uint64_t at = strtoull(strrchr(text, ' '), nullptr, 16);
-    return (struct call){.guest.tid = child, .number = SYS_ppoll, .a = none, .at = at};
+    return (struct sentry_call){.guest.tid = child, .number = SYS_ppoll, .a = none, .at = at};
 }
 
 /* It ends by itself, whatever becomes of the test. */
@@ -67,7 +67,7 @@ static void a_stop_is_not_lost(void **)
     int status = 0;
     pid_t child = pausing_child();
     (void)alarm(DEADLINE_S);
-    const struct call c = pause_await(child);
+    const struct sentry_call c = pause_await(child);
     assert_int_equal(ptrace(PTRACE_SEIZE, child, 0, PTRACE_O_TRACESYSGOOD), 0);
     assert_int_equal(ptrace(PTRACE_INTERRUPT, child, 0, 0), 0);
     assert_int_equal(waitpid(child, &status, 0), child);
@@ -133,7 +133,7 @@ static void start_program_during(detour_steps *steps)
         pause_for_ever();
     }
     (void)alarm(DEADLINE_S);
-    const struct call c = pause_await(child);
+    const struct sentry_call c = pause_await(child);
     begun = false;
     assert_true(detour_take(&sentry, &c, steps, "").later);
     assert_true(begun);

@@ -72,7 +72,7 @@ static void build(void)
 static size_t at(enum step_kind kind, const char *path)
 {
     for (size_t i = 0; i < plan.count; i++) {
-        const struct step *s = &plan.steps[i];
+        const struct plan_step *s = &plan.steps[i];
         if (s->kind == kind &&
             (path == nullptr || (s->path != nullptr && strcmp(s->path, path) == 0))) {
             return i;
@@ -82,7 +82,7 @@ static size_t at(enum step_kind kind, const char *path)
     return 0;
 }
 
-static const struct step *step(enum step_kind kind, const char *path)
+static const struct plan_step *step(enum step_kind kind, const char *path)
 {
     return &plan.steps[at(kind, path)];
 }
@@ -214,7 +214,7 @@ static void every_tree_is_attached_once(void **)
     unsigned opened[PLAN_TREES_MAX] = {};
     unsigned attached[PLAN_TREES_MAX] = {};
     for (size_t i = 0; i < plan.count; i++) {
-        const struct step *s = &plan.steps[i];
+        const struct plan_step *s = &plan.steps[i];
         if (s->kind == STEP_OPEN_TREE) {
             opened[s->tree]++;
         } else if (s->kind == STEP_ATTACH) {
@@ -233,7 +233,7 @@ static void devices_hold_no_programs_and_folders_no_devices(void **)
 {
     build();
     for (size_t i = 0; i < plan.count; i++) {
-        const struct step *s = &plan.steps[i];
+        const struct plan_step *s = &plan.steps[i];
         if (s->kind != STEP_OPEN_TREE) {
             continue;
         }

@@ -32,7 +32,7 @@ int64_t detour_call(struct detour *, long number, const uint64_t a[6])
     return result == -1 ? -errno : result;
 }
 
-struct answer detour_take(struct sentry *, const struct call *, detour_steps *steps,
+struct answer detour_take(struct sentry *, const struct sentry_call *, detour_steps *steps,
                           const void *plan)
 {
     return answer(steps(nullptr, plan));
@@ -65,7 +65,7 @@ static int setup(void **)
 static struct answer ask(const void *at, size_t old, size_t new, uint64_t flags)
 {
     const uint64_t a[6] = {(uintptr_t)at, old, new, flags};
-    const struct call c = {
+    const struct sentry_call c = {
         .guest = {.proc_fd = sentry.proc_fd, .tid = getpid()}, .number = SYS_mremap, .a = a};
     calls = 0;
     return call_mremap(&sentry, &c);

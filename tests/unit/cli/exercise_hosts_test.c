@@ -25,7 +25,7 @@ enum { COUNT = 3, SECOND_US = 1000000 };
 #define GATEWAY_LOST "{fault: gateway.lost, on: gateway, for: 5s}"
 
 static struct exercise e;
-static struct trial t;
+static struct exercise_trial t;
 static struct errmsg msg;
 static struct view v;
 static struct view_node nodes[COUNT];
@@ -34,7 +34,7 @@ static int teardown(void **)
 {
     trial_close(&t);
     exercise_close(&e);
-    t = (struct trial){.exercise = nullptr};
+    t = (struct exercise_trial){.exercise = nullptr};
     e = (struct exercise){.steps_count = 0};
     return 0;
 }

@@ -21,7 +21,7 @@
 enum { COUNT = 3, SECOND_US = 1000000 };
 
 static struct exercise e;
-static struct trial t;
+static struct exercise_trial t;
 static struct errmsg msg;
 /* s1 leads, and n2 is the busiest node. A test changes `now`. */
 static struct view plan, now;

@@ -24,7 +24,7 @@
 constexpr uint64_t SECOND_US = 1000000;
 
 static struct exercise e;
-static struct trial t;
+static struct exercise_trial t;
 static struct user_functions u;
 static struct errmsg msg;
 
@@ -33,7 +33,7 @@ static int teardown(void **)
     trial_close(&t);
     exercise_close(&e);
     e = (struct exercise){.steps_count = 0};
-    t = (struct trial){.quiet = true};
+    t = (struct exercise_trial){.quiet = true};
     u = (struct user_functions){.term = 0};
     return 0;
 }

@@ -19,7 +19,7 @@ enum { FAULT_MS = 1000, HEALTHY_MS = 3000, END_MS = 4000, EVERY_MS = 10 };
 
 struct run {
     struct exercise exercise;
-    struct trial trial;
+    struct exercise_trial trial;
     struct findings findings;
 };
 

@@ -17,7 +17,7 @@
 
 static const char *found(const struct route_table *t, const char *host, const char *path)
 {
-    const struct function_route *route = route_table_find(t, host, path);
+    const struct proxy_function_route *route = route_table_find(t, host, path);
     return route != nullptr ? route->function : "";
 }
 
