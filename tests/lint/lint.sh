@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Everything that can be checked without building: banned constructs (rules.py), the order of directories (folders.py), the Python package's
-# imports and format (python_package.py), the manual against the code (docs.py, NAME_page.py), wording (words.py), the test tiers
-# (tier_members.py), the manual's site (MkDocs), clang-format, flake8, type checks and shellcheck. selftest.py shows that these checks can fail.
+# Everything that can be checked without building: banned constructs (rules.py), the order of directories (folders.py), the names of structs
+# (structs.py), the Python package's imports and format (python_package.py), the manual against the code (docs.py, NAME_page.py), wording (words.py),
+# the test tiers (tier_members.py), the manual's site (MkDocs), clang-format, flake8, type checks and shellcheck. selftest.py shows that these checks
+# can fail.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
@@ -29,6 +30,7 @@ selftest=$(python3 tests/lint/selftest.py 2>&1) || {
 }
 python3 tests/lint/rules.py || bad=1
 python3 tests/lint/folders.py || bad=1
+python3 tests/lint/structs.py || bad=1
 python3 tests/lint/python_package.py || bad=1
 python3 tests/lint/docs.py || bad=1
 python3 tests/lint/metrics_page.py || bad=1

@@ -24,6 +24,7 @@ import mkdocs_hooks  # noqa: E402
 import packages  # noqa: E402
 import python_package  # noqa: E402
 import rules  # noqa: E402
+import structs  # noqa: E402
 import texts  # noqa: E402
 import words  # noqa: E402
 import wrap_comments  # noqa: E402
@@ -78,6 +79,29 @@ class Folders(unittest.TestCase):
     def test_a_path_without_its_folder_is_told(self):
         texts = {"agent/a.c": '#include "b.h"\n', "agent/b.h": ""}
         self.assertEqual(list(folders.check(texts)), ['agent/a.c: include-rooted: "b.h": write "agent/b.h"'])
+
+
+class Structs(unittest.TestCase):
+    def places(self, second, proto=""):
+        return [finding.split(": ")[0] for finding in structs.check({"cli/a.c": second, "common/lane.h": "struct lane {\n};\n"}, proto)]
+
+    def test_a_second_definition_names_the_owner(self):
+        self.assertEqual(list(structs.check({"cli/a.c": "\nstruct lane {};", "common/lane.h": "struct lane {};"}, "")),
+                         ["cli/a.c:2: second-struct: common/lane.h:1 also defines struct lane: give one of them a more specific name"])
+
+    def test_each_form_of_a_definition_is_found(self):
+        for text in ("static const struct lane\n{", "struct [[nodiscard]] lane {", "struct __attribute__((aligned(8))) lane {", "struct a { struct lane {"):
+            self.assertEqual(self.places(text), ["cli/a.c:1"], text)
+
+    def test_uses_and_unnamed_structs_are_no_definitions(self):
+        self.assertEqual(self.places('struct lane;\nx = (struct lane){};\nstruct lane f(void) {}\n/* struct lane { */\nstruct {} a; struct {} b;'), [])
+
+    def test_a_message_is_a_struct(self):
+        self.assertEqual(self.places("struct spawn_reply {};\nstruct command {};", "message SpawnReply {\n}\nmessage Command {\n}\n"), ["cli/a.c:1"])
+
+    def test_an_excuse_needs_a_reason(self):
+        self.assertEqual(self.places("/* lint: allow second-struct: a simulated one */\nstruct lane {};"), [])
+        self.assertEqual(self.places("/* lint: allow second-struct: */\nstruct lane {};"), ["cli/a.c:2"])
 
 
 class Layers(unittest.TestCase):
