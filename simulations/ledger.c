@@ -1,7 +1,7 @@
 #include "simulations/ledger.h"
 
 #include "common/function/manifest_limits.h"
-#include "scheduler/core/scaling/instance_health.h"
+#include "scheduler/core/health/instance_health.h"
 #include "simulations/errands.h"
 #include "simulations/instances.h"
 

@@ -4,7 +4,7 @@
  *     leader's view is compared -> end */
 #include "simulations/simulation.h"
 
-#include "scheduler/core/scaling/release_rule.h"
+#include "scheduler/core/releases/release_rule.h"
 #include "simulations/agents.h"
 #include "simulations/backups.h"
 #include "simulations/canaries.h"

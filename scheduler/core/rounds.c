@@ -6,6 +6,8 @@
 
 #include "scheduler/core/actions/scale_changes.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/health/trials.h"
+#include "scheduler/core/holds/hold_starts.h"
 #include "scheduler/core/invocations/calls.h"
 #include "scheduler/core/invocations/dispatch.h"
 #include "scheduler/core/invocations/function_sync.h"
@@ -17,13 +19,11 @@
 #include "scheduler/core/nodes/node_events.h"
 #include "scheduler/core/nodes/snapshot_orders.h"
 #include "scheduler/core/pools/pool_rounds.h"
+#include "scheduler/core/releases/release_moves.h"
 #include "scheduler/core/scaling/balance.h"
 #include "scheduler/core/scaling/demand.h"
-#include "scheduler/core/scaling/hold_starts.h"
 #include "scheduler/core/scaling/keep_warm.h"
-#include "scheduler/core/scaling/release_moves.h"
 #include "scheduler/core/scaling/rollout.h"
-#include "scheduler/core/scaling/trials.h"
 #include "scheduler/core/scaling/waves.h"
 #include "scheduler/state/settings.h"
 

@@ -4,8 +4,8 @@
 #include "scheduler/core/access/revision_rights.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
-#include "scheduler/core/scaling/release_groups.h"
-#include "scheduler/core/scaling/release_moves.h"
+#include "scheduler/core/releases/release_groups.h"
+#include "scheduler/core/releases/release_moves.h"
 
 #include <string.h>
 

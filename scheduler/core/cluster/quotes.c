@@ -4,7 +4,7 @@
 #include "scheduler/core/base/decisions.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
-#include "scheduler/core/scaling/release_runs.h"
+#include "scheduler/core/releases/release_runs.h"
 #include "scheduler/core/stats/activity.h"
 
 #include <stdio.h>

@@ -6,8 +6,8 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/releases/release_groups.h"
 #include "scheduler/core/scaling/instance_states.h"
-#include "scheduler/core/scaling/release_groups.h"
 
 enum { PLACE_SETS = 256, PLACES_A_SET = 4, CHOICES_MAX = 64 };
 

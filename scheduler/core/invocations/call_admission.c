@@ -11,6 +11,7 @@
 #include "scheduler/core/access/sandbox_links.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/base/decisions.h"
+#include "scheduler/core/health/trials.h"
 #include "scheduler/core/invocations/affinity.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/dispatch.h"
@@ -21,11 +22,10 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/releases/release_groups.h"
+#include "scheduler/core/releases/release_sides.h"
+#include "scheduler/core/releases/release_tokens.h"
 #include "scheduler/core/scaling/keep_warm.h"
-#include "scheduler/core/scaling/release_groups.h"
-#include "scheduler/core/scaling/release_sides.h"
-#include "scheduler/core/scaling/release_tokens.h"
-#include "scheduler/core/scaling/trials.h"
 #include "scheduler/state/values/function_spec.h"
 
 #include <stdio.h>

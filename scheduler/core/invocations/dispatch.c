@@ -24,10 +24,10 @@
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/start_phases.h"
+#include "scheduler/core/releases/release_results.h"
 #include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/keep_warm.h"
 #include "scheduler/core/scaling/preemption.h"
-#include "scheduler/core/scaling/release_results.h"
 #include "scheduler/core/scaling/rollout.h"
 #include "scheduler/core/stats/counted_calls.h"
 

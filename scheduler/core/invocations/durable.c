@@ -8,6 +8,8 @@
 
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/holds/hold_quotas.h"
+#include "scheduler/core/holds/hold_starts.h"
 #include "scheduler/core/invocations/attempt_leases.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/evictions.h"
@@ -25,14 +27,12 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/releases/release_groups.h"
+#include "scheduler/core/releases/release_runs.h"
+#include "scheduler/core/releases/release_sides.h"
+#include "scheduler/core/releases/release_split.h"
 #include "scheduler/core/scaling/demand.h"
-#include "scheduler/core/scaling/hold_quotas.h"
-#include "scheduler/core/scaling/hold_starts.h"
 #include "scheduler/core/scaling/instance_states.h"
-#include "scheduler/core/scaling/release_groups.h"
-#include "scheduler/core/scaling/release_runs.h"
-#include "scheduler/core/scaling/release_sides.h"
-#include "scheduler/core/scaling/release_split.h"
 #include "scheduler/state/values/function_spec.h"
 
 #include <stdio.h>

@@ -3,8 +3,8 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/calls.h"
 #include "scheduler/core/model/functions.h"
-#include "scheduler/core/scaling/release_results.h"
-#include "scheduler/core/scaling/release_sides.h"
+#include "scheduler/core/releases/release_results.h"
+#include "scheduler/core/releases/release_sides.h"
 #include "scheduler/core/stats/counted_calls.h"
 
 static uint64_t time_before(uint64_t at_us, uint64_t us)

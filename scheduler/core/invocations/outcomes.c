@@ -16,8 +16,8 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/submit.h"
+#include "scheduler/core/releases/release_runs.h"
 #include "scheduler/core/scaling/demand.h"
-#include "scheduler/core/scaling/release_runs.h"
 
 #include <stddef.h>
 

@@ -6,7 +6,7 @@
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/calls.h"
 #include "scheduler/core/model/functions.h"
-#include "scheduler/core/scaling/release_runs.h"
+#include "scheduler/core/releases/release_runs.h"
 
 #include <string.h>
 

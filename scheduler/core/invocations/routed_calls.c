@@ -19,9 +19,9 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/releases/release_tokens.h"
 #include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/keep_warm.h"
-#include "scheduler/core/scaling/release_tokens.h"
 
 static void deadline_set(struct core *c, struct attempt *a, uint64_t at_us)
 {

@@ -12,7 +12,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
-#include "scheduler/core/scaling/release_tokens.h"
+#include "scheduler/core/releases/release_tokens.h"
 
 #include <string.h>
 

@@ -6,25 +6,25 @@
 #define SCHEDULER_CORE_MODEL_FUNCTIONS_H
 
 #include "scheduler/core/base/parts.h"
+#include "scheduler/core/health/crash_loops.h"
+#include "scheduler/core/health/eviction_wait.h"
+#include "scheduler/core/health/failing_calls.h"
+#include "scheduler/core/health/instance_health.h"
+#include "scheduler/core/health/restore_health.h"
+#include "scheduler/core/health/revision_records.h"
+#include "scheduler/core/health/trial_starts.h"
+#include "scheduler/core/health/trials.h"
 #include "scheduler/core/invocations/gateway_routes.h"
 #include "scheduler/core/model/namespace_states.h"
 #include "scheduler/core/model/outages.h"
 #include "scheduler/core/scaling/awaited.h"
 #include "scheduler/core/scaling/claims.h"
-#include "scheduler/core/scaling/crash_loops.h"
-#include "scheduler/core/scaling/evictions.h"
-#include "scheduler/core/scaling/failing_calls.h"
 #include "scheduler/core/scaling/fair_share.h"
 #include "scheduler/core/scaling/headroom.h"
-#include "scheduler/core/scaling/instance_health.h"
 #include "scheduler/core/scaling/obstacles.h"
 #include "scheduler/core/scaling/restarts.h"
-#include "scheduler/core/scaling/restore_health.h"
-#include "scheduler/core/scaling/revision_records.h"
 #include "scheduler/core/scaling/rollout.h"
 #include "scheduler/core/scaling/scale_buffer.h"
-#include "scheduler/core/scaling/trial_starts.h"
-#include "scheduler/core/scaling/trials.h"
 #include "scheduler/placement/load_target.h"
 #include "scheduler/placement/run_times.h"
 
@@ -78,7 +78,7 @@ struct function_state {
     /* Of a state for holds: the canary's side, which only holds that name it use. `canary` stays
      * NULL, because holds take no part in the release. NULL like the function's `canary`. */
     struct revision_state *held_canary;
-    struct hold_shares *hold_shares; /* scaling/hold_shares.h; one block, or NULL */
+    struct hold_shares *hold_shares; /* holds/hold_shares.h; one block, or NULL */
     struct id128 next_hold; /* that the next start is dedicated to (hold_starts.h), or zero */
     bool dedicates;         /* a hold with options may wait, or have an instance that starts */
 

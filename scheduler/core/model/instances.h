@@ -4,15 +4,15 @@
 
 #include "common/function/listeners.h"
 #include "scheduler/core/base/parts.h"
+#include "scheduler/core/health/instance_health.h"
+#include "scheduler/core/health/restore_health.h"
+#include "scheduler/core/holds/hold_notices.h"
 #include "scheduler/core/model/cpu_load.h"
 #include "scheduler/core/model/fetch_meter.h"
 #include "scheduler/core/scaling/awaited.h"
 #include "scheduler/core/scaling/balance.h"
 #include "scheduler/core/scaling/fair_share.h"
-#include "scheduler/core/scaling/hold_notices.h"
-#include "scheduler/core/scaling/instance_health.h"
 #include "scheduler/core/scaling/leaving.h"
-#include "scheduler/core/scaling/restore_health.h"
 #include "scheduler/core/scaling/secret_updates.h"
 #include "scheduler/core/scaling/waves.h"
 

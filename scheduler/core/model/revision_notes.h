@@ -1,10 +1,10 @@
 /* Whether a revision has served or was rolled back, by the replicated record and the leader's
- * notes. scaling/revision_records.c writes the notes and commits them. */
+ * notes. health/revision_records.c writes the notes and commits them. */
 #ifndef SCHEDULER_CORE_MODEL_REVISION_NOTES_H
 #define SCHEDULER_CORE_MODEL_REVISION_NOTES_H
 
 #include "scheduler/core/base/parts.h"
-#include "scheduler/core/scaling/revision_records.h"
+#include "scheduler/core/health/revision_records.h"
 
 /* In the next three, f may be NULL. */
 enum revision_proof revision_proof(const struct function_state *f,

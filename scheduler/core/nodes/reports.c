@@ -5,6 +5,7 @@
 
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/base/decisions.h"
+#include "scheduler/core/health/trials.h"
 #include "scheduler/core/invocations/attempt_leases.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/dispatch.h"
@@ -23,7 +24,6 @@
 #include "scheduler/core/scaling/instance_sizes.h"
 #include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/rollout.h"
-#include "scheduler/core/scaling/trials.h"
 
 static bool has_work(const struct instance_report *r)
 {

@@ -9,9 +9,9 @@
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/pool_machines.h"
 #include "scheduler/core/model/pool_states.h"
+#include "scheduler/core/releases/release_runs.h"
+#include "scheduler/core/releases/release_starts.h"
 #include "scheduler/core/scaling/demand.h"
-#include "scheduler/core/scaling/release_runs.h"
-#include "scheduler/core/scaling/release_starts.h"
 #include "scheduler/placement/pool_forecast.h"
 
 #include <stdio.h>

@@ -1,12 +1,12 @@
 /* The alerts as rows of `skep alerts` and `skep why`, and a function's health. */
 #include "scheduler/core/base/answer_table.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/health/crash_loops.h"
+#include "scheduler/core/health/trials.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/nodes/volume_alerts.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/core/scaling/allocation.h"
-#include "scheduler/core/scaling/crash_loops.h"
-#include "scheduler/core/scaling/trials.h"
 
 #include <stdio.h>
 #include <string.h>

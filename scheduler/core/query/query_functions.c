@@ -7,6 +7,7 @@
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/access/revision_rights.h"
 #include "scheduler/core/cluster/deploy_leases.h"
+#include "scheduler/core/health/trials.h"
 #include "scheduler/core/model/applications.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
@@ -14,7 +15,6 @@
 #include "scheduler/core/model/revision_notes.h"
 #include "scheduler/core/query/query_internal.h"
 #include "scheduler/core/scaling/prefetch.h"
-#include "scheduler/core/scaling/trials.h"
 
 #include <string.h>
 

@@ -3,10 +3,10 @@
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/query/query_internal.h"
-#include "scheduler/core/scaling/release_groups.h"
-#include "scheduler/core/scaling/release_moves.h"
-#include "scheduler/core/scaling/release_runs.h"
-#include "scheduler/core/scaling/release_split.h"
+#include "scheduler/core/releases/release_groups.h"
+#include "scheduler/core/releases/release_moves.h"
+#include "scheduler/core/releases/release_runs.h"
+#include "scheduler/core/releases/release_split.h"
 
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,6 +1,7 @@
 /* The first row of `skep why` for work that waits for capacity: the rule of
  * docs/concepts/fair-sharing.md that decides, how long the wait can last, and the remedy. */
 #include "common/units.h"
+#include "scheduler/core/holds/hold_shares.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/invocations/nested_waits.h"
 #include "scheduler/core/invocations/outcomes.h"
@@ -9,7 +10,6 @@
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/query/blockers.h"
 #include "scheduler/core/query/capacity_texts.h"
-#include "scheduler/core/scaling/hold_shares.h"
 #include "scheduler/core/scaling/preemption.h"
 
 #include <inttypes.h>

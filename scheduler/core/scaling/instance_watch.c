@@ -7,9 +7,9 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/core/releases/release_groups.h"
 #include "scheduler/core/scaling/idle_cpu.h"
 #include "scheduler/core/scaling/keep_warm.h"
-#include "scheduler/core/scaling/release_groups.h"
 
 uint64_t instance_start_due_us(const struct instance *i)
 {

@@ -2,18 +2,18 @@
 
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/base/decisions.h"
+#include "scheduler/core/health/start_failures.h"
+#include "scheduler/core/holds/hold_shares.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/releases/release_runs.h"
 #include "scheduler/core/scaling/claim_queue.h"
 #include "scheduler/core/scaling/demand.h"
-#include "scheduler/core/scaling/hold_shares.h"
 #include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/preemption_search.h"
 #include "scheduler/core/scaling/prefetch.h"
-#include "scheduler/core/scaling/release_runs.h"
 #include "scheduler/core/scaling/scale.h"
-#include "scheduler/core/scaling/start_failures.h"
 #include "scheduler/placement/min_max.h"
 
 #include <stdio.h>

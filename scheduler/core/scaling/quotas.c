@@ -6,7 +6,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
-#include "scheduler/core/scaling/release_runs.h"
+#include "scheduler/core/releases/release_runs.h"
 #include "scheduler/state/settings.h"
 
 #include <stdio.h>

@@ -14,11 +14,11 @@
 #include "scheduler/core/access/function_names.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/base/decisions.h"
+#include "scheduler/core/health/start_failures.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/node_snapshots.h"
 #include "scheduler/core/model/nodes.h"
-#include "scheduler/core/scaling/start_failures.h"
 
 #include <stdio.h>
 

@@ -19,6 +19,7 @@
 #include "scheduler/core/access/hold_rights.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/base/decisions.h"
+#include "scheduler/core/health/start_failures.h"
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
@@ -27,7 +28,6 @@
 #include "scheduler/core/scaling/instance_states.h"
 #include "scheduler/core/scaling/instance_watch.h"
 #include "scheduler/core/scaling/rollout.h"
-#include "scheduler/core/scaling/start_failures.h"
 
 #include <stdio.h>
 

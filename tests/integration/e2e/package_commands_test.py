@@ -331,7 +331,8 @@ class Colleague(PackageCase):
                 laptop.skep(*name.split(), *arguments[name].split(), stdin=subprocess.DEVNULL)
 
     def test_the_package_has_what_a_deploy_or_the_leader_advises_a_developer(self):
-        folders = ("cli/deploy", "cli/build", "cli/packages", "scheduler/core/query", "scheduler/core/scaling", "scheduler/core/invocations")
+        folders = ("cli/deploy", "cli/build", "cli/packages",
+                   *(f"scheduler/core/{name}" for name in ("query", "scaling", "releases", "health", "holds", "invocations")))
         sources = [path.read_text() for folder in folders for path in (ROOT / folder).glob("*.c")]
         strings = [text for source in sources for text in re.findall(r'"(.*?)"', re.sub(r'"\s+"', "", source))]
         of_operators = ("ca", "cluster", "dev", "exercise", "host", "image import", "node", "pool", "volume check", "vuln")

@@ -11,8 +11,8 @@
 #include "scheduler/core/invocations/attempts.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
-#include "scheduler/core/scaling/release_runs.h"
-#include "scheduler/core/scaling/release_sides.h"
+#include "scheduler/core/releases/release_runs.h"
+#include "scheduler/core/releases/release_sides.h"
 #include "scheduler/state/releases.h"
 #include "tests/unit/scheduler/world.h"
 

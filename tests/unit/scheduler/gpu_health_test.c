@@ -3,7 +3,7 @@
 
 #include "proto/holds.h"
 #include "scheduler/core/model/nodes.h"
-#include "scheduler/core/scaling/release_runs.h"
+#include "scheduler/core/releases/release_runs.h"
 
 #include <stdcountof.h>
 

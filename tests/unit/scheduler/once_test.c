@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "scheduler/core/base/core_internal.h"
-#include "scheduler/core/scaling/instance_health.h"
+#include "scheduler/core/health/instance_health.h"
 #include "tests/unit/scheduler/durable_kit.h"
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, world_teardown)

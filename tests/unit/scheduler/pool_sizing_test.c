@@ -5,6 +5,7 @@
 #include "common/function/manifest_limits.h"
 #include "common/hex.h"
 #include "proto/codec.h"
+#include "scheduler/core/health/trial_starts.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/nodes.h"
@@ -12,7 +13,6 @@
 #include "scheduler/core/pools/pool_sizing.h"
 #include "scheduler/core/scaling/idle_cpu.h"
 #include "scheduler/core/scaling/prefetch.h"
-#include "scheduler/core/scaling/trial_starts.h"
 
 #include <stdcountof.h>
 

@@ -1,4 +1,4 @@
-#include "scheduler/core/scaling/release_rule.h"
+#include "scheduler/core/releases/release_rule.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -4,9 +4,9 @@
 #include "scheduler/core/invocations/streams.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
-#include "scheduler/core/scaling/release_groups.h"
-#include "scheduler/core/scaling/release_results.h"
-#include "scheduler/core/scaling/release_rule.h"
+#include "scheduler/core/releases/release_groups.h"
+#include "scheduler/core/releases/release_results.h"
+#include "scheduler/core/releases/release_rule.h"
 #include "tests/unit/scheduler/release_kit.h"
 
 #include <setjmp.h>

@@ -1,5 +1,5 @@
 /* Trees of invocations during canary releases. */
-#include "scheduler/core/scaling/release_groups.h"
+#include "scheduler/core/releases/release_groups.h"
 #include "tests/unit/scheduler/tree_kit.h"
 
 /* Deploys an application in which front calls leaf. */

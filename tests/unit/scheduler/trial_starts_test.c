@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "scheduler/core/scaling/trial_starts.h"
+#include "scheduler/core/health/trial_starts.h"
 #include "tests/unit/scheduler/world.h"
 
 #include <string.h>
