@@ -7,6 +7,7 @@ A place that must break a rule says so on its line or the line above: `lint: all
 
 import ast
 import collections
+import functools
 import os
 import re
 import stat
@@ -63,6 +64,7 @@ RULES = [
          "pads, or forgets the end: snprintf, or memcpy with a checked size"),
     Rule("number-without-errors", C_FILES, re.compile(r"^tests/"), calls("atoi", "atol", "atoll", "atof"),
          "cannot report a wrong number: strtoul with its end and errno looked at"),
+    Rule("null", C_FILES, re.compile(r"^docs/|/skep_runner\.h$"), re.compile(r"(?<=\W)NULL\b"), "C23 has nullptr"),
     Rule("strtok", C_FILES, NO_C, calls("strtok"), "hidden state, shared by threads: strtok_r or strcspn"),
     Rule("malloc", C_FILES, re.compile(r"^(common/mem\.c|common/cleanup\.h|agent/runners/|tests/|docs/)"),
          calls("malloc", "calloc", "realloc", "reallocarray", "strdup", "strndup"),
@@ -213,10 +215,28 @@ def check_text(path, text, found):
 UNFINISHED = re.compile(r"\b(?:TODO|FIXME|XXX|HACK)\b")
 
 
+STATUS_FUNCTION = re.compile(r"^(?:static )?(?:inline )?struct status\s+(\w+)\(", re.M)
+
+
+@functools.cache
+def public_status_functions() -> frozenset[str]:
+    headers = (Path(HERE, "../..", path) for path in git_or_find() if path.endswith(".h"))
+    return frozenset(name for header in headers for name in STATUS_FUNCTION.findall(header.read_text(encoding="utf-8")))
+
+
+def check_discards(path: str, code: str, found: Findings) -> None:
+    """The compiler accepts a [[nodiscard]] result that is cast to void."""
+    own = STATUS_FUNCTION.findall(code)
+    for cast in re.finditer(r"\(void\)\s*(\w+)\(", code):
+        if cast[1] in own or cast[1] in public_status_functions():
+            found.add("void-status", path, code.count("\n", 0, cast.start()) + 1, f"{cast[1]} returns a status: check it, or pass it to status_ignore")
+
+
 def check_c(path, text, found):
     code = strip_c(text)
     check_patterns(path, text, code, found)
     check_functions(path, code, found)
+    check_discards(path, code, found)
     if path.endswith(".h") and not re.search(r"^#ifndef (\w+_H)\n#define \1$", text, re.M) and "#pragma once" not in text:
         found.add("include-guard", path, 1, "no #ifndef NAME_H, #define NAME_H")
 

@@ -153,7 +153,9 @@ class Bans(unittest.TestCase):
             "old-gate": "is_new = version >= VERSION_21;",
             "malloc": "p = strdup(text);",
             "signal-unsafe": "system(text);",
-            "private-spawn": "posix_spawnp(&pid, name, NULL, NULL, argv, env);",
+            "private-spawn": "posix_spawnp(&pid, name, nullptr, nullptr, argv, env);",
+            "null": "p = NULL;",
+            "void-status": "(void)file_replace(path, data, 0600, msg);",
             "private-replace": "fd = mkostemp(a, 0);\nrename(a, b);",
         }
         for rule, line in cases.items():
