@@ -31,7 +31,8 @@ enum {
 #define PAYLOAD OPT("data", "TEXT", "The payload"),                                                \
     OPT("file", "FILE", "Read the payload from a file; - is stdin")
 #define TRACEPARENT OPT("traceparent", "VALUE", "W3C trace context (default: $TRACEPARENT)")
-#define SHELL_OPTIONS OPT("tty", nullptr, "Use a terminal, even if stdin, stdout or stderr is none"), \
+#define SHELL_OPTIONS                                                                              \
+    OPT("tty", nullptr, "Use a terminal, even if stdin, stdout or stderr is none"),                \
     OPT("revision", "DIGEST", "Run this revision: the current or the canary revision",             \
         .field = "call-revision"),                                                                 \
     OPT("saved", "NAME", "Start with the files of your saved sandbox"),                            \
@@ -45,13 +46,14 @@ enum {
 #define DEV_RESTART                                                                                \
     OPT("restart", nullptr, "Restart daemons that exit (default: from the first exercise on)")
 #define DEV_DATA OPT("data", "DIR", "Data directory (default ~/.local/state/skep/dev)")
-#define UNSEEN \
-    SENT("unseen", nullptr, "Accept an unknown name that resembles a known name", .flag_value = "true")
+#define UNSEEN                                                                                     \
+    SENT("unseen", nullptr, "Accept an unknown name that resembles a known name",                  \
+         .flag_value = "true")
 #define BACKUP_CA OPT("ca", "FILE", "CA certificate for the signature (default: the context's)")
 #define BACKUP_KEY OPT("cluster-key", "KEY",                                                       \
     "Decryption key: a file, file:PATH, credential:NAME or pkcs11:URI")
 #define BUCKET OPT("credentials", "FILE", "The bucket's keys, in the format of AWS; - is stdin"),  \
-    OPT("instance-role", nullptr, "Use the EC2 instance's role instead of --credentials"),            \
+    OPT("instance-role", nullptr, "Use the EC2 instance's role instead of --credentials"),         \
     OPT("endpoint", "URL", "S3 endpoint (default: AWS)"),                                          \
     OPT("endpoint-ca", "FILE", "CA certificate of the endpoint"),                                  \
     OPT("region", "NAME", "S3 region (default us-east-1)")
@@ -70,8 +72,10 @@ enum {
     OPT("packages", "DIR", "Install the Debian packages in this directory instead"),               \
     OPT("user", "USER", "ssh user of the hosts that name none"),                                   \
     OPT("plan", nullptr, "Check the hosts and print what would be done")
-#define WITH_INTERNAL OPTIONS(OPT("all", nullptr, "Also list Skep's own functions, such as builders"))
-#define LOG_OPTIONS OPT("follow", nullptr, "Keep printing new lines, also of new instances",          \
+#define WITH_INTERNAL                                                                              \
+    OPTIONS(OPT("all", nullptr, "Also list Skep's own functions, such as builders"))
+#define LOG_OPTIONS                                                                                \
+    OPT("follow", nullptr, "Keep printing new lines, also of new instances",                       \
         .letter = 'f'),                                                                            \
     OPT("lines", "N", "Print only the last N lines", .letter = 'n'),                               \
     OPT("grep", "TEXT", "Search all retained lines for this text, in any case"),                   \

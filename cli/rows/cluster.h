@@ -54,7 +54,8 @@
          OPT("by", "WHAT", "A row for each namespace (default), function, month or pool"),
          OPT("output", "FORMAT", "Print a table (default), json or csv")),
  .job = "Resource hours by month"},
-{"metrics", nullptr, "[ID]", TAKES_CONTEXT, "Print a scheduler's or agent's Prometheus metrics", "n1",
+{"metrics", nullptr, "[ID]", TAKES_CONTEXT, "Print a scheduler's or agent's Prometheus metrics",
+ "n1",
  .run = verb_metrics,
  OPTIONS(OPT("all", nullptr, "All schedulers and agents; ID may select a shard, such as 2/8")),
  .job = "Prometheus metrics"},
@@ -257,7 +258,8 @@
  .details = "Says on stderr if the value is a default or inherited.", .run = verb_setting_get},
 {"setting", "set", "KEY VALUE", ASKS, "Change a setting; an empty value removes it",
  "audit.keep 2160h", ACTION("setting.set", "set"),
- OPTIONS(OPT("force", nullptr, "For namespace.NAME.nodes: take the items that other namespaces list; "
+ OPTIONS(OPT("force", nullptr,
+             "For namespace.NAME.nodes: take the items that other namespaces list; "
              "for a domain: let sandboxes share a site with other hosts",
              .send = SEND_IF_GIVEN, .flag_value = "yes"))},
 {"backup", "create", "FILE", ASKS | NEEDS_CERTIFICATE,

@@ -187,7 +187,8 @@
  "greet", .details = "Promotes all functions of the release, and waits until the revision serves "
                      "all calls.",
  ACTION("release.promote", "promoted"), .run = verb_release_promote,
- OPTIONS(OPT("step", nullptr, "Go only to the next step", .send = SEND_IF_GIVEN, .flag_value = "true"),
+ OPTIONS(OPT("step", nullptr, "Go only to the next step", .send = SEND_IF_GIVEN,
+             .flag_value = "true"),
          GIVEN("revision", "DIGEST", "Fail unless this is the canary revision"), NO_WAIT)},
 {"release", "abort", "NAME", ASKS | QUALIFIED, "End a canary release and keep the old revision",
  "greet", .details = "Ends the release for all its functions.", ACTION("release.abort", "aborted"),

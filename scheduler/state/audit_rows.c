@@ -551,7 +551,8 @@ ROW(command_access_keep, tell(t, "access.keep", m->id != 0 ? number(t, m->id) : 
     with(t, "self", m->alone ? "yes" : ""), with(t, "reason", m->reason))
 ROW(command_user_put, tell(t, user_action(m->change), m->name))
 ROW(command_access_mode, tell(t, "access.mode", mode_name(m->mode)),
-    with(t, "force", m->force ? "yes" : ""), t->redundant = c != nullptr && c->access.mode == m->mode)
+    with(t, "force", m->force ? "yes" : ""),
+    t->redundant = c != nullptr && c->access.mode == m->mode)
 ROW(command_access_found, tell(t, "access.found", mode_name(m->mode)),
     with_all(t, "root", m->roots, m->roots_count))
 ROW(command_access_emergency, tell(t, "access.emergency", ""), with(t, "reason", m->reason))
