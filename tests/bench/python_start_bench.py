@@ -23,7 +23,7 @@ import instructions_bench
 from search_path import without_micromamba
 
 ROOT = Path(__file__).resolve().parents[2]
-BASELINE = "c5e2ee9e3c4c851be5906e634247ef9585c630c9"  # release 0.2.0
+BASELINE = "61a24791c3f3267c5ddd0fcbe6cea64fa04ee479"  # release 0.3.0
 RUNNER = "agent/runners/python"
 LIBRARY = "clients/python"
 HANDLER_GROWTH_MAX = 1.03
