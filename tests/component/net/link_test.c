@@ -581,7 +581,7 @@ static void a_broken_listener_is_made_anew(void **state)
     nng_stream_listener_close(broken);
     end_close(&f->client);
     net_fixture_dial(f, nullptr);
-    assert_ptr_not_equal(f->server.hub->listeners, nullptr);
+    assert_non_null(f->server.hub->listeners);
     end_send(&f->client, "hi", 2);
     RUN_UNTIL(f, f->server.messages == 1);
 }
