@@ -1,22 +1,23 @@
-# The programs of this build once more as if they were of other versions, for upgrade_test: the same objects and libraries, but
-# the numbers of proto/version_own.c are others. `before` reads version 1 alone, `next` one more than this build, and brings a
-# feature. In versions/NAME/, with skep-cell and the runners where agents look for them.
-foreach(version before next)
-  set(folder ${CMAKE_BINARY_DIR}/versions/${version})
-  add_library(version_own_${version} OBJECT version_own_${version}.c)
-  target_link_libraries(version_own_${version} PRIVATE project_options project_warnings)
-  foreach(program skep skep-agent skep-scheduler)
-    add_executable(${program}-${version} $<TARGET_OBJECTS:${program}> $<TARGET_OBJECTS:version_own_${version}>)
-    target_link_libraries(${program}-${version} PRIVATE $<TARGET_PROPERTY:${program},LINK_LIBRARIES>)
-    set_target_properties(${program}-${version} PROPERTIES
-      LINKER_LANGUAGE C OUTPUT_NAME ${program} RUNTIME_OUTPUT_DIRECTORY ${folder})
-    if(version STREQUAL next)
-      target_link_options(${program}-${version} PRIVATE LINKER:--wrap=command_need,--wrap=function_spec_need)
-    endif()
-  endforeach()
-  add_custom_command(TARGET skep-agent-${version} POST_BUILD
-    COMMAND ${CMAKE_COMMAND} -E create_symlink $<TARGET_FILE:skep-cell> ${folder}/skep-cell VERBATIM)
+# The programs of this build once more as if they were of the next version, for upgrade_test: the same objects and libraries, but
+# they read one version more, and bring a feature. In versions/next/, with skep-cell and the runners where agents look for them.
+function(program_variant variant program objects)
+  add_executable(${program}-${variant} $<TARGET_OBJECTS:${program}> $<TARGET_OBJECTS:${objects}>)
+  target_link_libraries(${program}-${variant} PRIVATE $<TARGET_PROPERTY:${program},LINK_LIBRARIES>)
+  target_link_options(${program}-${variant} PRIVATE ${ARGN})
+  set_target_properties(${program}-${variant} PROPERTIES
+    LINKER_LANGUAGE C OUTPUT_NAME ${program} RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/versions/${variant})
+endfunction()
+add_library(version_own_next OBJECT version_own_next.c)
+target_link_libraries(version_own_next PRIVATE project_options project_warnings)
+foreach(program skep skep-agent skep-scheduler)
+  program_variant(next ${program} version_own_next LINKER:--wrap=command_need,--wrap=function_spec_need)
 endforeach()
+add_custom_command(TARGET skep-agent-next POST_BUILD
+  COMMAND ${CMAKE_COMMAND} -E create_symlink $<TARGET_FILE:skep-cell> ${CMAKE_BINARY_DIR}/versions/next/skep-cell VERBATIM)
+# A scheduler that fails during the migration, for formats_test.
+add_library(migration_faults OBJECT migration_faults.c)
+target_link_libraries(migration_faults PRIVATE project_options project_warnings)
+program_variant(faulty skep-scheduler migration_faults LINKER:--wrap=seals_propose,--wrap=core_role)
 # Now, since two programs that are built at once would both make it.
 file(MAKE_DIRECTORY ${CMAKE_BINARY_DIR}/versions)
 file(CREATE_LINK ${CMAKE_BINARY_DIR}/runners ${CMAKE_BINARY_DIR}/versions/runners SYMBOLIC)

@@ -6,15 +6,14 @@ import re
 import shlex
 import unittest
 
-from cluster import BIN, DONE, STABLE_ELECTION_TIMEOUT, UNKNOWN, USAGE, Cluster, ClusterCase, run, wait_for
+from cluster import DONE, STABLE_ELECTION_TIMEOUT, UNKNOWN, USAGE, Cluster, ClusterCase, wait_for
 
-BEFORE = os.path.join(os.environ.get("SKEP_VERSIONS", ""), "before")
 ECHO = "def handle(p):\n    return p\n"
 FREE = '`skep setting set work.hold ""`'
 
 
-def founded(case, schedulers, agents, programs=BIN):
-    cluster = Cluster(schedulers, agents, programs, gvisor=False, election_timeout=STABLE_ELECTION_TIMEOUT if schedulers > 1 else None)
+def founded(case, schedulers, agents):
+    cluster = Cluster(schedulers, agents, gvisor=False, election_timeout=STABLE_ELECTION_TIMEOUT if schedulers > 1 else None)
     case.addCleanup(cluster.remove)
     cluster.start()
     return cluster
@@ -84,34 +83,22 @@ class Rehearsed(unittest.TestCase):
         self.assertIn('there is no alert "work_held/cluster" now', late.stderr.decode())
 
 
-class Earlier(ClusterCase):
-    """A cluster whose version is from before there was a hold."""
-
+class Options(ClusterCase):
     SCHEDULERS, AGENTS = 1, 0
 
-    def test_it_holds_nothing_and_says_so(self):
+    def test_a_restore_with_no_hold_holds_nothing(self):
         now = self.cluster
         self.assertEqual([row["name"] for row in now.rows("dev", "status", "--data", now.data)], ["s1", "w1"])
-        before = founded(self, 1, 0, BEFORE)
+        before = founded(self, 1, 0)
         before.deploy_python("pay", ECHO)
         saved = os.path.join(before.folder, "saved")
         before.skep("backup", "create", saved)
         options = ("--ca", f"{before.data}/ca/ca.crt", "--cluster-key", f"{before.data}/cluster.key")
         now.skep("backup", "restore", saved, "--yes", "--no-hold", *options)
+        self.assertEqual([row["name"] for row in now.rows("function", "list")], ["pay"])
         self.assertEqual(now.metric("skep_work_held"), 0)
         now.skep("setting", "set", "work.hold", "maintenance")
         self.assertEqual(now.metric("skep_work_held"), 1)
-
-        needs = "needs cluster version 3, this cluster has 1: "
-        other = founded(self, 1, 0, BEFORE)
-        for args, says in ((("setting", "set", "work.hold", "x"), f"work.hold {needs}"),
-                           (("backup", "restore", saved, "--yes", *options), f"holds the work (without: --no-hold) {needs}")):
-            refused = run([os.path.join(BIN, "skep"), *args], env=other.environ)
-            self.assertNotEqual(refused.returncode, DONE)
-            self.assertIn(says, refused.stderr.decode())
-        self.assertEqual(other.rows("function", "list"), [])
-        other.skep("backup", "restore", saved, "--yes", "--no-hold", *options)
-        self.assertEqual([row["name"] for row in other.rows("function", "list")], ["pay"])
 
     def test_what_cannot_be_is_refused(self):
         self.fails(USAGE, "backup", "restore", "none", "--hold", "--no-hold", says="--hold or --no-hold, not both")

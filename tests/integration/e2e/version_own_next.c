@@ -5,7 +5,7 @@
 
 #include <string.h>
 
-const struct version_range version_own = {.min = 1, .max = VERSION_LATEST + 1};
+const struct version_range version_own = {.min = VERSION_OLDEST, .max = VERSION_LATEST + 1};
 
 struct need __real_command_need(const struct command *c);
 struct need __wrap_command_need(const struct command *c);
