@@ -153,7 +153,8 @@ def check_version(version: Version, above: int, latest: int) -> None:
     if version.since > latest:
         raise SchemaError(version.line, f"version {version.since} is above VERSION_LATEST, which is {latest}: raise VERSION_LATEST in proto/version.h")
     if version.since <= above:
-        raise SchemaError(version.line, f"each cluster with this type has version {version.since}: remove `since` and `feature`, and count every field without a version in `fields`")
+        raise SchemaError(version.line,
+                          f"each cluster with this type has version {version.since}: remove `since` and `feature`, and count the field in `fields`")
 
 
 def check_replicated(owner: Type, oldest: int, latest: int) -> None:
