@@ -513,8 +513,10 @@ class SandboxEnds(unittest.TestCase):
         self.assertEqual(self.end("CANCELED", "canceled: it was idle, and its timeout has passed"), ("", 137))
         self.assertEqual(self.end("CANCELED", "", ended_by="a cause of a later version"), ("", 137))
 
-    def test_without_the_fields_the_code_decides(self):
+    def test_outcomes_that_release_0_2_0_has_stored_give_the_same_ends(self):
+        self.assertEqual(self.end("TIMEOUT", "it was idle for 5s (sandbox.idle)"), ("idle", 124))
         self.assertEqual(self.end("TIMEOUT", "its timeout has passed"), ("timeout", 124))
+        self.assertEqual(self.end("CANCELED", "canceled: its entry point exited with 5"), ("exit", 5))
         self.assertEqual(self.end("CRASHED", "instance ended: its entry point exited with 5"), ("", 137))
 
 

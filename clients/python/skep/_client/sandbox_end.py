@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import re
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
@@ -14,6 +15,7 @@ OTHER = ""
 
 _TIMED_OUT = 124  # as of the command `timeout`
 KILLED = 137  # as of a process after SIGKILL
+_EXIT_REASON = "its entry point exited with "
 
 
 class End(NamedTuple):
@@ -29,11 +31,25 @@ def exited(code: int) -> End:
 
 
 def exit_reason(code: int) -> str:
-    return f"its entry point exited with {code}"
+    return f"{_EXIT_REASON}{code}"
 
 
 def unexplained(message: str) -> End:
     return End(OTHER, KILLED, message)
+
+
+def _fields_of_release_0_2(outcome: Mapping[str, Any]) -> dict[str, Any]:
+    """The outcomes that this release has stored name their cause only in the message.
+
+    Its wording cannot change any more.
+    """
+    if outcome["code"] == "TIMEOUT":
+        is_idle = outcome["message"].startswith("it was idle")
+        return {"ended_by": IDLE if is_idle else TIMEOUT}
+    code = re.fullmatch(f"canceled: {_EXIT_REASON}([0-9]+)", outcome["message"])
+    if code is not None:
+        return {"ended_by": EXIT, "exit_code": int(code[1])}
+    return {"ended_by": OTHER}
 
 
 def _output_of(outcome: Mapping[str, Any]) -> bytes:
@@ -44,11 +60,11 @@ def _output_of(outcome: Mapping[str, Any]) -> bytes:
 
 def of(outcome: Mapping[str, Any]) -> End:
     """For an outcome whose state is not `queued`."""
-    cause = outcome.get("ended_by", TIMEOUT if outcome["code"] == "TIMEOUT" else OTHER)
+    fields = outcome if "ended_by" in outcome else _fields_of_release_0_2(outcome)
     message = f"the sandbox has ended: {outcome['message']}"
-    if cause == EXIT:
+    if fields["ended_by"] == EXIT:
         output = _output_of(outcome)
-        return End(EXIT, outcome["exit_code"], message, output, lacks_output=not output)
-    if cause in (TIMEOUT, IDLE):
-        return End(cause, _TIMED_OUT, message)
+        return End(EXIT, fields["exit_code"], message, output, lacks_output=not output)
+    if fields["ended_by"] in (TIMEOUT, IDLE):
+        return End(fields["ended_by"], _TIMED_OUT, message)
     return unexplained(message)
