@@ -83,7 +83,7 @@ if [ -n "${DEBEMAIL:-}" ]; then
     MAINTAINER=$maintainer awk '/^Maintainer: / { $0 = "Maintainer: " ENVIRON["MAINTAINER"] } 1' "$root/deploy/debian/control" >debian/control
 fi
 # skep cluster upgrade reads this field, and refuses packages that are older than the cluster's version.
-latest=$(sed -n 's/^enum { VERSION_LATEST = \([0-9]*\) };$/\1/p' "$root/proto/version.h")
+latest=$(sed -n 's/^enum {.* VERSION_LATEST = \([0-9]*\) };$/\1/p' "$root/proto/version.h")
 sed -i "/^Package: /a XB-Skep-Cluster-Version: ${latest:?}" debian/control
 cat >debian/changelog <<END
 skep ($version) unstable; urgency=medium
