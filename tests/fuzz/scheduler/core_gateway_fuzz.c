@@ -227,7 +227,7 @@ static void say(struct core_world *w, uint8_t a, uint8_t b, struct message *m)
 /* ---- Steps ---- */
 
 /* For steps whose `a` is a credential and a function. */
-#define AS(credential, function) ((credential) + CREDENTIALS * (function))
+#define AS(credential, function) ((int)(credential) + CREDENTIALS * (int)(function))
 
 static const char *function_of(uint8_t a)
 {
