@@ -115,7 +115,7 @@ def fill_version_6(cluster: Cluster) -> None:
     cluster.skep("user", "remove", "rita", "--yes")
     invocation = cluster.skep("spawn", "greet", "--data", '{"name": "four"}').stdout.decode().strip()
     cluster.skep("result", invocation, "--wait")
-    cluster.skep("release", invocation)
+    cluster.skep("output", "delete", invocation)
 
 
 def fill_version_7(cluster: Cluster) -> None:
