@@ -22,7 +22,7 @@ static bool lane_find(const struct message *m, const char *function, struct fair
     }
     if (m->type == MESSAGE_METRICS_TEXT && function != nullptr) {
         *lane = (struct fair_queue_lane){.function = function,
-                                         .holder = CALL_BY_TYPE + m->type,
+                                         .holder = CALL_BY_TYPE + (unsigned)m->type,
                                          .call = m->request,
                                          .kind = m->type,
                                          .bytes_max = WAITING_BYTES_MAX};

@@ -132,8 +132,8 @@ struct listeners port_survey(const struct backend *b, const struct api_socket *a
     if (s.is_reachable || s.count == 0) {
         return found;
     }
-    for (; found.count < s.count; found.count++) {
-        found.ports[found.count] = (uint16_t)s.best[found.count];
+    for (size_t i = 0; i < s.count; i++) {
+        found.ports[found.count++] = (uint16_t)s.best[i];
     }
     const enum rank first = (enum rank)(s.best[0] >> 16);
     if (first != RANK_NOT_HTTP) {

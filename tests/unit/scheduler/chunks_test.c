@@ -251,7 +251,7 @@ static void an_image_must_have_the_digest_and_size_that_it_claims(void **state)
 static void only_the_last_chunk_of_an_image_may_be_short(void **state)
 {
     struct fixture *f = *state;
-    struct digest list, chunks[2];
+    struct digest list = {}, chunks[2] = {};
     const struct bytes parts[] = {bytes_of("ab", 2), bytes_of("cd", 2)};
     const struct bytes data = bytes_of(chunks, sizeof chunks);
     struct image_spec spec = {.name = "a", .bytes = 4, .lists = bytes_of(&list, sizeof list)};
