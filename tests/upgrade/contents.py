@@ -11,6 +11,7 @@ from pathlib import Path
 from cluster import FAILED, free_ports, wait_for
 from debian_images import Entry, symlink, write_image
 from projects import write_files, write_wheel
+from web_apps import Site
 
 NODES = ("n1", "n2")
 SECRET = "correct horse"
@@ -74,6 +75,10 @@ def square(number):
 def total(count):
     return sum(square.map(range(count)))
 """
+SERVER = {"server": ["python3", "-m", "http.server", "8871", "--directory", "/tmp"],
+          "web": {"login": "none", "port": 8871}, "snapshot": "memory", "scaling": {"idle": "1s"},
+          "before_snapshot": ["sh", "-c", "echo asleep >/tmp/state"],
+          "after_restore": ["sh", "-c", "echo awake >>/tmp/state"]}
 
 # The fields of each listing that no step of an upgrade may change.
 LISTINGS = {
@@ -196,6 +201,7 @@ class Contents:
                    **on(node))
             deploy(f"shop/box-{node}", ECHO, isolation="cell", sandbox={"max": 1, "idle": "1h"},
                    **on(node))
+            deploy(f"shop/engine-{node}", **SERVER, **on(node))
             self.cluster.skep("deploy", write_cart(self.cluster, f"shop/cart-{node}", **on(node)))
         deploy("lab/tick", command=["true"], schedules=[{"name": "often", "cron": "@every 3s"}])
         deploy("lab/archive", ECHO, schedules=[{"name": "leap", "cron": "0 0 29 2 *"}])
@@ -220,8 +226,8 @@ class Contents:
 
     def wait_for_the_end_of_builds(self):
         def has_ended():
-            listings = [self.cluster.skep("function", "list"), self.cluster.skep("ps")]
-            return not any(b"skep.step-" in listing.stdout for listing in listings)
+            listings = [self.cluster.rows("function", "list"), self.cluster.ps()]
+            return "skep.step-" not in json.dumps(listings)
 
         wait_for(has_ended, "the functions and sandboxes of build steps are gone", WAIT_SECONDS)
 
@@ -298,6 +304,7 @@ class Contents:
             self.check_cart(cart)
             wait_for(lambda: self._is_restored(f"lab/snapshot-{node}"),
                      f"a start from a snapshot on {node}", WAIT_SECONDS)
+            self._check_hooks(f"shop/engine-{node}")
         wait_for(lambda: ticks() - earlier, "a scheduled run", WAIT_SECONDS)
 
     def instances(self, function):
@@ -308,6 +315,16 @@ class Contents:
         done = self.cluster.skep("call", function, "--data", "7", "--time")
         expect.assertEqual(json.loads(done.stdout), 7)
         return done.stderr.split()[1] in (b"snapshot", b"standby")
+
+    def _check_hooks(self, server):
+        def is_restored():
+            wait_for(lambda: not self.instances(server), f"{server} is idle", WAIT_SECONDS)
+            response = site.request("GET", "/state")
+            return response.status == 200 and response.body
+
+        site = Site(self.cluster, server).wait_routed()
+        expect.assertEqual(wait_for(is_restored, f"{server} starts from a snapshot", WAIT_SECONDS),
+                           b"asleep\nawake\n")
 
     def run_waiting_jobs(self):
         """Removes the obstacles of the queued jobs and of the dead letter, which then finish."""

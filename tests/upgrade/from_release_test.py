@@ -18,7 +18,7 @@ import previous_release
 from cluster import BIN, DONE, STABLE_ELECTION_TIMEOUT, Cluster, run, wait_for
 from colleagues import Colleague
 from contents import NODES, WAIT_SECONDS, Contents, check_new_weights, on, write_built, write_cart
-from new_features import NewFeatures
+from libraries import Library
 from old_clients import OldClients
 from traffic import Traffic
 from web_apps import Site
@@ -46,7 +46,10 @@ class FromThePreviousRelease(unittest.TestCase):
             self.cluster.configure_raft(name, "snapshot_entries: 1024")
         self.contents = Contents(self.cluster)
         self.clients = OldClients(self.cluster, self.contents.tokens)
-        self.new_features = NewFeatures(self.cluster, self.new_skep)
+        old = Library(self.cluster, previous_release.SOURCE, OLD)
+        self.libraries = {"old": old, "new": Library(self.cluster, previous_release.ROOT, NEW)}
+        old.deploy_application("stored", "stored", *NODES)
+        self.sandbox = old.open_a_sandbox()
         self.colleagues = []  # who have logged in
         self.admit(Colleague(self.cluster, "kim"))
         ann = Colleague(self.cluster, "ann")
@@ -62,10 +65,8 @@ class FromThePreviousRelease(unittest.TestCase):
             self.admit(latecomer)
             self.replace_agent("n2", NEW)
             self.suspend_and_resume(ann)
-            self.make_a_user(ann)
+            self.grant_a_second_role(ann)
             self.check("all daemons are new")
-            self.new_features.check_sandboxes()
-            self.new_features.check_server()
         self.assertEqual(self.traffic.failures, [])
         print(f"answered: {dict(self.traffic.answered)}\n"
               f"failed during restarts: {dict(self.traffic.excused)}", file=sys.stderr)
@@ -95,33 +96,36 @@ class FromThePreviousRelease(unittest.TestCase):
         self.check("upgraded, but not finalized")
 
     def roll_back_and_forward(self):
-        """Each kind of old daemon starts from the files that the new daemon has written."""
+        """Each old daemon starts from the files that the new daemon has written."""
         self.cause_raft_snapshots()
-        leader = self.cluster.elected()
         self.replace_gateway(OLD)
         self.replace_agent("n1", OLD)
-        self.cluster.transfer(self.cluster.followers()[0])
-        self.replace_scheduler(leader, OLD)
-        self.cluster.transfer(leader)
+        self.replace_schedulers(OLD)
         self.check("rolled back")
-        self.cluster.transfer(self.cluster.followers()[0])
-        self.replace_scheduler(leader, NEW)
+        self.replace_schedulers(NEW)
         self.replace_agent("n1", NEW)
         self.replace_gateway(NEW)
 
     def finalize(self):
         self.assertEqual(self.version(), cluster_version_of(previous_release.SOURCE))
-        self.new_features.check_server_is_refused()
         self.new_skep("cluster", "finalize")
         self.assertEqual(self.version(), cluster_version_of(previous_release.ROOT))
         self.check("finalized, with an old agent")
-        self.new_features.check_sandboxes()
-        self.new_features.check_server()
         self.cause_raft_snapshots()
         successor = self.cluster.followers()[0]
-        self.replace_scheduler(successor, NEW)
+        self.fail_to_roll_back(successor)
         self.cluster.transfer(successor)
         self.check("another leader, from a Raft snapshot of the new version")
+
+    def fail_to_roll_back(self, name):
+        """The old scheduler exits, and the new one then starts from the same files."""
+        self.cluster.kill(name, signal.SIGTERM)
+        done = run([f"{OLD}/skep-scheduler", "--config", f"{self.cluster.data}/{name}/config.yaml"])
+        self.assertNotEqual(done.returncode, DONE)
+        self.assertIn(b"a later version of Skep", done.stderr)
+        self.cluster.restart(name)
+        self.new_skep("cluster", "status", "--wait")
+        self.traffic.check()
 
     def suspend_and_resume(self, colleague):
         self.new_skep("user", "suspend", colleague.name)
@@ -130,15 +134,8 @@ class FromThePreviousRelease(unittest.TestCase):
         colleague.wait_until_allowed()
         colleague.check_works()
 
-    def make_a_user(self, colleague):
-        """A login of the previous release is an API token, which cannot have a second role."""
-        self.assertEqual(colleague.user(), f"token.{colleague.name}")
-        (sent,) = json.loads(self.new_skep("invite", colleague.name, "--replace", "-o", "json"))
-        colleague.wait_until_refused()
-        colleague.log_in(sent["invitation"])
+    def grant_a_second_role(self, colleague):
         self.assertEqual(colleague.user(), colleague.name)
-        colleague.wait_until_allowed()
-        colleague.check_works()
         colleague.wait_until_refused("lab/cat")
         self.new_skep("access", "grant", colleague.name, "invoker", "--in", "lab")
         colleague.wait_until_allowed("lab/cat")
@@ -184,7 +181,11 @@ class FromThePreviousRelease(unittest.TestCase):
                 self.contents.check_built(f"{name}-built", word)
         for kind, skep in deployers.items():
             check_new_weights(self.cluster, skep, f"shop/weights-{kind}")
-        self.new_features.check_application(phase)
+        for kind, library in self.libraries.items():
+            self.assertTrue(library.answers("stored", "stored"))
+            library.check_open_sandbox(self.sandbox)
+            library.check_application(f"greetings-{kind}", phase)
+            library.check_sandboxes()
         self.contents.wait_for_the_end_of_builds()
         self.traffic.check()
         self.assertEqual(self.cluster.broken(), [])
@@ -271,6 +272,13 @@ class FromThePreviousRelease(unittest.TestCase):
     def replace_scheduler(self, name, programs):
         self.replace(name, programs)
         self.traffic.check()
+
+    def replace_schedulers(self, programs):
+        leader, followers = self.cluster.elected(), self.cluster.followers()
+        for name in followers:
+            self.replace_scheduler(name, programs)
+        self.cluster.transfer(followers[0])
+        self.replace_scheduler(leader, programs)
 
     def replace_agent(self, name, programs):
         """Instances keep running, but the calls that they are making fail."""

@@ -11,7 +11,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
-COMMIT = "c5e2ee9e3c4c851be5906e634247ef9585c630c9"
+COMMIT = "61a24791c3f3267c5ddd0fcbe6cea64fa04ee479"  # release 0.3.0
 
 ROOT = Path(__file__).resolve().parents[2]
 SOURCE = ROOT / "build/previous" / COMMIT[:8]
@@ -29,15 +29,20 @@ def run(*command: str | Path, advice: str = "", data: bytes = b"") -> bytes:
     return done.stdout
 
 
-def extract() -> None:
-    """Replaces the trees of other commits. SOURCE appears only when it is complete."""
-    archive = run("git", "archive", COMMIT,
+def unpack(commit: str, directory: Path, *paths: str) -> None:
+    """Writes these paths of the commit, or all its files, into the directory."""
+    archive = run("git", "archive", commit, *paths,
                   advice="This needs the git history. In a shallow clone, run "
                          "`git fetch --unshallow`.")
+    run("tar", "--extract", "--touch", "--directory", directory, data=archive)
+
+
+def extract() -> None:
+    """Replaces the trees of other commits. SOURCE appears only when it is complete."""
     shutil.rmtree(SOURCE.parent, ignore_errors=True)
     partial = SOURCE.with_suffix(".partial")
     partial.mkdir(parents=True)
-    run("tar", "--extract", "--touch", "--directory", partial, data=archive)
+    unpack(COMMIT, partial)
     partial.rename(SOURCE)
 
 
@@ -45,9 +50,7 @@ def build() -> None:
     if not SOURCE.exists():
         extract()
     if not (BUILD / "build.ninja").exists():
-        # A newer compiler than Debian's has warnings that the release treats as errors.
         run("cmake", "--fresh", "-S", SOURCE, "--preset", "release",
-            "-DCMAKE_C_COMPILER=/usr/bin/gcc",
             advice="`deploy/install-deps.sh --previous` installs its libraries.")
     jobs = os.environ.get("CMAKE_BUILD_PARALLEL_LEVEL") or str(len(os.sched_getaffinity(0)))
     run("cmake", "--build", BUILD, "--parallel", jobs, "--target", *TARGETS)
