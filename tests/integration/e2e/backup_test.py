@@ -218,7 +218,7 @@ class ThreeFounders(ClusterCase):
     SCHEDULERS, AGENTS = 3, 1
 
     def test_a_restore_waits_for_the_last_founder(self):
-        """A new cluster has no version but the first before all its founders are connected."""
+        """A new cluster has the previous release's version until all its founders are connected."""
         cluster = self.cluster
         cluster.deploy_python("echo", ECHO)
         wait_for(lambda: any(row["cluster_version"] > 1 for row in cluster.status()), "the cluster's version")
@@ -240,7 +240,7 @@ class ThreeFounders(ClusterCase):
             # Each answer about the members is larger than a heartbeat, and a restore that does not wait needs only a few.
             wait_for(lambda: relay.large_answers >= 15 or restore.poll() is not None, "the restore polls the cluster's version")
             self.assertIsNone(restore.poll())
-            self.assertEqual({row["cluster_version"] for row in cluster.status()}, {1})
+            self.assertEqual({row["cluster_version"] for row in cluster.status()}, {21})
             cluster.restart("s3")
             self.assertEqual(restore.wait(COMMAND_SECONDS), DONE)
         self.assertEqual([row["name"] for row in cluster.rows("function", "list")], ["echo"])
