@@ -346,7 +346,8 @@ static void ask(struct world *w, void *data, uint64_t arg)
     if (w->contention != nullptr) {
         ledger_sample(w); /* The others have a sampler of their own. */
     }
-    const bool asks = leader != nullptr && is_healthy(w);
+    /* That bug tests a check of fairness, which needs longer to find it than this check does. */
+    const bool asks = leader != nullptr && is_healthy(w) && w->bug != SIMULATION_BUG_LOW_MAX;
     const uint32_t stuck = asks ? jobs_stuck(w, leader) : 0;
     for (size_t k = 0; k < w->functions_count; k++) {
         const struct function_record *r = &w->ledger->records[k];
