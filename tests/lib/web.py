@@ -199,7 +199,8 @@ def envelope(kind: str, request: int, *fields: int | str | bytes) -> bytes:
 class Peer:
     """Connected to a scheduler with the certificate in a folder, and behind its hello."""
 
-    HEARTBEAT, DATA, HEADER = 1, 2, struct.Struct("<IBBHQ")
+    HEARTBEAT, DATA, PIECE, LAST_PIECE, HEADER = 1, 2, 6, 7, struct.Struct("<IBBHQ")
+    VERSIONS = 1, 1000  # It speaks whatever the scheduler speaks.
     BEAT_SECONDS = 0.2
 
     def __init__(self, address: str, folder: str) -> None:
@@ -210,7 +211,8 @@ class Peer:
         self.socket = context.wrap_socket(socket.create_connection((host, int(port)), COMMAND_SECONDS))
         self.file, self.sequence = self.socket.makefile("rb"), 0
         self.early: dict[int, bytes] = {}  # answers that came while another was awaited
-        self.send(envelope("hello", 0, 1, 5, "test"))
+        self.pieces: list[bytes] = []
+        self.send(envelope("hello", 0, *self.VERSIONS, "test"))
 
     def __enter__(self) -> Peer:
         return self
@@ -246,6 +248,10 @@ class Peer:
         while request not in self.early:
             size, kind, _, _, _ = self.HEADER.unpack(self.file.read(self.HEADER.size))
             payload = self.file.read(size)
+            if kind in (self.PIECE, self.LAST_PIECE):
+                self.pieces.append(payload)
+            if kind == self.LAST_PIECE:
+                kind, payload, self.pieces = self.DATA, b"".join(self.pieces), []
             if kind == self.DATA and (message := decode(payload)):
                 self.early.setdefault(message.get(2, 0), message[max(message)])
             if time.monotonic() - self.sent_at > self.BEAT_SECONDS:  # The leader's heartbeats may wait far behind large answers.

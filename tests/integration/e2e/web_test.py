@@ -710,7 +710,7 @@ class WebTest(WebCase):
         for credential in ("", "dev", "user/dev", "token.dev", NOBODY, self.file["token"][:-1]):
             self.assertEqual(told(forward(credential, envelope("admin", 1, *delete)))[0], CODE_DENIED)
         for inner in (envelope("admin", 1, *delete), forward(viewer, envelope("query", 1, "functions")), envelope("renew", 1, ""),
-                      envelope("hello", 1, 1, 5), envelope("heartbeat", 1), envelope("admin", 1, "api_token.create", "mine")):
+                      envelope("hello", 1, *Peer.VERSIONS), envelope("heartbeat", 1), envelope("admin", 1, "api_token.create", "mine")):
             self.assertEqual(told(forward(viewer, inner))[0], CODE_DENIED)
         self.assertEqual(told(forward(viewer, b"\xff"))[0], CODE_INVALID)
 
