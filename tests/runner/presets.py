@@ -47,10 +47,6 @@ class Results:
 
 @functools.cache
 def configure(preset: str) -> None:
-    # In a directory that another clang configured, CMake would forget the rest of the preset.
-    cache = pathlib.Path(f"build/{preset}/CMakeCache.txt")
-    if cache.exists() and re.search(r"^CMAKE_C_COMPILER:.*/clang-14$", cache.read_text(encoding="utf-8"), re.M):
-        cache.unlink()
     subprocess.run(["cmake", "--preset", preset, "--log-level=WARNING"], stdout=subprocess.DEVNULL, check=True)
 
 
