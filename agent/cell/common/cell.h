@@ -8,7 +8,8 @@
  *     CELL_BEGIN  and the path of the instance's folder, with the folder's descriptor: runs the
  *                 cell of that folder. A cell whose process 1 restores a snapshot (`restore` in the
  *                 specification) gets two descriptors more, which become 4 and 5 of process 1. The
- *                 last descriptor is a memory file with the specification.
+ *                 last descriptor is a memory file with the specification, which stays off the disk
+ *                 since it has the function's environment and its log's key.
  *     CELL_BLANK  and a specification: makes a blank cell, all that does not depend on the
  *                 function, and waits for CELL_BEGIN. When the connection ends before, so does the
  *                 cell, and nothing is left of it.
@@ -19,8 +20,6 @@
  *
  * The folder has mode 0700:
  *
- *     spec.json  the specification, where the agent is one of before and sends none: it is in
- *                memory otherwise, since it has the function's environment and its log's key
  *     cell.pid   written by skep-cell: "PID STARTTIME", its own; the start time is field 22 of
  *                /proc/PID/stat, so that a reused pid is not mistaken
  *     cell.sock  SOCK_SEQPACKET listener of skep-cell; one agent at a time is served, a new

@@ -185,9 +185,7 @@ struct status cell_become(struct cell_client *client, const struct cell_order *o
         fds[count++] = order->restore->state_fd;
         fds[count++] = order->restore->memory_fd;
     }
-    if (order->spec_fd >= 0) {
-        fds[count++] = order->spec_fd;
-    }
+    fds[count++] = order->spec_fd;
     int error = fd_packet_send(client->fd, bytes_of(packet, 1 + size), fds, count);
     if (error != 0) {
         return status_fail(msg, STATUS_UNAVAILABLE, "begin %s: %s", folder, strerror(error));

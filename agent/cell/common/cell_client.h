@@ -50,7 +50,7 @@ struct cell_restore {
 /* What a cell becomes. Descriptors stay the caller's. */
 struct cell_order {
     const char *folder;
-    int spec_fd; /* the specification (cell_spec_encode); -1: it is in FOLDER/spec.json */
+    int spec_fd;                        /* the specification (cell_spec_memory) */
     const struct cell_restore *restore; /* where the specification says `restore`; else NULL */
     const int *secrets_fd; /* where it says `secrets_follow` (secret_set_memory); else NULL */
     const int *watch_fd;   /* where it says `secrets_watched` (cell_secrets_begin); else NULL */

@@ -1,5 +1,5 @@
-/* The codec of spec.json and exit.json: tables of fields, so that both directions read like the
- * format.
+/* The codec of the specification and exit.json: tables of fields, so that both directions read like
+ * the format.
  *
  * Thread: any; no shared state. */
 #include "agent/cell/common/cell.h"

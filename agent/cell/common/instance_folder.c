@@ -150,7 +150,7 @@ struct status instance_folder_take_spec(struct instance_folder_packet *begin,
 {
     struct fd_packet *with = &begin->with;
     if (with->fds_count % 2 != 0) { /* The folder, or the folder and two of a snapshot. */
-        return instance_folder_read_spec("spec.json", spec, msg);
+        return status_fail(msg, STATUS_INVALID, "step specification: the packet has none");
     }
     AUTO_CLOSE int fd = with->fds[--with->fds_count];
     return status_prefix(msg, spec_read(fd, spec, msg), "step specification");

@@ -47,9 +47,9 @@ struct status instance_folder_put(const char *file, struct bytes data, struct er
 /* Writes cell.pid. */
 struct status instance_folder_put_pid(struct errmsg *msg);
 
-/* Reads the specification that came with the CELL_BEGIN packet, and closes its descriptor; without
- * one it reads spec.json. What remains in `with` is the folder's place and the snapshot. The
- * message starts with "step specification". */
+/* Reads the specification that came with the CELL_BEGIN packet, and closes its descriptor. What
+ * remains in `with` is the folder's place and the snapshot. The message starts with
+ * "step specification". */
 struct status instance_folder_take_spec(struct instance_folder_packet *begin,
                                         struct cell_spec *spec, struct errmsg *msg);
 /* Reads a specification from the file. The message starts in the same way. */

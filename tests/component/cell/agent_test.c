@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "common/cleanup.h"
 #include "tests/component/cell/harness.h"
 
 #include <errno.h>
@@ -166,7 +167,9 @@ static void a_folder_serves_one_cell(void **)
     h.spec.stop_ms = 50;
     harness_start(&h);
     harness_wait_started(&h);
-    const struct cell_order order = {.folder = h.folder, .spec_fd = -1};
+    AUTO_CLOSE int spec_fd = -1;
+    assert_true(status_is_ok(cell_spec_memory(&h.spec, &spec_fd, &msg)));
+    const struct cell_order order = {.folder = h.folder, .spec_fd = spec_fd};
     assert_true(
         status_is_ok(cell_start(CELL_PROGRAM, &order, STDERR_FILENO, &other, &client, &msg)));
     siginfo_t info = {};

@@ -9,10 +9,13 @@
 
 #include <cmocka.h>
 
+#include "agent/cell/common/fd_packet.h"
 #include "agent/instance/prewarm.h"
+#include "common/cleanup.h"
 #include "tests/component/cell/harness.h"
 
 #include <dirent.h>
+#include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
@@ -34,11 +37,12 @@ static void blank_start(struct harness *h)
     h->running = true;
 }
 
-/* With the specification in its folder, as an agent of before writes it. */
 static void become(struct harness *h, enum status_code expected)
 {
-    const struct cell_order order = {.folder = h->folder, .spec_fd = -1};
     struct errmsg msg = {""};
+    AUTO_CLOSE int spec_fd = -1;
+    assert_true(status_is_ok(cell_spec_memory(&h->spec, &spec_fd, &msg)));
+    const struct cell_order order = {.folder = h->folder, .spec_fd = spec_fd};
     assert_int_equal(cell_become(&h->client, &order, &msg).code, expected);
 }
 
@@ -135,31 +139,20 @@ static void a_folder_of_everybody_is_refused(void **)
     harness_close(&h);
 }
 
-static void a_folder_without_specification_is_reported(void **)
+static void a_packet_without_specification_is_reported(void **)
 {
     HARNESS_NEEDS_ROOT();
     struct harness h;
     harness_open(&h, "hello", nullptr);
     blank_start(&h);
-    become(&h, STATUS_OK);
+    AUTO_CLOSE int folder_fd = open(h.folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    const uint8_t packet[] = {CELL_BEGIN, '/'};
+    assert_int_equal(fd_packet_send(h.client.fd, bytes_of(packet, sizeof packet), &folder_fd, 1),
+                     0);
     harness_wait_ended(&h);
     assert_int_equal(h.end_event.end, CELL_END_SETUP);
-    assert_non_null(strstr(h.end_event.message, "step specification: open spec.json"));
+    assert_string_equal(h.end_event.message, "step specification: the packet has none");
     harness_close(&h);
-}
-
-static void spec_write(const struct harness *h)
-{
-    struct buffer json = {};
-    struct errmsg msg = {""};
-    char path[HARNESS_PATH_BYTES + 32];
-    assert_true(status_is_ok(cell_spec_encode(&h->spec, &json, &msg)));
-    (void)snprintf(path, sizeof path, "%s/spec.json", h->folder);
-    FILE *f = fopen(path, "we");
-    assert_non_null(f);
-    assert_int_equal(fwrite(json.data, 1, json.size, f), json.size);
-    assert_int_equal(fclose(f), 0);
-    buffer_close(&json);
 }
 
 static void a_blank_cell_becomes_none_of_another_kind(void **)
@@ -169,7 +162,6 @@ static void a_blank_cell_becomes_none_of_another_kind(void **)
     harness_open(&h, "hello", nullptr);
     blank_start(&h);
     h.spec.walls_not_needed = WALL_BIT(LANDLOCK);
-    spec_write(&h);
     become(&h, STATUS_OK);
     harness_wait_ended(&h);
     assert_string_equal(h.end_event.message,
@@ -190,7 +182,6 @@ static void a_blank_cell_takes_no_other_network_namespace(void **)
         both_await(&h, both);
         (void)snprintf(h.spec.netns, sizeof h.spec.netns, "/proc/%d/ns/net",
                        (int)(own != 0 ? h.process.pid : getpid()));
-        spec_write(&h);
         become(&h, STATUS_OK);
         harness_wait_ended(&h);
         assert_int_equal(h.end_event.end, own != 0 ? CELL_END_EXIT : CELL_END_SETUP);
@@ -415,7 +406,7 @@ int main(void)
         cmocka_unit_test(a_blank_cell_ends_with_either_of_its_processes),
         cmocka_unit_test(a_folder_that_is_not_there_changes_nothing),
         cmocka_unit_test(a_folder_of_everybody_is_refused),
-        cmocka_unit_test(a_folder_without_specification_is_reported),
+        cmocka_unit_test(a_packet_without_specification_is_reported),
         cmocka_unit_test(a_blank_cell_becomes_none_of_another_kind),
         cmocka_unit_test(a_blank_cell_takes_no_other_network_namespace),
         cmocka_unit_test(cells_are_prewarmed_up_to_the_count_and_replaced),

@@ -1,5 +1,5 @@
-/* spec.json: any bytes decode or are refused with a message, and what decodes survives the round
- * trip. */
+/* A specification: any bytes decode or are refused with a message, and what decodes survives the
+ * round trip. */
 #include "agent/cell/common/cell.h"
 #include "common/check.h"
 

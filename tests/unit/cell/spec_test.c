@@ -1,4 +1,4 @@
-/* spec.json and exit.json: what is written is read back, and every mistake is named. */
+/* A specification and exit.json: what is written is read back, and every mistake is named. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdcountof.h>
