@@ -12,6 +12,7 @@ skep_library(scheduler_server
     member_removals.c
     member_reports.c
     members_status.c
+    migration_proposal.c
     nonmembers.c
     own_requests.c
     payload_adapter.c
