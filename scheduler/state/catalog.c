@@ -412,14 +412,13 @@ void catalog_version_put(struct catalog *c, uint32_t version)
 
 /* Between an upgrade and its finalization, an operator could prepare for a version's new rules. A
  * migration leaves no such time, so it must open no port and delete no result. */
-static struct status migrate(struct catalog *c, uint32_t earlier, struct errmsg *msg)
+static struct status migrate(struct catalog *c, const struct command_cluster_version *cmd,
+                             struct errmsg *msg)
 {
     if (catalog_setting_find(c, FUNCTIONS_PORTS_SETTING, nullptr) == nullptr) {
         TRY(catalog_setting_load(c, FUNCTIONS_PORTS_SETTING, "none", msg));
     }
-    if (earlier < VERSION_5) {
-        c->jobs.retention_began_ms = c->time_ms;
-    }
+    c->jobs.retention_began_ms = cmd->retention_began_ms;
     return status_ok();
 }
 
@@ -433,7 +432,7 @@ static struct status apply_cluster_version(struct catalog *c, const struct comma
     }
     const uint32_t earlier = catalog_cluster_version(c);
     if (earlier < VERSION_20 && version >= VERSION_22 && !catalog_is_empty(c)) {
-        TRY(migrate(c, earlier, msg));
+        TRY(migrate(c, &cmd->command_cluster_version, msg));
     }
     catalog_version_put(c, version);
     revision_history_begin(c);

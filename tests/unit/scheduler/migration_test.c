@@ -233,6 +233,18 @@ static void retention_counts_from_the_migration_of_version_1(void **state)
     expect_retained(w, began_ms);
 }
 
+static void the_leaders_clock_does_not_move_cluster_time(void **state)
+{
+    struct world *w = month_old(state);
+    const uint64_t stored_ms = core_catalog(w->core)->time_ms;
+    struct command cmd;
+    w->now.unix_ms += 365 * DAY_MS;
+    assert_true(migration_is_due(w->core, w->now, &cmd));
+    assert_int_equal(world_apply(w, &cmd).code, STATUS_OK);
+    assert_in_range(core_catalog(w->core)->time_ms, stored_ms, stored_ms + HOUR_MS);
+    assert_int_equal(jobs(w)->retention_began_ms, w->now.unix_ms);
+}
+
 static void without_a_migration_retention_counts_from_the_spawn(void **state)
 {
     struct world *w = month_old(state);
@@ -313,6 +325,7 @@ int main(void)
         TEST(a_new_cluster_and_one_of_version_20_keep_the_default_ports),
         TEST(a_finalization_by_release_0_3_0_replays_as_it_ran),
         TEST(retention_counts_from_the_migration_of_version_1),
+        TEST(the_leaders_clock_does_not_move_cluster_time),
         TEST(without_a_migration_retention_counts_from_the_spawn),
         TEST(a_snapshot_carries_the_start_of_retention),
         TEST(a_backup_carries_the_start_of_retention),
