@@ -80,6 +80,16 @@ def mounts():
         return {line.split()[4] for line in f}
 
 
+def unmount_below(directory):
+    """Deleting the directory would otherwise empty what is mounted there. Returns whether no mount remains."""
+    def below():
+        return sorted((path for path in mounts() if path.startswith(f"{directory}/")), reverse=True)
+
+    for path in below():
+        subprocess.run(["umount", "--lazy", path], check=False)
+    return not below()
+
+
 def main():
     command = sys.argv[1:]
     if not command:
@@ -104,7 +114,8 @@ def main():
     left += [f"file {os.path.join(scratch, name)}" for name in sorted(os.listdir(scratch))]
     if os.environ.get("CI"):
         left += [f"mount {path}" for path in sorted(mounts() - mounts_before)]
-    shutil.rmtree(scratch, ignore_errors=True)
+    if unmount_below(scratch):
+        shutil.rmtree(scratch, ignore_errors=True)
     for item in left:
         print(f"contained: left behind: {item}", file=sys.stderr)
     sys.exit(code if code != 0 else (1 if left else 0))

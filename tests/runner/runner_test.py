@@ -514,8 +514,8 @@ class Gate(Project):
 
 
 class Leftovers(unittest.TestCase):
-    def contained(self, script):
-        command = [sys.executable, "contained.py", "bash", "-c", script]
+    def contained(self, script, launcher=()):
+        command = [*launcher, sys.executable, "contained.py", "bash", "-c", script]
         env = {**os.environ, "SKEP_SETTLE_SECONDS": "0.2", "CI": ""}  # the mounts of other tests are not these commands'
         return subprocess.run(command, env=env, capture_output=True, text=True, check=False)
 
@@ -530,3 +530,14 @@ class Leftovers(unittest.TestCase):
         done = self.contained("(setsid sleep 1000 >/dev/null 2>&1 </dev/null &)")
         self.assertEqual(done.returncode, 1)
         self.assertIn("sleep 1000", done.stderr)
+
+    def test_files_behind_a_forgotten_mount_stay(self):
+        launcher = ["unshare", "--map-root-user", "--mount"]
+        if subprocess.run([*launcher, "true"], capture_output=True, check=False).returncode != 0:
+            self.skipTest("no user namespaces")
+        kept = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "kept")
+        kept.touch()
+        done = self.contained(f"mkdir $TMPDIR/forgotten; mount --bind {kept.parent} $TMPDIR/forgotten; echo $TMPDIR", launcher)
+        self.assertIn("forgotten", done.stderr)
+        self.assertTrue(kept.exists())
+        self.assertFalse(os.path.exists(done.stdout.strip()))
