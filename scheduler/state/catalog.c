@@ -706,7 +706,7 @@ static struct status (*const appliers[COMMAND_TYPE_COUNT_])(struct catalog *,
 struct status catalog_apply(struct catalog *c, uint64_t index, const struct command *cmd,
                             struct errmsg *msg)
 {
-    CHECK(index > c->index);
+    CHECK(index > c->index || (index == c->index && cmd->type == COMMAND_FUNCTION_DELETE));
     CHECK(cmd->type > COMMAND_NONE);
     CHECK(cmd->type < COMMAND_TYPE_COUNT_);
     c->index = index;

@@ -280,6 +280,20 @@ struct port_user catalog_port_user(const struct catalog *c, const struct catalog
     return (struct port_user){f->name, is_run ? catalog_current(f)->by : ""};
 }
 
+/* A temporary function is deleted together with its work. */
+static struct status others_check(const struct catalog *c, const struct command_function_delete *d,
+                                  struct errmsg *msg)
+{
+    for (size_t k = 0; k < d->others_count; k++) {
+        struct catalog_function *f;
+        TRY(function_or_fail(c, d->others[k].text, &f, msg));
+        TRY(deploy_lease_match(&f->lease, d->lease, msg));
+        TRY(f->lease.text[0] != '\0' ? status_ok() : catalog_function_idle(c, f, msg));
+    }
+    return status_ok();
+}
+
+/* It only checks the others: core_apply then deletes them one by one, at the same index. */
 struct status catalog_apply_function_delete(struct catalog *c, const struct command *cmd,
                                             struct errmsg *msg)
 {
@@ -288,6 +302,7 @@ struct status catalog_apply_function_delete(struct catalog *c, const struct comm
     TRY(function_or_fail(c, d->name, &f, msg));
     TRY(index_check(f, d->check_index, msg));
     TRY(deploy_lease_match(&f->lease, d->lease, msg));
+    TRY(others_check(c, d, msg));
     if (f->lease.text[0] != '\0' &&
         !jobs_function_discard(&c->jobs, c->time_ms, f->name, d->invocations)) {
         f->deleting = true; /* The leader goes on with the next batch. */

@@ -1,7 +1,10 @@
-/* The action application.delete: a command_function_delete for each of the application's functions.
- * Nothing is proposed unless all of them can be deleted now. What still fails leaves the other
- * deletions in place, and the request can be repeated. Once all functions are gone, the secrets
- * that the application has stored for itself follow. */
+/* The action application.delete: one command_function_delete for all of the application's
+ * functions, which deletes all or none. The secrets that the application has stored for itself
+ * follow.
+ *
+ * Before version 22, each function takes a command, and a spawn between two commands can leave a
+ * part of the application. The request can then be repeated. */
+#include "proto/stored_versions.h"
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/access/audit.h"
 #include "scheduler/core/access/gate.h"
@@ -20,7 +23,7 @@ struct deletion {
     struct name application;
     char by[SECRET_BY_BYTES];
     bool secrets_are_due;
-    size_t functions, deleted, secrets_deleted;
+    size_t functions, per_command, deleted, secrets_deleted;
     size_t open;           /* proposals, and one more while they are being made */
     struct status failure; /* the first */
     struct errmsg why;
@@ -41,6 +44,10 @@ static void deletion_answer(const struct deletion *d)
                        plural(d->functions), d->secrets_deleted, plural(d->secrets_deleted));
     } else if (status_is_ok(d->failure)) {
         (void)snprintf(text, sizeof text, "%zu function%s", d->functions, plural(d->functions));
+    } else if (d->failure.code == STATUS_UNKNOWN) {
+        (void)snprintf(text, sizeof text, "%.300s", d->why.text);
+    } else if (d->deleted == 0) {
+        (void)snprintf(text, sizeof text, "nothing is deleted: %.300s", d->why.text);
     } else {
         (void)snprintf(text, sizeof text, "%zu of %zu functions are deleted: %.300s", d->deleted,
                        d->functions, d->why.text);
@@ -64,8 +71,8 @@ static void on_deleted(void *data, struct status s, const char *message, uint64_
 {
     struct deletion *d = data;
     d->index = index > d->index ? index : d->index;
-    if (status_is_ok(s) || s.code == STATUS_NOT_FOUND) {
-        d->deleted++;
+    if (status_is_ok(s) || (s.code == STATUS_NOT_FOUND && d->per_command == 1)) {
+        d->deleted += d->per_command;
     } else if (status_is_ok(d->failure)) {
         d->failure = status_fail(&d->why, s.code, "%s", message);
     }
@@ -138,18 +145,25 @@ static void deletion_propose(struct core *c, struct core_time now, struct deleti
 {
     /* A proposal may change the state, so the names are copied first. */
     struct name *names = mem_must(mem_zalloc(application->count, sizeof *names));
+    struct text *texts = mem_must(mem_zalloc(application->count, sizeof *texts));
     for (size_t k = 0; k < application->count; k++) {
         memcpy(names[k].text, application->functions[k]->name, sizeof names[k].text);
+        texts[k].text = names[k].text;
     }
     const struct name lease = application->functions[0]->lease;
-    for (size_t k = 0; k < application->count; k++) {
+    d->per_command = catalog_cluster_version(&c->catalog) >= VERSION_22 ? application->count : 1;
+    for (size_t k = 0; k < application->count; k += d->per_command) {
         const struct command cmd = {
             .type = COMMAND_FUNCTION_DELETE,
             .by = d->by,
-            .command_function_delete = {.name = names[k].text, .lease = lease.text}};
+            .command_function_delete = {.name = names[k].text,
+                                        .lease = lease.text,
+                                        .others = texts + k + 1,
+                                        .others_count = d->per_command - 1}};
         d->open++;
         core_submit(c, now, &cmd, on_deleted, d);
     }
+    mem_free(texts);
     mem_free(names);
 }
 
