@@ -203,6 +203,7 @@
     A("dead.redrive", INVOCATION_CHANGE, REDRIVE, APPLIED, CORE(admin_redrive))                    \
     A("invocation.release", INVOCATION_CHANGE, OWN, APPLIED, CORE(admin_release))                  \
     A("dead.purge", INVOCATION_CHANGE, INVOCATION, APPLIED, CORE(admin_purge))                     \
+    A("secret.find", SECRET_WRITE, NAMED, COUNTED, CORE(application_secrets_find))                 \
     A("secret.delete", SECRET_WRITE, NAMED, APPLIED, COMMAND(make_secret_delete))                  \
     A("domain.add", SETTING_CHANGE, DOMAIN, APPLIED, CHECKED(domain_check_add, make_domain_add))   \
     A("domain.remove", SETTING_CHANGE, CLUSTER, APPLIED, COMMAND(make_domain_remove))              \

@@ -92,7 +92,7 @@ static void secrets_propose(struct deletion *d)
 {
     struct core *c = d->core;
     const struct core_time now = c->gate.now;
-    in_use_secrets_mark(c, now);
+    in_use_secrets_mark(c);
     /* A proposal may change the state, so the names are copied first. */
     const struct secret *all = c->catalog.secrets.secrets;
     struct name *names = mem_must(mem_zalloc(HASH_COUNT(all) + 1, sizeof *names));

@@ -31,7 +31,8 @@ struct deploy_lease {
 
 struct deploy_leases {
     struct deploy_lease *all;
-    bool complete; /* This leader has seen every lease of the state. */
+    bool complete;  /* This leader has seen every lease of the state. */
+    bool is_marked; /* No function has changed since in_use_secrets_mark. */
     uint64_t pass_us, tick_us;
     uint32_t pending;
 };
@@ -174,8 +175,11 @@ static void functions_check(struct core *c, struct core_time now, struct deletio
     }
 }
 
+/* Applications' secrets outlive their leases for good, so a pass trusts an earlier mark that keeps
+ * a secret. Only a new mark deletes one. */
 static void secrets_check(struct core *c, struct core_time now, struct deletions *d)
 {
+    struct deploy_leases *t = c->deploy_leases;
     bool marked = false;
     for (const struct secret *s = c->catalog.secrets.secrets; s != nullptr; s = s->hh.next) {
         struct deploy_lease *l = lease_get(c, now, s->name, s->lease.text);
@@ -186,9 +190,9 @@ static void secrets_check(struct core *c, struct core_time now, struct deletions
         if (now.mono_us < l->secrets_until_us) {
             continue;
         }
-        if (!marked) {
-            in_use_secrets_mark(c, now);
-            marked = true;
+        if (!marked && !(t->is_marked && s->in_use)) {
+            in_use_secrets_mark(c);
+            t->is_marked = marked = true;
         }
         if (!s->in_use) {
             l->has_deletions = true;
@@ -282,6 +286,9 @@ void deploy_leases_applied(struct core *c, struct core_time now, const struct co
     if (!c->leader) {
         return;
     }
+    if (command_function(cmd) != nullptr) {
+        table_get(c)->is_marked = false;
+    }
     if (cmd->type == COMMAND_DEPLOY) {
         l = lease_get(c, now, cmd->command_deploy.spec->name, cmd->command_deploy.lease);
     } else if (cmd->type == COMMAND_SECRET_PUT) {
@@ -301,7 +308,7 @@ void deploy_leases_role_lost(struct core *c)
         lease_answer(c, t->all);
         lease_free(c, t->all);
     }
-    t->complete = false;
+    t->complete = t->is_marked = false;
     t->pass_us = 0;
 }
 

@@ -7,7 +7,8 @@
  * Only the leader has deadlines, so a renewal writes nothing, and a new leader begins a full
  * period. The deletions name the lease, so they spare what another deploy has taken over meanwhile.
  * A function with many invocations takes several commands, of which the first stops its spawns. A
- * secret stays for as long as any function uses it.
+ * secret stays for as long as any stored revision names it. That is how an application's own
+ * secrets end: each has the lease of the deploy that stored it.
  *
  * Thread: the core's, on the leader. */
 #ifndef SCHEDULER_CORE_CLUSTER_DEPLOY_LEASES_H

@@ -14,7 +14,8 @@
 #define SANDBOX_WORD "-sandbox"
 #define FILES_PREFIX "skep-files-"
 #define SECRET_MARK "-secret-"
-enum { RUN_DIGITS = 6, SANDBOX_DIGITS = 12, SECRET_DIGITS = 6 };
+enum { RUN_DIGITS = 6, SANDBOX_DIGITS = 12, SECRET_DIGITS = 12 };
+enum { PERMANENT_SECRET_DIGITS = 6 }; /* Stored data of 0.3.0 has these, without a lease. */
 
 #define VOLUME_TOOLS_NAME "skep.volume"
 
@@ -123,8 +124,9 @@ struct status application_unknown(const char *name, struct errmsg *msg)
 
 bool application_owns_secret(const char *application, const struct secret *s)
 {
-    return s->lease.text[0] == '\0' && begins_with(s->name, application) &&
-           suffix_find(s->name, SECRET_MARK, SECRET_DIGITS) == s->name + strlen(application);
+    const size_t digits = s->lease.text[0] != '\0' ? SECRET_DIGITS : PERMANENT_SECRET_DIGITS;
+    return begins_with(s->name, application) &&
+           suffix_find(s->name, SECRET_MARK, digits) == s->name + strlen(application);
 }
 
 /* ---- Skep's own functions, and runs ---- */

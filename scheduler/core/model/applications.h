@@ -37,7 +37,7 @@ struct application application_find(const struct catalog *c, const char *name, s
 struct status application_unknown(const char *name, struct errmsg *msg);
 
 /* Whether the deploy of a Python App of that name has stored the secret, as for Secret.from_dict.
- * The secret's name decides that, as it does when a later deploy deletes unused secrets. */
+ * The secret's name decides that. */
 bool application_owns_secret(const char *application, const struct secret *s);
 
 /* Whether Skep has deployed the function for its own work: a builder, or the tool that reaches a

@@ -165,16 +165,14 @@ static void revision_secrets_mark(struct secret_table *t, const struct function_
     }
 }
 
-void in_use_secrets_mark(struct core *c, struct core_time now)
+void in_use_secrets_mark(struct core *c)
 {
     for (struct secret *s = c->catalog.secrets.secrets; s != nullptr; s = s->hh.next) {
         s->in_use = false;
     }
     for (const struct catalog_function *f = c->catalog.functions; f != nullptr; f = f->hh.next) {
         for (const struct catalog_revision *r = f->revisions; r != nullptr; r = r->next) {
-            if (r->spec.secrets_count > 0 && in_use_revision(c, now, f, r) != IN_USE_NO) {
-                revision_secrets_mark(&c->catalog.secrets, &r->spec);
-            }
+            revision_secrets_mark(&c->catalog.secrets, &r->spec);
         }
     }
 }

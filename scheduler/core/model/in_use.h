@@ -3,9 +3,9 @@
  *
  * Only the leader knows what runs, so it checks a deletion before it proposes the command. The
  * replicas check the current revision and the canary again, because a deploy may be committed in
- * between. The removal of unused images and code keeps what any stored revision names, and the
- * history keeps the revisions that are in use. Holds and saved sandboxes also use images, which
- * the replicas know: scheduler/state/image_uses.h.
+ * between. The removal of unused images, code and temporary secrets keeps what any stored revision
+ * names, and the history keeps the revisions that are in use. Holds and saved sandboxes also use
+ * images, which the replicas know: scheduler/state/image_uses.h.
  *
  * Thread: the core's. */
 #ifndef SCHEDULER_CORE_MODEL_IN_USE_H
@@ -44,8 +44,8 @@ struct bytes in_use_list(const struct core *c, struct core_time now, const char 
 struct in_use_by in_use_image(const struct core *c, struct core_time now,
                               const struct catalog_image *image);
 struct in_use_by in_use_cache(const struct core *c, struct core_time now, const char *name);
-/* Sets in_use of all secrets. */
-void in_use_secrets_mark(struct core *c, struct core_time now);
+/* Sets in_use of all secrets: whether any stored revision names it, since a rollback needs it. */
+void in_use_secrets_mark(struct core *c);
 /* The name includes the namespace. */
 bool spec_mounts_cache(const struct function_spec *spec, const char *name);
 

@@ -51,6 +51,7 @@ static const struct pair arguments[] = {
     {.key = "sandbox.renew", .value = "timeout"},
     {.key = "dead.redrive", .value = "function all=yes"},
     {.key = "dead.purge", .value = "function all=yes"},
+    {.key = "secret.find", .value = "sha256"},
     {.key = "secret.delete", .value = ""},
     {.key = "domain.add", .value = "namespace certificate key"},
     {.key = "domain.remove", .value = ""},

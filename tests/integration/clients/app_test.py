@@ -433,6 +433,12 @@ class Declarations(Case):
         with self.assertRaisesRegex(skep.Invalid, "would both be the function my-app-f"):
             self.functions("@app.function()\ndef f(): pass\n@app.function()\ndef F(): pass")
 
+    def test_a_missing_env_file_is_refused_and_an_empty_one_is_no_secret(self) -> None:
+        options = 'secrets=[skep.Secret.from_dotenv(filename="settings.env")]'
+        self.assertRaisesRegex(skep.Invalid, "^program.py:2: there is no file settings.env", self.keys, options)
+        self.write({"settings.env": ""})
+        self.assertNotIn("secrets", self.keys(options))
+
     def test_an_environment_ends_with_its_deploy(self):
         seen = []
         with mock.patch("skep.app.session.deploy", lambda *_: seen.append(cluster.namespace())):

@@ -163,8 +163,42 @@ class Apps(AppCase):
         self.fails(2, "deploy", "own.py", says="not of this application", cwd=self.folder)
         program.write_text(text % ("own-a", "c", "SECOND"))
         self.skep("deploy", "own.py", "--no-trial")
-        [second] = self.names("secret", "own-")
-        self.assertNotEqual(first, second)
+        wait_for(lambda: first not in self.names("secret", "own-"), "the secret goes with its function")
+        self.assertEqual(len(self.names("secret", "own-")), 1)
+
+    def test_a_revision_keeps_the_values_of_its_own_secrets(self) -> None:
+        def deploy(database: str, *words: str, more: str = "", check: bool = True) -> subprocess.CompletedProcess[str]:
+            (self.folder / ".env").write_text(f"DATABASE={database}\n")
+            (self.folder / "kept.py").write_text(
+                "import os, skep\napp = skep.App()\n@app.function(cpu=0.1, secrets=[skep.Secret.from_dotenv()])\n"
+                f"def f(): return os.environ['DATABASE']\n{more}")
+            return self.skep("deploy", "kept.py", *words, check=check)
+
+        def serves(database: str) -> bool:
+            return json.loads(self.cluster.call("kept-f")) == database
+
+        def revision() -> str:
+            return self.cluster.rows("function", "show", "kept-f")[0]["revision"]
+
+        deploy("first")
+        first = revision()
+        deploy("first")
+        self.assertEqual((revision(), len(self.names("secret", "kept-"))), (first, 1))
+        self.assertNotEqual(deploy("refused", "--check-index", "1", check=False).returncode, 0)
+        wait_for(lambda: len(self.names("secret", "kept-")) == 1, "the secret without a revision goes")
+        deploy("canary", "--canary", "0%", "--hold")
+        self.skep("release", "abort", "kept-f")
+        (self.folder / ".env").unlink()
+        self.fails(2, "deploy", "kept.py", says="kept.py:3: there is no file .env", cwd=self.folder)
+        self.assertEqual(revision(), first)
+        self.assertTrue(serves("first"))
+
+        deploy("second")
+        wait_for(lambda: serves("second"), "the new value serves")
+        self.skep("function", "rollback", "kept-f")
+        wait_for(lambda: serves("first"), "the rollback has the old value")
+        self.assertNotEqual(deploy("broken", more="assert skep.is_local()\n", check=False).returncode, 0)
+        self.assertTrue(serves("first"))
 
     def test_a_plan_misses_only_the_secrets_that_the_deploy_does_not_store(self):
         secrets = "[skep.Secret.from_dict({'A': 'b'}), skep.Secret.from_name('absent')]"

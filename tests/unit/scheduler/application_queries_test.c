@@ -1,7 +1,10 @@
 /* Applications as users list, read and delete them. olga owns the namespace a. */
 #include "tests/unit/scheduler/gate_world.h"
 
+#include "common/store/digest.h"
+#include "proto/stored_versions.h"
 #include "proto/volume_command.h"
+#include "scheduler/core/cluster/deploy_leases.h"
 #include "scheduler/core/model/applications.h"
 
 #include <stdcountof.h>
@@ -126,6 +129,42 @@ static void a_deletion_takes_all_functions_or_none(void **)
     assert_true(find("a/shop") != nullptr && find("cart") != nullptr && find("a/page") != nullptr);
 }
 
+static void a_spawn_ahead_of_the_deletion_in_the_log_keeps_all_functions(void **)
+{
+    deploy("a/mail", "shop", "");
+    w->hold = true;
+    delete_as(OLGA, "a/shop");
+    spawn("a/mail");
+    w->hold = false;
+    world_commit(w);
+    said("CONFLICT nothing is deleted: 1 durable invocations of a/mail have not finished");
+    assert_true(find("a/cart") != nullptr && find("a/mail") != nullptr &&
+                find("a/page") != nullptr);
+}
+
+static void one_command_deletes_all_functions_with_a_record_for_each(void **)
+{
+    deploy("a/mail", "shop", "");
+    assert_true(call(w, OLGA, 8, "a/page"));
+    const uint64_t index = w->index, records = core_catalog(w->core)->audit.number;
+    delete_as(OLGA, "a/shop");
+    said("OK 3 functions");
+    said("the function was deleted");
+    assert_int_equal(w->index, index + 1);
+    assert_int_equal(core_catalog(w->core)->audit.number, records + 3);
+    assert_true(find("a/cart") == nullptr && find("a/mail") == nullptr &&
+                find("a/page") == nullptr);
+    world_run(w, 1200);
+}
+
+static void a_cluster_of_the_previous_version_deletes_an_application(void **)
+{
+    world_replay_as(w, VERSION_21);
+    delete_as(OLGA, "a/shop");
+    said("OK 2 functions");
+    assert_true(find("a/cart") == nullptr && find("a/page") == nullptr);
+}
+
 static void secret_put(const char *name)
 {
     ALICE_DOES(w, SECRET_PUT, secret_put, .name = name, .value = bytes_of("x", 1));
@@ -174,6 +213,98 @@ static void roles_at_its_functions_delete_no_secret_of_an_application(void **)
     delete_as(DORA, "a/shop");
     said("OK 2 functions");
     assert_true(has_secret("a/shop-secret-00000a"));
+}
+
+/* As the deploy of a Python App stores it. */
+static void own_secret_put(const char *name, const char *value)
+{
+    ALICE_DOES(w, SECRET_PUT, secret_put, .name = name, .value = bytes_of(value, strlen(value)),
+               .lease = "shop-deploy");
+}
+
+static void leases_pass(void)
+{
+    for (unsigned ms = 0; ms < DEPLOY_LEASE_MS + 2000; ms += 1000) {
+        world_tick(w, 1000);
+        world_commit(w);
+        forget_lines(w);
+    }
+}
+
+static void an_own_secret_goes_with_the_last_stored_revision_that_names_it(void **)
+{
+    own_secret_put("a/shop-secret-00000000000a", "old");
+    own_secret_put("a/shop-secret-00000000000b", "of a failed build");
+    deploy_with_secret("a/lone", "", "shop-secret-00000000000a");
+    for (unsigned k = 1; k < CATALOG_REVISIONS_MAX; k++) {
+        deploy("a/lone", "", "");
+    }
+    leases_pass();
+    assert_true(has_secret("a/shop-secret-00000000000a"));
+    assert_false(has_secret("a/shop-secret-00000000000b"));
+    deploy("a/lone", "", "");
+    leases_pass();
+    assert_false(has_secret("a/shop-secret-00000000000a"));
+}
+
+static void a_deletion_takes_the_own_secrets_of_all_revisions(void **)
+{
+    own_secret_put("a/shop-secret-00000000000a", "old");
+    own_secret_put("a/shop-secret-00000000000b", "new");
+    deploy_with_secret("a/cart", "shop", "shop-secret-00000000000a");
+    deploy_with_secret("a/cart", "shop", "shop-secret-00000000000b");
+    delete_as(OLGA, "a/shop");
+    said("OK 2 functions and 2 secrets");
+}
+
+static bool secret_find(uint64_t peer, const char *application, const char *value)
+{
+    const struct bytes bytes = bytes_of(value, strlen(value));
+    struct digest digest;
+    char text[DIGEST_STRING_BYTES];
+    assert_int_equal(digest_of(&bytes, 1, &digest).code, STATUS_OK);
+    digest_format(&digest, text);
+    (void)pass(w, peer,
+               &(struct message){.type = MESSAGE_ADMIN,
+                                 .request = 7,
+                                 .admin = {.action = "secret.find",
+                                           .name = application,
+                                           .args = &(struct pair){.key = "sha256", .value = text},
+                                           .args_count = 1}});
+    return strstr(w->text, "OK shop-secret-") != nullptr;
+}
+
+static void a_value_finds_only_an_own_secret_of_that_application(void **)
+{
+    own_secret_put("a/shop-secret-00000000000a", "old");
+    own_secret_put("a/shop-secret-00000000000b", "new");
+    own_secret_put("a/shop-secret-00000000000c", "new");
+    own_secret_put("a/shop-secret-00000000000d", "of a deploy in progress");
+    secret_put("a/shop-secret-00000e");
+    deploy_with_secret("a/cart", "shop", "shop-secret-00000000000a");
+    deploy_with_secret("a/cart", "shop", "shop-secret-00000000000b");
+    deploy_with_secret("a/cart", "shop", "shop-secret-00000000000c");
+    deploy_with_secret("a/page", "shop", "shop-secret-00000e");
+    assert_true(secret_find(OLGA, "a/shop", "old"));
+    said("OK shop-secret-00000000000a");
+    assert_true(secret_find(OLGA, "a/shop", "new"));
+    said("OK shop-secret-00000000000c");
+    assert_false(secret_find(OLGA, "a/shop", "of a deploy in progress"));
+    assert_false(secret_find(OLGA, "a/shop", "x"));
+    assert_false(secret_find(OLGA, "a/lone", "old"));
+}
+
+static void only_who_could_read_a_value_may_confirm_it(void **)
+{
+    own_secret_put("a/shop-secret-00000000000a", "old");
+    deploy_with_secret("a/cart", "shop", "shop-secret-00000000000a");
+    ALICE_DOES(w, ROLE_PUT, role_put, .name = "rotator", .may = &(struct text){"secret.write"},
+               .may_count = 1);
+    grant(w, "dora", "rotator", "a");
+    grant(w, "nobody", "viewer", "a");
+    assert_false(secret_find(DORA, "a/shop", "old"));
+    assert_false(secret_find(NOBODY, "a/shop", "old"));
+    said("DENIED");
 }
 
 static void a_refusal_of_logs_reveals_no_application_and_no_function(void **)
@@ -259,8 +390,15 @@ int main(void)
         WITH(setup_shop, functions_are_grouped_by_namespace_key_and_lease),
         WITH(setup_shop, outsiders_of_a_private_namespace_see_no_application_name),
         WITH(setup_shop, a_deletion_takes_all_functions_or_none),
+        WITH(setup_shop, a_spawn_ahead_of_the_deletion_in_the_log_keeps_all_functions),
+        WITH(setup_shop, one_command_deletes_all_functions_with_a_record_for_each),
+        WITH(setup_shop, a_cluster_of_the_previous_version_deletes_an_application),
         WITH(setup_shop, a_deletion_takes_only_the_unused_secrets_that_the_application_stored),
         WITH(setup_shop, roles_at_its_functions_delete_no_secret_of_an_application),
+        WITH(setup_shop, an_own_secret_goes_with_the_last_stored_revision_that_names_it),
+        WITH(setup_shop, a_deletion_takes_the_own_secrets_of_all_revisions),
+        WITH(setup_shop, a_value_finds_only_an_own_secret_of_that_application),
+        WITH(setup_shop, only_who_could_read_a_value_may_confirm_it),
         WITH(setup_shop, a_refusal_of_logs_reveals_no_application_and_no_function),
         WITH(setup_shop, a_run_is_deleted_with_its_work),
         WITH(setup_shop, a_role_at_the_name_of_an_application_gives_none_of_its_functions),

@@ -80,12 +80,11 @@ def lease_words(lease: str | None, detached: bool) -> list[str]:
     return [f"--lease={lease}"]
 
 
-def put_secrets(secrets: dict[str, bytes], lease: str | None) -> None:
+def put_secrets(secrets: dict[str, bytes], lease: str) -> None:
+    """After its lease, a secret stays for as long as a stored revision names it."""
     for name, value in secrets.items():
         body = {"name": cluster.qualified(name), "value_base64": base64.b64encode(value).decode()}
-        if lease:
-            body["lease"] = lease
-        cluster.request("POST", "/messages/secret_put", body)
+        cluster.request("POST", "/messages/secret_put", {**body, "lease": lease})
 
 
 class Renewer:
@@ -106,7 +105,7 @@ class Renewer:
                 continue
             exists = bool(reply.get("message"))
             if has_existed and not exists and not self._stopped.is_set():
-                place.note(f"the lease {self._name} has ended, and its functions are deleted")
+                place.note(f"the lease {self._name} has ended, so what it has kept is deleted")
             has_existed = exists
 
     def stop(self) -> None:

@@ -13,7 +13,7 @@ import os
 import re
 import shutil
 import sys
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
@@ -124,6 +124,7 @@ class Plan:
         self.urls: dict[str, str] = {}  # for get_web_url inside functions
         self.failed_layers: dict[int, Reason] = {}  # by the ID of the Image; see give_up_layers
         self.keeps_layers = False  # for a sandbox; see can_keep_layers
+        self.find_secret: Callable[[bytes], str | None] = lambda _: None  # a value's stored name
         # The results.
         self.functions: dict[str, dict[str, Any]] = {}
         self.titles: dict[str, str] = {}  # the program's name for each function
@@ -193,14 +194,25 @@ class Plan:
 
     # ---- Secrets ----
 
-    def secret_entries(
-        self, secrets: Iterable[Secret], *, user: str = "", for_build: bool = False
-    ) -> list[dict[str, str]]:
-        """A secret with values in the program is named after its variables and its first user.
+    def _own_secret(self, value: bytes) -> str:
+        """Each value has a name of its own, so no deploy changes what another revision gets."""
+        name = self.find_secret(value) or self.names.of("secret", os.urandom(6).hex())
+        self.secrets[name] = value
+        return name
 
-        So an older revision never gets another's values. A step's secret has the same name in each
-        run, for the step's cache.
-        """
+    def _build_secret(self, identity: list[str], value: bytes) -> str:
+        """It is named after its variables, so that it is the same in each run, for a step's cache."""
+        namer = place.Names(self.names.namespace, self.app_name)
+        number = 0
+        while True:
+            name = namer.of("build", digest(identity, "", number)[:6])
+            if self.build_secrets.setdefault(name, value) == value:
+                return name
+            number += 1
+
+    def secret_entries(
+        self, secrets: Iterable[Secret], *, for_build: bool = False
+    ) -> list[dict[str, str]]:
         names, stored = [], self.build_secrets if for_build else self.secrets
         for secret in secrets:
             if secret.read is None:
@@ -209,20 +221,15 @@ class Plan:
             identity, value = secret.read()
             if known := next((name for name in stored if stored[name] == value), None):
                 names.append(known)
-                continue
-            namer = place.Names(self.names.namespace, self.app_name) if for_build else self.names
-            for number in range(len(stored) + 1 if value else 0):
-                name = namer.of(
-                    "build" if for_build else "secret", digest(identity, user, number)[:6]
-                )
-                if stored.setdefault(name, value) == value:
-                    names.append(name)
-                    break
+            elif value and for_build:
+                names.append(self._build_secret(identity, value))
+            elif value:
+                names.append(self._own_secret(value))
         return [
             {"name": name, "variables": "yes"} for name in reversed(dict.fromkeys(reversed(names)))
         ]
 
-    def put_secrets(self, lease: str | None) -> None:
+    def put_secrets(self, lease: str) -> None:
         deploy_tool.put_secrets(self.secrets, lease)
         deploy_tool.put_secrets(self.build_secrets, self.build_lease())
 
@@ -343,9 +350,7 @@ class Plan:
 
     # ---- Sandboxes and functions ----
 
-    def _common_keys(
-        self, built: Built, given: Mapping[str, Any], user: str = ""
-    ) -> dict[str, Any]:
+    def _common_keys(self, built: Built, given: Mapping[str, Any]) -> dict[str, Any]:
         keys = copy.deepcopy(built.keys)
         for name, value in (given.get("env") or {}).items():
             if value is not None:
@@ -356,7 +361,7 @@ class Plan:
             entry = {"shared": volume.name, "exec": "yes", "write": write}
             keys["volumes"][place.remote_path(path)] = entry
         keys["resources"] = function_rules.resources(given)
-        keys["secrets"] = self.secret_entries(given.get("secrets") or (), user=user)
+        keys["secrets"] = self.secret_entries(given.get("secrets") or ())
         keys["network"] = {"egress": "none" if given.get("block_network") else "default"}
         return keys
 
@@ -439,7 +444,7 @@ class Plan:
         if declared.reach.names & {"get_web_url", "web_url"}:
             self.url_users[name] = declared
         built = self._images[declared.image_key()]
-        keys = self._common_keys(built, given, unit.tag)
+        keys = self._common_keys(built, given)
         calls = given.get("manifest", {}).get("calls", self._callees(declared.reach))
         settings = self._instance_settings(declared, built, members, calls)
         settings["volumes"] = {path: entry["shared"] for path, entry in keys["volumes"].items()}

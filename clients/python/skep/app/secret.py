@@ -106,7 +106,7 @@ class Secret:
         """Returns a secret with the variables of the nearest `filename` at or above `path`.
 
         By default, the search begins in the working directory, and then in the program's directory.
-        Without such a file, the secret is empty.
+        Without such a file, a deploy raises Invalid.
         """
         place.refuse_keywords("Secret.from_dotenv", rest)
         starts, at = (
@@ -117,8 +117,10 @@ class Secret:
         def read() -> tuple[list[str], bytes]:
             found = next(filter(None, (_dotenv_file(start, filename) for start in starts)), None)
             if found is None:
-                place.note(f"{at}: there is no file {filename}, so the secret is empty")
-                return [], b""
+                raise skep.Invalid(
+                    f"{at}: there is no file {filename}; create it, empty if the program needs no "
+                    "variables, or store them with `skep secret set` and use Secret.from_name"
+                )
             try:
                 dotenv = importlib.import_module("dotenv")
             except ImportError:  # The cluster reads the same syntax, but expands no variables.

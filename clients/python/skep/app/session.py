@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import hashlib
 import json
 import os
-import re
 import shutil
 import subprocess
 import sys
@@ -128,14 +128,13 @@ def _check_names(plan: manifest.Plan) -> None:
             )
 
 
-def _delete_old_secrets(plan: manifest.Plan) -> None:
-    """A secret that an earlier revision needs cannot be deleted yet. A later deploy tries again."""
-    own_name = re.compile(re.escape(plan.names.of("secret")) + "-[0-9a-f]{6}")
-    for row in cluster.query("secrets", space=plan.names.namespace):
-        name = _plain_name(row)
-        if own_name.fullmatch(name) and name not in plan.secrets:
-            with contextlib.suppress(skep.Error):
-                cluster.request("POST", "/actions/secret.delete", {"name": row["name"]})
+def _find_secret(application: str, value: bytes) -> str | None:
+    """The application's own secret that has this value. A new name would make a new revision."""
+    body = {"name": application, "args": {"sha256": hashlib.sha256(value).hexdigest()}}
+    try:
+        return cluster.request("POST", "/actions/secret.find", body).get("message") or None
+    except (skep.Denied, skep.Invalid):  # A plan needs no permission, and 0.3.0 lacks the action.
+        return None
 
 
 def _function_named(plan: manifest.Plan, wanted: str) -> str:
@@ -186,6 +185,27 @@ class _Sender:
         self.last_json = b""  # what the last deploy has printed for -o json
         self.before: dict[str, dict[str, Any]] = {}  # as of _deployed, if a function asks for URLs
         self.ahead: set[str] = set()  # the new functions that early deploys have created
+        self.secret_names: dict[bytes, str] = {}  # of the values that this sender has stored
+        self.secrets_lease = ""
+        self.secrets_renewer: deploy_tool.Renewer | None = None
+
+    def _secret_name(self, names: place.Names, value: bytes) -> str | None:
+        application = self.run_lease or self.choices.lease or names.of()
+        return self.secret_names.get(value) or _find_secret(names.qualified(application), value)
+
+    def _put_secrets(self, plan: manifest.Plan) -> None:
+        """A lease keeps them through the build, until a revision names them."""
+        if plan.secrets and not self.run_lease and self.secrets_renewer is None:
+            self.secrets_lease = plan.names.of("deploy", os.urandom(4).hex())
+            self.secrets_renewer = deploy_tool.Renewer(self.secrets_lease)
+        plan.put_secrets(self.run_lease or self.secrets_lease)
+        self.secret_names.update({value: name for name, value in plan.secrets.items()})
+
+    def release_secrets(self) -> None:
+        """Deletes those that no revision names. After a failure, the lease ends by itself."""
+        if self.secrets_renewer is not None:
+            with contextlib.suppress(skep.Error):
+                self.secrets_renewer.end()
 
     def _words(self, plan: manifest.Plan, only: str | None, is_early: bool) -> list[str]:
         choices = self.choices
@@ -240,7 +260,7 @@ class _Sender:
             _check_secrets(plan)
             if self.run_lease is None:
                 _check_names(plan)
-            plan.put_secrets(self.run_lease or self.choices.lease)
+            self._put_secrets(plan)
         elif self.choices.json_to is None:
             print(json.dumps(deploy_tool.manifest_of(plan.functions), indent=2))
 
@@ -308,6 +328,7 @@ class _Sender:
             with deploy_tool.staging() as stage:
                 plan = manifest.Plan(names.app, stage, names)
                 plan.is_public = self.choices.public
+                plan.find_secret = lambda value: self._secret_name(names, value)
                 plan.failed_layers = failed_layers
                 plan.urls = urls or {}
                 plan.staying_private = staying_private
@@ -360,6 +381,7 @@ def send(app: App, names: place.Names, choices: Choices, lease: str | None = Non
         sender.undo_early_deploys(names, is_interrupted=not isinstance(error, Exception))
         raise
     finally:
+        sender.release_secrets()
         if sender.last_json:
             print(json.dumps(json.loads(sender.last_json)), file=choices.json_to, flush=True)
 
@@ -369,7 +391,6 @@ def deploy(app: App, choices: Choices) -> None:
     if not plan.functions:
         raise skep.Invalid(f"the application {plan.app_name} has no function to deploy")
     if not choices.is_plan:
-        _delete_old_secrets(plan)
         tell_urls(plan, are_printed=choices.json_to is None and choices.function is None)
 
 
