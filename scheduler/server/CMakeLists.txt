@@ -71,7 +71,6 @@ skep_library(scheduler_server
     deploy/deploy_copies.c
     deploy/deploys.c
     deploy/egress_notices.c
-    deploy/secret_notices.c
     deploy/image_chunks.c
     deploy/image_proof.c
     deploy/open_uploads.c

@@ -198,6 +198,42 @@ static struct uses uses_of(const struct catalog *c, const struct secret *s)
     return u;
 }
 
+/* ---- References ---- */
+
+static struct status references_check(const struct secret *s, struct bytes value,
+                                      struct errmsg *msg)
+{
+    char names[VARIABLE_SET_NAMES_BYTES];
+    if (!variable_set_find_references(value, names)) {
+        return status_ok();
+    }
+    return status_fail(msg, STATUS_INVALID,
+                       "secret %s: " VARIABLE_SET_REFERENCE_TEXT ", and run skep secret set again",
+                       s->name, names);
+}
+
+struct status secrets_check_references(const struct secret_table *t,
+                                       const struct function_spec *spec, struct errmsg *msg)
+{
+    for (size_t i = 0; i < spec->secrets_count; i++) {
+        const struct secret_use *use = &spec->secrets[i];
+        const struct secret *s =
+            use->variables ? secrets_find_for(t, spec->name, use->name) : nullptr;
+        const struct secret_version *v =
+            s != nullptr ? secret_version_find(s, use->version) : nullptr;
+        TRY(v != nullptr ? references_check(s, bytes_of(v->value, v->size), msg) : status_ok());
+    }
+    return status_ok();
+}
+
+struct status secrets_check_next_references(const struct catalog *c, const char *name,
+                                            struct bytes value, struct errmsg *msg)
+{
+    const struct secret *s = find(&c->secrets, name);
+    return s != nullptr && uses_of(c, s).set != nullptr ? references_check(s, value, msg)
+                                                        : status_ok();
+}
+
 /* ---- Changes ---- */
 
 static void version_drop(struct secret_table *t, struct secret *s, size_t at)

@@ -70,6 +70,14 @@ struct status secrets_resolve(const struct secret_table *t, const struct functio
 struct status secrets_are_there(const struct secret_table *t, const struct function_spec *spec,
                                 struct errmsg *msg);
 
+/* INVALID if a function would get a reference such as ${NAME} as text: from a secret that it names,
+ * or from the next value of a secret. Only the leader checks, so stored revisions keep running. The
+ * message names variables, and no part of a value. */
+struct status secrets_check_references(const struct secret_table *t,
+                                       const struct function_spec *spec, struct errmsg *msg);
+struct status secrets_check_next_references(const struct catalog *c, const char *name,
+                                            struct bytes value, struct errmsg *msg);
+
 /* Whether a secret can have this name and this value. INVALID, LIMIT. */
 struct status secret_check(const char *name, struct bytes value, struct errmsg *msg);
 /* Applies command_secret_put; on success msg holds the version's number. As secret_check; NOT_FOUND

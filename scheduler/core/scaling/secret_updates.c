@@ -49,6 +49,9 @@ void secret_updates_put(struct core *c, struct core_time now, uint64_t peer,
     }
     struct errmsg msg = {.text = ""};
     struct status s = secret_check(put->name, put->value, &msg);
+    if (status_is_ok(s)) {
+        s = secrets_check_next_references(&c->catalog, put->name, put->value, &msg);
+    }
     if (!status_is_ok(s)) {
         send_reply(c, peer, m->request, s.code, msg.text);
         return;

@@ -439,6 +439,15 @@ class Declarations(Case):
         self.write({"settings.env": ""})
         self.assertNotIn("secrets", self.keys(options))
 
+    def test_a_reference_in_an_env_file_is_refused_without_dotenv(self) -> None:
+        options = "secrets=[skep.Secret.from_dotenv()]"
+        with mock.patch.dict(sys.modules, dotenv=None):
+            for reference in "${HOST}/a", '"$HOST"':
+                self.write({".env": f"HOST=db\nURL={reference}\n"})
+                self.assertRaisesRegex(skep.Invalid, "^program.py:2: in .env, URL refers to another variable", self.keys, options)
+            self.write({".env": "URL='${HOST}'\n"})
+            self.assertIn("secrets", self.keys(options))
+
     def test_an_environment_ends_with_its_deploy(self):
         seen = []
         with mock.patch("skep.app.session.deploy", lambda *_: seen.append(cluster.namespace())):

@@ -110,13 +110,16 @@ class EntryPoints(ClusterCase):
     def test_a_job_needs_an_entry_point(self) -> None:
         self.fails(USAGE, "deploy", self.project("bare", ""), says=r"neither ENTRYPOINT nor CMD; name the program with command: \[")
 
-    def test_references_in_a_secret_are_named_without_values(self) -> None:
+    def test_references_in_a_secret_are_refused_and_named_without_values(self) -> None:
         write_files(self.top, {"env": "WORD=honeycomb\nURL=db://${WORD}@x # $WORD\nKEPT='${WORD}'\nHASH=$2b$abc\nBARE=\"$WORD\"\n"})
         folder = self.project("secretive", "secrets: [{name: settings, variables: yes}]", Cmd=["sh", "-c", "echo $URL"])
         commands = [client.skep("secret", "set", "settings", "--file", self.top / "env").stderr.decode() for client in (self.cluster, self.laptop)]
-        for said in [*commands, self.deploy(folder)]:
+        for said in [*commands, self.fails(USAGE, "deploy", folder, says="skep secret set")]:
             self.assertIn("reference to another variable in URL, BARE;", said)
             self.assertNotRegex(said, "honeycomb|WORD|db:")
+        self.cluster.skep("secret", "set", "settings", "--file", "-", input=b"URL='db://${WORD}@x'\n")
+        self.deploy(folder)
+        self.fails(USAGE, "secret", "set", "settings", "--file", self.top / "env", says="reference to another variable in URL, BARE;")
         self.assertEqual(self.cluster.call("secretive").strip(), b"db://${WORD}@x")
 
     def test_both_programs_advise_on_what_is_no_project(self) -> None:

@@ -251,6 +251,26 @@ static void lists_tell_who_uses_which_version(void **state)
     expect(w, "u1 records 4 NOT_FOUND rows=0 no secret is named other\n");
 }
 
+static void a_rotation_gives_no_function_a_reference_as_text(void **state)
+{
+    struct world *w = *state;
+    const char *const text = "HOST=db\nURL=${HOST}/orders\n";
+    set(w, text); /* A file may be a template. */
+    set(w, "URL=db/orders\n");
+    w->spec.secrets = &(struct secret_use){.name = "db", .env = "", .variables = true};
+    w->spec.secrets_count = 1;
+    world_deploy(w, "f", 2);
+    forget_lines(w);
+    core_receive(
+        w->core, w->now, 1,
+        &(struct message){.type = MESSAGE_SECRET_PUT,
+                          .request = 90,
+                          .secret_put = {.name = "db", .value = bytes_of(text, strlen(text))}});
+    assert_non_null(strstr(w->text, "u1 reply 90 INVALID secret db: Skep does not expand"));
+    assert_int_equal(w->pending_count, 0);
+    set(w, "URL='${HOST}'\n");
+}
+
 #define LED(name) cmocka_unit_test_setup_teardown(name, world_setup_led, world_teardown)
 
 int main(void)
@@ -266,6 +286,7 @@ int main(void)
         LED(an_outdated_one_serves_until_another_is_ready),
         LED(without_room_an_outdated_one_gives_way),
         LED(lists_tell_who_uses_which_version),
+        LED(a_rotation_gives_no_function_a_reference_as_text),
     };
     return cmocka_run_group_tests_name("rotation", tests, nullptr, nullptr);
 }

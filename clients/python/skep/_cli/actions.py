@@ -13,17 +13,12 @@ import stat
 import sys
 
 from .. import _client as skep
+from .._client import env_file
 from . import api, console, queries, tables
 from .api import Row
 from .arguments import Arguments
 
 _SECRET_BYTES_MAX = 64 << 10
-# An assignment, after any comments. common/function/variable_set.c has the whole syntax.
-_ENV_LINE = re.compile(
-    r"(?:\s|#[^\r\n]*[\r\n])*(?:export[ \t]+)?(?P<name>[\w.-]+)[ \t]*=[ \t]*"
-    r"""(?:'[^']*'|"(?P<quoted>(?:\\.|[^"\\])*)"|(?P<plain>(?:[^\r\n#]|(?<![ \t])#)*))""",
-    re.ASCII | re.DOTALL,
-)
 _PEM_BYTES_MAX = 64 << 10
 _TOKEN_DEFAULT_S = 720 * 3600
 _BYTE_ORDER_MARKS = (b"\xff\xfe", b"\xfe\xff", b"\xef\xbb\xbf")
@@ -72,22 +67,6 @@ def lease(args: Arguments) -> int:
     return 0
 
 
-def _referring_variables(value: bytes) -> list[str]:
-    """The variables of a .env file whose values have ${NAME}, or $NAME of an earlier variable."""
-    text = value.decode("utf-8-sig", "replace")
-    known: set[str] = set()
-    names = []
-    at = 0
-    while line := _ENV_LINE.match(text, at):
-        at = line.end()
-        content = re.sub(r"\\.", "", line["quoted"] or "") + (line["plain"] or "")
-        if re.search(r"\$\{\w", content) or known.intersection(re.findall(r"\$(\w+)", content)):
-            names.append(line["name"])
-        known.add(line["name"])
-    is_env_file = all(rest.strip()[:1] in ("", "#") for rest in text[at:].splitlines())
-    return names if is_env_file else []
-
-
 def _warn_of_secret_text(value: bytes) -> None:
     is_one_line = value.endswith(b"\n") and value.count(b"\n") == 1
     is_variable = re.match(rb"[A-Z_][A-Z0-9_]*=[^=\n]", value)
@@ -100,7 +79,7 @@ def _warn_of_secret_text(value: bytes) -> None:
         console.warn("the value has a carriage return (a Windows line ending), which is kept")
     elif is_one_line and not is_variable:
         console.warn("the value ends with a newline, which is kept")
-    if names := _referring_variables(value):
+    if names := env_file.referring_variables(value):
         console.warn(
             f"Skep does not expand the reference to another variable in {', '.join(names)}; "
             "write that variable's value instead, or use single quotes to keep the text"

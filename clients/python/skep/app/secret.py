@@ -126,10 +126,14 @@ class Secret:
             except ImportError:  # The cluster reads the same syntax, but expands no variables.
                 with open(found, "rb") as file:
                     text = file.read().strip()
-                if b"${" in text:
-                    place.note(
-                        f"{at}: to expand ${{NAME}} in {filename}, run: pip install python-dotenv"
-                    )
+                from .._client import env_file
+
+                if names := env_file.referring_variables(text):
+                    raise skep.Invalid(
+                        f"{at}: in {filename}, {names[0]} refers to another variable; to expand "
+                        "${NAME}, run: pip install python-dotenv, or use single quotes to keep "
+                        "the text"
+                    ) from None
                 return [filename], text
             return [filename], _as_json(dotenv.dotenv_values(found))[1]
 
