@@ -10,7 +10,7 @@ import unittest
 from collections.abc import Callable
 from unittest import mock
 
-from cluster import FAILED, ClusterCase, wait_for
+from cluster import FAILED, ClusterCase
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / "clients" / "python"))
 import caller_cases  # noqa: E402
@@ -24,10 +24,13 @@ import pathlib, skep
 
 def handle():
     work = skep.function("work")
-    try:
-        work.call(revision="ab")
-    except skep.Invalid as error:
-        return work.spawn(pathlib.Path("/no/scan.bin")).result(), hasattr(work, "sandbox"), str(error)
+    path, refusals = pathlib.Path(__file__), []
+    for send in (lambda: work.call(revision="ab"), lambda: work.call(path), lambda: work.spawn(path), lambda: list(work.map([path]))):
+        try:
+            send()
+        except skep.Invalid as error:
+            refusals.append(str(error))
+    return hasattr(work, "sandbox"), refusals
 """
 
 
@@ -70,13 +73,12 @@ class Transports(ClusterCase):
     def test_in_a_server_over_its_socket(self) -> None:
         self.run_cases_in("server", server="[/usr/bin/python3, main.py]", web="{ready: port}")
 
-    def test_a_function_sends_the_name_of_a_path_and_warns(self) -> None:
+    def test_a_function_refuses_what_only_a_client_can_send(self) -> None:
         self.cluster.deploy_python("paths", ONLY_IN_A_FUNCTION, calls="[work]", **SMALL)
-        name, has_sandbox, refusal = json.loads(self.cluster.call("paths"))
-        self.assertEqual((name, has_sandbox), ("/no/scan.bin", False))
-        self.assertIn("only a client can choose the revision", refusal)
-        advice = b'pass str(path) for the name, or spawn(open(path, "rb")) for the content'
-        wait_for(lambda: advice in self.cluster.skep("logs", "paths").stdout, "the log warns")
+        has_sandbox, (of_revision, *of_paths) = json.loads(self.cluster.call("paths"))
+        self.assertFalse(has_sandbox)
+        self.assertIn("only a client can choose the revision", of_revision)
+        self.assertEqual(["pass str(path) for the name" in text for text in of_paths], [True] * 3)
 
     def test_from_name_says_what_a_plain_handler_lacks(self) -> None:
         code = "import skep\ndef handle():\n    skep.Function.from_name('shop', 'price')\n"

@@ -168,7 +168,7 @@ class Function(abc.ABC):
         """Queues a durable invocation, and returns once the cluster has stored it.
 
         The options are those of `skep spawn`. The payload may have 1 GiB, and may also be a binary
-        file or an iterator of bytes. From a client, a pathlib.Path sends the file's content.
+        file or an iterator of bytes. A client may also pass a pathlib.Path, for the file's content.
 
         In a function, `detach` keeps a cancel or timeout of the caller from reaching the child. A
         client's spawns have no parent, so they are always detached.

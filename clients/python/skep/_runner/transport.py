@@ -25,8 +25,6 @@ if base.TYPE_CHECKING:
 GRACE_S = 1.0  # for the leader's own answer that a timeout has passed
 REASON_BYTES_MAX = 200
 
-_warned_of_paths: set[str] = set()  # names of callees
-
 
 def encode_trace(given: Trace | None, parent: asks.Asker) -> bytes:
     """The agent validates the context, and shortens it further."""
@@ -144,11 +142,10 @@ class ChannelTransport(Transport):
         self.how = how
 
     def encode(self, function: Function, payload: object) -> bytes:
-        if isinstance(payload, os.PathLike) and function.name not in _warned_of_paths:
-            _warned_of_paths.add(function.name)
-            base.log(
-                f"warning: {function.name} gets the name of a path, but a client's spawn sends "
-                'the file; pass str(path) for the name, or spawn(open(path, "rb")) for the content'
+        if isinstance(payload, os.PathLike):
+            raise errors.Invalid(
+                f"payload has the type {type(payload).__name__}, whose file only a client's spawn "
+                "reads: pass str(path) for the name, or path.read_bytes() for the content"
             )
         return payloads.encode(payload)
 
