@@ -45,7 +45,7 @@ import skep
 app = skep.App("job")
 
 
-@app.function(volumes={"/data": skep.Volume.from_name("models")}, timeout=1800)
+@app.function(volumes={"/data": skep.Volume.from_name("models", create_if_missing=True)}, timeout=1800)
 def work() -> str:
     open("/data/started", "w").close()
     while "go" not in os.listdir("/data"):

@@ -122,6 +122,7 @@ class Images(Case):
         volumes = '{"/in": skep.Volume.from_name("data").read_only(), "/out": skep.Volume.from_name("data")}'
         keys = self.keys(f'image=Image.debian_slim("3.11").run_commands("true", volumes={volumes})')
         self.assertEqual(keys["build"]["steps"][-1]["volumes"], {"/in": {"shared": "data", "write": "no"}, "/out": "data"})
+        self.assertEqual([volume.name for volume in self.plan.volumes], ["data", "data"])
 
     def test_the_values_of_a_secret_are_neither_in_the_manifest_nor_in_the_code(self):
         value = os.environ["KEY"] = os.urandom(8).hex()

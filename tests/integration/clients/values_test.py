@@ -310,6 +310,17 @@ class Dicts(InFolder):
         self.enterContext(mock.patch.object(place, "is_local", lambda: False))
         self.made = skep.Dict("made")
 
+    def test_a_misspelled_name_is_refused_and_not_created(self) -> None:
+        self.enterContext(mock.patch.dict(place.INSTANCE, namespace="lab"))
+        self.addCleanup(dictionary.cluster.namespace.cache_clear)
+        typo = skep.Dict.from_name("mad")
+        self.made["key"] = 1
+        for use in (typo.hydrate, typo.len, lambda: "key" in typo, lambda: typo.get("key"), lambda: typo.put("key", 2), lambda: list(typo)):
+            self.assertRaisesRegex(skep.exception.NotFoundError, "there is no Dict mad.*create_if_missing=True", use)
+        self.assertEqual(skep.Dict.from_name("made")["key"], 1)
+        self.assertEqual(skep.Dict.from_name("new", create_if_missing=True).len(), 0)
+        self.assertEqual(sorted(os.listdir(self.folder)), ["made", "new"])
+
     def test_an_entry_that_cannot_be_decoded_survives_pop_and_can_be_deleted(self):
         self.made.update(a=Jar(1), b=Jar(2))
         with mock.patch.dict(sys.modules, values_samples=None):

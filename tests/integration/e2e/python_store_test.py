@@ -5,7 +5,6 @@ import io
 import json
 import os
 import pathlib
-import re
 import subprocess
 import sys
 import urllib.request
@@ -26,7 +25,7 @@ PROGRAM = f"""
 import io
 import skep
 app = skep.App("store")
-notes, seen = skep.Volume.from_name("notes"), skep.Dict.from_name("seen")
+notes, seen = skep.Volume.from_name("notes", create_if_missing=True), skep.Dict.from_name("seen", create_if_missing=True)
 
 @app.function(volumes={{"/notes": notes}})
 def work(given):
@@ -46,23 +45,15 @@ if __name__ == "__main__":
         assert given["answer"] == (b"value", ["a"], "text"), given["answer"]
 """
 TYPO_PROGRAM = f"""
-import contextlib, io
 import skep
 app = skep.App("typo")
-new, filled = skep.Volume.from_name("new", create_if_missing=True), skep.Volume.from_name("filled")
 
-@app.function(volumes={{"/a": skep.Volume.from_name("mounted-typo").read_only(), "/b": new, "/c": filled}})
+@app.function(volumes={{"/a": skep.Volume.from_name("%s").read_only(), "/b": skep.Volume.from_name("new", create_if_missing=True)}})
 def work(): pass
 
 if __name__ == "__main__":
     {NODE_ROOT}
-    with filled.batch_upload() as batch:
-        batch.put_file(io.BytesIO(), "a")
-    skep.Volume.from_name("listed-typo").listdir("/")
-    for volume in (skep.Volume.from_name("read-typo"), filled):
-        with contextlib.suppress(FileNotFoundError):
-            list(volume.read_file("none"))
-    with skep.enable_output(), app.run():
+    with app.run():
         work.remote()
 """
 OTHER_USER = 2147352576 + 501  # how a volume stores the user 501 of a writable root
@@ -117,12 +108,26 @@ class Store(ClusterCase):
         volume.remove_file("private", recursive=True)
         self.assertEqual(volume.listdir("/"), [])
 
-    def test_a_volume_that_should_exist_and_is_empty_draws_a_warning(self):
-        program = pathlib.Path(self.cluster.folder, "typo/typo.py")
-        program.parent.mkdir()
-        program.write_text(TYPO_PROGRAM)
-        done = subprocess.run([sys.executable, "-B", program], check=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-        self.assertEqual(sorted(set(re.findall(r"the volume (\S+) is empty", done.stdout))), ["listed-typo", "mounted-typo", "read-typo"], done.stdout)
+    def test_a_misspelled_volume_is_refused_and_not_created(self) -> None:
+        def run(volume: str) -> subprocess.CompletedProcess[str]:
+            program = pathlib.Path(self.cluster.folder, "typo/typo.py")
+            program.parent.mkdir(exist_ok=True)
+            program.write_text(TYPO_PROGRAM % volume)
+            return subprocess.run([sys.executable, "-B", program], check=False, capture_output=True, text=True)
+
+        def upload() -> None:
+            with skep.Volume.from_name("typo").batch_upload() as batch:
+                batch.put_file(io.BytesIO(), "a")
+
+        typo = skep.Volume.from_name("typo")
+        for use in (typo.hydrate, lambda: typo.listdir("/"), upload, lambda: skep.Sandbox.create(volumes={"/a": typo})):
+            self.assertRaisesRegex(skep.exception.NotFoundError, "there is no volume typo.*create_if_missing=True", use)
+        self.assertIn("typo.py:5: there is no volume typo", run("typo").stderr)
+        self.assertEqual(list(pathlib.Path(self.cluster.data).glob("shared-volumes/*/typo")), [])
+
+        skep.Volume.from_name("empty", create_if_missing=True).hydrate()
+        done = run("empty")
+        self.assertEqual(done.returncode, 0, done.stderr)
 
     def test_an_invoker_cannot_use_the_tools_for_volumes_and_dicts(self):
         def tools(prefix):
@@ -131,8 +136,8 @@ class Store(ClusterCase):
         cluster = self.cluster
         token = cluster.skep("token", "create", "ivy", "--role", "invoker").stdout.decode().strip()
         invoker = {**cluster.environ, **{name: os.environ[name] for name in ("SKEP_URL", "SKEP_CA")}, "SKEP_TOKEN": token}
-        skep.Dict.from_name("guarded")["key"] = "marker"
-        skep.Volume.from_name("guarded").listdir("/")
+        skep.Dict.from_name("guarded", create_if_missing=True)["key"] = "marker"
+        skep.Volume.from_name("guarded", create_if_missing=True).listdir("/")
         self.assertGreaterEqual(len(tools("skep-files")), 2)
         for name in tools("skep-files"):
             self.assertEqual(cluster.call(name, "op=read\npath=/", env=invoker), b"")
@@ -150,7 +155,7 @@ class Store(ClusterCase):
         async def claim(made):
             return await asyncio.gather(*(made.put.aio("claim", n, skip_if_exists=True) for n in range(5))), [item async for item in made.items.aio()]
 
-        made = skep.Dict.from_name("Claims")
+        made = skep.Dict.from_name("Claims", create_if_missing=True)
         won, items = asyncio.run(claim(made))
         self.assertEqual((won.count(True), items), (1, [("claim", won.index(True))]))
         with ThreadPoolExecutor(5) as pool:
@@ -163,7 +168,7 @@ class Store(ClusterCase):
         self.assertRaises(KeyError, made.pop, "b")
 
     def test_one_process_serves_many_entries_and_is_replaced_when_it_has_ended(self):
-        made = skep.Dict.from_name("resident").hydrate()
+        made = skep.Dict.from_name("resident", create_if_missing=True).hydrate()
         sandbox = volume_sandbox.of(dictionary.VOLUME)
         first_pid = int(sandbox._box.run("echo $$").stdout)
         for number in range(40):
@@ -178,14 +183,14 @@ class Store(ClusterCase):
             box = volume_sandbox.of(dictionary.VOLUME)._box
             self.cluster.skep("cancel", box.id)
 
-        made, large = skep.Dict.from_name("interrupted").hydrate(), os.urandom(1 << 20)
+        made, large = skep.Dict.from_name("interrupted", create_if_missing=True).hydrate(), os.urandom(1 << 20)
         end_sandbox()
         self.assertTrue(made.put("key", large, skip_if_exists=True))
         end_sandbox()
         self.assertTrue(made.pop("key") == large)
 
     def test_a_change_that_may_have_been_made_is_not_repeated(self):
-        made = skep.Dict.from_name("doubted")
+        made = skep.Dict.from_name("doubted", create_if_missing=True)
         for owner, method, loss in ((skep.Sandbox, "_send", skep.Canceled), (skep.Client, "_once", skep.Unknown)):
             made["key"] = 1
             box, real, lost = volume_sandbox.of(dictionary.VOLUME)._box, getattr(owner, method), []

@@ -15,14 +15,26 @@ import skep
 from .._caller.aio import BLOCKING, Scope, Waits, complete, dual, dual_iter, scope_static
 from .._caller.refusals import Refused
 from . import dictionary_entries as entries
-from . import place, values
+from . import cluster, place, values
 from .cluster import check_environment
-from .volume_files import Files, Request, Table, new_token, next_batch, server_of, stored_name
+from .volume_files import (
+    Checked,
+    Files,
+    Request,
+    Server,
+    Table,
+    new_token,
+    next_batch,
+    server_of,
+    stored_name,
+)
 
 VOLUME = "skep-dicts"
 MOUNT = "/skep-dicts"
 _MODE = 0o644
 _KEY_BYTES_USUAL = 4096
+_creatable: set[str] = set()  # This program has named these Dicts with create_if_missing.
+_found: set[tuple[str, str]] = set()  # namespace and name
 
 
 class _Required:
@@ -35,11 +47,13 @@ class _Required:
 _REQUIRED: Any = _Required()
 
 
-def _files() -> Files:
+def _server() -> Server:
     mount = MOUNT if os.path.isdir(MOUNT) else None
-    return Files(
-        VOLUME, server_of(VOLUME, mount, "write `skep.Dict` in one of the program's files")
-    )
+    return server_of(VOLUME, mount, "write `skep.Dict` in one of the program's files")
+
+
+def _files() -> Files:
+    return Files(VOLUME, _server())
 
 
 def _write(path: str, content: bytes, exclusive: bool = False) -> Request:
@@ -66,7 +80,7 @@ class Dict:
     entries are files of the shared volume `skep-dicts`, without backup, encryption or expiry.
 
     Example:
-        orders = skep.Dict.from_name("orders")
+        orders = skep.Dict.from_name("orders", create_if_missing=True)
 
         if orders.put(7, "started", skip_if_exists=True):
             print("only one caller gets here")
@@ -75,6 +89,7 @@ class Dict:
 
     def __init__(self, name: str) -> None:
         self.name = stored_name("Dict", name)
+        self._named_at = ""  # the place of from_name
 
     def __repr__(self) -> str:
         return f"Dict.from_name({self.name!r})"
@@ -89,12 +104,16 @@ class Dict:
     ) -> Dict:
         """Returns the Dict of that name, without a request to the cluster.
 
-        A Dict that nobody has written is empty, whatever `create_if_missing` says.
-        `environment_name` must be the current namespace.
+        If there is no such Dict, its first use raises NotFoundError, or creates it with
+        `create_if_missing`. `environment_name` must be the current namespace.
         """
         place.refuse_keywords("Dict.from_name", rest)
         check_environment("Dict", environment_name)
-        return Dict(name)
+        made = Dict(name)
+        made._named_at = place.caller()
+        if create_if_missing:
+            _creatable.add(made.name)
+        return made
 
     @staticmethod
     def from_id(dict_id: str, client: object = None) -> Dict:
@@ -107,7 +126,8 @@ class Dict:
     def ephemeral(*, environment_name: str | None = None, **rest: object) -> Scope[Dict]:
         """Gives a new Dict to a `with` block, and deletes it when the block ends."""
         place.refuse_keywords("Dict.ephemeral", rest)
-        made = Dict.from_name("ephemeral-" + os.urandom(8).hex(), environment_name=environment_name)
+        check_environment("Dict", environment_name)
+        made = Dict("ephemeral-" + os.urandom(8).hex())
 
         async def steps(waits: Waits) -> AsyncGenerator[Dict, None]:
             try:
@@ -127,27 +147,48 @@ class Dict:
         """The ID for `from_id`, which is the Dict's name."""
         return self.name
 
+    async def _check(self, waits: Waits) -> None:
+        """Finds or creates the directory, once in a process."""
+        from ..exception import NotFoundError
+
+        if not self._named_at or (key := (cluster.namespace(), self.name)) in _found:
+            return
+        if self.name in _creatable:
+            await _files().ask(waits, Request("mkdir", self.name))
+        else:
+            try:
+                await _files().describe(waits, self.name)
+            except FileNotFoundError:
+                raise NotFoundError(
+                    f"{self._named_at}: there is no Dict {self.name}; check its name with "
+                    f"`skep volume ls {VOLUME}`, or pass create_if_missing=True"
+                ) from None
+        _found.add(key)
+
+    def _files(self) -> Files:
+        return Files(VOLUME, Checked(_server(), self._check))
+
     def _path(self, key: object) -> str:
         return f"{self.name}/{entries.file_name(key)}"
 
     async def _paths(self, waits: Waits) -> list[str]:
         try:
-            return [f"{self.name}/{name}" for name in await _files().names(waits, self.name)]
+            return [f"{self.name}/{name}" for name in await self._files().names(waits, self.name)]
         except FileNotFoundError:
             return []
 
     @dual
     async def hydrate(self, waits: Waits, client: object = None) -> Dict:
-        """Connects now, and not at the first use. Returns this object."""
+        """Finds or creates the Dict now, and not at its first use. Returns this object."""
         place.refuse_keywords("hydrate", {"client": client})
-        await _files().describe(waits, "")
+        await self._files().describe(waits, "")
         return self
 
     @dual
     async def get(self, waits: Waits, key: Any, default: Any = None) -> Any:
         """Returns the value of a key, or `default` if the key is missing."""
         try:
-            answer = await _files().ask(waits, Request("read", self._path(key)))
+            answer = await self._files().ask(waits, Request("read", self._path(key)))
         except FileNotFoundError:
             pass
         else:
@@ -164,14 +205,14 @@ class Dict:
         path = self._path(key)
         answer = None
         with contextlib.suppress(FileNotFoundError):
-            answer = await _files().ask(waits, Request("take", path, {"upload": new_token()}))
+            answer = await self._files().ask(waits, Request("take", path, {"upload": new_token()}))
         if answer is None:
             return _default(key, default)
         try:
             return entries.value_of(answer.data)
         except skep.Invalid:
             with contextlib.suppress(FileExistsError):  # A newer entry stays.
-                await _files().ask(waits, _write(path, answer.data, exclusive=True))
+                await self._files().ask(waits, _write(path, answer.data, exclusive=True))
             raise
 
     @dual
@@ -184,7 +225,7 @@ class Dict:
         """
         request = _write(self._path(key), entries.content(key, value), bool(skip_if_exists))
         try:
-            await _files().ask(waits, request)
+            await self._files().ask(waits, request)
         except FileExistsError:
             return False
         return True
@@ -197,13 +238,13 @@ class Dict:
         pairs = [*(other or {}).items(), *kwargs.items()]
         requests = (_write(self._path(key), entries.content(key, value)) for key, value in pairs)
         while batch := next_batch(requests):
-            await _files().do_all(waits, batch)
+            await self._files().do_all(waits, batch)
 
     @dual
     async def contains(self, waits: Waits, key: Any) -> bool:
         """Returns whether the Dict has the key, as `key in d` does."""
         try:
-            await _files().describe(waits, self._path(key))
+            await self._files().describe(waits, self._path(key))
         except FileNotFoundError:
             return False
         return True
@@ -213,13 +254,13 @@ class Dict:
         """Removes all entries. An entry that is written meanwhile may stay."""
         # The directory stays, since another process may be about to write.
         requests = [Request("unlink", path) for path in await self._paths(waits)]
-        async for _ in _files().ask_each(waits, requests):
+        async for _ in self._files().ask_each(waits, requests):
             pass
 
     async def _contents(self, waits: Waits, part: Table) -> AsyncIterator[tuple[str, bytes]]:
         """The path and the content of each entry. `part` has further fields for the reads."""
         requests = [Request("read", path, part) for path in await self._paths(waits)]
-        async for request, answer in _files().ask_each(waits, requests):
+        async for request, answer in self._files().ask_each(waits, requests):
             yield request.path, answer.data
 
     @dual_iter
@@ -228,7 +269,7 @@ class Dict:
         async for path, data in self._contents(waits, {"offset": 0, "size": _KEY_BYTES_USUAL}):
             if entries.key_end(data) > len(data):
                 try:
-                    data = (await _files().ask(waits, Request("read", path))).data
+                    data = (await self._files().ask(waits, Request("read", path))).data
                 except FileNotFoundError:
                     continue
             yield entries.key_of(data)
@@ -258,7 +299,7 @@ class Dict:
 
     def __delitem__(self, key: Any) -> None:
         try:
-            complete(_files().ask(BLOCKING, Request("unlink", self._path(key))))
+            complete(self._files().ask(BLOCKING, Request("unlink", self._path(key))))
         except FileNotFoundError:
             raise KeyError(key) from None
 

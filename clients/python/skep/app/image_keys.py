@@ -200,6 +200,7 @@ class Built:
         given = step.options
         env = {name: value for name, value in given.get("env", {}).items() if value is not None}
         volumes = given.get("volumes", {})
+        self.deploy.volumes += volumes.values()
         self._append(
             _place_of(step),
             run=command,

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import contextlib
 import importlib
 import os
 import resource
 import sys
 from typing import Any
 
-from .place import ALIAS, EMPTY_VOLUME, INSTANCE, enable_alias, set_modal_variables
+from .place import ALIAS, INSTANCE, enable_alias, set_modal_variables
 
 _HOME = "/root"
 _COPY_BYTES_MAX = 8 << 20  # A larger file gets a link, so that it takes no memory.
@@ -55,14 +54,6 @@ def _link_volume(path: str, mount: str) -> None:
     os.symlink(mount, path)
 
 
-def _warn_of_empty_volumes() -> None:
-    """The first use creates a volume, also if its name is misspelled."""
-    for path in INSTANCE.get("should_exist", ()):
-        with contextlib.suppress(OSError), os.scandir(path) as entries:
-            if next(entries, None) is None:
-                print("skep:", EMPTY_VOLUME.format(INSTANCE["volumes"][path]), file=sys.stderr)
-
-
 def _allow_many_files() -> None:
     """Crawlers and data loaders exceed the usual 1,024, which containers do not have."""
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -82,7 +73,6 @@ def _enter(code: str) -> None:
         _place_files(files, "/tmp", set())
     for path, mount in INSTANCE.get("links", {}).items():
         _link_volume(path, mount)
-    _warn_of_empty_volumes()
     os.makedirs(workdir := os.path.expandvars(workdir), exist_ok=True)
     os.chdir(workdir)
     # Other Python processes find the program's modules, and this library before the node's partial package. Those of multiprocessing get sys.path.

@@ -130,6 +130,7 @@ class Plan:
         self.titles: dict[str, str] = {}  # the program's name for each function
         self.secrets: dict[str, bytes] = {}
         self.build_secrets: dict[str, bytes] = {}
+        self.volumes: list[Volume] = []  # of functions and of build steps
         self.watched: set[str] = set()  # the local files and directories that went in
         self.frozen: list[Path] = []  # the copies of the program that put_step has made
         self.rebuilds = False
@@ -350,6 +351,12 @@ class Plan:
 
     # ---- Sandboxes and functions ----
 
+    def require_volumes(self) -> None:
+        if self.volumes:
+            from .volume import require
+
+            require(self.volumes)
+
     def _common_keys(self, built: Built, given: Mapping[str, Any]) -> dict[str, Any]:
         keys = copy.deepcopy(built.keys)
         for name, value in (given.get("env") or {}).items():
@@ -357,6 +364,7 @@ class Plan:
                 keys["env"][name] = value
         keys["volumes"] = {}
         for path, volume in (given.get("volumes") or {}).items():
+            self.volumes.append(volume)
             write = "no" if volume.read_only_mount else "yes"
             entry = {"shared": volume.name, "exec": "yes", "write": write}
             keys["volumes"][place.remote_path(path)] = entry
@@ -474,7 +482,7 @@ class Plan:
         """What an instance reads as `place.INSTANCE`."""
         unit = declared.unit
         sources = {f"{HOME}/{path}"[1:]: source for path, source in declared.sources.items()}
-        secrets, mounts = declared.given["secrets"], declared.given["volumes"]
+        secrets = declared.given["secrets"]
         calls_others = any(self._is_of_other_namespace(name) for name in calls or ())
         return {
             "namespace": self.names.namespace,
@@ -487,9 +495,6 @@ class Plan:
             "workdir": built.workdir,
             "pickle": unit.pickle,
             "required": [name for secret in secrets for name in secret.required_keys],
-            "should_exist": [
-                place.remote_path(path) for path in mounts if mounts[path]._should_exist
-            ],
             "calls_other_namespaces": unit.pickle and calls_others,
         }
 

@@ -22,7 +22,6 @@ INSTANCE: dict[str, Any] = json.loads(os.environ.get(VARIABLE) or "{}")
 LIBRARY = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 ALIAS = os.path.join(LIBRARY, "_as_modal")  # has modal.py
 NAME_CHARS_MAX = 63  # with the namespace
-EMPTY_VOLUME = "the volume {} is empty; check its name with `skep volume list`, or pass create_if_missing=True if it is new"
 CONTEXT: contextvars.ContextVar[object] = contextvars.ContextVar("skep context", default=None)  # the runner's, of the call that is running
 caller = refusals.caller
 refuse = refusals.refuse

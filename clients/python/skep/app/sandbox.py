@@ -221,6 +221,7 @@ class SandboxMaker:
 
         def deploy() -> None:
             plan.explain()
+            plan.require_volumes()
             plan.put_secrets(name)
             cluster.deploy({name: keys}, plan.stage, lease=name, detached=True)
 

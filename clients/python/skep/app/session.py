@@ -258,6 +258,7 @@ class _Sender:
             plan.require_locks()
         if not self.choices.is_plan:
             _check_secrets(plan)
+            plan.require_volumes()
             if self.run_lease is None:
                 _check_names(plan)
             self._put_secrets(plan)

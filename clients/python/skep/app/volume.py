@@ -7,19 +7,32 @@ import enum
 import errno
 import os
 import stat
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Sequence
 from typing import IO, Any, NamedTuple
 
 import skep
 
 from .._caller.aio import Scope, Waits, dual, dual_iter, scope, scope_static
 from .._caller.refusals import Refused
-from . import place, values
+from . import cluster, place, values
 from .cluster import check_environment
-from .volume_files import PIECE_BYTES, Files, Request, Server, Table, server_of, stored_name
+from .volume_files import (
+    PIECE_BYTES,
+    Checked,
+    Files,
+    Request,
+    Server,
+    Table,
+    server_of,
+    stored_name,
+)
 from .volume_upload import PathName, Upload
 
 __all__ = ["FileEntry", "FileEntryType", "Upload", "Volume"]
+
+_TOOL_PREFIXES = ("skep-vol-", "skep-files-")  # of the functions that reach a volume for a client
+_creatable: set[str] = set()  # This program has named these volumes with create_if_missing.
+_found: set[tuple[str, str]] = set()  # namespace and name
 
 
 class FileEntryType(enum.IntEnum):
@@ -84,6 +97,44 @@ def _delete(name: str) -> None:
         volume_command.delete_volume(name)
 
 
+def _existing(names: set[str]) -> set[str]:
+    """A volume exists once a function mounts it. Only a sandbox can list the other volumes."""
+    from . import volume_command
+
+    mounted = {
+        row["volume"]
+        for row in cluster.query("shared_volumes")
+        if row["namespace"] == cluster.namespace()
+        and not row["function"].rpartition("/")[2].startswith(_TOOL_PREFIXES)
+    }
+    if names <= mounted:
+        return names
+    try:
+        listed = volume_command.list_volumes()
+    except skep.Error as error:
+        raise skep.Failed(
+            f"cannot check that the volume {min(names - mounted)} exists: {error}; "
+            "create_if_missing=True needs no check"
+        ) from error
+    return names & mounted.union(entry["name"] for entry in listed)
+
+
+def require(volumes: Iterable[Volume]) -> None:
+    """Raises NotFoundError if the first use would create a volume that should exist already."""
+    from ..exception import NotFoundError
+
+    doubted = {volume.name: volume for volume in volumes if volume._needs_check()}
+    if not doubted:
+        return
+    existing = _existing(set(doubted))
+    _found.update((cluster.namespace(), name) for name in existing)
+    for name in sorted(doubted.keys() - existing):
+        raise NotFoundError(
+            f"{doubted[name]._required_at}: there is no volume {name}; check its name with "
+            "`skep volume list`, or pass create_if_missing=True"
+        )
+
+
 class Volume:
     """A directory that the namespace's functions share on all nodes.
 
@@ -105,7 +156,7 @@ class Volume:
     def __init__(self, name: str, read_only: bool = False) -> None:
         self.name = stored_name("Volume", name)
         self.read_only_mount = bool(read_only)
-        self._should_exist = False  # from_name without create_if_missing
+        self._required_at = ""  # the place of a from_name without create_if_missing
         self._server: Server | None = None  # None chooses it by where the code runs.
 
     def __repr__(self) -> str:
@@ -123,16 +174,19 @@ class Volume:
     ) -> Volume:
         """Returns the volume of that name, without a request to the cluster.
 
-        A volume is created at its first use. Without `create_if_missing`, an empty volume draws a
-        warning. `version` may be 1 or 2, and makes no difference. `environment_name` must be the
-        current namespace.
+        If there is no such volume, its first use or deploy raises NotFoundError, or creates it with
+        `create_if_missing`. `version` may be 1 or 2, and makes no difference. `environment_name`
+        must be the current namespace.
         """
         place.refuse_keywords("Volume.from_name", rest)
         check_environment("Volume", environment_name)
         if version not in (None, 1, 2):
             place.refuse(f"version={version!r} in Volume.from_name")
         volume = Volume(name)
-        volume._should_exist = not create_if_missing
+        if create_if_missing:
+            _creatable.add(volume.name)
+        else:
+            volume._required_at = place.caller()
         return volume
 
     @staticmethod
@@ -184,24 +238,30 @@ class Volume:
         """Returns the same volume with other options for its mount. None keeps an option."""
         place.refuse_keywords("Volume.with_mount_options", rest)
         volume = Volume(self.name, self.read_only_mount if read_only is None else read_only)
-        volume._should_exist = self._should_exist
+        volume._required_at = self._required_at
         return volume
 
-    async def _warn_if_empty(self, waits: Waits) -> None:
-        """Explains why a client has found nothing. An instance checks its mounts when it starts."""
-        if self._should_exist and place.is_local() and not await self._files().names(waits, ""):
-            place.note(place.EMPTY_VOLUME.format(self.name))
+    def _needs_check(self) -> bool:
+        """A function reaches only the volumes that its deploy has checked."""
+        if not self._required_at or self.name in _creatable or not place.is_local():
+            return False
+        return (cluster.namespace(), self.name) not in _found
+
+    async def _check(self, waits: Waits) -> None:
+        if self._needs_check():
+            await waits.thread(require, [self])
 
     def _files(self, writes: bool = False) -> Files:
         if writes and self.read_only_mount:
             raise skep.Invalid(f"{place.caller()}: the volume {self.name} is read-only here")
         mounts = place.INSTANCE.get("volumes", {})
         mount = next((path for path, name in mounts.items() if name == self.name), None)
-        return Files(self.name, self._server or server_of(self.name, mount, "add it to volumes="))
+        server = self._server or server_of(self.name, mount, "add it to volumes=")
+        return Files(self.name, Checked(server, self._check))
 
     @dual
     async def hydrate(self, waits: Waits, client: object = None) -> Volume:
-        """Creates the volume now, if it does not exist, and returns this object."""
+        """Finds or creates the volume now, and not at its first use. Returns this object."""
         place.refuse_keywords("hydrate", {"client": client})
         await self._files().describe(waits, "")
         return self
@@ -227,7 +287,6 @@ class Volume:
         try:
             top_entry = await files.describe(waits, top)
         except FileNotFoundError as error:
-            await self._warn_if_empty(waits)
             raise _missing(error) from None
         if top_entry["type"] != "directory":
             own_entry, _ = await files.ask(waits, Request("describe", top, {"follow": False}))
@@ -240,8 +299,6 @@ class Volume:
             if not recursive:
                 break
             directories = [name for name, entry in level.items() if entry["type"] == "directory"]
-        if not found and not top:
-            await self._warn_if_empty(waits)
         in_order = sorted(found, key=lambda name: name.split("/"))
         return [_file_entry(name, found[name]) for name in in_order]
 
@@ -260,11 +317,7 @@ class Volume:
         first_version = None
         while True:
             request = Request("read", inner, {"offset": offset, "size": PIECE_BYTES})
-            try:
-                entry, data = await files.ask(waits, request)
-            except FileNotFoundError:
-                await self._warn_if_empty(waits)
-                raise
+            entry, data = await files.ask(waits, request)
             version = entry["inode"], entry["version"]
             if offset == 0:
                 first_version = version

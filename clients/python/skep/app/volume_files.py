@@ -6,7 +6,7 @@ import os
 import posixpath
 import re
 import sys
-from collections.abc import AsyncIterator, Collection, Iterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterator, Sequence
 from typing import Any, NamedTuple, Protocol
 
 import skep
@@ -93,6 +93,21 @@ class Mount:
         # The function's own code can follow any link, so no path is confined.
         answer = await waits.thread(volume_tool.perform, request, data, lambda path, _: path)
         return Answer(*answer)
+
+
+class Checked:
+    """A server whose requests each wait for a check."""
+
+    def __init__(self, server: Server, check: Callable[[Waits], Awaitable[None]]) -> None:
+        self._server = server
+        self._check = check
+
+    def locate(self, path: str) -> str:
+        return self._server.locate(path)
+
+    async def perform(self, waits: Waits, request: Table, data: bytes) -> Answer:
+        await self._check(waits)
+        return await self._server.perform(waits, request, data)
 
 
 def server_of(volume: str, mount: str | None, advice: str) -> Server:

@@ -9,7 +9,7 @@ import sys
 import skep
 
 HERE = pathlib.Path(__file__).parent
-weights = skep.Volume.from_name("weights")
+weights = skep.Volume.from_name("weights", create_if_missing=True)
 FACTOR = 2
 
 
