@@ -96,6 +96,11 @@ class Images(Case):
             self.assertEqual((keys["env"]["K"], keys.get("image")), ("v", "skep:bookworm" if self.offers["writable_root"] else None))
             self.assertEqual("build" in keys, self.offers["writable_root"])
 
+    def test_a_stated_python_version_is_not_replaced_by_another(self) -> None:
+        with mock.patch.dict(os.environ, SKEP_PROGRAM="skep"), mock.patch("shutil.which", return_value=None):
+            with self.assertRaisesRegex(skep.Invalid, "program.py:2: Python 3.12 needs micromamba"):
+                self.keys('image=Image.debian_slim("3.12")')
+
     def test_conda_packages_come_with_their_python(self):
         keys = self.keys('image=Image.micromamba("3.12").micromamba_install("samtools", channels=["bioconda"])')
         self.assertEqual(json.loads((self.stage / keys["packages"]["conda"]).read_text()),
@@ -448,6 +453,17 @@ class Declarations(Case):
                 self.assertRaisesRegex(skep.Invalid, "^program.py:2: in .env, URL refers to another variable", self.keys, options)
             self.write({".env": "URL='${HOST}'\n"})
             self.assertIn("secrets", self.keys(options))
+
+    def test_no_handle_runs_another_function_of_its_name(self) -> None:
+        self.write({"helper.py": "def f(): pass"})
+        self.addCleanup(sys.modules.pop, "helper", None)
+        first = "@app.function()\ndef f(): pass\n"
+        for text in (first + "import helper; app.function()(helper.f)", first + "@app.function(name='f')\ndef g(): pass",
+                     "def f(): pass\nsmall = app.function(cpu=1)(f)\nlarge = app.function(cpu=2)(f)",
+                     "for cpu in 1, 2:\n    @app.function(cpu=cpu)\n    def f(): pass"):
+            with self.subTest(text), self.assertRaisesRegex(skep.Invalid, "f would replace the function of program.py:.*pass name="):
+                self.load(text)
+        self.assertEqual(list(self.functions(first + first)), ["my-app-f"])
 
     def test_an_environment_ends_with_its_deploy(self):
         seen = []

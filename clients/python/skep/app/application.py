@@ -72,6 +72,17 @@ class Unit:
         self.has_retries = getattr(self.options.get("retries"), "max_retries", 0) > 0
         self.is_spawn_denied = False  # This process may only call the function.
 
+    def redefines(self, other: Unit) -> bool:
+        """Whether the module has bound that name anew, or a script is also imported as a module."""
+        from .local_files import import_name
+
+        new, old = self.raw, other.raw
+        if new is old or new.__qualname__ != old.__qualname__:
+            return False
+        if new.__module__ == old.__module__:
+            return self.at != other.at
+        return import_name(new.__module__) == import_name(old.__module__)
+
     @staticmethod
     def deployed(app_name: str, tag: str, environment: str | None) -> Unit:
         return Unit(App._deployed(app_name, environment), tag)
@@ -321,9 +332,10 @@ class App:
         return app
 
     def _add(self, unit: Unit) -> Unit:
-        if (other := self._units.get(unit.tag)) is not None and other.raw is not unit.raw:
-            place.note(
-                f"{unit.at}: {unit.tag} replaces the function of {other.at}; "
+        other = self._units.get(unit.tag, unit)
+        if other is not unit and place.is_local() and not unit.redefines(other):
+            raise skep.Invalid(
+                f"{unit.at}: {unit.tag} would replace the function of {other.at}; "
                 "pass name= to keep both"
             )
         self._units[unit.tag] = unit

@@ -147,6 +147,11 @@ class ImagePlan:
             self.python, self.has_conda = wanted, True
         elif wanted in own_versions:
             self.python = wanted
+        elif stated and self.can_build:
+            raise skep.Invalid(
+                f"{self.base.at}: Python {stated} needs micromamba on this machine; install it, "
+                f"deploy with --remote, or choose python_version= from {', '.join(own_versions)}"
+            )
         else:
             self.python = own_versions[0]
             remedy = "install micromamba" if builds_here else "state python_version="
