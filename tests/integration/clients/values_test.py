@@ -321,6 +321,22 @@ class Dicts(InFolder):
         self.assertEqual(skep.Dict.from_name("new", create_if_missing=True).len(), 0)
         self.assertEqual(sorted(os.listdir(self.folder)), ["made", "new"])
 
+    def test_a_pickled_dict_keeps_create_if_missing_in_another_process(self) -> None:
+        self.enterContext(mock.patch.dict(place.INSTANCE, namespace="lab"))
+        self.addCleanup(dictionary.cluster.namespace.cache_clear)
+        with mock.patch.object(dictionary, "_creatable", set()):
+            sent = pickle.dumps(skep.Dict.from_name("sent", create_if_missing=True))
+        pickle.loads(sent)["key"] = 1
+        self.assertEqual(skep.Dict.from_name("sent")["key"], 1)
+
+    def test_handles_in_a_pickle_of_0_3_0_work(self) -> None:
+        made, volume = object.__new__(skep.Dict), object.__new__(skep.Volume)
+        vars(made).update(name="made")
+        vars(volume).update(name="notes", read_only_mount=False, _should_exist=True, _server=None)
+        self.enterContext(mock.patch.dict(place.INSTANCE, volumes={str(self.folder): "notes"}))
+        made["key"] = 1
+        self.assertEqual([entry.path for entry in volume.read_only().listdir("/")], ["made"])
+
     def test_an_entry_that_cannot_be_decoded_survives_pop_and_can_be_deleted(self):
         self.made.update(a=Jar(1), b=Jar(2))
         with mock.patch.dict(sys.modules, values_samples=None):

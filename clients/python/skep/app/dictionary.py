@@ -87,9 +87,10 @@ class Dict:
         orders[7] = "done"
     """
 
+    _required_at = ""  # the place of a from_name without create_if_missing; a pickle may lack it
+
     def __init__(self, name: str) -> None:
         self.name = stored_name("Dict", name)
-        self._named_at = ""  # the place of from_name
 
     def __repr__(self) -> str:
         return f"Dict.from_name({self.name!r})"
@@ -110,9 +111,10 @@ class Dict:
         place.refuse_keywords("Dict.from_name", rest)
         check_environment("Dict", environment_name)
         made = Dict(name)
-        made._named_at = place.caller()
         if create_if_missing:
             _creatable.add(made.name)
+        else:
+            made._required_at = place.caller()
         return made
 
     @staticmethod
@@ -151,7 +153,9 @@ class Dict:
         """Finds or creates the directory, once in a process."""
         from ..exception import NotFoundError
 
-        if not self._named_at or (key := (cluster.namespace(), self.name)) in _found:
+        if not self._required_at and self.name not in _creatable:
+            return
+        if (key := (cluster.namespace(), self.name)) in _found:
             return
         if self.name in _creatable:
             await _files().ask(waits, Request("mkdir", self.name))
@@ -160,7 +164,7 @@ class Dict:
                 await _files().describe(waits, self.name)
             except FileNotFoundError:
                 raise NotFoundError(
-                    f"{self._named_at}: there is no Dict {self.name}; check its name with "
+                    f"{self._required_at}: there is no Dict {self.name}; check its name with "
                     f"`skep volume ls {VOLUME}`, or pass create_if_missing=True"
                 ) from None
         _found.add(key)

@@ -153,10 +153,11 @@ class Volume:
             return os.listdir("/models")
     """
 
+    _required_at = ""  # the place of a from_name without create_if_missing; a pickle may lack it
+
     def __init__(self, name: str, read_only: bool = False) -> None:
         self.name = stored_name("Volume", name)
         self.read_only_mount = bool(read_only)
-        self._required_at = ""  # the place of a from_name without create_if_missing
         self._server: Server | None = None  # None chooses it by where the code runs.
 
     def __repr__(self) -> str:
