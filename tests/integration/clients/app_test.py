@@ -464,6 +464,7 @@ class Declarations(Case):
             with self.subTest(text), self.assertRaisesRegex(skep.Invalid, "f would replace the function of program.py:.*pass name="):
                 self.load(text)
         self.assertEqual(list(self.functions(first + first)), ["my-app-f"])
+        self.assertEqual(list(self.functions("def f(): pass\n" + "app.function(cpu=1)(f)\n" * 2)), ["my-app-f"])
 
     def test_an_environment_ends_with_its_deploy(self):
         seen = []

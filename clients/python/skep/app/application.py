@@ -73,11 +73,13 @@ class Unit:
         self.is_spawn_denied = False  # This process may only call the function.
 
     def redefines(self, other: Unit) -> bool:
-        """Whether the module has bound that name anew, or a script is also imported as a module."""
+        """Whether it is a repetition, a new binding of the name, or a script's second import."""
         from .local_files import import_name
 
         new, old = self.raw, other.raw
-        if new is old or new.__qualname__ != old.__qualname__:
+        if new is old:
+            return self.options == other.options
+        if new.__qualname__ != old.__qualname__:
             return False
         if new.__module__ == old.__module__:
             return self.at != other.at
