@@ -83,12 +83,6 @@ static inline uint64_t function_work_ms(const struct function *f)
                : f->run_us_max / MS_US;
 }
 
-/* The same, if its capacity is needed: then streams get only a grace period. */
-static inline uint64_t function_needed_work_ms(const struct function *f)
-{
-    return f->streams && function_work_ms(f) > GRACE_MS ? GRACE_MS : function_work_ms(f);
-}
-
 static inline bool function_is_in_tree(const struct function *f)
 {
     return f->tree.called || f->tree.callees_count > 0;

@@ -163,6 +163,13 @@ uint32_t ledger_child_priority(const struct run *parent, const struct function *
     return priority;
 }
 
+uint64_t ledger_needed_work_ms(const struct world *w, const struct function *f)
+{
+    const bool changes = ledger_is_recent(w, ledger_record(w, f)->changing_us);
+    return f->streams && !changes && function_work_ms(f) > GRACE_MS ? GRACE_MS
+                                                                    : function_work_ms(f);
+}
+
 uint64_t ledger_victims_ms(const struct world *w, uint32_t priority, bool *streams)
 {
     uint64_t longest_ms = 0;
@@ -171,7 +178,7 @@ uint64_t ledger_victims_ms(const struct world *w, uint32_t priority, bool *strea
              i = i->next) {
             if (i->runs != nullptr && i->runs->call != nullptr &&
                 i->function->priority < priority) {
-                longest_ms = later(longest_ms, function_needed_work_ms(i->function));
+                longest_ms = later(longest_ms, ledger_needed_work_ms(w, i->function));
                 *streams = *streams || i->function->streams;
             }
         }

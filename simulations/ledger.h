@@ -80,6 +80,9 @@ const struct function *ledger_rival(const struct world *w, const struct function
                                     uint32_t priority);
 /* The placement priority that a child has at least, while this run awaits it. */
 uint32_t ledger_child_priority(const struct run *parent, const struct function *callee);
+/* How long an instance whose capacity is needed may take to become idle. Its streams get only a
+ * grace period, unless its function is being changed. */
+uint64_t ledger_needed_work_ms(const struct world *w, const struct function *f);
 /* How long the instances below that priority may need to finish their plain calls. Their streams
  * and durable attempts may be interrupted. Sets *streams if there are any. */
 uint64_t ledger_victims_ms(const struct world *w, uint32_t priority, bool *streams);

@@ -49,14 +49,14 @@ void connections_end(struct core *c, struct core_time now, struct instance *i, c
     (void)snprintf(text, sizeof text, "the stream was ended, because its instance stops: %s", why);
     for (struct attempt *a = i->attempts, *next; a != nullptr; a = next) {
         next = a->next;
-        if (stream_has_begun(&a->stream)) {
+        if (leaving_ends_attempt(a)) {
             attempt_abandon(c, a, text);
             calls_fail(c, now, a, STATUS_UNKNOWN, text);
             count++;
         }
     }
     for (struct foreign *f = i->foreigners; f != nullptr; f = f->next) {
-        if (f->stream) {
+        if (leaving_ends_foreign(i, f)) {
             const struct message m = {.type = MESSAGE_CANCEL,
                                       .term = c->term,
                                       .cancel = {.invocation = f->invocation,

@@ -44,6 +44,7 @@ void instance_foreign_add(struct instance *i, const struct attempt_report *r)
     f->invocation = r->invocation;
     f->attempt = r->attempt;
     f->stream = r->stream;
+    f->is_get = r->connection;
     f->routed = r->routed;
     f->canceled = r->canceled;
     DL_APPEND(i->foreigners, f);

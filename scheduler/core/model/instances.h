@@ -21,6 +21,7 @@ struct foreign {
     struct id128 invocation;
     uint32_t attempt;
     bool stream;     /* it has sent items, and has not been canceled */
+    bool is_get;     /* so its stream may be one without a timeout */
     bool connection; /* it counts in instance.connections */
     bool routed;     /* its end comes as a record */
     bool canceled;   /* by this leader, which may repeat that; if routed, also by its agent */

@@ -165,7 +165,7 @@ static bool should_pause(const struct preemption_plan *p, const struct victim *v
     const bool bounded = is_by_priority(v) && p->ready_us > PASSING_US_MAX;
     return i->holding != HOLDING_NONE && v->verdict.grace_us == 0 && !must_serve_parents(i) &&
            (!run_times_fit(&i->function->times, 0, bounded ? PASSING_US_MAX : p->ready_us) ||
-            (!v->ends_streams && instance_has_streams(i)));
+            (!v->ends_streams && leaving_ends_streams(i)));
 }
 
 /* Such a victim serves until its grace period begins. A paused victim stays paused, or two victims
@@ -173,7 +173,7 @@ static bool should_pause(const struct preemption_plan *p, const struct victim *v
 static bool needs_only_grace(const struct victim *v)
 {
     const struct instance *i = v->instance;
-    return v->ends_streams && instance_has_streams(i) && i->paused_for == nullptr &&
+    return v->ends_streams && leaving_ends_streams(i) && i->paused_for == nullptr &&
            v->ready_us <= (int64_t)i->stream_grace_us && !is_by_priority(v);
 }
 

@@ -46,6 +46,43 @@ static void a_replacement_that_needs_the_place_ends_streams(void **)
     stream_ends_after_the_grace(socket);
 }
 
+/* An answer that streams for longer than the grace period outlasts the change, and a WebSocket
+ * beside it does not. */
+static void answer_outlasts(void (*change)(void))
+{
+    const struct id128 socket = node_fill();
+    struct attempt *answer =
+        stream_begin(send_as("POST / HTTP/1.1\r\n\r\n", (struct id128){}, 0), EVENTS);
+    const struct id128 id = answer->id;
+    change();
+    world_run(w, TIMEOUT_MS - 1000);
+    assert_non_null(attempt_find(w->core, id));
+    (void)finish(answer, STATUS_OK);
+    world_run(w, GRACE_MS + 3000);
+    assert_null(attempt_find(w->core, socket));
+    assert_true(said("stop i1 evicted for"));
+}
+
+static void deploy_again(void)
+{
+    world_deploy(w, "f", 3);
+}
+
+static void restart(void)
+{
+    user_admin(w, 9, "function.restart", "f", nullptr, nullptr);
+}
+
+static void a_deploy_does_not_cut_an_answer(void **)
+{
+    answer_outlasts(deploy_again);
+}
+
+static void a_restart_does_not_cut_an_answer(void **)
+{
+    answer_outlasts(restart);
+}
+
 static void a_handler_that_ignores_the_end_of_its_stream_does_not_hold_up_a_deploy(void **)
 {
     (void)node_fill();
@@ -412,6 +449,8 @@ int main(void)
         TEST(after_a_deploy_a_session_stays_whole_until_the_timeout),
         TEST(a_replacement_that_needs_the_place_ends_streams),
         TEST(a_handler_that_ignores_the_end_of_its_stream_does_not_hold_up_a_deploy),
+        TEST(a_deploy_does_not_cut_an_answer),
+        TEST(a_restart_does_not_cut_an_answer),
         TEST(a_higher_priority_ends_streams),
         TEST(an_equal_priority_waits_for_the_timeout_of_a_last_instance_with_a_stream),
         TEST(a_replaced_instance_ends_its_streams_for_a_function_that_has_none),
