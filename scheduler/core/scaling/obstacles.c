@@ -7,6 +7,7 @@
 #include "scheduler/core/base/decisions.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/core/model/reserved_nodes.h"
 #include "scheduler/core/scaling/function_waits.h"
 #include "scheduler/core/scaling/pool_fit.h"
 
@@ -76,6 +77,22 @@ uint32_t obstacles_lasting(const struct node *n, const struct function_state *f)
                : fleet_failing_empty(f->group, n->placed) & ~passing;
 }
 
+bool obstacles_exclude(const struct core *c, const char *function, const struct catalog_revision *r)
+{
+    struct revision_state side = {.revision = r};
+    const struct function_state f = {
+        .current = r, .next = &side, .group = fleet_group_new(c->fleet, function)};
+    fleet_group_reach(f.group, reserved_nodes_reach(&c->catalog, function));
+    fleet_group_ask(c->fleet, f.group, &r->spec, &r->id, nullptr);
+    const struct node *n = c->nodes;
+    while (n != nullptr && obstacles_lasting(n, &f) != 0) {
+        n = n->hh.next;
+    }
+    const struct pool_prospect pools = pool_prospect_of(c, &f);
+    fleet_group_free(c->fleet, f.group);
+    return n == nullptr && !pools.fits && (c->nodes != nullptr || pools.some);
+}
+
 struct obstacle_census {
     uint32_t first[FLEET_CHECKS];
     uint32_t reserved;    /* pass all checks, while room is made there for another function */
@@ -83,6 +100,7 @@ struct obstacle_census {
     uint32_t disk_passes; /* lack disk space only until instances end */
     bool gpus_free;       /* on a node that could take it later */
     bool possible;        /* on some node, some time */
+    bool node_fits;
     /* the largest of the nodes that have nothing against them but their size */
     bool small;
     uint32_t cpu_millis;
@@ -106,6 +124,7 @@ static void count(struct obstacle_census *s, const struct node *n, const struct 
     }
     const uint32_t gpu_checks = 1u << FLEET_CHECK_GPU | 1u << FLEET_CHECK_GPU_DIRTY;
     s->gpus_free = s->gpus_free || ((failing & gpu_checks) == 0 && obstacles_lasting(n, f) == 0);
+    s->node_fits = s->node_fits || fleet_failing_empty(f->group, n->placed) == 0;
     if (s->possible) {
         return;
     }
@@ -184,6 +203,8 @@ static bool explain(struct core *c, struct core_time now, struct function_state 
     f->obstacles =
         (struct obstacles){.known = true,
                            .never = !s.possible && (nodes > 0 || pools.some),
+                           .node_fits = s.node_fits,
+                           .pool_fits = pools.fits,
                            .unmounted = nodes > 0 && s.first[FLEET_CHECK_DIRECTORY_DOWN] == nodes,
                            .gpus = !s.gpus_free && function_next_spec(f)->gpu_count > 0,
                            .booting = pools.booting,
@@ -221,8 +242,10 @@ static void quota_note(struct core *c, struct core_time now, struct function_sta
         decisions_of(c, now, ABOUT(.function = f->name), "an instance waits: %s", f->pending_why);
     }
     const struct resources none[HOLDINGS] = {};
-    f->obstacles = (struct obstacles){
-        .never = f->pending_for_good, .quota = true, .gpus = quota_exceeded(f, none) == QUOTA_GPUS};
+    f->obstacles = (struct obstacles){.never = f->pending_for_good,
+                                      .node_fits = !f->pending_for_good,
+                                      .quota = true,
+                                      .gpus = quota_exceeded(f, none) == QUOTA_GPUS};
 }
 
 void obstacles_note(struct core *c, struct core_time now, struct function_state *f)

@@ -91,13 +91,13 @@ export const deleteApplication = (a, names) => action("Delete", a.name, [a.name,
 });
 
 function revisionText(r) {
-  const notes = [r.time_ms && `deployed ${format.age(r.time_ms)} ago`, r.by && `by ${format.user(r.by)}`, r.state === "failed" && "(did not start)"];
+  const notes = [r.time_ms && `deployed ${format.age(r.time_ms)} ago`, r.by && `by ${format.user(r.by)}`];
   return [format.short(r.revision), ...notes].filter(Boolean).join(" ");
 }
 
 // It is refused if the function has changed since `f` was read. chosen: one of the revisions.
 export function rollBack(f, revisions, chosen = revisions.find((r) => r.rollback_target)) {
-  const others = revisions.filter((r) => r.revision !== f.revision && !r.canary);
+  const others = revisions.filter((r) => r.revision !== f.revision && !r.canary && r.state !== "failed");
   return others.length > 0 && action("Roll back", f.name, deployer(f.name), {
     title: `Roll back ${f.name}?`, danger: true,
     facts: [["Function", f.name], ["Current revision", revision(f.revision)]],

@@ -60,6 +60,7 @@ function revisionsCard(f, most) {
   function state(r) {
     if (r.revision === f.revision) return parts.badge("good", "current");
     if (r.canary) return parts.badge("info", "canary");
+    if (r.state === "failed") return "did not start";
     return button({ ...actions.rollBack(f, all, r), object: `${f.name} to ${format.short(r.revision)}` });
   }
   const aside = most && h("a.aside", { href: route.to("functions", f.name, { tab: "deploys" }) }, "all deploys");

@@ -139,6 +139,14 @@ class DashboardWork(DashboardCase):
         self.assertEqual(self.function("shop/back")["revision"], first)
         b.shows("[aria-label='Latest changes']", f"rolled back to {first[:8]}\ttoken.developer-shop")
 
+    def test_a_revision_that_did_not_start_is_not_offered_for_a_rollback(self) -> None:
+        good = self.deploy("shop/firm", 1)
+        self.cluster.deploy_python("shop/firm", "import absent\n", check=False, trial=True, **SMALL)
+        self.assertEqual(self.function("shop/firm")["revision"], good)
+        self.sign_in("developer", "shop", "#/functions/shop/firm")
+        self.browser.shows("[aria-label='Revisions']", "did not start")
+        self.assertEqual(self.browser.script("return document.querySelectorAll(\"[aria-label^='Roll back shop/firm']\").length"), 0)
+
     def test_a_failing_revision_is_rolled_back_from_its_alert(self) -> None:
         good = self.deploy("lab/bad", 1)
         for _ in range(5):

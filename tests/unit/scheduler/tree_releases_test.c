@@ -186,16 +186,17 @@ static void a_release_ends_beside_an_instance_of_an_unchanged_member(void **)
     assert_int_equal(function_of("front")->release->record.state, RELEASE_DONE);
 }
 
-static void a_rollback_includes_a_function_whose_starts_had_failed(void **)
+static void no_rollback_returns_to_a_deploy_whose_starts_had_failed(void **)
 {
     broken = 11;
     application_deploy(1, 11, 100, false);
     user_calls("leaf", nullptr);
     application_deploy(2, 12, 100, false);
     assert_int_equal(function_of("leaf")->current.v[0], 12);
-    admin("function.rollback", "application");
-    assert_int_equal(function_of("front")->current.v[0], 1);
-    assert_int_equal(function_of("leaf")->current.v[0], 11);
+    user_admin(w, 1, "function.rollback", "front", "application", "true");
+    assert_true(said("CONFLICT the previous revision of leaf failed to start"));
+    assert_int_equal(function_of("front")->current.v[0], 2);
+    assert_int_equal(function_of("leaf")->current.v[0], 12);
 }
 
 /* A restarted agent reports a former leader's attempt without its side. */
@@ -245,7 +246,7 @@ int main(void)
         TEST(a_canary_child_waits_for_work_that_ends),
         TEST(an_idle_old_side_does_not_hide_a_deadlock_at_scaling_max),
         TEST(a_release_ends_beside_an_instance_of_an_unchanged_member),
-        TEST(a_rollback_includes_a_function_whose_starts_had_failed),
+        TEST(no_rollback_returns_to_a_deploy_whose_starts_had_failed),
         TEST(an_adopted_root_keeps_the_side_of_its_children),
         TEST(why_names_scaling_max_for_children_of_the_old_side),
     };
