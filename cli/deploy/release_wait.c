@@ -179,7 +179,7 @@ int release_wait(const struct deployment *d, bool *current)
             start_wait_tell(function, "the function was deleted during its release");
             return CLI_FAILED;
         }
-        if (s.code == STATUS_DENIED && f.staged) { /* As in start_wait. */
+        if (s.code == STATUS_DENIED && f.staged) { /* start_wait says so. */
             *current = true;
             return CLI_DONE;
         }

@@ -101,21 +101,27 @@ void start_wait_log_print(struct client *client, const char *function, const cha
     buffer_close(&tail.text);
 }
 
-/* Only the history remembers failed starts under an earlier leader. */
-static bool has_failed(const struct waited *w)
+/* Only the history remembers the starts under an earlier leader. */
+static bool history_says(const struct waited *w, const char *state)
 {
     struct arena a = {};
     struct records history;
     struct errmsg ignored = {.text = ""};
-    bool failed = false;
+    bool found = false;
     if (status_is_ok(cli_records_ask(w->client, "history", w->function, &a, &history, &ignored))) {
         for (const struct record *r = history.rows; r < history.rows + history.rows_count; r++) {
-            failed = failed ||
-                     (record_is(r, "revision", w->revision) && record_is(r, "state", "failed"));
+            found =
+                found || (record_is(r, "revision", w->revision) && record_is(r, "state", state));
         }
     }
     arena_close(&a);
-    return failed;
+    return found;
+}
+
+/* Whether the command may succeed only with a ready instance. */
+static bool needs_instance(const struct waited *w)
+{
+    return w->restart || (w->deploy != nullptr && w->deploy->trial);
 }
 
 static int did_not_start(const struct waited *w, const struct record *f)
@@ -131,11 +137,43 @@ static int did_not_start(const struct waited *w, const struct record *f)
                        REVISION_SHOWN, serves, count, count == 1 ? "" : "s");
     }
     start_wait_log_print(w->client, w->function, record_value(f, "failed_instance"));
-    const char *tries = record_value(f, "failed_starts");
-    start_wait_tell(w->function, "revision %.*s did not start: %s (%s tr%s); %s", REVISION_SHOWN,
-                    w->revision, record_value(f, "failed_why"), tries,
-                    strcmp(tries, "1") == 0 ? "y" : "ies", then);
+    const unsigned long tries = strtoul(record_value(f, "failed_starts"), nullptr, 10);
+    if (tries == 0) {
+        start_wait_tell(w->function,
+                        "revision %.*s did not start, because no node takes it: %s; %s; to deploy "
+                        "it before its node exists, pass --no-trial",
+                        REVISION_SHOWN, w->revision, record_value(f, "failed_why"), then);
+    } else {
+        start_wait_tell(w->function, "revision %.*s did not start: %s (%lu tr%s); %s",
+                        REVISION_SHOWN, w->revision, record_value(f, "failed_why"), tries,
+                        tries == 1 ? "y" : "ies", then);
+    }
     return CLI_FAILED;
+}
+
+/* Another revision has become current. */
+static int was_replaced(const struct waited *w, const struct record *f)
+{
+    const char *current = record_value(f, "revision");
+    if (record_is(f, "failed_revision", w->revision)) {
+        return did_not_start(w, f);
+    }
+    if (history_says(w, "failed") || (needs_instance(w) && !history_says(w, "served"))) {
+        start_wait_tell(w->function, "revision %.*s did not start; revision %.*s is current",
+                        REVISION_SHOWN, w->revision, REVISION_SHOWN, current);
+        return CLI_FAILED;
+    }
+    start_wait_tell(w->function, "revision %.*s has replaced %.*s", REVISION_SHOWN, current,
+                    REVISION_SHOWN, w->revision);
+    return CLI_DONE;
+}
+
+static void untested_tell(const struct waited *w, const struct record *f)
+{
+    start_wait_tell(
+        w->function,
+        "it is committed but untested, because there is no capacity for an instance: %s",
+        record_value(f, "trial_why"));
 }
 
 /* The deploy has stopped instances, and nothing takes their place. */
@@ -167,7 +205,8 @@ static void starting_note(struct waited *w, const struct record *f)
     w->saw_starting = true;
     w->forgotten_ms = 0;
     const char *why = record_value(f, "start_why");
-    const bool is_first_start = !record_is(f, "trial", "passed") && !record_is(f, "starting", "0");
+    const bool is_first_start =
+        (needs_instance(w) || !record_is(f, "trial", "passed")) && !record_is(f, "starting", "0");
     if (is_first_start || record_is(f, "start_evicted", "true")) {
         w->end_ms = now_ms() + START_WAIT_MS;
     }
@@ -191,6 +230,18 @@ static void fetch_note(struct waited *w, const struct record *f)
         w->told_ms = now_ms();
         start_wait_tell(w->function, "%s", record_value(f, "start_why"));
     }
+}
+
+/* The leader ends each trial, and a failed one only after its rollback. */
+static bool trial_goes_on(struct waited *w, const struct record *f)
+{
+    if (!record_is(f, "trial", "running")) {
+        return false;
+    }
+    w->started = false;
+    w->end_ms = now_ms() + START_WAIT_MS;
+    (record_is(f, "fetch_node", "") ? starting_note : fetch_note)(w, f);
+    return true;
 }
 
 static bool has_requested_trial(const struct waited *w)
@@ -217,7 +268,7 @@ static bool trial_is_unknown(const struct waited *w, const struct record *f)
     if (w->deploy == nullptr || w->trial_requests == TRIAL_REQUESTS_MAX) {
         return false;
     }
-    if (!record_is(f, "start", "idle") && !record_is(f, "start", "starting")) {
+    if (record_is(f, "start", "ready") || record_is(f, "start", "failed")) {
         return false;
     }
     if (eviction_is_unknown(w, f)) {
@@ -242,33 +293,35 @@ static bool is_over(struct waited *w, const struct record *f, int *code)
     if (w->revision[0] == '\0') {
         (void)snprintf(w->revision, sizeof w->revision, "%s", record_value(f, "revision"));
     }
-    bool mine = strcmp(record_value(f, "revision"), w->revision) == 0;
+    if (!record_is(f, "revision", w->revision)) {
+        *code = was_replaced(w, f);
+        return true;
+    }
     *code = CLI_DONE;
-    if (mine && record_is(f, "start_evicted", "true")) {
+    if (record_is(f, "start_evicted", "true")) {
         w->evicted = true;
     } else if (strcmp(start, "ready") == 0 || record_is(f, "start_evicted", "false")) {
         w->evicted = false;
     }
-    if (mine && strcmp(start, "failed") == 0 && record_is(f, "trial", "running")) {
-        return false; /* The leader may be about to roll back. */
+    if (trial_goes_on(w, f)) {
+        return false;
     }
-    if (mine && trial_is_unknown(w, f)) {
+    if (trial_is_unknown(w, f)) {
         w->trial_requests++;
         deployment_trial_request(w->deploy);
         return false;
     }
-    if ((mine && strcmp(start, "failed") == 0) ||
-        (!mine && strcmp(record_value(f, "failed_revision"), w->revision) == 0)) {
+    if (strcmp(start, "failed") == 0 || record_is(f, "trial", "failed")) {
         *code = did_not_start(w, f);
-    } else if (!mine && has_failed(w)) {
-        start_wait_tell(w->function, "revision %.*s did not start; revision %.*s is current",
-                        REVISION_SHOWN, w->revision, REVISION_SHOWN, record_value(f, "revision"));
-        *code = CLI_FAILED;
-    } else if (!mine) {
-        start_wait_tell(w->function, "revision %.*s has replaced %.*s", REVISION_SHOWN,
-                        record_value(f, "revision"), REVISION_SHOWN, w->revision);
     } else if (w->evicted && strcmp(start, "waiting") == 0) {
         *code = lost_capacity(w, record_value(f, "start_why"));
+    } else if (has_requested_trial(w) && !w->evicted && record_is(f, "trial", "skipped")) {
+        untested_tell(w, f);
+    } else if (needs_instance(w) && w->trial_requests == TRIAL_REQUESTS_MAX &&
+               record_is(f, "trial", "none") && strcmp(start, "starting") != 0) {
+        start_wait_tell(w->function, "it is committed, but the new leader has not accepted the "
+                                     "request for a trial instance; deploy it again");
+        *code = CLI_UNKNOWN;
     } else if (strcmp(start, "waiting") == 0) {
         start_wait_tell(w->function,
                         "it is committed; an instance starts when a node has capacity: %s",
@@ -281,8 +334,6 @@ static bool is_over(struct waited *w, const struct record *f, int *code)
             starting_note(w, f);
         }
         return false;
-    } else if (w->evicted && record_is(f, "trial", "skipped")) {
-        *code = lost_capacity(w, record_value(f, "trial_why"));
     } else if (has_evicted(w) && strcmp(start, "idle") == 0 &&
                record_is(f, "start_evicted", "true")) {
         *code = lost_capacity(w, "the freed capacity is gone"); /* No trial keeps the reason. */
@@ -291,15 +342,6 @@ static bool is_over(struct waited *w, const struct record *f, int *code)
             return false;
         }
         *code = lost_leader(w);
-    } else if (has_requested_trial(w) && record_is(f, "trial", "skipped")) {
-        start_wait_tell(w->function,
-                        "it is committed but untested, because there is no free capacity for an "
-                        "instance: %s",
-                        record_value(f, "trial_why"));
-    } else if (w->trial_requests == TRIAL_REQUESTS_MAX && strcmp(start, "idle") == 0 &&
-               record_is(f, "trial", "none")) {
-        start_wait_tell(w->function, "it is committed but untested, because the new leader has "
-                                     "not accepted the request for a trial instance");
     } else if (strcmp(rollout, "waiting") == 0) {
         start_wait_tell(
             w->function,
@@ -310,17 +352,24 @@ static bool is_over(struct waited *w, const struct record *f, int *code)
     return true;
 }
 
-/* The same for a restart. On a full cluster, it may finish before a new instance is ready. */
+/* The same for a restart. */
 static bool restart_is_over(struct waited *w, const struct record *f, int *code)
 {
-    const bool failed = record_is(f, "restart", "failed") || record_is(f, "start", "failed");
+    if (trial_goes_on(w, f)) {
+        return false;
+    }
+    const bool failed = record_is(f, "restart", "failed") || record_is(f, "start", "failed") ||
+                        record_is(f, "trial", "failed");
     const unsigned long count = strtoul(record_value(f, "serving"), nullptr, 10);
     const char *why = record_value(f, "restart_why");
     *code = failed ? CLI_FAILED : CLI_DONE;
+    w->started = record_is(f, "start", "ready");
     if (failed) {
         start_wait_tell(w->function, "new instances do not start: %s; %lu instance%s",
                         why[0] != '\0' ? why : record_value(f, "failed_why"), count,
                         count == 1 ? " still serves" : "s still serve");
+    } else if (record_is(f, "trial", "skipped")) {
+        untested_tell(w, f);
     } else if (record_is(f, "restart", "waiting") || record_is(f, "start", "waiting")) {
         start_wait_tell(
             w->function,
@@ -332,7 +381,21 @@ static bool restart_is_over(struct waited *w, const struct record *f, int *code)
     return true;
 }
 
-/* Asks once. What goes wrong with the question is no failure of the revision. */
+/* The function is gone, or the user may not read it. */
+static int cannot_follow(const struct waited *w, const struct records *answer)
+{
+    if (!needs_instance(w) || w->started) {
+        return CLI_DONE;
+    }
+    const bool is_denied = answer->code == STATUS_DENIED;
+    start_wait_tell(w->function, "%s",
+                    is_denied ? "it is committed, but waiting for its instance "
+                                "requires function.read; get that permission, or pass --no-wait"
+                              : "the function was deleted before an instance was ready");
+    return is_denied ? CLI_UNKNOWN : CLI_FAILED;
+}
+
+/* Asks once. A question without an answer is no failure of the revision. */
 static bool ask(struct waited *w, uint32_t timeout_ms, int *code)
 {
     struct arena a = {};
@@ -343,10 +406,13 @@ static bool ask(struct waited *w, uint32_t timeout_ms, int *code)
     struct status s = client_ask(w->client, &m, timeout_ms, &a, &answer, &msg);
     bool over = false;
     if (status_is_ok(s) && answer.type == MESSAGE_RECORDS) {
-        bool found = answer.records.code == STATUS_OK && answer.records.rows_count == 1;
-        over =
-            found ? (w->restart ? restart_is_over : is_over)(w, &answer.records.rows[0], code)
-                  : answer.records.code == STATUS_NOT_FOUND || answer.records.code == STATUS_DENIED;
+        const struct records *r = &answer.records;
+        if (r->code == STATUS_OK && r->rows_count == 1) {
+            over = (w->restart ? restart_is_over : is_over)(w, &r->rows[0], code);
+        } else if (r->code == STATUS_NOT_FOUND || r->code == STATUS_DENIED) {
+            *code = cannot_follow(w, r);
+            over = true;
+        }
     }
     arena_close(&a);
     return over;
@@ -370,7 +436,7 @@ static int poll_until_over(struct waited w)
                     : w.started ? "its rollout is not finished"
                                 : "no instance of it is ready",
                     w.function);
-    return has_evicted(&w) ? CLI_FAILED : CLI_DONE;
+    return has_evicted(&w) ? CLI_FAILED : needs_instance(&w) && !w.started ? CLI_UNKNOWN : CLI_DONE;
 }
 
 int start_wait(struct client *client, const char *function, const char *revision)

@@ -12,10 +12,11 @@ struct deployment;
 /* revision: as the cluster writes it; "": the current one. Returns the exit code: 0 when an
  * instance is ready or none has to start; 0 with a line on standard error when no node has room, or
  * the time is up; 1 with the reason and the end of the log when starts failed. The time does not
- * run while the first instance starts: the leader enforces startup_timeout. */
+ * run during a trial or the first start, which the leader bounds. */
 int start_wait(struct client *client, const char *function, const char *revision);
 /* The same for the selected function, with its trial instance if the deploy has requested one.
- * Then prints the report of start_report.h. */
+ * It then returns 0 only if an instance was ready or the leader has skipped the trial, and prints
+ * the report of start_report.h. */
 int start_wait_for_deploy(const struct deployment *d);
 /* The same for a restart that was committed. */
 int start_wait_for_restart(struct client *client, const char *function);

@@ -16,7 +16,7 @@ enum { PREEMPTION_SLICE_US_MAX = 300000000 };
 enum preemption_rule {
     /* The candidate may be evicted, because it ... */
     PREEMPT_STOPPING,       /* takes no new work anyway */
-    PREEMPT_SPARE,          /* has long been idle, and scaling.min does not need it */
+    PREEMPT_SPARE,          /* has idled long enough, and scaling.min does not need it */
     PREEMPT_LOWER_PRIORITY, /* has a lower priority */
     PREEMPT_OVER_SHARE,     /* ranks after the claimant's next instance */
     PREEMPT_TIME_SLICE,     /* has had its time slice */
@@ -36,6 +36,7 @@ enum preemption_rule {
     KEEP_PARENT,          /* waits for the claimant, and so cannot become idle */
     KEEP_LONG_WORK,       /* is its function's only instance, and has a stream or a long call */
     KEEP_STOP_HANGS,      /* was told to stop, and does not */
+    KEEP_IN_USE,          /* is not idle, and the claimant only wants a trial instance */
     PREEMPTION_RULES
 };
 
@@ -58,6 +59,8 @@ struct preemption_view {
     /* The claimant. */
     int64_t waited_us;
     bool starved;               /* it has work and no instance */
+    bool tries;                 /* a deploy waits for its next instance */
+    bool only_tries;            /* and nothing else does */
     bool prefers_others;        /* it needs its old instances, and others could be evicted */
     bool spares_minimum;        /* it has victims of no higher priority than the candidate's */
     int64_t starvation_wait_us; /* until its namespace may use PREEMPT_STARVATION again */

@@ -3,10 +3,6 @@
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
-#include "scheduler/core/model/nodes.h"
-#include "scheduler/core/scaling/instance_states.h"
-
-enum { STOPPING_COUNTED_MAX = 64 };
 
 static bool has_ready_instance(const struct function_state *f)
 {
@@ -19,45 +15,23 @@ static void wait_begin(struct core_time now, struct function_state *f)
         (struct eviction_wait){.revision = f->side->id, .until_us = now.mono_us + EVICTION_WAIT_US};
 }
 
+/* An earlier leader may have evicted it. */
+static bool has_stopping_old(const struct function_state *f)
+{
+    const struct instance *i = f->instances;
+    while (i != nullptr && (i->state != INSTANCE_STOPPING || instance_is_live(i))) {
+        i = i->next;
+    }
+    return i != nullptr;
+}
+
 void eviction_begin(struct core_time now, struct function_state *f)
 {
-    const bool is_for_deploy =
-        rollout_wanted(f) > 0 || f->trial_start.state == TRIAL_START_REQUESTED;
-    if (is_for_deploy && f->canary == nullptr && !has_ready_instance(f)) {
+    const bool replaces =
+        rollout_wanted(f) > 0 || (trial_start_is_wanted(f) && has_stopping_old(f));
+    if (replaces && f->canary == nullptr && !has_ready_instance(f)) {
         wait_begin(now, f);
     }
-}
-
-static bool is_stopping_old(struct core_time now, const struct instance *i)
-{
-    return i->state == INSTANCE_STOPPING && !instance_is_live(i) && !instance_stop_hangs(now, i);
-}
-
-bool eviction_resume(struct core_time now, struct function_state *f)
-{
-    struct instance *stopping[STOPPING_COUNTED_MAX];
-    size_t count = 0;
-    for (struct instance *i = f->instances; i != nullptr && count < STOPPING_COUNTED_MAX;
-         i = i->next) {
-        if (is_stopping_old(now, i)) {
-            stopping[count++] = i;
-        }
-    }
-    for (size_t k = 0; k < count; k++) {
-        const struct node *n = stopping[k]->node;
-        struct fleet_hold *gone[STOPPING_COUNTED_MAX];
-        size_t gone_count = 0;
-        for (size_t other = k; other < count; other++) {
-            if (stopping[other]->node == n) {
-                gone[gone_count++] = stopping[other]->hold;
-            }
-        }
-        if (fleet_failing(f->group, n->placed, gone, gone_count) == 0) {
-            wait_begin(now, f);
-            return true;
-        }
-    }
-    return false;
 }
 
 void eviction_start_failed(struct core_time now, struct function_state *f)

@@ -24,9 +24,6 @@ struct eviction_wait {
 
 /* Called before the function evicts instances for its next start. */
 void eviction_begin(struct core_time now, struct function_state *f);
-/* Begins the wait if stopping instances of the function's earlier revisions hold the capacity that
- * its next start lacks. Returns whether they do. */
-bool eviction_resume(struct core_time now, struct function_state *f);
 /* Keeps the wait open for the next try, or for the rollback. */
 void eviction_start_failed(struct core_time now, struct function_state *f);
 /* Called when an instance of the current revision is ready. */

@@ -1,21 +1,27 @@
 #include "scheduler/core/health/trial_starts.h"
 
+#include "proto/builders.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/base/decisions.h"
 #include "scheduler/core/health/start_failures.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/namespace_states.h"
 #include "scheduler/core/model/node_snapshots.h"
+#include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/revision_notes.h"
 #include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/pool_fit.h"
+#include "scheduler/core/scaling/prefetch.h"
+#include "scheduler/core/scaling/quotas.h"
 #include "scheduler/core/scaling/scale.h"
 
-#include <stdio.h>
+#include <string.h>
 
 enum {
-    CAPACITY_WAIT_US = 2000000, /* for capacity that is about to become free */
-    GPU_WAIT_US = 15000000,     /* for a GPU that its agent cleans and checks */
+    CAPACITY_WAIT_US = 2000000, /* Less is part of a start. */
+    BUILDER_WAIT_US = 15000000,
+    OLD_COUNTED_MAX = 64,
 };
 
 static bool starts_anyway(const struct core *c, const struct function_state *f)
@@ -29,20 +35,13 @@ static bool has_served(const struct function_state *f)
     return revision_proof(f, f->current) == PROOF_SERVED;
 }
 
-static enum scale_outcome instance_start(struct core *c, struct core_time now,
-                                         struct function_state *f)
-{
-    return HASH_COUNT(c->instances) < CORE_INSTANCES_MAX ? scale_start(c, now, f)
-                                                         : SCALE_NO_CAPACITY;
-}
-
 /* ---- For a snapshot ---- */
 
 void trial_start_plan(const struct core *c, struct function_state *f)
 {
     const bool wanted = c->leader && f->current != nullptr && snapshot_is_wanted(&f->current->spec);
-    f->trial_start =
-        (struct trial_start){.state = wanted ? TRIAL_START_FOR_SNAPSHOT : TRIAL_START_NONE};
+    f->trial_start = (struct trial_start){
+        .state = wanted ? TRIAL_START_FOR_SNAPSHOT : TRIAL_START_NONE, .changed_index = f->index};
 }
 
 static bool has_snapshot(const struct core *c, const struct function_state *f)
@@ -58,7 +57,8 @@ static void snapshot_round(struct core *c, struct core_time now, struct function
     if (f->side->starting > 0 || starts_anyway(c, f) || has_snapshot(c, f)) {
         return;
     }
-    const bool started = instance_start(c, now, f) == SCALE_STARTED;
+    const bool started =
+        HASH_COUNT(c->instances) < CORE_INSTANCES_MAX && scale_start(c, now, f) == SCALE_STARTED;
     if (!started && fleet_totals(c->fleet).nodes == 0 && pool_prospect_of(c, f).wait_ms != 0) {
         t->state = TRIAL_START_FOR_SNAPSHOT; /* The pool adds a machine for it. */
         return;
@@ -92,10 +92,15 @@ static struct function_state *current_find(const struct core *c, const char *fun
     return digest_compare(&f->current->id, revision) == 0 ? f : nullptr;
 }
 
-static void request_note(struct core *c, struct function_state *f)
+void trial_start_begin(struct core *c, struct function_state *f, bool undoes)
 {
-    f->trial_start =
-        (struct trial_start){.state = TRIAL_START_REQUESTED, .inherited = f->trial_start.inherited};
+    if (!c->leader || f->current == nullptr || f->canary != nullptr) {
+        return;
+    }
+    /* A second request must not keep the first from being undone. */
+    undoes = undoes || (f->trial_start.state == TRIAL_START_REQUESTED && f->trial_start.undoes);
+    f->trial_start = (struct trial_start){.state = TRIAL_START_REQUESTED, .undoes = undoes};
+    f->trial.unplaced = false;
     function_wake(c, f);
     rounds_hasten(c);
 }
@@ -103,8 +108,13 @@ static void request_note(struct core *c, struct function_state *f)
 void trial_start_request(struct core *c, const char *function, const struct digest *revision)
 {
     struct function_state *f = current_find(c, function, revision);
-    if (f != nullptr && (!has_served(f) || digest_compare(&f->trial.failed, revision) == 0)) {
-        request_note(c, f);
+    if (f == nullptr) {
+        return;
+    }
+    const bool is_unproven = !has_served(f) || f->trial_start.changed_index == f->index;
+    if (is_unproven || f->trial_start.state == TRIAL_START_SKIPPED ||
+        digest_compare(&f->trial.failed, revision) == 0) {
+        trial_start_begin(c, f, is_unproven);
     }
 }
 
@@ -112,74 +122,203 @@ void trial_start_resume(struct core *c, const char *function, const struct diges
 {
     struct function_state *f = current_find(c, function, revision);
     if (f != nullptr) {
-        request_note(c, f);
+        trial_start_begin(c, f, !has_served(f));
     }
 }
 
-/* Writes the reason to pending_why. The function does not begin to wait for capacity, so nothing is
- * preempted, and no machine is added. */
-static void obstacle_note(struct core *c, struct core_time now, struct function_state *f)
+/* A rollback that replaces instances is awaited as a deploy is. A user may also name a revision
+ * that did not start, which must then show that it does. */
+static void rollback_try(struct core *c, const char *function, const struct digest *revision)
 {
-    if (f->side->refused > 0 || HASH_COUNT(c->instances) >= CORE_INSTANCES_MAX) {
-        (void)snprintf(f->pending_why, sizeof f->pending_why, "%s",
-                       f->side->refused > 0 ? f->side->refused_why
-                                            : "the cluster has reached its limit of instances");
+    struct function_state *f = current_find(c, function, revision);
+    if (f == nullptr) {
         return;
     }
-    const uint64_t lacked_us = f->lacked_us;
-    obstacles_note(c, now, f);
-    f->pending_us = 0;
-    f->lacked_us = lacked_us;
+    const bool has_failed = revision_proof(f, f->current) == PROOF_FAILED;
+    if (has_failed || f->handover.old_serves) {
+        trial_start_begin(c, f, has_failed);
+    }
 }
 
-/* An agent refuses a start while it takes the GPU back from a memory snapshot. A new leader does
- * not know which GPUs are being checked after an eviction. */
-static uint64_t capacity_wait_us(const struct function_state *f)
+void trial_start_rolled_back(struct core *c, const struct command *cmd)
 {
-    const bool gpu_may_be_near = f->side->refused > 0 || f->trial_start.inherited;
-    return f->current->spec.gpu_count > 0 && gpu_may_be_near ? GPU_WAIT_US : CAPACITY_WAIT_US;
+    const struct command_function_rollback *r = &cmd->command_function_rollback;
+    if (cmd->by == nullptr || strcmp(cmd->by, "scheduler") == 0) {
+        return;
+    }
+    rollback_try(c, r->name, &r->revision);
+    for (size_t k = 0; k < r->others_count; k++) {
+        rollback_try(c, r->others[k].name, &r->others[k].revision);
+    }
 }
 
-bool trial_start_awaits_gpu(struct core_time now, const struct function_state *f)
+bool trial_start_has_failed(const struct function_state *f)
 {
-    return f->trial_start.state == TRIAL_START_REQUESTED && f->current->spec.gpu_count > 0 &&
-           f->side->refused > 0 && now.mono_us - f->side->refused_us < GPU_WAIT_US;
+    return f->trial_start.state == TRIAL_START_REQUESTED &&
+           (f->trial_start.gave_up || trial_is_lost(f));
+}
+
+void trial_start_end(struct function_state *f)
+{
+    f->trial_start.state = f->trial_start.gave_up ? TRIAL_START_FAILED : TRIAL_START_NONE;
+}
+
+bool trial_start_is_wanted(const struct function_state *f)
+{
+    return f->trial_start.state == TRIAL_START_REQUESTED && f->canary == nullptr &&
+           !trial_start_has_failed(f);
+}
+
+bool trial_start_is_alone(const struct core *c, const struct function_state *f)
+{
+    return trial_start_is_wanted(f) && !starts_anyway(c, f) && rollout_wanted(f) == 0;
+}
+
+/* ---- Without capacity ---- */
+
+static bool is_new(const struct core *c, const struct function_state *f)
+{
+    return catalog_function_find(&c->catalog, f->name)->revisions->next == nullptr &&
+           !has_served(f);
+}
+
+bool trial_start_wants_machine(const struct core *c, const struct function_state *f)
+{
+    return f->trial_start.state == TRIAL_START_FOR_SNAPSHOT ||
+           (trial_start_is_wanted(f) && (f->obstacles.node_fits || !is_new(c, f)));
+}
+
+bool trial_start_lacks_capacity(struct core_time now, const struct function_state *f)
+{
+    const uint64_t since_us = f->trial_start.lacking_us;
+    return trial_start_is_wanted(f) && since_us != 0 && now.mono_us - since_us >= CAPACITY_WAIT_US;
+}
+
+/* Each of these has a time limit of its own. */
+static bool makes_progress(const struct core *c, struct core_time now,
+                           const struct function_state *f)
+{
+    const bool tries = f->side->refused > 0
+                           ? trial_is_under_way(now, f)
+                           : f->side->starting > 0 || start_backs_off(c, now, f, f->side);
+    return tries || f->claim.granted > 0 || prefetch_awaited(now, f) != nullptr;
+}
+
+/* Whether the instance would fit on the node of old[0] without these instances. */
+static bool fits_without(const struct function_state *f, struct instance *const *old, size_t count)
+{
+    struct fleet_hold *gone[OLD_COUNTED_MAX];
+    size_t gone_count = 0;
+    for (size_t k = 0; k < count; k++) {
+        if (old[k]->node == old[0]->node) {
+            gone[gone_count++] = old[k]->hold;
+        }
+    }
+    return fleet_failing(f->group, old[0]->node->placed, gone, gone_count) == 0;
+}
+
+/* How long the function's own old instances may keep the capacity that the start lacks. A last
+ * instance may take work for a timeout before it is closed (victims.c). */
+static uint64_t own_work_us(const struct function_state *f)
+{
+    struct instance *old[OLD_COUNTED_MAX];
+    size_t count = 0;
+    for (struct instance *i = f->instances; i != nullptr && count < OLD_COUNTED_MAX; i = i->next) {
+        if (i->holding == HOLDING_LEAVING) {
+            old[count++] = i;
+        }
+    }
+    for (size_t k = 0; k < count && f->pending_us != 0; k++) {
+        if (f->obstacles.quota || f->claim.target != nullptr ||
+            fits_without(f, old + k, count - k)) {
+            return 2 * old[k]->timeout_us + old[k]->stream_grace_us;
+        }
+    }
+    return 0;
+}
+
+/* A deploy that runs in the cluster keeps its builder until the trial has ended. */
+static bool builder_withholds(const struct function_state *f)
+{
+    for (const struct function_state *g = f->space->functions; g != nullptr; g = g->space_next) {
+        struct instance *i = builder_named(g->name) != BUILDER_NONE ? g->instances : nullptr;
+        for (; i != nullptr; i = i->next) {
+            const struct resources freed[HOLDINGS] = {[HOLDING_STAYING] = instance_resources(i)};
+            if (f->obstacles.quota ? quota_exceeded(f, freed) == QUOTA_RESOURCES
+                                   : fits_without(f, &i, 1)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+static const char *obstacle_of(const struct function_state *f)
+{
+    return f->pending_us != 0     ? f->pending_why
+           : f->side->refused > 0 ? f->side->refused_why
+                                  : "no start was admitted";
+}
+
+static void skip(struct core *c, struct core_time now, struct function_state *f)
+{
+    f->trial_start.state = TRIAL_START_SKIPPED;
+    decisions_of(c, now, ABOUT(.function = f->name),
+                 "there is no capacity for a trial instance, so the revision is untested");
+}
+
+static void give_up(struct core *c, struct core_time now, struct function_state *f)
+{
+    f->trial_start.gave_up = true;
+    trial_unplaced(c, now, f, obstacle_of(f));
+    eviction_start_failed(now, f);
+    decisions_of(c, now, ABOUT(.function = f->name), "no node takes the trial instance: %s",
+                 obstacle_of(f));
+}
+
+/* Whether only others' work or a pool stands in the way, and the trial has harmed nothing and
+ * shown nothing. */
+static bool is_withheld(const struct function_state *f)
+{
+    const bool has_failed =
+        f->trial.failed_count > 0 && digest_compare(&f->trial.failed, &f->current->id) == 0;
+    return f->pending_us != 0 && (f->obstacles.node_fits || f->obstacles.pool_fits) &&
+           !has_failed && !eviction_is_for_current(f);
+}
+
+/* The trials of one deploy take turns on scarce GPUs, so the time does not run during a turn. */
+static bool has_waited_enough(struct core_time now, const struct function_state *f)
+{
+    const uint64_t lacking_us = f->trial_start.lacking_us, turn_us = f->space->trial_us;
+    const uint64_t waited_us =
+        now.mono_us - (f->pending_us != 0 && turn_us > lacking_us ? turn_us : lacking_us);
+    const bool is_futile =
+        waited_us >= BUILDER_WAIT_US && f->pending_us != 0 && builder_withholds(f);
+    const uint64_t limit_us =
+        is_futile ? BUILDER_WAIT_US : f->current->spec.startup_timeout_ms * 1000;
+    return waited_us >= limit_us && waited_us - limit_us >= own_work_us(f);
 }
 
 static void requested_round(struct core *c, struct core_time now, struct function_state *f)
 {
     struct trial_start *t = &f->trial_start;
-    if (trial_is_lost(f)) {
-        /* Who waits for the result also learns of the rollback. */
-        t->state = f->trial.undoing ? t->state : TRIAL_START_NONE;
-        return;
-    }
-    if (f->side->starting > 0 || starts_anyway(c, f) || start_backs_off(c, now, f, f->side)) {
+    if (makes_progress(c, now, f)) {
         t->lacking_us = 0;
+        f->space->trial_us = now.mono_us;
         return;
     }
-    const uint64_t wait_us = capacity_wait_us(f);
-    const bool refused = f->side->refused > 0 && now.mono_us - f->side->refused_us >= wait_us;
-    const enum scale_outcome outcome = refused ? SCALE_NO_CAPACITY : instance_start(c, now, f);
-    if (outcome == SCALE_STARTED) {
-        decisions_of(c, now, ABOUT(.function = f->name),
-                     "the deploy starts a trial instance, to see whether the revision starts");
-    }
-    if (outcome != SCALE_NO_CAPACITY) {
+    t->lacking_us = t->lacking_us != 0 ? t->lacking_us : now.mono_us;
+    if (!trial_start_lacks_capacity(now, f)) {
         return;
     }
-    if (!eviction_is_for_current(f) && eviction_resume(now, f)) {
-        return;
-    }
-    if (t->lacking_us == 0) {
-        t->lacking_us = now.mono_us;
-    }
-    if (refused || now.mono_us - t->lacking_us >= wait_us) {
-        t->state = TRIAL_START_SKIPPED;
-        obstacle_note(c, now, f);
-        decisions_of(c, now, ABOUT(.function = f->name),
-                     "there is no free capacity for a trial instance, so the first invocation "
-                     "starts the revision");
+    const struct obstacles *o = &f->obstacles;
+    const bool is_known = f->pending_us != 0 && (o->known || o->quota);
+    if (is_known && !o->node_fits && is_new(c, f)) {
+        skip(c, now, f);
+    } else if ((is_known && o->never) || (eviction_is_for_current(f) && !eviction_is_awaited(f))) {
+        give_up(c, now, f);
+    } else if (has_waited_enough(now, f)) {
+        (is_withheld(f) ? skip : give_up)(c, now, f);
     }
 }
 
@@ -188,12 +327,12 @@ void trial_start_round(struct core *c, struct core_time now, struct function_sta
     if (!trial_start_is_due(&f->trial_start) || !core_settled(c, now)) {
         return;
     }
-    if (f->current == nullptr || f->canary != nullptr || f->side->ready > 0) {
+    if (f->current == nullptr || f->canary != nullptr || f->side->ready > f->side->leaving) {
         f->trial_start.state = TRIAL_START_NONE;
-    } else if (f->trial_start.state == TRIAL_START_REQUESTED) {
-        requested_round(c, now, f);
-    } else {
+    } else if (f->trial_start.state == TRIAL_START_FOR_SNAPSHOT) {
         snapshot_round(c, now, f);
+    } else if (!trial_start_has_failed(f)) {
+        requested_round(c, now, f);
     }
 }
 
@@ -204,6 +343,9 @@ const char *trial_start_text(const struct function_state *f)
     }
     if (f->trial_start.state == TRIAL_START_SKIPPED) {
         return "skipped";
+    }
+    if (f->trial_start.state == TRIAL_START_FAILED) {
+        return "failed";
     }
     return f->current != nullptr && has_served(f) ? "passed" : "none";
 }

@@ -8,6 +8,9 @@
  *         |
  *         +-> TRIAL_FAILURES_MAX starts failed -> (nothing serves) -> rollback -> the one before
  *
+ * A deploy that has requested a trial start (trial_starts.h) is undone as soon as that fails: for
+ * any reason, while old instances serve, and also if the revision has served at an earlier time.
+ *
  * The starts must fail on TRIAL_NODES_MAX different nodes, or on all nodes that can take one.
  * revision_records.h knows what has served. A revision without a record may have served, so it is
  * not on trial. */
@@ -50,13 +53,16 @@ void trial_begin(struct core *c, struct function_state *f)
     const struct catalog_function *k = catalog_function_find(&c->catalog, f->name);
     const struct catalog_revision *replaced = k == nullptr ? nullptr : revision_history_replaced(k);
     f->trial = (struct trial){.latest = f->side->id};
-    f->trial_start = (struct trial_start){.state = TRIAL_START_NONE, .inherited = true};
+    f->trial_start = (struct trial_start){};
     f->eviction = (struct eviction_wait){};
     if (replaced != nullptr) {
         f->trial.replaced = replaced->id;
     }
     revision_records_begin(c, f);
     rollout_resume(c, f);
+    if (restart_is_on(f)) {
+        trial_start_begin(c, f, false);
+    }
 }
 
 void trial_changed(struct core *c, struct function_state *f)
@@ -75,8 +81,12 @@ void trial_changed(struct core *c, struct function_state *f)
     failures_forget(t);
     t->undoing = false;
     t->stays = false;
+    if (f->trial_start.state == TRIAL_START_FAILED) {
+        f->trial_start.state = TRIAL_START_NONE;
+    }
     if (f->current != nullptr && digest_compare(&t->failed, &f->current->id) == 0) {
         t->failed_count = 0;
+        t->unplaced = false;
     }
     /* An instance that became ready while its revision was not current serves from now on. */
     for (const struct instance *i = f->instances; i != nullptr; i = i->next) {
@@ -93,12 +103,15 @@ void trial_ready(struct core *c, const struct instance *i)
     if (instance_is_current(i)) {
         uint64_t started_ms = i->id.high >> 16; /* An ID begins with its time. */
         t->started_ms = started_ms > t->started_ms ? started_ms : t->started_ms;
-        i->function->trial_start.state = TRIAL_START_NONE;
+        if (!restart_replaces(i)) {
+            i->function->trial_start.state = TRIAL_START_NONE;
+        }
         eviction_end(i->function);
         failures_forget(t);
     }
     if (digest_compare(&t->failed, &i->side->id) == 0) {
         t->failed_count = 0;
+        t->unplaced = false;
     }
 }
 
@@ -116,10 +129,15 @@ static const char *objection(const struct core *c, const struct function_state *
     return undoes ? nullptr : revision_gain(&r->spec, &f->current->spec);
 }
 
+static bool undoes_deploy(const struct function_state *f)
+{
+    return f->trial_start.state == TRIAL_START_REQUESTED && f->trial_start.undoes;
+}
+
 static bool is_on_trial(const struct function_state *f)
 {
     return f->current != nullptr && f->hold == HOLD_NONE &&
-           !proof_may_have_served(revision_proof(f, f->current));
+           (undoes_deploy(f) || !proof_may_have_served(revision_proof(f, f->current)));
 }
 
 static const struct catalog_revision *if_served(const struct function_state *f,
@@ -137,7 +155,12 @@ static const struct catalog_revision *fallback(const struct core *c, const struc
     }
     const struct catalog_function *k = catalog_function_find(&c->catalog, f->name);
     const struct catalog_revision *r = if_served(f, revision_previous(f, k));
-    return r != nullptr ? r : if_served(f, catalog_revision_find(k, &f->trial.replaced));
+    const struct catalog_revision *replaced = catalog_revision_find(k, &f->trial.replaced);
+    if (!undoes_deploy(f) || replaced == nullptr) {
+        return r != nullptr ? r : if_served(f, replaced);
+    }
+    const enum revision_proof proof = revision_proof(f, replaced);
+    return proof_may_have_served(proof) || (r == nullptr && proof == PROOF_UNTRIED) ? replaced : r;
 }
 
 static bool can_go_back(const struct core *c, const struct function_state *f)
@@ -165,6 +188,7 @@ void trial_failed(struct core *c, struct core_time now, struct function_state *f
     bool same = digest_compare(&t->failed, &f->current->id) == 0;
     t->failed = f->current->id;
     t->failed_count = same ? t->failed_count + 1 : 1;
+    t->unplaced = false;
     (void)snprintf(t->words, sizeof t->words, "%s", message);
     t->words_ms = durable_wall_ms(c, now);
     t->own = start_is_own_fault(code);
@@ -180,6 +204,19 @@ void trial_failed(struct core *c, struct core_time now, struct function_state *f
     if (t->own && is_on_trial(f)) {
         revision_records_prove(c, f, &f->current->id, PROOF_FAILED);
     }
+}
+
+void trial_unplaced(struct core *c, struct core_time now, struct function_state *f, const char *why)
+{
+    struct trial *t = &f->trial;
+    if (t->failed_count > 0 && digest_compare(&t->failed, &f->current->id) == 0) {
+        return; /* The failed start says more. */
+    }
+    t->failed = f->current->id;
+    t->failed_count = 0;
+    t->unplaced = true;
+    (void)snprintf(t->words, sizeof t->words, "%s", why);
+    t->words_ms = durable_wall_ms(c, now);
 }
 
 bool trial_is_lost(const struct function_state *f)
@@ -200,7 +237,7 @@ struct way_back {
     struct core *core;
     char function[NAME_BYTES_MAX + 1];
     struct digest from, to;
-    bool served;
+    const char *relation; /* of `to`, for people; NULL: only the other functions go back */
 };
 
 static void on_back(void *data, struct status s, const char *message, uint64_t)
@@ -211,12 +248,17 @@ static void on_back(void *data, struct status s, const char *message, uint64_t)
     char from[DIGEST_STRING_BYTES], to[DIGEST_STRING_BYTES];
     digest_format(&w->from, from);
     digest_format(&w->to, to);
-    if (f != nullptr && status_is_ok(s)) {
+    if (f != nullptr && status_is_ok(s) && w->relation == nullptr) {
+        f->trial.undoing = false;
+        f->trial.stays = true;
+        decisions_of(c, c->applying, ABOUT(.function = w->function),
+                     "the other functions of its deploy go back, because %.*s did not start", SHOWN,
+                     from);
+    } else if (f != nullptr && status_is_ok(s)) {
         decisions_of(c, c->applying,
                      ABOUT(.function = w->function, .quotes = true, .quoted_ms = f->trial.words_ms),
-                     "back to revision %.*s, %s: %.*s did not start: %s", SHOWN, to,
-                     w->served ? "which served before" : "with its application", SHOWN, from,
-                     f->trial.words);
+                     "back to revision %.*s, %s: %.*s did not start: %s", SHOWN, to, w->relation,
+                     SHOWN, from, f->trial.words);
     } else if (f != nullptr) {
         /* NOT_LEADER: a transfer of leadership is under way, and may fail. */
         bool again =
@@ -262,7 +304,8 @@ static size_t others_choose(const struct core *c, struct core_time now,
     for (const struct rollback_item *r = all.items; r < all.items + all.count; r++) {
         const struct function_state *g = function_state_find(c, r->function->name);
         if (g != f && g->canary == nullptr && g->current->application == f->current->application &&
-            objection(c, g, r->to) == nullptr && may_return(c, r)) {
+            revision_proof(g, r->to) != PROOF_FAILED && objection(c, g, r->to) == nullptr &&
+            may_return(c, r)) {
             out[count++] = (struct rollback_target){r->function->name, r->to->id};
         }
     }
@@ -275,36 +318,67 @@ static size_t others_choose(const struct core *c, struct core_time now,
     return count;
 }
 
-void trial_tick(struct core *c, struct core_time now, struct function_state *f)
+/* Proposes the rollback; false: there is none. A function that has come with a failed deploy has no
+ * revision to return to, but the others of that deploy do. */
+static bool go_back(struct core *c, struct core_time now, struct function_state *f)
 {
-    struct trial *t = &f->trial;
-    /* A deploy that is on its way into the log must not be undone by what was decided before. */
-    if (t->failures < TRIAL_FAILURES_MAX || t->elsewhere || t->undoing ||
-        c->functions_pending > 0 || !nothing_serves(now, f) || !can_go_back(c, f)) {
-        return;
+    const struct catalog_revision *to = can_go_back(c, f) ? fallback(c, f) : nullptr;
+    const bool only_others =
+        undoes_deploy(f) && !f->trial.stays && digest_is_zero(&f->trial.replaced);
+    if (to == nullptr && !only_others) {
+        return false;
     }
-    const struct catalog_revision *to = fallback(c, f);
-    struct way_back *w = mem_must(mem_zalloc(1, sizeof *w));
-    *w = (struct way_back){.core = c, .from = f->current->id, .to = to->id};
-    memcpy(w->function, f->name, sizeof w->function);
-    t->undoing = true;
     struct rollback_target others[RELEASE_MEMBERS_MAX];
-    const size_t others_count = others_choose(c, now, f, &w->to, others);
-    w->served = digest_compare(&w->to, &to->id) == 0;
+    struct rollback_target first = {.name = f->name,
+                                    .revision = to != nullptr ? to->id : f->current->id};
+    size_t others_count = others_choose(c, now, f, &first.revision, others);
+    if (to == nullptr && others_count == 0) {
+        return false;
+    }
+    struct way_back *w = mem_must(mem_zalloc(1, sizeof *w));
+    *w = (struct way_back){.core = c, .from = f->current->id};
+    memcpy(w->function, f->name, sizeof w->function);
+    if (to == nullptr) {
+        first = others[--others_count];
+    } else {
+        w->relation = digest_compare(&first.revision, &to->id) != 0 ? "with its application"
+                      : if_served(f, to) != nullptr                 ? "which served before"
+                                                                    : "which was current before";
+    }
+    w->to = first.revision;
+    f->trial.undoing = true;
     const struct command cmd = {.type = COMMAND_FUNCTION_ROLLBACK,
                                 .by = "scheduler",
-                                .command_function_rollback = {.name = w->function,
-                                                              .revision = w->to,
+                                .command_function_rollback = {.name = first.name,
+                                                              .revision = first.revision,
                                                               .others = others,
                                                               .others_count = others_count}};
     core_submit(c, now, &cmd, on_back, w);
+    return true;
+}
+
+void trial_tick(struct core *c, struct core_time now, struct function_state *f)
+{
+    const struct trial *t = &f->trial;
+    /* A deploy that is on its way into the log must not be undone by what was decided before. */
+    if (t->undoing || c->functions_pending > 0) {
+        return;
+    }
+    const bool has_failed = trial_start_has_failed(f);
+    const bool is_due =
+        (has_failed && undoes_deploy(f) && f->canary == nullptr) ||
+        (t->failures >= TRIAL_FAILURES_MAX && !t->elsewhere && nothing_serves(now, f));
+    if (!(is_due && go_back(c, now, f)) && has_failed) {
+        trial_start_end(f);
+    }
 }
 
 /* ---- For people ---- */
 
 static const char *words_of(const struct function_state *f, bool reads_words)
 {
-    return reads_words ? f->trial.words : "the reason requires the log.read permission";
+    return reads_words || f->trial.unplaced ? f->trial.words
+                                            : "the reason requires the log.read permission";
 }
 
 const char *trial_words(const struct core *c, const struct function_state *f)
@@ -395,7 +469,7 @@ void trial_obstacle(const struct core *c, const struct function_state *f, char *
 }
 
 /* An agent refuses a start at once, so a start that has lasted was accepted. */
-static bool start_is_under_way(struct core_time now, const struct function_state *f)
+bool trial_is_under_way(struct core_time now, const struct function_state *f)
 {
     for (const struct instance *i = f->instances; i != nullptr; i = i->next) {
         if (instance_is_current(i) && i->state == INSTANCE_STARTING &&
@@ -423,9 +497,10 @@ enum trial_state trial_state(const struct core *c, struct core_time now,
     uint64_t since_us = f->side->refused > 0     ? f->side->refused_us
                         : f->side->starting == 0 ? f->pending_us
                                                  : 0;
-    const bool capacity_is_near = eviction_is_awaited(f) || trial_start_awaits_gpu(now, f);
+    /* These waits have their own ends. */
+    const bool is_bounded = eviction_is_awaited(f) || f->trial_start.state == TRIAL_START_REQUESTED;
     bool waits = since_us != 0 && now.mono_us - since_us > WAITING_SHOWN_US &&
-                 !start_is_under_way(now, f) && !capacity_is_near;
+                 !trial_is_under_way(now, f) && !is_bounded;
     return !wanted ? TRIAL_IDLE : waits ? TRIAL_WAITING : TRIAL_STARTING;
 }
 

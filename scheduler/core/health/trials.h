@@ -21,6 +21,7 @@ struct trial {
     /* the last revision whose start failed, how often in a row, and the last one's words */
     struct digest failed;
     uint32_t failed_count;
+    bool unplaced; /* instead, no node took its trial instance, and the words say why */
     struct id128 failed_instance;
     char words[REASON_BYTES_MAX];
     uint64_t words_ms; /* the cluster's time of that failure */
@@ -36,12 +37,17 @@ void trial_ready(struct core *c, const struct instance *i);
  * reason that is not known. */
 void trial_failed(struct core *c, struct core_time now, struct function_state *f, const char *node,
                   enum status_code code, const char *message);
+/* No node takes the trial instance of the current revision. */
+void trial_unplaced(struct core *c, struct core_time now, struct function_state *f,
+                    const char *why);
+/* Whether a node has accepted a start of the current revision. */
+bool trial_is_under_way(struct core_time now, const struct function_state *f);
 /* Whether so many starts of the current revision have failed in a row that it counts as broken. */
 bool trial_is_lost(const struct function_state *f);
 /* Whether those who waited for that start may go on waiting, for another try or for the revision
  * before. */
 bool trial_goes_on(const struct core *c, const struct function_state *f);
-/* Goes back to the revision that served before, where that is due. */
+/* Goes back to the revision that served before, where that is due. Ends a failed trial start. */
 void trial_tick(struct core *c, struct core_time now, struct function_state *f);
 /* What became of the start of the current revision, for people and `skep deploy`. */
 enum trial_state { TRIAL_IDLE, TRIAL_STARTING, TRIAL_WAITING, TRIAL_READY, TRIAL_FAILED };

@@ -298,9 +298,17 @@ void function_state_sync(struct core *c, struct core_time now, const char *name)
     if (known == nullptr || known->index != f->index || deployed || f->canary != nullptr) {
         node_snapshots_follow(c, name);
     }
+    /* A staged revision becomes current also if it has found no capacity beside the old one. */
+    const bool is_untested =
+        deployed && f->canary != nullptr && f->canary->ready == 0 &&
+        digest_compare(&known->current, &f->canary->id) == 0 && known->release != nullptr &&
+        known->release->record.state == RELEASE_DONE && known->release->record.steps_count == 0;
     follow(c, now, f, known);
     if (deployed) {
         trial_start_plan(c, f);
+    }
+    if (is_untested) {
+        trial_start_begin(c, f, true);
     }
 }
 

@@ -46,6 +46,7 @@ struct namespace_state {
     struct meter *meter;         /* usage_levels.h; may be NULL */
     struct capacity_scope scope; /* of its quota */
     uint64_t repaid_us; /* when its brief excesses of the CPU quota are forgotten (quotas.c) */
+    uint64_t trial_us;  /* when a trial start of one of its functions was last under way */
     uint64_t starvation_next_us; /* no eviction by PREEMPT_STARVATION for it before */
     struct resources unusable;   /* scratch space of hold_shares.c */
     bool holds_run;              /* as core.holds_run */

@@ -255,8 +255,8 @@ static void demand_count(struct pool_census *s, const struct function_state *f,
     const uint64_t working = within_quota(s, f, running, wanted);
     const uint64_t starts = rollout_wanted_for_work(f);
     const uint64_t replacing = starts == 0 ? 0 : starts + f->handover.ready + f->side->starting;
-    const bool for_snapshot = f->trial_start.state == TRIAL_START_FOR_SNAPSHOT;
-    const uint64_t floor = larger(larger(scale_buffer_floor(f), replacing), for_snapshot);
+    const bool for_trial = trial_start_wants_machine(s->core, f);
+    const uint64_t floor = larger(larger(scale_buffer_floor(f), replacing), for_trial);
     const uint64_t needed = larger(larger(working, t->staying_busy), smaller(floor, max));
     const uint64_t moving_load = (t->draining_load + concurrency - 1) / concurrency;
     const uint64_t no_load = t->lending + smaller(moving - moving_load, working - running);

@@ -134,10 +134,12 @@ static void put_start(const struct core *c, struct table *t, const char *name)
     if (restart_fails_for_canary(f)) {
         put(t, "restart_why", VALUE_TEXT, "the canary revision fails; see skep release status");
     }
-    if (k->failed_count > 0) {
+    if (k->failed_count > 0 || k->unplaced) {
         put_digest(t, "failed_revision", &k->failed);
         put_number(t, "failed_starts", k->failed_count);
         put(t, "failed_why", VALUE_TEXT, trial_words(c, f));
+    }
+    if (k->failed_count > 0) {
         char instance[ID_STRING_BYTES];
         id_format(k->failed_instance, INSTANCE_PREFIX, instance);
         put(t, "failed_instance", VALUE_TEXT, instance);

@@ -61,6 +61,9 @@ static const struct {
     [KEEP_LONG_WORK] = {EVICTION, "has a stream or a long call on its only instance, which takes "
                                   "new work"},
     [KEEP_STOP_HANGS] = {EVICTION, "has an instance that is slow to stop"},
+    [KEEP_IN_USE] =
+        {DEPLOYS,
+         "uses its instance, and a trial evicts only an instance that has idled for a second"},
 };
 
 struct rule_answer {

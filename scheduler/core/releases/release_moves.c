@@ -65,7 +65,7 @@ static struct release_view roots_view(struct core_time now, const struct release
     return v;
 }
 
-/* As with a function that is deployed alone, a lack of capacity does not stop a plain deploy. */
+/* A revision that finds no capacity beside the old one gets its trial once it is current. */
 static enum release_verdict staged_verdict(const struct core *c, struct core_time now,
                                            const struct function_state *f)
 {
@@ -76,7 +76,7 @@ static enum release_verdict staged_verdict(const struct core *c, struct core_tim
         (fleet_totals(c->fleet).nodes == 0 || view.lacking_ms * 1000 >= UNTESTED_US ||
          (s->refused > 0 && now.mono_us - s->refused_us >= UNTESTED_US));
     if (s->ready > 0 || untested) {
-        return RELEASE_GO_DONE;
+        return s->ready == 0 && view.never_fits ? RELEASE_BACK_CAPACITY : RELEASE_GO_DONE;
     }
     const enum release_verdict verdict = release_rule_next(&view);
     return verdict == RELEASE_BACK_CAPACITY ? RELEASE_BACK_STARTS : verdict;
@@ -88,10 +88,11 @@ static enum release_verdict newcomer_verdict(const struct core *c, struct core_t
 {
     const enum trial_state state = trial_state(c, now, f);
     if (revision_proof(f, f->current) == PROOF_SERVED ||
-        f->trial_start.state == TRIAL_START_SKIPPED || state == TRIAL_WAITING) {
+        f->trial_start.state == TRIAL_START_SKIPPED || state == TRIAL_WAITING ||
+        trial_start_lacks_capacity(now, f)) {
         return RELEASE_GO_DONE;
     }
-    return trial_is_lost(f) ? RELEASE_BACK_STARTS : RELEASE_WAIT_INSTANCE;
+    return trial_is_lost(f) || f->trial_start.gave_up ? RELEASE_BACK_STARTS : RELEASE_WAIT_INSTANCE;
 }
 
 static bool has_traffic(const struct function_state *f)
@@ -188,10 +189,11 @@ static enum release_cause cause_explain(const struct release_group *g,
         return RELEASE_CAUSE_START;
     }
     if (run->lacking_why[0] != '\0') {
-        (void)snprintf(
-            out, size,
-            "there is no capacity for the canary revision beside the old revision (%.*s)",
-            (int)size - 80, spans_namespaces(g) ? "see skep why" : run->lacking_why);
+        (void)snprintf(out, size, "%s (%.*s)",
+                       release_is_staged(v.of)
+                           ? "no node can take an instance of the new revision"
+                           : "there is no capacity for the canary revision beside the old revision",
+                       (int)size - 80, spans_namespaces(g) ? "see skep why" : run->lacking_why);
         return RELEASE_CAUSE_CAPACITY;
     }
     (void)snprintf(out, size, "no instance of the %s revision became ready in time", which);

@@ -6,6 +6,8 @@
  * then the failures: no replacement starts, and the old instances serve on; no node has capacity,
  * and an old instance may be evicted (victims.c).
  *
+ * A trial start (trial_starts.h) tells whether new instances start, also if there is no old one.
+ *
  * The finish is replicated too (revision_records.h), and final: an old instance whose node returns
  * gets no new work. A new leader tells old instances by the time in their IDs. */
 #include "scheduler/core/scaling/restarts.h"
@@ -112,8 +114,8 @@ void restart_applied(struct core *c, struct core_time now, const struct command 
         for (struct node *n = c->nodes; n != nullptr; n = n->hh.next) {
             node_snapshots_sweep(c, n);
         }
-        trial_start_plan(c, f);
     }
+    trial_start_begin(c, f, false);
 }
 
 static uint32_t old_serving(const struct function_state *f)
@@ -151,11 +153,13 @@ const char *restart_state(const struct core *c, struct core_time now,
         return k->restart_finished_ms == k->restarted_ms ? "finished" : "running";
     }
     const uint64_t since_us = f->side->refused > 0 ? f->side->refused_us : f->pending_us;
-    const bool waits =
-        f->side->starting == 0 && since_us != 0 && now.mono_us - since_us > WAITING_US;
-    return trial_fails(c, now, f) || restart_fails_for_canary(f) ? "failed"
-           : waits                                               ? "waiting"
-                                                                 : "running";
+    const bool waits = f->side->starting == 0 && !trial_start_is_wanted(f) && since_us != 0 &&
+                       now.mono_us - since_us > WAITING_US;
+    return trial_fails(c, now, f) || restart_fails_for_canary(f) ||
+                   f->trial_start.state == TRIAL_START_FAILED
+               ? "failed"
+           : waits ? "waiting"
+                   : "running";
 }
 
 bool restart_explain(const struct function_state *f, char out[REASON_BYTES_MAX])

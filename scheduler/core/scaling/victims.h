@@ -14,6 +14,7 @@ struct claimant {
     struct rank next[SHARE_KINDS];
     int64_t waited_us;
     bool starved;    /* it has work and no instance */
+    bool only_tries; /* it only wants a trial instance */
     bool spares_own; /* its own old instances are no candidates */
     /* Only those are, unless another function has paused one until it was idle. One of them must
      * free all that it requests. */

@@ -118,7 +118,7 @@ class ModelServers(ClusterCase):
         site = Site(self.cluster, "site").wait_routed()
         write_files(folder, {"app.py": "import absent\n" + APP})
         with traffic(lambda: site.request("GET", "/").body) as seen:
-            self.fails(FAILED, "deploy", folder, says=r"(?s)No module named 'absent'.*did not start: .*before it was ready.*still serves")
+            self.fails(FAILED, "deploy", folder, says=r"(?s)No module named 'absent'.*did not start: .*before it was ready.*back to revision")
         self.assertEqual(seen.keys(), {b"good"})
 
 

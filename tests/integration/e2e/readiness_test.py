@@ -9,7 +9,7 @@ import unittest
 from collections.abc import Callable
 
 from canaries import answers, project
-from cluster import COMMAND_SECONDS, DONE, FAILED, ClusterCase, wait_for
+from cluster import COMMAND_SECONDS, DONE, FAILED, UNKNOWN, ClusterCase, wait_for
 from projects import write_files
 from web_apps import Site
 
@@ -107,7 +107,18 @@ class Readiness(ClusterCase):
 
     def test_a_deploy_without_capacity_says_so(self) -> None:
         said = self.cluster.skep("deploy", self.folder("remote", answers("x"), "placement: {require: {zone: moon}}\n")).stderr.decode()
-        self.assertRegex(said, "untested, because there is no free capacity for an instance: 1 node")
+        self.assertRegex(said, "untested, because there is no capacity for an instance: 1 node")
+
+    def test_a_revision_that_fits_no_node_replaces_nothing(self) -> None:
+        self.cluster.skep("deploy", self.folder("stays", answers("good")))
+        huge = self.folder("stays", answers("huge"), "placement: {require: {zone: moon}}\n")
+        self.fails(FAILED, "deploy", huge, says="because no node takes it: 1 node.*; back to revision .* pass --no-trial")
+        self.assertEqual(self.cluster.call("stays"), b'"good"')
+
+    def test_a_deployer_who_cannot_see_the_trial_gets_no_success(self) -> None:
+        self.cluster.skep("role", "create", "blind", "--may", "function.deploy")
+        said = self.fails(UNKNOWN, *self.user("bo", "blind@default"), "deploy", self.folder("unseen", answers("x")), says="requires function.read")
+        self.assertIn("--no-wait", said)
 
     def test_a_new_leader_is_asked_for_the_trial_again(self) -> None:
         """A full pipe holds the command between its commit and its wait."""
@@ -202,7 +213,7 @@ class Evictions(ClusterCase):
         self.cluster.skep("function", "delete", "llm", "--yes")
         wait_for(lambda: not self.cluster.rows("ps"), "the GPU is free")
         self.assertEqual(deploy.result().returncode, FAILED)
-        self.assertIn(b"an instance was evicted for it, but no node has capacity now", deploy.result().stderr)
+        self.assertIn(b"back to revision" if trial else b"an instance was evicted for it, but no node has capacity now", deploy.result().stderr)
 
 
 if __name__ == "__main__":

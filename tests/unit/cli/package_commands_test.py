@@ -51,7 +51,7 @@ class WaitForRevision(unittest.TestCase):
         evicted = {"start_evicted": True}
         self.assert_ends([{}, {"start": "waiting"}], 0, "starts when a node has capacity")
         self.assert_ends([evicted, {}, {"start": "waiting"}], 1, "an instance was evicted")
-        self.assert_ends([evicted, {"start": "idle", "trial": "skipped"}], 1, "an instance was evicted")
+        self.assert_ends([evicted, evicted | {"start": "idle", "trial": "failed"}], 1, "did not start")
         self.assert_ends([evicted, {"start": "ready"}], 0, "^$")
         self.assert_ends([evicted, {"start": "ready", "rollout": "running"}, {"start": "waiting"}], 0, "starts when a node has capacity")
 
@@ -67,6 +67,14 @@ class WaitForRevision(unittest.TestCase):
         self.assert_ends([{"start": "failed", "trial": "running"}, {"revision": "old", "failed_revision": "new"}], 1, "back to revision old")
         self.assert_ends([{}, {"revision": "old"}], 1, "did not start", state_in_history="failed")
         self.assert_ends([{}, {"revision": "newer"}], 0, "has replaced")
+
+    def test_a_restart_ends_with_its_trial(self) -> None:
+        running = {"restart": "finished", "start": "ready", "trial": "running", "failed_why": "no node", "trial_why": "full"}
+        for trial, code, message in (("passed", 0, "^$"), ("failed", 1, "do not start: no node"), ("skipped", 0, "untested")):
+            answers = [[running], [running | {"trial": trial}]]
+            with mock.patch.object(api, "rows", side_effect=answers), mock.patch.object(console, "tell") as tell, mock.patch("time.sleep"):
+                self.assertEqual(functions._await_restart("f"), code)
+            self.assertRegex("".join(call.args[0] for call in tell.call_args_list), message)
 
 
 class SpawnEach(unittest.TestCase):

@@ -538,6 +538,28 @@ static void a_lack_of_capacity_does_not_stop_a_plain_deploy(void **state)
     expect_version(a, 2);
 }
 
+static void no_function_switches_if_one_fits_no_node(void **state)
+{
+    struct app *a = *state;
+    a->world->spec.gpu_count = 1;
+    deploy(a, 2, 0, false);
+    run_to_end(a, RELEASE_BACK);
+    expect_version(a, 1);
+    assert_non_null(strstr(record_of(a)->reason, "no node can take an instance"));
+}
+
+static void on_a_full_cluster_a_broken_function_takes_the_others_back(void **state)
+{
+    struct app *a = *state;
+    a->world->spec.memory_bytes = WORLD_MEMORY;
+    a->callers = 0;
+    a->broken[0] = 2;
+    deploy(a, 2, 0, false);
+    run_to_end(a, RELEASE_DONE);
+    run(a, 60000);
+    expect_version(a, 1);
+}
+
 static void functions_go_back_to_one_deploy_although_it_never_served(void **state)
 {
     struct app *a = *state;
@@ -688,6 +710,8 @@ int main(void)
         TEST(a_canary_may_exceed_a_full_quota_by_one_instance),
         TEST(no_function_switches_if_another_cannot_start),
         TEST(a_lack_of_capacity_does_not_stop_a_plain_deploy),
+        TEST(no_function_switches_if_one_fits_no_node),
+        TEST(on_a_full_cluster_a_broken_function_takes_the_others_back),
         TEST(functions_go_back_to_one_deploy_although_it_never_served),
         TEST(an_interrupted_deploy_switches_nothing),
         TEST(each_rollback_undoes_one_deploy_of_the_application),

@@ -28,6 +28,10 @@ static void a_long_idle_instance_above_the_minimum_is_available_to_any_priority(
 {
     VERDICT(PREEMPT_SPARE, 0, .priority_order = -1, .siblings = 1, .idle_us = 5 * S);
     KEPT(KEEP_HIGHER_PRIORITY, .priority_order = -1, .siblings = 1, .idle_us = 5 * S - 1);
+    VERDICT(PREEMPT_SPARE, 0, .tries = true, .idle_us = S);
+    KEPT(KEEP_IN_USE, .tries = true, .only_tries = true, .priority_order = 1, .idle_us = S - 1);
+    KEPT(KEEP_HIGHER_PRIORITY, .tries = true, .only_tries = true, .priority_order = -1,
+         .idle_us = S);
     VERDICT(PREEMPT_SPARE, 0, .priority_order = -1, .idle_us = 30 * S);
     KEPT(KEEP_HIGHER_PRIORITY, .priority_order = -1, .idle_us = 30 * S - 1);
     KEPT(KEEP_HIGHER_PRIORITY, .priority_order = -1, .idle_us = 99 * S, .start_us = 10 * S);

@@ -178,7 +178,8 @@ static void a_new_leader_goes_on(void **state)
     lead_again(w, 1);
     world_run(w, 50);
     user_call(w, 1, 2, "f", "a", 0);
-    expect(w, "a1 start i2 f\na1 invoke v2.1 i1 a\n");
+    expect(w, "a1 invoke v2.1 i1 a\n");
+    ask(w, "function", "ready=1 starting=1");
     agent_result(w, 1, 2, 1, 1, STATUS_OK, "");
     lead_again(w, 2);
     world_run(w, 100);
@@ -197,7 +198,7 @@ static void an_instance_that_returns_after_the_finish_gets_no_work(void **state)
     lead_again(w, 1);
     world_run(w, 50);
     user_call(w, 1, 2, "f", "a", 0);
-    expect(w, "a1 stop i1" STOPS "a1 start i2 f\n");
+    expect(w, "a1 stop i1" STOPS "a1 start i3 f\n"); /* i2 was the trial instance. */
 }
 
 static void snapshot_tell(struct world *w, uint64_t made_ms)

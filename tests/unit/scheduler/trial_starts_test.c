@@ -6,7 +6,10 @@
 
 #include <cmocka.h>
 
+#include "proto/builders.h"
 #include "scheduler/core/health/trial_starts.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
 #include "tests/unit/scheduler/world.h"
 
 #include <string.h>
@@ -139,23 +142,311 @@ static void a_rolling_update_needs_no_second_instance(void **state)
     expect(w, "a1 start i2 f\n");
 }
 
-static void without_free_capacity_nothing_is_preempted(void **state)
+static void expect_start(struct world *w, const char *line)
+{
+    assert_non_null(strstr(w->text, line));
+    forget_lines(w);
+}
+
+/* Revision 2 of "g" serves as i1, and stays. */
+static void have_serving(struct world *w)
+{
+    w->spec.idle_ms = 3600000;
+    deploy(w, "g", 2);
+    world_run(w, 100);
+    agent_ready(w, 1, 1);
+    world_run(w, 100);
+    forget_lines(w);
+}
+
+static void a_failed_deploy_is_undone_although_an_old_instance_serves(void **state)
 {
     struct world *w = *state;
-    w->spec.idle_ms = 3600000;
+    have_serving(w);
+    deploy(w, "g", 3);
+    fail_three_starts(w, 2);
+    expect_function(w, "g", " revision=02ab");
+    world_run(w, 60000);
+    user_call(w, 1, 1, "g", "a", 0);
+    expect(w, "a1 invoke v1.1 i1 a\n");
+}
+
+static void an_earlier_revision_that_is_deployed_again_must_start_again(void **state)
+{
+    struct world *w = *state;
+    have_served(w);
+    deploy(w, "g", 3);
+    world_run(w, 100);
+    agent_ready(w, 1, 2);
+    world_run(w, 1500);
+    agent_ended(w, 1, 2, STATUS_OK, "");
+    forget_lines(w);
+    deploy(w, "g", 2);
+    fail_three_starts(w, 3);
+    expect_function(w, "g", " revision=03ab");
+}
+
+static void a_failed_deploy_returns_to_a_revision_that_was_never_tried(void **state)
+{
+    struct world *w = *state;
+    world_deploy(w, "g", 2);
+    deploy(w, "g", 3);
+    fail_three_starts(w, 1);
+    expect_function(w, "g", " revision=02ab");
+}
+
+static void a_rollback_to_a_revision_that_did_not_start_is_tried_and_undone(void **state)
+{
+    struct world *w = *state;
+    have_served(w);
+    deploy(w, "g", 3);
+    fail_three_starts(w, 2);
+    user_admin(w, 7, "function.rollback", "g", "revision", "03ab");
+    expect_function(w, "g", " revision=03ab");
+    fail_three_starts(w, 5);
+    expect_function(w, "g", " revision=02ab");
+}
+
+/* ---- Applications ---- */
+
+/* Stages the revision as one of the two functions of that deploy. */
+static void stage(struct world *w, const char *function, unsigned revision, uint64_t application,
+                  bool is_last)
+{
+    struct function_spec spec = w->spec;
+    spec.name = function;
+    const struct command cmd = {.type = COMMAND_DEPLOY,
+                                .by = "user/alice",
+                                .command_deploy = {.spec = &spec,
+                                                   .revision = world_revision(revision),
+                                                   .application = application,
+                                                   .functions = is_last ? 2 : 0,
+                                                   .staged = true}};
+    assert_int_equal(world_apply(w, &cmd).code, STATUS_OK);
+    request(w, function, revision);
+}
+
+/* For 30 s, each instance stops when it is told to, and starts unless it is of that revision. */
+static void run_with_broken(struct world *w, unsigned revision)
+{
+    const struct digest broken = world_revision(revision);
+    for (unsigned round = 0; round < 300; round++) {
+        world_run(w, 100);
+        for (unsigned n = 1; n <= w->instances.count; n++) {
+            const struct instance *i = instance_find(w->core, instance_n(w, n));
+            if (i == nullptr || i->state == INSTANCE_READY) {
+                continue;
+            }
+            if (i->state == INSTANCE_STARTING && digest_compare(&i->side->id, &broken) != 0) {
+                agent_ready(w, 1, n);
+            } else {
+                agent_ended(w, 1, n, i->state == INSTANCE_STARTING ? STATUS_CRASHED : STATUS_OK,
+                            "");
+            }
+        }
+        forget_lines(w);
+    }
+}
+
+static void a_new_function_that_fails_late_takes_the_others_of_its_deploy_back(void **state)
+{
+    struct world *w = *state;
+    w->spec.memory_bytes = WORLD_MEMORY;
+    w->spec.timeout_ms = w->spec.startup_timeout_ms = 600000;
+    have_serving(w);
+    user_call(w, 1, 1, "g", "a", 600000);
+    stage(w, "g", 3, 11, false);
+    stage(w, "h", 4, 11, true);
+    world_run(w, 5000);
+    expect_function(w, "g", " revision=03ab");
+    agent_result(w, 1, 1, 1, 1, STATUS_OK, "");
+    run_with_broken(w, 4);
+    expect_function(w, "g", " revision=02ab");
+    expect_function(w, "h", "start=failed");
+}
+
+/* ---- Without capacity ---- */
+
+static void a_revision_that_fits_no_node_is_undone(void **state)
+{
+    struct world *w = *state;
+    have_served(w);
+    w->spec.gpu_count = 1;
+    deploy(w, "g", 3);
+    world_run(w, 2500);
+    expect_function(w, "g", " revision=02ab");
+    expect_function(w, "g", "failed_revision=03ab");
+    expect_function(w, "g", "failed_starts=0 failed_why=1 node");
+    user_admin(w, 7, "function.rollback", "g", "revision", "03ab");
+    expect_start(w, "CONFLICT revision 03ab");
+}
+
+static void a_new_function_that_fits_no_node_is_untested(void **state)
+{
+    struct world *w = *state;
+    w->spec.gpu_count = 1;
+    deploy(w, "g", 2);
+    world_run(w, 2500);
+    expect_function(w, "g", "start=idle start_why= trial=skipped trial_why=1 node");
+    w->spec.gpu_count = 0;
+    world_deploy(w, "g", 3);
+    user_admin(w, 7, "function.rollback", "g", nullptr, nullptr);
+    assert_non_null(strstr(w->text, "fits on no node"));
+}
+
+static void a_deploy_is_undone_if_no_node_is_in_use(void **state)
+{
+    struct world *w = *state;
+    w->spec.startup_timeout_ms = 20000;
+    have_served(w);
+    user_admin(w, 7, "node.cordon", "n1", nullptr, nullptr);
+    deploy(w, "g", 3);
+    world_run(w, 19000);
+    expect_function(w, "g", "trial=running");
+    world_run(w, 2000);
+    expect_function(w, "g", " revision=02ab");
+}
+
+/* i1 of "f" has just answered, and a trial of "g" needs its capacity. */
+static void have_neighbor(struct world *w, uint32_t priority)
+{
+    w->spec.idle_ms = w->spec.timeout_ms = 3600000;
+    w->spec.startup_timeout_ms = 20000;
     world_deploy(w, "f", 9);
     have_warm(w);
     w->spec.memory_bytes = WORLD_MEMORY;
-    w->spec.priority = 9;
+    w->spec.priority = priority;
+    w->spec.scale_min = 0;
     deploy(w, "g", 2);
-    world_run(w, 60000);
+}
+
+static void a_trial_evicts_an_instance_that_has_idled_for_a_second(void **state)
+{
+    struct world *w = *state;
+    have_neighbor(w, 0);
+    world_run(w, 900);
     expect(w, "");
+    world_run(w, 500);
+    expect(w, "a1 stop i1 evicted for g\n");
+    agent_ended(w, 1, 1, STATUS_OK, "");
+    expect(w, "a1 start i2 g\n");
+}
+
+static void a_trial_leaves_a_minimum_alone(void **state)
+{
+    struct world *w = *state;
+    w->spec.scale_min = 1;
+    have_neighbor(w, 9);
+    world_run(w, 21000);
+    expect(w, "");
+    expect_function(w, "g", "trial=skipped");
+}
+
+static void a_trial_waits_for_the_work_of_others_for_the_startup_timeout(void **state)
+{
+    struct world *w = *state;
+    have_neighbor(w, 9);
+    user_spawn(w, 1, 7, &(struct spawn){});
+    forget_lines(w);
+    world_run(w, 19000);
+    expect(w, "");
+    expect_function(w, "g", "trial=running");
+    user_query(w, 3, "why", "g");
+    expect_records(w, "in use, which a trial does not disturb");
+    world_run(w, 2000);
     expect_function(w, "g", "start=idle start_why= trial=skipped trial_why=1 node");
+}
+
+static void a_trial_does_not_wait_long_for_the_builder_of_its_deploy(void **state)
+{
+    struct world *w = *state;
+    w->spec.timeout_ms = w->spec.startup_timeout_ms = 600000;
+    w->spec.builder = BUILDER_DEPLOY;
+    world_deploy(w, "skep.deploy", 9);
+    user_spawn(w, 1, 7, &(struct spawn){.function = "skep.deploy", .hold = HOLD_EXEC});
+    world_run(w, 100);
+    expect_start(w, "a1 start i1 skep.deploy");
+    w->spec.builder = BUILDER_NONE;
+    w->spec.memory_bytes = WORLD_MEMORY;
+    deploy(w, "g", 2);
+    world_run(w, 16000);
+    expect_function(w, "g", "trial=skipped");
+}
+
+static void trials_take_turns_for_longer_than_one_startup_timeout(void **state)
+{
+    struct world *w = *state;
+    w->spec.memory_bytes = WORLD_MEMORY;
+    w->spec.idle_ms = 3600000;
+    w->spec.startup_timeout_ms = 20000;
+    const char *const names[] = {"a", "b", "c", "d"};
+    for (unsigned n = 0; n < 4; n++) {
+        deploy(w, names[n], 2 + n);
+    }
+    for (unsigned n = 1; n <= 4; n++) {
+        world_run(w, 15000);
+        expect_start(w, "a1 start");
+        agent_ready(w, 1, n);
+        world_run(w, 1500);
+        agent_ended(w, 1, n, STATUS_OK, "");
+    }
+    for (unsigned n = 0; n < 4; n++) {
+        expect_function(w, names[n], "trial=passed");
+    }
+}
+
+static void a_trial_waits_for_the_work_of_its_own_old_instance(void **state)
+{
+    struct world *w = *state;
+    w->spec.memory_bytes = WORLD_MEMORY;
+    w->spec.startup_timeout_ms = 20000;
+    w->spec.timeout_ms = 600000;
+    w->spec.concurrency = 8;
+    have_serving(w);
+    user_spawn(w, 1, 7, &(struct spawn){.function = "g"});
+    world_run(w, 60000);
+    deploy(w, "g", 3);
+    world_run(w, 300000);
+    expect_function(w, "g", "start=starting");
+    expect_function(w, "g", "trial=running");
+    agent_durable_result(w, 1, 1, 1, 1, STATUS_OK, "");
+    world_run(w, 1500);
+    expect_start(w, "a1 stop i1 evicted for the new revision");
+    agent_ended(w, 1, 1, STATUS_OK, "");
+    fail_three_starts(w, 2);
+    expect_start(w, "a1 start i5 g");
+    expect_function(w, "g", " revision=02ab");
+}
+
+static void a_restart_shows_whether_a_function_at_zero_starts(void **state)
+{
+    struct world *w = *state;
+    have_served(w);
+    user_admin(w, 7, "function.restart", "g", nullptr, nullptr);
+    expect_function(w, "g", "trial=running");
+    fail_three_starts(w, 2);
+    expect_function(w, "g", "start=failed");
+    expect_function(w, "g", " revision=02ab");
+}
+
+static void a_restart_fails_if_no_node_takes_an_instance(void **state)
+{
+    struct world *w = *state;
+    w->spec.startup_timeout_ms = 20000;
+    have_serving(w);
+    user_admin(w, 7, "node.cordon", "n1", nullptr, nullptr);
+    user_admin(w, 8, "function.restart", "g", nullptr, nullptr);
+    world_run(w, 19000);
+    expect_function(w, "g", "restart=running");
+    world_run(w, 2000);
+    expect_function(w, "g", "restart=failed");
+    expect_function(w, "g", "serving=1");
 }
 
 static void a_node_that_keeps_refusing_ends_the_trial(void **state)
 {
     struct world *w = *state;
+    w->spec.startup_timeout_ms = 5000;
     deploy(w, "g", 2);
     for (unsigned n = 1, rounds = 0; rounds < 200; rounds++) {
         world_run(w, 50);
@@ -163,7 +454,8 @@ static void a_node_that_keeps_refusing_ends_the_trial(void **state)
             agent_ended(w, 1, n++, STATUS_LIMIT, "the disk is full");
         }
     }
-    expect_function(w, "g", "trial=skipped trial_why=n1: the disk is full");
+    expect_function(w, "g", "trial=failed");
+    expect_function(w, "g", "failed_why=n1: the disk is full");
     world_run(w, 60000);
     expect(w, "");
 }
@@ -260,12 +552,6 @@ static void gpu_instance_end(struct world *w, unsigned n, enum status_code code,
     world_run(w, 2100);
 }
 
-static void expect_start(struct world *w, const char *line)
-{
-    assert_non_null(strstr(w->text, line));
-    forget_lines(w);
-}
-
 static void the_trial_waits_for_the_evicted_instance_and_the_check_of_its_gpu(void **state)
 {
     struct world *w = *state;
@@ -358,7 +644,7 @@ static void the_trial_waits_for_an_instance_of_another_function(void **state)
     world_run(w, 60000);
     expect_start(w, "a1 stop i1 ");
     expect_function(w, "g", "start=starting");
-    expect_function(w, "g", "start_evicted=true");
+    expect_function(w, "g", "trial=running");
     agent_ended(w, 1, 1, STATUS_OK, "");
     expect_start(w, "a1 start i2 g\n");
 }
@@ -395,14 +681,15 @@ static void an_idle_function_shows_that_its_evicted_instance_was_replaced(void *
     expect_function(w, "g", "start=idle start_why= start_evicted=false trial=passed");
 }
 
-static void the_wait_ends_when_the_node_is_lost(void **state)
+static void the_deploy_is_undone_when_the_node_is_lost(void **state)
 {
     struct world *w = *state;
     have_evicted(w);
     w->alive[2] = false;
     agent_close(w, 2);
     world_run(w, 60000);
-    expect_function(w, "g", "start=idle start_why= start_evicted=true trial=skipped");
+    expect_function(w, "g", " revision=02ab");
+    expect_function(w, "g", "failed_revision=03ab");
 }
 
 static void the_trial_waits_for_a_gpu_that_a_snapshot_gives_back(void **state)
@@ -432,7 +719,22 @@ int main(void)
         TEST(a_function_at_zero_goes_back_to_the_revision_that_served),
         TEST(the_trial_runs_until_the_rollback_is_committed),
         TEST(a_rolling_update_needs_no_second_instance),
-        TEST(without_free_capacity_nothing_is_preempted),
+        TEST(a_failed_deploy_is_undone_although_an_old_instance_serves),
+        TEST(an_earlier_revision_that_is_deployed_again_must_start_again),
+        TEST(a_failed_deploy_returns_to_a_revision_that_was_never_tried),
+        TEST(a_rollback_to_a_revision_that_did_not_start_is_tried_and_undone),
+        TEST(a_new_function_that_fails_late_takes_the_others_of_its_deploy_back),
+        TEST(a_revision_that_fits_no_node_is_undone),
+        TEST(a_new_function_that_fits_no_node_is_untested),
+        TEST(a_deploy_is_undone_if_no_node_is_in_use),
+        TEST(a_trial_evicts_an_instance_that_has_idled_for_a_second),
+        TEST(a_trial_leaves_a_minimum_alone),
+        TEST(a_trial_waits_for_the_work_of_others_for_the_startup_timeout),
+        TEST(a_trial_does_not_wait_long_for_the_builder_of_its_deploy),
+        TEST(trials_take_turns_for_longer_than_one_startup_timeout),
+        TEST(a_trial_waits_for_the_work_of_its_own_old_instance),
+        TEST(a_restart_shows_whether_a_function_at_zero_starts),
+        TEST(a_restart_fails_if_no_node_takes_an_instance),
         TEST(a_node_that_keeps_refusing_ends_the_trial),
         TEST(a_new_leader_must_be_asked_again),
         TEST(an_outcome_says_when_starts_keep_failing),
@@ -445,7 +747,7 @@ int main(void)
         TEST(the_trial_waits_for_an_instance_of_another_function),
         TEST(a_new_leader_waits_for_the_evicted_instance),
         TEST(an_idle_function_shows_that_its_evicted_instance_was_replaced),
-        TEST(the_wait_ends_when_the_node_is_lost),
+        TEST(the_deploy_is_undone_when_the_node_is_lost),
         TEST(the_trial_waits_for_a_gpu_that_a_snapshot_gives_back),
     };
     return cmocka_run_group_tests_name("trial_starts", tests, nullptr, nullptr);

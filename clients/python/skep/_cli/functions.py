@@ -73,8 +73,7 @@ class _Eviction:
 
         # Only the leader that has evicted reports start_evicted.
         is_forgotten = self.is_open and "start_evicted" not in row
-        is_undecided = row["start"] == "idle" and row.get("trial") != "skipped"
-        if not (is_forgotten and is_undecided):
+        if not (is_forgotten and row["start"] == "idle"):
             self._forgotten_at = None
         elif self._forgotten_at is None:
             self._forgotten_at = time.monotonic()
@@ -118,7 +117,11 @@ def _tell_end(wait: _Wait, revision: str, row: Row, eviction: _Eviction) -> int:
     """Says how the start of a revision has ended, and returns the exit code."""
     shown, see_why = revision[:_REVISION_SHOWN], f"see skep why {wait.function}"
     is_current = row["revision"] == revision
-    has_failed = row["start"] == "failed" if is_current else row.get("failed_revision") == revision
+    has_failed = (
+        "failed" in (row["start"], row.get("trial"))
+        if is_current
+        else row.get("failed_revision") == revision
+    )
     if has_failed:
         _tell_failed_start(wait, revision, row)
         return console.FAILED
@@ -128,11 +131,10 @@ def _tell_end(wait: _Wait, revision: str, row: Row, eviction: _Eviction) -> int:
             wait.tell(f"revision {shown} did not start; revision {current} is current")
             return console.FAILED
         wait.tell(f"revision {current} has replaced {shown}")
-    elif eviction.is_reported and (row["start"] == "waiting" or row.get("trial") == "skipped"):
-        why = row["start_why"] if row["start"] == "waiting" else row["trial_why"]
+    elif eviction.is_reported and row["start"] == "waiting":
         wait.tell(
             f"revision {shown} did not start: an instance was evicted for it, but no node has "
-            f"capacity now: {why}; the revision stays current, {see_why}"
+            f"capacity now: {row['start_why']}; the revision stays current, {see_why}"
         )
         return console.FAILED
     elif eviction.is_open and row["start"] == "idle":
@@ -154,19 +156,19 @@ def _tell_end(wait: _Wait, revision: str, row: Row, eviction: _Eviction) -> int:
 
 
 def _is_starting(row: Row) -> bool:
-    if row["start"] == "failed":
-        return row.get("trial") == "running"  # The leader may be about to roll back.
-    if row["start"] == "waiting":
+    if row.get("trial") == "running":
+        return True  # A failed trial ends only after its rollback.
+    if row["start"] in ("failed", "waiting") or row.get("trial") == "failed":
         return False
     return bool(row["start"] == "starting" or row["rollout"] == "running")
 
 
 def _makes_progress(row: Row) -> bool:
-    """The leader bounds a fetch and a revision's first start, so the wait needs no limit then."""
+    """The leader bounds a trial, a fetch and a first start, so the wait needs no limit then."""
     is_first_start = row.get("trial") != "passed" and row.get("starting")
     if row["start"] == "starting" and (is_first_start or row.get("start_evicted")):
         return True
-    return bool(row.get("fetch_node"))
+    return row.get("trial") == "running" or bool(row.get("fetch_node"))
 
 
 def _await_revision(function: str) -> int:
@@ -196,22 +198,42 @@ def _await_revision(function: str) -> int:
 
 def _await_restart(function: str) -> int:
     wait = _Wait(function)
+    is_ready, told_at = False, time.monotonic()
     for row in wait:
-        states = (row["restart"], row["start"])
-        if "failed" in states:
-            wait.tell(f"new instances do not start: {row['restart_why'] or row['failed_why']}")
+        states = (row["restart"], row["start"], row["trial"])
+        is_ready = row["start"] == "ready" and row["trial"] != "running"
+        if row["trial"] == "running":
+            wait.extend()
+            if time.monotonic() - told_at >= _TELL_S:
+                told_at = time.monotonic()
+                why = row["start_why"] or f"see skep logs {function}"
+                wait.tell(f"waiting for an instance to become ready; {why}")
+        elif "failed" in states:
+            why = row.get("restart_why") or row["failed_why"]
+            wait.tell(f"new instances do not start: {why}")
             return console.FAILED
-        if "waiting" in states:
+        elif row["trial"] == "skipped":
+            wait.tell(
+                "it is committed but untested, because there is no capacity for an instance: "
+                + row["trial_why"]
+            )
+            return 0
+        elif "waiting" in states:
             wait.tell(
                 "the restart is committed; new instances start when a node has capacity: "
                 + row["start_why"]
             )
             return 0
-        if row["restart"] != "running" and row["start"] != "starting":
+        elif row["restart"] != "running" and row["start"] != "starting":
             return 0
     if wait.has_timed_out:
         wait.tell(f"it is committed, and the restart is not finished yet; see skep why {function}")
-    return 0
+    elif not is_ready:
+        wait.tell(
+            "it is committed, but the function is gone, or waiting for its instance requires "
+            "function.read; get that permission, or pass --no-wait"
+        )
+    return 0 if is_ready else console.UNKNOWN
 
 
 def _await_promotion(function: str) -> bool:
