@@ -69,7 +69,7 @@ static struct status join_with(struct config_edit *e, const struct join_options 
                      "add %s --address %s\n",
                      result.identity.cluster.text, o->name, o->config_out, o->name, o->address);
         config_edit_tell(e);
-        if (result.keys.size > 0 && config_edit_get(e, "seal.cluster_key")[0] == '\0') {
+        if (result.keys.size > 0 && !join_config_names_key(e)) {
             (void)printf("but first configure the cluster key: seal: {cluster_key: file:PATH}, or "
                          "join with --cluster-key\n");
         }

@@ -156,8 +156,7 @@ bool host_config_names_key(const struct host *h)
 {
     struct config_edit *e = nullptr;
     const struct host_path path = host_config(h, &host_roles[HOST_SCHEDULER]);
-    bool names = status_is_ok(config_edit_open(&e, path.text, nullptr)) &&
-                 config_edit_get(e, "seal.cluster_key")[0] != '\0';
+    bool names = status_is_ok(config_edit_open(&e, path.text, nullptr)) && join_config_names_key(e);
     config_edit_close(e);
     return names;
 }

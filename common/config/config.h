@@ -125,7 +125,9 @@ struct config_identity {
 };
 
 /* The key of encryption at rest; common/seal/wrap.h has the forms. */
+#define CONFIG_CLUSTER_KEY_NONE "none"
 struct config_seal {
+    bool is_off;           /* The file says CONFIG_CLUSTER_KEY_NONE, so the key is not forgotten. */
     char *cluster_key;     /* NULL: nothing is sealed */
     char *cluster_key_old; /* may be NULL */
     char *pkcs11_module;   /* may be NULL */
@@ -148,7 +150,8 @@ struct config_backup {
     char *endpoint_ca_text, *credentials_text;
 };
 
-/* Who may do what in a cluster that is founded with this configuration. All zeros: no section. */
+/* Who may do what in a cluster that is founded with this configuration. Without a section, the
+ * mode is enforce and there is no root, with which no cluster can be founded. */
 enum { CONFIG_ROOTS_MAX = 8 };
 enum config_access_mode { CONFIG_ACCESS_OFF, CONFIG_ACCESS_REPORT, CONFIG_ACCESS_ENFORCE };
 struct config_access {
@@ -324,6 +327,10 @@ struct status scheduler_config_load(const char *path, struct scheduler_config **
 struct status scheduler_config_parse(const char *name, struct bytes text,
                                      struct scheduler_config **out, struct errmsg *msg);
 void scheduler_config_close(struct scheduler_config *c); /* frees c; NULL is fine */
+/* INVALID unless a new cluster would enforce roles and encrypt, or the file turns that off by name.
+ * A scheduler that has a log, or waits for one, needs neither. */
+struct status scheduler_config_check_bootstrap(const struct scheduler_config *c,
+                                               struct errmsg *msg);
 
 struct status agent_config_load(const char *path, struct agent_config **out, struct errmsg *msg);
 struct status agent_config_parse(const char *name, struct bytes text, struct agent_config **out,

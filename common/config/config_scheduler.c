@@ -1,6 +1,7 @@
 /* The keys of scheduler.yaml, and the rules between them. */
 #include "common/config/config_table.h"
 
+#include "common/mem.h"
 #include "common/seal/wrap.h"
 
 #include <stdio.h>
@@ -16,6 +17,11 @@ static struct status root_parse(const struct yamlnode *n, void *name, struct err
     return strncmp(n->text, "token.", strlen("token.")) == 0
                ? status_fail(msg, STATUS_INVALID, "%s names a token, not a user", n->text)
                : status_ok();
+}
+
+static struct status key_or_none_check(const char *text, struct errmsg *msg)
+{
+    return strcmp(text, CONFIG_CLUSTER_KEY_NONE) == 0 ? status_ok() : cluster_key_check(text, msg);
 }
 
 /* clang-format off */
@@ -83,19 +89,20 @@ static const struct config_key scheduler_keys[] = {
      NUMBER(BYTES, CONFIG_PAYLOAD_BYTES_MIN, CONFIG_CHUNK_BYTES_MAX),
      .default_number = CONFIG_PAYLOAD_BYTES_DEFAULT, .help = "Disk quota for payloads"},
 
-    {KEY("seal.cluster_key", seal.cluster_key), TEXT(cluster_key_check), .needs_value = true,
-     .default_help = "unencrypted",
-     .help = "[Cluster key](../operate/encryption.md): `file:PATH`, `credential:NAME` or "
-             "`pkcs11:URI`"},
+    {KEY("seal.cluster_key", seal.cluster_key), TEXT(key_or_none_check), .needs_value = true,
+     .default_help = "required at bootstrap",
+     .help = "[Cluster key](../operate/encryption.md): `file:PATH`, `credential:NAME`, "
+             "`pkcs11:URI`, or `none` for no encryption"},
     {KEY("seal.cluster_key_old", seal.cluster_key_old), TEXT(cluster_key_check),
      .help = "Previous cluster key, during replacement"},
     {KEY("seal.pkcs11_module", seal.pkcs11_module), PATH, .default_help = "the system's",
      .help = "PKCS#11 library"},
 
-    {KEY("access.mode", access.mode), WORD(access_modes, "off"), .needs_value = true,
+    {KEY("access.mode", access.mode), WORD(access_modes, "enforce"), .needs_value = true,
      .help = "[Access control](../operate/access-control.md) at bootstrap"},
     {ARRAY("access.root", access.roots, 1), PARSED(root_parse), .unique = true,
-     .help = "List of users with the role `root`; required unless the mode is `off`"},
+     .help = "List of users with the role `root`; required at bootstrap, unless the mode is "
+             "`off`"},
     {KEY("access.inherit", access.inherit), SWITCH("no"),
      .help = "`yes`: users who join without `--grant` get the roles of the join token's creator"},
 
@@ -151,14 +158,30 @@ static struct status backup_finish(const struct yamldoc *d, struct config_backup
     return s3 ? config_text_default(&b->region, REGION_DEFAULT) : status_ok();
 }
 
-/* A section that names no mode would protect nothing, and one without a root lock everybody out. */
+static struct status seal_finish(const struct yamldoc *d, struct config_seal *s, struct errmsg *msg)
+{
+    s->is_off = s->cluster_key != nullptr && strcmp(s->cluster_key, CONFIG_CLUSTER_KEY_NONE) == 0;
+    if (s->is_off) {
+        mem_free(s->cluster_key);
+        s->cluster_key = nullptr;
+    }
+    if (s->cluster_key == nullptr &&
+        (s->cluster_key_old != nullptr || s->pkcs11_module != nullptr)) {
+        return yamldoc_fail(d, "seal", STATUS_INVALID, msg, "needs cluster_key");
+    }
+    return status_ok();
+}
+
+static bool lacks_root(const struct config_access *a)
+{
+    return a->mode != CONFIG_ACCESS_OFF && a->roots_count == 0;
+}
+
+/* A section without a root would lock everybody out. */
 static struct status access_check(const struct yamldoc *d, const struct config_access *a,
                                   struct errmsg *msg)
 {
-    if (yamldoc_find(d, "access.mode") == nullptr && config_has_values(yamldoc_find(d, "access"))) {
-        return yamldoc_fail(d, "access", STATUS_INVALID, msg, "needs mode: off, report or enforce");
-    }
-    if (a->mode != CONFIG_ACCESS_OFF && a->roots_count == 0) {
+    if (lacks_root(a) && config_has_values(yamldoc_find(d, "access"))) {
         return yamldoc_fail(d, "access", STATUS_INVALID, msg,
                             "needs root, the users who grant the first roles, such as [alice]");
     }
@@ -178,10 +201,7 @@ static bool is_peer(const struct scheduler_config *c)
 static struct status scheduler_finish(const struct yamldoc *d, void *record, struct errmsg *msg)
 {
     struct scheduler_config *c = record;
-    if (c->seal.cluster_key == nullptr &&
-        (c->seal.cluster_key_old != nullptr || c->seal.pkcs11_module != nullptr)) {
-        return yamldoc_fail(d, "seal", STATUS_INVALID, msg, "needs cluster_key");
-    }
+    TRY(seal_finish(d, &c->seal, msg));
     TRY(backup_finish(d, &c->backup, msg));
     TRY(access_check(d, &c->access, msg));
     if (c->advertise == nullptr && !status_is_ok(address_check(c->listen, 1, nullptr))) {
@@ -225,6 +245,23 @@ struct status scheduler_config_parse(const char *name, struct bytes text,
     struct yamldoc *d;
     TRY(yamldoc_parse(&d, name, text, msg));
     return config_table_take(&scheduler_config_table, d, out, msg);
+}
+
+struct status scheduler_config_check_bootstrap(const struct scheduler_config *c, struct errmsg *msg)
+{
+    const bool is_open = lacks_root(&c->access),
+               is_plain = c->seal.cluster_key == nullptr && !c->seal.is_off;
+    if (!is_open && !is_plain) {
+        return status_ok();
+    }
+    return status_fail(
+        msg, STATUS_INVALID,
+        "the data directory is empty, and a new cluster needs %s%s%s in the configuration. If this "
+        "scheduler returns to an existing cluster, set may_bootstrap: no instead",
+        is_open ? "access.root, its first administrators (or access.mode: off)" : "",
+        is_open && is_plain ? " and " : "",
+        is_plain ? "seal.cluster_key, a key from skep key create (or none, for no encryption)"
+                 : "");
 }
 
 void scheduler_config_close(struct scheduler_config *c)

@@ -104,6 +104,12 @@ struct status join_config_agent(struct config_edit *e, const char *data,
     return s;
 }
 
+bool join_config_names_key(const struct config_edit *e)
+{
+    const char *key = config_edit_get(e, "seal.cluster_key");
+    return key[0] != '\0' && strcmp(key, CONFIG_CLUSTER_KEY_NONE) != 0;
+}
+
 struct status join_config_scheduler(struct config_edit *e, const char *data, const char *address,
                                     const char *cluster_key, const struct join_result *r,
                                     struct errmsg *msg)

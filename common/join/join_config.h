@@ -19,6 +19,8 @@ struct status join_config_agent(struct config_edit *e, const char *data,
 struct status join_config_scheduler(struct config_edit *e, const char *data, const char *address,
                                     const char *cluster_key, const struct join_result *r,
                                     struct errmsg *msg);
+/* Whether a scheduler's file says where the cluster key is, even if the file is incomplete. */
+bool join_config_names_key(const struct config_edit *e);
 /* Gives a key at the top a path or an address as its value, in quotes. */
 struct status join_config_text(struct config_edit *e, const char *key, const char *text,
                                struct errmsg *msg);

@@ -138,7 +138,8 @@ class Machine:
             self.skep("ca", "issue", "scheduler", name, "--cluster", "site", "--dir", ca, "--out", d.folder)
             with open(d.config, "w", encoding="ascii") as f:
                 f.write(f"cluster: site\nid: {name}\nlisten: {self.address(name)}\ndata: {d.data}\nca: {d.folder}/ca.crt\ncert: {d.folder}/cert.pem\n"
-                        f"key: {d.folder}/key.pem\nca_key: {ca}/ca.key\nseal: {{cluster_key: \"file:{self.key}\"}}\npeers:\n{peers}")
+                        f"key: {d.folder}/key.pem\nca_key: {ca}/ca.key\nseal: {{cluster_key: \"file:{self.key}\"}}\n"
+                        f"access: {{mode: off}}\npeers:\n{peers}")
             self._settle(d)
             d.start()
         wait_for(self.leader, "a leader", BACK_SECONDS)

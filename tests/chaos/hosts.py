@@ -144,7 +144,7 @@ class Hosts:
     def _scheduler(self, host, ca):
         peers = "".join(f'  - {{id: {h.name}, address: "{h.address}:{PORT}"}}\n' for h in self.schedulers)
         return (f"cluster: chaos\nid: {host.name}\nlisten: {host.address}:{PORT}\nca_key: {ca}/ca.key\n"
-                f"seal: {{cluster_key: \"file:{self.folder}/cluster.key\"}}\nlimits: {{chunks: 16Mi}}\npeers:\n{peers}")
+                f"seal: {{cluster_key: \"file:{self.folder}/cluster.key\"}}\naccess: {{mode: off}}\nlimits: {{chunks: 16Mi}}\npeers:\n{peers}")
 
     def _agent(self, host):
         addresses = "".join(f'  - "{h.address}:{PORT}"\n' for h in self.schedulers)

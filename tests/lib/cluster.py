@@ -299,7 +299,7 @@ class Cluster:
             lines["skep-agent"] = f"gvisor: {{program: {self.gvisor}}}"
         edits = {name: f'grep -q ^{line.split()[0]} "$2" || echo {shlex.quote(line)} >>"$2"\n' for name, line in lines.items()}
         if not self.encrypted:
-            edits["skep-scheduler"] = edits.get("skep-scheduler", "") + 'sed -i /^seal:/d "$2"\n'
+            edits["skep-scheduler"] = edits.get("skep-scheduler", "") + 'sed -i "s/^seal:.*/seal: {cluster_key: none}/" "$2"\n'
         if not edits:
             return self.programs
         programs, launcher = os.path.abspath(self.programs), os.path.join(self.folder, "launcher")
@@ -469,6 +469,13 @@ class Cluster:
             text, found = re.subn(r"^raft: \{", f"raft: {{{entry}, ", f.read(), flags=re.M)
             f.seek(0)
             f.write(text if found else f"{text}raft: {{{entry}}}\n")
+
+    def add_cluster_key(self, scheduler: str) -> None:
+        """Gives a scheduler of a cluster that is not encrypted the key, for its next start."""
+        with open(os.path.join(self.data, scheduler, "config.yaml"), "r+", encoding="utf-8") as f:
+            text = f.read().replace("cluster_key: none", f"cluster_key: 'file:{self.data}/cluster.key'")
+            f.seek(0)
+            f.write(text)
 
     def context(self, name, folder, schedulers=("s1",)):
         """A contexts file with the certificate in the folder; returns the environment that uses it."""

@@ -30,12 +30,14 @@ void server_fixture_file(const struct server_fixture *f, const char *name, const
 static void config_make(struct server_fixture *f, const char *section)
 {
     char text[1024];
-    int size = snprintf(text, sizeof text,
-                        "cluster: test\nid: s2\nlisten: 127.0.0.1:0\nadvertise: 127.0.0.1:7402\n"
-                        "data: %s/data\nca: %s/ca.pem\ncert: %s/cert.pem\nkey: %s/key.pem\n"
-                        "ca_key: %s/%s\n%s",
-                        f->folder, f->folder, f->folder, f->folder, f->folder,
-                        f->ca_key == nullptr ? "ca.key" : f->ca_key, section);
+    int size =
+        snprintf(text, sizeof text,
+                 "cluster: test\nid: s2\nlisten: 127.0.0.1:0\nadvertise: 127.0.0.1:7402\n"
+                 "data: %s/data\nca: %s/ca.pem\ncert: %s/cert.pem\nkey: %s/key.pem\n"
+                 "ca_key: %s/%s\naccess: {mode: off}\n%s%s",
+                 f->folder, f->folder, f->folder, f->folder, f->folder,
+                 f->ca_key == nullptr ? "ca.key" : f->ca_key,
+                 strstr(section, "seal:") == nullptr ? "seal: {cluster_key: none}\n" : "", section);
     struct errmsg msg = {.text = ""};
     struct status s =
         scheduler_config_parse("test", bytes_of(text, (size_t)size), &f->config, &msg);

@@ -22,8 +22,9 @@ struct server_fixture {
 
 /* Writes a file of mode 0600 into the fixture's folder, which server_fixture_open makes. */
 void server_fixture_file(const struct server_fixture *f, const char *name, const char *text);
-/* Starts the scheduler. section is added to its configuration, which has no peers. before, when it
- * is not NULL, is called first: the folder is there. */
+/* Starts the scheduler. section is added to its configuration, which has no peers, no roles, and
+ * no cluster key unless the section has one. before, when it is not NULL, is called first: the
+ * folder is there. */
 void server_fixture_open(struct server_fixture *f, const char *section,
                          void (*before)(struct server_fixture *f));
 /* Stops the scheduler, and removes the folder; 0: all went well. */

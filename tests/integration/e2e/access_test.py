@@ -323,10 +323,11 @@ class Team(ClusterCase):
             self.assertEqual(cluster.rows("whoami", env=cluster.context(user, out))[0]["roles"], roles)
 
 
-class Adopting(unittest.TestCase):
-    """One scheduler whose configuration has no section access."""
+class Handwritten(unittest.TestCase):
+    """One scheduler whose configuration an operator has written."""
 
     USERS = ("alice", "bob", "carol", "safe-1", "safe-2")
+    OPEN = {"access": {"mode": "off"}, "seal": {"cluster_key": "none"}}
 
     def setUp(self) -> None:
         self.folder = folder = tempfile.mkdtemp(prefix="skep-e2e.")
@@ -339,13 +340,20 @@ class Adopting(unittest.TestCase):
         def identity(name: str) -> dict[str, str]:
             return {"ca": f"{folder}/{name}/ca.crt", "cert": f"{folder}/{name}/cert.pem", "key": f"{folder}/{name}/key.pem"}
 
-        self.write("scheduler.yaml", {"cluster": "prod", "id": "s1", "listen": address, "data": f"{folder}/data", **identity("s1"),
-                                      "raft": {"free_min": "0B", "ballast": "0B"}, "peers": [{"id": "s1", "address": address}]})
+        self.config = {"cluster": "prod", "id": "s1", "listen": address, "data": f"{folder}/data", **identity("s1"),
+                       "raft": {"free_min": "0B", "ballast": "0B"}, "peers": [{"id": "s1", "address": address}]}
         self.write("contexts.yaml", {"contexts": [{"name": user, "schedulers": [address], **identity(user)} for user in self.USERS]})
-        with open(os.path.join(folder, "log"), "wb") as log:
-            scheduler = spawn([os.path.join(BIN, "skep-scheduler"), "--config", f"{folder}/scheduler.yaml"], stdout=log, stderr=log)
+
+    def command(self, **sections: Any) -> list[str]:
+        self.write("scheduler.yaml", self.config | sections)
+        return [os.path.join(BIN, "skep-scheduler"), "--config", f"{self.folder}/scheduler.yaml"]
+
+    def start(self, **sections: Any) -> subprocess.Popen[bytes]:
+        with open(os.path.join(self.folder, "log"), "wb") as log:
+            scheduler = spawn(self.command(**sections), stdout=log, stderr=log)
         self.addCleanup(self.stop, scheduler)
         wait_for(lambda: re.search(r"cluster version ([5-9]|\d\d)", self.skep("alice", "cluster", "status", code=None)), "the cluster has its version")
+        return scheduler
 
     def stop(self, scheduler: subprocess.Popen[bytes]) -> None:
         scheduler.terminate()
@@ -366,7 +374,29 @@ class Adopting(unittest.TestCase):
         self.assertIn(code, (None, done.returncode), f"{user}: skep {' '.join(args)}: {text}")
         return text
 
+    def test_a_new_cluster_enforces_roles_and_encrypts(self) -> None:
+        self.skep(None, "key", "create", "cluster.key")
+        access, seal = {"root": ["alice"]}, {"cluster_key": f"file:{self.folder}/cluster.key"}
+        for sections, says in (({}, "access.root.*seal.cluster_key"), ({"access": access}, "needs seal.cluster_key"), ({"seal": seal}, "needs access.root")):
+            refused = run(self.command(**sections))
+            self.assertEqual(refused.returncode, FAILED)
+            self.assertRegex(refused.stderr.decode(), f"{says}.*may_bootstrap: no")
+            self.assertFalse(os.path.exists(f"{self.folder}/data"))
+        self.start(access=access, seal=seal)
+        self.skep("bob", "namespace", "create", "shop", code=DENIED)
+        self.skep("alice", "namespace", "create", "shop")
+        self.assertRegex(self.skep("alice", "key", "status"), r"cluster +cluster +encrypted")
+
+    def test_a_stored_cluster_keeps_its_state_without_the_sections(self) -> None:
+        scheduler = self.start(**self.OPEN)
+        self.skep("bob", "namespace", "create", "shop")
+        self.stop(scheduler)
+        self.start()
+        self.assertRegex(self.skep("bob", "cluster", "status"), r"(?s)(?=.*access: off)(?=.*encryption: off)")
+        self.assertIn("shop", self.skep("bob", "namespace", "list"))
+
     def test_from_off_to_enforce(self) -> None:
+        self.start(**self.OPEN)
         look, apply, *prepare, report, enforce = commands("access adopt")
         _unpack, mark, issue, emergency = commands("access emergency")
         deploy = ("deploy", os.path.join(ROOT, "docs/examples/wordcount"), "--at-once")

@@ -144,7 +144,7 @@ class Disaster(ClusterCase):
             with open(self.config("s9"), "w", encoding="utf-8") as f:
                 f.write(f"""{{cluster: dev, id: s9, listen: "127.0.0.1:{port}", data: {folder}/data, ca: {folder}/ca.crt,
                     cert: {folder}/cert.pem, key: {folder}/key.pem, seal: {{cluster_key: "file:{cluster.data}/cluster.key"}},
-                    raft: {{free_min: 0B, ballast: 0B}}, peers: [{{id: {founder}, address: "{address}"}}]}}""")
+                    access: {{root: [dev]}}, raft: {{free_min: 0B, ballast: 0B}}, peers: [{{id: {founder}, address: "{address}"}}]}}""")
 
         configure("s9", f"127.0.0.1:{port}")
         cluster.adopt("scheduler", "s9", cluster.spawn_daemon("scheduler", "s9"), port)

@@ -160,8 +160,7 @@ class WithoutKey(MarkerCase):
 
         digests = {"".join(path.split("/")[-2:]) for path in glob.glob(f"{chunks}/??/*")}
         cluster.kill("s1")
-        with open(os.path.join(cluster.data, "s1", "config.yaml"), "a", encoding="utf-8") as f:
-            f.write(f"seal: {{cluster_key: 'file:{cluster.data}/cluster.key'}}\n")
+        cluster.add_cluster_key("s1")
         cluster.restart("s1")
         cluster.elected()
         wait_for(lambda: [row["encrypted"] for row in self.places("scheduler")] == [True], "all chunks are converted")

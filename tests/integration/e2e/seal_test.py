@@ -302,7 +302,7 @@ class Unsealed(SealCase):
         data = os.path.join(cluster.data, "s1", "data")
         os.rename(data, data + ".sealed")
         os.mkdir(data, 0o700)
-        self.configure("s1", [])
+        self.configure("s1", ["seal: {cluster_key: none}"])
         cluster.restart("s1")
         wait_for(cluster.leader, "a leader")
         self.assertEqual(len(re.findall("data on disk is not encrypted", cluster.log("s1"))), 1)

@@ -304,7 +304,7 @@ class Restored(ClusterCase):
         cluster.kill("n1", signal.SIGTERM)
 
         self.assertNotIn(b"encryption: off", cluster.skep("cluster", "status").stdout)
-        self.found_anew("")
+        self.found_anew("seal: {cluster_key: none}\n")
         self.assertIn(b"encryption: off", cluster.skep("cluster", "status").stdout)
         self.fails(USAGE, "secret", "set", "db", "--file", "-", input=value(3).encode(), says="secrets need encryption at rest")
         self.fails(USAGE, *restore, says="the backup has secrets, which need encryption at rest")

@@ -452,8 +452,7 @@ class AddedKey(VolumeCase):
         self.do("a", "put('/c/f', 'plain')")
         (plain,) = self.disks()
         cluster.kill("s1")
-        with open(os.path.join(cluster.data, "s1", "config.yaml"), "a", encoding="utf-8") as f:
-            f.write(f"seal: {{cluster_key: 'file:{cluster.data}/cluster.key'}}\n")
+        cluster.add_cluster_key("s1")
         cluster.restart("s1")
         cluster.elected()
         wait_for(lambda: self.node().get("encryption") not in (None, "", "none"), "the node encrypts")

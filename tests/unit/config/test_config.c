@@ -140,6 +140,7 @@ static void a_seal_has_a_cluster_key_of_a_known_form(void **)
         const char *seal, *says;
     } cases[] = {
         {"{cluster_key_old: \"file:/k\"}", "s.yaml:9: seal: needs cluster_key"},
+        {"{cluster_key: none, cluster_key_old: \"file:/k\"}", "s.yaml:9: seal: needs cluster_key"},
         {"{cluster_key: /k}",
          "s.yaml:9: seal.cluster_key: is not file:PATH, credential:NAME or pkcs11:URI"},
         {"{cluster_key: \"file:k\"}", "s.yaml:9: seal.cluster_key: file: takes an absolute path"},
@@ -550,16 +551,16 @@ static void out_of_memory_in_put_changes_nothing(void **)
     }
 }
 
-static void access_is_off_without_its_section(void **)
+static void access_has_no_root_without_its_section(void **)
 {
     struct scheduler_config *c = scheduler_of(scheduler);
-    assert_int_equal(c->access.mode, CONFIG_ACCESS_OFF);
+    assert_int_equal(c->access.mode, CONFIG_ACCESS_ENFORCE);
     assert_int_equal(c->access.roots_count, 0);
     assert_false(c->access.inherit);
     scheduler_config_close(c);
     char text[sizeof scheduler + 80];
-    (void)snprintf(text, sizeof text, "%saccess: {mode: enforce, root: [%s], inherit: yes}\n",
-                   scheduler, "a, b, c, d, e, f, g, h");
+    (void)snprintf(text, sizeof text, "%saccess: {root: [%s], inherit: yes}\n", scheduler,
+                   "a, b, c, d, e, f, g, h");
     c = scheduler_of(text);
     assert_int_equal(c->access.mode, CONFIG_ACCESS_ENFORCE);
     assert_int_equal(c->access.roots_count, CONFIG_ROOTS_MAX);
@@ -591,6 +592,40 @@ static void every_boolean_key_takes_every_spelling(void **)
 }
 
 #define IDENTITY "cluster: c\nca: /a\ncert: /b\nkey: /k\n"
+
+static void a_bootstrap_needs_roles_and_a_key_or_their_refusal(void **)
+{
+    static const struct {
+        const char *sections;
+        bool lacks_root, lacks_key;
+    } rows[] = {
+        {"", true, true},
+        {"access:\nseal:\n", true, true},
+        {"access: {}\nseal: {}\n", true, true},
+        {"access: {root: [a]}\n", false, true},
+        {"access: {mode: off}\n", false, true},
+        {"seal: {cluster_key: \"file:/k\"}\n", true, false},
+        {"seal: {cluster_key: none}\n", true, false},
+        {"access: {root: [a]}\nseal: {cluster_key: \"file:/k\"}\n", false, false},
+        {"access: {mode: report, root: [a]}\nseal: {cluster_key: none}\n", false, false},
+        {"access: {mode: off}\nseal: {cluster_key: none}\n", false, false},
+    };
+    for (size_t i = 0; i < countof(rows); i++) {
+        char text[512];
+        struct errmsg msg = {""};
+        (void)snprintf(text, sizeof text,
+                       IDENTITY
+                       "id: s1\nlisten: h:1\ndata: /d\npeers: [{id: s1, address: h:1}]\n%s",
+                       rows[i].sections);
+        struct scheduler_config *c = scheduler_of(text);
+        assert_int_equal(c->seal.cluster_key != nullptr, strstr(text, "file:") != nullptr);
+        assert_int_equal(scheduler_config_check_bootstrap(c, &msg).code,
+                         rows[i].lacks_root || rows[i].lacks_key ? STATUS_INVALID : STATUS_OK);
+        assert_int_equal(strstr(msg.text, "access.root") != nullptr, rows[i].lacks_root);
+        assert_int_equal(strstr(msg.text, "seal.cluster_key") != nullptr, rows[i].lacks_key);
+        scheduler_config_close(c);
+    }
+}
 
 static void empty_sections_and_harmless_keys_load_with_a_warning(void **)
 {
@@ -745,8 +780,9 @@ int main(void)
         cmocka_unit_test(a_removed_context_is_no_longer_current),
         cmocka_unit_test(contexts_have_a_limit),
         cmocka_unit_test(out_of_memory_in_put_changes_nothing),
+        cmocka_unit_test(a_bootstrap_needs_roles_and_a_key_or_their_refusal),
         cmocka_unit_test(empty_sections_and_harmless_keys_load_with_a_warning),
-        cmocka_unit_test(access_is_off_without_its_section),
+        cmocka_unit_test(access_has_no_root_without_its_section),
         cmocka_unit_test(an_unjoined_host_may_have_directories_without_data),
         cmocka_unit_test(contexts_too_long_to_load_are_not_saved),
     };

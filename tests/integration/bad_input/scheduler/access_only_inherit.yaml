@@ -1,4 +1,4 @@
-# FILE:10: access: needs mode: off, report or enforce
+# FILE:10: access: needs root, the users who grant the first roles, such as [alice]
 cluster: c
 id: s1
 listen: 127.0.0.1:7400
@@ -7,4 +7,4 @@ ca: /ca
 cert: /c
 key: /k
 peers: [{id: s1, address: "127.0.0.1:7400"}]
-access: {root: [alice]}
+access: {inherit: yes}
