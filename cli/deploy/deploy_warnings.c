@@ -200,10 +200,6 @@ static void warn_of_links(FILE *to, const struct package_list *files)
 void deploy_warnings_print(FILE *to, const struct function_spec *spec,
                            const struct package_list *files, bool of_python)
 {
-    output_safe(to, bytes_of(files->warnings.data, files->warnings.size));
-    if (faccessat(files->root, IGNORE_FILE ".txt", F_OK, 0) == 0) {
-        (void)fputs(IGNORE_FILE ".txt is not read; rename it to " IGNORE_FILE "\n", to);
-    }
     warn_of_secret_files(to, files, of_python);
     warn_of_links(to, files);
     if (spec != nullptr) {

@@ -28,6 +28,7 @@ struct ignore_source {
     size_t base;  /* as in struct ignore_rule */
     size_t first; /* the index of its first rule */
     size_t line;
+    bool is_written; /* by a user, and so may have mistakes */
 };
 
 static struct ignore_source source_of(const struct ignore *i, const char *base)
@@ -63,20 +64,20 @@ static const char *mistake_in(const char *pattern)
         }
     }
     if (isblank((unsigned char)pattern[0]) || pattern[size - 1] == '\t') {
-        return "starts with a blank or ends with a tab, which is part of the name";
+        return "starts with a blank or ends with a tab; remove it, or write ? for it";
     }
     if (strstr(pattern, "\xc2\xa0") != nullptr || strstr(pattern, TEXT_UTF8_MARK) != nullptr ||
         strstr(pattern, "\xe2\x80\x8b") != nullptr) {
-        return "has a no-break space or an invisible character, which is part of the name";
+        return "has a no-break space or an invisible character; remove it, or write * for it";
     }
     if (strncmp(pattern, "./", 2) == 0) {
         return "starts with ./ and matches nothing; start it with / instead";
     }
     if (size > 1 && strchr("\"'", pattern[0]) != nullptr && pattern[size - 1] == pattern[0]) {
-        return "is in quotes, which are part of the name";
+        return "is in quotes, which would be part of the name; remove them";
     }
     return strstr(pattern, " #") != nullptr || strstr(pattern, "\t#") != nullptr
-               ? "has a #, which starts a comment only at the start of a line"
+               ? "has a #; give a comment its own line, or write \\# in a name"
                : nullptr;
 }
 
@@ -125,12 +126,11 @@ static struct status line_take(struct ignore *i, const struct ignore_source *fro
     memcpy(r.pattern, line, size);
     r.pattern[size] = '\0';
     i->rules[i->count++] = r;
-    const char *mistake =
-        r.pattern[strspn(r.pattern, " \t")] == '#' ? nullptr : mistake_in(r.pattern);
-    return mistake == nullptr || status_is_ok(buffer_printf(&i->warnings, "%s:%zu: the rule %s\n",
-                                                            from->name, from->line, mistake))
-               ? status_ok()
-               : status_fail(msg, STATUS_NOMEM, "out of memory");
+    const bool is_comment = r.pattern[strspn(r.pattern, " \t")] == '#';
+    const char *mistake = from->is_written && !is_comment ? mistake_in(r.pattern) : nullptr;
+    return mistake == nullptr ? status_ok()
+                              : status_fail(msg, STATUS_INVALID, "%s:%zu: the rule %s", from->name,
+                                            from->line, mistake);
 }
 
 /* A line ends with LF, or with CR alone. A CR before "]" or LF stays in the line: the usual rules
@@ -173,10 +173,11 @@ static struct status lines_take(struct ignore *i, struct ignore_source *from, co
     return status_ok();
 }
 
-struct status ignore_parse(struct ignore *i, const char *base, struct bytes text,
-                           struct errmsg *msg)
+static struct status text_take(struct ignore *i, const char *base, bool is_written,
+                               struct bytes text, struct errmsg *msg)
 {
     struct ignore_source from = source_of(i, base);
+    from.is_written = is_written;
     struct status s = text.size > IGNORE_BYTES_MAX
                           ? status_fail(msg, STATUS_LIMIT, "%s: has more than %d bytes", from.name,
                                         IGNORE_BYTES_MAX)
@@ -185,6 +186,12 @@ struct status ignore_parse(struct ignore *i, const char *base, struct bytes text
         ignore_drop(i, from.first);
     }
     return s;
+}
+
+struct status ignore_parse(struct ignore *i, const char *base, struct bytes text,
+                           struct errmsg *msg)
+{
+    return text_take(i, base, false, text, msg);
 }
 
 struct status ignore_open(struct ignore *out, struct errmsg *msg)
@@ -210,6 +217,11 @@ static struct status read_failed(const struct ignore *i, const char *base, int e
 
 struct status ignore_load(struct ignore *i, const char *base, int directory, struct errmsg *msg)
 {
+    /* Editors on Windows add that extension, and hide it. */
+    if (base[0] == '\0' && faccessat(directory, IGNORE_FILE ".txt", F_OK, 0) == 0) {
+        return status_fail(msg, STATUS_INVALID,
+                           IGNORE_FILE ".txt is not read; rename it to " IGNORE_FILE);
+    }
     AUTO_CLOSE int fd =
         openat(directory, IGNORE_FILE, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
     if (fd < 0) {
@@ -221,7 +233,7 @@ struct status ignore_load(struct ignore *i, const char *base, int directory, str
     }
     const ssize_t got = file_read(fd, text, IGNORE_BYTES_MAX + 1);
     return got < 0 ? read_failed(i, base, errno, msg)
-                   : ignore_parse(i, base, bytes_of(text, (size_t)got), msg);
+                   : text_take(i, base, true, bytes_of(text, (size_t)got), msg);
 }
 
 void ignore_drop(struct ignore *i, size_t count)
@@ -235,7 +247,6 @@ void ignore_close(struct ignore *i)
 {
     ignore_drop(i, 0);
     mem_free(i->rules);
-    buffer_close(&i->warnings);
     *i = (struct ignore){};
 }
 

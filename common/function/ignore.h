@@ -25,7 +25,6 @@ struct ignore_rule {
 struct ignore {
     struct ignore_rule *rules;
     size_t count;
-    struct buffer warnings; /* a line for each rule that probably does not do what was meant */
 };
 
 /* The rules that always count: one name on each line. */
@@ -41,7 +40,8 @@ struct status ignore_open(struct ignore *out, struct errmsg *msg);
  * added then. */
 struct status ignore_parse(struct ignore *i, const char *base, struct bytes text,
                            struct errmsg *msg);
-/* The same for the .skepignore of that open directory, which may have none. DENIED and IO, too. */
+/* The same for the .skepignore of that open directory, which may have none. DENIED and IO, too. A
+ * rule that cannot match what its author meant is INVALID, since those files would be uploaded. */
 struct status ignore_load(struct ignore *i, const char *base, int directory, struct errmsg *msg);
 /* Keeps only the first `count` rules. */
 void ignore_drop(struct ignore *i, size_t count);

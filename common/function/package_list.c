@@ -300,8 +300,6 @@ struct status package_list_open(struct package_list *out, const char *folder,
     }
     struct status s =
         walk_top(&w, folder, without != nullptr ? without->rules : bytes_of(nullptr, 0), msg);
-    w.list.warnings = w.ignored.warnings;
-    w.ignored.warnings = (struct buffer){};
     ignore_close(&w.ignored);
     if (!status_is_ok(s)) {
         package_list_close(&w.list);
@@ -321,7 +319,6 @@ void package_list_close(struct package_list *list)
         mem_free(list->entries[i].target);
     }
     mem_free(list->entries);
-    buffer_close(&list->warnings);
     if (list->path[0] != '\0') {
         (void)close(list->root);
     }

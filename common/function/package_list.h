@@ -28,8 +28,7 @@ struct package_list {
     char path[PATH_MAX];           /* of the directory: absolute, without links */
     struct package_entry *entries; /* sorted by path */
     size_t count;
-    uint64_t bytes;         /* of the files */
-    struct buffer warnings; /* see struct ignore */
+    uint64_t bytes; /* of the files */
 };
 
 struct package_omissions {

@@ -19,7 +19,7 @@ from unittest import mock
 
 import mock_api
 import skep
-from skep._cli import entry_options
+from skep._cli import archive, entry_options
 from skep.app import cluster, deploy_tool, handlers, instance, library_files, local_files, manifest, output, place, siblings, values
 from skep.app import python_steps
 
@@ -371,6 +371,18 @@ class Bytecode(Case):
 
 
 class LocalFiles(Case):
+    def test_a_directory_with_a_rule_that_cannot_work_is_not_sent(self) -> None:
+        self.write({"skep.yaml": "name: f\ncommand: [cat]\n", "lib/keys": ""})
+        for rules, says in ((b"ok\nkeys\\server.pem", "lib/.skepignore:2: the rule has a backslash"), (b"./keys", "starts with ./"),
+                            (b"  keys", "starts with a blank"), (b"keys\t", "ends with a tab"), (b"*.pem # keys", "has a #"),
+                            (b"caf\xe9", "is not UTF-8"), (b"keys\xc2\xa0", "no-break space"), (b'"my keys"', "is in quotes")):
+            (self.folder / "lib/.skepignore").write_bytes(rules)
+            self.assertRaisesRegex(skep.Invalid, says, archive.Archive, str(self.folder), True)
+        (self.folder / "lib/.skepignore").write_bytes(b"# caf\xe9\n  # note\n\\#a\ntake \\#2\nmy\\ keys\n*.py[cod]\ncaf\xc3\xa9  \r\n")
+        archive.Archive(str(self.folder), True)
+        self.write({".skepignore.txt": "keys\n"})
+        self.assertRaisesRegex(skep.Invalid, "rename it to .skepignore", archive.Archive, str(self.folder), True)
+
     def test_patterns_are_those_of_dockerignore(self):
         self.write(dict.fromkeys(("a.py", "a.env", "d/b.py", "d/b.env", ".git/config"), ""))
         for ignore, kept in (([], "a.env a.py d/b.env d/b.py"), (["*.env"], "a.py d/b.env d/b.py"), (["**/*.env"], "a.py d/b.py"), (["**.env"], "a.py d/b.py"),

@@ -141,29 +141,6 @@ static void a_line_may_end_with_cr_alone(void **)
     ignore_close(&r);
 }
 
-static void a_rule_that_cannot_work_gets_a_warning(void **)
-{
-    static const char *const rows[][2] = {
-        {"ok\nkeys\\server.pem", ":2: the rule has a backslash"},
-        {"./keys", "starts with ./"},
-        {"  keys", "starts with a blank"},
-        {"keys\t", "ends with a tab"},
-        {"*.pem # keys", "has a #"},
-        {"caf\xe9", "is not UTF-8"},
-        {"keys\xc2\xa0", "no-break space"},
-        {"\"my keys\"", "is in quotes"},
-        {"# caf\xe9\n  # note\n\\#a\nmy\\ keys\n*.py[cod]\ncaf\xc3\xa9  \r\n", nullptr},
-    };
-    for (size_t i = 0; i < countof(rows); i++) {
-        struct ignore r = rules(rows[i][0]);
-        const char *says = rows[i][1];
-        assert_int_equal(r.warnings.size > 0, says != nullptr);
-        assert_true(says == nullptr ||
-                    memmem(r.warnings.data, r.warnings.size, says, strlen(says)) != nullptr);
-        ignore_close(&r);
-    }
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -171,7 +148,6 @@ int main(void)
         cmocka_unit_test(what_tools_leave_behind_is_out_unless_taken_back),
         cmocka_unit_test(what_is_no_list_is_refused),
         cmocka_unit_test(a_line_may_end_with_cr_alone),
-        cmocka_unit_test(a_rule_that_cannot_work_gets_a_warning),
     };
     return cmocka_run_group_tests(tests, nullptr, nullptr);
 }

@@ -334,6 +334,36 @@ static void a_link_that_leaves_through_another_link_is_refused(void **)
     folder_close(&f);
 }
 
+static void a_rule_that_cannot_work_is_refused(void **)
+{
+    static const char *const rows[][2] = {
+        {"ok\nkeys\\server.pem", "lib/.skepignore:2: the rule has a backslash"},
+        {"./keys", "starts with ./"},
+        {"  keys", "starts with a blank"},
+        {"keys\t", "ends with a tab"},
+        {"*.pem # keys", "has a #"},
+        {"caf\xe9", "is not UTF-8"},
+        {"keys\xc2\xa0", "no-break space"},
+        {"\"my keys\"", "is in quotes"},
+        {"# caf\xe9\n  # note\n\\#a\ntake \\#2\nmy\\ keys\n*.py[cod]\ncaf\xc3\xa9  \r\n", ""},
+    };
+    struct folder f;
+    struct package_list list = {};
+    folder_open(&f);
+    folder_put(&f, "lib");
+    for (size_t i = 0; i < countof(rows); i++) {
+        struct errmsg msg = {""};
+        text_put(&f, "lib/.skepignore", rows[i][0]);
+        assert_int_equal(package_list_open(&list, f.path, nullptr, &msg).code,
+                         rows[i][1][0] != '\0' ? STATUS_INVALID : STATUS_OK);
+        assert_non_null(strstr(msg.text, rows[i][1]));
+        package_list_close(&list);
+    }
+    text_put(&f, ".skepignore.txt", "keys\n");
+    assert_int_equal(package_list_open(&list, f.path, nullptr, nullptr).code, STATUS_INVALID);
+    folder_close(&f);
+}
+
 static void a_nested_skepignore_applies_below_its_directory(void **)
 {
     static const char *const files[] = {
@@ -755,6 +785,7 @@ int main(void)
         cmocka_unit_test(outward_links_are_not_packed),
         cmocka_unit_test(links_inside_are_packed_in_every_spelling),
         cmocka_unit_test(a_link_that_leaves_through_another_link_is_refused),
+        cmocka_unit_test(a_rule_that_cannot_work_is_refused),
         cmocka_unit_test(a_nested_skepignore_applies_below_its_directory),
         cmocka_unit_test(fifos_and_sockets_are_not_packed),
         cmocka_unit_test(unprintable_names_are_not_packed),

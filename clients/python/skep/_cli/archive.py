@@ -149,9 +149,7 @@ class Archive:
 
     def _walk(self, base: str, rules: list[ignore.Rule]) -> None:
         directory = os.path.join(self._root, base)
-        if os.path.isfile(own := os.path.join(directory, ignore.FILE)):
-            with open(own, "rb") as file:
-                rules = rules + ignore.parse(file.read(), base)
+        rules = rules + ignore.load(self._root, base)
         for name in sorted(os.listdir(directory)):
             path = base + name
             status = _status(os.path.join(self._root, path))

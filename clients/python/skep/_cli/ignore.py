@@ -19,6 +19,13 @@ _CLASSES = {b"alnum": b"0-9A-Za-z", b"alpha": b"A-Za-z", b"blank": b" \t", b"cnt
 _TOKEN = re.compile(rb"\\(.)|\[([!^]?)((?:\[:[a-z]+:\]|\\.|.)(?:\[:[a-z]+:\]|\\.|[^\]])*)\]|(\*+|.)", re.S)
 _MEMBER = re.compile(rb"\[:([a-z]+):\]|\\?(.)(?:-\\?(.))?", re.S)
 _NOTHING = b"(?!)"
+# Git reads these patterns literally, so they match nothing that their author meant.
+_MISTAKES = {rb"\\([0-9A-Za-z.]|\Z)": "has a backslash; separate directories with /",
+             rb"\A[ \t]|\t\Z": "starts with a blank or ends with a tab; remove it, or write ? for it",
+             rb"\xc2\xa0|\xef\xbb\xbf|\xe2\x80\x8b": "has a no-break space or an invisible character; remove it, or write * for it",
+             rb"\A\./": "starts with ./ and matches nothing; start it with / instead",
+             rb"""\A(["']).*\1\Z""": "is in quotes, which would be part of the name; remove them",
+             rb"[ \t]#": "has a #; give a comment its own line, or write \\# in a name"}
 
 
 class Rule(NamedTuple):
@@ -52,16 +59,34 @@ def _path(pattern: bytes) -> bytes:
     return b"".join(b"(?:[^/]+/)*" if part is None else part + b"/" for part in directories) + (b".+" if last is None else last)
 
 
-def parse(text: bytes, base: str = "") -> list[Rule]:
-    """`base` is the path of the file's directory with its slash, and empty at the top."""
+def _mistake_in(pattern: bytes) -> str | None:
+    if pattern.lstrip(b" \t").startswith(b"#"):
+        return None
+    if pattern.decode(errors="ignore").encode() != pattern:
+        return "is not UTF-8; save the file as UTF-8"
+    return next((text for mistake, text in _MISTAKES.items() if re.search(mistake, pattern, re.S)), None)
+
+
+def load(root: str, base: str) -> list[Rule]:
+    """The rules of the directory `base` below `root`. A mistake raises Invalid, since the files that were meant would be sent."""
+    file = pathlib.Path(root, base, FILE)
+    if not base and pathlib.Path(root, f"{FILE}.txt").exists():
+        raise skep.Invalid(f"{FILE}.txt is not read; rename it to {FILE}")
+    return parse(file.read_bytes(), base, is_written=True) if file.is_file() else []
+
+
+def parse(text: bytes, base: str = "", is_written: bool = False) -> list[Rule]:
+    """`base` is the path of the file's directory with its slash, and empty at the top. `is_written`: by a user."""
     if b"\0" in text:
         raise skep.Invalid(f"{base}{FILE}: is UTF-16 or not a text file; save it as UTF-8")
     rules = []
-    for line in re.split(rb"\n|\r(?!\r*[\]\n])", text.removeprefix(b"\xef\xbb\xbf")):
+    for number, line in enumerate(re.split(rb"\n|\r(?!\r*[\]\n])", text.removeprefix(b"\xef\xbb\xbf")), 1):
         line = re.sub(rb"(\\.)| +$", rb"\1", line.removesuffix(b"\r"), flags=re.S)
         pattern = line.removeprefix(b"!").removesuffix(b"/")
         anchored = b"/" in pattern
         if pattern.removeprefix(b"/") and not line.startswith(b"#"):
+            if is_written and (mistake := _mistake_in(pattern.removeprefix(b"/"))):
+                raise skep.Invalid(f"{base}{FILE}:{number}: the rule {mistake}")
             expression = _path(pattern.removeprefix(b"/")) if anchored else _part(pattern)
             rules.append(Rule(re.compile(expression, re.S), len(base.encode()), line.startswith(b"!"), line.endswith(b"/"), anchored))
     return rules
