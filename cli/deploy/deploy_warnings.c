@@ -2,7 +2,6 @@
 
 #include "cli/common/cli.h"
 #include "common/file.h"
-#include "common/function/cron.h"
 #include "common/manifest/keys.h"
 #include "common/manifest/packages.h"
 #include "proto/volumes.h"
@@ -50,22 +49,6 @@ static void warn_of_env(FILE *to, const struct function_spec *m, const struct pa
                           "env.%s looks like a secret, and env is neither rotated nor masked in "
                           "logs; skep secret set NAME, then secrets: [{name: NAME, env: %s}]\n",
                           key, key);
-        }
-    }
-}
-
-static void warn_of_schedules(FILE *to, const struct function_spec *m)
-{
-    for (size_t i = 0; i < m->schedules_count; i++) {
-        const struct schedule_spec *k = &m->schedules[i];
-        struct cron c;
-        if (k->timezone[0] != '\0' && status_is_ok(cron_parse(k->cron, &c, nullptr)) &&
-            c.every_ms != 0) {
-            (void)fprintf(
-                to,
-                "schedule %s: timezone has no effect on @every, which counts from midnight "
-                "UTC; for a time of day in %s, write a cron expression such as \"0 0 * * *\"\n",
-                k->name, k->timezone);
         }
     }
 }
@@ -212,7 +195,6 @@ void deploy_warnings_of_function(FILE *to, const struct function_spec *spec,
 {
     warn_of_requirements(to, spec, files);
     warn_of_env(to, spec, files);
-    warn_of_schedules(to, spec);
     warn_of_rate(to, spec);
     warn_of_locks(to, spec);
 }

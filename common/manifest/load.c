@@ -1,6 +1,7 @@
 #include "common/manifest/load.h"
 
 #include "common/formats/yamlkeys.h"
+#include "common/function/cron.h"
 #include "common/function/zone_file.h"
 #include "common/manifest/build_keys.h"
 #include "common/manifest/check.h"
@@ -400,6 +401,18 @@ static void gpu_resolve(const struct loader *l, struct function_spec *spec)
     spec->tmp_exec = spec->tmp_exec || is_omitted(l, "resources.tmp_exec");
 }
 
+/* @every counts from the epoch in UTC. With an interval of hours, that is another time of day. */
+static struct status zone_need_check(const char *text, struct errmsg *msg)
+{
+    constexpr uint64_t HOUR_MS = 3600000;
+    struct cron c;
+    return status_is_ok(cron_parse(text, &c, nullptr)) && c.every_ms > HOUR_MS
+               ? status_fail(msg, STATUS_INVALID,
+                             "has no effect on @every, which counts from midnight UTC; remove it, "
+                             "or write a cron expression such as \"0 0 * * *\"")
+               : status_ok();
+}
+
 /* Schedulers have no time zone database, so the spec carries each zone's rule and exceptions. */
 static struct status zones_resolve(const struct loader *l, struct function_spec *spec)
 {
@@ -410,6 +423,7 @@ static struct status zones_resolve(const struct loader *l, struct function_spec 
         if (s->timezone[0] != '\0') {
             (void)snprintf(path, sizeof path, "schedules[%zu].timezone", i);
             TRY(yamldoc_blame(l->doc, path, zone_find(s->timezone, &zone, l->msg), l->msg));
+            TRY(yamldoc_blame(l->doc, path, zone_need_check(s->cron, l->msg), l->msg));
             TRY(text_copy(l->arena, zone.rule, &s->zone_rule));
             TRY(text_copy(l->arena, zone.exceptions, &s->zone_exceptions));
         }

@@ -121,11 +121,10 @@ static void each_takes_one_payload_per_line_or_says_why_not(void **)
     }
 }
 
-static void expect_warning(const struct folder *f, struct schedule_spec *schedule, const char *text)
+static void expect_warning(const struct folder *f, const char *text)
 {
     struct package_list list;
-    const struct function_spec spec = {
-        .runtime = "c", .schedules = schedule, .schedules_count = schedule != nullptr};
+    const struct function_spec spec = {.runtime = "c"};
     assert_true(status_is_ok(package_list_open(&list, f->path, nullptr, nullptr)));
     FILE *to = listen_open();
     deploy_warnings_print(to, &spec, &list, false);
@@ -165,28 +164,17 @@ static void a_deploy_names_secret_files_until_a_rule_decides(void **)
     folder_open(&f);
     text_put(&f, ".env.example", "A=");
     text_put(&f, "ca.pem", "-----BEGIN CERTIFICATE-----\n");
-    expect_warning(&f, nullptr, "");
+    expect_warning(&f, "");
     folder_put(&f, "tls");
     text_put(&f, ".env", "A=1");
     text_put(&f, "tls/own.pem", "-----BEGIN PRIVATE KEY-----\n");
-    expect_warning(&f, nullptr, ".env, tls/own.pem may hold secrets");
+    expect_warning(&f, ".env, tls/own.pem may hold secrets");
     text_put(&f, ".skepignore", "tls/\n!*nv\n");
-    expect_warning(&f, nullptr, ".env may hold secrets");
+    expect_warning(&f, ".env may hold secrets");
     text_put(&f, ".skepignore", "tls/\n!.env\n");
-    expect_warning(&f, nullptr, "");
+    expect_warning(&f, "");
     link_put(&f, "keys", "tls/");
-    expect_warning(&f, nullptr, "keys is a symbolic link to tls, which is left out");
-    folder_close(&f);
-}
-
-static void a_deploy_says_that_every_has_no_zone(void **)
-{
-    struct folder f;
-    struct schedule_spec k = {.name = "a", .cron = "@daily", .timezone = "Asia/Tokyo"};
-    folder_open(&f);
-    expect_warning(&f, &k, "");
-    k.cron = "@every 24h";
-    expect_warning(&f, &k, "schedule a: timezone has no effect on @every");
+    expect_warning(&f, "keys is a symbolic link to tls, which is left out");
     folder_close(&f);
 }
 
@@ -278,7 +266,6 @@ int main(void)
         cmocka_unit_test(each_takes_one_payload_per_line_or_says_why_not),
         cmocka_unit_test(a_deploy_under_gvisor_names_the_volumes_without_locks),
         cmocka_unit_test(a_deploy_names_secret_files_until_a_rule_decides),
-        cmocka_unit_test(a_deploy_says_that_every_has_no_zone),
         cmocka_unit_test(a_deploy_says_that_a_rate_limits_no_web_request),
         cmocka_unit_test(watch_sees_uploaded_files_the_manifest_and_the_payload),
     };

@@ -177,7 +177,8 @@ static void a_schedule_has_a_zone_and_an_overlap(void **)
     struct function_spec m =
         parsed(SMALL "schedules:\n"
                      "  - {name: a, cron: '0 9 * * mon-fri', timezone: Europe/Berlin}\n"
-                     "  - {name: b, cron: '@daily', timezone: UTC, overlap: skip}\n");
+                     "  - {name: b, cron: '@daily', timezone: UTC, overlap: skip}\n"
+                     "  - {name: c, cron: '@every 1h', timezone: Asia/Tokyo}\n");
     assert_string_equal(m.schedules[0].timezone, "Europe/Berlin");
     assert_string_equal(m.schedules[0].zone_rule, "CET-1CEST,M3.5.0,M10.5.0/3");
     assert_string_equal(m.schedules[0].overlap, "");
