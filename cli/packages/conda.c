@@ -50,6 +50,28 @@ static struct status list_take(struct build *b, const struct yamldoc *d,
     return status_ok();
 }
 
+/* Nothing activates the environment, so only the manifest's env sets variables. */
+static struct status variables_check(struct build *b, const struct yamldoc *d)
+{
+    const struct function_spec *spec = b->project->spec;
+    const struct yamlnode *all = child_named(d->root, "variables");
+    if (all != nullptr && all->kind != YAMLNODE_MAP) {
+        return yamldoc_fail_node(d, all, STATUS_INVALID, b->msg, "must be a mapping");
+    }
+    for (const struct yamlnode *n = all != nullptr ? all->first : nullptr; n != nullptr;
+         n = n->next) {
+        size_t i = 0;
+        while (i < spec->env_count && strcmp(spec->env[i].key, n->key) != 0) {
+            i++;
+        }
+        if (i == spec->env_count) {
+            return yamldoc_fail_node(d, n, STATUS_INVALID, b->msg,
+                                     "the function would lack it; set it in env of skep.yaml");
+        }
+    }
+    return status_ok();
+}
+
 /* The pip section goes into the python layer, which has a lock file of its own. */
 static struct status environment_take(struct build *b, const struct yamldoc *d)
 {
@@ -57,10 +79,7 @@ static struct status environment_take(struct build *b, const struct yamldoc *d)
     if (dependencies == nullptr) {
         return status_fail(b->msg, STATUS_INVALID, "%s: has no dependencies", b->file);
     }
-    if (child_named(d->root, "variables") != nullptr) {
-        (void)fprintf(stderr, "warning: %s: variables are ignored; set env in skep.yaml\n",
-                      b->file);
-    }
+    TRY(variables_check(b, d));
     TRY(list_take(b, d, child_named(d->root, "channels"), &b->options, nullptr));
     return list_take(b, d, dependencies, &b->wanted, &b->project->conda_pip);
 }

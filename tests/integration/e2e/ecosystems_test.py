@@ -84,6 +84,21 @@ functions: {one: {command: [python3, -V]}, two: {runtime: python, handler: "main
         self.cluster.skep("deploy", folder, "--at-once", "--locked")
 
     @unittest.skipUnless(shutil.which("micromamba"), "micromamba is not installed")
+    def test_the_variables_of_a_conda_environment_must_be_in_the_manifest(self) -> None:
+        top = pathlib.Path(self.cluster.folder, "variables")
+        manifest = "name: variables\ncommand: [printenv, MODE]\npackages: {conda: environment.yml}\n"
+        write_channel(top / "channel")
+        write_files(top, {"app/skep.yaml": manifest, "app/environment.yml": f"channels: ['file://{top}/channel', nodefaults]\n"
+                                                                            "dependencies: [kernels]\nvariables: {MODE: exact}\n"})
+        environ = {**self.cluster.environ, "MAMBA_ROOT_PREFIX": f"{top}/mamba", "MAMBA_NO_RC": "true"}
+        refused = self.cluster.skep("deploy", top / "app", env=environ, check=False)
+        self.assertNotEqual(refused.returncode, 0)
+        self.assertRegex(refused.stderr.decode(), r"environment.yml:3: variables.MODE: .*set it in env of skep.yaml")
+        write_files(top, {"app/skep.yaml": manifest + "env: {MODE: exact}\n"})
+        self.cluster.skep("deploy", top / "app", env=environ)
+        self.assertEqual(self.cluster.call("variables"), b"exact\n")
+
+    @unittest.skipUnless(shutil.which("micromamba"), "micromamba is not installed")
     def test_conda_builds_follow_the_gpu_of_the_manifest(self):
         top = pathlib.Path(self.cluster.folder, "cuda")
         folder, lock, gpu = top / "app", top / "app/environment.lock", "{resources: {gpu: {count: 1}}}"
