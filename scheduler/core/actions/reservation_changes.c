@@ -110,10 +110,6 @@ struct status reservation_change_check(const struct core *c, const struct comman
     struct effect e = {.nodes = 0};
     const bool lists = setting_of_namespace(change->key, RESERVED_NODES_WORD, &e.space);
     (void)setting_subject(change->key, NAMESPACE_SETTINGS, &e.space);
-    if (change->value[0] != '\0' && !access_has_namespace(&c->catalog.access, e.space.text)) {
-        return status_fail(msg, STATUS_NOT_FOUND,
-                           "no namespace is named %s; see skep namespace list", e.space.text);
-    }
     struct node_selector unknown = {""};
     const char *list = lists ? change->value : "";
     for (struct node_selector s; node_selectors_next(&list, &s);) {

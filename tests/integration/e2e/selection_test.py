@@ -124,7 +124,7 @@ class Selection(ClusterCase):
             row = cluster.rows("setting", "get", key)[0]
             return row["value"], row["source"]
 
-        self.assertIn(b"no namespace is named shpo", cluster.skep("setting", "set", "namespace.shpo.gpus", "0").stderr)
+        self.fails(FAILED, "setting", "set", "namespace.shpo.gpus", "0", says="no namespace is named shpo")
         self.assertEqual(cluster.skep("setting", "set", "namespace.shop.gpus", "0").stderr, b"")
         cluster.skep("setting", "set", "namespaces.running", "70")
         cluster.skep("setting", "set", "tenant.default.weight", "2")

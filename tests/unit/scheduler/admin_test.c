@@ -87,6 +87,10 @@ static void a_setting_is_set_only_to_what_it_takes(void **state)
     user_admin(w, 8, "setting.set", "schedulers.dead_after", "value", "1h");
     expect(w, "u1 reply 8 OK\n");
     assert_string_equal(catalog_setting_find(c, "schedulers.dead_after", ""), "1h");
+    user_admin(w, 9, "setting.set", "namespace.shpo.egress", "value", "none");
+    expect(w, "u1 reply 9 NOT_FOUND no namespace is named shpo; see skep namespace list, or create "
+              "it first\n");
+    assert_null(catalog_setting_find(c, "namespace.shpo.egress", nullptr));
 }
 
 static void a_rollback_goes_to_the_revision_before_or_to_a_prefix(void **state)

@@ -382,8 +382,8 @@ static void a_small_function_does_not_pay_for_a_large_one_of_its_namespace(void 
 static void short_calls_use_a_granted_quota_until_the_claimant_has_a_node(void **state)
 {
     struct workload *l = *state;
-    workload_set(l, "namespace.a.cpu", "500m");
     struct load *api = ADD("a/api", .cpu = 100, .max = 1, .ms = 50, .call_every_ms = 500);
+    workload_set(l, "namespace.a.cpu", "500m");
     workload_run(l, 1000);
     struct load *batch = ADD("b/batch", .cpu = 100, .backlog = 20, .long_attempts = 9);
     workload_run(l, 1000);

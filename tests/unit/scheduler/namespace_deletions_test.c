@@ -235,6 +235,7 @@ static void settings_and_recorded_uses_end_with_the_namespace(void **state)
         .user = "olga", .scope = "team", .permission = "log.read", .time_ms = w->now.unix_ms};
     apply(w, (struct command){.type = COMMAND_ACCESS_USED,
                               .command_access_used = {.uses = &use, .uses_count = 1}});
+    user_admin(w, 1, "namespace.create", "team.b", "owner", "olga");
     for (size_t i = 0; i < 4; i++) {
         user_admin(w, 1, "setting.set", ending[i], "value", "5");
         user_admin(w, 1, "setting.set", staying[i], "value", "5");

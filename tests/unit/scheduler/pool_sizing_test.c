@@ -93,8 +93,8 @@ static void limits_add_no_machine(void **)
 static void a_backlog_beyond_a_quota_is_no_load(void **)
 {
     pool_create("cpu", "30");
-    workload_set(provider.load, "namespace.lab.cpu", "1");
     add((struct load){.name = "lab/a", .cpu = 500, .max = 20, .ms = LONG_MS, .backlog = 20});
+    workload_set(provider.load, "namespace.lab.cpu", "1");
     expect_steady("cpu", 1);
     add((struct load){.name = "lab/b", .cpu = 500, .max = 20, .ms = LONG_MS, .backlog = 20});
     expect_steady("cpu", 1);
