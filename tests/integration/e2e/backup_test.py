@@ -389,6 +389,9 @@ class Replicated(ClusterCase):
             self.addCleanup(cluster.skep, "backup", "unschedule", "--yes")
             self.assertEqual(first, (2, 500, "no", "eu-test-1"))
             self.assertEqual(after("s3://backups", "--credentials", rotate("two")), first)
+            with Bucket("backups", "AKIATEST", "two", "eu-test-1") as other:
+                self.fails(USAGE, "backup", "schedule", "--endpoint", other.endpoint, says="--credentials FILE or --instance-role")
+            self.assertEqual(after("--endpoint", bucket.endpoint), first)
             rotate("three")
             text = 'cluster: dev\nbackup: {to: "s3://backups", %s}\n'
             file = self.write("dev.yaml", text % "credentials: s3.keys")
