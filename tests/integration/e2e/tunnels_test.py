@@ -5,6 +5,7 @@ import hashlib
 import json
 import os
 import pathlib
+import subprocess
 import sys
 import urllib.request
 from unittest import mock
@@ -58,6 +59,9 @@ class Tunnels(SandboxCase):
             own_host = visit(url + "/page", Sec_Fetch_Mode="navigate").headers["location"]
             self.assertRegex(own_host, r"^http://8000-v-\w+\.localhost:\d+/page$")
             self.assertEqual(visit(own_host, Sec_Fetch_Mode="navigate").body, b"text")
+
+            stranger = subprocess.run(["curl", "--silent", "--noproxy", "*", url + "/page"], capture_output=True, user=65534, group=65534, extra_groups=[])
+            self.assertIn(b"admits only the user who opened it", stranger.stdout)
 
             other = run([sys.executable, "-c", OTHER_PROCESS], env=dict(os.environ))
             self.assertEqual(other.stdout, b"[8000, 8001, 8002] b'text'\n", other.stderr)

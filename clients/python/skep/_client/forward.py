@@ -16,6 +16,7 @@ from .._caller.errors import Error, Invalid, Unreachable
 from .._caller.waiting import run
 from .connection import Deadline
 from .limits import GRACE_S, SHORT_WAIT_S
+from .local_peer import is_own_user
 from .session import common_headers
 from .waiting import BLOCKING, Waiter
 
@@ -23,12 +24,19 @@ if TYPE_CHECKING:
     from .client import Client
 
 FORWARDED_MAX = 256  # connections to a forwarded port; more wait
+REFUSAL = (
+    b"HTTP/1.1 403 Forbidden\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n"
+    b"A tunnel on loopback admits only the user who opened it. "
+    b"Give other users a link from Sandbox.url().\n"
+)
+REFUSAL_S = 1.0
 
 
 class Forwarder:
     """Joins each connection to a local port with a connection to skep-web, on a thread of its own.
 
     The gateway checks the link of each request, or the `label` of a tunnel in place of links.
+    A tunnel's clients show no credential, so they must be processes of this user.
     """
 
     def __init__(self, client: Client, label: str = "") -> None:
@@ -81,17 +89,22 @@ class Forwarder:
                 time.sleep(SHORT_WAIT_S)
 
     def serve(self, local: socket.socket) -> None:
-        with (
-            local,
-            contextlib.suppress(OSError, Error),
-            run(self.connect(self.client, BLOCKING, self.label)) as remote,
-        ):
+        with local, contextlib.suppress(OSError, Error):
+            if not self.label or is_own_user(local):
+                self.relay(local)
+            else:
+                local.settimeout(REFUSAL_S)
+                local.recv(1 << 16)  # A close with unread bytes would reset the connection.
+                local.sendall(REFUSAL)
+        self.places.release()
+
+    def relay(self, local: socket.socket) -> None:
+        with run(self.connect(self.client, BLOCKING, self.label)) as remote:
             local.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             local.setblocking(False)
             unsent = {local: b"", remote: b""}
             while self.step(unsent):
                 pass
-        self.places.release()
 
     @staticmethod
     def step(unsent: dict[socket.socket, bytes]) -> bool:

@@ -28,6 +28,8 @@ _forwarders_lock = threading.Lock()
 class Tunnel:
     """The address of an HTTP server in a sandbox. Anyone who knows `host` can use that server.
 
+    A tunnel on loopback admits only processes of the user who runs this program.
+
     A tunnel carries HTTP and WebSockets, so `unencrypted_host` is empty, and `tcp_socket` raises
     Invalid.
 
