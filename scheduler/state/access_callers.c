@@ -152,9 +152,19 @@ struct status access_caller_check(const struct catalog *c, const struct nested_r
 
 /* ---- Deployed bindings ---- */
 
-/* Until when the user may call there: 0 for no end, and `at_ms` if the user may not. */
-static uint64_t right_end_ms(const struct catalog *c, const char *user,
-                             const struct access_scope *scope, uint64_t at_ms)
+/* Before, a token and a permanent cluster-wide role lent a right for good. */
+static bool ties_all_deployers(const struct catalog *c)
+{
+    return catalog_cluster_version(c) >= VERSION_22;
+}
+
+static bool is_token(const char *user)
+{
+    return strncmp(user, ACCESS_TOKEN_PREFIX, strlen(ACCESS_TOKEN_PREFIX)) == 0;
+}
+
+static uint64_t person_end_ms(const struct catalog *c, const char *user,
+                              const struct access_scope *scope, uint64_t at_ms)
 {
     const struct access *a = &c->access;
     const struct access_user *u =
@@ -167,8 +177,27 @@ static uint64_t right_end_ms(const struct catalog *c, const char *user,
     return at_ms;
 }
 
-/* The calls must not end when an administrator leaves, or when the API token of a deploy expires.
- * Outside of mode enforce, a deployer may have no right that could end. */
+static bool token_may_call(const struct catalog *c, const struct access_token *k,
+                           const struct access_scope *scope, uint64_t at_ms)
+{
+    return (access_token_rights(&c->access, k, scope, at_ms) & MAY(FUNCTION_CALL)) != 0;
+}
+
+/* Until when the user may call there: 0 for no end, and `at_ms` if the user may not. */
+static uint64_t right_end_ms(const struct catalog *c, const char *user,
+                             const struct access_scope *scope, uint64_t at_ms)
+{
+    const struct access_token *k = access_token_find(&c->access, user);
+    if (!ties_all_deployers(c) || !token_may_call(c, k, scope, at_ms)) {
+        return person_end_ms(c, user, scope, at_ms);
+    }
+    const uint64_t creator_ms = person_end_ms(c, k->by, scope, at_ms);
+    const bool ends_with_creator =
+        creator_ms != 0 && creator_ms < k->until_ms && !token_may_call(c, k, scope, creator_ms);
+    return ends_with_creator ? creator_ms : k->until_ms;
+}
+
+/* Outside of mode enforce, a deployer may have no right that could end. */
 static bool depends_on(const struct catalog *c, const char *actor, const struct access_scope *scope)
 {
     const struct access_user *u = access_user_find(&c->access, actor);
@@ -177,12 +206,12 @@ static bool depends_on(const struct catalog *c, const char *actor, const struct 
     }
     if (right_end_ms(c, actor, scope, c->time_ms) == c->time_ms) {
         /* A user's right may have ended since the gate admitted the deploy. */
-        const struct access_token *k = access_token_find(&c->access, actor);
         return c->access.mode == ACCESS_ENFORCE && actor[0] != '\0' &&
-               (access_token_rights(&c->access, k, scope, c->time_ms) & MAY(FUNCTION_CALL)) == 0;
+               !token_may_call(c, access_token_find(&c->access, actor), scope, c->time_ms);
     }
-    return !access_in_emergency(u, access_now_ms(c)) &&
-           (access_rights(u, &access_cluster, UINT64_MAX) & MAY(FUNCTION_CALL)) == 0;
+    return ties_all_deployers(c) ||
+           (!access_in_emergency(u, access_now_ms(c)) &&
+            (access_rights(u, &access_cluster, UINT64_MAX) & MAY(FUNCTION_CALL)) == 0);
 }
 
 /* The first of the function's bindings in the scope, granted or deployed. */
@@ -319,8 +348,9 @@ static void end_tell(const struct access_binding *b, struct errmsg *msg)
     date_format(b->until_ms, date);
     if (b->until_ms != 0 && msg != nullptr && msg->text[0] == '\0') {
         status_ignore(status_fail(msg, STATUS_OK,
-                                  "%s can call %s only until %s, when your own right ends",
-                                  b->caller, b->scope.text, date));
+                                  "%s can call %s only until %s, when your own right ends; an "
+                                  "owner there can grant %s a role",
+                                  b->caller, b->scope.text, date, b->user->name));
     }
 }
 
@@ -441,15 +471,58 @@ static void delegated_update(struct catalog *c, struct errmsg *msg)
     }
 }
 
+/* Builds the list again, so that it keeps the table's order. */
+static void delegated_list(struct access *a)
+{
+    a->delegated = nullptr;
+    for (struct access_binding *b = a->bindings; b != nullptr; b = b->hh.next) {
+        if (b->delegated) {
+            DL_APPEND2(a->delegated, b, delegated_prev, delegated_next);
+        }
+    }
+}
+
 void access_callers_confine(struct catalog *c, const struct access_scope *space)
 {
-    c->access.delegated = nullptr; /* It is built again, so that it keeps the table's order. */
     for (struct access_binding *b = c->access.bindings; b != nullptr; b = b->hh.next) {
         b->delegated =
             b->delegated || (b->caller[0] != '\0' && access_scope_holds(space, &b->scope));
-        if (b->delegated) {
-            DL_APPEND2(c->access.delegated, b, delegated_prev, delegated_next);
+    }
+    delegated_list(&c->access);
+}
+
+/* Ties the deployed bindings to those of their deployers who are removed, revoked or suspended.
+ * entitled_too: also to the users who have the right that they lent. */
+static void deployers_tie(struct catalog *c, bool entitled_too)
+{
+    for (struct access_binding *b = c->access.bindings; b != nullptr; b = b->hh.next) {
+        if (b->caller[0] != '\0' && !b->delegated) {
+            const struct access_user *u = access_user_find(&c->access, b->by);
+            b->delegated =
+                access_user_revoked(c, b->by) || (u != nullptr && u->suspended) ||
+                (entitled_too && person_end_ms(c, b->by, &b->scope, c->time_ms) != c->time_ms);
         }
+    }
+    delegated_list(&c->access);
+}
+
+/* A later token of the same name must not revive the calls. */
+static void ended_tokens_forget(struct catalog *c)
+{
+    struct access_binding *b, *next;
+    DL_FOREACH_SAFE2(c->access.delegated, b, next, delegated_next)
+    {
+        if (is_token(b->by) && access_token_find(&c->access, b->by) == nullptr) {
+            access_binding_end(&c->access, b);
+        }
+    }
+}
+
+static void rights_follow(struct catalog *c, struct errmsg *msg)
+{
+    delegated_update(c, msg);
+    if (ties_all_deployers(c)) {
+        ended_tokens_forget(c);
     }
 }
 
@@ -525,7 +598,10 @@ void access_callers_follow(struct catalog *c, const struct command *cmd, struct 
         undeployed_end(c, cmd->command_namespace_end.name);
         break;
     case COMMAND_USER_PUT:
-        delegated_update(c, msg);
+        if (ties_all_deployers(c) && cmd->command_user_put.change == USER_REMOVE) {
+            deployers_tie(c, false);
+        }
+        rights_follow(c, msg);
         if (cmd->command_user_put.change == USER_REMOVE) {
             access_callers_end_deployer(c, cmd->command_user_put.name);
         }
@@ -540,7 +616,17 @@ void access_callers_follow(struct catalog *c, const struct command *cmd, struct 
     case COMMAND_SSO_LOGIN:
     case COMMAND_TOKEN_USE:
     case COMMAND_REVOKE:
-        delegated_update(c, msg);
+        rights_follow(c, msg);
+        break;
+    case COMMAND_API_TOKEN_END:
+    case COMMAND_API_TOKEN_ROTATE:
+    case COMMAND_INVITATION_ACCEPT:
+    case COMMAND_ACCESS_MODE:
+        if (ties_all_deployers(c)) { /* Programs read the reply to a rotation or an invitation. */
+            rights_follow(c, cmd->type == COMMAND_API_TOKEN_END || cmd->type == COMMAND_ACCESS_MODE
+                                 ? msg
+                                 : nullptr);
+        }
         break;
     default:
         break;
@@ -564,9 +650,8 @@ static struct terms earlier_terms(const struct catalog *from, const struct catal
                                   const struct access_scope *scope)
 {
     const char *actor = access_actor(&(struct command){.by = r->by});
-    return actor[0] == '\0' || strncmp(actor, ACCESS_TOKEN_PREFIX, strlen(ACCESS_TOKEN_PREFIX)) == 0
-               ? (struct terms){.by = actor}
-               : terms_of(from, actor, scope);
+    return actor[0] == '\0' || is_token(actor) ? (struct terms){.by = actor}
+                                               : terms_of(from, actor, scope);
 }
 
 static void callee_adopt(struct catalog *c, const struct catalog *from, bool same_users,
@@ -636,6 +721,9 @@ void access_callers_adopt(struct catalog *c, const struct catalog *from, bool sa
             }
         }
     }
+    if (same_users && ties_all_deployers(c) && !ties_all_deployers(from)) {
+        deployers_tie(c, true);
+    }
     delegated_update(c, msg);
 }
 
@@ -643,5 +731,9 @@ void access_callers_upgrade(struct catalog *c, uint32_t earlier, struct errmsg *
 {
     if (earlier < VERSION_19) {
         access_callers_adopt(c, c, true, msg);
+    }
+    if (earlier < VERSION_22 && ties_all_deployers(c)) {
+        deployers_tie(c, true);
+        delegated_update(c, msg);
     }
 }

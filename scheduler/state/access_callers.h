@@ -4,8 +4,11 @@
  *
  *     granted     by skep access grant. Any deployer of the function may then name the callee.
  *     deployed    by a deploy or a rollback, for each such callee in `calls`. It has `caller`.
- *     delegated   the same, if the deployer's right is temporary or is not cluster-wide. It expires
- *                 when the deployer can no longer call the callee.
+ *     delegated   the same, and it expires when the deployer, a user or an API token, can no longer
+ *                 call the callee.
+ *
+ * A deploy makes the third kind. The second is left where no right of a deployer is known: outside
+ * of mode enforce, after a restore without its users, and from tokens before version 22.
  *
  * A deployed binding applies only to its `revisions`, so that a canary or a failed deploy does not
  * change the rights of the code that serves. A revision is in at most one binding for each callee.

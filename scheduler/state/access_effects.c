@@ -68,7 +68,7 @@ static bool has_binding_from(const struct access_user *u, const char *grantor, u
 {
     for (const struct access_holding *h = u->holdings; h != nullptr; h = h->hh.next) {
         for (const struct access_binding *b = h->bindings; b != nullptr; b = b->next) {
-            if (strcmp(b->by, grantor) == 0 && access_binding_live(b, at_ms)) {
+            if (strcmp(b->by, grantor) == 0 && !b->delegated && access_binding_live(b, at_ms)) {
                 return true;
             }
         }

@@ -105,13 +105,99 @@ static void the_list_of_delegated_bindings_follows_the_table(void **state)
     struct world *w = *state;
     const unsigned before = delegated_count(w);
     OK(AS(w, "vera", NAMESPACE_SET, namespace_set, "vault", "no", ""));
-    OK(caller_deploy(w, "alice")); /* A root's right does not end. */
+    OK(caller_deploy(w, "")); /* No deployer is known. */
     (void)deploy_as(w, "guest", 15000);
     assert_int_equal(delegated_count(w), before + 1);
     OK(AS(w, "vera", NAMESPACE_SET, namespace_set, "vault", "yes", ""));
     assert_int_equal(delegated_count(w), before + 2);
     OK(AS(w, "alice", USER_PUT, user_put, .name = "guest", .change = USER_REMOVE));
     assert_int_equal(delegated_count(w), before + 1);
+}
+
+static void vault_open(struct world *w)
+{
+    OK(AS(w, "vera", NAMESPACE_SET, namespace_set, "vault", "no", ""));
+    grant(w, "kim", "developer", "cluster");
+}
+
+static unsigned deploy_by_token(struct world *w, const char *creator, uint64_t for_ms)
+{
+    OK(AS(w, creator, API_TOKEN_PUT, api_token_put, .name = "ci", .hash = {{9}},
+          .role = "developer", .scope = "cluster", .for_ms = for_ms));
+    OK(caller_deploy(w, "token.ci"));
+    assert_true(may_call(w, next_revision));
+    return next_revision;
+}
+
+static void a_cluster_wide_role_lends_only_until_its_user_is_removed(void **state)
+{
+    struct world *w = *state;
+    vault_open(w);
+    OK(caller_deploy(w, "kim"));
+    assert_true(may_call(w, next_revision));
+    OK(AS(w, "alice", USER_PUT, user_put, .name = "kim", .change = USER_REMOVE));
+    assert_false(may_call(w, next_revision));
+}
+
+static void a_token_lends_until_it_expires_and_a_rotation_prolongs_that(void **state)
+{
+    struct world *w = *state;
+    vault_open(w);
+    const unsigned revision = deploy_by_token(w, "alice", 10000);
+    world_run(w, 6000);
+    OK(AS(w, "alice", API_TOKEN_ROTATE, api_token_rotate, .name = "ci", .scope = "",
+          .hash = {{10}}));
+    world_run(w, 6000);
+    assert_true(may_call(w, revision));
+    world_run(w, 6000);
+    assert_false(may_call(w, revision));
+}
+
+static void a_token_lends_no_longer_than_its_creator_may(void **state)
+{
+    struct world *w = *state;
+    vault_open(w);
+    grant(w, "lead", "root", "cluster");
+    grant(w, "deputy", "root", "cluster"); /* Two roots must remain. */
+    const unsigned revision = deploy_by_token(w, "lead", DAY_MS);
+    OK(AS(w, "alice", USER_PUT, user_put, .name = "lead", .change = USER_SUSPEND));
+    assert_false(may_call(w, revision));
+    OK(AS(w, "alice", USER_PUT, user_put, .name = "lead", .change = USER_RESUME));
+    assert_true(may_call(w, revision));
+}
+
+static void a_new_token_of_the_name_revives_nothing(void **state)
+{
+    struct world *w = *state;
+    vault_open(w);
+    const unsigned revision = deploy_by_token(w, "alice", DAY_MS);
+    OK(AS(w, "alice", API_TOKEN_END, api_token_end, .name = "ci", .scope = ""));
+    assert_false(may_call(w, revision));
+    (void)deploy_by_token(w, "alice", DAY_MS);
+    assert_false(may_call(w, revision));
+}
+
+static int setup_version_21(void **state)
+{
+    return setup_rights_at(state, VERSION_21);
+}
+
+static void an_upgrade_ties_permanent_loans_to_users_and_keeps_those_of_tokens(void **state)
+{
+    struct world *w = *state;
+    vault_open(w);
+    grant(w, "former", "developer", "cluster");
+    OK(caller_deploy(w, "former"));
+    OK(caller_deploy(w, "kim"));
+    const unsigned kims = next_revision, formers = kims - 1;
+    const unsigned tokens = deploy_by_token(w, "alice", 1000);
+    OK(AS(w, "alice", USER_PUT, user_put, .name = "former", .change = USER_REMOVE));
+    assert_true(may_call(w, formers));
+    world_raise(w, VERSION_22);
+    world_run(w, 2000);
+    assert_true(!may_call(w, formers) && may_call(w, kims));
+    OK(AS(w, "alice", USER_PUT, user_put, .name = "kim", .change = USER_SUSPEND));
+    assert_true(!may_call(w, kims) && may_call(w, tokens));
 }
 
 static int setup_version_10(void **state)
@@ -162,6 +248,11 @@ int main(void)
         WITH(setup_rights, one_revocation_ends_the_bindings_of_all_deployers),
         WITH(setup_rights, a_binding_ends_with_its_last_stored_revision),
         WITH(setup_rights, the_list_of_delegated_bindings_follows_the_table),
+        WITH(setup_rights, a_cluster_wide_role_lends_only_until_its_user_is_removed),
+        WITH(setup_rights, a_token_lends_until_it_expires_and_a_rotation_prolongs_that),
+        WITH(setup_rights, a_token_lends_no_longer_than_its_creator_may),
+        WITH(setup_rights, a_new_token_of_the_name_revives_nothing),
+        WITH(setup_version_21, an_upgrade_ties_permanent_loans_to_users_and_keeps_those_of_tokens),
         WITH(setup_version_10, an_upgrade_ties_the_calls_to_their_deployer),
         WITH(setup_rights, a_restore_of_data_opens_no_private_namespace),
     };
