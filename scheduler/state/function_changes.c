@@ -111,7 +111,9 @@ void function_changes_follow(struct catalog *c, const struct command *cmd)
     }
     change.revision = digest_is_zero(&change.revision) ? f->current : change.revision;
     struct catalog_revision *r = catalog_revision_find(f, &change.revision);
-    if (r != nullptr && change.kind == CHANGE_DEPLOY && r->index == c->index) {
+    /* A run ends with the right of its last deployer. */
+    const bool is_run = f->lease.text[0] != '\0' && catalog_cluster_version(c) >= VERSION_22;
+    if (r != nullptr && change.kind == CHANGE_DEPLOY && (r->index == c->index || is_run)) {
         (void)snprintf(r->by, sizeof r->by, "%s", change.by);
     }
     change_add(f, &change);

@@ -2,11 +2,15 @@
 
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/access/gate.h"
+#include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
+#include "scheduler/core/base/decisions.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/in_use.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/model/submit.h"
+#include "scheduler/state/access_holders.h"
+#include "scheduler/state/access_private.h"
 #include "scheduler/state/values/deploy_lease.h"
 
 #include <stdio.h>
@@ -23,6 +27,7 @@ struct deploy_lease {
     struct name name; /* with its namespace */
     /* They differ only after an end by a user who may not delete secrets. */
     uint64_t functions_until_us, secrets_until_us;
+    uint64_t shared_until_us; /* It outlasts its deployer's right, for the sandboxes of others. */
     char by[2 * NAME_BYTES_MAX];       /* who has ended it; empty: nobody */
     uint64_t peer, request, answer_us; /* the lease.end that waits; peer 0: none */
     bool has_members, has_deletions;   /* as of the last pass */
@@ -156,6 +161,58 @@ static bool has_work(const struct core *c, const struct catalog_function *f)
            attempts > (jobs != nullptr ? jobs->running : 0);
 }
 
+/* Unlike a sandbox, a detached run outlasts the certificate or login that began it. A deletion
+ * cannot be undone, so no unconfirmed jump of the clock counts. */
+static bool may_deploy(const struct core *c, struct core_time now, const char *user,
+                       const char *function)
+{
+    const struct access *a = &c->catalog.access;
+    const struct access_scope scope = access_scope_of(function);
+    const uint64_t wall_ms = core_wall_ms(c, now);
+    if (strncmp(user, ACCESS_TOKEN_PREFIX, strlen(ACCESS_TOKEN_PREFIX)) == 0) {
+        const struct access_token *k = access_token_find(a, user);
+        return (access_token_rights(a, k, &scope, wall_ms) & MAY(FUNCTION_DEPLOY)) != 0;
+    }
+    const struct access_user *u = access_user_find(a, user);
+    if (access_user_revoked(&c->catalog, user) || (u != nullptr && u->suspended)) {
+        return false;
+    }
+    return (!gate_enforces(c) && !access_is_private(a, &scope)) ||
+           access_binding_giving(a, u, MAY(FUNCTION_DEPLOY), &scope, wall_ms) != nullptr;
+}
+
+static bool has_sandbox_of_another(const struct core *c, const char *function, const char *user)
+{
+    const struct job_function *jobs = jobs_function_find(&c->catalog.jobs, function);
+    for (enum hold_kind kind = HOLD_NONE + 1; jobs != nullptr && kind < HOLD_KINDS; kind++) {
+        const struct job_function *holds = jobs->holds[kind];
+        for (const struct job *j = holds != nullptr ? holds->lists[JOB_LIST_QUEUED] : nullptr;
+             j != nullptr; j = j->list_next) {
+            if (strcmp(j->tenant->name, user) != 0) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+static void deployer_check(struct core *c, struct core_time now, const struct catalog_function *f,
+                           struct deploy_lease *l)
+{
+    const char *slash = strchr(catalog_current(f)->by, '/'); /* ROLE/NAME */
+    if (slash == nullptr || now.mono_us >= l->functions_until_us ||
+        may_deploy(c, now, slash + 1, f->name)) {
+        return;
+    }
+    if (has_sandbox_of_another(c, f->name, slash + 1)) {
+        l->shared_until_us = now.mono_us + DEPLOY_LEASE_MS * UINT64_C(1000);
+    } else if (now.mono_us >= l->shared_until_us) {
+        l->functions_until_us = 0;
+        decisions_of(c, now, ABOUT(.function = f->name),
+                     "its run is ended, because the access of %s has ended", slash + 1);
+    }
+}
+
 static void functions_check(struct core *c, struct core_time now, struct deletions *d)
 {
     for (const struct catalog_function *f = c->catalog.functions; f != nullptr; f = f->hh.next) {
@@ -164,6 +221,7 @@ static void functions_check(struct core *c, struct core_time now, struct deletio
             continue;
         }
         l->has_members = true;
+        deployer_check(c, now, f, l);
         if (f->deleting || now.mono_us >= l->functions_until_us) {
             l->has_deletions = true;
             if (!f->deleting || d->batches++ < BATCHES_MAX) {
@@ -295,6 +353,8 @@ void deploy_leases_applied(struct core *c, struct core_time now, const struct co
         l = lease_get(c, now, cmd->command_secret_put.name, cmd->command_secret_put.lease);
     } else if (cmd->type == COMMAND_RESTORE) {
         table_get(c)->complete = false;
+    } else if (c->catalog.rights_index == c->catalog.index && table_get(c)->all != nullptr) {
+        c->deploy_leases->pass_us = 0; /* A rotation of secrets may follow a removal at once. */
     }
     if (l != nullptr) {
         lease_begin(l, now);

@@ -4,6 +4,9 @@
  *     a deploy, a put or lease.renew -> DEPLOY_LEASE_MS pass, or lease.end
  *         -> command_function_delete for each function -> command_secret_delete for each secret
  *
+ * A lease also ends when the deployer of one of its functions may no longer deploy it, unless other
+ * users have sandboxes of that function: Sandbox.create shares functions within a namespace.
+ *
  * Only the leader has deadlines, so a renewal writes nothing, and a new leader begins a full
  * period. The deletions name the lease, so they spare what another deploy has taken over meanwhile.
  * A function with many invocations takes several commands, of which the first stops its spawns. A

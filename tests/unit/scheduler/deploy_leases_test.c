@@ -297,6 +297,63 @@ static void a_secret_stays_while_another_function_uses_it(void **)
     assert_false(has_secret("a/key"));
 }
 
+/* A detached run with a job that keeps it alive. */
+static void run_begin(const char *by, const char *function)
+{
+    struct function_spec spec = w->spec;
+    spec.name = function;
+    const struct command cmd = {.type = COMMAND_DEPLOY,
+                                .by = by,
+                                .time_ms = w->now.unix_ms,
+                                .command_deploy = {.spec = &spec,
+                                                   .revision = world_revision(1),
+                                                   .lease = strchr(function, '/') + 1,
+                                                   .lease_detached = true}};
+    assert_int_equal(world_apply(w, &cmd).code, STATUS_OK);
+    (void)spawn(function);
+}
+
+static void a_run_ends_with_the_right_of_its_last_deployer(void **)
+{
+    grant(w, "kim", "developer", "a");
+    ALICE_DOES(w, BINDING_PUT, binding_put, .user = "guest", .role = "developer", .scope = "a",
+               .for_ms = 5 * PASS_MS, .reason = "");
+    ALICE_DOES(w, API_TOKEN_PUT, api_token_put, .name = "ci", .hash = {{9}}, .role = "developer",
+               .scope = "a", .for_ms = HOUR_MS);
+    run_begin("user/kim", "a/kims");
+    run_begin("user/kim", "a/taken");
+    run_begin("user/olga", "a/taken");
+    run_begin("user/guest", "a/guests");
+    run_begin("user/token.ci", "a/tokens");
+    run_for(PASS_MS);
+    ALICE_DOES(w, USER_PUT, user_put, .name = "kim", .change = USER_REMOVE);
+    run_for(100);
+    assert_true(!has("a/kims") && has("a/guests") && has("a/tokens"));
+    ALICE_DOES(w, API_TOKEN_END, api_token_end, .name = "ci", .scope = "");
+    run_for(6 * PASS_MS);
+    assert_true(has("a/taken") && !has("a/guests") && !has("a/tokens"));
+    assert_int_equal(jobs(), 2);
+}
+
+static void a_shared_function_outlasts_its_deployer_for_other_sandboxes(void **)
+{
+    grant(w, "kim", "developer", "a");
+    run_begin("user/kim", "a/box");
+    struct command hold = spawn_command("a/box");
+    hold.command_spawn.hold = HOLD_EXEC;
+    hold.command_spawn.timeout_ms = HOUR_MS;
+    assert_int_equal(apply(hold), STATUS_OK);
+    ALICE_DOES(w, USER_PUT, user_put, .name = "kim", .change = USER_REMOVE);
+    run_for(2 * DEPLOY_LEASE_MS);
+    assert_true(has("a/box"));
+    ALICE_DOES(w, INVOCATION_CANCEL, invocation_cancel, .invocation = hold.command_spawn.invocation,
+               .reason = "");
+    run_for(2 * PASS_MS);
+    assert_true(has("a/box")); /* Its owner may still read how it ended. */
+    run_for(DEPLOY_LEASE_MS);
+    assert_false(has("a/box"));
+}
+
 static void leases_need_the_rights_of_their_deletions(void **)
 {
     struct function_spec spec = {.name = "a/g"};
@@ -333,6 +390,8 @@ int main(void)
         WITH(setup_leases, nothing_permanent_becomes_temporary),
         WITH(setup_leases, a_deletion_spares_what_was_taken_over),
         WITH(setup_leases, a_secret_stays_while_another_function_uses_it),
+        WITH(setup_leases, a_run_ends_with_the_right_of_its_last_deployer),
+        WITH(setup_leases, a_shared_function_outlasts_its_deployer_for_other_sandboxes),
         WITH(setup_leases, leases_need_the_rights_of_their_deletions),
     };
     return cmocka_run_group_tests(tests, nullptr, nullptr);
