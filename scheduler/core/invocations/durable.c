@@ -20,6 +20,7 @@
 #include "scheduler/core/invocations/limit_turns.h"
 #include "scheduler/core/invocations/nested_cancels.h"
 #include "scheduler/core/invocations/outcomes.h"
+#include "scheduler/core/invocations/removed_work.h"
 #include "scheduler/core/invocations/schedules.h"
 #include "scheduler/core/invocations/tenants.h"
 #include "scheduler/core/invocations/unstored.h"
@@ -293,6 +294,7 @@ const struct job *durable_applied(struct core *c, const struct command *cmd,
                 hold_requests_renewed(c, c->applying, j);
             }
             nested_cancels_job(c, j);
+            removed_work_spawned(c, j);
             if (j->function->queued == 1 && j->function->state != nullptr) {
                 j->function->state->parents_max = 0; /* The backlog that needed it is gone. */
             }
