@@ -774,8 +774,8 @@ const struct manifest_key manifest_keys[] = {
      .expected = "none or a list of rules, such as [\"10.0.0.0/8:443\"], or internet",
      .rewrite = egress_rewrite, .check = egress_check, .text_field = "egress",
      .help = "[Destinations](../guides/egress.md) that the function may reach: `internet`, or "
-             "`RANGE:PORT[-PORT][/tcp\\|/udp]`. `default` stands for the namespace's rules, and "
-             "sets `network.optional`."},
+             "`RANGE:PORT[-PORT][/tcp\\|/udp]`. `default` is `internet` within the "
+             "namespace's limit, and sets `network.optional`."},
     {SWITCH("network.optional", egress_optional),
      .help = "Lets instances run without egress on nodes that cannot provide it. Other nodes are "
              "preferred."},

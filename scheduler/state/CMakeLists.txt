@@ -24,6 +24,7 @@ skep_library(scheduler_state
     catalog_functions.c
     catalog_snapshot.c
     cluster_architecture.c
+    deployed_limits.c
     domains.c
     egress_ceiling.c
     exercise_records.c

@@ -10,6 +10,7 @@
 #include "scheduler/state/access_reviews.h"
 #include "scheduler/state/backup_spec.h"
 #include "scheduler/state/cluster_architecture.h"
+#include "scheduler/state/deployed_limits.h"
 #include "scheduler/state/domains.h"
 #include "scheduler/state/exercises.h"
 #include "scheduler/state/function_changes.h"
@@ -95,6 +96,15 @@ const char *catalog_setting_find(const struct catalog *c, const char *key, const
     struct catalog_setting *s;
     HASH_FIND_STR(c->settings, key, s);
     return s == nullptr ? otherwise : s->value;
+}
+
+const char *catalog_setting_after(const struct catalog *c, const char *key,
+                                  const struct command_setting *change)
+{
+    if (change != nullptr && strcmp(change->key, key) == 0) {
+        return change->value[0] != '\0' ? change->value : nullptr;
+    }
+    return catalog_setting_find(c, key, nullptr);
 }
 
 /* ---- Removal ---- */
@@ -354,6 +364,7 @@ static struct status apply_setting(struct catalog *c, const struct command *cmd,
         webhook_table_release(&c->webhooks);
     }
     log_export_follow_setting(c, key, before);
+    deployed_limits_follow_setting(c, &(struct command_setting){.key = key, .value = before}, msg);
     exercises_follow_setting(c, cmd->by);
     return status_ok();
 }
@@ -439,6 +450,7 @@ static struct status apply_cluster_version(struct catalog *c, const struct comma
     access_reviews_begin(c);
     access_invitations_upgrade(c, earlier);
     access_callers_upgrade(c, earlier, msg);
+    deployed_limits_upgrade(c, c, earlier, msg);
     return status_ok();
 }
 

@@ -39,6 +39,31 @@ void catalog_function_remove(struct catalog *c, struct catalog_function *f)
     mem_free(f);
 }
 
+bool catalog_revision_egress_put(struct catalog *c, struct catalog_function *f,
+                                 struct catalog_revision *r, const struct function_spec *from)
+{
+    bool is_same = r->spec.egress_count == from->egress_count;
+    for (size_t i = 0; is_same && i < from->egress_count; i++) {
+        is_same = strcmp(r->spec.egress[i].text, from->egress[i].text) == 0;
+    }
+    if (is_same) {
+        return false;
+    }
+    struct text *rules = mem_must(arena_zalloc(&r->arena, from->egress_count + 1, sizeof *rules));
+    for (size_t i = 0; i < from->egress_count; i++) {
+        const char *rule = from->egress[i].text;
+        rules[i].text = mem_must(arena_text(&r->arena, rule, strlen(rule)));
+    }
+    const uint64_t before = function_spec_bytes(&r->spec);
+    r->spec.egress = rules;
+    r->spec.egress_count = from->egress_count;
+    r->spec.egress_optional = from->egress_optional;
+    const uint64_t after = function_spec_bytes(&r->spec);
+    c->spec_bytes = c->spec_bytes - before + after;
+    f->spec_bytes = f->spec_bytes - before + after;
+    return true;
+}
+
 void catalog_revision_put(struct catalog *c, struct catalog_function *f, const struct digest *id,
                           const struct function_spec *spec, uint64_t index, uint64_t time_ms)
 {
@@ -47,6 +72,11 @@ void catalog_revision_put(struct catalog *c, struct catalog_function *f, const s
         DL_DELETE(f->revisions, r); /* Deployed again: it becomes the newest. */
         DL_APPEND(f->revisions, r);
         r->spec.idle_auto = spec->idle_auto; /* It is not part of the digest. */
+        /* The deployer now names the rules that deployed_limits_upgrade has taken away. */
+        if (catalog_cluster_version(c) >= VERSION_22 &&
+            catalog_revision_egress_put(c, f, r, spec)) {
+            revision_history_restart_function(c, f);
+        }
         return;
     }
     r = mem_must(mem_zalloc(1, sizeof *r));

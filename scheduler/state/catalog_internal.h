@@ -67,4 +67,11 @@ struct status catalog_user_keep_family(struct catalog *c, const char *name, cons
 /* Takes the certificates again that a scheduler's name had before it was given anew. */
 void catalog_scheduler_left(struct catalog *c, const char *name);
 
+/* A setting's value, or NULL. change: a setting that counts as applied, or NULL. */
+const char *catalog_setting_after(const struct catalog *c, const char *key,
+                                  const struct command_setting *change);
+/* Gives a stored revision the egress of `from`, and keeps its ID. False: it has those rules. */
+bool catalog_revision_egress_put(struct catalog *c, struct catalog_function *f,
+                                 struct catalog_revision *r, const struct function_spec *from);
+
 #endif

@@ -1,19 +1,10 @@
 #include "scheduler/state/egress_ceiling.h"
 
 #include "proto/builders.h"
-#include "scheduler/state/catalog.h"
+#include "scheduler/state/catalog_internal.h"
 
 #include <stdio.h>
 #include <string.h>
-
-static const char *value_find(const struct catalog *c, const char *key,
-                              const struct command_setting *change)
-{
-    if (change != nullptr && strcmp(change->key, key) == 0) {
-        return change->value[0] != '\0' ? change->value : nullptr;
-    }
-    return catalog_setting_find(c, key, nullptr);
-}
 
 struct egress_ceiling egress_ceiling_of(const struct catalog *c, const char *function,
                                         const struct command_setting *change)
@@ -23,10 +14,10 @@ struct egress_ceiling egress_ceiling_of(const struct catalog *c, const char *fun
     qname_namespace(function, &space);
     (void)snprintf(ceiling.setting, sizeof ceiling.setting, NAMESPACE_SETTINGS "%s." EGRESS_WORD,
                    space.text);
-    ceiling.value = value_find(c, ceiling.setting, change);
+    ceiling.value = catalog_setting_after(c, ceiling.setting, change);
     if (ceiling.value == nullptr) {
         (void)snprintf(ceiling.setting, sizeof ceiling.setting, NAMESPACES_SETTINGS EGRESS_WORD);
-        ceiling.value = value_find(c, ceiling.setting, change);
+        ceiling.value = catalog_setting_after(c, ceiling.setting, change);
     }
     return ceiling;
 }
@@ -71,12 +62,43 @@ struct status egress_ceiling_check(const struct egress_ceiling *ceiling,
     return status_ok();
 }
 
-static void held_add(struct setting_egress *to, const struct setting_egress *from,
-                     const struct setting_egress *within)
+/* False: no rule says what both open. */
+static bool rules_intersect(const struct egress_rule *a, const struct egress_rule *b,
+                            struct egress_rule *out)
 {
-    for (size_t i = 0; i < from->count && to->count < MANIFEST_EGRESS_MAX; i++) {
-        if (rules_hold(within, from->rules[i]) && !rules_hold(to, from->rules[i])) {
-            memcpy(to->rules[to->count++], from->rules[i], EGRESS_RULE_BYTES);
+    *out = a->internet ? *b : *a;
+    if (!a->internet && !b->internet) {
+        out->to = a->to.bits > b->to.bits ? a->to : b->to;
+        out->port_first = a->port_first > b->port_first ? a->port_first : b->port_first;
+        out->port_last = a->port_last < b->port_last ? a->port_last : b->port_last;
+    }
+    return out->port_first <= out->port_last && egress_rule_holds(a, out) &&
+           egress_rule_holds(b, out);
+}
+
+static void rule_add(struct setting_egress *to, const struct egress_rule *rule)
+{
+    if (to->count < MANIFEST_EGRESS_MAX) {
+        egress_rule_format(rule, to->rules[to->count]);
+        to->count += !rules_hold(to, to->rules[to->count]);
+    }
+}
+
+static void shared_add(struct setting_egress *to, const char *text,
+                       const struct setting_egress *within)
+{
+    struct egress_rule rule, other, both;
+    if (!status_is_ok(egress_rule_parse(text, &rule, nullptr))) {
+        return;
+    }
+    if (rules_hold(within, text)) {
+        rule_add(to, &rule);
+        return;
+    }
+    for (size_t i = 0; i < within->count; i++) {
+        if (status_is_ok(egress_rule_parse(within->rules[i], &other, nullptr)) &&
+            rules_intersect(&rule, &other, &both)) {
+            rule_add(to, &both);
         }
     }
 }
@@ -86,15 +108,69 @@ void egress_ceiling_narrow(const struct egress_ceiling *ceiling, struct setting_
     if (ceiling->value != nullptr) {
         struct setting_egress allowed, both = {.count = 0};
         rules_read(ceiling, &allowed);
-        held_add(&both, rules, &allowed);
-        held_add(&both, &allowed, rules);
+        for (size_t i = 0; i < rules->count; i++) {
+            shared_add(&both, rules->rules[i], &allowed);
+        }
         *rules = both;
     }
 }
 
-const char *egress_ceiling_default(const struct egress_ceiling *ceiling)
+void egress_ceiling_rules_of(const struct function_spec *spec, struct setting_egress *out)
 {
-    return ceiling->value != nullptr ? ceiling->value : EGRESS_INTERNET;
+    for (out->count = 0; out->count < spec->egress_count && out->count < MANIFEST_EGRESS_MAX;
+         out->count++) {
+        (void)snprintf(out->rules[out->count], EGRESS_RULE_BYTES, "%s",
+                       spec->egress[out->count].text);
+    }
+}
+
+void egress_ceiling_grant(const struct catalog *c, const struct function_spec *spec,
+                          const struct command_setting *change, struct setting_egress *out)
+{
+    egress_ceiling_rules_of(spec, out);
+    if (out->count == 0) {
+        return;
+    }
+    const struct egress_ceiling ceiling = egress_ceiling_of(c, spec->name, change);
+    if (!status_is_ok(egress_ceiling_check(&ceiling, spec, nullptr))) {
+        egress_ceiling_narrow(&ceiling, out);
+    }
+    if (spec->builder != BUILDER_NONE) {
+        const char *value = catalog_setting_after(c, BUILDER_SETTINGS EGRESS_WORD, change);
+        egress_ceiling_narrow(
+            &(struct egress_ceiling){.value = value != nullptr ? value : EGRESS_INTERNET}, out);
+    }
+}
+
+const char *egress_ceiling_excess(const struct setting_egress *rules,
+                                  const struct setting_egress *within)
+{
+    for (size_t i = 0; i < rules->count; i++) {
+        if (!rules_hold(within, rules->rules[i])) {
+            return rules->rules[i];
+        }
+    }
+    return nullptr;
+}
+
+bool egress_ceiling_cuts(const struct catalog *c, const struct function_spec *spec)
+{
+    struct setting_egress named, granted;
+    egress_ceiling_rules_of(spec, &named);
+    egress_ceiling_grant(c, spec, nullptr, &granted);
+    return egress_ceiling_excess(&named, &granted) != nullptr;
+}
+
+struct egress_text egress_ceiling_default(const struct egress_ceiling *ceiling)
+{
+    struct setting_egress rules = {.rules = {EGRESS_INTERNET}, .count = 1};
+    struct egress_text out = {"none"};
+    egress_ceiling_narrow(ceiling, &rules);
+    for (size_t i = 0, used = 0; i < rules.count; i++) {
+        used += (size_t)snprintf(out.text + used, sizeof out.text - used, "%s%s",
+                                 i == 0 ? "" : ", ", rules.rules[i]);
+    }
+    return out;
 }
 
 static bool rules_have(const struct setting_egress *rules, const char *text)
@@ -121,7 +197,7 @@ static bool rule_append(struct setting_egress *rules, struct buffer *text, const
 bool egress_ceiling_extend(const struct egress_ceiling *ceiling, const struct function_spec *spec,
                            const struct setting_egress *added, struct buffer *out)
 {
-    const char *value = egress_ceiling_default(ceiling);
+    const char *value = ceiling->value != nullptr ? ceiling->value : EGRESS_INTERNET;
     struct setting_egress rules;
     if (!status_is_ok(setting_egress_parse(value, &rules, nullptr)) ||
         !status_is_ok(buffer_printf(out, "%s", rules.count > 0 ? value : ""))) {

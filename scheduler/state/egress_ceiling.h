@@ -1,7 +1,8 @@
 /* The most egress that a namespace's functions may get: the setting namespace.NAME.egress, or else
- * namespaces.egress. It is also the value of `network.egress: default`.
+ * namespaces.egress.
  *
- * A deploy stores the rules with the revision, so a change of the setting stops no function.
+ * A deploy is refused outside the ceiling. A revision that was stored under a higher ceiling keeps
+ * its rules, and its instances get the part that the ceiling holds (deployed_limits.h).
  *
  * Thread: the state's. */
 #ifndef SCHEDULER_STATE_EGRESS_CEILING_H
@@ -28,11 +29,27 @@ struct egress_ceiling egress_ceiling_of(const struct catalog *c, const char *fun
 struct status egress_ceiling_check(const struct egress_ceiling *ceiling,
                                    const struct function_spec *spec, struct errmsg *msg);
 
-/* Keeps each rule that the ceiling holds, and adds each of the ceiling's that a rule held. */
+/* Keeps what both the rules and the ceiling open. A rule that opens private addresses shares
+ * nothing with `internet`. */
 void egress_ceiling_narrow(const struct egress_ceiling *ceiling, struct setting_egress *rules);
 
-/* The value of `default`, in the form of the setting. */
-const char *egress_ceiling_default(const struct egress_ceiling *ceiling);
+/* The rules that an instance of the revision gets. A builder's also follow builder.egress. */
+void egress_ceiling_grant(const struct catalog *c, const struct function_spec *spec,
+                          const struct command_setting *change, struct setting_egress *out);
+/* Whether that is less than the revision names. */
+bool egress_ceiling_cuts(const struct catalog *c, const struct function_spec *spec);
+
+/* Returns the first of the rules that lies within none of `within`, or NULL. */
+const char *egress_ceiling_excess(const struct setting_egress *rules,
+                                  const struct setting_egress *within);
+void egress_ceiling_rules_of(const struct function_spec *spec, struct setting_egress *out);
+
+struct egress_text {
+    char text[MANIFEST_EGRESS_MAX * (EGRESS_RULE_BYTES + sizeof ", ")];
+};
+/* The value of `network.egress: default`, in the form of the setting: `internet`, within the
+ * ceiling. Untrusted code gets the default, so it never has a private address. */
+struct egress_text egress_ceiling_default(const struct egress_ceiling *ceiling);
 
 /* Writes a value for the namespace's own setting that has the added rules too. In place of no
  * ceiling, it has `internet` and the function's rules. False: no setting can hold that value. */

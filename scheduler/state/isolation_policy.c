@@ -1,8 +1,9 @@
 #include "scheduler/state/isolation_policy.h"
 
 #include "proto/builders.h"
+#include "proto/stored_versions.h"
 #include "scheduler/state/access_private.h"
-#include "scheduler/state/catalog.h"
+#include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/egress_ceiling.h"
 #include "scheduler/state/image_quota.h"
 
@@ -22,9 +23,21 @@ bool isolation_meets_gvisor(const struct function_spec *spec)
     return isolation_is_gvisor(spec) || builder_deploys(spec->builder);
 }
 
+static bool is_gvisor(const char *value)
+{
+    return value != nullptr && strcmp(value, "gvisor") == 0;
+}
+
 struct status isolation_start_check(const struct catalog *c, const struct function_spec *spec,
                                     struct errmsg *msg)
 {
+    if (catalog_cluster_version(c) >= VERSION_22 && !isolation_meets_gvisor(spec) &&
+        is_gvisor(catalog_setting_find(c, ISOLATION_SETTING, nullptr))) {
+        return status_fail(msg, STATUS_DENIED,
+                           "the setting " ISOLATION_SETTING " is gvisor, and this revision of %s "
+                           "asks for cell; deploy it with isolation: gvisor",
+                           spec->name);
+    }
     const struct catalog_image *foreign =
         images_must_be_built(c) ? image_not_built(c, spec) : nullptr;
     return foreign != nullptr
@@ -53,36 +66,53 @@ static const char *giver_of(const struct access *a, const char *tenant)
 /* A token or an invitation is no way around what is demanded of its maker. The nearest maker with a
  * setting decides, and `key` names that setting. */
 static bool giver_needs_gvisor(const struct catalog *c, const char *tenant,
+                               const struct command_setting *change,
                                char key[CATALOG_TEXT_BYTES_MAX])
 {
     const char *giver = giver_of(&c->access, tenant);
     for (unsigned n = 0; giver != nullptr && n <= HASH_COUNT(c->access.users); n++) {
         (void)snprintf(key, CATALOG_TEXT_BYTES_MAX, TENANT_PREFIX "%s" TENANT_SUFFIX, giver);
-        const char *value = catalog_setting_find(c, key, nullptr);
+        const char *value = catalog_setting_after(c, key, change);
         if (value != nullptr) {
-            return strcmp(value, "gvisor") == 0;
+            return is_gvisor(value);
         }
         giver = giver_of(&c->access, giver);
     }
     return false;
 }
 
+/* Returns the key of the setting that demands gVisor, which may be written to `own`; or NULL. */
+static const char *demanding_setting(const struct catalog *c, const char *tenant,
+                                     const struct command_setting *change,
+                                     char own[CATALOG_TEXT_BYTES_MAX])
+{
+    static const char by_default[] = TENANT_PREFIX "default" TENANT_SUFFIX;
+    if (is_gvisor(catalog_setting_after(c, ISOLATION_SETTING, change))) {
+        return ISOLATION_SETTING;
+    }
+    (void)snprintf(own, CATALOG_TEXT_BYTES_MAX, TENANT_PREFIX "%s" TENANT_SUFFIX, tenant);
+    const char *of_own = catalog_setting_after(c, own, change);
+    if (of_own != nullptr) {
+        return is_gvisor(of_own) ? own : nullptr;
+    }
+    if (giver_needs_gvisor(c, tenant, change, own)) {
+        return own;
+    }
+    return is_gvisor(catalog_setting_after(c, by_default, change)) ? by_default : nullptr;
+}
+
+bool isolation_is_demanded(const struct catalog *c, const char *tenant,
+                           const struct command_setting *change)
+{
+    char own[CATALOG_TEXT_BYTES_MAX];
+    return demanding_setting(c, tenant, change, own) != nullptr;
+}
+
 struct status isolation_settings_check(const struct catalog *c, const struct function_spec *spec,
                                        const char *tenant, struct errmsg *msg)
 {
     char own[CATALOG_TEXT_BYTES_MAX];
-    (void)snprintf(own, sizeof own, TENANT_PREFIX "%s" TENANT_SUFFIX, tenant);
-    static const char by_default[] = TENANT_PREFIX "default" TENANT_SUFFIX;
-    const char *of_all = catalog_setting_find(c, ISOLATION_SETTING, "");
-    const char *of_own = catalog_setting_find(c, own, nullptr);
-    if (of_own == nullptr && giver_needs_gvisor(c, tenant, own)) {
-        of_own = "gvisor";
-    }
-    const char *of_default = catalog_setting_find(c, by_default, "");
-    const char *setting = strcmp(of_all, "gvisor") == 0                        ? ISOLATION_SETTING
-                          : of_own != nullptr && strcmp(of_own, "gvisor") == 0 ? own
-                          : of_own == nullptr && strcmp(of_default, "gvisor") == 0 ? by_default
-                                                                                   : nullptr;
+    const char *setting = demanding_setting(c, tenant, nullptr, own);
     if (setting != nullptr && !isolation_meets_gvisor(spec)) {
         return status_fail(
             msg, STATUS_DENIED,

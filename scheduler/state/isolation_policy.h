@@ -17,8 +17,13 @@ bool isolation_is_gvisor(const struct function_spec *spec);
 /* Whether the revision may run where gVisor is required. */
 bool isolation_meets_gvisor(const struct function_spec *spec);
 
-/* The part of isolation_allow that also holds for each start of an instance: the namespace's demand
- * for gVisor, and the setting images.builder. DENIED. */
+/* Whether a setting demands gVisor of the tenant's deploys. change: a setting that counts as
+ * applied, or NULL. */
+bool isolation_is_demanded(const struct catalog *c, const char *tenant,
+                           const struct command_setting *change);
+
+/* The part of isolation_allow that also holds for each start of an instance: the demands for gVisor
+ * of the cluster and of the namespace, and the setting images.builder. DENIED. */
 struct status isolation_start_check(const struct catalog *c, const struct function_spec *spec,
                                     struct errmsg *msg);
 /* isolation_allow without the setting images.builder. */

@@ -12,7 +12,8 @@ struct peer;
  * borrows from o, and o from p. */
 void hold_rights_record(const struct core *c, const struct peer *p, struct opener *o,
                         struct command_spawn *s);
-/* DENIED, with a short reason, if the right that created the hold has ended by core.gate.now. */
+/* DENIED, with a short reason, if the right that created the hold has ended by core.gate.now, or
+ * if its instance has more egress or less isolation than the settings now allow. */
 struct status hold_rights_check(const struct core *c, const struct job *j, struct errmsg *msg);
 
 #endif

@@ -26,6 +26,7 @@
 #include "scheduler/core/releases/release_sides.h"
 #include "scheduler/core/releases/release_tokens.h"
 #include "scheduler/core/scaling/keep_warm.h"
+#include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/values/function_spec.h"
 
 #include <stdio.h>
@@ -280,6 +281,16 @@ static void receive_admitted(struct core *c, struct core_time now, uint64_t peer
     }
 }
 
+/* A call would wait in vain for an instance that no setting lets start. */
+static struct status work_check(const struct core *c, const struct function_state *f,
+                                struct errmsg *msg)
+{
+    TRY(builder_work_check(&f->current->spec, msg));
+    return f->instances_count == 0 && f->canary == nullptr
+               ? isolation_start_check(&c->catalog, &f->current->spec, msg)
+               : status_ok();
+}
+
 void calls_receive_child(struct core *c, struct core_time now, uint64_t peer,
                          const struct message *m, struct call_parent *parent)
 {
@@ -315,7 +326,7 @@ void calls_receive_child(struct core *c, struct core_time now, uint64_t peer,
         }
         f = how.held->function;
         builder_owner_note(c, now, how.held, peer_find(c, peer));
-    } else if (!status_is_ok(builder_work_check(&f->current->spec, &full))) {
+    } else if (!status_is_ok(work_check(c, f, &full))) {
         refuse(c, peer, m, STATUS_DENIED, full.text);
         return;
     }

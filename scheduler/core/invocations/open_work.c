@@ -98,9 +98,10 @@ static void end_record(struct core *c, const struct job *j)
                                          .action = "sandbox.end",
                                          .object = j->function->name,
                                          .code = STATUS_DENIED});
-    decisions_of(c, c->applying, ABOUT(.function = j->function->name),
-                 "a sandbox of %s was ended, because its owner's access has ended",
-                 j->tenant->name);
+    decisions_of(
+        c, c->applying, ABOUT(.function = j->function->name),
+        "a sandbox of %s was ended, because its owner's access has ended or a limit forbids it",
+        j->tenant->name);
 }
 
 /* The next check repeats a cancel that was not committed. */

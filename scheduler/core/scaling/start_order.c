@@ -11,6 +11,7 @@
 #include "scheduler/core/model/node_images.h"
 #include "scheduler/core/model/node_snapshots.h"
 #include "scheduler/core/model/nodes.h"
+#include "scheduler/state/egress_ceiling.h"
 #include "scheduler/state/log_export.h"
 
 /* The agent needs the function's own settings, not those that holds are scheduled by. */
@@ -32,6 +33,22 @@ static struct function_spec spec_to_start(const struct instance *i)
         spec.egress_count = 0;
     }
     return spec;
+}
+
+/* The ceiling may have been lowered since the deploy. */
+static void egress_limit(const struct core *c, struct arena *a, struct function_spec *spec)
+{
+    if (spec->egress_count == 0) {
+        return;
+    }
+    struct setting_egress *granted = mem_must(arena_alloc(a, sizeof *granted));
+    egress_ceiling_grant(&c->catalog, spec, nullptr, granted);
+    spec->egress = mem_must(arena_zalloc(a, granted->count + 1, sizeof *spec->egress));
+    spec->egress_count = granted->count;
+    spec->egress_optional = spec->egress_optional && granted->count > 0;
+    for (size_t k = 0; k < granted->count; k++) {
+        spec->egress[k].text = granted->rules[k];
+    }
 }
 
 /* What an agent needs to fetch and mount the image. */
@@ -105,6 +122,7 @@ void start_order_send(struct core *c, struct instance *i, struct text *gpus)
     struct arena a = {};
     const struct hold_choice choice = hold_choice_of(c, i->dedicated, &a);
     hold_choice_apply(&choice, &a, &spec);
+    egress_limit(c, &a, &spec);
     struct image_spec workdir =
         choice.workdir != nullptr ? choice.workdir->spec : (struct image_spec){};
     struct pair sources[SNAPSHOT_SOURCES_MAX], image_source;

@@ -13,6 +13,7 @@
 #include "scheduler/state/backup_spec.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/cluster_architecture.h"
+#include "scheduler/state/deployed_limits.h"
 #include "scheduler/state/domains.h"
 #include "scheduler/state/exercises.h"
 #include "scheduler/state/log_export.h"
@@ -470,6 +471,7 @@ static struct status next_build(struct merge *m, struct errmsg *msg)
     for (size_t i = 0; i < countof(additions); i++) {
         TRY(m->kind >= additions[i].from ? additions[i].run(m, msg) : status_ok());
     }
+    deployed_limits_upgrade(&m->next, &m->saved, catalog_cluster_version(&m->saved), msg);
     return status_ok();
 }
 

@@ -372,6 +372,7 @@ class Faults(StepCase):
     SCHEDULERS, AGENTS, GVISOR = 3, 1, True
 
     def test_a_build_outlasts_its_leader_and_its_sandbox(self) -> None:
+        self.addCleanup(self.cluster.skep, "function", "delete", "lasts", "--yes", check=False)  # No setting could require gVisor.
         for args in [], ["--remote"]:
             process = self.waiting(self.app("lasts", f"RUN echo {args}\n{WAITS}{STAMP}"), *args)
             self.cluster.skep("cancel", "--function", *self.holds())

@@ -283,19 +283,21 @@ class Egress(ClusterCase):
         wait_for(lambda: self.cluster.metric("skep_agent_egress_refused_packets", "n1") >= 2, "refused packets are counted")
         self.assertEqual(self.cluster.metric("skep_agent_egress_cells", "n1"), 1)
 
-    def test_a_setting_is_the_default_and_the_ceiling(self):
+    def test_a_setting_limits_what_runs_and_what_is_deployed(self):
         cluster = self.cluster
         self.deploy("capped", egress=["0.0.0.0/0:4430-4431"])
+        self.assertEqual(self.answers("capped", (WORLD, 4431)), ["x"])
         lowered = cluster.skep("setting", "set", "namespace.default.egress", f"{WORLD}:4430")
         self.addCleanup(cluster.skep, "setting", "set", "namespace.default.egress", "")
-        self.assertIn(b"1 function keeps wider egress until the next deploy: capped", lowered.stdout + lowered.stderr)
-        self.assertEqual(self.answers("capped", (WORLD, 4431)), ["x"])
+        self.assertIn(b"this narrows the egress of capped", lowered.stdout + lowered.stderr)
+        self.assertEqual(self.answers("capped", (WORLD, 4430), (WORLD, 4431)), ["x", "EHOSTUNREACH"])
         outside = "is outside the setting namespace.default.egress"
         refused = cluster.deploy_files("wide", {}, command="[env]", network="{egress: internet}", check=False)
         self.assertEqual((refused.returncode, outside in refused.stderr.decode()), (DENIED, True), refused.stderr)
         self.fails(DENIED, "exec", "capped", "--", "true", says=outside)
         self.deploy("capped", network="{egress: default}")
-        wait_for(lambda: self.answers("capped", (WORLD, 4430), (WORLD, 4431)) == ["x", "EHOSTUNREACH"], "the new revision")
+        wait_for(lambda: self.answers("capped", (WORLD, 4430)) != ["x"], "the default has none of the setting's further rules")
+        self.assertIn(cluster.rows("function", "show", "capped")[0].get("egress"), (None, "", "none"))
         self.fails(DENIED, "function", "rollback", "capped", says=outside)
 
     def listen_on_the_node(self, port):

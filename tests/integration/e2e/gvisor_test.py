@@ -316,7 +316,8 @@ class Gvisor(ClusterCase):
         cluster = self.cluster
         cluster.deploy_files("older", {}, command='["/bin/true"]')
         self.addCleanup(cluster.skep, "function", "delete", "older", "--yes", check=False)
-        cluster.deploy_files("older", {}, command='["/bin/false"]')
+        self.fails(FAILED, "setting", "set", "tenant.dev.isolation", "gvisor", says="older runs in a cell")
+        cluster.deploy_files("older", {}, command='["/bin/false"]', isolation="gvisor")
         for setting in ("tenant.default.isolation", "tenant.dev.isolation"):
             cluster.skep("setting", "set", setting, "gvisor")
             self.addCleanup(cluster.skep, "setting", "set", setting, "")
@@ -326,6 +327,8 @@ class Gvisor(ClusterCase):
                 self.assertIn(setting, refused.stderr.decode())
         cluster.skep("setting", "set", "tenant.dev.isolation", "cell")
         cluster.skep("function", "rollback", "older", "--yes")
+        self.fails(FAILED, "setting", "set", "tenant.dev.isolation", "", says="older runs in a cell")
+        cluster.skep("function", "delete", "older", "--yes")
         self.assertEqual(cluster.skep("setting", "set", "tenant.dev.isolation", "walls", check=False).returncode, USAGE)
 
     def test_trusted_is_refused_with_a_reason(self):

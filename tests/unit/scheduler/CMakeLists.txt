@@ -108,6 +108,7 @@ endforeach()
 
 skep_test(scheduler_secrets_test SOURCES secrets_test.c LINK scheduler_core)
 skep_test(scheduler_secret_updates_test SOURCES secret_updates_test.c LINK scheduler_world)
+skep_test(scheduler_deployed_limits_test SOURCES deployed_limits_test.c LINK scheduler_world)
 skep_test(scheduler_removed_work_test SOURCES removed_work_test.c LINK scheduler_world)
 skep_test(scheduler_deploy_leases_test SOURCES deploy_leases_test.c LINK scheduler_world)
 skep_test(scheduler_application_queries_test SOURCES application_queries_test.c LINK scheduler_world)

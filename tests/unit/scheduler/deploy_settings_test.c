@@ -66,16 +66,6 @@ static void optional_egress_runs_on_another_node_and_says_so(void **state)
     expect_records(w, "instances have no network on n1");
 }
 
-static void a_lowered_ceiling_stops_nothing_and_is_explained(void **state)
-{
-    struct world *w = *state;
-    expect_start(w, "a1 start i1 f\n");
-    set(w, "namespaces.egress", "none");
-    assert_null(strstr(w->text, "stop"));
-    user_query(w, 7, "why", "f");
-    expect_records(w, "internet is outside the setting namespaces.egress, which is none");
-}
-
 static bool allows(struct world *w, const char *function, const char *rule, uint32_t builder)
 {
     const struct function_spec spec = {.name = function,
@@ -118,8 +108,34 @@ static void a_step_gets_what_both_settings_allow(void **)
     egress_ceiling_narrow(&(struct egress_ceiling){.value = "10.0.0.0/8:443,203.0.113.7:443"},
                           &rules);
     assert_int_equal(rules.count, 2);
-    assert_string_equal(rules.rules[0], "10.0.0.7/32:443/tcp");
-    assert_string_equal(rules.rules[1], "203.0.113.7/32:443/tcp");
+    assert_string_equal(rules.rules[0], "203.0.113.7/32:443/tcp");
+    assert_string_equal(rules.rules[1], "10.0.0.7/32:443/tcp");
+}
+
+static void rules_that_cross_keep_their_common_part(void **)
+{
+    struct setting_egress rules;
+    assert_true(status_is_ok(setting_egress_parse(
+        "10.0.0.0/8:443-500,10.0.0.0/8:443/udp,10.9.0.0/16:80", &rules, nullptr)));
+    egress_ceiling_narrow(&(struct egress_ceiling){.value = "10.0.4.0/24:450-600"}, &rules);
+    assert_int_equal(rules.count, 1);
+    assert_string_equal(rules.rules[0], "10.0.4.0/24:450-500/tcp");
+}
+
+static void the_default_is_the_internet_within_the_ceiling(void **)
+{
+    static const char *const rows[][2] = {
+        {nullptr, "internet"},
+        {"none", "none"},
+        {"203.0.113.7:443, internet, 10.0.0.5:5432, 203.0.113.7:5432", "internet"},
+        {"10.0.0.5:443, 0.0.0.0/0:443", "none"},
+        {"203.0.113.7:443, 203.0.113.8:80", "203.0.113.7/32:443/tcp, 203.0.113.8/32:80/tcp"},
+    };
+    for (size_t i = 0; i < countof(rows); i++) {
+        const struct egress_text value =
+            egress_ceiling_default(&(struct egress_ceiling){.value = rows[i][0]});
+        assert_string_equal(value.text, rows[i][1]);
+    }
 }
 
 /* expected: NULL if no value is possible. */
@@ -202,9 +218,10 @@ int main(void)
     const struct CMUnitTest tests[] = {
         WORLD_TEST(optional_egress_prefers_a_capable_node),
         WORLD_TEST(optional_egress_runs_on_another_node_and_says_so),
-        WORLD_TEST(a_lowered_ceiling_stops_nothing_and_is_explained),
         WORLD_TEST(a_rule_must_lie_within_one_of_the_ceiling),
         cmocka_unit_test(a_step_gets_what_both_settings_allow),
+        cmocka_unit_test(rules_that_cross_keep_their_common_part),
+        cmocka_unit_test(the_default_is_the_internet_within_the_ceiling),
         cmocka_unit_test(the_advised_ceiling_is_valid_and_complete),
         cmocka_unit_test(gpu_names_are_mapped),
     };

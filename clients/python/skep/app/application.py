@@ -417,7 +417,7 @@ class App:
             enable_memory_snapshot: Starts instances from a snapshot of a started process.
             experimental_options: Accepts only "enable_gpu_snapshot", which is always on.
             block_network: Allows no outbound connection. By default, the function gets the
-                namespace's egress rules, or the internet.
+                internet, within the namespace's limit.
             allow_pickle: False exempts the function from the App's `pickle`.
             manifest: Any other keys of skep.yaml.
         """
