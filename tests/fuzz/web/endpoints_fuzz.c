@@ -406,6 +406,13 @@ void function_proxy_serve(struct front *, struct http_request *r,
 
 /* ---- One connection ---- */
 
+static bool is_own_name(const char *host)
+{
+    return host[0] == '[' || host[strspn(host, "0123456789.")] == '\0' ||
+           strcmp(host, "localhost") == 0 || strcmp(host, "web") == 0 ||
+           (!has(DEVELOPMENT) && strcmp(host, "api.test") == 0);
+}
+
 static void on_head(void *endpoints, struct http_request *r)
 {
     char caller[HTTP_ADDRESS_BYTES], host[WEB_HOST_BYTES_MAX + 1] = "";
@@ -419,6 +426,7 @@ static void on_head(void *endpoints, struct http_request *r)
     const bool of_function = web_host_of(r->host, host) && endpoints_serves_host(endpoints, host);
     if (!endpoints_take(endpoints, r)) {
         CHECK(r->secure && !of_function);
+        CHECK(!has(NO_ROUTES) || is_own_name(host));
         CHECK(has(NO_ROUTES) || route_expected(host, r->path) == nullptr);
         http_respond(r, &(struct http_answer){.status = 204});
     }
@@ -497,7 +505,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         .http_hosts = {"api.test"},
         .http_proxies = {{true, {0x20, 0x01, 0x0d, 0xb8}, 32}, {false, {198, 51, 100}, 24}},
         .http_proxies_count = 2,
-        .functions_domain = DOMAIN,
         .acme_webroot = folder};
     if (size == 0) {
         return 0;
@@ -515,6 +522,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         .endpoints = {.front = &front, .config = &config}};
     config.functions_token_file = has(DEVELOPMENT) ? token_file : nullptr;
     config.http_hosts_count = !has(DEVELOPMENT);
+    config.functions_domain = has(NO_ROUTES) && has(FROM_PROXY) ? nullptr : DOMAIN; /* a setting */
     struct endpoints *e = &world.endpoints;
     CHECK(status_is_ok(endpoints_start(e, 8443, nullptr)));
     if (has(PREVIEW)) {
