@@ -11,7 +11,7 @@
 #define HEX "0123456789abcdef"
 
 enum {
-    COMMIT_DIGITS = 40,
+    SHA1_DIGITS = 40,
     CONFLICT_MARKER_BYTES = 7,
     SHA256_DIGITS = 64,
     SIZE_DIGITS_MAX = 13, /* The sizes of all files of a lock then add up without an overflow. */
@@ -74,7 +74,7 @@ static const char *commit_read(struct build *b, const char *start)
         return nullptr;
     }
     const char *commit = value_of(b, line, COMMIT_MARK);
-    return is_hex(commit, COMMIT_DIGITS) ? commit : nullptr;
+    return is_hex(commit, SHA1_DIGITS) || is_hex(commit, SHA256_DIGITS) ? commit : nullptr;
 }
 
 static bool section_read(struct build *b, const char *start, struct model_section *out)
@@ -125,6 +125,25 @@ bool model_lock_find(struct build *b, const char *lock, const char *entry,
 {
     const char *start = head_find(lock, entry, "\n");
     return start != nullptr && section_read(b, start, out);
+}
+
+bool model_lock_is_complete(const struct model_section *s)
+{
+    size_t i = 0;
+    while (i < s->count && s->files[i].sha256 != nullptr) {
+        i++;
+    }
+    return i == s->count;
+}
+
+const char *model_lock_contents(struct build *b, const char *lock, const char *source)
+{
+    const char *start = head_find(lock, source, " \n");
+    struct model_section s;
+    if (start == nullptr || !section_read(b, start, &s) || !s.has_sizes) {
+        return "";
+    }
+    return strstr(s.text, "\n" CONTENT_MARK) + 1;
 }
 
 const char *model_lock_commit(struct build *b, const char *lock, const char *source)

@@ -5,8 +5,8 @@
  *       file PATH
  *       content BYTES SHA256 PATH
  *
- * The `content` lines follow all `file` lines, in the same order. Release 0.2.0 does not write
- * them, and skips them. SHA256 is "-" for a large file whose digest the hub does not tell.
+ * HASH has 40 or 64 digits. The `content` lines follow all `file` lines, in the same order. Locks
+ * of release 0.2.0 lack them, and those of 0.3.0 have "-" as the SHA256 of some large files.
  *
  * Thread: any; no I/O. Everything is in the project's arena. */
 #ifndef CLI_PACKAGES_MODEL_LOCK_H
@@ -34,5 +34,9 @@ bool model_lock_find(struct build *b, const char *lock, const char *entry,
                      struct model_section *out);
 /* The commit of OWNER/NAME[@REVISION], whatever its patterns and files are. NULL: there is none. */
 const char *model_lock_commit(struct build *b, const char *lock, const char *source);
+/* Likewise its `content` lines, or an empty text. */
+const char *model_lock_contents(struct build *b, const char *lock, const char *source);
+/* Whether each file has a digest. */
+bool model_lock_is_complete(const struct model_section *s);
 
 #endif

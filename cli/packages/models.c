@@ -95,15 +95,21 @@ static struct status client_run(struct build *b, const char *step, const char *s
     return status_fail(b->msg, STATUS_FAILED, "%s", error);
 }
 
-/* A model keeps its commit when its patterns or other entries change. */
-static struct status section_resolve(struct build *b, const char *entry, struct model_section *out)
+/* A model keeps its commit and its digests when its patterns or other entries change. */
+static const char *section_begin(struct build *b, const char *entry)
 {
-    const char *commit = model_lock_commit(b, b->outdated, text_before(b, entry, " "));
-    const char *known = build_text(b, "%s\n", entry);
+    const char *source = text_before(b, entry, " ");
+    const char *commit = model_lock_commit(b, b->outdated, source);
+    return commit == nullptr ? build_text(b, "%s\n", entry)
+                             : build_text(b, "%s\n  commit %s\n%s", entry, commit,
+                                          model_lock_contents(b, b->outdated, source));
+}
+
+/* Adds to the known lines what they lack. */
+static struct status section_resolve(struct build *b, const char *entry, const char *known,
+                                     struct model_section *out)
+{
     char *text = nullptr;
-    if (commit != nullptr) {
-        known = build_text(b, "%s  commit %s\n", known, commit);
-    }
     TRY(client_run(b, "resolve", known, nullptr));
     TRY(build_read(b, build_text(b, "%s/section", b->work), &text));
     if (!model_lock_find(b, text, entry, out)) {
@@ -217,19 +223,40 @@ static void parts_add(struct build *b, const struct model_section *sections)
     weight_parts_merge(b, parts_max(b));
 }
 
+/* A lock of an earlier release gets its digests only when its layers are built, so that a deploy
+ * whose layers exist needs no hub. */
+static struct status section_get(struct build *b, const char *entry, struct model_section *out,
+                                 bool *changed)
+{
+    if (!model_lock_find(b, b->lock != nullptr ? b->lock : b->outdated, entry, out)) {
+        return section_resolve(b, entry, section_begin(b, entry), out);
+    }
+    if (model_lock_is_complete(out)) {
+        return status_ok();
+    }
+    if (b->foreign || b->project->locked) {
+        (void)fprintf(stderr, "warning: %s lacks digests of %s, so its files are not checked; %s\n",
+                      b->lock_name, entry,
+                      b->foreign ? "delete the file to lock them"
+                                 : "deploy once with --rebuild, and without --locked, to add them");
+        return status_ok();
+    }
+    *changed = true;
+    return section_resolve(b, entry, out->text, out);
+}
+
 static struct status models_install(struct build *b)
 {
     struct model_section *sections =
         mem_must(arena_zalloc(&b->project->arena, b->wanted.count + 1, sizeof *sections));
-    const char *known = b->lock != nullptr ? b->lock : b->outdated, *lock = "";
+    const char *lock = "";
+    bool changed = b->lock == nullptr;
     for (size_t i = 0; i < b->wanted.count; i++) {
-        if (!model_lock_find(b, known, b->wanted.items[i], &sections[i])) {
-            TRY(section_resolve(b, b->wanted.items[i], &sections[i]));
-        }
+        TRY(section_get(b, b->wanted.items[i], &sections[i], &changed));
         lock = build_text(b, "%s%s", lock, sections[i].text);
     }
     parts_add(b, sections);
-    b->lock = b->lock != nullptr ? b->lock : lock;
+    b->lock = changed ? lock : b->lock;
     return mkdir(b->tree, 0755) == 0 ? status_ok() : build_file_fail(b, b->tree);
 }
 

@@ -51,7 +51,8 @@ def listed(path, file):
 
 
 class MockHub:
-    """A model of the owner `gated` needs TOKEN, and one of the owner `mirrored` is listed without sizes.
+    """A model of the owner `gated` needs TOKEN, and one of the owner `mirrored` is listed without sizes. One of the owner `modern` has commits of 64 digits, and
+    no SHA-256 digests. The next `limited` requests for a listing get a 429.
 
     `downloads` lists NAME/PATH of each file that was sent. `instead` has, by NAME/PATH, what is sent instead of a file; None refuses the file.
     """
@@ -60,11 +61,12 @@ class MockHub:
         self.revisions = {}
         self.downloads = []
         self.instead = {}
+        self.limited = 0
         self.on_download = lambda name: None
 
     def commit(self, name, files, branch="main"):
         """A file is a text or Weights."""
-        commit = hashlib.sha1(repr([name, files]).encode()).hexdigest()
+        commit = hashlib.new("sha256" if name.startswith("modern/") else "sha1", repr([name, files]).encode()).hexdigest()
         files = {path: Text(file) if isinstance(file, str) else file for path, file in files.items()}
         for path, file in files.items():
             listed(path, file)  # Computes the digest now, since a request would time out for a large model.
@@ -80,8 +82,13 @@ class MockHub:
         if revision not in self.revisions[name]:
             return 404, {"X-Error-Code": "RevisionNotFound"}, Text("")
         commit, files = self.revisions[name][revision]
+        if not path and self.limited > 0:
+            self.limited -= 1
+            return 429, {"Retry-After": "1"}, Text("")
         if not path:
             rows = [{"rfilename": each} if name.startswith("mirrored/") else listed(each, file) for each, file in files.items()]
+            if name.startswith("modern/"):
+                rows = [{"rfilename": each, "size": file.size} for each, file in files.items()]
             return 200, {}, Text(json.dumps({"id": name, "sha": commit, "siblings": rows}))
         if name.startswith("gated/") and request.headers["Authorization"] != f"Bearer {TOKEN}":
             return 401, {"X-Error-Code": "GatedRepo"}, Text("")

@@ -1,6 +1,6 @@
 """Chooses and downloads the files of a model with the Hugging Face Hub's client, for cli/packages/models.c.
 
-    hub_model.py CLIENT resolve    completes the section of the lock file in the file `section`
+    hub_model.py CLIENT resolve    completes the section of the lock file in the file `section`, and keeps what it has
     hub_model.py CLIENT measure    writes the size of that section's files into the file `bytes`
     hub_model.py CLIENT fetch DIR  adds the files of the sections in `section` to DIR, in the layout of the hub's cache
 
@@ -11,13 +11,16 @@ from __future__ import annotations
 
 import concurrent.futures
 import contextlib
+import email.utils
 import fnmatch
 import hashlib
 import importlib
 import os
 import pathlib
 import re
+import shutil
 import sys
+import time
 from collections.abc import Callable, Iterable
 from posixpath import basename, dirname, splitext
 from typing import Any, NamedTuple
@@ -26,7 +29,9 @@ PROGRESS_S = 5
 TIMEOUT_MAX_S = 86400
 DOWNLOADS_MAX = 8
 PIECE_BYTES = 1 << 20
-GIT_FILE_BYTES_MAX = 10 << 20  # The hub keeps a larger file outside git, and knows its SHA-256 digest.
+TRIES_MAX = 8
+PATIENCE_S = 360  # The hub counts requests in windows of five minutes.
+KEPT_SHARE = 4  # `resolve` keeps its downloads for `fetch` if they fit into this fraction of the free space.
 NO_DIGEST = "-"
 # The first expression that matches a path gives its format. A file without a format is configuration, code or a tokenizer.
 FORMATS = {
@@ -179,6 +184,21 @@ def digest_or_none(text: str | None) -> str:
     return text if text and re.fullmatch(r"[0-9a-f]{64}", text) else NO_DIGEST
 
 
+def pause_after(error: BaseException, tries: int) -> float | None:
+    """The seconds until the next try, if the hub has answered 429. The client may report that as the cause of another error."""
+    responses = (getattr(each, "response", None) for each in (error, error.__cause__))
+    response = next((each for each in responses if getattr(each, "status_code", 0) == 429), None)
+    if response is None:
+        return None
+    told = response.headers.get("Retry-After", "").strip()
+    if told.isdecimal():
+        return max(int(told), 1)
+    if date := email.utils.parsedate_tz(told):
+        return max(email.utils.mktime_tz(date) - time.time(), 1)
+    reset = re.search(r"\bt=(\d+)", response.headers.get("RateLimit", ""))
+    return int(reset[1]) + 1 if reset else 1 << tries
+
+
 class Model:
     """A section of the lock file (cli/packages/model_lock.h). That of a split model's layer also has lines with `blob` and `link`."""
 
@@ -200,9 +220,26 @@ class Model:
     def say(self, text: str) -> None:
         print(f"packages.models: {self.name}: {text}", file=sys.stderr, flush=True)
 
+    def patiently(self, function: str, *args: Any, **options: Any) -> Any:
+        """Calls a function of the hub's client."""
+        tries, waited = 0, 0.0
+        while True:
+            try:
+                return getattr(importlib.import_module("huggingface_hub"), function)(*args, **options)
+            except Exception as error:
+                tries += 1
+                pause = pause_after(error, tries)
+                if pause is None:
+                    raise
+                if tries == TRIES_MAX or waited + pause > PATIENCE_S:
+                    raise Refused("the hub limits requests (429); deploy again later, or with a token in HF_TOKEN, which has a higher limit") from None
+            self.say(f"the hub limits requests; trying again in {pause:.0f} s")
+            time.sleep(pause)
+            waited += pause
+
     def check(self) -> None:
         """The commit and the names come from a server or a file, and become paths."""
-        if not re.fullmatch(r"[0-9a-f]{40}", self.commit):
+        if not re.fullmatch(r"[0-9a-f]{40}|[0-9a-f]{64}", self.commit):
             raise Refused(f"{self.commit!a} is not a commit")
         paths = self.files + self.blobs + self.links
         if not paths:
@@ -213,47 +250,58 @@ class Model:
 
     def ask_hub(self) -> dict[str, Any]:
         """Sets the commit, and returns what the hub says of each file."""
-        hub = importlib.import_module("huggingface_hub")
-        info = hub.model_info(self.name, revision=self.commit or self.revision or None, timeout=60, files_metadata=True)
+        info = self.patiently("model_info", self.name, revision=self.commit or self.revision or None, timeout=60, files_metadata=True)
+        if self.commit and info.sha != self.commit:
+            raise Refused(f"the hub answers for the locked commit {self.commit} with {info.sha!a}")
         self.commit = info.sha or ""
         return {each.rfilename: each for each in info.siblings or ()}
 
     def announced(self, path: str, listed: Any) -> Content:
-        """Some mirrors list only the names."""
+        """Some mirrors list only the names. An ETag may be another hash than SHA-256."""
+        if listed is None:
+            raise Refused(f"the hub lacks {path} in the locked commit")
         if listed.size is not None:
             return Content(listed.size, digest_or_none(listed.lfs.sha256 if listed.lfs else None))
-        hub = importlib.import_module("huggingface_hub")
-        head = hub.get_hf_file_metadata(hub.hf_hub_url(self.name, path, revision=self.commit))
+        head = self.patiently("get_hf_file_metadata", self.patiently("hf_hub_url", self.name, path, revision=self.commit))
         if head.size is None:
             raise Refused(f"the hub does not tell the size of {path}")
-        return Content(head.size, digest_or_none(head.etag) if head.size > GIT_FILE_BYTES_MAX else NO_DIGEST)
+        return Content(head.size, NO_DIGEST)
 
-    def locked(self, path: str, listed: Any) -> Content:
-        """The hub knows no SHA-256 digest of a small file, so that file is downloaded."""
-        content = self.announced(path, listed)
-        if content.sha256 != NO_DIGEST or content.size > GIT_FILE_BYTES_MAX:
-            return content
-        return content_of(self.download(path))
+    def expected(self, path: str, listed: Any) -> Content:
+        """What the lock file has goes before what the hub says."""
+        return self.contents.get(path) or self.announced(path, listed)
+
+    def digests_add(self) -> None:
+        """The first download decides where the hub has no SHA-256 digest. On a small disk, the files take turns, and `fetch` downloads them again."""
+        paths = [path for path in self.files if self.contents[path].sha256 == NO_DIGEST]
+        keeps = sum(self.contents[path].size for path in paths) <= shutil.disk_usage(".").free // KEPT_SHARE
+        for group in [paths] if keeps else [[path] for path in paths]:
+            self.download_all(group)
+            for path in group:
+                self.contents[path] = content_of(self.downloads() / path)
+                if not keeps:
+                    (self.downloads() / path).unlink()
 
     def resolve(self) -> str:
         listing = self.ask_hub()
-        self.files = choose(list(listing), self.patterns)
+        self.files = self.files or choose(list(listing), self.patterns)
         self.check()
         others = {path for path in listing if format_of(path) in PREFERRED and path.isprintable()} - set(self.files)
         self.say(f"commit {self.commit[:12]}, with {some(filter(format_of, self.files)) or some(self.files)}")
         if others and not self.patterns:
             self.say(f"left out {some(others)}; to choose other weights, write them after the model's name")
         pool = concurrent.futures.ThreadPoolExecutor(DOWNLOADS_MAX)
-        contents = pool.map(lambda path: self.locked(path, listing[path]), self.files)
+        self.contents = dict(zip(self.files, pool.map(lambda path: self.expected(path, listing.get(path)), self.files)))
+        self.digests_add()
         lines = [self.entry, f"  commit {self.commit}"]
         lines += [f"  file {path}" for path in self.files]
-        lines += [f"  content {content.size} {content.sha256} {path}" for path, content in zip(self.files, contents)]
+        lines += [f"  content {content.size} {content.sha256} {path}" for path, content in self.contents.items()]
         return "\n".join(lines) + "\n"
 
     def measure(self) -> int:
         self.check()
         listing = self.ask_hub()
-        return sum(self.announced(path, listing[path]).size for path in self.files)
+        return sum(self.announced(path, listing.get(path)).size for path in self.files)
 
     def downloads(self) -> pathlib.Path:
         return pathlib.Path("downloads", self.name, self.commit).absolute()
@@ -262,7 +310,7 @@ class Model:
         """The step `resolve` may have downloaded the file."""
         target = self.downloads() / path
         if not target.exists():
-            importlib.import_module("huggingface_hub").hf_hub_download(self.name, path, revision=self.commit, local_dir=self.downloads())
+            self.patiently("hf_hub_download", self.name, path, revision=self.commit, local_dir=self.downloads())
         return target
 
     def download_checked(self, path: str) -> None:

@@ -13,7 +13,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct model_section first, second;
     const char *lock = size > 0 ? arena_text(&p.arena, (const char *)data, size) : nullptr;
     const char *commit = model_lock_commit(&b, lock, "a/b");
-    CHECK(commit == nullptr || strlen(commit) == 40);
+    CHECK(commit == nullptr || strlen(commit) == 40 || strlen(commit) == 64);
+    const char *contents = model_lock_contents(&b, lock, "a/b");
+    CHECK(contents[0] == '\0' || (commit != nullptr && strncmp(contents, "  content ", 10) == 0));
     if (model_lock_find(&b, lock, "a/b", &first)) {
         CHECK(model_lock_find(&b, first.text, "a/b", &second));
         CHECK(strcmp(first.text, second.text) == 0 && first.count == second.count);

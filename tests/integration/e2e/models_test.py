@@ -192,17 +192,41 @@ class Local(ProjectCase):
                          [digests(weights), "012345678"])
         self.assertEqual(self.value("many", "[path.is_symlink() for path in pathlib.Path('/opt/models').rglob('*.onnx_data')]"), [False])
 
-    def test_a_lock_without_sizes_stays_and_gives_one_layer(self) -> None:
+    def test_a_lock_without_sizes_stays_until_its_layer_is_built_again(self) -> None:
         weights = shards(4)
         self.hub.commit("mirrored/old", weights)
         folder = pathlib.Path(self.project("old", "{models: [mirrored/old]}", imports=READS))
         self.deploy(folder, self.mock, SMALL_LAYERS)
-        old = re.sub(r"  content .*\n", "", (folder / "models.lock").read_text())
+        whole = (folder / "models.lock").read_text()
+        old = re.sub(r"  content .*\n", "", whole)
         (folder / "models.lock").write_text(old)
         revision, said = self.deploy(folder, self.mock, SMALL_LAYERS, "--locked")
         self.assertIn("layer 1 of 1: mirrored-old (4Mi)", said)
         self.assertEqual((self.deploy(folder, self.mock)[0], (folder / "models.lock").read_text()), (revision, old))
         self.assertEqual(self.value("old", "digests('mirrored/old')"), digests(weights))
+        self.deploy(folder, self.mock, "--rebuild")
+        self.assertEqual((folder / "models.lock").read_text(), whole)
+
+    def test_weights_without_a_digest_on_the_hub_are_locked_by_their_first_download(self) -> None:
+        weights = shards(1, 11 * MIB)
+        commit = self.hub.commit("modern/model", weights)
+        folder = pathlib.Path(self.project("modern", "{models: [modern/model]}", imports=READS))
+        self.hub.downloads.clear()
+        self.hub.limited = 1
+        self.deploy(folder, self.mock)
+        self.assertEqual((self.hub.limited, self.shards_downloaded(), len(commit)), (0, [0], 64))
+        self.assertEqual(self.value("modern", "digests('modern/model')"), digests(weights))
+
+        lock, digest = (folder / "models.lock").read_text(), weights["shards/0.safetensors"].sha256
+        replace(folder / "models.lock", digest, "-")  # as release 0.3.0 wrote it
+        self.assertIn("models.lock lacks digests of modern/model", self.deploy(folder, self.mock, "--locked")[1])
+        self.deploy(folder, self.mock, "--rebuild")
+        self.assertEqual((folder / "models.lock").read_text(), lock)
+
+        self.hub.instead["modern/model/shards/0.safetensors"] = Weights("other", 11 * MIB)
+        self.fails(FAILED, "deploy", folder, self.mock, "--rebuild", says=f"the lock file expects {digest}")
+        replace(folder / "skep.yaml", "modern/model", "modern/model shards")
+        self.fails(FAILED, "deploy", folder, self.mock, "--rebuild", says=f"the lock file expects {digest}")
 
 
 class Remote(BuilderCase):

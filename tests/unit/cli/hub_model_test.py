@@ -1,8 +1,15 @@
-"""Which files of a model a deploy takes. In each listing, a minus marks the files that are left out."""
+"""Which files of a model a deploy takes, and how it gets them. In each listing, a minus marks the files that are left out."""
 
+import contextlib
+import hashlib
+import io
 import pathlib
 import runpy
+import sys
+import tempfile
 import unittest
+from types import SimpleNamespace
+from unittest import mock
 
 PROGRAM = runpy.run_path(str(pathlib.Path(__file__).resolve().parents[3] / "cli/packages/programs/hub_model.py"))
 
@@ -52,6 +59,56 @@ class Choice(unittest.TestCase):
         for listing in "m.Q2_K.gguf m.Q8_0.gguf", "ggml-base.bin ggml-tiny.bin", "cpu/model.onnx cuda/model.onnx":
             self.assertRaisesRegex(PROGRAM["Refused"], f"several versions.*{listing.replace(' ', ', ')}", self.check, listing)
         self.assertRaisesRegex(PROGRAM["Refused"], "no file matches b; it has a.gguf", self.check, "a.gguf", "b")
+
+
+class Answered(Exception):
+    def __init__(self, status: int, headers: dict[str, str]) -> None:
+        self.response = SimpleNamespace(status_code=status, headers=headers)
+
+
+class Downloads(unittest.TestCase):
+    def setUp(self) -> None:
+        self.enterContext(contextlib.chdir(self.enterContext(tempfile.TemporaryDirectory())))
+        self.enterContext(contextlib.redirect_stderr(io.StringIO()))
+        self.sleep = self.enterContext(mock.patch("time.sleep"))
+        self.hub = mock.Mock()
+        self.enterContext(mock.patch.dict(sys.modules, huggingface_hub=self.hub))
+        self.model = PROGRAM["Model"]("a/b\n")
+
+    def test_a_429_is_tried_again_when_the_hub_says(self) -> None:
+        wrapped = OSError()
+        wrapped.__cause__ = Answered(429, {"RateLimit": '"api";r=0;t=30'})
+        past = Answered(429, {"Retry-After": "Mon, 01 Jan 2024 00:00:00 GMT"})
+        self.hub.model_info.side_effect = [Answered(429, {"Retry-After": "7"}), wrapped, Answered(429, {"Retry-After": "soon"}), past, "listing"]
+        self.assertEqual(self.model.patiently("model_info"), "listing")
+        self.assertEqual([call.args[0] for call in self.sleep.call_args_list], [7, 31, 8, 1])
+
+    def test_the_tries_end(self) -> None:
+        for error, raised, tries in ((Answered(404, {}), Answered, 1), (Answered(429, {"Retry-After": "3600"}), PROGRAM["Refused"], 1),
+                                     (Answered(429, {"Retry-After": "0"}), PROGRAM["Refused"], PROGRAM["TRIES_MAX"])):
+            self.hub.model_info = mock.Mock(side_effect=error)
+            self.assertRaises(raised, self.model.patiently, "model_info")
+            self.assertEqual(self.hub.model_info.call_count, tries)
+
+    def test_a_small_disk_holds_one_file_at_a_time_while_digests_are_taken(self) -> None:
+        present = []
+
+        def download(name: str, path: str, revision: str, local_dir: pathlib.Path) -> None:
+            local_dir.mkdir(parents=True, exist_ok=True)
+            (local_dir / path).write_text(path)
+            present.append([each.name for each in local_dir.iterdir()])
+
+        names = "a.pt", "b.pt"
+        self.hub.hf_hub_download = download
+        self.hub.model_info.return_value = SimpleNamespace(sha="c" * 64, siblings=[SimpleNamespace(rfilename=name, size=4, lfs=None) for name in names])
+        with mock.patch("shutil.disk_usage", return_value=SimpleNamespace(free=8)):
+            section = self.model.resolve()
+        self.assertEqual(present, [[name] for name in names])
+        self.assertEqual(section.splitlines()[-2:], [f"  content 4 {hashlib.sha256(name.encode()).hexdigest()} {name}" for name in names])
+
+    def test_a_hub_cannot_move_a_locked_commit(self) -> None:
+        self.hub.model_info.return_value = SimpleNamespace(sha="d" * 40, siblings=[])
+        self.assertRaisesRegex(PROGRAM["Refused"], "locked commit", PROGRAM["Model"](f"a/b\n  commit {'c' * 40}\n").resolve)
 
 
 if __name__ == "__main__":

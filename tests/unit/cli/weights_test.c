@@ -161,6 +161,35 @@ static void a_merge_conflict_keeps_the_commit_but_no_partial_list(void **)
     arena_close(&p.arena);
 }
 
+static void a_commit_has_the_digits_of_sha1_or_of_sha256(void **)
+{
+    struct project p = {.arena = {}};
+    struct build b = {.project = &p};
+    struct model_section s;
+    for (int digits = 39; digits <= 65; digits++) {
+        const char *lock = build_text(&b, "a/b\n  commit %.*s\n  file z\n", digits, SHA256 SHA256);
+        assert_int_equal(model_lock_find(&b, lock, "a/b", &s), digits == 40 || digits == 64);
+    }
+    arena_close(&p.arena);
+}
+
+static void a_section_is_complete_with_a_digest_for_each_file(void **)
+{
+    static const char *const contents[] = {"", "  content 1 " SHA256 " x y\n  content 1 - z\n",
+                                           "  content 1 " SHA256 " x y\n  content 1 " SHA256
+                                           " z\n"};
+    struct project p = {.arena = {}};
+    struct build b = {.project = &p};
+    struct model_section s;
+    for (size_t i = 0; i < countof(contents); i++) {
+        const char *lock = build_text(&b, OLD_SECTION "%sc/d\n", contents[i]);
+        assert_true(model_lock_find(&b, lock, "a/b *.bin", &s));
+        assert_int_equal(model_lock_is_complete(&s), i == 2);
+        assert_string_equal(model_lock_contents(&b, lock, "a/b"), contents[i]);
+    }
+    arena_close(&p.arena);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -171,6 +200,8 @@ int main(void)
         cmocka_unit_test(the_smallest_parts_are_merged),
         cmocka_unit_test(a_lock_is_read_with_and_without_sizes),
         cmocka_unit_test(sizes_must_match_the_files),
+        cmocka_unit_test(a_commit_has_the_digits_of_sha1_or_of_sha256),
+        cmocka_unit_test(a_section_is_complete_with_a_digest_for_each_file),
         cmocka_unit_test(a_merge_conflict_keeps_the_commit_but_no_partial_list),
     };
     return cmocka_run_group_tests(tests, nullptr, nullptr);
