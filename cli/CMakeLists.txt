@@ -103,6 +103,7 @@ skep_library(skep_cli
     common/backup_feed.c
     common/backup_file.c
     common/backup_source.c
+    common/build_variable.c
     common/builder_disk.c
     common/builder_files.c
     common/builder_preamble.c

@@ -208,6 +208,7 @@ static struct step step_decode(const struct dockerfile *f, const json_t *row)
                          .user = text_get(f, row, "user"),
                          .arg = words_get(f, row, "arg"),
                          .env = words_get(f, row, "env"),
+                         .names = words_get(f, row, "names"),
                          .workdir = text_get(f, row, "workdir"),
                          .mounts = mounts,
                          .mounts_count = json_array_size(list),

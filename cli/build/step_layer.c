@@ -103,6 +103,9 @@ static void step_add(struct digester *d, const struct step *s)
     text_add(d, s->user);
     words_add(d, s->arg);
     words_add(d, s->env);
+    if (s->names.count > 0) { /* The keys of stored steps have nothing here. */
+        words_add(d, s->names);
+    }
     text_add(d, s->workdir);
     number_add(d, s->offline);
     words_add(d, s->source.paths);

@@ -1,6 +1,7 @@
 #include "cli/build/step_sandbox.h"
 
 #include "cli/build/step_images.h"
+#include "cli/common/build_variable.h"
 #include "cli/common/builder_files.h"
 #include "cli/deploy/deployment.h"
 #include "cli/image/meter.h"
@@ -33,6 +34,7 @@ struct step_sandbox {
     struct builder_hold hold;
     struct tool_output output; /* of the running step */
     const char *advice;        /* for an error in the output; or NULL */
+    struct buffer withheld;    /* the names of --build-env that the running step lacks */
 };
 
 static bool is_secret(const struct step_layer *l, const char *name, size_t size)
@@ -63,34 +65,48 @@ static bool is_registry_login(const char *pair)
     return strncmp(pair, STEP_REGISTRY_LOGIN "=", strlen(STEP_REGISTRY_LOGIN "=")) == 0;
 }
 
-/* A secret takes precedence over the step's own variables, and those over --build-env. */
-static struct exec_words env_make(const struct step_sandbox *b, struct exec_words own)
+static bool is_set(struct exec_words env, const char *pair)
 {
-    const struct exec_words given = b->planning->deployment->variables;
+    bool found = false;
+    for (size_t i = 0; i < env.count && !found; i++) {
+        found = strncmp(env.items[i], pair, strcspn(pair, "=") + 1) == 0;
+    }
+    return found;
+}
+
+/* A secret takes precedence over the step's own variables, and those over --build-env. */
+static struct exec_words env_make(struct step_sandbox *b, const struct step *s)
+{
+    const struct exec_words own = s->env, given = b->planning->deployment->variables;
     const char **all =
         mem_must(arena_zalloc(b->planning->arena, own.count + given.count + 1, sizeof *all));
     size_t count = 0;
     for (size_t i = 0; i < own.count + given.count; i++) {
-        const char *pair = i < own.count ? own.items[i] : given.items[i - own.count];
+        const bool is_own = i < own.count;
+        const char *pair = is_own ? own.items[i] : given.items[i - own.count];
         const size_t size = strcspn(pair, "=");
-        bool hidden =
-            is_secret(b->layer, pair, size) || (i >= own.count && is_registry_login(pair));
-        for (size_t k = 0; i >= own.count && k < own.count; k++) {
-            hidden = hidden || strncmp(own.items[k], pair, size + 1) == 0;
+        if (is_secret(b->layer, pair, size) ||
+            (!is_own && (is_registry_login(pair) || is_set(own, pair)))) {
+            continue;
         }
-        all[count] = pair;
-        count += !hidden;
+        if (is_own || build_variable_reaches(pair, s->arg) ||
+            build_variable_reaches(pair, s->names)) {
+            all[count++] = pair;
+        } else {
+            status_ignore(buffer_printf(&b->withheld, "%s%.*s", b->withheld.size > 0 ? ", " : "",
+                                        (int)size, pair));
+        }
     }
     return (struct exec_words){all, count};
 }
 
-static struct exec_message request_make(const struct step_sandbox *b, const struct step *s)
+static struct exec_message request_make(struct step_sandbox *b, const struct step *s)
 {
     struct exec_message m = {.user = s->user, .attached = 1, .output = 1, .wait_ms = WAIT_MS};
     if (s->kind == STEP_RUN) {
         m.op = "start";
         m.arg = s->arg;
-        m.env = env_make(b, s->env);
+        m.env = env_make(b, s);
         m.secret = secret_places(b);
         m.cwd = s->workdir != nullptr && s->workdir[0] != '\0' ? s->workdir : "/";
         return m;
@@ -199,6 +215,14 @@ static struct status exit_check(const struct step_sandbox *b, const struct exec_
                            "ran out of memory; raise the limit of resources.memory, or the setting "
                            "builder.memory");
     }
+    if (r->code != 0 && b->withheld.size > 0) {
+        (void)fprintf(stderr,
+                      "skep: the step did not get %.*s, since it gets only the variables of "
+                      "--build-env that it names; write NAME=$NAME before its command, or %s\n",
+                      (int)b->withheld.size, (const char *)b->withheld.data,
+                      b->planning->deployment->of_python ? "give it a Secret with secrets="
+                                                         : "ARG NAME in a Dockerfile");
+    }
     if (r->code == 0 || b->result->may_fail) {
         return status_ok();
     }
@@ -226,6 +250,7 @@ static struct status step_run(struct step_sandbox *b, size_t at)
     tool_output_end(&b->output, !status_is_ok(s) || x.response.code != 0);
     s = status_is_ok(s) ? exit_check(b, &x.response) : s;
     buffer_close(&input.pending);
+    buffer_close(&b->withheld);
     arena_close(&x.arena);
     return s;
 }

@@ -58,9 +58,10 @@ struct step {
                         * the owners in the source stage */
 
     /* STEP_RUN */
-    struct exec_words arg; /* with the shell */
-    struct exec_words env; /* all of NAME=VALUE, also the base image's */
-    const char *workdir;   /* empty: / */
+    struct exec_words arg;   /* with the shell */
+    struct exec_words env;   /* all of NAME=VALUE, also the base image's */
+    struct exec_words names; /* texts besides `arg` that name variables of --build-env */
+    const char *workdir;     /* empty: / */
     const struct step_mount *mounts;
     size_t mounts_count;
     const struct volume_use *volumes; /* shared volumes: `path`, `shared` and `read_only` */

@@ -19,4 +19,4 @@ skep_library(skep_image
     tree_drain.c
     unpack.c
     work_folder.c
-  LINK skep_rootfs skep_vuln_files skep_store skep_function_files skep_formats skep_layer_image skep_proto skep_message skep_common PkgConfig::jansson PkgConfig::openssl)
+  LINK cell_parts skep_rootfs skep_vuln_files skep_store skep_function_files skep_formats skep_layer_image skep_proto skep_message skep_common PkgConfig::jansson PkgConfig::openssl)

@@ -1,7 +1,9 @@
 #include "cli/image/tool_output.h"
 
+#include "agent/cell/common/logmask.h"
 #include "cli/image/meter.h"
 #include "common/clock.h"
+#include "common/mem.h"
 
 #include <ctype.h>
 #include <stdcountof.h>
@@ -11,6 +13,7 @@
 static const char cut_note[] = "skep: the start of this output is left out; --verbose shows it";
 
 static bool shows_all;
+static struct logmask mask;
 
 void tool_output_set_verbose(bool verbose)
 {
@@ -20,6 +23,12 @@ void tool_output_set_verbose(bool verbose)
 bool tool_output_is_verbose(void)
 {
     return shows_all;
+}
+
+void tool_output_hide(struct bytes secret)
+{
+    secret.size = secret.size < LOGMASK_VALUE_BYTES_MAX ? secret.size : LOGMASK_VALUE_BYTES_MAX;
+    (void)mem_must(status_is_ok(logmask_add(&mask, secret)) ? &mask : nullptr);
 }
 
 /* ---- Lines ---- */
@@ -125,8 +134,9 @@ void tool_output_begin(struct tool_output *o, enum tool_kind kind, const char *s
     }
 }
 
-void tool_output_write(struct tool_output *o, struct bytes text)
+static void masked_take(void *data, struct bytes text)
 {
+    struct tool_output *o = data;
     if (shows_all) {
         text_show(o, text);
         return;
@@ -141,6 +151,14 @@ void tool_output_write(struct tool_output *o, struct bytes text)
         }
         o->line[o->line_size++] = (char)text.data[i];
     }
+}
+
+void tool_output_write(struct tool_output *o, struct bytes text)
+{
+    (void)logmask_write(&mask, text, masked_take, o);
+    if (shows_all) {
+        return;
+    }
     o->line[o->line_size] = '\0';
     detail_set(o->line); /* A tool that hangs may be asking a question. */
     if (clock_now_us(clock_real()) >= o->slow_at_us) {
@@ -150,6 +168,7 @@ void tool_output_write(struct tool_output *o, struct bytes text)
 
 void tool_output_end(struct tool_output *o, bool failed)
 {
+    logmask_end(&mask, masked_take, o);
     meter_end();
     if (o->line_size > 0) {
         line_finish(o, bytes_of("\n", 1));

@@ -36,6 +36,8 @@ struct tool_output {
  * sizes and times of its steps. This holds for the whole process. */
 void tool_output_set_verbose(bool verbose);
 bool tool_output_is_verbose(void);
+/* From now on, no tool's output shows this value, as agent/cell/common/logmask.h describes. */
+void tool_output_hide(struct bytes secret);
 
 /* Also begins a phase of the meter. */
 void tool_output_begin(struct tool_output *o, enum tool_kind kind, const char *subject,

@@ -277,6 +277,7 @@ class Stage:
         self.plan, self.config, self.args = plan, copy.deepcopy(config), dict(args)
         self.env: dict[str, str] = dict(each.partition("=")[::2] for each in config.get("Env", ()))
         self.env.setdefault("PATH", PATH)
+        self.declared: set[str] = set()  # An ARG without a value lets later commands have that variable of --build-env.
         self.steps: list[Json] = []
         self.volumes: list[Json] = []  # These come last, since a command may create the directory.
         self.has_cmd = False
@@ -305,6 +306,7 @@ class Stage:
 
     def do_arg(self, line: Line) -> None:
         self.plan.declare(line, self.args, self.env)
+        self.declared |= {word.partition("=")[0] for word in line.args}
 
     def do_env(self, line: Line) -> None:
         pairs = self.pairs(line)
@@ -370,16 +372,18 @@ class Stage:
         if network not in ("", "default", "none"):
             raise unsupported(f"RUN --network={network}", "remove the option, since a step has its own network")
         mounts = [self.mount(line, flag) for flag in flags(line, "mount")]
+        names = sorted(self.declared - self.args.keys() - self.env.keys())
         if len(line.heredocs) != 1 or not library().parse_heredoc(line.args[0]):
             arg[-1] += "".join(f"\n{each.content}{each.name}" for each in line.heredocs)
         elif (script := heredoc_text(line.heredocs[0])).startswith("#!"):
             arg[-1] = SCRIPT
+            names.append(script)
             mounts.append({"kind": "bind", "target": SCRIPT, "single": True, "files": [{"name": "heredoc", "content": script, "mode": 0o755}]})
         else:
             arg[-1] = script
         env = {name: value for name, value in self.plan.given.items() if name in PROXIES} | self.args | self.env
         self.steps.append(self.step(line, "run", arg=arg, env=[f"{name}={value}" for name, value in env.items()], mounts=mounts,
-                                    user=self.config.get("User", ""), workdir=self.path(""), offline=network == "none"))
+                                    user=self.config.get("User", ""), workdir=self.path(""), names=names, offline=network == "none"))
 
     def mount(self, line: Line, flag: str) -> Json:
         raw = mount_options(flag)
@@ -592,6 +596,7 @@ class Plan:
             raise Refusal(f"{where}: {unsupported('a base image with ONBUILD')}")
         stage = Stage(self, parent.config, parent.args)
         stage.volumes += parent.volumes
+        stage.declared |= parent.declared
         for line in lines[not self.is_fragment:]:
             with at(self.where(line.start_line)):
                 getattr(stage, f"do_{line.name.lower()}")(line)

@@ -213,6 +213,16 @@ class Steps(StepCase):
             wait_for(lambda: not self.holds(), "the step has ended")
             self.assertEqual(self.build(folder, "--plan"), [3])
 
+    def test_a_variable_reaches_only_the_steps_that_name_it_and_is_masked(self) -> None:
+        steps = "RUN env | tee /unnamed\nRUN echo said $HF_TOKEN; echo ${#HF_TOKEN} >/named\nARG HF_TOKEN\nRUN env | grep -c ^HF_ >/declared\n"
+        for number, args in enumerate(([], ["--remote"])):
+            folder = self.app("token", f"RUN echo {number}\n{steps}")
+            said = self.deploy(folder, "--build-env=HF_TOKEN=hf_marker_1", *args)[1]
+            self.assertIn("said ***\n", said)
+            self.assertNotIn("hf_marker", said)
+            self.assertEqual(self.shell("token", "grep -c hf_marker /unnamed; cat /named /declared"), "0\n11\n1")
+        self.fails(FAILED, "deploy", self.app("token", "RUN env | grep ^HF_\n"), "--build-env=HF_TOKEN=a", says=r"did not get HF_TOKEN.*NAME=\$NAME")
+
     def test_secrets_and_variables_reach_only_the_step(self) -> None:
         self.cluster.skep("namespace", "create", "vault")
         folder = self.app("vault/app", "RUN --mount=type=secret,id=token,required --mount=type=secret,id=token,env=TOKEN --mount=type=secret,id=absent "
@@ -360,10 +370,10 @@ class Unencrypted(StepCase):
     def test_printed_output_is_stored_nowhere(self) -> None:
         word = "token" + os.urandom(8).hex()
         for code, args in (0, []), (FAILED, ["--remote"]):
-            folder = self.app("prints", f"RUN echo $TOKEN | tee /dev/stderr; exit {code}\n")
+            folder = self.app("prints", f"RUN echo $TOKEN | tr a-z A-Z | tee /dev/stderr; exit {code}\n")
             done = self.cluster.skep("deploy", folder, "--verbose", "--build-env", f"TOKEN={word}", *args, timeout=BUILD_SECONDS, check=False)
-            self.assertEqual((done.returncode, done.stderr.decode().count(word)), (code, 2), done.stderr)
-        for text, stored in (word, False), ("skep.step-", True):
+            self.assertEqual((done.returncode, done.stderr.decode().count(word.upper())), (code, 2), done.stderr)
+        for text, stored in (word, False), (word.upper(), False), ("skep.step-", True):
             found = subprocess.run(["grep", "-rlsF", text, self.cluster.data], stdout=subprocess.PIPE).stdout
             self.assertEqual(bool(found), stored, found)
 

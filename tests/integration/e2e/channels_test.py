@@ -34,7 +34,7 @@ TRACE = WHOLE + r".*KeyError: .*in act"
 FOREIGN = "is refused if it may come from another namespace"
 OWN_KEYS = r"own-key.*own=1.*chat"
 DOCKERFILE = """FROM tiny:1
-ARG DOCKER_AUTH_CONFIG
+ARG DOCKER_AUTH_CONFIG OTHER
 RUN --mount=type=secret,id=login,env=NAMED env | sed 's/^NAMED=m.*/NAMED is set/' | sort; false
 """
 PRINTS_SECRETS = """{steps: [{
@@ -138,7 +138,8 @@ CHANNELS = [
     ("RUN", build(), "NAMED is set.*OTHER=given", LOGIN),
     ("RUN in a remote deploy", build("--remote"), "NAMED is set.*OTHER=given", LOGIN),
     ("a step beside models",
-     build("--build-env=HF_TOKEN=own", image="tiny-1", **BEFORE_MODELS), "HF_TOKEN=own", LOGIN),
+     build(f"--build-env=HF_TOKEN={LOGIN}", image="tiny-1", **BEFORE_MODELS),
+     "PATH=.*did not get OTHER, HF_TOKEN", LOGIN),
 
     ("an own pickle", python("function('act').remote('')"), PICKLE, FOREIGN),
     ("an own pickle by ID", python("by_id(function('act').spawn('')).get()"), PICKLE, FOREIGN),

@@ -117,6 +117,11 @@ class Planner(unittest.TestCase):
         self.assertEqual(reason("absent"), "is not in the function's directory")
         self.assertEqual(reason("absent", is_upload=True), "is not in the function's directory, or .skepignore excludes it")
 
+    def test_an_argument_without_a_value_names_a_variable_for_its_stage(self) -> None:
+        for lines, names in {"ARG T U=1\nRUN x": ["T"], "RUN x\nARG T": [], "ARG T\nFROM base\nRUN x": [],
+                             "FROM base AS one\nARG T\nFROM one\nRUN x": ["T"], "RUN <<END\n#!/bin/sh\necho $T\nEND": ["#!/bin/sh\necho $T\n"]}.items():
+            self.assertEqual(self.step(lines)["names"], names, lines)
+
     def test_a_fragment_continues_an_image(self) -> None:
         more = {"name": "skep.yaml:7", "images": {"": {"WorkingDir": "/srv"}}}
         self.assertEqual(self.step("", text="COPY README.md .", **more)["target"], "/srv/")

@@ -81,6 +81,16 @@ static void verbose_shows_everything(void **)
     tool_output_set_verbose(false);
 }
 
+static void a_secret_is_hidden_however_it_is_cut_and_shown(void **)
+{
+    tool_output_hide(bytes_of("hf_private", strlen("hf_private")));
+    for (int verbose = 1; verbose >= 0; verbose--) {
+        tool_output_set_verbose(verbose != 0);
+        expect(TOOL_OF_USER, "hf_private, hf_public\nhf_", true, "***, hf_public\nhf_\n");
+        expect(TOOL_OF_SKEP, "warning: hf_private\n", false, "warning: ***\n");
+    }
+}
+
 static void endless_output_keeps_its_end(void **)
 {
     static char line[2 * TOOL_OUTPUT_LINE_BYTES_MAX + 1];
@@ -103,6 +113,7 @@ int main(void)
         cmocka_unit_test(a_slow_tool_shows_its_earlier_and_later_output),
         cmocka_unit_test(verbose_shows_everything),
         cmocka_unit_test(endless_output_keeps_its_end),
+        cmocka_unit_test(a_secret_is_hidden_however_it_is_cut_and_shown),
     };
     return cmocka_run_group_tests_name("tool_output", tests, nullptr, nullptr);
 }
