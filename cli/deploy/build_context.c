@@ -1,6 +1,8 @@
 #include "cli/deploy/build_context.h"
 
 #include "cli/common/builder_files.h"
+#include "cli/deploy/deploy_warnings.h"
+#include "common/function/credential_file.h"
 #include "common/json_buffer.h"
 #include "common/manifest/build_keys.h"
 #include "common/manifest/packages.h"
@@ -65,7 +67,9 @@ static struct status defaults_override(struct context_rules *r, const char *path
     for (const char *part = path; *part == '/';) {
         part++;
         const size_t size = strcspn(part, "/");
-        if (ignore_names_default(part, size)) {
+        const bool names_credential = part[size] == '\0' && strpbrk(part, "*?[") == nullptr &&
+                                      credential_file_may_be(path + 1);
+        if (ignore_names_default(part, size) || names_credential) {
             TRY(buffer_printf(r->restored, "!%.*s\n", (int)(part + size - path), path));
         }
         part += size;
@@ -341,9 +345,9 @@ bool build_context_request(const json_t *reads)
 
 /* ---- Modes and links ---- */
 
-static const json_t *client_originals;
+static json_t *client_originals;
 
-void build_context_originals_set(const json_t *originals)
+void build_context_originals_set(json_t *originals)
 {
     client_originals = originals;
 }
@@ -364,6 +368,31 @@ json_t *build_context_originals(const struct package_list *list)
             json_t *value =
                 S_ISLNK(e->mode) ? link_read(list, e) : json_integer(e->mode & ALLPERMS);
             (void)mem_must(json_object_set_new(all, e->path, value) == 0 ? all : nullptr);
+        }
+    }
+    for (size_t i = 0; i < list->credentials_count; i++) {
+        (void)mem_must(json_object_set_new(all, list->credentials[i], json_null()) == 0 ? all
+                                                                                        : nullptr);
+    }
+    return all;
+}
+
+bool build_context_client_keeps(const char *path)
+{
+    return json_is_null(json_object_get(client_originals, path));
+}
+
+/* Those of the list, and in a builder those that its client has kept. */
+static json_t *credentials_describe(const struct package_list *list)
+{
+    json_t *all = mem_must(json_array()), *original;
+    const char *path;
+    for (size_t i = 0; i < list->credentials_count; i++) {
+        (void)json_array_append_new(all, json_string(list->credentials[i]));
+    }
+    json_object_foreach(client_originals, path, original) {
+        if (json_is_null(original)) {
+            (void)json_array_append_new(all, json_string(path));
         }
     }
     return all;
@@ -410,8 +439,9 @@ struct status build_context_describe(struct deployment *d, json_t *request, stru
     if (d->cli->without_modules) {
         builder_modules_require(&list);
     }
+    deploy_warnings_of_credentials(stderr, &list, &d->told_of_credentials);
     json_t *files = json_array();
-    bool good = true;
+    bool good = json_object_set_new(request, "credentials", credentials_describe(&list)) == 0;
     for (size_t i = 0; i < list.count && good; i++) {
         good = json_array_append_new(files, entry_describe(&list, &list.entries[i])) == 0;
     }

@@ -40,9 +40,12 @@ bool build_context_request(const json_t *reads);
 /* Lists what the code or the context of any chosen function needs. */
 struct status build_context_list_all(const struct deployment *d, struct package_omissions without,
                                      struct package_list *out, struct errmsg *msg);
-/* By path, the permissions and the targets of links that an archive of the list does not keep. */
+/* By path, the permissions and the targets of links that an archive of the list does not keep. A
+ * credential that the list leaves out has null. */
 json_t *build_context_originals(const struct package_list *list);
 /* In a builder: borrows the client's originals until the deploy ends. May be NULL. */
-void build_context_originals_set(const json_t *originals);
+void build_context_originals_set(json_t *originals);
+/* Whether this is a builder whose client has left that file out as a credential. */
+bool build_context_client_keeps(const char *path);
 
 #endif

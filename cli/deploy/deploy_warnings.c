@@ -1,7 +1,6 @@
 #include "cli/deploy/deploy_warnings.h"
 
 #include "cli/common/cli.h"
-#include "common/file.h"
 #include "common/manifest/keys.h"
 #include "common/manifest/packages.h"
 #include "proto/volumes.h"
@@ -83,83 +82,37 @@ static void warn_of_locks(FILE *to, const struct function_spec *m)
 
 /* ---- The files ---- */
 
-static bool name_is_among(const char *path, const char *const *patterns)
+/* True only the first time. Each path in `told` ends with a NUL. */
+static bool told_add(struct buffer *told, const char *path)
 {
-    const char *slash = strrchr(path, '/');
-    while (*patterns != nullptr &&
-           fnmatch(*patterns, slash != nullptr ? slash + 1 : path, FNM_CASEFOLD) != 0) {
-        patterns++;
+    for (size_t at = 0; at < told->size; at += strlen((const char *)told->data + at) + 1) {
+        if (strcmp((const char *)told->data + at, path) == 0) {
+            return false;
+        }
     }
-    return *patterns != nullptr;
+    status_ignore(buffer_append(told, path, strlen(path) + 1));
+    return true;
 }
 
-static bool has_private_key(const struct package_list *files, const char *path)
+void deploy_warnings_of_credentials(FILE *to, const struct package_list *files, struct buffer *told)
 {
-    char start[16 << 10];
-    ssize_t size = file_read_path(files->root, path, O_NONBLOCK | O_NOFOLLOW, start, sizeof start);
-    static const char mark[] = "PRIVATE KEY-----";
-    return size > 0 && memmem(start, (size_t)size, mark, sizeof mark - 1) != nullptr;
-}
-
-static bool looks_secret(const struct package_list *files, const struct package_entry *e)
-{
-    static const char *const samples[] = {"*.example", "*.sample", "*.template", "*.dist", nullptr};
-    static const char *const secrets[] = {"*.env",
-                                          ".env.*",
-                                          ".env-*",
-                                          ".env~",
-                                          ".envrc",
-                                          ".netrc",
-                                          ".pgpass",
-                                          ".pypirc",
-                                          ".npmrc",
-                                          ".git-credentials",
-                                          ".s3cfg",
-                                          ".htpasswd",
-                                          "credentials",
-                                          "credentials.json",
-                                          "secrets.json",
-                                          "secrets.toml",
-                                          "secrets.yaml",
-                                          "secrets.yml",
-                                          "client_secret*.json",
-                                          "kubeconfig",
-                                          "*.p12",
-                                          "*.pfx",
-                                          "*.jks",
-                                          "*.tfstate",
-                                          "*.tfvars",
-                                          nullptr};
-    /* Most files with these names are public, such as the CA bundle of a library. */
-    static const char *const keys[] = {
-        "*.pem", "*.key", "*.p8", "id_*", "*service*account*.json", "*key*.json", nullptr};
-    return e->size > 0 && !e->kept && !name_is_among(e->path, samples) &&
-           (name_is_among(e->path, secrets) ||
-            (name_is_among(e->path, keys) && has_private_key(files, e->path)));
-}
-
-static void warn_of_secret_files(FILE *to, const struct package_list *files, bool of_python)
-{
+    const char *first = nullptr;
     size_t count = 0;
-    for (size_t i = 0; i < files->count; i++) {
-        if (looks_secret(files, &files->entries[i]) && ++count <= DEPLOY_WARNINGS_FILES_MAX) {
-            (void)fprintf(to, "%s%s", count > 1 ? ", " : "", files->entries[i].path);
+    for (size_t i = 0; i < files->credentials_count; i++) {
+        const char *path = files->credentials[i];
+        if (told_add(told, path) && ++count <= DEPLOY_WARNINGS_FILES_MAX) {
+            first = count == 1 ? path : first;
+            (void)fprintf(to, "%s%s", count > 1 ? ", " : "", path);
         }
     }
     if (count > DEPLOY_WARNINGS_FILES_MAX) {
         (void)fprintf(to, " and %zu more", count - DEPLOY_WARNINGS_FILES_MAX);
     }
-    if (count == 0) {
-        return;
-    }
-    (void)fprintf(to, " may hold secrets and %s uploaded, and code may be stored unencrypted; ",
-                  count == 1 ? "is" : "are");
-    if (of_python) {
-        (void)fputs("leave it out with ignore=, and use Secret.from_dotenv\n", to);
-    } else {
-        (void)fputs("add the name to " IGNORE_FILE " and use skep secret set, or add !NAME to "
-                    "upload the file without this warning\n",
-                    to);
+    if (count > 0) {
+        (void)fprintf(to,
+                      " may hold credentials, and %s left out; use skep secret set, or add the "
+                      "line !%s to " IGNORE_FILE " to upload that file\n",
+                      count == 1 ? "is" : "are", first);
     }
 }
 
@@ -181,9 +134,9 @@ static void warn_of_links(FILE *to, const struct package_list *files)
 }
 
 void deploy_warnings_print(FILE *to, const struct function_spec *spec,
-                           const struct package_list *files, bool of_python)
+                           const struct package_list *files, struct buffer *told)
 {
-    warn_of_secret_files(to, files, of_python);
+    deploy_warnings_of_credentials(to, files, told);
     warn_of_links(to, files);
     if (spec != nullptr) {
         deploy_warnings_of_function(to, spec, files);

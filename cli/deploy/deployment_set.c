@@ -159,6 +159,6 @@ void deployment_warn(struct deployment *d)
 {
     int code;
     deploy_warnings_print(stderr, d->manifest.several ? nullptr : &d->spec, &d->code->files,
-                          d->of_python);
+                          &d->told_of_credentials);
     (void)(d->manifest.several && deployment_each(d, function_warn, &code));
 }

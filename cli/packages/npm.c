@@ -2,6 +2,10 @@
  * becomes the layer. */
 #include "cli/packages/node.h"
 
+#include "cli/common/builder_files.h"
+#include "cli/deploy/deployment.h"
+#include "common/function/credential_file.h"
+
 #include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
@@ -39,6 +43,38 @@ static struct status text_copy(struct build *b, const char *path, const char *co
     char *text;
     TRY(build_read(b, build_text(b, "%s%s", n->home, path), &text));
     return build_write(b, build_text(b, "%s/%s", copy, path), text);
+}
+
+static bool is_any(const char *)
+{
+    return true;
+}
+
+/* npm packs a local package into the layer. A builder has only the credentials that a rule
+ * names. */
+static struct status credentials_remove(struct build *b, const char *copy, const char *local)
+{
+    const struct node_build *n = b->own;
+    const struct package_omissions all = {.forced = is_any, .any_links = true};
+    const char *folder = build_text(b, "%s/%s", copy, local);
+    struct package_list list;
+    struct stat st;
+    if (builder_own() != BUILDER_NONE || stat(folder, &st) != 0 || !S_ISDIR(st.st_mode)) {
+        return status_ok();
+    }
+    TRY(package_list_open(&list, folder, &all, b->msg));
+    struct status s = status_ok();
+    for (size_t i = 0; i < list.count && status_is_ok(s); i++) {
+        const char *path = list.entries[i].path;
+        if (list.entries[i].size > 0 && credential_file_is(list.root, path) &&
+            package_list_omits(&b->project->deployment->code->files,
+                               build_text(b, "%s%s/%s", n->home, local, path)) &&
+            unlinkat(list.root, path, 0) != 0) {
+            s = build_file_fail(b, path);
+        }
+    }
+    package_list_close(&list);
+    return s;
 }
 
 static struct status paths_copy(struct build *b, const char *copy)
@@ -91,7 +127,11 @@ static struct status copy_make(struct build *b, const char *copy)
         TRY(project_has(b, settings[i]) ? text_copy(b, settings[i], copy) : status_ok());
     }
     TRY(paths_copy(b, copy));
-    return n->members.count > 0 ? members_copy(b, copy) : status_ok();
+    TRY(n->members.count > 0 ? members_copy(b, copy) : status_ok());
+    for (size_t i = 0; i < n->locals.count; i++) {
+        TRY(credentials_remove(b, copy, n->locals.items[i]));
+    }
+    return status_ok();
 }
 
 /* ---- Installing ---- */

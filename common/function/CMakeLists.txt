@@ -18,6 +18,7 @@ skep_library(skep_function
 # What is read from disk: the archive of a function's code, and time zones.
 skep_library(skep_function_files
   SOURCES
+    credential_file.c
     ignore.c
     package.c
     package_list.c

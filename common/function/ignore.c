@@ -330,8 +330,20 @@ bool ignore_names_default(const char *pattern, size_t size)
     return false;
 }
 
+static bool names_one_file(const char *pattern)
+{
+    const char *slash = strrchr(pattern, '/');
+    for (const char *at = slash != nullptr ? slash + 1 : pattern; *at != '\0'; at++) {
+        if (strchr("*?[", *at) != nullptr) {
+            return false;
+        }
+        at += at[0] == '\\' && at[1] != '\0';
+    }
+    return true;
+}
+
 bool ignore_keeps(const struct ignore *i, const char *path)
 {
     const struct ignore_rule *r = rule_find(i, path, false);
-    return r != nullptr && r->back && strpbrk(r->pattern, "*?[") == nullptr;
+    return r != nullptr && r->back && names_one_file(r->pattern);
 }

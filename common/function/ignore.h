@@ -51,7 +51,7 @@ void ignore_close(struct ignore *i);
 /* Is this one left out? path: relative to the top, and below the base of every rule. Its
  * parents are not left out. */
 bool ignore_has(const struct ignore *i, const char *path, bool folder);
-/* Does a "!" rule without wildcards include this file? */
+/* Does a "!" rule include this file, without a wildcard in the file's own name? */
 bool ignore_keeps(const struct ignore *i, const char *path);
 
 #endif

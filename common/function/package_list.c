@@ -1,5 +1,6 @@
 #include "common/function/package_list.h"
 
+#include "common/function/credential_file.h"
 #include "common/mem.h"
 #include "common/units.h"
 
@@ -130,8 +131,7 @@ static struct status entry_add(struct walk *w, const char *path, const struct st
                               .mode = st->st_mode,
                               .modified = st->st_mtim,
                               .device = st->st_dev,
-                              .inode = st->st_ino,
-                              .kept = ignore_keeps(&w->ignored, path)};
+                              .inode = st->st_ino};
     if (e.path == nullptr) {
         return status_fail(msg, STATUS_NOMEM, "out of memory");
     }
@@ -189,6 +189,33 @@ static bool is_left_out(const struct walk *w, const char *path, const struct sta
            (o->excludes != nullptr && o->excludes(o->data, path, st->st_mode));
 }
 
+static bool is_unnamed_credential(const struct walk *w, const char *path, const struct stat *st)
+{
+    return (S_ISREG(st->st_mode) || S_ISLNK(st->st_mode)) && st->st_size > 0 &&
+           credential_file_is(w->list.root, path) && !ignore_keeps(&w->ignored, path);
+}
+
+static struct status credential_add(struct package_list *list, const char *path, struct errmsg *msg)
+{
+    if (list->credentials_count == PACKAGE_FILES_MAX) {
+        return status_fail(msg, STATUS_LIMIT,
+                           "%s: there are more than %d files with credentials; " IGNORE_FILE
+                           " can exclude some",
+                           path, PACKAGE_FILES_MAX);
+    }
+    char **grown = mem_realloc(list->credentials, (list->credentials_count + 1) * sizeof *grown);
+    if (grown == nullptr) {
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
+    list->credentials = grown;
+    grown[list->credentials_count] = mem_strdup(path);
+    if (grown[list->credentials_count] == nullptr) {
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
+    list->credentials_count++;
+    return status_ok();
+}
+
 /* Takes the folder's descriptor. path holds the folder's own path, of `used` bytes, and has room
  * for PACKAGE_PATH_BYTES_MAX. Recursion ends at PACKAGE_DEPTH_MAX, which package_path_ok checks. */
 static struct status walk_folder(struct walk *w, int fd, char *path, size_t used,
@@ -224,6 +251,9 @@ static struct status walk_name(struct walk *w, int folder, const char *name, cha
     if (!package_path_ok(path, whole)) {
         return package_fail(msg, STATUS_INVALID, path,
                             "a path must be printable UTF-8 of at most 64 levels");
+    }
+    if (!forced && is_unnamed_credential(w, path, &st)) {
+        return credential_add(&w->list, path, msg);
     }
     const char *odd = odd_kind(st.st_mode);
     if (odd != nullptr) {
@@ -274,6 +304,11 @@ static int entry_compare(const void *a, const void *b)
     return strcmp(((const struct package_entry *)a)->path, ((const struct package_entry *)b)->path);
 }
 
+static int text_compare(const void *a, const void *b)
+{
+    return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
 static struct status walk_top(struct walk *w, const char *folder, struct bytes rules,
                               struct errmsg *msg)
 {
@@ -308,6 +343,9 @@ struct status package_list_open(struct package_list *out, const char *folder,
     if (w.list.count > 0) {
         qsort(w.list.entries, w.list.count, sizeof w.list.entries[0], entry_compare);
     }
+    if (w.list.credentials_count > 0) {
+        qsort(w.list.credentials, w.list.credentials_count, sizeof(char *), text_compare);
+    }
     *out = w.list;
     return s;
 }
@@ -319,6 +357,10 @@ void package_list_close(struct package_list *list)
         mem_free(list->entries[i].target);
     }
     mem_free(list->entries);
+    for (size_t i = 0; i < list->credentials_count; i++) {
+        mem_free(list->credentials[i]);
+    }
+    mem_free(list->credentials);
     if (list->path[0] != '\0') {
         (void)close(list->root);
     }

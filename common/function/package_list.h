@@ -1,5 +1,6 @@
 /* What a deploy uploads of a directory: its files, directories and symbolic links, without those
- * that the .skepignore files leave out.
+ * that the .skepignore files leave out, and without the credentials (credential_file.h) that none
+ * of their rules names.
  *
  * Thread: any, blocking; no shared state. */
 #ifndef COMMON_FUNCTION_PACKAGE_LIST_H
@@ -19,7 +20,6 @@ struct package_entry {
     struct timespec modified;
     dev_t device;
     ino_t inode;
-    bool kept;              /* see ignore_keeps */
     const uint8_t *content; /* borrowed: `size` bytes that are packed instead of the file's */
 };
 
@@ -28,7 +28,9 @@ struct package_list {
     char path[PATH_MAX];           /* of the directory: absolute, without links */
     struct package_entry *entries; /* sorted by path */
     size_t count;
-    uint64_t bytes; /* of the files */
+    uint64_t bytes;     /* of the files */
+    char **credentials; /* the sorted paths that are left out only because they are credentials */
+    size_t credentials_count;
 };
 
 struct package_omissions {

@@ -4,6 +4,7 @@ usage: dockerfile.py WHEEL < REQUEST
 
 The request and the answer are JSON. The answer has `error`; or what the request lacks: the images that it `needs`, and the paths that a step `reads`; or
 `stages`, `config` and `notes`. The request's `files` are those at and below its own `reads`, in which only * is a wildcard.
+Its `credentials` are the paths that are left out because no rule names them.
 Its `architecture` lists the names of the nodes' architecture, first that of OCI.
 A stage refers to earlier stages by their index, and the last stage is the result. Configurations have the form of OCI.
 """
@@ -179,8 +180,10 @@ class Context:
         if self.rules and library().PatternMatcher(self.rules).matches(whole):
             line = max(i for i, rule in enumerate(self.rules) if library().PatternMatcher([rule]).matches(whole))
             return f"{self.ignore_file}:{line + 1} excludes it, with the rule {self.rules[line].strip()}"
+        rules_file = self.ignore_file or self.base + (".skepignore" if "text" in self.request else ".dockerignore")
+        if self.base + first in self.request.get("credentials", ()):
+            return f"may hold credentials, and is left out; mount a secret instead, or add the line !{first} to {rules_file}"
         if name in self.request["defaults"].replace("/", "").split():
-            rules_file = self.ignore_file or self.base + (".skepignore" if "text" in self.request else ".dockerignore")
             return f"Skep excludes {name} by default; add the line !{first} to {rules_file}"
         has_rules = any(os.path.exists(os.path.join(self.folder, parent, ".skepignore")) for parent in pathlib.PurePath(self.base + first).parents)
         if first in self.paths or not os.path.lexists(local):

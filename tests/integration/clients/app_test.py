@@ -389,6 +389,35 @@ class LocalFiles(Case):
                              (["d", "!d/b.py"], "a.env a.py d/b.py"), (~skep.FilePatternMatcher("**/*.py"), "a.py d/b.py")):
             self.assertEqual(list(local_files.walk(str(self.folder), ignore)), kept.split(), ignore)
 
+    def test_credentials_are_those_of_the_skep_program(self) -> None:
+        table = pathlib.Path(__file__).resolve().parents[2] / "unit/config/credential_files.txt"
+        for number, row in enumerate(table.read_text().splitlines()):
+            verdict, path, text = (row + " ").split(" ", 2)
+            self.write({f"{number}/{path}": text})
+            with mock.patch.object(place, "note") as note:
+                found = list(local_files.walk(str(self.folder / str(number)), ()))
+            self.assertEqual((found, note.called), ([path], False) if verdict == "sent" else ([], True), row)
+
+    def test_a_directory_gives_only_the_credentials_that_the_program_names(self) -> None:
+        self.write({"data/.env": "A=1", "data/named.env": "B=1", "data/x": "", "[a].env": "C=1", "plain": "D=1"})
+        (self.folder / "data/settings").symlink_to(".env")
+        image = ('Image.debian_slim().add_local_dir("data", "/root/data", ignore=["!named.env", "!*"])'
+                 '.add_local_file("[a].env", "/root/").add_local_file("plain", "/root/.netrc")')
+        with mock.patch.object(place, "note") as note:
+            self.functions(f"@app.function(image={image})\ndef f(): pass\n")
+        self.assertRegex(str(note.call_args_list), '.env, settings may hold credentials, and are left out; .* add "!.env" to ignore=')
+        (self.stage / "skep.yaml").write_text("name: f\n")
+        sent = archive.Archive(str(self.stage), True)
+        self.assertEqual(sent.credentials, [])
+        self.assertEqual([text for text in (b"A=1", b"B=1", b"C=1", b"D=1") if b"\0" + text + b"\0" in sent.data], [b"B=1", b"C=1", b"D=1"])
+
+    def test_a_chosen_credential_is_sent_whatever_its_directory_is_called(self) -> None:
+        self.write({"plain": "A=1", "skep.yaml": "name: f\n"})
+        files = dict.fromkeys(("a #1/b #2.env", "a\\b/.env", "a\xa0\u200bb/.env", " a/.env", "'a/b.env"), str(self.folder / "plain"))
+        local_files.put(files, self.folder)
+        local_files.restore_names(files, self.folder)
+        self.assertEqual(archive.Archive(str(self.folder), True).credentials, [])
+
     def test_a_large_file_is_a_link_unless_it_is_a_database_that_fits(self):
         size = 9 << 20
         self.write({"shipped/small": "x", "shipped/weights": "x" * size, "shipped/index": "SQLite format 3\0".ljust(size),

@@ -223,6 +223,18 @@ class Steps(StepCase):
             self.assertEqual(self.shell("token", "grep -c hf_marker /unnamed; cat /named /declared"), "0\n11\n1")
         self.fails(FAILED, "deploy", self.app("token", "RUN env | grep ^HF_\n"), "--build-env=HF_TOKEN=a", says=r"did not get HF_TOKEN.*NAME=\$NAME")
 
+    def test_credentials_stay_out_of_the_context_unless_a_rule_names_them(self) -> None:
+        files = {".env": "A=1", "named.env": "B=1", "tls.pem": "-----BEGIN PRIVATE KEY-----", ".npmrc": "_authToken=a", ".dockerignore": "!named.env"}
+        whole, one = self.app("context", "COPY . /all\n", **files), self.app("context", "COPY .env /\n", **files)
+        reason = "Dockerfile:2: .env: may hold credentials.* add the line !.env to .dockerignore"
+        for args, laptop in ([], None), (["--remote"], None), ([], self.mac):
+            self.build(whole, *args, laptop=laptop)
+            self.assertEqual(self.said.count("tls.pem may hold credentials"), 1, self.said)
+            self.assertEqual(self.shell("context", "ls -A /all").split(), [".dockerignore", "Dockerfile", "named.env"])
+        self.fails(USAGE, "deploy", one, says=reason)
+        self.fails(USAGE, "deploy", one, "--remote", says=reason)
+        self.refused(USAGE, one, says=reason)
+
     def test_secrets_and_variables_reach_only_the_step(self) -> None:
         self.cluster.skep("namespace", "create", "vault")
         folder = self.app("vault/app", "RUN --mount=type=secret,id=token,required --mount=type=secret,id=token,env=TOKEN --mount=type=secret,id=absent "

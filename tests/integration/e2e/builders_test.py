@@ -16,8 +16,10 @@ from sandboxes_test import Terminal, skep
 from web import Api
 
 IGNORE_RULES = "\ufeff*.log\r\n!keep.log\r\n/data/\r\nbuild/**\r\n**/cache/*.bin\r\n[a-c]?.tmp\r\n[!x]9\r\n\\#odd\r\ntrail  \r\n*.lock\r\n# main.py\r\n"
+IGNORE_RULES += "!named.env\r\n"
 IGNORE_FILES = ["a.log", "keep.log", "sub/b.log", "data/x", "sub/data/x", "build/a/b", "cache/a.bin", "sub/cache/a.bin", "sub/cache/deep/a.bin", "a1.tmp",
-                "d1.tmp", "x9", "y9", "#odd", "trail", "sub/own", "own", "__pycache__/a.pyc", ".git/config", "naïve ✓.txt", "notes.lock", "empty/.DS_Store"]
+                "d1.tmp", "x9", "y9", "#odd", "trail", "sub/own", "own", "__pycache__/a.pyc", ".git/config", "naïve ✓.txt", "notes.lock", "empty/.DS_Store",
+                ".env", "sub/.netrc", "named.env"]
 
 
 def archive_of(*entries):
@@ -177,7 +179,7 @@ class Authors(StepCase):
         code += "print(*tarfile.open(fileobj=io.BytesIO(a.Archive(sys.argv[1], True).data.partition(b'\\n')[2])).getnames(), sep='|')"
         sent = subprocess.run([sys.executable, "-c", code, folder], env=self.mac.environ, capture_output=True, text=True, check=True).stdout
         self.assertEqual([name for name in IGNORE_FILES if name in sent.strip().split("|")],
-                         ["keep.log", "sub/data/x", "sub/cache/deep/a.bin", "d1.tmp", "x9", "own", "naïve ✓.txt", "notes.lock"])
+                         ["keep.log", "sub/data/x", "sub/cache/deep/a.bin", "d1.tmp", "x9", "own", "naïve ✓.txt", "notes.lock", "named.env"])
 
     def test_a_lock_file_of_the_other_architecture_is_not_used(self):
         own, other = "requirements.lock", "requirements.arm64.lock"

@@ -277,7 +277,7 @@ class Colleague(PackageCase):
         path = self.write_app("advised")
         path.write_text(path.read_text().replace('App("advised"', 'App("advised", image=skep.Image.debian_slim().add_local_dir("data", "/root/data")'))
         said = self.laptop.skep("deploy", path, "--no-trial", cwd=self.folder).stderr.decode()
-        self.assertRegex(said, r"(?m)^/root/data/.env may hold secrets .*; leave it out with ignore=")
+        self.assertRegex(said, r'data: .env may hold credentials, and is left out; .* add "!.env" to ignore=')
         self.assertNotRegex(said, "uploaded [0-9]|skep.yaml")
 
     def test_too_many_functions_are_refused_in_the_terms_of_the_library(self):

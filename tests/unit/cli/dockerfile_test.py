@@ -111,6 +111,7 @@ class Planner(unittest.TestCase):
 
         self.assertEqual(reason("latest/util.py", "*.md\n# src\nsrc/l*\n!src/main.py"), ".dockerignore:3 excludes it, with the rule src/l*")
         self.assertEqual(reason("src/.venv/bin"), "Skep excludes .venv by default; add the line !src/.venv to .dockerignore")
+        self.assertRegex(reason("src/.env", credentials=["src/.env"]), "may hold credentials.* add the line !src/.env to .dockerignore")
         for name in ".skepignore", "hidden":
             (self.folder / name).write_text("hidden")
         self.assertEqual(reason("hidden"), ".skepignore excludes it")
@@ -180,6 +181,19 @@ class Planner(unittest.TestCase):
             kept = self.copied(".", rules)
             sent = tarfile.open(fileobj=io.BytesIO(Archive(str(self.folder), True).data.partition(b"\n")[2])).getnames()
             self.assertEqual([name for name in FILES[3:] if name in sent], [name for name in FILES[3:] if name in kept], rules)
+
+    def test_the_python_client_sends_a_credential_only_if_a_rule_names_it(self) -> None:
+        from skep._cli.archive import Archive
+        (self.folder / "skep.yaml").write_text("image: ./Dockerfile\n")
+        (self.folder / "src/.env").write_text("A=1")
+        for file, rule, is_sent in ((".dockerignore", "!src", False), (".dockerignore", "!src/.env", True), (".dockerignore", "!**/*.env", False),
+                                    (".skepignore", "!*", False), (".skepignore", "!.env", True)):
+            (self.folder / file).write_text(rule)
+            archive = Archive(str(self.folder), True)
+            head, _, data = archive.data.partition(b"\n")
+            self.assertEqual("src/.env" in tarfile.open(fileobj=io.BytesIO(data)).getnames(), is_sent, rule)
+            kept = [path for path, original in json.loads(head)["originals"].items() if original is None]
+            self.assertEqual(kept, [] if is_sent else ["src/.env"])
 
 
 if __name__ == "__main__":

@@ -127,7 +127,10 @@ static void expect_warning(const struct folder *f, const char *text)
     const struct function_spec spec = {.runtime = "c"};
     assert_true(status_is_ok(package_list_open(&list, f->path, nullptr, nullptr)));
     FILE *to = listen_open();
-    deploy_warnings_print(to, &spec, &list, false);
+    struct buffer told = {};
+    deploy_warnings_print(to, &spec, &list, &told);
+    deploy_warnings_of_credentials(to, &list, &told);
+    buffer_close(&told);
     package_list_close(&list);
     expect_said(to, text);
 }
@@ -158,7 +161,7 @@ static void a_deploy_under_gvisor_names_the_volumes_without_locks(void **)
     }
 }
 
-static void a_deploy_names_secret_files_until_a_rule_decides(void **)
+static void a_deploy_names_the_credentials_that_it_leaves_out(void **)
 {
     struct folder f;
     folder_open(&f);
@@ -168,9 +171,9 @@ static void a_deploy_names_secret_files_until_a_rule_decides(void **)
     folder_put(&f, "tls");
     text_put(&f, ".env", "A=1");
     text_put(&f, "tls/own.pem", "-----BEGIN PRIVATE KEY-----\n");
-    expect_warning(&f, ".env, tls/own.pem may hold secrets");
+    expect_warning(&f, ".env, tls/own.pem may hold credentials, and are left out");
     text_put(&f, ".skepignore", "tls/\n!*nv\n");
-    expect_warning(&f, ".env may hold secrets");
+    expect_warning(&f, "add the line !.env to .skepignore");
     text_put(&f, ".skepignore", "tls/\n!.env\n");
     expect_warning(&f, "");
     link_put(&f, "keys", "tls/");
@@ -265,7 +268,7 @@ int main(void)
         cmocka_unit_test(watch_sees_only_what_a_dockerfile_reads),
         cmocka_unit_test(each_takes_one_payload_per_line_or_says_why_not),
         cmocka_unit_test(a_deploy_under_gvisor_names_the_volumes_without_locks),
-        cmocka_unit_test(a_deploy_names_secret_files_until_a_rule_decides),
+        cmocka_unit_test(a_deploy_names_the_credentials_that_it_leaves_out),
         cmocka_unit_test(a_deploy_says_that_a_rate_limits_no_web_request),
         cmocka_unit_test(watch_sees_uploaded_files_the_manifest_and_the_payload),
     };

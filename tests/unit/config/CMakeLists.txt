@@ -1,6 +1,7 @@
 foreach(name units config config_edit ignore package chunks chunks_encrypted zone_file)
   skep_test(unit_${name} SOURCES test_${name}.c LINK skep_config skep_store LABELS unit)
 endforeach()
+target_compile_definitions(unit_package PRIVATE CREDENTIALS_TABLE="${CMAKE_CURRENT_SOURCE_DIR}/credential_files.txt")
 target_link_options(unit_config PRIVATE LINKER:--wrap=statvfs)
 skep_test(unit_join_config SOURCES test_join_config.c LINK skep_join skep_store LABELS unit)
 

@@ -400,6 +400,73 @@ static void a_nested_skepignore_applies_below_its_directory(void **)
     folder_close(&f);
 }
 
+static bool is_listed(const struct folder *f, const char *path)
+{
+    struct package_list list;
+    assert_true(status_is_ok(package_list_open(&list, f->path, nullptr, nullptr)));
+    const bool listed = !package_list_omits(&list, path);
+    assert_int_equal(list.credentials_count, !listed);
+    if (!listed) {
+        assert_string_equal(list.credentials[0], path);
+    }
+    package_list_close(&list);
+    return listed;
+}
+
+/* The Python package's test reads the same table. */
+static void credentials_are_recognized(void **)
+{
+    FILE *table = fopen(CREDENTIALS_TABLE, "re");
+    char line[256], path[PATH_BYTES];
+    size_t rows = 0;
+    assert_non_null(table);
+    for (; fgets(line, sizeof line, table) != nullptr; rows++) {
+        char *rest = line;
+        const char *verdict = strsep(&rest, " "), *name = strsep(&rest, " \n");
+        struct folder f;
+        folder_open(&f);
+        for (const char *at = name; (at = strchr(at, '/')) != nullptr; at++) {
+            (void)snprintf(path, sizeof path, "%.*s", (int)(at - name), name);
+            folder_put(&f, path);
+        }
+        text_put(&f, name, rest);
+        if (is_listed(&f, name) != (strcmp(verdict, "sent") == 0)) {
+            fail_msg("expected: %s %s", verdict, name);
+        }
+        folder_close(&f);
+    }
+    assert_true(rows > 0);
+    (void)fclose(table);
+}
+
+static void only_a_rule_with_its_name_includes_a_credential(void **)
+{
+    static const struct {
+        const char *rule;
+        bool includes;
+    } rows[] = {{"![a].env", false},     {"!\\[a].env", true},  {"!/d/\\[a].env", true},
+                {"!**/\\[a].env", true}, {"!*.env", false},     {"!d", false},
+                {"!d/**", false},        {"!/\\[a].env", false}};
+    struct folder f;
+    folder_open(&f);
+    folder_put(&f, "d");
+    text_put(&f, "d/[a].env", "A=1");
+    for (size_t i = 0; i < countof(rows); i++) {
+        text_put(&f, ".skepignore", rows[i].rule);
+        assert_int_equal(is_listed(&f, "d/[a].env"), rows[i].includes);
+    }
+    folder_close(&f);
+}
+
+static void a_link_with_the_name_of_a_credential_is_left_out(void **)
+{
+    struct folder f;
+    folder_open(&f);
+    link_put(&f, ".env", "/dev/null");
+    assert_false(is_listed(&f, ".env"));
+    folder_close(&f);
+}
+
 static void fifos_and_sockets_are_not_packed(void **)
 {
     struct folder f;
@@ -787,6 +854,9 @@ int main(void)
         cmocka_unit_test(a_link_that_leaves_through_another_link_is_refused),
         cmocka_unit_test(a_rule_that_cannot_work_is_refused),
         cmocka_unit_test(a_nested_skepignore_applies_below_its_directory),
+        cmocka_unit_test(credentials_are_recognized),
+        cmocka_unit_test(only_a_rule_with_its_name_includes_a_credential),
+        cmocka_unit_test(a_link_with_the_name_of_a_credential_is_left_out),
         cmocka_unit_test(fifos_and_sockets_are_not_packed),
         cmocka_unit_test(unprintable_names_are_not_packed),
         cmocka_unit_test(a_missing_folder_is_not_found),

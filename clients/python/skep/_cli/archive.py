@@ -16,6 +16,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from .. import _client as skep
+from ..app import credential_file
 from . import console, ignore, manifest
 
 BYTES_MAX = 256 << 20
@@ -82,6 +83,7 @@ class Archive:
 
     def __init__(self, directory: str, with_modules: bool, withholds: bool = True, paths: list[str] | None = None) -> None:
         self.files: dict[str, dict[str, Any]] = {}
+        self.credentials: list[str] = []  # left out, since no rule names them
         self._withholds = withholds
         self._lacks_modules = False
         self._root = os.path.realpath(directory)
@@ -97,10 +99,11 @@ class Archive:
         self.paths = paths if builds.context_suffices and self._are_plain(first) else None
         self._reads = [""] if self.paths is None else first + self.paths
         self._with_modules = with_modules or self.paths is not None
-        self._originals: dict[str, int | str] = {}  # the permissions and link targets that the archive does not keep
+        self._originals: dict[str, int | str | None] = {}  # the permissions and link targets that the archive does not keep
         data = io.BytesIO()
         with tarfile.open(fileobj=data, mode="w", format=tarfile.GNU_FORMAT, encoding="utf-8", errors="strict") as self._tar:
             self._walk("", ignore.parse(ignore.ALWAYS) + [rule for each in contexts for rule in each.restored])
+        self._originals.update(dict.fromkeys(self.credentials))
         head = {"without_modules": self._lacks_modules, "above": _roots_above(self._root), "originals": self._originals}
         head["own_secrets"] = os.environ.get("_SKEP_OWN_SECRETS", "")  # cli/deploy/remote_deploy.h
         line = head if self.paths is None else [head | {"paths": self.paths}]
@@ -117,6 +120,11 @@ class Archive:
             return False
         is_read = any(ignore.reaches(pattern, path, stat.S_ISDIR(mode) or stat.S_ISLNK(mode)) for pattern in self._reads)
         return not is_read or stat.S_ISSOCK(mode) or all(each.excludes(path, stat.S_ISDIR(mode)) for each in self._contexts)
+
+    def _is_credential(self, path: str, mode: int) -> bool:
+        if stat.S_ISREG(mode):
+            return credential_file.holds_credentials(path, os.path.join(self._root, path))
+        return stat.S_ISLNK(mode) and credential_file.holds_credentials(path, None)
 
     def pieces(self, variables: list[str], needed: set[str]) -> Iterator[bytes]:
         """The whole input, with those large files that a builder has asked for."""
@@ -155,7 +163,11 @@ class Archive:
             status = _status(os.path.join(self._root, path))
             rule = ignore.decides(rules, path, stat.S_ISDIR(status.st_mode))
             is_file = stat.S_ISREG(status.st_mode) or (stat.S_ISLNK(status.st_mode) and name == ignore.FILE)
-            if ((rule is None or rule.includes) and not self._is_unused(path, status.st_mode)) or (is_file and _is_read_by_deploy(name)):
+            is_forced = is_file and _is_read_by_deploy(name)
+            is_wanted = (rule is None or rule.includes) and not self._is_unused(path, status.st_mode)
+            if is_wanted and not is_forced and not (rule and rule.names_one_file) and self._is_credential(path, status.st_mode):
+                self.credentials.append(path)
+            elif is_wanted or is_forced:
                 is_emptied = name == "node_modules" and not self._with_modules
                 self._lacks_modules = self._lacks_modules or is_emptied
                 self._add(path, os.stat_result((stat.S_IFDIR, *status[1:])) if is_emptied and not is_file else status)

@@ -14,7 +14,8 @@ from typing import Any
 from .. import _client as skep
 from .._caller import waiting
 from .._client.waiting import BLOCKING
-from . import api, archive, console, manifest, project_path
+from ..app import credential_file
+from . import api, archive, console, ignore, manifest, project_path
 from .arguments import Arguments
 
 _CUDA_VARIABLE = "CONDA_OVERRIDE_CUDA"
@@ -119,6 +120,12 @@ def _run_once(client: skep.Client, builder: str, words: list[str], pieces: Itera
             raise skep.Unknown(f"the deploy may have been done; run it again: {error}") from None
 
 
+def _tell_of_credentials(source: archive.Archive, told: set[str]) -> None:
+    if paths := sorted(set(source.credentials) - told):
+        console.warn(f"{credential_file.left_out(paths)}; use skep secret set, or add the line !{paths[0]} to {ignore.FILE} to upload that file")
+        told.update(paths)
+
+
 def run(args: Arguments) -> int:
     words, variables, needed = _words(args), _variables(args), set[str]()
     directory, with_modules, withholds = args.word(0, "."), False, True
@@ -127,8 +134,10 @@ def run(args: Arguments) -> int:
     client = api.client()
     builder = api.plain_name(f"{manifest.namespace(directory, args.namespace, args.text('function'))}/skep.deploy")
     runs = 0  # since the last run that stored a layer of files
+    told = set[str]()
     while runs < _RUNS_MAX:
         runs += 1
+        _tell_of_credentials(source, told)
         code, result = _run_once(client, builder, words, source.pieces(variables, needed))
         for path, text in result.get("files", {}).items():
             _write_lock(directory, path, text)

@@ -34,6 +34,7 @@ class Rule(NamedTuple):
     includes: bool
     only_directories: bool
     anchored: bool  # it matches the path below the base, and not the name alone
+    names_one_file: bool  # the file's own name has no wildcard
 
 
 def _members(text: bytes) -> bytes:
@@ -88,7 +89,8 @@ def parse(text: bytes, base: str = "", is_written: bool = False) -> list[Rule]:
             if is_written and (mistake := _mistake_in(pattern.removeprefix(b"/"))):
                 raise skep.Invalid(f"{base}{FILE}:{number}: the rule {mistake}")
             expression = _path(pattern.removeprefix(b"/")) if anchored else _part(pattern)
-            rules.append(Rule(re.compile(expression, re.S), len(base.encode()), line.startswith(b"!"), line.endswith(b"/"), anchored))
+            names_one_file = not re.search(rb"[*?[]", re.sub(rb"\\.", b"", pattern.rpartition(b"/")[2]))
+            rules.append(Rule(re.compile(expression, re.S), len(base.encode()), line.startswith(b"!"), line.endswith(b"/"), anchored, names_one_file))
     return rules
 
 
@@ -135,7 +137,8 @@ class DockerRules:
         self._rules += parse(f"{sign}{path}\n{sign}{path}/**".encode())
         self._parents += parse("\n".join(path[:slash.end()] for slash in re.finditer("/", path) if sign).encode())
         for part in re.finditer("[^/]+", path):
-            if sign and part[0].strip("*") and _names_default(part[0]):
+            may_name_credential = part.end() == len(path) and not re.search(r"[*?[]", part[0])
+            if sign and (may_name_credential or (part[0].strip("*") and _names_default(part[0]))):
                 self.restored += parse(f"!{path[:part.end()]}".encode())
 
     def excludes(self, path: str, is_directory: bool) -> bool:

@@ -6,6 +6,7 @@
     reach.py  program_scan.py  image_plan.py  image_ids.py        find what the functions need, and decide how to build their images
     manifest.py  function_rules.py  image_keys.py                 turn the declarations into a directory with skep.yaml
     local_files.py  library_files.py  dockerfile_context.py       choose the files of that directory
+    credential_file.py                                            recognizes those that stay on this machine
     deploy_tool.py  session.py  output.py                         deploy that directory, and keep a run alive
     instance.py  handlers.py  web.py                              run inside an instance
     alias.py  alias_names.py  alias_client.py  alias_runner.py    are the package `modal`, on request

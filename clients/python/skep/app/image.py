@@ -644,6 +644,8 @@ class Image:
     ) -> Image:
         """Adds the files below a directory of this machine, except .git, .venv and caches.
 
+        Credentials, such as .env and private keys, need an exception: `ignore=["!.env"]`.
+
         Args:
             local_path: The directory.
             remote_path: Its absolute path in the image.

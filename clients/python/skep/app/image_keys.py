@@ -290,7 +290,6 @@ class Built:
         files = rewritten.files(context, ignore)
         files.update({name.lstrip("/"): path for name, path in more_files.items()})
         folder = self.deploy.put(files, prefix)
-        local_files.restore_names(files, self.deploy.stage / folder)
         return rewritten.text.replace(prefix, folder)
 
     def _on_instructions(self, step: Step) -> None:

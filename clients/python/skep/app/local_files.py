@@ -7,6 +7,7 @@ import fnmatch
 import importlib.util
 import json
 import os
+import re
 import shutil
 import sys
 from collections.abc import Callable, Iterator
@@ -14,7 +15,7 @@ from pathlib import Path, PurePath
 
 import skep
 
-from . import values
+from . import credential_file, place, values
 from .image import FilePath, Ignore
 
 # What a deploy of any directory leaves out.
@@ -88,6 +89,15 @@ class FilePatternMatcher:
             for at, part in enumerate(pattern)
         )
 
+    def _names_file(self, path: PurePath, *, as_exception: bool) -> bool:
+        """Whether a pattern matches the file, and ends in its very name."""
+        return any(
+            matches != as_exception
+            and pattern[-1:] == [path.name]
+            and _matches(pattern, path.parts)
+            for matches, pattern in self._loaded()
+        )
+
     def _may_match_below(self, directory: PurePath) -> bool:
         return any(_may_reach(pattern, directory.parts) for _, pattern in self._loaded())
 
@@ -108,11 +118,19 @@ def _may_reach(pattern: list[str], parts: tuple[str, ...]) -> bool:
     return _matches(pattern[: len(parts)], parts)
 
 
+def _holds_credentials(path: str, source: str) -> bool:
+    """The upload has the content of a link's target, so the target's name counts too."""
+    names = [path]
+    if os.path.islink(source):
+        names.append("/".join(Path(source).resolve().parts[-2:]))
+    return any(credential_file.holds_credentials(name, source) for name in names)
+
+
 def walk(folder: str, ignore: Ignore, sources: FilePatternMatcher | None = None) -> Files:
     """Follows links, except into a directory that contains the link.
 
     With the `sources` of a Dockerfile, only those are listed, and an exception in `ignore` can
-    include a name of NEVER.
+    include a name of NEVER. Credentials are left out unless an exception or a source names them.
     """
     skips: Callable[[Path], bool]
     if callable(ignore):
@@ -142,14 +160,43 @@ def walk(folder: str, ignore: Ignore, sources: FilePatternMatcher | None = None)
                 if real not in above:
                     yield from below(path, (*above, real))
 
-    return dict(below(Path(), (os.path.realpath(folder),)))
+    def is_named(path: PurePath) -> bool:
+        if isinstance(skips, FilePatternMatcher) and skips._names_file(path, as_exception=True):
+            return True
+        return sources is not None and sources._names_file(path, as_exception=False)
+
+    files = dict(below(Path(), (os.path.realpath(folder),)))
+    credentials = [
+        path
+        for path, source in files.items()
+        if _holds_credentials(path, source) and not is_named(PurePath(path))
+    ]
+    if credentials:
+        place.note(
+            f"{folder}: {credential_file.left_out(credentials)}; use a Secret, "
+            f'or add "!{credentials[0]}" to ignore= to upload that file'
+        )
+    for path in credentials:
+        del files[path]
+    return files
+
+
+def _rule_for(path: str) -> str:
+    """A rule may not have a backslash or an invisible character, so a wildcard stands for those."""
+    parts = re.split("[\\\\\xa0\ufeff\u200b]+", path)
+    return "/" + "*".join(re.sub(r"""[][*?#'" ]""", r"\\\g<0>", part) for part in parts)
 
 
 def restore_names(files: Files, folder: Path) -> None:
-    """Lets the deploy keep the names of NEVER among the files in that directory."""
-    names = NEVER.intersection(name for path in files for name in path.split("/"))
-    if names:
-        (folder / RULES_FILE).write_text("".join(f"!{name}\n" for name in sorted(names)))
+    """Lets the deploy keep all the files in that directory, since the program has chosen them."""
+    rules = sorted(NEVER.intersection(name for path in files for name in path.split("/")))
+    rules += [
+        _rule_for(path)
+        for path, source in files.items()
+        if credential_file.holds_credentials(path, source)
+    ]
+    if rules:
+        (folder / RULES_FILE).write_bytes("".join(f"!{rule}\n" for rule in rules).encode())
 
 
 def import_name(module: str) -> str:

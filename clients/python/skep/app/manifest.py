@@ -160,6 +160,7 @@ class Plan:
                 folder += "x"
             self._folders[key] = folder
             local_files.put(files, self.stage / folder)
+            local_files.restore_names(files, self.stage / folder)
             self.watched.update(files.values())
         return self._folders[key]
 

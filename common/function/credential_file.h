@@ -1,0 +1,16 @@
+/* Recognizes the files of a project that hold credentials. A deploy leaves them out unless a rule
+ * names them. clients/python/skep/app/credential_file.py has the same rules.
+ *
+ * Thread: any, blocking; no shared state. */
+#ifndef COMMON_FUNCTION_CREDENTIAL_FILE_H
+#define COMMON_FUNCTION_CREDENTIAL_FILE_H
+
+enum { CREDENTIAL_FILE_BYTES_READ = 16 << 10 };
+
+/* Whether a file or a link that is not empty holds credentials, by its name and its first bytes.
+ * path: relative to the open directory `root`. A link is judged only by its name. */
+bool credential_file_is(int root, const char *path);
+/* Whether that is possible for some content. */
+bool credential_file_may_be(const char *path);
+
+#endif
