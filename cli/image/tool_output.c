@@ -31,6 +31,11 @@ void tool_output_hide(struct bytes secret)
     (void)mem_must(status_is_ok(logmask_add(&mask, secret)) ? &mask : nullptr);
 }
 
+bool tool_output_is_unchanged(void)
+{
+    return shows_all && mask.count == 0;
+}
+
 /* ---- Lines ---- */
 
 static bool is_for_the_user(const char *line)

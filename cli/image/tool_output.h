@@ -38,6 +38,8 @@ void tool_output_set_verbose(bool verbose);
 bool tool_output_is_verbose(void);
 /* From now on, no tool's output shows this value, as agent/cell/common/logmask.h describes. */
 void tool_output_hide(struct bytes secret);
+/* Whether all output is shown as it is, so that a tool may write to standard error itself. */
+bool tool_output_is_unchanged(void);
 
 /* Also begins a phase of the meter. */
 void tool_output_begin(struct tool_output *o, enum tool_kind kind, const char *subject,

@@ -388,7 +388,7 @@ struct status build_run(struct build *b, const char *tool, const char *folder,
     }
     AUTO_CLOSE int from = ends[0];
     (void)fcntl(from, F_SETFL, O_NONBLOCK);
-    const int to = tool_output_is_verbose() ? STDERR_FILENO : ends[1];
+    const int to = tool_output_is_unchanged() ? STDERR_FILENO : ends[1];
     const struct child_options files = {
         .fds = {-1, to, to}, .count = 3, .env = (char *const *)(uintptr_t)b->environment.items};
     pid_t pid;

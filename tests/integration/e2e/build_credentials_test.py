@@ -187,6 +187,13 @@ class Credentials(LockedCase):
                 again, said = self.deploy(folder, "--locked", "--rebuild", caches[1])
                 self.assertEqual((again, PASSWORD in said), (revision, False))
 
+    def test_the_output_of_a_tool_is_masked_with_and_without_verbose(self) -> None:
+        folder = pathlib.Path(self.project("said", "{debian: [jq]}", {"mmdebstrap": '#!/bin/sh\necho "said $TOKEN." >&2\nexit 1\n'}))
+        (folder / "debian.lock").write_text("# Written by skep deploy.\n")
+        (folder / "mmdebstrap").chmod(0o755)
+        for args in [], ["--verbose"]:
+            self.fails(FAILED, "deploy", folder, f"--build-env=PATH={folder}:/usr/bin", "--build-env=TOKEN=private-value", *args, says=r"said \*\*\*\.")
+
     def test_the_proxy_of_apt(self) -> None:
         recorder = '#!/bin/sh\necho "$@" >"$0.words"\nfor word; do case $word in --aptopt=*) cat "${word#*=}" ;; esac; done >"$0.options"\nexit 1\n'
         proxy = f'Acquire::http::Proxy "http://ann:{PASSWORD}@{self.host}";\n'

@@ -83,7 +83,10 @@ static void verbose_shows_everything(void **)
 
 static void a_secret_is_hidden_however_it_is_cut_and_shown(void **)
 {
+    tool_output_set_verbose(true);
+    assert_true(tool_output_is_unchanged());
     tool_output_hide(bytes_of("hf_private", strlen("hf_private")));
+    assert_false(tool_output_is_unchanged());
     for (int verbose = 1; verbose >= 0; verbose--) {
         tool_output_set_verbose(verbose != 0);
         expect(TOOL_OF_USER, "hf_private, hf_public\nhf_", true, "***, hf_public\nhf_\n");
