@@ -116,6 +116,21 @@ bool build_variable_reaches(const char *variable, struct exec_words texts)
     return reaches;
 }
 
+/* A name without a password is a token, and so may be a long one, as in TOKEN:x-oauth-basic. Tools
+ * print that name. */
+static void login_hide(const char *start, const char *end, void (*hide)(struct bytes secret))
+{
+    const char *colon = memchr(start, ':', (size_t)(end - start));
+    const size_t name_size = (size_t)((colon != nullptr ? colon : end) - start);
+    const bool has_password = colon != nullptr && colon + 1 < end;
+    if (!has_password || name_size >= TOKEN_BYTES_MIN) {
+        hide(bytes_of(start, name_size));
+    }
+    if (has_password) {
+        hide(bytes_of(colon + 1, (size_t)(end - colon - 1)));
+    }
+}
+
 void build_variable_secrets(const char *variable, void (*hide)(struct bytes secret))
 {
     char name[NAME_BYTES];
@@ -128,10 +143,8 @@ void build_variable_secrets(const char *variable, void (*hide)(struct bytes secr
     for (const char *at = value; (at = strstr(at, "://")) != nullptr;) {
         at += strlen("://");
         const char *end = memrchr(at, '@', strcspn(at, "/ "));
-        if (end != nullptr) { /* A login without a colon is a token. */
-            const char *colon = memchr(at, ':', (size_t)(end - at));
-            const char *start = colon != nullptr ? colon + 1 : at;
-            hide(bytes_of(start, (size_t)(end - start)));
+        if (end != nullptr) {
+            login_hide(at, end, hide);
         }
     }
 }

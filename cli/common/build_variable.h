@@ -10,8 +10,8 @@
  * reads it. The address of a mirror or a proxy is for every step, unless it may hold a login. */
 bool build_variable_reaches(const char *variable, struct exec_words texts);
 
-/* Calls `hide` for the value, and for the password of a URL in it, unless the value is such an
- * address or a path. */
+/* Calls `hide` for the value, and for the password or token of a URL in it, unless the value is
+ * such an address or a path. */
 void build_variable_secrets(const char *variable, void (*hide)(struct bytes secret));
 
 #endif

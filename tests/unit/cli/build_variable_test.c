@@ -63,6 +63,8 @@ static void all_but_addresses_and_paths_are_hidden(void **)
         {"AWS_SECRET_ACCESS_KEY=/abc", "/abc|"},
         {"HF_ENDPOINT=https://mirror.test", ""},
         {INDEX_WITH_LOGIN, "https://ci:password@index.test/simple|password|"},
+        {"ANY=http://token:@a.test", "http://token:@a.test|token|"},
+        {"ANY=http://0123456789abcdef:b@c", "http://0123456789abcdef:b@c|0123456789abcdef|b|"},
         {"UV_INDEX=http://a@b.test http://c.test/@d", "http://a@b.test http://c.test/@d|a|"},
     };
     for (size_t i = 0; i < countof(rows); i++) {
