@@ -4,8 +4,11 @@
 
 #include "cli/common/builder_files.h"
 #include "cli/deploy/deployment.h"
+#include "common/cleanup.h"
 #include "common/function/credential_file.h"
 
+#include <fcntl.h>
+#include <fts.h>
 #include <stdcountof.h>
 #include <stdlib.h>
 #include <string.h>
@@ -45,35 +48,32 @@ static struct status text_copy(struct build *b, const char *path, const char *co
     return build_write(b, build_text(b, "%s/%s", copy, path), text);
 }
 
-static bool is_any(const char *)
-{
-    return true;
-}
-
-/* npm packs a local package into the layer. A builder has only the credentials that a rule
- * names. */
+/* npm packs a local package into the layer, whatever .skepignore says. A builder has only the
+ * credentials that a rule names. */
 static struct status credentials_remove(struct build *b, const char *copy, const char *local)
 {
     const struct node_build *n = b->own;
-    const struct package_omissions all = {.forced = is_any, .any_links = true};
-    const char *folder = build_text(b, "%s/%s", copy, local);
-    struct package_list list;
-    struct stat st;
-    if (builder_own() != BUILDER_NONE || stat(folder, &st) != 0 || !S_ISDIR(st.st_mode)) {
+    if (builder_own() != BUILDER_NONE) {
         return status_ok();
     }
-    TRY(package_list_open(&list, folder, &all, b->msg));
+    AUTO_CLOSE int root = open(copy, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (root < 0) {
+        return build_file_fail(b, copy);
+    }
+    char *const roots[] = {build_text(b, "%s/%s", copy, local), nullptr};
+    FTS *walk = mem_must(fts_open(roots, FTS_PHYSICAL | FTS_NOCHDIR, nullptr));
     struct status s = status_ok();
-    for (size_t i = 0; i < list.count && status_is_ok(s); i++) {
-        const char *path = list.entries[i].path;
-        if (list.entries[i].size > 0 && credential_file_is(list.root, path) &&
+    for (const FTSENT *e; status_is_ok(s) && (e = fts_read(walk)) != nullptr;) {
+        const char *path = e->fts_path + strlen(copy) + 1;
+        if (e->fts_info == FTS_F && e->fts_level > 0 && e->fts_statp->st_size > 0 &&
+            credential_file_is(root, path) &&
             package_list_omits(&b->project->deployment->code->files,
-                               build_text(b, "%s%s/%s", n->home, local, path)) &&
-            unlinkat(list.root, path, 0) != 0) {
+                               build_text(b, "%s%s", n->home, path)) &&
+            unlinkat(root, path, 0) != 0) {
             s = build_file_fail(b, path);
         }
     }
-    package_list_close(&list);
+    (void)fts_close(walk);
     return s;
 }
 

@@ -142,12 +142,13 @@ functions: {one: {command: [python3, -V]}, two: {runtime: python, handler: "main
     def test_npm_packages_and_their_programs_are_found(self):
         self.cluster.environ["npm_config_cache"] = os.path.join(self.cluster.folder, "npm")
         files = {"package.json": json.dumps({"dependencies": {"semver": "7.6.0", "own": "file:own"}}),
-                 "own/package.json": '{"name": "own", "version": "1.0.0"}', "own/index.js": "module.exports = 'own'", "own/.env": "A=1"}
+                 "own/package.json": '{"name": "own", "version": "1.0.0"}', "own/index.js": "module.exports = 'own'", "own/.env": "A=1",
+                 "own/.skepignore": "private/\n", "own/private/.env": "B=1"}
         folder = self.project("npm", "{npm: package.json}", files)
         revision, _ = self.deploy(folder)
         self.assertEqual(self.value("npm", """[output('semver', '-i', '1.0.0'), output('node', '-p', 'require("own")')]"""), ["1.0.1", "own"])
         listed = self.value("npm", """output('node', '-p', 'fs.readdirSync(path.dirname(require.resolve("own"))).join()')""")
-        self.assertEqual(listed, "index.js,package.json")
+        self.assertEqual(listed, ".skepignore,index.js,package.json")
         self.rebuilds_the_same(folder, revision)
         self.deploy(self.project("listed", "{npm: [semver@7.6.0]}"))
         self.assertEqual(self.value("listed", "output('semver', '-i', '2.0.0')"), "2.0.1")
