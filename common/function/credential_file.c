@@ -41,16 +41,28 @@ static bool is_secret_key(const struct file_start *s)
                                   !has(s, "CERTIFICATE"));
 }
 
+static bool has_url_with_password(const char *line)
+{
+    for (const char *at = line; (at = strstr(at, "://")) != nullptr;) {
+        at += strlen("://");
+        const size_t login = strcspn(at, "@/ ");
+        if (at[login] == '@' && memchr(at, ':', login) != nullptr) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Most such files have only settings, or take their token from a variable. */
 static bool has_registry_login(const struct file_start *s)
 {
     for (const char *at = s->text; *at != '\0'; at += strspn(at, "\r\n")) {
-        char line[512];
+        char line[CREDENTIAL_FILE_BYTES_READ + 1];
         const size_t size = strcspn(at, "\r\n");
         (void)snprintf(line, sizeof line, "%.*s", (int)size, at);
         if (strstr(line, "${") == nullptr &&
             (strstr(line, "_auth") != nullptr || strstr(line, "_password") != nullptr ||
-             strstr(line, "npmAuth") != nullptr)) {
+             strstr(line, "npmAuth") != nullptr || has_url_with_password(line))) {
             return true;
         }
         at += size;
@@ -70,7 +82,7 @@ static const struct credential_kind {
      "secrets.yaml secrets.yml *.p12 *.pfx *.ppk *.jks *.keystore *.tfstate *.tfstate.backup "
      "*.tfvars *.tfvars.json",
      nullptr},
-    {".npmrc .yarnrc .yarnrc.yml", has_registry_login},
+    {".npmrc .yarnrc .yarnrc.yml pip.conf pip.ini .condarc", has_registry_login},
     {"*.key", is_secret_key},
     {"*.pem *.p8 *.asc *.crt *key*.json *service*account*.json", has_private_key},
     {"*.json", is_service_account},
@@ -122,11 +134,15 @@ static bool is_below(const char *path, const char *folder)
     return false;
 }
 
-/* Installed libraries are published with their files, and may need them. */
+/* Installed libraries are published with their files, and may need them. A trust store has only
+ * certificates. */
 static bool is_public(const char *path)
 {
     return is_below(path, "node_modules/") || is_below(path, "site-packages/") ||
-           is_among(path, "*.example *.sample *.template *.dist example.env sample.env");
+           is_below(path, "dist-packages/") ||
+           is_among(path, "*.example *.sample *.template *.tmpl *.dist .env[-_]example "
+                          ".env[-_]sample .env[-_]template example.env sample.env template.env "
+                          "*truststore*.jks *truststore*.p12 cacerts.jks cacerts.p12");
 }
 
 bool credential_file_may_be(const char *path)

@@ -12,8 +12,12 @@ from collections.abc import Callable, Sequence
 
 _BYTES_READ = 16 << 10
 _LISTED_MAX = 10
-_SAMPLES = "*.example *.sample *.template *.dist example.env sample.env"
-_LIBRARIES = ("node_modules", "site-packages")
+_PUBLIC = (
+    "*.example *.sample *.template *.tmpl *.dist .env[-_]example "
+    ".env[-_]sample .env[-_]template example.env sample.env template.env "
+    "*truststore*.jks *truststore*.p12 cacerts.jks cacerts.p12"
+)
+_LIBRARIES = ("node_modules", "site-packages", "dist-packages")
 _ALWAYS = (
     "*.env .env.* .env-* .env_* *.env~ *.env.bak *.env.local .envrc .dev.vars .secrets .secrets.* "
     ".netrc _netrc .pgpass .pypirc .git-credentials .s3cfg .htpasswd .vault-token .dockercfg "
@@ -43,13 +47,13 @@ def _is_secret_key(start: bytes) -> bool:
 
 
 def _has_registry_login(start: bytes) -> bool:
-    lines = start.splitlines()
-    return any(b"${" not in line and re.search(rb"_auth|_password|npmAuth", line) for line in lines)
+    login = rb"_auth|_password|npmAuth|://[^@/ :]*:[^@/ ]*@"
+    return any(b"${" not in line and re.search(login, line) for line in start.splitlines())
 
 
 # None stands for names without a dot.
 _BY_CONTENT: dict[str | None, Callable[[bytes], bool]] = {
-    ".npmrc .yarnrc .yarnrc.yml": _has_registry_login,
+    ".npmrc .yarnrc .yarnrc.yml pip.conf pip.ini .condarc": _has_registry_login,
     "*.key": _is_secret_key,
     "*.pem *.p8 *.asc *.crt *key*.json *service*account*.json": _has_private_key,
     "*.json": _is_service_account,
@@ -70,7 +74,7 @@ def _is_among(name: str, patterns: str | None) -> bool:
 def holds_credentials(path: str, source: str | None) -> bool:
     """`path` is relative to the project. `source` is the local file, or None for a link."""
     *parents, name = path.split("/")
-    if any(parent in _LIBRARIES for parent in parents) or _is_among(name, _SAMPLES):
+    if any(parent in _LIBRARIES for parent in parents) or _is_among(name, _PUBLIC):
         return False
     is_certain = _is_among(name, _ALWAYS) or _is_among(
         "/".join([*parents[-1:], name]), _WITH_PARENT
