@@ -62,9 +62,10 @@ if ! command -v mmdebstrap >/dev/null || [ ! -e "$keyring" ]; then
     tools_fetch || exit 69
     PATH=$PATH:$work/tools/usr/bin keyring=$work/tools$keyring
 fi
+security=$(node_mirror debian-security)
 if [ -n "${DEBIAN_MIRROR:-}" ]; then
     extract "$DEBIAN_MIRROR" "${DEBIAN_SECURITY_MIRROR:-}"
-elif ! extract "$(node_mirror debian)" "$(node_mirror debian-security)"; then
+elif ! extract "$(node_mirror debian)" "${security:-http://deb.debian.org/debian-security}"; then
     [ -n "$(node_mirror debian)${SKEP_APT_PROXY:-}" ] || exit 1
     echo "the node's mirror or proxy has failed; trying Debian's default mirror"
     options_write ''

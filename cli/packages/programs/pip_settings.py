@@ -60,8 +60,13 @@ class PipSettings:
     def __init__(self, option_lines: list[str]) -> None:
         self.values = configured()
         self.lists = {key: self.values.get(key, "").split() for key in LISTS}
+        of_machine = self.further_sources()
         for line in option_lines:
             self.line_take(line)
+        self.of_project = [source for source in self.further_sources() if source not in of_machine]
+
+    def further_sources(self) -> list[str]:
+        return self.lists["extra-index-url"] + self.lists["find-links"]
 
     def line_take(self, line: str) -> None:
         if os.path.exists(path := line.removeprefix("--find-links ")):

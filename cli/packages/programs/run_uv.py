@@ -29,6 +29,7 @@ HASH = re.compile(r"\s+--hash[= ]\s*(\S+)")
 PIN = re.compile(r"([\w.-]+)==([^\s;]+)")
 NAMED = re.compile(r"\w[\w.-]*\s*(\[[^]]*\])?\s*($|[<>=!~;(])")
 SECRET_BYTES_MIN = 4
+SOURCE_ADVICE = "correct it, or remove it from the requirements"
 
 
 class Refused(Exception):
@@ -136,6 +137,7 @@ class Installer:
         self.requirements = list(map(for_uv, plan["requirements"]))
         self.said = ""  # by the last run of uv
         self.urls = [(name_of(line), url) for line in self.requirements + plan["constraints"] for url in urls_of(line)]
+        self.needed_sources: list[str] = []
         self.secrets: dict[str, str] = {}
         for url in urls_of("\n".join(self.requirements + plan["constraints"] + plan["options"] + plan["lock"])):
             parts = urlsplit(expanded(url) if url.startswith("$") else url)
@@ -144,8 +146,13 @@ class Installer:
             for found in VARIABLE.finditer(url):
                 self.secrets.update({form: found[0] for form in (expanded(found[0]), quote(expanded(found[0])))})
 
-    def configure(self, options: list[str]) -> None:
+    def configure(self, options: list[str], chooses_versions: bool = False) -> None:
         self.settings = PipSettings([*map(expanded, options), *(["--find-links wheels"] if os.path.isdir("wheels") else [])])
+        # Without one of the project's sources, the index could supply another package of the same name. A lock has chosen already.
+        self.needed_sources = self.settings.of_project if chooses_versions and not self.settings.is_on("no-index") else []
+        for source in self.needed_sources:
+            if (path := local_path(source)) and not path.exists():
+                raise Refused(f"the package source {source} does not exist; {SOURCE_ADVICE}")
         self.sources = self.settings.lines()
         self.constraints = list(map(for_uv, self.plan["constraints"])) + [f"-c {local_path(name) or name}" for name in self.settings.lists["constraint"]]
         for parts in map(urlsplit, urls_of("\n".join(self.sources))):
@@ -182,6 +189,8 @@ class Installer:
         links = [line for line in lines if line.startswith("--find-links")]
         unread = list(map(location, re.findall(r"Failed to read `--find-links` URL: (\S+)", self.said)))
         if process.returncode != 0 and (gone := [line for line in links if location(line.split()[1]) in unread]):
+            if any(location(source) in unread for source in self.needed_sources):
+                raise Refused(f"a --find-links URL cannot be read; {SOURCE_ADVICE}")
             print("warning: continuing without that --find-links URL", file=sys.stderr)
             return self.run(verb, [line for line in lines if line not in gone], *words)
         # A package of a private index may depend on a URL, which uv follows only if the user names it too.
@@ -235,7 +244,7 @@ class Installer:
         return line
 
     def resolve(self) -> bool:
-        self.configure(self.plan["options"])
+        self.configure(self.plan["options"], chooses_versions=True)
         wanted = self.sources + [self.at_earlier_commit(HASH.sub("", line)) for line in self.requirements]
         constraints, kept = [HASH.sub("", line) for line in self.constraints], self.of_conda()
         if kept:

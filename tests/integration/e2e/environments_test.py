@@ -67,11 +67,14 @@ class Environments(ProjectCase):
         environ.update(PIP_CONFIG_FILE=os.devnull, UV_CONFIG_FILE=f"{top}/uv.toml", UV_INDEX=f"{url}/public", no_proxy="*", FIRST="1")
         wanted = f"-i {url}/own\n-f {url}/gone.html\nfirst==${{FIRST}}\nsecond>=1.* --index-url {url}/public\n"
         folder = self.project("lenient", "{python: requirements.txt}", {"requirements.txt": wanted}, "import linked, second")
+        self.fails(FAILED, "deploy", folder, env=environ, says="a --find-links URL cannot be read")
+        write_files(folder, {"requirements.txt": wanted.replace(f"-f {url}/gone.html\n", "")})
         self.cluster.skep("deploy", folder, "--no-trial", env=environ)
         self.assertEqual(self.value("lenient", "second.VERSION"), "1")
 
         write_wheel(f"{folder}/wheels", "second", "1", files={"second/__init__.py": "VERSION = 'not locked'"})
         digest = hashlib.sha256((top / "own/second/second-1-py3-none-any.whl").read_bytes()).hexdigest()
+        write_files(folder, {"requirements.txt": wanted})  # With a lock, the missing page does no harm.
         write_files(folder, {"requirements.lock": f"first==1\nlinked @ {url}/linked-1-py3-none-any.whl\nsecond==1 --hash=sha256:{digest}\n"})
         self.cluster.skep("deploy", folder, "--no-trial", "--locked", env=environ)
         self.assertEqual(self.value("lenient", "second.VERSION"), "1")

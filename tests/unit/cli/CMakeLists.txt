@@ -92,6 +92,8 @@ add_test(NAME cli_local_peer_test COMMAND ${SKEP_LIMIT_CPU} ${Python3_EXECUTABLE
 add_test(NAME cli_package_commands_test COMMAND ${SKEP_LIMIT_CPU} ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/package_commands_test.py)
 set_tests_properties(cli_local_peer_test cli_manifest_namespace_test cli_package_commands_test PROPERTIES TIMEOUT ${SKEP_HANG_TIMEOUT} LABELS unit)
 skep_test(cli_build_variable_test SOURCES build_variable_test.c LINK skep_cli)
+add_test(NAME cli_package_sources_test COMMAND ${SKEP_LIMIT_CPU} ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/package_sources_test.py)
+set_tests_properties(cli_package_sources_test PROPERTIES TIMEOUT ${SKEP_HANG_TIMEOUT} LABELS unit)
 skep_test(cli_lock_names_test SOURCES lock_names_test.c LINK skep_cli)
 skep_test(cli_weights_test SOURCES weights_test.c LINK skep_cli)
 foreach(part file hosts run workload)

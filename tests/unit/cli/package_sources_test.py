@@ -1,0 +1,68 @@
+"""What the programs that download packages do when a source is missing. Scripts replace uv and mmdebstrap."""
+
+import json
+import os
+import pathlib
+import subprocess
+import sys
+import tempfile
+import unittest
+
+SOURCE = pathlib.Path(__file__).resolve().parents[3]
+GONE = "http://127.0.0.1/gone.html"
+UV = f"""#!/bin/sh
+if grep -qF {GONE} requirements.in; then echo 'error: Failed to read `--find-links` URL: {GONE}' >&2; exit 2; fi
+echo private==1
+"""
+MMDEBSTRAP = "#!/bin/sh\n[ -e ../mirrors ] || cp mirrors.list ../mirrors\nexit 1\n"
+
+
+class Case(unittest.TestCase):
+    def setUp(self) -> None:
+        self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def program(self, name: str, text: str) -> str:
+        (self.folder / name).write_text(text)
+        (self.folder / name).chmod(0o755)
+        return str(self.folder / name)
+
+
+class PythonSources(Case):
+    def error_of(self, verb: str, *options: str, **variables: str) -> str:
+        plan = {"uv": self.program("uv", UV), "work": str(self.folder), "target": "target", "python": sys.executable, "conda": False, "foreign": "",
+                "requirements": ["private"], "constraints": [], "options": options, "lock": ["private==1"] if verb == "install" else []}
+        (self.folder / "plan.json").write_text(json.dumps(plan))
+        done = subprocess.run([sys.executable, "-B", SOURCE / "cli/packages/programs/run_uv.py", verb, "plan.json"], cwd=self.folder, text=True,
+                              capture_output=True, env={"PATH": os.environ["PATH"], "PIP_CONFIG_FILE": os.devnull, **variables})
+        return (self.folder / "error").read_text() if done.returncode != 0 else ""
+
+    def test_only_a_lock_makes_up_for_a_missing_source_of_the_project(self) -> None:
+        for option, says in (("--find-links absent", "absent does not exist"), (f"--find-links {GONE}", "cannot be read"),
+                             ("--extra-index-url file:///absent", "does not exist"), ("--extra-index-url ${UNSET}", "${UNSET} does not exist")):
+            with self.subTest(option):
+                self.assertIn(says, self.error_of("resolve", option))
+                self.assertEqual(self.error_of("install", option), "")
+
+    def test_a_source_may_be_missing_without_an_index_or_in_the_machines_settings(self) -> None:
+        self.assertEqual(self.error_of("resolve", "--no-index", "--find-links absent"), "")
+        self.assertEqual(self.error_of("resolve", PIP_FIND_LINKS=f"absent {GONE}"), "")
+
+
+class DebianMirrors(Case):
+    def first_attempt(self, mirrors: str) -> str:
+        self.program("mmdebstrap", MMDEBSTRAP)
+        self.program("df", "#!/bin/sh\nprintf '\\n- - - 1000\\n'\n")
+        script = (SOURCE / "cli/build/programs/base_fetch.sh").read_text().replace("/usr/share/keyrings/debian-archive-keyring.gpg", os.devnull)
+        subprocess.run(["sh", "-c", script, "base_fetch", "trixie", self.folder], capture_output=True,
+                       env={"PATH": f"{self.folder}:{os.environ['PATH']}", "SKEP_APT_MIRRORS": mirrors})
+        return (self.folder / "mirrors").read_text()
+
+    def test_the_nodes_security_mirror_comes_first(self) -> None:
+        self.assertIn("deb copy:///debian-security trixie-security main\n", self.first_attempt("copy:///debian copy:///debian-security"))
+
+    def test_a_node_without_one_takes_debians(self) -> None:
+        self.assertRegex(self.first_attempt("copy:///debian"), r"(?s)^deb copy:///debian trixie main\n.*debian\.org/debian-security trixie-security main\n")
+
+
+if __name__ == "__main__":
+    unittest.main()
