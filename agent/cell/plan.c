@@ -597,6 +597,7 @@ static void add_program(struct builder *b, const struct cell_spec *spec)
                         (spec->terminal != 0 ? (uint32_t)STEP_TERMINAL : 0) |
                         (volume_directory_is_written(spec) ? (uint32_t)STEP_NO_SET_ID : 0) |
                         (spec->restore != 0 ? (uint32_t)STEP_RESTORED : 0) |
+                        (spec->notes_lookups != 0 ? (uint32_t)STEP_LOOKUPS : 0) |
                         (has_directories(spec) ? (uint32_t)STEP_DIRECTORIES : 0),
                .value = spec->memory_bytes,
                .cpu_millis = cpu_seen_millis(spec)});

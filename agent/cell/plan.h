@@ -124,6 +124,7 @@ enum step_flags {
     STEP_NO_SET_ID = 1024,  /* FILTER: with volume_set_id_filter */
     STEP_TERMINAL = 2048,   /* FILTER: as in cell_spec */
     STEP_OF_BUILD = 4096,   /* FILTER: the cell runs build steps */
+    STEP_LOOKUPS = 8192,    /* FILTER: with lookups_filter */
 };
 
 /* One name in the cell's root, as the scan of the image (or of the machine) found it. */

@@ -8,6 +8,7 @@
 #include "agent/cell/hosts_file.h"
 #include "agent/cell/layer_stack.h"
 #include "agent/cell/restorer_rights.h"
+#include "agent/cell/sentry/lookups.h"
 #include "agent/cell/sentry/sentry.h"
 #include "agent/cell/system_files.h"
 #include "agent/cell/writable_root.h"
@@ -617,12 +618,16 @@ static int do_FILTER(struct walls_builder *b, const struct plan_step *s)
         .kind = f->restored ? SENTRY_RESTORED : SENTRY_PLAIN,
         .has_directories = (s->flags & STEP_DIRECTORIES) != 0,
         .is_step = (s->flags & STEP_OF_BUILD) != 0,
+        .notes_lookups = (s->flags & STEP_LOOKUPS) != 0,
         .cpu_millis = s->cpu_millis,
         .memory_bytes = s->value,
         .own_mounts = b->own_mounts,
     };
     if ((s->flags & STEP_NO_SET_ID) != 0) {
         program = volume_set_id_filter(f);
+    }
+    if (cell.notes_lookups) {
+        program = lookups_filter(program);
     }
     unsigned long flags = SECCOMP_FILTER_FLAG_NEW_LISTENER | SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV;
     int listener = (int)syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, flags, &program);

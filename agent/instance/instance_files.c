@@ -806,6 +806,11 @@ static struct status spec_fill(struct spec_parts *p, const struct start *s,
     return status_ok();
 }
 
+bool spec_watches_volume(const struct volume_use *v)
+{
+    return !volume_is_cache(v) || !v->exec || strcmp(v->cache, "kernels") != 0;
+}
+
 bool spec_has_secret_files(const struct function_spec *spec)
 {
     for (size_t i = 0; i < spec->secrets_count; i++) {
@@ -911,6 +916,9 @@ static struct status spec_write(struct spec_parts *p, const struct start *s,
     p->spec.args_count = own != nullptr ? alone_count : args.count;
     p->spec.restore = place->restore;
     p->spec.park = place->park;
+    for (size_t i = 0; i < s->spec->volumes_count; i++) {
+        p->spec.notes_lookups |= place->park && spec_watches_volume(&s->spec->volumes[i]);
+    }
     struct status status = status_ok();
     char *with_cache[CELL_ARGS_MAX];
     const bool has_image = place->root != nullptr && place->root[0] != '\0';

@@ -93,6 +93,9 @@ struct instance_place {
     size_t root_layers_count, step_mounts_count;
 };
 
+/* Whether a snapshot depends on each file that its instance has used in the volume. The cache of
+ * GPU kernels names its many files by their content. */
+bool spec_watches_volume(const struct volume_use *v);
 /* Whether its cell has the folder for secrets. */
 bool spec_has_secret_files(const struct function_spec *spec);
 

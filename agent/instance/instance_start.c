@@ -571,7 +571,7 @@ void instance_hook_failed(struct agent_instance *i, const char *why)
 void instance_restore_stale(struct agent_instance *i)
 {
     restore_give_up(i, FAILURE_STALE,
-                    "a cache is new, or an open or mapped file in a volume has changed");
+                    "a cache is new, or a file that the code has used in a volume has changed");
 }
 
 /* The next cell waits for another network: runsc has taken the addresses off the link of this one

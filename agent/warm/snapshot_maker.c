@@ -2,6 +2,7 @@
 
 #include "agent/gpu/parked.h"
 #include "agent/instance/image_settings.h"
+#include "agent/instance/instance_files.h"
 #include "agent/instance/instance_root.h"
 #include "agent/snapshot/format/layout.h"
 #include "agent/snapshot/format/refusal.h"
@@ -35,7 +36,7 @@ enum maker_phase { MAKER_IDLE, MAKER_STARTS, MAKER_WRITES, MAKER_TRIES, MAKER_EN
 enum { STATE_FD = 3, MEMORY_FD = 4, EXIT_REFUSED = 1 };
 enum {
     MOUNTS_MAX = VOLUMES_MAX + LAYER_KINDS + 2, /* with the image and the scratch disk */
-    MOUNT_BYTES = sizeof SNAPSHOT_IMMUTABLE_PREFIX + VOLUME_PATH_BYTES_MAX,
+    MOUNT_BYTES = sizeof(SNAPSHOT_CACHE_PREFIX SNAPSHOT_WATCHED_PREFIX) + VOLUME_PATH_BYTES_MAX,
     PROGRAM_ARGS_MAX = 16 + MOUNTS_MAX,
 };
 enum {
@@ -409,8 +410,9 @@ static size_t mounts_list(const struct function_spec *spec, bool writable,
     size_t count = 0;
     for (size_t i = 0; i < spec->volumes_count && i < VOLUMES_MAX; i++) {
         const struct volume_use *v = &spec->volumes[i];
-        (void)snprintf(out[count++], MOUNT_BYTES, "%s%s",
-                       volume_is_cache(v) ? SNAPSHOT_CACHE_PREFIX : "", v->path);
+        (void)snprintf(out[count++], MOUNT_BYTES, "%s%s%s",
+                       volume_is_cache(v) ? SNAPSHOT_CACHE_PREFIX : "",
+                       spec_watches_volume(v) ? SNAPSHOT_WATCHED_PREFIX : "", v->path);
     }
     if (spec->disk_bytes > 0 && !writable) {
         (void)snprintf(out[count++], MOUNT_BYTES, SCRATCH_PATH);

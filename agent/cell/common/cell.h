@@ -236,6 +236,7 @@ struct cell_spec {
      * cell_restore) and the filter for restored cells. */
     uint32_t restore;
     uint32_t park;            /* 1: a snapshot will be made of the instance */
+    uint32_t notes_lookups;   /* 1: for that snapshot (agent/cell/sentry/lookups.h) */
     uint32_t interfaces;      /* 1: the cell may open NETLINK_ROUTE sockets */
     uint32_t terminal;        /* 1: the cell has pseudo-terminals of its own */
     uint32_t tmp_exec;        /* 1: /tmp may hold programs and libraries */

@@ -75,6 +75,7 @@ static const struct field fields[] = {
     NUMBER_FIELD(gpu, FIELD_U32, false, 1, 1),
     NUMBER_FIELD(restore, FIELD_U32, false, 1, 1),
     NUMBER_FIELD(park, FIELD_U32, false, 1, 1),
+    NUMBER_FIELD(notes_lookups, FIELD_U32, false, 1, 1),
     NUMBER_FIELD(gpu_simulated, FIELD_U32, false, 1, 1),
     NUMBER_FIELD(workstation, FIELD_U32, false, 1, 1),
     NUMBER_FIELD(tmp_inodes, FIELD_U64, false, 1, 1ULL << 46),

@@ -22,6 +22,7 @@
 #include "agent/cell/filter/restored_memory.h"
 #include "agent/cell/filter/syscall_table.h"
 #include "agent/cell/sentry/detour.h"
+#include "agent/cell/sentry/lookups.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -212,9 +213,15 @@ static long number_of(const struct sentry_call *c, uint64_t at)
                : -1;
 }
 
+struct signal_return {
+    const struct sentry_call *call;
+    bool notes_lookups; /* lookups.h */
+};
+
 /* stack: where the handler's frame lies. */
-static void repair(const struct sentry_call *c, uint64_t stack)
+static void repair(const struct signal_return *r, uint64_t stack)
 {
+    const struct sentry_call *c = r->call;
     greg_t registers[REGISTERS];
     uint64_t at = stack + offsetof(ucontext_t, uc_mcontext.gregs);
     if (guest_read(&c->guest, at, registers, sizeof registers) != 0 ||
@@ -222,7 +229,7 @@ static void repair(const struct sentry_call *c, uint64_t stack)
         return; /* A call leaves its own address in that register. */
     }
     long number = number_of(c, (uint64_t)registers[REG_RIP]);
-    if (number < 0 || !comes_here(number)) {
+    if (number < 0 || !(comes_here(number) || (r->notes_lookups && lookups_have(number)))) {
         number = open_number(c, number, registers);
     }
     if (number >= 0) {
@@ -242,12 +249,13 @@ static int64_t repair_by_detour(struct detour *d, const void *plan)
 /* /proc does not tell where the stack of an undumpable process is (prctl(2)): its registers do. */
 struct answer call_rt_sigreturn(struct sentry *s, const struct sentry_call *c)
 {
+    const struct signal_return r = {c, s->lookups_fd >= 0};
     uint64_t stack = 0;
     int error = guest_stack_read(&c->guest, &stack);
     if (error == 0) {
-        repair(c, stack);
+        repair(&r, stack);
     } else if (error == -EACCES) {
-        struct answer a = detour_take(s, c, repair_by_detour, c);
+        struct answer a = detour_take(s, c, repair_by_detour, &r);
         return a.later ? a : answer_go_on();
     }
     return answer_go_on();

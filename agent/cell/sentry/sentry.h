@@ -33,6 +33,7 @@ struct sentry_cell {
     bool has_directories; /* it mounts an operator's directory, where a lookup may block */
     bool interruptible;   /* before Linux 5.19: a signal also ends a call that was received */
     bool is_step;         /* of a build */
+    bool notes_lookups;   /* lookups.h */
     uint32_t cpu_millis;
     uint64_t memory_bytes;
     struct own_mounts own_mounts;

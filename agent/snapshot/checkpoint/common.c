@@ -280,5 +280,6 @@ void descriptors_close(struct descriptors *all)
 {
     cleanup_close(&all->diag_fd);
     mem_free(all->items);
+    mem_free(all->expected);
     *all = (struct descriptors){.diag_fd = -1};
 }

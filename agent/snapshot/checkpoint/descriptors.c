@@ -156,7 +156,9 @@ static struct status file_write(struct descriptors *all, struct descriptor *d, s
         return descriptor_refuse(d, what, msg);
     }
     TRY(check_path(all, d, &file, msg));
-    TRY(volumes_expect(all, d->link, &file, msg));
+    TRY(volumes_expect(all, d->link, &file,
+                       S_ISDIR(file.st_mode) ? SNAPSHOT_EXPECTED_TYPE : SNAPSHOT_EXPECTED_FILE,
+                       msg));
     d->row.kind = SNAPSHOT_FD_FILE;
     d->row.position = S_ISREG(file.st_mode) || S_ISDIR(file.st_mode) ? d->position : 0;
     return snapshot_draft_text(all->draft, d->link, &d->row.text);

@@ -8,6 +8,7 @@
  *   tmp.c          what is below /tmp, /dev/shm and /scratch
  *   root_files.c   the changes of a writable root
  *   volumes.c      files in volumes, layers and images, which stay where they are
+ *   used_files.c   files in volumes that were used, and are no longer open
  *
  * Process 1 makes all of them again: its own under their numbers, those of its children above all
  * numbers (layout.h).
@@ -52,6 +53,8 @@ struct descriptors {
     size_t capacity;
     uint32_t common_next; /* the next free number for shared descriptors */
     char *const *volumes; /* the program's arguments VOLUME, ended by NULL; or NULL */
+    uint32_t *expected;   /* volumes_expect's rows by the hash of their paths, from 1; or NULL */
+    size_t expected_count;
     char closed_peers[CLOSED_PEERS_BYTES]; /* becomes header.closed_peers */
     bool root_is_writable;
     uint64_t root_mount; /* its ID, if it is writable */
@@ -79,6 +82,10 @@ struct status descriptors_write(struct descriptors *all, struct errmsg *msg);
 /* Notes the caches, and the mapped files in volumes. Adds rows for the maps that can be made from
  * the file again, and marks them as written. */
 struct status volumes_map(struct descriptors *all, struct errmsg *msg);
+
+/* Notes what the cell has used of its watched volumes. UNSUPPORTED: too many files; CONFLICT: one
+ * has changed since its use. */
+struct status used_files_expect(struct descriptors *all, struct errmsg *msg);
 
 /* ---- Between the files ---- */
 
@@ -127,9 +134,11 @@ bool root_files_have(const struct descriptors *all, int fd);
 
 /* Whether the cell has a scratch disk; with a path, whether that lies on it. */
 bool volumes_have_scratch(const struct descriptors *all, const char *path);
+/* Whether the cell has a watched volume; with a path, whether that lies in one. */
+bool volumes_are_watched(const struct descriptors *all, const char *path);
 /* If the path lies in a cache or directory, adds the row by which a restore checks the file. */
 struct status volumes_expect(struct descriptors *all, const char *path, const struct stat *file,
-                             struct errmsg *msg);
+                             enum snapshot_expected expected, struct errmsg *msg);
 
 /* The path of a file below /tmp or /dev/shm; false: it is not there. */
 bool tmp_find(const struct descriptors *all, dev_t device, uint64_t inode, char *path, size_t size);

@@ -3,7 +3,8 @@
  * Writes what process PID (process 1 of a cell) and its children are to two empty files that the
  * caller has opened, and lets them go on. One line on standard output says why not. MIB: how much
  * the second may hold. VOLUME: the mount point of a volume in the cell; of a cache, with "cache:"
- * before it; of a layer or an image, with "immutable:". ROOT: "writable:USER GROUP GROUPS...",
+ * before it; of a layer or an image, with "immutable:". "watched:" directly before the mount point
+ * needs a cell that notes its lookups. ROOT: "writable:USER GROUP GROUPS...",
  * for a cell with a writable root. */
 #include "agent/snapshot/checkpoint/credentials.h"
 #include "agent/snapshot/checkpoint/descriptors.h"
@@ -74,6 +75,7 @@ static struct status write_all(struct tree *t, struct descriptors *d, struct mem
     TRY(writable ? root_files_write(d, ids, msg) : status_ok());
     TRY(descriptors_share(d, msg));
     TRY(volumes_map(d, msg));
+    TRY(used_files_expect(d, msg));
     for (size_t i = 0; i < t->count; i++) {
         struct tree_process *p = &t->items[i];
         TRY(tree_has_ended(p)

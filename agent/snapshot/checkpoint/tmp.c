@@ -41,8 +41,8 @@ static struct status entry_write(struct descriptors *all, const FTSENT *e, const
     if (S_ISSOCK(st->st_mode)) {
         return status_ok(); /* A listener makes its file again. Any other leads nowhere. */
     }
-    if (all->draft->sections[SNAPSHOT_FILES].size / sizeof(struct snapshot_file) ==
-        SNAPSHOT_FILES_MAX) {
+    if (all->draft->sections[SNAPSHOT_FILES].size / sizeof(struct snapshot_file) >=
+        SNAPSHOT_FILES_MAX + all->expected_count) {
         return status_fail(msg, STATUS_UNSUPPORTED, "more than %d files below /tmp",
                            SNAPSHOT_FILES_MAX);
     }

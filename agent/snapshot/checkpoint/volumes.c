@@ -1,14 +1,16 @@
 /* Files that a snapshot refers to, instead of copying them.
  *
- * Of a file in a cache or directory, it has the path, size and time, and is stale if these differ.
+ * Of a file in a cache or directory, it has the path, size and times, and is stale if these differ.
  * Of a file in a layer, an image or a writable root, it has only the path: the revision or the
  * snapshot determines the content, but times, devices and inode numbers can differ between cells
  * and nodes. */
 #include "agent/snapshot/checkpoint/descriptors.h"
 
+#include "agent/cell/common/lookup_log.h"
 #include "agent/snapshot/checkpoint/proc.h"
 #include "common/cleanup.h"
 #include "common/folders.h"
+#include "common/mem.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -23,6 +25,7 @@
 enum { MAP_BYTES_MIN = 256 << 10 };
 /* Further files are copied too, since a cell begins with a limit of 1,024 descriptors. */
 enum { LENT_FD_MAX = 1000 };
+enum { EXPECTED_SLOTS = 2 * SNAPSHOT_EXPECTED_MAX };
 /* Where a cell has files of the node, also with an image: the runners, the GPU driver, settings. */
 static const char *const node_folders[] = {"/opt/skep", "/run", "/etc"};
 
@@ -75,32 +78,71 @@ static const char *text_at(const struct descriptors *all, uint32_t offset)
     return (const char *)all->draft->sections[SNAPSHOT_TEXT].data + offset;
 }
 
-struct status volumes_expect(struct descriptors *all, const char *path, const struct stat *file,
-                             struct errmsg *msg)
+bool volumes_are_watched(const struct descriptors *all, const char *path)
 {
-    const struct buffer *section = &all->draft->sections[SNAPSHOT_FILES];
-    const struct snapshot_file *rows = (const void *)section->data;
-    const size_t count = section->size / sizeof *rows;
-    if (!stays(all, path)) {
-        return status_ok();
-    }
-    for (size_t i = 0; i < count; i++) {
-        if (strcmp(text_at(all, rows[i].path), path) == 0) {
-            return status_ok();
+    for (char *const *v = all->volumes; v != nullptr && *v != nullptr; v++) {
+        const char *mount = strchrnul(*v, '/'), *mark = strstr(*v, SNAPSHOT_WATCHED_PREFIX);
+        if (mark != nullptr && mark < mount && (path == nullptr || path_is_within(path, mount))) {
+            return true;
         }
     }
-    if (count == SNAPSHOT_FILES_MAX) {
-        return status_fail(msg, STATUS_UNSUPPORTED, "more than %d open or mapped files in volumes",
-                           SNAPSHOT_FILES_MAX);
+    return false;
+}
+
+static uint64_t time_ns(struct timespec time)
+{
+    return (uint64_t)time.tv_sec * 1000000000 + (uint64_t)time.tv_nsec;
+}
+
+/* Returns the slot of that path's row, or a free one. */
+static uint32_t *expected_find(const struct descriptors *all, const char *path)
+{
+    const struct snapshot_file *rows = (const void *)all->draft->sections[SNAPSHOT_FILES].data;
+    size_t at = lookup_hash(path) % EXPECTED_SLOTS;
+    while (all->expected[at] != 0 &&
+           strcmp(text_at(all, rows[all->expected[at] - 1].path), path) != 0) {
+        at = (at + 1) % EXPECTED_SLOTS;
+    }
+    return &all->expected[at];
+}
+
+struct status volumes_expect(struct descriptors *all, const char *path, const struct stat *file,
+                             enum snapshot_expected expected, struct errmsg *msg)
+{
+    if (!stays(all, path) || S_ISSOCK(file->st_mode) || S_ISCHR(file->st_mode) ||
+        S_ISBLK(file->st_mode)) {
+        return status_ok();
+    }
+    if (all->expected == nullptr &&
+        (all->expected = mem_zalloc(EXPECTED_SLOTS, sizeof *all->expected)) == nullptr) {
+        return status_of(STATUS_NOMEM);
     }
     struct snapshot_file row = {
-        .mode = file->st_mode,
-        .expected = SNAPSHOT_EXPECTED_FILE,
+        .mode = expected == SNAPSHOT_EXPECTED_MISSING ? S_IFREG : file->st_mode,
+        .expected = expected,
+        .status_ns = time_ns(file->st_ctim),
         .bytes = (uint64_t)file->st_size,
-        .changed_ns = (uint64_t)file->st_mtim.tv_sec * 1000000000 + (uint64_t)file->st_mtim.tv_nsec,
+        .changed_ns = time_ns(file->st_mtim),
     };
+    const struct buffer *section = &all->draft->sections[SNAPSHOT_FILES];
+    uint32_t *slot = expected_find(all, path);
+    if (*slot != 0) {
+        struct snapshot_file *known = (struct snapshot_file *)(void *)section->data + *slot - 1;
+        row.path = known->path;
+        *known = known->expected == SNAPSHOT_EXPECTED_TYPE ? row : *known;
+        return status_ok();
+    }
+    if (all->expected_count == SNAPSHOT_EXPECTED_MAX) {
+        return status_fail(msg, STATUS_UNSUPPORTED,
+                           "the code uses more than %d files of volumes while it loads; put them "
+                           "into an archive, or read them in after_restore",
+                           SNAPSHOT_EXPECTED_MAX);
+    }
     TRY(snapshot_draft_text(all->draft, path, &row.path));
-    return snapshot_draft_add(all->draft, SNAPSHOT_FILES, &row, sizeof row);
+    TRY(snapshot_draft_add(all->draft, SNAPSHOT_FILES, &row, sizeof row));
+    *slot = (uint32_t)(section->size / sizeof row);
+    all->expected_count++;
+    return status_ok();
 }
 
 /* Returns the number under which process 1 opens the file for all maps of it, or 0. */
@@ -206,7 +248,7 @@ static struct status map_write(struct descriptors *all, struct tree_process *p, 
         !is_found_again(all, m, path, fd, &file)) {
         return status_ok();
     }
-    TRY(volumes_expect(all, path, &file, msg));
+    TRY(volumes_expect(all, path, &file, SNAPSHOT_EXPECTED_FILE, msg));
     if (!m->shared && m->has_own_pages && m->end - m->start > MAP_BYTES_MIN) {
         TRY(maps_split(&p->maps, index, p->pid, MAP_BYTES_MIN, parts, msg));
     }
@@ -238,7 +280,7 @@ struct status volumes_map(struct descriptors *all, struct errmsg *msg)
 {
     for (char *const *v = all->volumes; v != nullptr && *v != nullptr; v++) {
         if (strncmp(*v, SNAPSHOT_CACHE_PREFIX, strlen(SNAPSHOT_CACHE_PREFIX)) == 0) {
-            TRY(cache_expect(all, *v + strlen(SNAPSHOT_CACHE_PREFIX), msg));
+            TRY(cache_expect(all, strchrnul(*v, '/'), msg));
         }
     }
     for (struct tree_process *p = all->tree->items; p < all->tree->items + all->tree->count; p++) {

@@ -33,7 +33,7 @@ static const uint32_t rows_max[SNAPSHOT_SECTIONS_COUNT_] = {
     [SNAPSHOT_THREADS] = SNAPSHOT_THREADS_MAX,
     [SNAPSHOT_DESCRIPTORS] = SNAPSHOT_DESCRIPTORS_MAX,
     [SNAPSHOT_WATCHES] = SNAPSHOT_WATCHES_MAX,
-    [SNAPSHOT_FILES] = SNAPSHOT_FILES_MAX,
+    [SNAPSHOT_FILES] = SNAPSHOT_FILES_MAX + SNAPSHOT_EXPECTED_MAX,
     [SNAPSHOT_ACTIONS] = SNAPSHOT_SIGNALS,
     [SNAPSHOT_AUXV] = SNAPSHOT_AUXV_MAX,
     [SNAPSHOT_XSAVE] = SNAPSHOT_STATE_BYTES_MAX,
@@ -518,7 +518,7 @@ static struct status check_files(const struct state_view *v)
         bool known =
             S_ISREG(f[i].mode) || S_ISDIR(f[i].mode) || S_ISLNK(f[i].mode) || S_ISFIFO(f[i].mode);
         bool fits = f[i].expected != SNAPSHOT_EXPECTED_NO
-                        ? f[i].expected <= SNAPSHOT_EXPECTED_CACHE && is_path(path)
+                        ? f[i].expected <= SNAPSHOT_EXPECTED_MISSING && is_path(path)
                         : ours && is_content(v, f[i].offset, f[i].bytes);
         if (!fits || !known || text_at(v, f[i].target) == nullptr) {
             return bad(v, "an invalid file", i);

@@ -71,7 +71,8 @@ static void follow(const struct snapshot_header *h, size_t size)
     }
     follow_connections(h);
     CHECK((h->flags & SNAPSHOT_ENDED) != 0 ||
-          follow_texts(h) < size * (SNAPSHOT_DESCRIPTORS_MAX + SNAPSHOT_FILES_MAX));
+          follow_texts(h) <
+              size * (SNAPSHOT_DESCRIPTORS_MAX + SNAPSHOT_FILES_MAX + SNAPSHOT_EXPECTED_MAX));
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

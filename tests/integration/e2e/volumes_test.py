@@ -5,6 +5,7 @@ import ctypes
 import glob
 import json
 import os
+import pathlib
 import signal
 import unittest
 
@@ -70,6 +71,29 @@ words = pathlib.Path("/models/words")
 words.write_text("words")
 def handle(p):
     return words.read_text()
+"""
+
+# It keeps no file open, and reaches the volume through a link and its working directory.
+LEARNS = """
+import os, pathlib
+os.symlink("/data/learned", "/tmp/model")
+os.chdir("/tmp/model/current")
+learned = [pathlib.Path("../closed").read_text(), pathlib.Path("weights").read_text(), sorted(os.listdir("/tmp/model/runs")), os.path.exists("../tuned")]
+os.chdir("/")
+def handle(p):
+    return learned
+"""
+
+# Before its snapshot, it waits for the file that it has read to change.
+RACES = """
+import os, time
+text = open("/data/racing").read()
+def before_snapshot():
+    open("/team/has-read", "w").close()
+    while open("/data/racing").read() == text:
+        time.sleep(0.02)
+def handle(p):
+    return text
 """
 
 # It maps a file by a name that it then removes. The module mmap would keep a descriptor.
@@ -402,6 +426,47 @@ class Volumes(VolumeCase):
         self.cluster.call("model")
         wait_for(lambda: start() == ("restored", "words"), "a start from the new revision's snapshot", deadline=90)
         self.assertEqual(start(lambda: self.cluster.skep("cache", "delete", "weights", "--yes")), ("cold", "words"))
+
+    def test_a_snapshot_depends_on_what_its_code_has_learned_of_a_volume(self) -> None:
+        top = pathlib.Path(self.shared, "public/learned")
+        for name in ("v1/weights", "v2/weights", "runs/1", "closed"):
+            (top / name).parent.mkdir(parents=True, exist_ok=True)
+            (top / name).write_text(name)
+        (top / "current").symlink_to("v1")
+
+        def start() -> tuple[str, list[object]]:
+            wait_for(lambda: not self.cluster.ps("learns"), "no instance")
+            answer = self.cluster.call_json("learns")
+            return answer["origin"], json.loads(answer["output"])
+
+        def rewrite_with_its_size_and_time() -> None:
+            before = (top / "closed").stat()
+            (top / "closed").write_text("CLOSED")
+            os.utime(top / "closed", ns=(before.st_atime_ns, before.st_mtime_ns))
+
+        def move_link() -> None:
+            (top / "next").symlink_to("v2")
+            (top / "next").rename(top / "current")
+
+        self.cluster.deploy_python("learns", LEARNS, volumes="{/data: {directory: public}}", snapshot="memory", scaling="{idle: 200ms}")
+        expected: list[object] = ["closed", "v1/weights", ["1"], False]
+        for change, index, value in ((rewrite_with_its_size_and_time, 0, "CLOSED"), (move_link, 1, "v2/weights"),
+                                     ((top / "runs/2").touch, 2, ["1", "2"]), ((top / "tuned").touch, 3, True)):
+            wait_for(lambda: start() == ("restored", expected), "a start from the snapshot", deadline=90)
+            (top / f"unused{index}").touch()
+            self.assertEqual(start(), ("restored", expected))
+            change()
+            expected[index] = value
+            self.assertEqual(start(), ("cold", expected))
+
+    def test_a_file_that_changes_during_the_load_prevents_the_snapshot(self) -> None:
+        self.write("public/racing", "old")
+        self.deploy("racing", "{/data: {directory: public}, /team: {directory: team, write: yes}}", code=RACES, snapshot="memory")
+        self.cluster.call("racing")
+        wait_for(lambda: os.path.exists(f"{self.shared}/team/has-read"), "the file was read")
+        os.unlink(f"{self.shared}/team/has-read")
+        self.write("public/racing", "newer")
+        wait_for(lambda: b"changed while the code loaded: /data/racing" in self.cluster.skep("snapshot", "why", "racing").stdout, "the reason", deadline=60)
 
     def test_a_snapshot_follows_no_link_from_a_volume_to_the_node(self):
         self.write("team/kept", "k" * MIB)
