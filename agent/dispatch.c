@@ -315,10 +315,10 @@ static void on_ready(void *data, struct id128 instance, const struct instance_ma
     dispatch_arm(a);
 }
 
-static void on_parked(void *data, struct id128 instance, int pid, const char *why)
+static void on_parked(void *data, struct id128 instance, int pid, struct status s, const char *why)
 {
     struct agent *a = data;
-    (void)(a->maker != nullptr && snapshot_maker_parked(a->maker, instance, pid, why));
+    (void)(a->maker != nullptr && snapshot_maker_parked(a->maker, instance, pid, s, why));
 }
 
 static void on_ended(void *data, struct id128 instance, enum status_code code, const char *message)

@@ -38,7 +38,7 @@ static void on_ready(void *data, struct id128 instance, const struct instance_ma
     }
 }
 
-static void on_parked(void *data, struct id128 instance, int pid, const char *why)
+static void on_parked(void *data, struct id128 instance, int pid, struct status, const char *why)
 {
     struct host_rig *rig = data;
     if (check_cell_is(&rig->cell, instance)) {

@@ -377,7 +377,7 @@ void instance_parked_tell(struct agent_instance *i, const char *why)
 {
     i->parked = false;
     if (i->park && i->phase == PHASE_RUNNING) {
-        i->table->events.parked(i->table->events.data, i->id, i->runner_pid, why);
+        i->table->events.parked(i->table->events.data, i->id, i->runner_pid, status_ok(), why);
     }
 }
 
@@ -388,7 +388,8 @@ static void parked_take(struct agent_instance *i, const struct runner_frame *f)
     instance_secrets_hide(i, f->data, why);
     if (status_from_wire(f->status) != STATUS_OK) {
         if (i->park && i->phase == PHASE_RUNNING) {
-            i->table->events.parked(i->table->events.data, i->id, 0, why);
+            i->table->events.parked(i->table->events.data, i->id, 0,
+                                    status_of(status_from_wire(f->status)), why);
         }
     } else if (i->runner_pid == 0) {
         i->parked = true;

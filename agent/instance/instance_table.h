@@ -74,8 +74,9 @@ struct instance_table_events {
     void *data;
     void (*ready)(void *data, struct id128 instance, const struct instance_made *made);
     /* An instance of instance_table_start_trial waits to be frozen; pid is its process 1. When it
-     * cannot be frozen, pid is 0 and why has the reason. */
-    void (*parked)(void *data, struct id128 instance, int pid, const char *why);
+     * cannot be frozen, pid is 0 and why has the reason. UNSUPPORTED: another try would end
+     * alike. */
+    void (*parked)(void *data, struct id128 instance, int pid, struct status s, const char *why);
     void (*ended)(void *data, struct id128 instance, enum status_code code, const char *message);
     void (*result)(void *data, const struct result *r);
     /* An instance asks something of another function, as in agent_core_ask; see

@@ -658,7 +658,7 @@ static void secrets_check(struct snapshot_maker *m)
 }
 
 bool snapshot_maker_parked(struct snapshot_maker *m, struct id128 instance, int pid,
-                           const char *why)
+                           struct status s, const char *why)
 {
     if (!is_ours(m, instance)) {
         return false;
@@ -666,6 +666,9 @@ bool snapshot_maker_parked(struct snapshot_maker *m, struct id128 instance, int 
     secrets_check(m);
     if (m->phase == MAKER_STARTS && pid > 0) {
         checkpoint_begin(m, pid);
+    } else if (m->phase == MAKER_STARTS && s.code == STATUS_UNSUPPORTED) {
+        m->refused = true;
+        give_up_quoting(m, "a restored instance would differ from a cold one", why);
     } else if (m->phase == MAKER_STARTS) {
         give_up_quoting(m, "its runner is not ready to be frozen", why);
     }

@@ -73,7 +73,7 @@ void snapshot_maker_yield(struct snapshot_maker *m, const struct start *s);
  * else. */
 bool snapshot_maker_ready(struct snapshot_maker *m, struct id128 instance);
 bool snapshot_maker_parked(struct snapshot_maker *m, struct id128 instance, int pid,
-                           const char *why);
+                           struct status s, const char *why);
 bool snapshot_maker_ended(struct snapshot_maker *m, struct id128 instance, const char *message);
 
 #endif

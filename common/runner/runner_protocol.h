@@ -37,7 +37,7 @@
  *     data may end with an output, whose size is in arg above RUNNER_KIND_BITS
  *     CANCEL    agent -> runner   id: best effort
  *     PARK      runner -> agent   ready for a snapshot; with another status than 0: none should be
- *     made, data says why
+ *     made, data says why. UNSUPPORTED: another try with this code would end alike
  *     RESTORED  agent -> runner   data: 48 bytes of entropy, the id of the instance that the
  *     process is now, with GPUs a space and their names as in SKEP_GPUS, a zero, and the node's
  *     name; arg: Unix time in us. Answered by RESTORED with the same id, arg as in READY, and, from

@@ -92,6 +92,19 @@ class Page(unittest.TestCase):
     def test_rust(self) -> None:
         self.is_warm_and_restored("Rust")
 
+    def is_refused_without_its_hook(self, language: str, edit: str) -> None:
+        name = f"bare-{language}"
+        self.shell(f"cp -r docs/examples/{language} {name}; cd {name}; sed -i '{edit}' main.*; sed -i 's/^name: .*/name: {name}/' skep.yaml; make")
+        self.shell(f"skep deploy {name}")
+        wait_for(lambda: self.column(f"snapshot list {name}", "state") == ["refused"], "the snapshot is refused", DEADLINE_SECONDS)
+        self.assertIn("cannot reseed Go or Rust", self.shell(f"skep snapshot why {name}"))
+
+    def test_go_needs_its_hook(self) -> None:
+        self.is_refused_without_its_hook("go", "s/, restored: .*/}/")
+
+    def test_rust_needs_its_hook(self) -> None:
+        self.is_refused_without_its_hook("rust", "s/Some(restored)/None/")
+
     def test_node(self) -> None:
         self.is_warm_and_restored("Node")
 

@@ -215,6 +215,10 @@ static void loop_close(struct loop *l)
     }
 }
 
+/* Only programs in Go and in Rust have these. Both runtimes keep generators of their own. */
+extern const char crosscall2[] __attribute__((weak));
+extern const char rust_eh_personality[] __attribute__((weak));
+
 /* READY, and PARK behind it where a snapshot is wanted: nothing has run yet, so this is the moment
  * for one. */
 static void loop_ready(struct loop *l)
@@ -227,9 +231,15 @@ static void loop_ready(struct loop *l)
     const char *snapshot = getenv("SKEP_SNAPSHOT");
     if (snapshot != nullptr && strcmp(snapshot, "memory") == 0) {
         static const char refused[] = "before_snapshot failed";
+        static const char unseeded[] =
+            "Skep cannot reseed Go or Rust; do that in the hook `restored`, which may be empty if "
+            "the program draws no random numbers";
         const struct skep_runner *r = l->runner;
         struct runner_frame park = {.type = RUNNER_PARK};
-        if (r->before_snapshot != nullptr && r->before_snapshot(r->context) != 0) {
+        if (r->restored == nullptr && (crosscall2 != nullptr || rust_eh_personality != nullptr)) {
+            park.status = STATUS_UNSUPPORTED;
+            park.data = bytes_of(unseeded, sizeof unseeded - 1);
+        } else if (r->before_snapshot != nullptr && r->before_snapshot(r->context) != 0) {
             park.status = STATUS_FAILED;
             park.data = bytes_of(refused, sizeof refused - 1);
         }

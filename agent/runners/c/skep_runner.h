@@ -71,7 +71,8 @@ typedef int skep_handler(struct skep_call *call);
 /* Called after the process was restored from a memory snapshot, before any further invocation:
  * reseed every random generator the program keeps, since other instances continue from the same
  * memory. (rand, random and drand48 are reseeded already; SKEP_INSTANCE and SKEP_NODE are the new
- * one's.) Return 0, or something else to refuse to go on. */
+ * one's.) Return 0, or something else to refuse to go on. A program in Go or Rust gets a snapshot
+ * only if it has this hook. */
 typedef int skep_restored(const uint8_t entropy[SKEP_ENTROPY_BYTES], uint64_t unix_us,
                           void *context);
 

@@ -15,6 +15,7 @@ add_executable(skep-server-runner
   hook.c
   main.c
   port_survey.c
+  processes.c
   readiness.c
   scrape.c
   start_file.c)

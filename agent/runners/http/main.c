@@ -6,21 +6,22 @@
  * the server does. SIGTERM goes on to the server's process group, and so does a STOP once the
  * running invocations have finished. Orphans are reaped.
  *
- * With a memory snapshot (hook.h, start_file.h):
+ * With a memory snapshot (hook.h, processes.h, start_file.h):
  *
- *     ready -> before_snapshot -> PARK ... RESTORED -> SIGURG -> after_restore -> the test again
- *           -> the answer to RESTORED
+ *     ready -> before_snapshot -> Python processes prepare -> PARK ... RESTORED -> they reseed
+ *           -> SIGURG -> after_restore -> the test again -> the answer to RESTORED
  *
  * The server may call other functions (api_socket.h) from its start to its end, so every wait of
  * the runner serves that socket.
  *
- * With --calls, the program has another job: call_proxy.h.
+ * With --calls or --processes, the program has another job: call_proxy.h, processes.h.
  *
  * One thread and one epoll set. */
 #include "agent/runners/http/api_urls.h"
 #include "agent/runners/http/call_proxy.h"
 #include "agent/runners/http/hook.h"
 #include "agent/runners/http/port_survey.h"
+#include "agent/runners/http/processes.h"
 #include "agent/runners/http/readiness.h"
 #include "agent/runners/http/relays.h"
 #include "agent/runners/http/scrape.h"
@@ -82,6 +83,7 @@ struct http_runner {
     uint64_t startup_ms;          /* startup_timeout; 0 unless a snapshot is taken */
     bool parks_itself;            /* The server has used the start file for its snapshot. */
     struct runner_frame restored; /* the agent's, without data; type 0: no answer is due */
+    struct errmsg restore_error;  /* why the processes cannot learn of it, or empty */
     bool stopping;
     bool told_server; /* SIGTERM has gone to the server */
 };
@@ -339,6 +341,12 @@ static void park(struct http_runner *r)
     if (start_is_over(r)) {
         return; /* The runner's exit tells why. */
     }
+    struct errmsg msg = {};
+    const bool has_hook = hook_exists(&r->after_restore) || start_file_has_hook();
+    if (frame.status == STATUS_OK) {
+        frame.status = (uint16_t)processes_prepare(getpid(), has_hook, &msg).code;
+        frame.data = bytes_of(msg.text, strlen(msg.text));
+    }
     api_socket_park(&r->api, true);
     frame_send(r, &frame);
     while (!terminated && !r->backend.exited && !aside_wait(r, RUNNER_FD, -1)) {
@@ -392,6 +400,7 @@ static void on_frame(struct http_runner *r, const struct runner_frame *frame)
         break;
     case RUNNER_RESTORED:
         variables_rename(frame->data);
+        status_ignore(processes_announce(frame->data, &r->restore_error));
         r->restored = *frame;
         r->restored.data = bytes_of(nullptr, 0);
         break;
@@ -521,11 +530,12 @@ static bool server_wakes(struct http_runner *r)
  * web.ready, as the last NOT_READY has described. IO. */
 static struct status server_resume(struct http_runner *r, char why[HOOK_TEXT_BYTES])
 {
-    struct errmsg msg = {};
+    struct errmsg msg = r->restore_error;
     r->api.calls.for_snapshot = false;
     r->readiness.events =
         (struct readiness_events){r, on_not_ready, probes_are_over, on_probe_wait};
-    if (r->parks_itself && !status_is_ok(start_file_restored(&msg))) {
+    if (msg.text[0] != '\0' || !status_is_ok(processes_resume(&msg)) ||
+        (r->parks_itself && !status_is_ok(start_file_restored(&msg)))) {
         (void)snprintf(why, HOOK_TEXT_BYTES, "%s", msg.text);
         return status_of(STATUS_IO);
     }
@@ -680,6 +690,9 @@ int main(int argc, char **argv)
     if (strcmp(argv[1], RUNNER_CALLS_OPTION) == 0) {
         return call_proxy_run(argv + 2);
     }
+    if (strcmp(argv[1], PROCESSES_OPTION) == 0) {
+        return processes_run(argv[2]);
+    }
     if (!status_is_ok(variables_load_at_start(&msg)) ||
         !status_is_ok(channel_open(&r.channel, RUNNER_FD, &msg))) {
         channel_log("skep-runner: %s", msg.text);
@@ -687,6 +700,7 @@ int main(int argc, char **argv)
     }
     if (wants_snapshot()) {
         node_options_extend();
+        processes_expect(argv[0]);
     }
     hooks_take(&r);
     start_file_offer();

@@ -5,10 +5,11 @@
  *
  *     empty      the server is starting, and gets no probe
  *     not empty  the server waits for its memory snapshot, and need not listen
+ *                "parked with a hook" says that it has its own after_restore
  *     removed    web.ready decides
  *
- * After a restore, the runner replaces the file with the variables that have changed, each as
- * NAME=VALUE and a NUL, and sends SIGURG. The server then finishes its start, and removes the file.
+ * After a restore, the runner empties the file and sends SIGURG. The server then finishes its
+ * start, and removes the file.
  *
  * Thread: the runner's only one. */
 #ifndef AGENT_RUNNERS_HTTP_START_FILE_H
@@ -21,7 +22,8 @@ enum start_file_state { START_FILE_ABSENT, START_FILE_STARTING, START_FILE_PARKE
 /* Sets the variable, before the server starts. */
 void start_file_offer(void);
 enum start_file_state start_file_state(void);
-/* Writes the restored instance's variables into the file. IO. */
+bool start_file_has_hook(void);
+/* Empties the file. IO. */
 struct status start_file_restored(struct errmsg *msg);
 
 #endif

@@ -6,7 +6,7 @@ file(GLOB modules CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}
 foreach(part arrays format kinds plain reader writer)
   list(APPEND modules clients/skep/app/value_${part}.py)
 endforeach()
-set(files skep_runner.py clients/skep/__init__.py ${modules})
+set(files skep_runner.py snapshot/sitecustomize.py clients/skep/__init__.py ${modules})
 set(copies)
 foreach(file ${files})
   add_custom_command(OUTPUT ${SKEP_RUNNERS_FOLDER}/${file}

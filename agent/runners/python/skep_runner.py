@@ -64,6 +64,3 @@ if __name__ == "__main__":
     from skep_runner._runner.main import main
 
     leave(main(sys.argv))
-elif os.environ.get("SKEP_SNAPSHOT") == "memory":  # A child of multiprocessing that was not forked imports its parent's main module.
-    lazy.snapshot.expect()
-    lazy.snapshot.Family.listen()

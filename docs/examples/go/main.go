@@ -7,6 +7,7 @@ package main
 #include <stdlib.h>
 
 extern int handle(struct skep_call *call);
+extern int restored(uint8_t *entropy, uint64_t unix_us, void *context);
 
 // Go cannot call variadic C functions.
 static inline int fail_with(struct skep_call *call, const char *text)
@@ -47,7 +48,14 @@ func handle(call *C.struct_skep_call) C.int {
 	return C.skep_write(call, unsafe.Pointer(&output[0]), C.size_t(len(output)))
 }
 
+// restored runs in each instance that starts from the snapshot. Go cannot reseed math/rand, so use crypto/rand, or seed a generator here.
+//
+//export restored
+func restored(entropy *C.uint8_t, unixMicros C.uint64_t, context unsafe.Pointer) C.int {
+	return 0
+}
+
 func main() {
-	runner := C.struct_skep_runner{handler: (*C.skep_handler)(C.handle)}
+	runner := C.struct_skep_runner{handler: (*C.skep_handler)(C.handle), restored: (*C.skep_restored)(C.restored)}
 	os.Exit(int(C.skep_run(&runner)))
 }

@@ -38,6 +38,10 @@ def receive() -> bytes:
     return read(size)
 
 
+def after_restore() -> None:
+    """Skep cannot reseed the worker, so a snapshot needs this hook. If yours draws random numbers, have it make a new generator here."""
+
+
 def handle(payload: bytes) -> bytes:
     assert worker.stdin is not None
     try:

@@ -50,10 +50,15 @@ unsafe extern "C" fn handle(call: *mut Call) -> c_int {
     }
 }
 
+/// Runs in each instance that starts from the snapshot. Reseed your generators here.
+unsafe extern "C" fn restored(_entropy: *const u8, _unix_us: u64, _context: *mut c_void) -> c_int {
+    0
+}
+
 fn main() {
     let runner = Runner {
         handler: handle,
-        restored: None,
+        restored: Some(restored),
         context: ptr::null_mut(),
         concurrency_max: 0,
         flags: 0,

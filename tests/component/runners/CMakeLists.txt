@@ -52,7 +52,8 @@ add_test(NAME runner_python_web_test COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT
 add_test(NAME runner_server_test COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/server_test.py)
 add_test(NAME runner_readiness_test COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/readiness_test.py)
 add_test(NAME runner_calls_test COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/calls_test.py)
-set_tests_properties(runner_python_web_test runner_server_test runner_readiness_test runner_calls_test PROPERTIES
+add_test(NAME runner_restored_test COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/restored_test.py)
+set_tests_properties(runner_python_web_test runner_server_test runner_readiness_test runner_calls_test runner_restored_test PROPERTIES
   TIMEOUT ${SKEP_TEST_TIMEOUT} LABELS "runners;component"
   ENVIRONMENT "PYTHONPATH=${CMAKE_SOURCE_DIR}/tests/lib;SERVER_RUNNER=$<TARGET_FILE:skep-server-runner>")
 

@@ -23,7 +23,7 @@ LISTENERS = 18  # Without a network of its own, a runner also reports the ports 
 FIRST, MORE, ITEMS, HTTP, OVERFLOWS, INPUT_IN_PARTS = 1, 2, 8, 16, 32, 128
 FEATURES, UPLOADS, CALL_UPLOADS = 7 | 64, 8 | 16, 32 | 16  # Uploads come with input beyond the credit.
 SCRAPES = 128  # of the server runner alone
-OK, LIMIT, CANCELED, FAILED = 0, 4, 8, 14
+OK, LIMIT, CANCELED, FAILED, UNSUPPORTED = 0, 4, 8, 14, 16
 KIND_JSON, KIND_BYTES, KIND_HTTP, KIND_END = 1, 2, 3, 5
 PACKET, OVERHEAD, WINDOW = 32 << 10, 128, 64 << 10
 HEADER = struct.Struct("<BBHIQQ")
@@ -52,7 +52,9 @@ class Runner:
         self.sock, far = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         self.sock.settimeout(DEADLINE)
         self.output = tempfile.TemporaryFile()
-        self.process = subprocess.Popen(command, env={**os.environ, "SKEP_CONCURRENCY": "8", **env}, stdin=subprocess.DEVNULL, stdout=self.output,
+        self.folder = tempfile.TemporaryDirectory()
+        env = {"SKEP_CONCURRENCY": "8", "SKEP_PROCESSES": f"{self.folder.name}/processes", **env}
+        self.process = subprocess.Popen(command, env={**os.environ, **env}, stdin=subprocess.DEVNULL, stdout=self.output,
                                         stderr=self.output, close_fds=False, preexec_fn=lambda: os.dup2(os.dup(far.fileno()), 3))
         far.close()
         self.ident, self.waiting = 0, collections.defaultdict(collections.deque)
@@ -68,6 +70,7 @@ class Runner:
         finally:
             self.process.kill()
             self.output.close()
+            self.folder.cleanup()
 
     def log(self):
         return os.pread(self.output.fileno(), 1 << 20, 0).decode()

@@ -10,7 +10,7 @@ add_library(snapshot_places STATIC places.c)
 target_link_libraries(snapshot_places PUBLIC snapshot_world skep_runner_protocol skep_common PRIVATE project_warnings PkgConfig::cmocka)
 target_compile_definitions(snapshot_places PRIVATE SNAPSHOT_GUEST="$<TARGET_FILE:snapshot_guest>"
   SNAPSHOT_RUNNERS="${CMAKE_BINARY_DIR}/runners" SNAPSHOT_APP="${CMAKE_CURRENT_SOURCE_DIR}/app")
-add_dependencies(snapshot_places snapshot_guest skep_runner_python)
+add_dependencies(snapshot_places snapshot_guest skep_runner_python skep-server-runner)
 
 skep_test(snapshot_engine_test SOURCES engine_test.c LINK snapshot_places LABELS sandbox)
 if(SKEP_ARCHITECTURE STREQUAL "arm64")

@@ -66,7 +66,7 @@ static void on_ready(void *data, struct id128 instance, const struct instance_ma
     w->ready = true;
 }
 
-static void on_parked(void *data, struct id128 instance, int pid, const char *why)
+static void on_parked(void *data, struct id128 instance, int pid, struct status, const char *why)
 {
     const struct world *w = data;
     CHECK(id_compare(instance, w->id) == 0 && !w->ended);

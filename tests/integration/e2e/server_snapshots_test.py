@@ -49,6 +49,22 @@ server.request("GET", os.path.expandvars(sys.argv[2]))
 server.getresponse().read()
 """
 
+# Its requests run in a forked worker, on other threads than the main one, which waits in native code.
+DRAWS = """
+import http.server, os, random, threading
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        body = f"{random.random()} {os.environ['SKEP_INSTANCE']}".encode()
+        self.wfile.write(b"HTTP/1.0 200 X\\r\\nContent-Length: %d\\r\\n\\r\\n%s" % (len(body), body))
+
+server = http.server.HTTPServer(("127.0.0.1", int(os.environ["PORT"])), Handler)
+if os.fork() == 0:
+    threading.Thread(target=server.serve_forever).start()
+    threading.Event().wait()
+os.wait()
+"""
+
 # Modal's recipe: the port is open while the engine sleeps.
 RECIPE = """
 import http.client, os, random, subprocess, sys, time
@@ -121,8 +137,33 @@ class ServerCase(ClusterCase):
         self.assertIn(b"hook says /wake/", self.cluster.skep("logs", state["woken_in"]).stdout)
         self.assertIn(b"hook says /sleep", self.cluster.skep("logs", "sleeper").stdout)
 
+    def instances_draw_their_own_numbers(self) -> None:
+        self.addCleanup(self.cluster.skep, "function", "delete", "draws", "--yes")
+        self.cluster.deploy_files("draws", {"main.py": DRAWS}, server="[sh, -c, '/usr/bin/python3 main.py; exit']", web="{login: none}", snapshot="memory",
+                                  scaling="{max: 1, idle: 1s}", isolation=self.ISOLATION)
+        site = Site(self.cluster, "draws").wait_routed()
+        self.snapshot("draws", "offered")
+        drawn = []
+        for _ in range(2):
+            self.wait_gone("draws")
+            drawn += site.request("GET", "/").body.split()
+        self.assertEqual(len(set(drawn)), 4, drawn)
+        self.snapshot("draws", "offered")
+
 
 class ServerSnapshots(ServerCase):
+    def test_a_python_server_behind_a_shell_is_reseeded(self) -> None:
+        self.instances_draw_their_own_numbers()
+
+    def test_another_program_needs_after_restore(self) -> None:
+        keys = {"server": "[/usr/bin/python3, -I, main.py]", "web": "{login: none}", "snapshot": "memory"}
+        self.addCleanup(self.cluster.skep, "function", "delete", "other", "--yes")
+        self.cluster.deploy_files("other", {"main.py": DRAWS}, **keys)
+        self.assertRegex(self.snapshot("other", "refused")["why"], r"cannot reseed python3 .*after_restore.* no random numbers$")
+        self.assertNotIn("snapshot_fails/other", self.alerts())
+        self.cluster.deploy_files("other", {"main.py": DRAWS}, after_restore="[true]", **keys)
+        self.snapshot("other", "offered")
+
     def test_the_commands_run_around_the_snapshot(self) -> None:
         self.commands_run()
 
@@ -192,6 +233,9 @@ class UnderGvisor(ServerCase):
 
     def test_the_commands_run_around_the_snapshot(self) -> None:
         self.commands_run()
+
+    def test_a_python_server_behind_a_shell_is_reseeded(self) -> None:
+        self.instances_draw_their_own_numbers()
 
 
 if __name__ == "__main__":

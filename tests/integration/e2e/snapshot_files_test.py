@@ -168,7 +168,7 @@ class SnapshotFiles(ProjectCase):
 
     def test_changed_credentials_are_refused(self) -> None:
         self.import_python("root")
-        code = "import subprocess\nchild = subprocess.Popen(['/usr/bin/python3', '-S'], stdin=subprocess.PIPE, user=33)" + PLAIN
+        code = "import subprocess\nchild = subprocess.Popen(['/usr/bin/python3', '-S'], stdin=subprocess.PIPE, user=33)\ndef after_restore(): pass" + PLAIN
         self.said("child", code, image="root", root="writable", snapshot="memory")
         self.assertIn(b"(python3): a thread that has changed its user", self.cluster.skep("snapshot", "why", "child").stdout)
         self.assertEqual(self.cluster.call("child"), b"1")

@@ -200,7 +200,7 @@ class WebApps(ClusterCase):
         files = {"app.js": EXPRESS}
         folder = os.path.join(self.cluster.folder, "express")
         shutil.copytree(EXPRESS_MODULES, f"{folder}/node_modules", symlinks=True)
-        files["skep.yaml"] = "name: express\nserver: [node, app.js]\nweb: {login: none}\nsnapshot: memory\nscaling: {idle: 1s}\n"
+        files["skep.yaml"] = "name: express\nserver: [node, app.js]\nweb: {login: none}\nsnapshot: memory\nafter_restore: [true]\nscaling: {idle: 1s}\n"
         for name, text in files.items():
             with open(f"{folder}/{name}", "w", encoding="utf-8") as f:
                 f.write(text)

@@ -36,8 +36,9 @@ The handler's module may define hooks around a memory snapshot, plain functions 
 The class of a handler CLASS.METHOD may have them as methods.
 When before_snapshot fails, no snapshot is made; an instance whose after_restore fails is given up.
 Before after_restore SKEP_INSTANCE and SKEP_NODE are the new instance's, after-fork hooks have run, and the
-generators of snapshot_reseed.py are its own, also in processes that the function has forked. Where the
+generators of snapshot_reseed.py are its own, also in the function's other Python processes. Where the
 module has skep_restored(entropy: bytes, unix_us: int), that comes first and reseeds its own generators.
+A function that keeps another program running gets a snapshot only if it has one of these two hooks.
 
 SIGTERM comes when the instance is to end, in a handler that has not returned though its invocation is
 over, too. The module may have its own handler for it. Without one it ends such an invocation by a

@@ -35,7 +35,7 @@ FLAGS_OVERFLOW = FLAG_ITEMS | FLAG_EXPLICIT  # either: an output that exceeds a 
 KIND_NONE, KIND_JSON, KIND_BYTES, KIND_HTTP, KIND_TEXT, KIND_END = range(6)  # common/runner/item_kind.h
 KIND_IN_PARTS = 0x80
 # Wire numbers of enum status_code (common/status.h).
-OK, INVALID, LIMIT, TIMEOUT, CANCELED, FAILED = 0, 1, 4, 7, 8, 14
+OK, INVALID, LIMIT, TIMEOUT, CANCELED, FAILED, UNSUPPORTED = 0, 1, 4, 7, 8, 14, 16
 
 SITE_FOLDER = "/opt/skep/site"  # on PYTHONPATH if the function has Python packages, or hides the node's
 RUNNER_FD = 3

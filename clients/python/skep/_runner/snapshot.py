@@ -3,52 +3,111 @@
 from __future__ import annotations
 
 import os
-import signal
 import struct
+import sys
 import time
 
-from . import base, lazy, snapshot_reseed as generators
+from . import base, lazy
+from . import snapshot_process as process
+from . import snapshot_reseed as generators
 
 if base.TYPE_CHECKING:
+    from typing import Any
+
     from .async_runner import AsyncRunner
     from .channel import Channel
+    from .handler import Handler
     from .runner import Runner
 
 GVISOR_RELEASE = "4.4.0"  # No node has that kernel.
 REHEARSALS = 10  # CPython adapts a function after eight calls.
 
 
+class Refusal(Exception):
+    """No snapshot of this code could start instances that are like cold ones."""
+
+
 def expect() -> None:
     """Called before the function's code is loaded."""
-    Family.expect()
-    generators.watch()
-    if "SKEP_VARIABLES" in os.environ:
-        lazy.variables.watch()
+    if process.SITE_FOLDER not in sys.path:  # The runner may have started anew, with the layer's Python.
+        sys.path.insert(1, process.SITE_FOLDER)
+        os.environ["PYTHONPATH"] = ":".join(filter(None, (process.SITE_FOLDER, os.environ.get("PYTHONPATH"))))
+    if "subprocess" in sys.modules:
+        pass_on_site(sys.modules["subprocess"])
+    else:
+        lazy.imports.Finder("subprocess", pass_on_site)
+    process.expect(is_runner=True)
 
 
-def load_variables() -> list[str]:
-    """Returns the names of those that the code has read before the snapshot."""
-    return lazy.variables.load() if "SKEP_VARIABLES" in os.environ else []
+def pass_on_site(subprocess: Any) -> None:
+    """multiprocessing starts its processes with this interpreter's flags, and -I would keep sitecustomize from them."""
+    plain = subprocess._args_from_interpreter_flags
+
+    def flags() -> list[str]:
+        instead = ["-I"] if not process.folder else ["-s", "-P"] if sys.version_info >= (3, 11) else ["-s"]
+        return [word for flag in plain() for word in (instead if flag == "-I" else [flag])]
+
+    subprocess._args_from_interpreter_flags = flags
+
+
+def direct_processes(action: str, folder: str) -> None:
+    """Runs agent/runners/http/processes.h."""
+    program = f"{process.RUNNERS}/skep-server-runner"
+    reader, writer = os.pipe()
+    with open(reader, "rb") as output:
+        try:
+            pid = os.posix_spawn(program, [program, "--processes", action], {process.VARIABLE: folder}, file_actions=[(os.POSIX_SPAWN_DUP2, writer, 1)])
+        finally:
+            os.close(writer)
+        status, _, text = output.read().decode(errors="replace").partition(" ")
+    try:
+        os.waitpid(pid, 0)
+    except ChildProcessError:
+        pass  # The function waits for any child.
+    if status != str(base.OK):
+        raise (Refusal if status == str(base.UNSUPPORTED) else RuntimeError)(text or f"{program} has failed")
+
+
+def has_restore_hook(handler: Handler) -> bool:
+    """An application's module has after_restore even if its class has no method for that."""
+    is_named = any(hasattr(owner, "after_restore") for owner in (handler.module, base.state.instance))
+    return handler.restored is not None or (is_named and getattr(handler.module, "_skep_has_enter", True))
+
+
+def prepare_processes(handler: Handler) -> None:
+    if "SKEP_VARIABLES" in os.environ and (deed := lazy.variables.all_uses(f"{process.folder}/uses").get(lazy.variables.ALL)):
+        raise Refusal(f"{deed} before the snapshot, which has no secrets; do that in after_restore or the handler")
+    try:
+        os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
+    except ChildProcessError:
+        return
+    direct_processes("prepare-with-hook" if has_restore_hook(handler) else "prepare", process.folder)
+
+
+def resume_processes(data: bytes) -> None:
+    """This process, and then the others."""
+    folder, has_variables = process.folder, "SKEP_VARIABLES" in os.environ
+    process.resume(data)
+    if folder and os.path.isdir(folder):
+        with open(f"{folder}/next", "wb") as file:
+            file.write(data)
+        os.rename(f"{folder}/next", f"{folder}/restored")
+        direct_processes("resume", folder)
+    if has_variables and (name := lazy.variables.first_used(f"{folder}/uses")):  # This fails the check of a new snapshot, so instances start cold.
+        raise RuntimeError(f"the code reads the variable {name} before the snapshot, which has no secrets; read it in after_restore or the handler")
 
 
 def on_restored(runner: Runner, ident: int, unix_us: int, data: bytes, asks_features: int) -> None:
     """data: entropy, and behind it the id of the instance that this process is now, its GPUs, and its node."""
     begun = time.perf_counter_ns()
     status, text = base.OK, b""
-    entropy, instance = data[: base.ENTROPY_BYTES], data[base.ENTROPY_BYTES :]
+    entropy = data[: base.ENTROPY_BYTES]
     if len(entropy) != base.ENTROPY_BYTES:
         base.log(f"RESTORED without {base.ENTROPY_BYTES} bytes of entropy")
         status = base.INVALID
     else:
         try:
-            if instance:
-                who, _, node = instance.decode("ascii").partition("\0")
-                rename(*who.partition(" ")[::2], node)
-            if early := load_variables():  # This fails the check of a new snapshot, so instances start cold.
-                raise RuntimeError(f"the code reads the variable {early[0]} before the snapshot, which has no secrets; read it in after_restore or the handler")
-            generators.reseed(entropy)
-            generators.restored()
-            Family.tell()
+            resume_processes(data)
             if runner.handler.restored is not None:
                 runner.handler.restored(entropy, unix_us)
             runner.handler.hook("after_restore")
@@ -82,15 +141,18 @@ def on_warm(runner: Runner, ident: int) -> None:
 
 
 def park(runner: Runner) -> None:
-    """Says that a snapshot can be made, or, with FAILED and a text, that none should be."""
+    """Says that a snapshot can be made, or, with another status and a text, that none should be."""
     status, text = base.OK, b""
     try:
         runner.handler.hook("before_snapshot")
-        generators.prepare()
+        prepare_processes(runner.handler)
+        generators.prepare(is_runner=True)
         # What is made at first use (OpenSSL's generator, code that CPython adapts) is in the snapshot then,
         # and not made by every clone, at a fault for each page.
         for _ in range(REHEARSALS):
             rehearse(runner)
+    except Refusal as refusal:
+        status, text = base.UNSUPPORTED, base.cut(str(refusal))
     except BaseException as error:
         lazy.failure.print_error(error)
         status, text = base.FAILED, lazy.failure.describe(runner.handler, error)
@@ -123,49 +185,3 @@ def wait_under_gvisor(channel: Channel) -> None:
         import select
 
         select.select([channel.sock], [], [])
-
-
-def rename(instance: str, gpus: str, node: str) -> None:
-    """Has the environment speak of the instance that this clone is."""
-    os.environ["SKEP_INSTANCE"] = instance
-    if node:
-        os.environ["SKEP_NODE"] = node
-    if gpus:
-        if os.environ.get("NVIDIA_VISIBLE_DEVICES") == os.environ.get("SKEP_GPUS"):
-            os.environ["NVIDIA_VISIBLE_DEVICES"] = gpus
-        os.environ["SKEP_GPUS"] = gpus
-
-
-class Family:
-    """Python processes that the function forks, or starts by multiprocessing: each is a clone as much as this one, and
-    draws anew when this one does.
-
-    They are told by a signal that means nothing to programs that do not know it. Whoever has a use of its own for it
-    keeps that.
-    """
-
-    SIGNAL = signal.SIGURG
-
-    @classmethod
-    def expect(cls) -> None:
-        os.register_at_fork(after_in_child=cls.listen)
-
-    @classmethod
-    def listen(cls) -> None:
-        if signal.getsignal(cls.SIGNAL) is signal.SIG_DFL:
-            signal.signal(cls.SIGNAL, cls.on_signal)
-            signal.siginterrupt(cls.SIGNAL, False)  # Native code may not know how to begin again.
-
-    @staticmethod
-    def on_signal(*_: object) -> None:
-        generators.reseed_child()
-        load_variables()
-
-    @classmethod
-    def tell(cls) -> None:
-        """Before they get any work of this process's: signals come first."""
-        if os.getpid() == 1 or (os.getppid() == 1 and "SKEP_PROXIED" in os.environ):
-            try:
-                os.kill(-1, cls.SIGNAL)  # All of this pid namespace but this one (kill(2)).
-            except ProcessLookupError:
-                pass  # There are none.

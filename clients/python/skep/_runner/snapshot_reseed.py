@@ -2,7 +2,8 @@
 
     watch, before the code loads -> prepare, before the snapshot -> reseed, also as a rehearsal -> restored
 
-prepare does all the searching, so that a restore pays only for the libraries that the function uses.
+prepare does all the searching, so that a restore pays only for the libraries that the function uses. snapshot_process.py says what this module
+may import.
 """
 
 from __future__ import annotations
@@ -18,35 +19,49 @@ import weakref
 from collections import deque
 from collections.abc import Callable, Iterator
 
-from . import base, lazy
+from . import imports
 
-if base.TYPE_CHECKING:
+TYPE_CHECKING = False
+if TYPE_CHECKING:
     from typing import Any
 
 TORCH_CHOSEN_SEED_MAX = 1 << 32  # PyTorch's own seeds have 64 random bits.
+GLOBAL_CHOSEN_SEED_MAX = 1 << 16  # A larger seed of random or numpy.random may come from the clock.
 NUMPY_GENERATORS_MAX = 4096  # the newest ones; a handler may make a generator for each invocation
 SQLITE_MODULES = ("_sqlite3", "pysqlite3._sqlite3", "apsw")
+# Their after-fork hooks discard threads and locks, which a restored process still has.
+THREAD_KEEPERS = ("skep_runner", "gevent", "eventlet")
 
 fork_hooks: list[tuple[Any, Any]] = []  # (before, after_in_child) of code outside the standard library
 unseeded: weakref.WeakValueDictionary[int, random.Random] = weakref.WeakValueDictionary()  # id -> a random.Random that the system has seeded
 numpy_entropy: deque[int] = deque(maxlen=NUMPY_GENERATORS_MAX)  # what numpy has drawn from the system for generators without a seed
 torch_seeds: list[int] = []  # the last argument of torch.manual_seed
+global_seeds: dict[str, object] = {}  # by module: the seed that the code has given to the global generator
 steps: list[Callable[[], object]] = []  # of reseed, for this process's libraries
+salt = b""  # tells this process from the others of its instance
+seed_random = random.seed
 
 
 def number(size: int) -> int:
     return int.from_bytes(os.urandom(size), "little")
 
 
+def log(text: str) -> None:
+    print(f"skep-runner: {text}", file=sys.stderr, flush=True)
+
+
 def watch() -> None:
-    watch_fork_hooks()
+    os.register_at_fork(after_in_child=lambda: global_seeds.pop("random", None))  # That module seeds a child anew.
+    if sys.version_info >= (3, 10):
+        watch_fork_hooks()
+    watch_global(random, "setstate")
     watch_random()
-    lazy.imports.Finder("numpy.random", watch_numpy)
-    lazy.imports.Finder("torch", watch_torch)
+    imports.Finder("numpy.random", watch_numpy)
+    imports.Finder("torch", watch_torch)
 
 
 def watch_fork_hooks() -> None:
-    """The standard library's hooks are left out: they discard threads and locks, which a restored process still has."""
+    """The standard library's hooks are left out, like those of THREAD_KEEPERS."""
     register = os.register_at_fork
 
     @functools.wraps(register)
@@ -54,10 +69,28 @@ def watch_fork_hooks() -> None:
         register(**hooks)
         caller = sys._getframe(1).f_globals.get("__name__", "").partition(".")[0]
         parent_only = "after_in_parent" in hooks and "after_in_child" not in hooks
-        if caller not in sys.stdlib_module_names and not caller.startswith("skep_runner") and not parent_only:
+        if caller not in sys.stdlib_module_names and caller not in THREAD_KEEPERS and not parent_only:
             fork_hooks.append((hooks.get("before"), hooks.get("after_in_child")))
 
     os.register_at_fork = register_at_fork  # type: ignore[assignment]
+
+
+def watch_global(module: Any, state_setter: str) -> None:
+    plain_seed, plain_setter, name = module.seed, getattr(module, state_setter), module.__name__
+
+    @functools.wraps(plain_seed)
+    def seed(*args: Any, **kwargs: Any) -> None:
+        plain_seed(*args, **kwargs)
+        global_seeds[name] = next(iter((*args, *kwargs.values())), None)
+
+    @functools.wraps(plain_setter)
+    def set_state(*args: Any, **kwargs: Any) -> None:
+        plain_setter(*args, **kwargs)
+        global_seeds.pop(name, None)
+
+    for function, attribute in (seed, "seed"), (set_state, state_setter):
+        function.__module__, function.__qualname__ = name, attribute  # pickle finds a function by these.
+        setattr(module, attribute, function)
 
 
 def watch_random() -> None:
@@ -91,6 +124,7 @@ def watch_numpy(module: types.ModuleType) -> None:
 
     if draw is not None:
         module.bit_generator.randbits = randbits
+        watch_global(module, "set_state")
 
 
 def watch_torch(torch: types.ModuleType) -> None:
@@ -108,8 +142,12 @@ def watch_torch(torch: types.ModuleType) -> None:
 
 
 def instances(kind: type | tuple[Any, ...]) -> list[Any]:
-    """All objects of that class, also those that the garbage collector does not track."""
+    """All objects of that class, also those that the garbage collector does not track, or that the code has frozen."""
+    was_frozen = gc.get_freeze_count() > 0
+    gc.unfreeze()
     found, seen, holders = {}, set(), gc.get_objects()
+    if was_frozen:
+        gc.freeze()
     for holder in holders:
         for item in gc.get_referents(holder):
             if issubclass(type(item), kind):
@@ -157,7 +195,7 @@ def native_steps() -> Iterator[Callable[..., Any]]:
     try:
         import ctypes
     except ImportError:
-        base.log("SQLite is not reseeded after a restore: this Python has no ctypes")
+        log("SQLite is not reseeded after a restore: this Python has no ctypes")
         return
     libc = ctypes.CDLL(None)
     yield lambda: (libc.srandom(ctypes.c_uint(number(4))), libc.seed48(os.urandom(6)))
@@ -166,7 +204,7 @@ def native_steps() -> Iterator[Callable[..., Any]]:
             # Without a buffer, SQLite seeds itself again at its next use.
             yield functools.partial(ctypes.CDLL(getattr(module, "__file__", None)).sqlite3_randomness, 0, None)
         except (AttributeError, OSError):
-            base.log(f"{module.__name__} is not reseeded after a restore: it does not export sqlite3_randomness")
+            log(f"{module.__name__} is not reseeded after a restore: it does not export sqlite3_randomness")
 
 
 def id_steps() -> Iterator[Callable[..., Any]]:
@@ -215,33 +253,42 @@ def authkey_steps() -> Iterator[Callable[..., Any]]:
         yield lambda: setattr(process.current_process(), "authkey", os.urandom(32))
 
 
-def prepare() -> None:
-    steps[:] = [*numpy_steps(), *torch_steps(), *native_steps(), *id_steps(), *duckdb_steps(), *authkey_steps()]
+def prepare(*, is_runner: bool) -> None:
+    global salt
+    salt = b"" if is_runner else b"%d" % os.getpid()
+    steps[:] = [*numpy_steps(), *torch_steps(), *native_steps(), *id_steps(), *duckdb_steps(), *(authkey_steps() if is_runner else ())]
+
+
+def global_seed(name: str, entropy: bytes) -> bytes | None:
+    """The new seed of that module's generator, or None if it keeps its state. Processes that had one seed, like the ranks of a model, get one."""
+    given = global_seeds.get(name)
+    if given is None:
+        return entropy + name.encode() + salt
+    if isinstance(given, int) and 0 <= given < GLOBAL_CHOSEN_SEED_MAX:
+        return None
+    return entropy + f"{name}={given!r}".encode()
 
 
 def reseed(entropy: bytes) -> None:
-    random.seed(entropy)
-    for generator in list(unseeded.values()) if unseeded else ():
-        generator.seed()
+    if seed := global_seed("random", entropy):
+        seed_random(seed)
+    for reference in unseeded.valuerefs():
+        if (generator := reference()) is not None:
+            generator.seed()
     if "ssl" in sys.modules or "_ssl" in sys.modules:
         import ssl
 
         ssl.RAND_add(entropy, float(len(entropy)))
     numpy_random = sys.modules.get("numpy.random")
-    if numpy_random is not None:
+    if numpy_random is not None and (seed := global_seed("numpy.random", entropy)):
         # As seed() would, with a third of the pages touched: a Mersenne twister's whole state, at its end.
-        numpy_random.set_state(("MT19937", struct.unpack("<624I", os.urandom(2496)), 624))
+        set_state = getattr(numpy_random.set_state, "__wrapped__", numpy_random.set_state)
+        set_state(("MT19937", struct.unpack("<624I", random.Random(seed).getrandbits(624 * 32).to_bytes(2496, "little")), 624))
     tempfile: Any = sys.modules.get("tempfile")
     if tempfile is not None:
         tempfile._name_sequence = None  # The generator of names is made anew when it is needed.
     for step in steps:
         step()
-
-
-def reseed_child() -> None:
-    """Runs in a signal handler, so it leaves out what may need a lock of the interrupted code."""
-    steps[:] = [*numpy_steps(), *torch_steps(), *native_steps(), *id_steps()]
-    reseed(os.urandom(base.ENTROPY_BYTES))
 
 
 def restored() -> None:
@@ -255,4 +302,4 @@ def restored() -> None:
             if hook is not None:
                 hook()
         except Exception as error:  # A fork goes on as well.
-            lazy.failure.print_error(error)
+            sys.excepthook(type(error), error, error.__traceback__)

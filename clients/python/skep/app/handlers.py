@@ -68,6 +68,10 @@ class Served:
             if name not in os.environ:
                 raise KeyError(f"no secret of the function has the required key {name}")
 
+    def has_enter(self) -> bool:
+        """Whether a method runs after a restore, and can reseed the programs that the snapshot holds."""
+        return any(self.unit.marks_of(name).get("hook") == "enter" for name in self.unit.members)
+
     def after_restore(self) -> None:
         if not self.is_ready:
             self.is_ready = True

@@ -167,4 +167,4 @@ def start(code: str) -> dict[str, Any]:
     served = handlers.Served(unit, INSTANCE["members"])
     if is_server:
         server_start.serve(served)
-    return {"handle": served.handler(), "after_restore": served.after_restore}
+    return {"handle": served.handler(), "after_restore": served.after_restore, "_skep_has_enter": served.has_enter()}

@@ -7,7 +7,6 @@ is. agent/runners/http/start_file.h describes the file.
 from __future__ import annotations
 
 import os
-import random
 import signal
 import sys
 from typing import TYPE_CHECKING, NoReturn
@@ -16,7 +15,6 @@ if TYPE_CHECKING:
     from .handlers import Served
 
 _VARIABLE = "SKEP_START_FILE"
-_PARKED = b"parked"
 _LOOK_S = 1.0  # in case the program takes the runner's signal for itself
 
 
@@ -29,8 +27,7 @@ def serve(served: Served) -> NoReturn:
     """Does what follows enter(snap=True). The runner then waits for the port."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
     if not served.is_ready:
-        os.environ.update(_wait_for_restore())
-        _reseed()
+        _wait_for_restore(b"parked with a hook" if served.has_enter() else b"parked")
         served.after_restore()
     os.unlink(os.environ[_VARIABLE])
     served.function_of(served.members[0], served.own)()
@@ -48,20 +45,10 @@ def _read() -> bytes:
         return file.read()
 
 
-def _wait_for_restore() -> dict[str, str]:
-    """Asks for the snapshot. Returns in a restored instance, with its variables."""
+def _wait_for_restore(content: bytes) -> None:
+    """Asks for the snapshot. Returns in a restored instance, which the runner has reseeded."""
     mask = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGURG})
-    _write(_PARKED)
-    while (content := _read()) == _PARKED:
+    _write(content)
+    while _read():
         signal.sigtimedwait({signal.SIGURG}, _LOOK_S)
     signal.pthread_sigmask(signal.SIG_SETMASK, mask)
-    entries = [os.fsdecode(entry).partition("=") for entry in content.split(b"\0") if entry]
-    return {name: value for name, _, value in entries}
-
-
-def _reseed() -> None:
-    """All instances of a snapshot would draw the same numbers."""
-    random.seed()
-    numpy_random = sys.modules.get("numpy.random")
-    if numpy_random is not None:
-        numpy_random.seed()

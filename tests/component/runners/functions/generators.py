@@ -49,7 +49,7 @@ def load():
 draws = load()
 for draw in draws.values():
     draw()
-reseed.prepare()
+reseed.prepare(is_runner=True)
 for _ in range(2):
     child = ctypes.PyDLL(None).fork()  # Like a restore, this runs no hook of Python's.
     if child == 0:

@@ -14,6 +14,10 @@ executor = concurrent.futures.ProcessPoolExecutor(2, mp_context=context)
 list(executor.map(square, range(4)))
 
 
+def after_restore() -> None:
+    """The helper ignores PYTHONPATH, so Skep cannot reseed it."""
+
+
 def answer(payload):
     """The same answer from each process that was asked the same."""
     helper.stdin.write(f"{payload}\n")
@@ -26,5 +30,5 @@ def answer(payload):
         "table": sum(table),
         "helper": helper.stdout.readline(),
         "known": set(pool.map(identify, range(8))) | set(executor.map(identify, range(8))) <= workers,
-        "workers": sorted(workers),
+        "workers": len(workers),
     }

@@ -18,7 +18,6 @@ def answer(payload):
         process.start()
     process.join()
     return {
-        "worker": worker,
         "same": executor.submit(identify, 0).result() == worker,
         "ended": process.exitcode,
     }
