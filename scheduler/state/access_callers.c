@@ -549,6 +549,17 @@ void access_callers_end_deployer(struct catalog *c, const char *name)
     }
 }
 
+/* A new token replaces an expired one of its name in the same command. It takes over that token's
+ * calls only if it also takes over its invocations. */
+static void new_token_follow(struct catalog *c, const struct command_api_token_put *put)
+{
+    const struct access_token *k = access_token_shown(&c->access, &put->hash, 0);
+    if (k != nullptr && k->since_ms >= k->time_ms) {
+        access_callers_end_deployer(c, k->user);
+    }
+    rights_follow(c, nullptr);
+}
+
 /* The function's name begins with the namespace, as far as its user name shows that. */
 static bool is_deployed(const struct catalog *c, const struct access_user *u, const char *space)
 {
@@ -617,6 +628,11 @@ void access_callers_follow(struct catalog *c, const struct command *cmd, struct 
     case COMMAND_TOKEN_USE:
     case COMMAND_REVOKE:
         rights_follow(c, msg);
+        break;
+    case COMMAND_API_TOKEN_PUT:
+        if (ties_all_deployers(c)) {
+            new_token_follow(c, &cmd->command_api_token_put);
+        }
         break;
     case COMMAND_API_TOKEN_END:
     case COMMAND_API_TOKEN_ROTATE:

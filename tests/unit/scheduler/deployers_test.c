@@ -177,6 +177,24 @@ static void a_new_token_of_the_name_revives_nothing(void **state)
     assert_false(may_call(w, revision));
 }
 
+static void an_expired_tokens_calls_resume_only_if_its_creator_renews_it(void **state)
+{
+    struct world *w = *state;
+    vault_open(w);
+    grant(w, "lead", "root", "cluster");
+    const unsigned revision = deploy_by_token(w, "alice", 1000);
+    world_run(w, 2000);
+    assert_false(may_call(w, revision));
+    OK(AS(w, "alice", API_TOKEN_PUT, api_token_put, .name = "ci", .hash = {{10}},
+          .role = "developer", .scope = "cluster", .for_ms = 1000));
+    assert_true(may_call(w, revision));
+    world_run(w, 2000);
+    OK(AS(w, "lead", API_TOKEN_PUT, api_token_put, .name = "ci", .hash = {{11}},
+          .role = "developer", .scope = "cluster", .for_ms = DAY_MS));
+    grant(w, "guest", "developer", "cluster"); /* Each change of rights updates all loans. */
+    assert_false(may_call(w, revision));
+}
+
 static int setup_version_21(void **state)
 {
     return setup_rights_at(state, VERSION_21);
@@ -252,6 +270,7 @@ int main(void)
         WITH(setup_rights, a_token_lends_until_it_expires_and_a_rotation_prolongs_that),
         WITH(setup_rights, a_token_lends_no_longer_than_its_creator_may),
         WITH(setup_rights, a_new_token_of_the_name_revives_nothing),
+        WITH(setup_rights, an_expired_tokens_calls_resume_only_if_its_creator_renews_it),
         WITH(setup_version_21, an_upgrade_ties_permanent_loans_to_users_and_keeps_those_of_tokens),
         WITH(setup_version_10, an_upgrade_ties_the_calls_to_their_deployer),
         WITH(setup_rights, a_restore_of_data_opens_no_private_namespace),
