@@ -318,6 +318,7 @@ class Gvisor(ClusterCase):
         self.addCleanup(cluster.skep, "function", "delete", "older", "--yes", check=False)
         self.fails(FAILED, "setting", "set", "tenant.dev.isolation", "gvisor", says="older runs in a cell")
         cluster.deploy_files("older", {}, command='["/bin/false"]', isolation="gvisor")
+        wait_for(lambda: cluster.skep("setting", "set", "tenant.default.isolation", "gvisor", check=False).returncode == 0, "the cell has stopped")
         for setting in ("tenant.default.isolation", "tenant.dev.isolation"):
             cluster.skep("setting", "set", setting, "gvisor")
             self.addCleanup(cluster.skep, "setting", "set", setting, "")

@@ -246,7 +246,7 @@ class Operators(BuilderCase):
         self.deploy(folder)
         self.fails(FAILED, "setting", "set", "images.builder", "required", says="trusted uses an image or layer that the cluster has not built")
         self.remote(folder, "--rebuild")
-        self.cluster.skep("setting", "set", "images.builder", "required")
+        wait_for(lambda: self.cluster.skep("setting", "set", "images.builder", "required", check=False).returncode == 0, "earlier revisions have stopped")
         self.addCleanup(self.cluster.skep, "setting", "set", "images.builder", "")
         self.cluster.transfer(self.cluster.followers()[0])
         self.deploy(folder)
