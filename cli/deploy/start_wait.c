@@ -1,5 +1,6 @@
 #include "cli/deploy/start_wait.h"
 
+#include "cli/common/builder_files.h"
 #include "cli/common/cli.h"
 #include "cli/deploy/deployment.h"
 #include "cli/deploy/start_report.h"
@@ -31,6 +32,7 @@ struct waited {
     char revision[DIGEST_STRING_BYTES]; /* empty: not known yet */
     bool started;                       /* an instance is ready, and the rollout goes on */
     bool restart;
+    bool saw_release;                /* during a restart, which then has no trial */
     bool evicted;                    /* for the revision, which a new leader may not know */
     bool saw_starting;               /* so an eviction is not that of an earlier command */
     const struct deployment *deploy; /* NULL for a rollback or a restart */
@@ -102,7 +104,7 @@ void start_wait_log_print(struct client *client, const char *function, const cha
 }
 
 /* Only the history remembers the starts under an earlier leader. */
-static bool history_says(const struct waited *w, const char *state)
+static bool history_says(const struct waited *w, const char *key, const char *value)
 {
     struct arena a = {};
     struct records history;
@@ -110,8 +112,7 @@ static bool history_says(const struct waited *w, const char *state)
     bool found = false;
     if (status_is_ok(cli_records_ask(w->client, "history", w->function, &a, &history, &ignored))) {
         for (const struct record *r = history.rows; r < history.rows + history.rows_count; r++) {
-            found =
-                found || (record_is(r, "revision", w->revision) && record_is(r, "state", state));
+            found = found || (record_is(r, "revision", w->revision) && record_is(r, key, value));
         }
     }
     arena_close(&a);
@@ -158,7 +159,10 @@ static int was_replaced(const struct waited *w, const struct record *f)
     if (record_is(f, "failed_revision", w->revision)) {
         return did_not_start(w, f);
     }
-    if (history_says(w, "failed") || (needs_instance(w) && !history_says(w, "served"))) {
+    /* A revision that has served at an earlier time keeps that state when its trial fails. */
+    if (history_says(w, "state", "failed") ||
+        (needs_instance(w) && !w->started &&
+         (!history_says(w, "state", "served") || history_says(w, "rolled_back", "true")))) {
         start_wait_tell(w->function, "revision %.*s did not start; revision %.*s is current",
                         REVISION_SHOWN, w->revision, REVISION_SHOWN, current);
         return CLI_FAILED;
@@ -244,6 +248,27 @@ static bool trial_goes_on(struct waited *w, const struct record *f)
     return true;
 }
 
+/* This process cannot wait for a trial that needs the capacity of its builder. */
+static bool blocks_trial(const struct waited *w, const struct record *f)
+{
+    if (builder_own() == BUILDER_NONE || !record_is(f, "trial", "running") ||
+        record_is(f, "trial_why", "")) {
+        return false;
+    }
+    start_wait_tell(w->function,
+                    "it is committed, but %s, so the trial runs after this command, and undoes the "
+                    "deploy if it fails; see skep function show %s, and add capacity or pass "
+                    "--no-trial",
+                    record_value(f, "trial_why"), w->function);
+    return true;
+}
+
+/* Whether this leader knows of no trial, although an earlier one may have begun it. */
+static bool trial_is_forgotten(const struct record *f)
+{
+    return record_is(f, "trial", "none") || record_is(f, "trial_inherited", "true");
+}
+
 static bool has_requested_trial(const struct waited *w)
 {
     return w->deploy != nullptr && (w->deploy->trial || w->trial_requests > 0);
@@ -274,7 +299,7 @@ static bool trial_is_unknown(const struct waited *w, const struct record *f)
     if (eviction_is_unknown(w, f)) {
         return record_is(f, "trial", "none") || record_is(f, "trial", "passed");
     }
-    return has_requested_trial(w) && record_is(f, "trial", "none");
+    return has_requested_trial(w) && trial_is_forgotten(f);
 }
 
 /* Whether the nodes have had the time to report their instances to a new leader. */
@@ -303,6 +328,10 @@ static bool is_over(struct waited *w, const struct record *f, int *code)
     } else if (strcmp(start, "ready") == 0 || record_is(f, "start_evicted", "false")) {
         w->evicted = false;
     }
+    if (blocks_trial(w, f)) {
+        *code = CLI_UNKNOWN;
+        return true;
+    }
     if (trial_goes_on(w, f)) {
         return false;
     }
@@ -318,7 +347,8 @@ static bool is_over(struct waited *w, const struct record *f, int *code)
     } else if (has_requested_trial(w) && !w->evicted && record_is(f, "trial", "skipped")) {
         untested_tell(w, f);
     } else if (needs_instance(w) && w->trial_requests == TRIAL_REQUESTS_MAX &&
-               record_is(f, "trial", "none") && strcmp(start, "starting") != 0) {
+               trial_is_forgotten(f) && strcmp(start, "starting") != 0 &&
+               strcmp(start, "ready") != 0) {
         start_wait_tell(w->function, "it is committed, but the new leader has not accepted the "
                                      "request for a trial instance; deploy it again");
         *code = CLI_UNKNOWN;
@@ -352,7 +382,18 @@ static bool is_over(struct waited *w, const struct record *f, int *code)
     return true;
 }
 
-/* The same for a restart. */
+/* During a release, only a finished restart shows that an instance is a new one. */
+static bool release_has_restarted(struct waited *w, const struct record *f)
+{
+    w->saw_release = true;
+    w->started = record_is(f, "restart", "finished");
+    if (record_is(f, "restart", "running")) {
+        w->end_ms = now_ms() + START_WAIT_MS;
+    }
+    return w->started;
+}
+
+/* The same as is_over, for a restart. */
 static bool restart_is_over(struct waited *w, const struct record *f, int *code)
 {
     if (trial_goes_on(w, f)) {
@@ -368,8 +409,22 @@ static bool restart_is_over(struct waited *w, const struct record *f, int *code)
         start_wait_tell(w->function, "new instances do not start: %s; %lu instance%s",
                         why[0] != '\0' ? why : record_value(f, "failed_why"), count,
                         count == 1 ? " still serves" : "s still serve");
+    } else if (!record_is(f, "canary_revision", "")) {
+        return release_has_restarted(w, f);
     } else if (record_is(f, "trial", "skipped")) {
         untested_tell(w, f);
+    } else if ((w->saw_release || record_is(f, "trial_inherited", "true")) && !w->started) {
+        if (record_is(f, "start", "starting")) {
+            starting_note(w, f);
+            return false;
+        }
+        if (!adoption_is_over(w)) {
+            return false;
+        }
+        start_wait_tell(w->function,
+                        "the restart is committed, but the leader changed or a release "
+                        "ended before a new instance was ready; restart it again");
+        *code = CLI_UNKNOWN;
     } else if (record_is(f, "restart", "waiting") || record_is(f, "start", "waiting")) {
         start_wait_tell(
             w->function,

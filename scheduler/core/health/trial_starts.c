@@ -111,6 +111,7 @@ void trial_start_request(struct core *c, const char *function, const struct dige
     if (f == nullptr) {
         return;
     }
+    f->trial_start.is_inherited = false;
     const bool is_unproven = !has_served(f) || f->trial_start.changed_index == f->index;
     if (is_unproven || f->trial_start.state == TRIAL_START_SKIPPED ||
         digest_compare(&f->trial.failed, revision) == 0) {
@@ -237,11 +238,10 @@ static uint64_t own_work_us(const struct function_state *f)
     return 0;
 }
 
-/* A deploy that runs in the cluster keeps its builder until the trial has ended. */
 static bool builder_withholds(const struct function_state *f)
 {
     for (const struct function_state *g = f->space->functions; g != nullptr; g = g->space_next) {
-        struct instance *i = builder_named(g->name) != BUILDER_NONE ? g->instances : nullptr;
+        struct instance *i = builder_deploys(builder_named(g->name)) ? g->instances : nullptr;
         for (; i != nullptr; i = i->next) {
             const struct resources freed[HOLDINGS] = {[HOLDING_STAYING] = instance_resources(i)};
             if (f->obstacles.quota ? quota_exceeded(f, freed) == QUOTA_RESOURCES
@@ -287,16 +287,24 @@ static bool is_withheld(const struct function_state *f)
 }
 
 /* The trials of one deploy take turns on scarce GPUs, so the time does not run during a turn. */
-static bool has_waited_enough(struct core_time now, const struct function_state *f)
+static bool has_waited(struct core_time now, const struct function_state *f, uint64_t limit_us)
 {
     const uint64_t lacking_us = f->trial_start.lacking_us, turn_us = f->space->trial_us;
     const uint64_t waited_us =
         now.mono_us - (f->pending_us != 0 && turn_us > lacking_us ? turn_us : lacking_us);
-    const bool is_futile =
-        waited_us >= BUILDER_WAIT_US && f->pending_us != 0 && builder_withholds(f);
-    const uint64_t limit_us =
-        is_futile ? BUILDER_WAIT_US : f->current->spec.startup_timeout_ms * 1000;
     return waited_us >= limit_us && waited_us - limit_us >= own_work_us(f);
+}
+
+bool trial_start_awaits_builder(struct core_time now, const struct function_state *f)
+{
+    if (f->current == nullptr || !trial_start_lacks_capacity(now, f) || f->pending_us == 0 ||
+        f->obstacles.boot_ms != 0) {
+        return false;
+    }
+    /* The builder needs time to end before the trial does. */
+    const uint64_t half_us = f->current->spec.startup_timeout_ms * 1000 / 2;
+    return has_waited(now, f, half_us < BUILDER_WAIT_US ? half_us : BUILDER_WAIT_US) &&
+           builder_withholds(f);
 }
 
 static void requested_round(struct core *c, struct core_time now, struct function_state *f)
@@ -317,7 +325,7 @@ static void requested_round(struct core *c, struct core_time now, struct functio
         skip(c, now, f);
     } else if ((is_known && o->never) || (eviction_is_for_current(f) && !eviction_is_awaited(f))) {
         give_up(c, now, f);
-    } else if (has_waited_enough(now, f)) {
+    } else if (has_waited(now, f, f->current->spec.startup_timeout_ms * 1000)) {
         (is_withheld(f) ? skip : give_up)(c, now, f);
     }
 }

@@ -34,6 +34,7 @@ struct trial_start {
     uint64_t lacking_us;       /* since when a requested start finds no capacity; 0: it does */
     bool undoes;               /* its failure leads to a rollback, even while old instances serve */
     bool gave_up;              /* on the capacity; it stays requested until that rollback */
+    bool is_inherited;         /* an earlier leader may have run a trial, with an unknown end */
 };
 
 static inline bool trial_start_is_due(const struct trial_start *t)
@@ -64,6 +65,8 @@ bool trial_start_is_alone(const struct core *c, const struct function_state *f);
 bool trial_start_wants_machine(const struct core *c, const struct function_state *f);
 /* Whether the requested start has lacked capacity for more than a moment. */
 bool trial_start_lacks_capacity(struct core_time now, const struct function_state *f);
+/* Whether the requested start can get capacity only once a deploy's builder has ended. */
+bool trial_start_awaits_builder(struct core_time now, const struct function_state *f);
 /* Whether the requested start has failed, and neither a rollback nor trial_start_end has
  * followed. */
 bool trial_start_has_failed(const struct function_state *f);

@@ -53,7 +53,7 @@ void trial_begin(struct core *c, struct function_state *f)
     const struct catalog_function *k = catalog_function_find(&c->catalog, f->name);
     const struct catalog_revision *replaced = k == nullptr ? nullptr : revision_history_replaced(k);
     f->trial = (struct trial){.latest = f->side->id};
-    f->trial_start = (struct trial_start){};
+    f->trial_start = (struct trial_start){.is_inherited = true};
     f->eviction = (struct eviction_wait){};
     if (replaced != nullptr) {
         f->trial.replaced = replaced->id;
@@ -105,6 +105,7 @@ void trial_ready(struct core *c, const struct instance *i)
         t->started_ms = started_ms > t->started_ms ? started_ms : t->started_ms;
         if (!restart_replaces(i)) {
             i->function->trial_start.state = TRIAL_START_NONE;
+            i->function->trial_start.is_inherited = false;
         }
         eviction_end(i->function);
         failures_forget(t);

@@ -121,6 +121,8 @@ static void put_start(const struct core *c, struct table *t, const char *name)
     put(t, "trial", VALUE_TEXT, trial);
     if (strcmp(trial, "skipped") == 0) {
         put(t, "trial_why", VALUE_TEXT, f->pending_why);
+    } else if (trial_start_awaits_builder(t->now, f)) {
+        put(t, "trial_why", VALUE_TEXT, "a builder holds the capacity that the instance needs");
     }
     put(t, "rollout", VALUE_TEXT, rollout_state(c, t->now, f));
     if (stalled[0] != '\0') {
@@ -148,6 +150,9 @@ static void put_start(const struct core *c, struct table *t, const char *name)
         put_digest(t, "serving_revision", &f->handover.revision);
     } else {
         put_digest(t, "serving_revision", &f->side->id);
+    }
+    if (f->trial_start.is_inherited) {
+        put_bool(t, "trial_inherited", true);
     }
     if (f->side->load_us > 0) {
         put_number(t, "load_us", f->side->load_us);

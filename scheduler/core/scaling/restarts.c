@@ -145,10 +145,17 @@ bool restart_fails_for_canary(const struct function_state *f)
            f->canary->failures >= TRIAL_FAILURES_MAX;
 }
 
+/* A release has no trial that would wait for a new instance after the old ones were evicted. */
+static bool release_lacks_instance(const struct function_state *f)
+{
+    return f->canary != nullptr && f->canary->revision->time_ms <= f->restart.began_ms &&
+           f->canary->ready <= f->canary->leaving && f->side->ready <= f->side->leaving;
+}
+
 const char *restart_state(const struct core *c, struct core_time now,
                           const struct function_state *f)
 {
-    if (!restart_is_on(f)) {
+    if (!restart_is_on(f) && !release_lacks_instance(f)) {
         const struct catalog_function *k = catalog_function_find(&c->catalog, f->name);
         return k->restart_finished_ms == k->restarted_ms ? "finished" : "running";
     }

@@ -44,7 +44,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
                 "start_notice? start_ports? snapshot_state? snapshot_why? "
                 "stalled? stalled_why? fetch_node? fetch_source? "
                 "restart_why? canary_revision? canary_share? deployed_with? " CALLS_FAIL_TEXTS,
-        BOOLS = "calls_fail? start_needs_operator? start_evicted? fetch_ahead?",
+        BOOLS = "calls_fail? start_needs_operator? start_evicted? trial_inherited? fetch_ahead?",
         NUMBERS = "failed_starts? package_bytes effective_min? effective_max? effective_buffer? "
                   "restarted_ms? load_us? fetch_bytes? fetched_bytes? fetch_bytes_per_second? "
                   "fetch_left_ms?",

@@ -139,6 +139,27 @@ class Readiness(ClusterCase):
         said = deploy.communicate(timeout=COMMAND_SECONDS)[1].decode()
         self.assertEqual((deploy.returncode, "did not start" in said, self.show("moved")["index"]), (FAILED, True, index), said)
 
+    def test_a_new_leader_tries_a_revision_that_has_served_earlier(self) -> None:
+        cluster = self.cluster
+        self.addCleanup(cluster.skep, "function", "delete", "again", "--yes")
+
+        def deploy_again(answer: str) -> subprocess.CompletedProcess[bytes]:
+            return cluster.deploy_python("again", answers(answer), trial=True, scaling="{idle: 100ms}", resources="{cpu: 100m, memory: 64Mi}")
+
+        deploy_again("first")
+        deploy_again("second")
+        second = self.show("again")["revision"]
+        wait_for(lambda: not cluster.ps("again"), "the function is at zero")
+        cluster.skep("node", "cordon", "n1")
+        self.addCleanup(cluster.skep, "node", "uncordon", "n1", check=False)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            deploy = pool.submit(deploy_again, "first")
+            wait_for(lambda: self.show("again")["revision"] != second, "the deploy is committed")
+            cluster.transfer(cluster.followers()[0])
+            wait_for(lambda: self.show("again")["trial"] == "running", "the new leader is asked")
+            cluster.skep("node", "uncordon", "n1")
+        self.assertEqual(deploy.result().returncode, DONE)
+
 
 # It takes longer to stop than a trial waits for free capacity.
 SLOW_TO_STOP = """

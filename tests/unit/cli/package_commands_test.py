@@ -76,6 +76,19 @@ class WaitForRevision(unittest.TestCase):
                 self.assertEqual(functions._await_restart("f"), code)
             self.assertRegex("".join(call.args[0] for call in tell.call_args_list), message)
 
+    def test_a_restart_without_a_trial_succeeds_only_with_a_new_instance(self) -> None:
+        idle: dict[str, object] = {"restart": "finished", "start": "idle", "trial": "passed"}
+        inherited, release = idle | {"trial_inherited": True}, idle | {"start": "ready", "canary_revision": "new"}
+        for rows, code in (
+            ([inherited, inherited], 5),
+            ([inherited, inherited | {"start": "starting"}, idle | {"start": "ready"}], 0),
+            ([release | {"restart": "waiting"}, release], 0),
+            ([release | {"restart": "running"}, idle, idle], 5),
+        ):
+            with mock.patch.object(api, "rows", side_effect=[[row] for row in rows]) as asked, mock.patch.object(console, "tell"):
+                with mock.patch("time.sleep"), mock.patch.object(functions, "_ADOPTION_S", 0):
+                    self.assertEqual((functions._await_restart("f"), asked.call_count), (code, len(rows)))
+
 
 class SpawnEach(unittest.TestCase):
     def lines(self, *reads: bytes) -> list[bytes]:

@@ -550,6 +550,22 @@ static void a_trial_instance_brings_no_machine(void **)
     assert_int_equal(provider.added, 0);
 }
 
+static void the_trial_of_a_later_revision_brings_a_machine(void **)
+{
+    pool_create("cpu", "10");
+    run(1000);
+    provider.world->spec.startup_timeout_ms = 60000;
+    const struct load *api = add((struct load){.name = "api", .cpu = 100});
+    workload_deploy(provider.load, api);
+    trial_start_request(provider.world->core, "api",
+                        &catalog_function_find(catalog(), "api")->current);
+    expect_steady("cpu", 0);
+    assert_int_equal(provider.added, 1);
+    assert_int_equal(api->starts, 1);
+    assert_string_equal(trial_start_text(function_state_find(provider.world->core, "api")),
+                        "passed");
+}
+
 static void a_census_of_many_functions_takes_several_rounds(void **)
 {
     struct pool_census *census = mem_must(mem_zalloc(1, sizeof *census));
@@ -607,6 +623,7 @@ int main(void)
         TEST(a_pool_at_its_max_says_so),
         TEST(a_deploy_brings_the_machine_that_takes_its_snapshot),
         TEST(a_trial_instance_brings_no_machine),
+        TEST(the_trial_of_a_later_revision_brings_a_machine),
         TEST(a_census_of_many_functions_takes_several_rounds),
     };
     return cmocka_run_group_tests(tests, nullptr, nullptr);

@@ -282,6 +282,21 @@ static void a_restart_fails_while_the_canary_does_not_start_again(void **state)
     kit_expect_status(k, "state=held");
 }
 
+static void a_restart_is_not_finished_while_a_release_has_no_instance(void **state)
+{
+    struct kit *k = *state;
+    k->revisions[2].refused = true;
+    kit_release(k, 2, true);
+    kit_admin(k, "function.restart", nullptr, nullptr);
+    kit_run(k, 500);
+    user_query(k->world, 1, "function", "f");
+    expect_records(k->world, "restart=running");
+    k->revisions[2].refused = false;
+    kit_run(k, 10000);
+    user_query(k->world, 1, "function", "f");
+    expect_records(k->world, "restart=finished");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -299,6 +314,7 @@ int main(void)
         KIT_TEST(a_drain_replaces_the_canary_first),
         KIT_TEST(a_drain_waits_for_the_old_revision_though_the_canary_never_fits),
         KIT_TEST(a_restart_replaces_the_canary_first),
+        KIT_TEST(a_restart_is_not_finished_while_a_release_has_no_instance),
         KIT_TEST(a_restart_fails_while_the_canary_does_not_start_again),
     };
     return cmocka_run_group_tests(tests, nullptr, nullptr);

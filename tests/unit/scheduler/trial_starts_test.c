@@ -357,7 +357,7 @@ static void a_trial_waits_for_the_work_of_others_for_the_startup_timeout(void **
     expect_function(w, "g", "start=idle start_why= trial=skipped trial_why=1 node");
 }
 
-static void a_trial_does_not_wait_long_for_the_builder_of_its_deploy(void **state)
+static void a_trial_says_that_it_waits_for_a_builder(void **state)
 {
     struct world *w = *state;
     w->spec.timeout_ms = w->spec.startup_timeout_ms = 600000;
@@ -370,7 +370,9 @@ static void a_trial_does_not_wait_long_for_the_builder_of_its_deploy(void **stat
     w->spec.memory_bytes = WORLD_MEMORY;
     deploy(w, "g", 2);
     world_run(w, 16000);
-    expect_function(w, "g", "trial=skipped");
+    expect_function(w, "g", "trial=running trial_why=a builder holds the capacity");
+    world_run(w, 60000);
+    expect_function(w, "g", "trial=running");
 }
 
 static void trials_take_turns_for_longer_than_one_startup_timeout(void **state)
@@ -472,6 +474,23 @@ static void a_new_leader_must_be_asked_again(void **state)
     request(w, "g", 2);
     world_run(w, 100);
     expect(w, "a1 start i1 g\n");
+}
+
+static void a_new_leader_says_that_it_knows_of_no_trial(void **state)
+{
+    struct world *w = *state;
+    const struct digest id = world_revision(2);
+    have_served(w);
+    world_follow(w, "127.0.0.1:2");
+    world_lead(w, WORLD_TERM);
+    agent_register_empty(w, 1);
+    world_run(w, 500);
+    expect_function(w, "g", "trial=passed");
+    expect_function(w, "g", "trial_inherited=");
+    trial_start_resume(w->core, "g", &id);
+    assert_false(function_state_find(w->core, "g")->trial_start.is_inherited);
+    world_run(w, 100);
+    expect(w, "a1 start i2 g\n");
 }
 
 static void an_outcome_says_when_starts_keep_failing(void **state)
@@ -730,13 +749,14 @@ int main(void)
         TEST(a_trial_evicts_an_instance_that_has_idled_for_a_second),
         TEST(a_trial_leaves_a_minimum_alone),
         TEST(a_trial_waits_for_the_work_of_others_for_the_startup_timeout),
-        TEST(a_trial_does_not_wait_long_for_the_builder_of_its_deploy),
+        TEST(a_trial_says_that_it_waits_for_a_builder),
         TEST(trials_take_turns_for_longer_than_one_startup_timeout),
         TEST(a_trial_waits_for_the_work_of_its_own_old_instance),
         TEST(a_restart_shows_whether_a_function_at_zero_starts),
         TEST(a_restart_fails_if_no_node_takes_an_instance),
         TEST(a_node_that_keeps_refusing_ends_the_trial),
         TEST(a_new_leader_must_be_asked_again),
+        TEST(a_new_leader_says_that_it_knows_of_no_trial),
         TEST(an_outcome_says_when_starts_keep_failing),
         TEST(an_outcome_says_when_no_node_can_ever_fit),
         TEST(the_trial_waits_for_the_evicted_instance_and_the_check_of_its_gpu),

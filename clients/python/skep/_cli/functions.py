@@ -198,7 +198,8 @@ def _await_revision(function: str) -> int:
 
 def _await_restart(function: str) -> int:
     wait = _Wait(function)
-    is_ready, told_at = False, time.monotonic()
+    is_ready, saw_release, told_at = False, False, time.monotonic()
+    adopted_at: float | None = None
     for row in wait:
         states = (row["restart"], row["start"], row["trial"])
         is_ready = row["start"] == "ready" and row["trial"] != "running"
@@ -212,12 +213,30 @@ def _await_restart(function: str) -> int:
             why = row.get("restart_why") or row["failed_why"]
             wait.tell(f"new instances do not start: {why}")
             return console.FAILED
+        elif row.get("canary_revision"):  # A ready instance may be an old one.
+            is_ready, saw_release = False, True
+            if row["restart"] == "finished":
+                return 0
+            if row["restart"] == "running":
+                wait.extend()
         elif row["trial"] == "skipped":
             wait.tell(
                 "it is committed but untested, because there is no capacity for an instance: "
                 + row["trial_why"]
             )
             return 0
+        elif (saw_release or row.get("trial_inherited")) and not is_ready:
+            if row["start"] == "starting":
+                adopted_at = None
+                wait.extend()
+            elif adopted_at is None:
+                adopted_at = time.monotonic() + _ADOPTION_S
+            elif time.monotonic() >= adopted_at:
+                wait.tell(
+                    "the restart is committed, but the leader changed or a release ended before "
+                    "a new instance was ready; restart it again"
+                )
+                return console.UNKNOWN
         elif "waiting" in states:
             wait.tell(
                 "the restart is committed; new instances start when a node has capacity: "
