@@ -39,7 +39,9 @@ class ModelServers(ClusterCase):
 
     def deploy_llama(self, more: str, snapshot: bool = False) -> Site:
         """Deploys the guide's manifest, with less CPU so that two instances fit."""
-        manifest = block("yaml").replace("cpu: 2", "cpu: 500m").replace('"2"', '"1"').replace("snapshot: memory\n", "snapshot: memory\n" * snapshot)
+        manifest = block("yaml").replace("cpu: 2", "cpu: 500m").replace('"2"', '"1"')
+        if not snapshot:
+            manifest = re.sub(r"(?m)^(snapshot|after_restore): .*\n", "", manifest)
         write_files(self.llama, {"skep.yaml": manifest + more})
         self.cluster.skep("deploy", self.llama, timeout=INSTALL_SECONDS)
         site = Site(self.cluster, "llama")
