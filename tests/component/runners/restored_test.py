@@ -3,6 +3,7 @@
 import json
 import os
 import pathlib
+import subprocess
 import sys
 import tempfile
 import unittest
@@ -110,6 +111,13 @@ class Restored(WebCase):
                 _, parked = self.load(f"import os, subprocess\n{line}", "KEY=value")
                 self.assertEqual(parked.status, UNSUPPORTED, line)
                 self.assertIn(b"main.py:3 " + deed, parked.data)
+
+    def test_a_start_is_noted_if_sitecustomize_has_imported_subprocess(self) -> None:
+        folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (folder / "sitecustomize.py").write_text("import subprocess")
+        env = {"PYTHONPATH": f"{os.path.dirname(SERVER_RUNNER)}/snapshot:{folder}", "SKEP_PROCESSES": str(folder), "SKEP_VARIABLES": os.devnull}
+        subprocess.run([sys.executable, "-B", "-c", "import subprocess; subprocess.run(['true'])"], env=env, check=True)
+        self.assertIn(b"<string>:1 starts a program", (folder / "uses").read_bytes())
 
     def test_a_use_of_a_secret_fails_the_restore(self) -> None:
         for name, code in (("KEY", "import os\nos.getenvb(b'KEY')"), ("KEY", "import os\nos.environ['KEY'] = 'own'"), ("KEY", POOL % ("fork", "KEY")),

@@ -98,6 +98,9 @@ def watch(path: str, *, is_runner: bool) -> None:
     shared_path, runner_pid = path, os.getpid() if is_runner else 0
     os.environ.__class__ = os.environb.__class__ = WatchedEnviron
     _posixsubprocess.fork_exec = watched(_posixsubprocess.fork_exec)
+    subprocess: Any = sys.modules.get("subprocess")
+    if hasattr(subprocess, "_fork_exec"):  # A .pth file or a sitecustomize has imported it, and it keeps the plain function.
+        subprocess._fork_exec = _posixsubprocess.fork_exec
     for name in ("system", "posix_spawn", "posix_spawnp", "execv", "execve"):
         setattr(os, name, watched(getattr(os, name)))
 
