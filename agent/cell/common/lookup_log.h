@@ -16,7 +16,7 @@
 
 #define LOOKUP_LOG_NAME "skep-lookups"
 
-enum { LOOKUP_RECORDS_MAX = 200'000, LOOKUP_STAMP_CHARS = 16 };
+enum { LOOKUP_RECORDS_MAX = 200'000, LOOKUP_LOG_BYTES_MAX = 64 << 20, LOOKUP_STAMP_CHARS = 16 };
 
 enum lookup_kind {
     LOOKUP_EXISTS = 'e',

@@ -65,6 +65,7 @@ static const struct lookup_call {
 
 static uint64_t seen[SEEN_SLOTS]; /* the hashes of kinds and paths; 0: free */
 static size_t seen_count;         /* LOOKUP_RECORDS_MAX + 1: the log is given up */
+static size_t log_bytes;
 
 struct sock_fprog lookups_filter(struct sock_fprog first)
 {
@@ -90,6 +91,9 @@ struct sock_fprog lookups_filter(struct sock_fprog first)
 
 int lookups_open()
 {
+    memset(seen, 0, sizeof seen);
+    seen_count = 0;
+    log_bytes = sizeof LOOKUP_LOG_NAME;
     const int fd = memfd_create(LOOKUP_LOG_NAME, MFD_CLOEXEC);
     if (fd >= 0) { /* Without its beginning, the log counts as incomplete. */
         (void)!write(fd, LOOKUP_LOG_NAME, sizeof LOOKUP_LOG_NAME);
@@ -140,7 +144,9 @@ static void record_add(int log_fd, enum lookup_kind kind, const char *path)
     char record[1 + LOOKUP_STAMP_CHARS + 2 * PATH_MAX];
     const int size = 1 + snprintf(record, sizeof record, "%c%0*" PRIx64 "%s", kind,
                                   LOOKUP_STAMP_CHARS, lookup_stamp(kind, &file), path);
-    if (seen_count > LOOKUP_RECORDS_MAX || write(log_fd, record, (size_t)size) != size) {
+    log_bytes += (size_t)size;
+    if (seen_count > LOOKUP_RECORDS_MAX || log_bytes > LOOKUP_LOG_BYTES_MAX ||
+        write(log_fd, record, (size_t)size) != size) {
         log_give_up(log_fd);
     }
 }

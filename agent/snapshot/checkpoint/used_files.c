@@ -48,15 +48,16 @@ static struct status log_read(pid_t pid, struct buffer *log, struct errmsg *msg)
         fd = child != pid ? log_open_in(child) : -1;
     }
     log->size = 0;
-    if (fd < 0 || !file_read_all(fd, SIZE_MAX, log)) {
+    if (fd < 0 || !file_read_all(fd, LOOKUP_LOG_BYTES_MAX + 1, log)) {
         return status_fail(msg, STATUS_IO, "cannot read which files the code has used");
     }
-    if (strcmp(log->size > 0 ? (const char *)log->data : "", LOOKUP_LOG_NAME) != 0) {
+    if (log->size > LOOKUP_LOG_BYTES_MAX ||
+        strcmp(log->size > 0 ? (const char *)log->data : "", LOOKUP_LOG_NAME) != 0) {
         return status_fail(msg, STATUS_UNSUPPORTED,
                            "cannot tell which files of its volumes the code uses while it loads, "
-                           "since it uses over %d paths or forbids tracing; do that work in "
-                           "after_restore",
-                           LOOKUP_RECORDS_MAX);
+                           "since it uses over %d paths or %d MiB of them, or forbids tracing; do "
+                           "that work in after_restore",
+                           LOOKUP_RECORDS_MAX, LOOKUP_LOG_BYTES_MAX >> 20);
     }
     return status_ok();
 }

@@ -11,6 +11,7 @@ skep_test(cell_driver_layer_test SOURCES driver_layer_test.c LINK cell_builder s
 skep_test(cell_filter_test SOURCES filter_test.c LINK cell_filter cell_sentry LABELS unit)
 skep_test(cell_sentry_test SOURCES sentry_test.c LINK cell_sentry LABELS unit)
 skep_test(cell_detour_test SOURCES detour_test.c LINK cell_sentry LABELS unit)
+skep_test(cell_lookups_test SOURCES lookups_test.c LINK cell_sentry LABELS unit)
 skep_test(cell_origin_test SOURCES origin_test.c LINK cell_sentry LABELS unit)
 skep_test(cell_zeros_test SOURCES zeros_test.c LINK cell_sentry LABELS unit)
 
