@@ -27,3 +27,4 @@ skep_test(snapshot_state_test
 target_compile_definitions(snapshot_state_test PRIVATE
   SNAPSHOT_GOLDEN="${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/snapshot_state_fuzz/${golden_${SKEP_ARCHITECTURE}}")
 skep_test(snapshot_credentials_test SOURCES credentials_test.c LINK snapshot_checkpoint)
+skep_test(snapshot_volumes_test SOURCES volumes_test.c LINK snapshot_checkpoint)
