@@ -1,5 +1,7 @@
 #include "agent/runners/http/processes.h"
 
+#include "agent/runners/c/skep_runner.h"
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/file.h"
 
@@ -217,11 +219,26 @@ struct status processes_announce(struct bytes restored, struct errmsg *msg)
     return marker_write("restored", restored, msg);
 }
 
+/* A server that exposes /tmp would reveal its seed. The file stays for programs that start later,
+ * and one that is starting now may still take its seed from there. */
+static struct status entropy_replace(struct errmsg *msg)
+{
+    char path[PATH_MAX];
+    uint8_t other[SKEP_ENTROPY_BYTES];
+    AUTO_CLOSE int fd = open(path_of("restored", path), O_WRONLY | O_CLOEXEC);
+    return fd >= 0 && getentropy(other, sizeof other) == 0 &&
+                   file_write(fd, bytes_of(other, sizeof other))
+               ? status_ok()
+               : file_error(msg, "write", path);
+}
+
 struct status processes_resume(struct errmsg *msg)
 {
-    return threads_await(true)
-               ? failure_check(msg)
-               : status_fail(msg, STATUS_FAILED, "a Python process does not let Skep reseed it");
+    if (!threads_await(true)) {
+        return status_fail(msg, STATUS_FAILED, "a Python process does not let Skep reseed it");
+    }
+    TRY(failure_check(msg));
+    return entropy_replace(msg);
 }
 
 int processes_run(const char *action)

@@ -31,7 +31,7 @@ void processes_expect(const char *runner);
 struct status processes_prepare(pid_t root, bool has_hook, struct errmsg *msg);
 /* Leaves the frame's data for the processes. IO. */
 struct status processes_announce(struct bytes restored, struct errmsg *msg);
-/* Returns once each process has taken that data. FAILED. */
+/* Returns once each process has taken that data, and its entropy is overwritten. FAILED; IO. */
 struct status processes_resume(struct errmsg *msg);
 /* Runs the command above, for the parent's processes. Returns the exit code. */
 int processes_run(const char *action);

@@ -90,6 +90,13 @@ class Restored(WebCase):
         names = "[os.getenv(name) for name in ('SKEP_INSTANCE', 'SKEP_NODE', 'PYTHONPATH', 'SKEP_PROCESSES')]"
         self.assertEqual(self.ask(runner, names), [["i-new", "n2", "/own", None]] * 2)
 
+    def test_the_seed_stays_in_no_file(self) -> None:
+        folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.assertEqual(self.restore(WORKERS, SKEP_PROCESSES=str(folder))[1].status, OK)
+        left = (folder / "restored").read_bytes()
+        self.assertNotEqual(left[:len(ENTROPY)], ENTROPY)
+        self.assertEqual(left[len(ENTROPY):], b"i-new\0n2")
+
     def test_a_process_that_cannot_be_reseeded_fails_the_restore(self) -> None:
         _, answer = self.restore(f"""{WORKERS}\nhandle("setattr(numpy.random, 'set_state', None)")""")
         self.assertEqual(answer.status, FAILED)
