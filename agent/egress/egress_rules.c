@@ -80,7 +80,7 @@ bool egress_resolves(const struct config_network *n, bool internet)
 static bool has_internet(const struct egress_rule *rules, size_t count)
 {
     size_t i = 0;
-    while (i < count && !rules[i].internet) {
+    while (i < count && !(rules[i].internet && rules[i].port_first == 0)) {
         i++;
     }
     return i < count;
@@ -314,7 +314,9 @@ static void put_limit(struct egress_rules_writer *w, const struct config_network
 
 #define INTERNET_START "ip daddr != {"
 
-static void put_internet(struct egress_rules_writer *w, const char *link)
+/* With a port, the rule is RANGE:PORT/public. */
+static void put_internet(struct egress_rules_writer *w, const char *link,
+                         const struct egress_rule *r)
 {
     char ranges[160] = "";
     for (size_t i = 0, used = 0; egress_private_range_at(i) != nullptr; i++) {
@@ -322,8 +324,16 @@ static void put_internet(struct egress_rules_writer *w, const char *link)
                                  egress_private_range_at(i));
         CHECK(used < sizeof ranges);
     }
-    PUT(w, "add rule inet %s c_%s " INTERNET_START "%s } tcp dport { 80, 443 } goto n_%s", w->table,
-        link, ranges, link);
+    char range[IP_RANGE_BYTES];
+    char match[IP_RANGE_BYTES + sizeof "ip daddr  tcp dport 65535"] = "tcp dport { 80, 443 }";
+    ip_range_format(&r->to, range);
+    if (r->to.bits != 0) {
+        (void)snprintf(match, sizeof match, "ip daddr %s tcp dport %u", range, r->port_first);
+    } else if (r->port_first != 0) {
+        (void)snprintf(match, sizeof match, "tcp dport %u", r->port_first);
+    }
+    PUT(w, "add rule inet %s c_%s " INTERNET_START "%s } %s goto n_%s", w->table, link, ranges,
+        match, link);
 }
 
 static void put_rule(struct egress_rules_writer *w, const char *link, const struct egress_rule *r)
@@ -331,7 +341,7 @@ static void put_rule(struct egress_rules_writer *w, const char *link, const stru
     char range[IP_RANGE_BYTES];
     char ports[16];
     if (r->internet) {
-        put_internet(w, link);
+        put_internet(w, link, r);
         return;
     }
     ip_range_format(&r->to, range);
@@ -533,6 +543,19 @@ static bool read_own(const char *text, struct egress_place *out)
     return true;
 }
 
+/* What put_internet writes behind the private ranges. */
+static bool read_internet(const char *text, struct egress_rule *out)
+{
+    char range[WORD_BYTES] = "0.0.0.0/0";
+    char port[8];
+    char rule[2 * WORD_BYTES] = EGRESS_INTERNET;
+    if (sscanf(text, "} tcp dport %7[0-9]", port) == 1 ||
+        sscanf(text, "} ip daddr %63s tcp dport %7[0-9]", range, port) == 2) {
+        (void)snprintf(rule, sizeof rule, "%s:%s/public", range, port);
+    }
+    return status_is_ok(egress_rule_parse(rule, out, nullptr));
+}
+
 /* "ip daddr 10.0.0.0/8 tcp dport 443 goto n_...", as put_rule writes it. */
 static bool read_rule(const char *text, struct egress_rule *out)
 {
@@ -543,7 +566,7 @@ static bool read_rule(const char *text, struct egress_rule *out)
     char rule[2 * WORD_BYTES + 32];
     int end = 0;
     if (strncmp(text, INTERNET_START, strlen(INTERNET_START)) == 0) {
-        return status_is_ok(egress_rule_parse(EGRESS_INTERNET, out, nullptr));
+        return read_internet(text + strcspn(text, "}"), out);
     }
     if (sscanf(text, "meta nfproto %4s %3s dport %15s goto n_%n", family, protocol, ports, &end) ==
         3) {

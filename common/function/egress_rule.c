@@ -10,6 +10,11 @@
 
 enum { DNS_PORT = 53, HTTP_PORT = 80, HTTPS_PORT = 443 };
 
+/* RANGE:80/public and RANGE:443/public are the parts of "internet" in a range, without DNS. Such a
+ * rule has `internet` and a port. Plain rules cannot replace it: the public addresses make about 60
+ * ranges. */
+#define PUBLIC "public"
+
 /* Metadata services lie in the link-local ranges, and where a row says so. */
 static const struct egress_refusal refusals[] = {
     {"0.0.0.0/8", "no destination"},
@@ -207,6 +212,23 @@ static struct status refusal_check(const struct egress_rule *r, struct errmsg *m
     return status_ok();
 }
 
+static struct status public_check(const struct egress_rule *r, struct errmsg *msg)
+{
+    if (r->to.v6 || r->port_first != r->port_last ||
+        (r->port_first != HTTP_PORT && r->port_first != HTTPS_PORT)) {
+        return status_fail(msg, STATUS_INVALID, "/" PUBLIC " needs IPv4, and the port 80 or 443");
+    }
+    for (size_t i = 0; egress_private_range_at(i) != nullptr; i++) {
+        struct ip_range range;
+        struct status s = ip_range_parse(egress_private_range_at(i), &range, nullptr);
+        CHECK(status_is_ok(s));
+        if (ip_range_holds(&range, &r->to)) {
+            return status_fail(msg, STATUS_INVALID, "the range has no public address");
+        }
+    }
+    return status_ok();
+}
+
 static struct status rule_read(const char *text, struct egress_rule *r, struct errmsg *msg)
 {
     const char *at = text;
@@ -226,7 +248,10 @@ static struct status rule_read(const char *text, struct egress_rule *r, struct e
     at++;
     TRY(ports_read(&at, r, msg));
     r->udp = strcmp(at, "/udp") == 0;
-    if (*at != '\0' && !r->udp && strcmp(at, "/tcp") != 0) {
+    r->internet = strcmp(at, "/" PUBLIC) == 0;
+    if (r->internet) {
+        TRY(public_check(r, msg));
+    } else if (*at != '\0' && !r->udp && strcmp(at, "/tcp") != 0) {
         char quoted[QUOTE_STRING_BYTES];
         text_quote(at, strlen(at), quoted);
         return status_fail(msg, STATUS_INVALID, "\"%s\" is neither /tcp nor /udp", quoted);
@@ -253,12 +278,17 @@ struct status egress_rule_check_use(const struct egress_rule *r, struct errmsg *
                : status_ok();
 }
 
+static bool is_whole_internet(const struct egress_rule *r)
+{
+    return r->internet && r->port_first == 0;
+}
+
 void egress_rule_format(const struct egress_rule *r, char out[EGRESS_RULE_BYTES])
 {
     char range[IP_RANGE_BYTES];
     char address[IP_RANGE_BYTES];
     char ports[16];
-    if (r->internet) {
+    if (is_whole_internet(r)) {
         (void)snprintf(out, EGRESS_RULE_BYTES, EGRESS_INTERNET);
         return;
     }
@@ -269,8 +299,9 @@ void egress_rule_format(const struct egress_rule *r, char out[EGRESS_RULE_BYTES]
     if (r->port_last != r->port_first) {
         (void)snprintf(ports, sizeof ports, "%u-%u", r->port_first, r->port_last);
     }
+    const char *kind = r->internet ? PUBLIC : r->udp ? "udp" : "tcp";
     (void)snprintf(out, EGRESS_RULE_BYTES, "%s%s%s/%u:%s/%s", r->to.v6 ? "[" : "", address,
-                   r->to.v6 ? "]" : "", r->to.bits, ports, r->udp ? "udp" : "tcp");
+                   r->to.v6 ? "]" : "", r->to.bits, ports, kind);
 }
 
 static bool touches_private_range(const struct ip_range *r)
@@ -288,8 +319,8 @@ static bool touches_private_range(const struct ip_range *r)
 
 bool egress_rule_holds(const struct egress_rule *outer, const struct egress_rule *inner)
 {
-    if (inner->internet) {
-        return outer->internet;
+    if (is_whole_internet(inner)) {
+        return is_whole_internet(outer);
     }
     if (outer->udp != inner->udp || !ip_range_holds(&outer->to, &inner->to)) {
         return false;
@@ -299,7 +330,8 @@ bool egress_rule_holds(const struct egress_rule *outer, const struct egress_rule
     }
     return inner->port_first == inner->port_last &&
            (inner->port_first == HTTP_PORT || inner->port_first == HTTPS_PORT) &&
-           !touches_private_range(&inner->to);
+           (is_whole_internet(outer) || inner->port_first == outer->port_first) &&
+           (inner->internet || !touches_private_range(&inner->to));
 }
 
 bool egress_rule_opens(const struct egress_rule *r, const struct ip_range *address, uint16_t port,

@@ -285,12 +285,58 @@ static void agents_of_one_name_have_tables_of_their_own(void **)
     assert_string_not_equal(a, b);
 }
 
+static void a_public_rule_opens_no_private_address(void **)
+{
+    struct egress_rule rule, internet;
+    struct ip_range inside, outside;
+    becomes("0.0.0.0/0:443/public", "0.0.0.0/0:443/public");
+    is_refused("0.0.0.0/0:22/public", "the port 80 or 443");
+    is_refused("[2000::]/3:443/public", "needs IPv4");
+    is_refused("10.1.0.0/16:443/public", "no public address");
+    assert_int_equal(egress_rule_parse("0.0.0.0/0:443/public", &rule, nullptr).code, STATUS_OK);
+    assert_int_equal(egress_rule_parse("internet", &internet, nullptr).code, STATUS_OK);
+    assert_int_equal(ip_range_parse("10.0.0.5", &inside, nullptr).code, STATUS_OK);
+    assert_int_equal(ip_range_parse("203.0.113.7", &outside, nullptr).code, STATUS_OK);
+    assert_true(egress_rule_opens(&rule, &outside, 443, false));
+    assert_false(egress_rule_opens(&rule, &outside, 80, false));
+    assert_false(egress_rule_opens(&rule, &inside, 443, false));
+    assert_true(egress_rule_holds(&internet, &rule) && !egress_rule_holds(&rule, &internet));
+}
+
+static void public_rules_are_read_back_from_a_cell_s_text(void **)
+{
+    static const char *const texts[] = {"0.0.0.0/0:443/public", "192.0.0.0/8:80/public",
+                                        "internet"};
+    struct config_network network = {};
+    struct egress_cell cell = {.count = countof(texts)}, back;
+    struct buffer text = {};
+    assert_int_equal(ip_range_parse("100.64.128.0/18", &network.range, nullptr).code, STATUS_OK);
+    assert_int_equal(ip_range_parse("[fd00::]/64", &network.range6, nullptr).code, STATUS_OK);
+    egress_place_of(&network, 1, &cell.place);
+    for (size_t i = 0; i < countof(texts); i++) {
+        assert_int_equal(egress_rule_parse(texts[i], &cell.rules[i], nullptr).code, STATUS_OK);
+    }
+    const struct egress_table table = {.name = "t", .network = &network};
+    assert_int_equal(egress_cell_text(&table, &cell, &text).code, STATUS_OK);
+    assert_int_equal(egress_cell_read(bytes_of(text.data, text.size), &back, nullptr).code,
+                     STATUS_OK);
+    assert_int_equal(back.count, countof(texts));
+    for (size_t i = 0; i < countof(texts); i++) {
+        char out[EGRESS_RULE_BYTES];
+        egress_rule_format(&back.rules[i], out);
+        assert_string_equal(out, texts[i]);
+    }
+    buffer_close(&text);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(rules_have_one_canonical_text),
         cmocka_unit_test(what_is_no_rule_is_refused_with_its_reason),
         cmocka_unit_test(what_is_always_refused_can_be_no_rule),
+        cmocka_unit_test(a_public_rule_opens_no_private_address),
+        cmocka_unit_test(public_rules_are_read_back_from_a_cell_s_text),
         cmocka_unit_test(places_of_a_range_do_not_meet),
         cmocka_unit_test(refusals_come_before_what_a_rule_opens),
         cmocka_unit_test(limits_and_the_resolver_are_the_configuration_s),

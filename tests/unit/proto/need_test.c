@@ -76,12 +76,27 @@ static void a_state_does_not_hold_more_than_its_version_has(void **)
     arena_close(&a);
 }
 
+static void a_public_egress_rule_needs_version_22(void **)
+{
+    struct function_spec spec = {.egress = &(struct text){"0.0.0.0/0:443/public"},
+                                 .egress_count = 1};
+    const struct command deploy = {.type = COMMAND_DEPLOY, .command_deploy.spec = &spec};
+    struct command setting = {
+        .type = COMMAND_SETTING,
+        .command_setting = {.key = "namespaces.egress", .value = "0.0.0.0/0:443/public"}};
+    assert_int_equal(command_need(&deploy).version, 22);
+    assert_int_equal(command_need(&setting).version, 22);
+    spec.egress->text = setting.command_setting.value = "0.0.0.0/0:443/tcp";
+    assert_true(command_need(&deploy).version < 22 && command_need(&setting).version < 22);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(what_the_first_version_had_needs_version_1),
         cmocka_unit_test(each_command_after_the_oldest_version_has_a_version),
         cmocka_unit_test(a_new_cluster_version_needs_itself),
+        cmocka_unit_test(a_public_egress_rule_needs_version_22),
         cmocka_unit_test(a_command_of_a_later_version_is_not_read),
         cmocka_unit_test(a_state_does_not_hold_more_than_its_version_has),
     };
