@@ -1,15 +1,17 @@
 #include "scheduler/state/egress_ceiling.h"
 
 #include "proto/builders.h"
+#include "proto/stored_versions.h"
 #include "scheduler/state/catalog_internal.h"
 
+#include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
 
 struct egress_ceiling egress_ceiling_of(const struct catalog *c, const char *function,
                                         const struct command_setting *change)
 {
-    struct egress_ceiling ceiling;
+    struct egress_ceiling ceiling = {.is_before_22 = catalog_cluster_version(c) < VERSION_22};
     struct name space;
     qname_namespace(function, &space);
     (void)snprintf(ceiling.setting, sizeof ceiling.setting, NAMESPACE_SETTINGS "%s." EGRESS_WORD,
@@ -62,18 +64,10 @@ struct status egress_ceiling_check(const struct egress_ceiling *ceiling,
     return status_ok();
 }
 
-/* False: no rule says what both open. */
-static bool rules_intersect(const struct egress_rule *a, const struct egress_rule *b,
-                            struct egress_rule *out)
+static bool both_hold(const struct egress_rule *a, const struct egress_rule *b,
+                      const struct egress_rule *inner)
 {
-    *out = a->internet ? *b : *a;
-    if (!a->internet && !b->internet) {
-        out->to = a->to.bits > b->to.bits ? a->to : b->to;
-        out->port_first = a->port_first > b->port_first ? a->port_first : b->port_first;
-        out->port_last = a->port_last < b->port_last ? a->port_last : b->port_last;
-    }
-    return out->port_first <= out->port_last && egress_rule_holds(a, out) &&
-           egress_rule_holds(b, out);
+    return egress_rule_holds(a, inner) && egress_rule_holds(b, inner);
 }
 
 static void rule_add(struct setting_egress *to, const struct egress_rule *rule)
@@ -84,10 +78,41 @@ static void rule_add(struct setting_egress *to, const struct egress_rule *rule)
     }
 }
 
-static void shared_add(struct setting_egress *to, const char *text,
-                       const struct setting_egress *within)
+/* A range without a public address makes no valid rule with /public. */
+static bool rule_is_valid(const struct egress_rule *rule)
 {
-    struct egress_rule rule, other, both;
+    char text[EGRESS_RULE_BYTES];
+    egress_rule_format(rule, text);
+    return status_is_ok(egress_rule_parse(text, &(struct egress_rule){}, nullptr));
+}
+
+static void intersection_add(struct setting_egress *to, const struct egress_rule *a,
+                             const struct egress_rule *b, bool is_before_22)
+{
+    static const uint16_t internet_ports[] = {80, 443};
+    struct egress_rule both = {.to = a->to.bits > b->to.bits ? a->to : b->to, .udp = a->udp};
+    if (!a->internet && !b->internet) {
+        both.port_first = a->port_first > b->port_first ? a->port_first : b->port_first;
+        both.port_last = a->port_last < b->port_last ? a->port_last : b->port_last;
+        if (both.port_first <= both.port_last && both_hold(a, b, &both)) {
+            rule_add(to, &both);
+        }
+        return;
+    }
+    for (size_t i = 0; i < countof(internet_ports); i++) {
+        both.port_first = both.port_last = internet_ports[i];
+        both.internet = false;
+        both.internet = !is_before_22 && !both_hold(a, b, &both);
+        if (both_hold(a, b, &both) && rule_is_valid(&both)) {
+            rule_add(to, &both);
+        }
+    }
+}
+
+static void shared_add(struct setting_egress *to, const char *text,
+                       const struct setting_egress *within, bool is_before_22)
+{
+    struct egress_rule rule, other;
     if (!status_is_ok(egress_rule_parse(text, &rule, nullptr))) {
         return;
     }
@@ -96,9 +121,8 @@ static void shared_add(struct setting_egress *to, const char *text,
         return;
     }
     for (size_t i = 0; i < within->count; i++) {
-        if (status_is_ok(egress_rule_parse(within->rules[i], &other, nullptr)) &&
-            rules_intersect(&rule, &other, &both)) {
-            rule_add(to, &both);
+        if (status_is_ok(egress_rule_parse(within->rules[i], &other, nullptr))) {
+            intersection_add(to, &rule, &other, is_before_22);
         }
     }
 }
@@ -109,7 +133,7 @@ void egress_ceiling_narrow(const struct egress_ceiling *ceiling, struct setting_
         struct setting_egress allowed, both = {.count = 0};
         rules_read(ceiling, &allowed);
         for (size_t i = 0; i < rules->count; i++) {
-            shared_add(&both, rules->rules[i], &allowed);
+            shared_add(&both, rules->rules[i], &allowed, ceiling->is_before_22);
         }
         *rules = both;
     }
@@ -137,8 +161,9 @@ void egress_ceiling_grant(const struct catalog *c, const struct function_spec *s
     }
     if (spec->builder != BUILDER_NONE) {
         const char *value = catalog_setting_after(c, BUILDER_SETTINGS EGRESS_WORD, change);
-        egress_ceiling_narrow(
-            &(struct egress_ceiling){.value = value != nullptr ? value : EGRESS_INTERNET}, out);
+        const struct egress_ceiling builders = {.value = value != nullptr ? value : EGRESS_INTERNET,
+                                                .is_before_22 = ceiling.is_before_22};
+        egress_ceiling_narrow(&builders, out);
     }
 }
 
@@ -165,7 +190,7 @@ struct egress_text egress_ceiling_default(const struct egress_ceiling *ceiling)
 {
     struct setting_egress rules = {.rules = {EGRESS_INTERNET}, .count = 1};
     struct egress_text out = {"none"};
-    egress_ceiling_narrow(ceiling, &rules);
+    egress_ceiling_narrow(&(struct egress_ceiling){.value = ceiling->value}, &rules);
     for (size_t i = 0, used = 0; i < rules.count; i++) {
         used += (size_t)snprintf(out.text + used, sizeof out.text - used, "%s%s",
                                  i == 0 ? "" : ", ", rules.rules[i]);

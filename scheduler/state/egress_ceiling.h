@@ -17,6 +17,7 @@ struct catalog;
 struct egress_ceiling {
     const char *value; /* of the setting; NULL: there is no ceiling */
     char setting[sizeof NAMESPACE_SETTINGS + NAME_BYTES_MAX + sizeof EGRESS_WORD];
+    bool is_before_22; /* Agents may not know RANGE:PORT/public, so narrowing makes no such rule. */
 };
 
 /* function: a qualified name. change: a setting that counts as applied, or NULL. The value is
@@ -29,8 +30,8 @@ struct egress_ceiling egress_ceiling_of(const struct catalog *c, const char *fun
 struct status egress_ceiling_check(const struct egress_ceiling *ceiling,
                                    const struct function_spec *spec, struct errmsg *msg);
 
-/* Keeps what both the rules and the ceiling open. A rule that opens private addresses shares
- * nothing with `internet`. */
+/* Keeps what both the rules and the ceiling open. A range with private addresses shares
+ * RANGE:PORT/public with `internet`. */
 void egress_ceiling_narrow(const struct egress_ceiling *ceiling, struct setting_egress *rules);
 
 /* The rules that an instance of the revision gets. A builder's also follow builder.egress. */
@@ -48,7 +49,8 @@ struct egress_text {
     char text[MANIFEST_EGRESS_MAX * (EGRESS_RULE_BYTES + sizeof ", ")];
 };
 /* The value of `network.egress: default`, in the form of the setting: `internet`, within the
- * ceiling. Untrusted code gets the default, so it never has a private address. */
+ * ceiling. Untrusted code gets the default, so it never has a private address. Before version 22,
+ * the leader refuses to deploy a default that has RANGE:PORT/public. */
 struct egress_text egress_ceiling_default(const struct egress_ceiling *ceiling);
 
 /* Writes a value for the namespace's own setting that has the added rules too. In place of no

@@ -307,6 +307,20 @@ static void an_upgrade_narrows_stored_defaults_until_their_rules_are_named(void 
     assert_non_null(strstr(stored_rules(core_catalog(w->core), "same"), BOTH));
 }
 
+static void an_upgrade_keeps_the_public_part_of_a_wide_default(void **)
+{
+    static struct text wide[] = {{"0.0.0.0/0:443/tcp"}};
+    world_replay_as(w, VERSION_21);
+    store_setting(CEILING, "0.0.0.0/0:443");
+    w->spec.egress = wide;
+    w->spec.egress_count = countof(wide);
+    w->spec.egress_optional = true;
+    deploy("user/kim", "f", 1, "");
+    world_raise(w, VERSION_22);
+    call();
+    assert_string_equal(rules, "0.0.0.0/0:443/public ");
+}
+
 static void a_restore_narrows_stored_defaults(void **)
 {
     struct arena a = {};
@@ -338,6 +352,7 @@ int main(void)
         WORLD_TEST(an_upgrade_stops_a_cell_where_gvisor_is_required),
         WORLD_TEST(an_upgrade_closes_an_instance_above_the_ceiling),
         WORLD_TEST(an_upgrade_narrows_stored_defaults_until_their_rules_are_named),
+        WORLD_TEST(an_upgrade_keeps_the_public_part_of_a_wide_default),
         WORLD_TEST(a_restore_narrows_stored_defaults),
     };
     return cmocka_run_group_tests(tests, nullptr, nullptr);
