@@ -4,6 +4,7 @@
 #include "proto/stored_versions.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/egress_ceiling.h"
+#include "scheduler/state/function_changes.h"
 #include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/revision_history.h"
 
@@ -166,6 +167,10 @@ void deployed_limits_upgrade(struct catalog *c, const struct catalog *from, uint
         bool loses = false;
         for (struct catalog_revision *r = f->revisions; r != nullptr; r = r->next) {
             const bool narrowed = had_default(f, &r->spec, &ceiling) && default_narrow(c, f, r);
+            if (narrowed && jobs_holds_queued(jobs_function_find(&c->jobs, f->name)) > 0) {
+                /* The revision no longer shows what its sandboxes have got. */
+                function_changes_add_narrowing(c, f, &r->id);
+            }
             const bool exceeds = egress_ceiling_cuts(c, &r->spec) ||
                                  (requires_gvisor && !isolation_meets_gvisor(&r->spec));
             loses = loses || ((narrowed || exceeds) && may_get_work(c, f, r));

@@ -7,6 +7,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#define BY_UPGRADE "upgrade" /* A user is ROLE/NAME. */
+
 enum { BY_BYTES = sizeof((struct catalog_revision *)nullptr)->by };
 
 /* The items may borrow from the changes that they replace. */
@@ -117,6 +119,27 @@ void function_changes_follow(struct catalog *c, const struct command *cmd)
         (void)snprintf(r->by, sizeof r->by, "%s", change.by);
     }
     change_add(f, &change);
+}
+
+void function_changes_add_narrowing(const struct catalog *c, struct catalog_function *f,
+                                    const struct digest *revision)
+{
+    const struct function_change change = {
+        .kind = CHANGE_RESTART, .time_ms = c->time_ms, .revision = *revision, .by = BY_UPGRADE};
+    change_add(f, &change);
+}
+
+bool function_changes_has_narrowing(const struct catalog_function *f, const struct digest *revision,
+                                    uint64_t since_ms)
+{
+    for (size_t k = 0; f->changes != nullptr && k < f->changes->count; k++) {
+        const struct function_change *item = &f->changes->items[k];
+        if (item->time_ms >= since_ms && strcmp(item->by, BY_UPGRADE) == 0 &&
+            digest_compare(&item->revision, revision) == 0) {
+            return true;
+        }
+    }
+    return false;
 }
 
 struct status function_changes_import(struct catalog_function *f, const struct state_function *from,

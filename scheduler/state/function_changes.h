@@ -27,6 +27,12 @@ struct function_changes {
 
 /* Records a command that has been applied, if it is such a change. */
 void function_changes_follow(struct catalog *c, const struct command *cmd);
+/* Records that the upgrade takes rules from the revision (deployed_limits.h), as a restart. */
+void function_changes_add_narrowing(const struct catalog *c, struct catalog_function *f,
+                                    const struct digest *revision);
+/* Whether such a record has this time or a later one. */
+bool function_changes_has_narrowing(const struct catalog_function *f, const struct digest *revision,
+                                    uint64_t since_ms);
 /* Takes the changes of a stored function. CORRUPT. */
 struct status function_changes_import(struct catalog_function *f, const struct state_function *from,
                                       struct errmsg *msg);

@@ -321,6 +321,27 @@ static void an_upgrade_keeps_the_public_part_of_a_wide_default(void **)
     assert_string_equal(rules, "0.0.0.0/0:443/public ");
 }
 
+static void expect_sandbox_after_upgrade(bool has_default, enum invocation_state state)
+{
+    world_replay_as(w, VERSION_21);
+    store_setting(CEILING, "internet, " DATABASE);
+    w->spec.egress_optional = has_default;
+    const struct job *j = sandbox_open();
+    world_raise(w, VERSION_22);
+    world_run(w, 2 * OPEN_WORK_CHECK_MS);
+    assert_int_equal(j->state, state);
+}
+
+static void an_upgrade_ends_a_sandbox_with_the_earlier_default(void **)
+{
+    expect_sandbox_after_upgrade(true, INVOCATION_CANCELED);
+}
+
+static void an_upgrade_spares_a_sandbox_with_named_rules(void **)
+{
+    expect_sandbox_after_upgrade(false, INVOCATION_QUEUED);
+}
+
 static void a_restore_narrows_stored_defaults(void **)
 {
     struct arena a = {};
@@ -353,6 +374,8 @@ int main(void)
         WORLD_TEST(an_upgrade_closes_an_instance_above_the_ceiling),
         WORLD_TEST(an_upgrade_narrows_stored_defaults_until_their_rules_are_named),
         WORLD_TEST(an_upgrade_keeps_the_public_part_of_a_wide_default),
+        WORLD_TEST(an_upgrade_ends_a_sandbox_with_the_earlier_default),
+        WORLD_TEST(an_upgrade_spares_a_sandbox_with_named_rules),
         WORLD_TEST(a_restore_narrows_stored_defaults),
     };
     return cmocka_run_group_tests(tests, nullptr, nullptr);
