@@ -1,5 +1,6 @@
 #include "scheduler/core/cluster/deploy_leases.h"
 
+#include "proto/stored_versions.h"
 #include "scheduler/core/access/access_rows.h"
 #include "scheduler/core/access/gate.h"
 #include "scheduler/core/base/clock.h"
@@ -199,6 +200,9 @@ static bool has_sandbox_of_another(const struct core *c, const char *function, c
 static void deployer_check(struct core *c, struct core_time now, const struct catalog_function *f,
                            struct deploy_lease *l)
 {
+    if (catalog_cluster_version(&c->catalog) < VERSION_22) {
+        return; /* A revision names only its first deployer. */
+    }
     const char *slash = strchr(catalog_current(f)->by, '/'); /* ROLE/NAME */
     if (slash == nullptr || now.mono_us >= l->functions_until_us ||
         may_deploy(c, now, slash + 1, f->name)) {

@@ -2,6 +2,7 @@
 #include "tests/unit/scheduler/gate_world.h"
 
 #include "proto/holds.h"
+#include "proto/stored_versions.h"
 #include "scheduler/core/cluster/deploy_leases.h"
 
 enum { HOUR_MS = 3600 * 1000, PASS_MS = 1100, DORA = 5 };
@@ -335,6 +336,17 @@ static void a_run_ends_with_the_right_of_its_last_deployer(void **)
     assert_int_equal(jobs(), 2);
 }
 
+static void before_version_22_no_run_ends_with_its_first_deployer(void **)
+{
+    world_replay_as(w, VERSION_21);
+    grant(w, "kim", "developer", "a");
+    run_begin("user/kim", "a/box");
+    run_begin("user/olga", "a/box");
+    ALICE_DOES(w, USER_PUT, user_put, .name = "kim", .change = USER_REMOVE);
+    run_for(2 * PASS_MS);
+    assert_true(has("a/box"));
+}
+
 static void a_shared_function_outlasts_its_deployer_for_other_sandboxes(void **)
 {
     grant(w, "kim", "developer", "a");
@@ -391,6 +403,7 @@ int main(void)
         WITH(setup_leases, a_deletion_spares_what_was_taken_over),
         WITH(setup_leases, a_secret_stays_while_another_function_uses_it),
         WITH(setup_leases, a_run_ends_with_the_right_of_its_last_deployer),
+        WITH(setup_leases, before_version_22_no_run_ends_with_its_first_deployer),
         WITH(setup_leases, a_shared_function_outlasts_its_deployer_for_other_sandboxes),
         WITH(setup_leases, leases_need_the_rights_of_their_deletions),
     };
