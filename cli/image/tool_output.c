@@ -12,8 +12,23 @@
 
 static const char cut_note[] = "skep: the start of this output is left out; --verbose shows it";
 
+struct hidden_value {
+    struct hidden_value *next;
+    size_t size;
+    uint8_t data[];
+};
+
+/* A mask holds few values, so the output passes through a chain of masks. Longer values come first,
+ * since a value is no longer found once a part of it is masked. */
+struct mask_link {
+    struct logmask mask;
+    struct mask_link *next;
+    struct tool_output *output;
+};
+
 static bool shows_all;
-static struct logmask mask;
+static struct hidden_value *hidden; /* the longest first */
+static struct mask_link *masks;     /* made from `hidden` when a tool begins */
 
 void tool_output_set_verbose(bool verbose)
 {
@@ -28,12 +43,23 @@ bool tool_output_is_verbose(void)
 void tool_output_hide(struct bytes secret)
 {
     secret.size = secret.size < LOGMASK_VALUE_BYTES_MAX ? secret.size : LOGMASK_VALUE_BYTES_MAX;
-    (void)mem_must(status_is_ok(logmask_add(&mask, secret)) ? &mask : nullptr);
+    if (secret.size < LOGMASK_VALUE_BYTES_MIN) {
+        return;
+    }
+    struct hidden_value **at = &hidden;
+    while (*at != nullptr && (*at)->size > secret.size) {
+        at = &(*at)->next;
+    }
+    struct hidden_value *v = mem_must(mem_zalloc(1, sizeof *v + secret.size));
+    v->next = *at;
+    v->size = secret.size;
+    memcpy(v->data, secret.data, secret.size);
+    *at = v;
 }
 
 bool tool_output_is_unchanged(void)
 {
-    return shows_all && mask.count == 0;
+    return shows_all && hidden == nullptr;
 }
 
 /* ---- Lines ---- */
@@ -128,12 +154,29 @@ static void slow_lines_show(struct tool_output *o)
 
 /* ---- A tool ---- */
 
+static void masks_make(struct tool_output *o)
+{
+    struct mask_link **at = &masks;
+    for (const struct hidden_value *v = hidden; v != nullptr; v = v->next) {
+        if (*at != nullptr && (*at)->mask.count == LOGMASK_VALUES_MAX) {
+            at = &(*at)->next;
+        }
+        if (*at == nullptr) {
+            *at = mem_must(mem_zalloc(1, sizeof **at));
+            (*at)->output = o;
+        }
+        const struct status added = logmask_add(&(*at)->mask, bytes_of(v->data, v->size));
+        (void)mem_must(status_is_ok(added) ? *at : nullptr);
+    }
+}
+
 void tool_output_begin(struct tool_output *o, enum tool_kind kind, const char *subject,
                        const char *activity)
 {
     const uint64_t slow_s = kind == TOOL_OF_USER ? TOOL_OF_USER_SLOW_S : TOOL_OF_SKEP_SLOW_S;
     *o = (struct tool_output){.kind = kind,
                               .slow_at_us = clock_now_us(clock_real()) + slow_s * 1000000};
+    masks_make(o);
     if (!shows_all) {
         meter_begin(subject, activity, 0);
     }
@@ -158,9 +201,30 @@ static void masked_take(void *data, struct bytes text)
     }
 }
 
+static void link_pass(void *data, struct bytes text)
+{
+    const struct mask_link *from = data;
+    if (from->next != nullptr) {
+        (void)logmask_write(&from->next->mask, text, link_pass, from->next);
+    } else {
+        masked_take(from->output, text);
+    }
+}
+
+static void masks_end(void)
+{
+    while (masks != nullptr) {
+        struct mask_link *first = masks;
+        logmask_end(&first->mask, link_pass, first);
+        masks = first->next;
+        logmask_close(&first->mask);
+        mem_free(first);
+    }
+}
+
 void tool_output_write(struct tool_output *o, struct bytes text)
 {
-    (void)logmask_write(&mask, text, masked_take, o);
+    link_pass(&(struct mask_link){.next = masks, .output = o}, text);
     if (shows_all) {
         return;
     }
@@ -173,7 +237,7 @@ void tool_output_write(struct tool_output *o, struct bytes text)
 
 void tool_output_end(struct tool_output *o, bool failed)
 {
-    logmask_end(&mask, masked_take, o);
+    masks_end();
     meter_end();
     if (o->line_size > 0) {
         line_finish(o, bytes_of("\n", 1));

@@ -36,7 +36,7 @@ struct tool_output {
  * sizes and times of its steps. This holds for the whole process. */
 void tool_output_set_verbose(bool verbose);
 bool tool_output_is_verbose(void);
-/* From now on, no tool's output shows this value, as agent/cell/common/logmask.h describes. */
+/* No tool that begins later shows this value, as agent/cell/common/logmask.h describes. */
 void tool_output_hide(struct bytes secret);
 /* Whether all output is shown as it is, so that a tool may write to standard error itself. */
 bool tool_output_is_unchanged(void);

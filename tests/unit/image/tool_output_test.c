@@ -94,6 +94,21 @@ static void a_secret_is_hidden_however_it_is_cut_and_shown(void **)
     }
 }
 
+static void no_number_of_secrets_shows_one(void **)
+{
+    enum { COUNT = 3 * 64 }; /* Each variable may be a URL with a name and a password. */
+    char value[64];
+    tool_output_hide(bytes_of("password", strlen("password")));
+    for (int i = 0; i < COUNT; i++) {
+        const int size = snprintf(value, sizeof value, "%03d:password@host", i);
+        tool_output_hide(bytes_of(value, (size_t)size));
+    }
+    for (int i = 0; i < COUNT; i++) {
+        (void)snprintf(value, sizeof value, "%03d:password@host, password", i);
+        expect(TOOL_OF_USER, value, true, "***, ***\n");
+    }
+}
+
 static void endless_output_keeps_its_end(void **)
 {
     static char line[2 * TOOL_OUTPUT_LINE_BYTES_MAX + 1];
@@ -117,6 +132,7 @@ int main(void)
         cmocka_unit_test(verbose_shows_everything),
         cmocka_unit_test(endless_output_keeps_its_end),
         cmocka_unit_test(a_secret_is_hidden_however_it_is_cut_and_shown),
+        cmocka_unit_test(no_number_of_secrets_shows_one),
     };
     return cmocka_run_group_tests_name("tool_output", tests, nullptr, nullptr);
 }
