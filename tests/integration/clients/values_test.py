@@ -321,6 +321,16 @@ class Dicts(InFolder):
         self.assertEqual(skep.Dict.from_name("new", create_if_missing=True).len(), 0)
         self.assertEqual(sorted(os.listdir(self.folder)), ["made", "new"])
 
+    def test_an_unknown_id_is_refused(self) -> None:
+        self.enterContext(mock.patch.dict(place.INSTANCE, namespace="lab"))
+        self.addCleanup(dictionary.cluster.namespace.cache_clear)
+        self.assertRaisesRegex(skep.exception.NotFoundError, "there is no Dict unknown", skep.Dict.from_id("unknown").len)
+        with skep.Dict.ephemeral() as unwritten:
+            self.assertEqual(skep.Dict.from_id(unwritten.object_id).len(), 0)
+        self.assertEqual(os.listdir(self.folder), [])
+        with mock.patch.object(place, "is_local", lambda: True), mock.patch("skep.app.volume._existing", return_value=set()):
+            self.assertRaisesRegex(skep.exception.NotFoundError, "there is no volume unknown", skep.Volume.from_id("unknown").listdir, "/")
+
     def test_a_pickled_dict_keeps_create_if_missing_in_another_process(self) -> None:
         self.enterContext(mock.patch.dict(place.INSTANCE, namespace="lab"))
         self.addCleanup(dictionary.cluster.namespace.cache_clear)

@@ -87,7 +87,7 @@ class Dict:
         orders[7] = "done"
     """
 
-    _required_at = ""  # the place of a from_name without create_if_missing; a pickle may lack it
+    _required_at = ""  # the place of a lookup without create_if_missing; a pickle may lack it
 
     def __init__(self, name: str) -> None:
         self.name = stored_name("Dict", name)
@@ -119,9 +119,11 @@ class Dict:
 
     @staticmethod
     def from_id(dict_id: str, client: object = None) -> Dict:
-        """Returns the Dict that has this `object_id`."""
+        """Returns the Dict that has this `object_id`. It must exist at its first use."""
         place.refuse_keywords("Dict.from_id", {"client": client})
-        return Dict(dict_id)
+        made = Dict(dict_id)
+        made._required_at = place.caller()
+        return made
 
     @scope_static
     @staticmethod
@@ -132,6 +134,7 @@ class Dict:
         made = Dict("ephemeral-" + os.urandom(8).hex())
 
         async def steps(waits: Waits) -> AsyncGenerator[Dict, None]:
+            await _files().ask(waits, Request("mkdir", made.name))  # for from_id
             try:
                 yield made
             finally:

@@ -153,7 +153,7 @@ class Volume:
             return os.listdir("/models")
     """
 
-    _required_at = ""  # the place of a from_name without create_if_missing; a pickle may lack it
+    _required_at = ""  # the place of a lookup without create_if_missing; a pickle may lack it
 
     def __init__(self, name: str, read_only: bool = False) -> None:
         self.name = stored_name("Volume", name)
@@ -192,9 +192,11 @@ class Volume:
 
     @staticmethod
     def from_id(volume_id: str, client: object = None) -> Volume:
-        """Returns the volume that has this `object_id`."""
+        """Returns the volume that has this `object_id`. It must exist at its first use."""
         place.refuse_keywords("Volume.from_id", {"client": client})
-        return Volume(volume_id)
+        volume = Volume(volume_id)
+        volume._required_at = place.caller()
+        return volume
 
     @scope_static
     @staticmethod
