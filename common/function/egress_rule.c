@@ -10,9 +10,7 @@
 
 enum { DNS_PORT = 53, HTTP_PORT = 80, HTTPS_PORT = 443 };
 
-/* RANGE:80/public and RANGE:443/public are the parts of "internet" in a range, without DNS. Such a
- * rule has `internet` and a port. Plain rules cannot replace it: the public addresses make about 60
- * ranges. */
+/* Plain rules cannot replace this suffix: the public addresses make about 60 ranges. */
 #define PUBLIC "public"
 
 /* Metadata services lie in the link-local ranges, and where a row says so. */

@@ -6,7 +6,8 @@
  *     10.0.0.0/8:443    192.0.2.7:5432-5433/tcp    [2001:db8::]/32:443/udp
  *
  * The canonical text has everything: 10.0.0.0/8:443/tcp. The rule "internet" stands for the TCP
- * ports 80 and 443 of all IPv4 addresses outside the private ranges.
+ * ports 80 and 443 of all IPv4 addresses outside the private ranges. RANGE:80/public and
+ * RANGE:443/public are its parts in one range, without DNS.
  *
  * Thread: any; no shared state. */
 #ifndef COMMON_FUNCTION_EGRESS_RULE_H
@@ -38,7 +39,7 @@ struct egress_rule {
     struct ip_range to;
     uint16_t port_first, port_last;
     bool udp;
-    bool internet; /* then `to` is 0.0.0.0/0, and there are no ports */
+    bool internet; /* only public addresses; without a port, it is the rule "internet" */
 };
 
 /* Reads the whole of text, RANGE as above. INVALID, with what is wrong; bits of the address beyond
