@@ -8,6 +8,7 @@
 #include "agent/cell/common/fd_packet.h"
 #include "agent/instance/instance.h"
 #include "common/check.h"
+#include "common/file.h"
 #include "common/function/package.h"
 #include "common/log.h"
 #include "tests/lib/fuzz_folder.h"
@@ -261,6 +262,7 @@ static void instance_begin(struct world *w, uint8_t kind)
     CHECK(w->process >= 0);
     i->blank.process = (struct cell_process){INT_MAX, fcntl(w->process, F_DUPFD_CLOEXEC, 0)};
     i->blank.client = (struct cell_client){.fd = cell[1], .open = true};
+    i->spec_fd = file_in_memory("specification", bytes_of("{}", 2));
     CHECK(status_is_ok(instance_launch(i, &msg)));
     i->restoring = kind % 3 == 2;
     CHECK(fd_packet_send(w->cell, bytes_of(&hello, 1), &runner[1], 1) == 0);
