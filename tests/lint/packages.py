@@ -47,8 +47,8 @@ OPTIONAL = {"sudo", "ssh", "micromamba", "node", "npm", "xdg-open", "libcuda.so.
 # deploy/install-toolchain.sh installs these.
 OPTIONAL |= {"gcc", "cc", "gcov", "cmake", "ctest"}
 # The base image's scripts download the first if the node lacks it, and write the second into an image.
-# The examples in other languages use the reader's own compilers.
-PROVIDED = {"cli/build/programs": {"mmdebstrap", "/usr/sbin/policy-rc.d"},
+# The examples in other languages use the reader's own compilers. The Python client starts lsof only on macOS, which includes it, and the BSDs.
+PROVIDED = {"cli/build/programs": {"mmdebstrap", "/usr/sbin/policy-rc.d"}, "clients/python/skep/_client": {"lsof"},
             "docs/examples/go": {"go"}, "docs/examples/rust": {"rustc"}, "docs/examples/java": {"javac"}}
 
 COMMAND = re.compile(
