@@ -11,6 +11,12 @@
 
 enum { BY_BYTES = sizeof((struct catalog_revision *)nullptr)->by };
 
+const char *function_changes_author(const char *by)
+{
+    const char *slash = strchr(by, '/');
+    return slash != nullptr ? slash + 1 : "";
+}
+
 /* The items may borrow from the changes that they replace. */
 static void changes_put(struct catalog_function *f, const struct function_change *items,
                         size_t count)

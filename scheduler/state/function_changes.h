@@ -25,6 +25,9 @@ struct function_changes {
     struct function_change items[]; /* the oldest first; their texts follow */
 };
 
+/* The NAME in the `by` of a command, a change or a revision, which is ROLE/NAME. Empty if it has
+ * another form, as "scheduler" has. */
+const char *function_changes_author(const char *by);
 /* Records a command that has been applied, if it is such a change. */
 void function_changes_follow(struct catalog *c, const struct command *cmd);
 /* Records that the upgrade takes rules from the revision (deployed_limits.h), as a restart. */

@@ -2,6 +2,7 @@
 
 #include "common/manifest/web.h"
 #include "scheduler/state/catalog_internal.h"
+#include "scheduler/state/function_changes.h"
 #include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/revision_history.h"
 #include "scheduler/state/values/function_spec.h"
@@ -401,9 +402,8 @@ static struct status move_check(const struct catalog_function *f,
 static struct status promotion_check(const struct catalog *c, const struct function_spec *spec,
                                      const char *by, struct errmsg *msg)
 {
-    const char *slash = strchr(by, '/');
     TRY(catalog_spec_usable(c, spec, msg));
-    return isolation_allow(c, spec, slash != nullptr ? slash + 1 : "", msg);
+    return isolation_allow(c, spec, function_changes_author(by), msg);
 }
 
 /* *last is the member that was checked last. */

@@ -7,6 +7,7 @@
 #include "scheduler/core/base/clock.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/state/access_callers.h"
+#include "scheduler/state/function_changes.h"
 #include "scheduler/state/jobs/jobs_family.h"
 #include "scheduler/state/releases.h"
 #include "scheduler/state/values/function_spec.h"
@@ -148,8 +149,8 @@ static bool share_manifest(const struct catalog_function *a, const struct catalo
 static bool is_deployers(const struct core *c, const struct catalog_revision *r,
                          const struct job *j)
 {
-    const char *slash = strchr(r->by, '/'); /* ROLE/NAME */
-    return slash != nullptr && j->function->hold == HOLD_NONE && invocation_is_of(c, slash + 1, j);
+    const char *user = function_changes_author(r->by);
+    return user[0] != '\0' && j->function->hold == HOLD_NONE && invocation_is_of(c, user, j);
 }
 
 bool nested_rights_own_job(const struct core *c, const struct catalog_revision *r,

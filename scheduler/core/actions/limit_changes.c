@@ -5,6 +5,7 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/scaling/instance_states.h"
+#include "scheduler/state/function_changes.h"
 #include "scheduler/state/image_quota.h"
 #include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/settings.h"
@@ -26,8 +27,7 @@ static struct status built_check(const struct catalog *c, const struct catalog_r
 static struct status gvisor_check(const struct catalog *c, const struct catalog_revision *r,
                                   const struct command_setting *change, struct errmsg *msg)
 {
-    const char *slash = strchr(r->by, '/'); /* ROLE/NAME */
-    const char *deployer = slash != nullptr ? slash + 1 : "";
+    const char *deployer = function_changes_author(r->by);
     if (r->spec.builder != BUILDER_NONE || isolation_meets_gvisor(&r->spec)) {
         return status_ok();
     }

@@ -12,6 +12,7 @@
 #include "scheduler/core/model/submit.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/access_private.h"
+#include "scheduler/state/function_changes.h"
 #include "scheduler/state/values/deploy_lease.h"
 
 #include <stdio.h>
@@ -203,17 +204,17 @@ static void deployer_check(struct core *c, struct core_time now, const struct ca
     if (catalog_cluster_version(&c->catalog) < VERSION_22) {
         return; /* A revision names only its first deployer. */
     }
-    const char *slash = strchr(catalog_current(f)->by, '/'); /* ROLE/NAME */
-    if (slash == nullptr || now.mono_us >= l->functions_until_us ||
-        may_deploy(c, now, slash + 1, f->name)) {
+    const char *user = function_changes_author(catalog_current(f)->by);
+    if (user[0] == '\0' || now.mono_us >= l->functions_until_us ||
+        may_deploy(c, now, user, f->name)) {
         return;
     }
-    if (has_sandbox_of_another(c, f->name, slash + 1)) {
+    if (has_sandbox_of_another(c, f->name, user)) {
         l->shared_until_us = now.mono_us + DEPLOY_LEASE_MS * UINT64_C(1000);
     } else if (now.mono_us >= l->shared_until_us) {
         l->functions_until_us = 0;
         decisions_of(c, now, ABOUT(.function = f->name),
-                     "its run is ended, because the access of %s has ended", slash + 1);
+                     "its run is ended, because the access of %s has ended", user);
     }
 }
 

@@ -102,8 +102,8 @@ static struct last_deployer last_deployer(const struct catalog_function *f)
 
 static void put_deployer(struct table *t, struct last_deployer last)
 {
-    const char *slash = strchr(last.by, '/'); /* ROLE/NAME */
-    put(t, "owner", VALUE_TEXT, slash != nullptr ? slash + 1 : last.by);
+    const char *user = function_changes_author(last.by);
+    put(t, "owner", VALUE_TEXT, user[0] != '\0' ? user : last.by);
     put_number(t, "deployed_ms", last.time_ms);
 }
 
