@@ -293,8 +293,11 @@ static bool trial_is_unknown(const struct waited *w, const struct record *f)
     if (w->deploy == nullptr || w->trial_requests == TRIAL_REQUESTS_MAX) {
         return false;
     }
-    if (record_is(f, "start", "ready") || record_is(f, "start", "failed")) {
+    if (record_is(f, "start", "ready")) {
         return false;
+    }
+    if (record_is(f, "start", "failed")) { /* Only a trial leads to the rollback at once. */
+        return has_requested_trial(w) && record_is(f, "trial_inherited", "true");
     }
     if (eviction_is_unknown(w, f)) {
         return record_is(f, "trial", "none") || record_is(f, "trial", "passed");

@@ -48,7 +48,8 @@ void trial_start_plan(const struct core *c, struct function_state *f);
  * deploy has not changed a revision that is known to start. */
 void trial_start_request(struct core *c, const char *function, const struct digest *revision);
 /* The same for a deploy that an earlier leader has committed. A revision that is known to start
- * also gets an instance, since that leader may have evicted one for it. */
+ * also gets an instance, since that leader may have evicted one for it. Its failure undoes the
+ * deploy if that has changed the current revision. */
 void trial_start_resume(struct core *c, const char *function, const struct digest *revision);
 /* Requests a trial start of the current revision, unless a release is open. */
 void trial_start_begin(struct core *c, struct function_state *f, bool undoes);

@@ -171,9 +171,9 @@ static void a_failed_deploy_is_undone_although_an_old_instance_serves(void **sta
     expect(w, "a1 invoke v1.1 i1 a\n");
 }
 
-static void an_earlier_revision_that_is_deployed_again_must_start_again(void **state)
+/* Revisions 2 and 3 of "g" have served as i1 and i2, and "g" is scaled to zero. */
+static void have_served_twice(struct world *w)
 {
-    struct world *w = *state;
     have_served(w);
     deploy(w, "g", 3);
     world_run(w, 100);
@@ -181,6 +181,12 @@ static void an_earlier_revision_that_is_deployed_again_must_start_again(void **s
     world_run(w, 1500);
     agent_ended(w, 1, 2, STATUS_OK, "");
     forget_lines(w);
+}
+
+static void an_earlier_revision_that_is_deployed_again_must_start_again(void **state)
+{
+    struct world *w = *state;
+    have_served_twice(w);
     deploy(w, "g", 2);
     fail_three_starts(w, 3);
     expect_function(w, "g", " revision=03ab");
@@ -493,6 +499,33 @@ static void a_new_leader_says_that_it_knows_of_no_trial(void **state)
     expect(w, "a1 start i2 g\n");
 }
 
+/* The leader changes after the deploy of that revision, whose trial then fails. */
+static void fail_under_a_new_leader(struct world *w, unsigned revision)
+{
+    const struct digest id = world_revision(revision);
+    have_served_twice(w);
+    world_deploy(w, "g", revision);
+    world_follow(w, "127.0.0.1:2");
+    world_lead(w, WORLD_TERM);
+    agent_register_empty(w, 1);
+    world_run(w, 500);
+    trial_start_resume(w->core, "g", &id);
+    fail_three_starts(w, 3);
+}
+
+static void a_new_leader_undoes_the_deploy_of_an_earlier_revision(void **state)
+{
+    fail_under_a_new_leader(*state, 2);
+    expect_function(*state, "g", " revision=03ab");
+}
+
+static void a_new_leader_does_not_undo_a_deploy_that_changed_nothing(void **state)
+{
+    fail_under_a_new_leader(*state, 3);
+    expect_function(*state, "g", " revision=03ab");
+    expect_function(*state, "g", "start=failed");
+}
+
 static void an_outcome_says_when_starts_keep_failing(void **state)
 {
     struct world *w = *state;
@@ -757,6 +790,8 @@ int main(void)
         TEST(a_node_that_keeps_refusing_ends_the_trial),
         TEST(a_new_leader_must_be_asked_again),
         TEST(a_new_leader_says_that_it_knows_of_no_trial),
+        TEST(a_new_leader_undoes_the_deploy_of_an_earlier_revision),
+        TEST(a_new_leader_does_not_undo_a_deploy_that_changed_nothing),
         TEST(an_outcome_says_when_starts_keep_failing),
         TEST(an_outcome_says_when_no_node_can_ever_fit),
         TEST(the_trial_waits_for_the_evicted_instance_and_the_check_of_its_gpu),
