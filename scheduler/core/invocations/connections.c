@@ -49,7 +49,7 @@ void connections_end(struct core *c, struct core_time now, struct instance *i, c
     (void)snprintf(text, sizeof text, "the stream was ended, because its instance stops: %s", why);
     for (struct attempt *a = i->attempts, *next; a != nullptr; a = next) {
         next = a->next;
-        if (leaving_ends_attempt(a)) {
+        if (leaving_ends_attempt(now, a)) {
             attempt_abandon(c, a, text);
             calls_fail(c, now, a, STATUS_UNKNOWN, text);
             count++;

@@ -6,8 +6,8 @@
  *
  * The deadline is the function's timeout after the closing. If a replacement or a higher priority
  * waits for the capacity, it is stream_grace after that wait began. Plain calls run to their end,
- * and after a deploy or a restart so do streams that have a timeout. On a GPU that stays failed,
- * all work is ended stream_grace after the failure.
+ * and after a deploy or a restart so do streams other than WebSockets, within their timeout. On a
+ * GPU that stays failed, all work is ended stream_grace after the failure.
  *
  * rollout.c decides when a replacement has taken over. An instance that a claim has paused, or
  * that its agent stops, is closed in the same way, but may open again. */
@@ -69,10 +69,10 @@ void leaving_close(struct core *c, struct instance *i);
 void leaving_want(struct core_time now, struct instance *i);
 
 /* Whether the attempt is a stream that ends at its instance's deadline. */
-bool leaving_ends_attempt(const struct attempt *a);
+bool leaving_ends_attempt(struct core_time now, const struct attempt *a);
 bool leaving_ends_foreign(const struct instance *i, const struct foreign *f);
 /* Whether the instance has such a stream. */
-bool leaving_ends_streams(const struct instance *i);
+bool leaving_ends_streams(struct core_time now, const struct instance *i);
 /* When the instance's streams end; UINT64_MAX while nothing has set a time. */
 uint64_t leaving_deadline_us(struct core_time now, const struct instance *i);
 /* Closes an instance whose replacement cannot come. Returns whether its streams must end now. */

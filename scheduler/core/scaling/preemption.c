@@ -159,21 +159,22 @@ static bool is_by_priority(const struct victim *v)
 /* Work that ends well before the plan is ready does not delay it. But streams that only the
  * function's timeout can end must stop arriving, since that time runs from the pause. Both times
  * are estimates, so a higher priority lets only short work pass. */
-static bool should_pause(const struct preemption_plan *p, const struct victim *v)
+static bool should_pause(struct core_time now, const struct preemption_plan *p,
+                         const struct victim *v)
 {
     const struct instance *i = v->instance;
     const bool bounded = is_by_priority(v) && p->ready_us > PASSING_US_MAX;
     return i->holding != HOLDING_NONE && v->verdict.grace_us == 0 && !must_serve_parents(i) &&
            (!run_times_fit(&i->function->times, 0, bounded ? PASSING_US_MAX : p->ready_us) ||
-            (!v->ends_streams && leaving_ends_streams(i)));
+            (!v->ends_streams && leaving_ends_streams(now, i)));
 }
 
 /* Such a victim serves until its grace period begins. A paused victim stays paused, or two victims
  * could take long work in turns. */
-static bool needs_only_grace(const struct victim *v)
+static bool needs_only_grace(struct core_time now, const struct victim *v)
 {
     const struct instance *i = v->instance;
-    return v->ends_streams && leaving_ends_streams(i) && i->paused_for == nullptr &&
+    return v->ends_streams && leaving_ends_streams(now, i) && i->paused_for == nullptr &&
            v->ready_us <= (int64_t)i->stream_grace_us && !is_by_priority(v);
 }
 
@@ -185,10 +186,10 @@ static void pause_victims(struct core *c, const struct claimant *k, struct funct
         /* Streams are not ended while the plan would have to wait anyway. */
         if (p->victims[n].ends_streams && p->ready_us <= (int64_t)i->stream_grace_us) {
             leaving_want(k->now, i);
-        } else if (needs_only_grace(&p->victims[n])) {
+        } else if (needs_only_grace(k->now, &p->victims[n])) {
             continue;
         }
-        if (!should_pause(p, &p->victims[n])) {
+        if (!should_pause(k->now, p, &p->victims[n])) {
             continue;
         }
         if (i->paused_for == nullptr) {

@@ -1,6 +1,8 @@
 /* How a busy instance leaves: for a deploy, an eviction or a drain. */
 #include "tests/unit/scheduler/server_kit.h"
 
+#define POST "POST / HTTP/1.1\r\n\r\n"
+
 static void after_a_deploy_a_session_stays_whole_until_the_timeout(void **)
 {
     w->spec.web_affinity = true;
@@ -48,11 +50,10 @@ static void a_replacement_that_needs_the_place_ends_streams(void **)
 
 /* An answer that streams for longer than the grace period outlasts the change, and a WebSocket
  * beside it does not. */
-static void answer_outlasts(void (*change)(void))
+static void answer_outlasts(const char *request, void (*change)(void))
 {
     const struct id128 socket = node_fill();
-    struct attempt *answer =
-        stream_begin(send_as("POST / HTTP/1.1\r\n\r\n", (struct id128){}, 0), EVENTS);
+    struct attempt *answer = stream_begin(send_as(request, (struct id128){}, 0), EVENTS);
     const struct id128 id = answer->id;
     change();
     world_run(w, TIMEOUT_MS - 1000);
@@ -75,12 +76,28 @@ static void restart(void)
 
 static void a_deploy_does_not_cut_an_answer(void **)
 {
-    answer_outlasts(deploy_again);
+    answer_outlasts(POST, deploy_again);
 }
 
 static void a_restart_does_not_cut_an_answer(void **)
 {
-    answer_outlasts(restart);
+    answer_outlasts(POST, restart);
+}
+
+static void a_deploy_does_not_cut_the_event_stream_of_a_get_within_the_timeout(void **)
+{
+    answer_outlasts(GET, deploy_again);
+}
+
+static void an_event_stream_that_never_ends_does_not_hold_up_a_deploy(void **)
+{
+    w->spec.memory_bytes = WORLD_MEMORY;
+    serve(2, 1, 1);
+    const struct id128 feed = stream_begin(send_get(), EVENTS)->id;
+    deploy_again();
+    world_run(w, TIMEOUT_MS + GRACE_MS + 10000);
+    assert_null(attempt_find(w->core, feed));
+    assert_true(said("stop i1"));
 }
 
 static void a_handler_that_ignores_the_end_of_its_stream_does_not_hold_up_a_deploy(void **)
@@ -451,6 +468,8 @@ int main(void)
         TEST(a_handler_that_ignores_the_end_of_its_stream_does_not_hold_up_a_deploy),
         TEST(a_deploy_does_not_cut_an_answer),
         TEST(a_restart_does_not_cut_an_answer),
+        TEST(a_deploy_does_not_cut_the_event_stream_of_a_get_within_the_timeout),
+        TEST(an_event_stream_that_never_ends_does_not_hold_up_a_deploy),
         TEST(a_higher_priority_ends_streams),
         TEST(an_equal_priority_waits_for_the_timeout_of_a_last_instance_with_a_stream),
         TEST(a_replaced_instance_ends_its_streams_for_a_function_that_has_none),
