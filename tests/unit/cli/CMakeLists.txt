@@ -14,6 +14,10 @@ target_link_options(cli_upload_test PRIVATE LINKER:--wrap=client_ask)
 skep_test(cli_paging_test SOURCES paging_test.c LINK skep_cli)
 target_link_options(cli_paging_test PRIVATE
   LINKER:--wrap=client_ask,--wrap=client_close,--wrap=cli_connect,--wrap=cli_leader_find,--wrap=cli_forward)
+skep_test(cli_start_wait_test SOURCES start_wait_test.c LINK skep_cli)
+target_link_options(cli_start_wait_test PRIVATE
+  LINKER:--wrap=client_ask,--wrap=client_pause,--wrap=clock_real,--wrap=builder_own
+  LINKER:--wrap=cli_forward,--wrap=cli_connect)
 skep_test(cli_image_upload_test SOURCES image_upload_test.c LINK skep_cli)
 target_link_options(cli_image_upload_test PRIVATE
   LINKER:--wrap=client_ask,--wrap=chunk_upload_run,--wrap=uv_hrtime)
