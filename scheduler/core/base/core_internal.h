@@ -170,6 +170,7 @@ struct core {
     uint64_t payload_bytes_max;  /* of calls */
     uint64_t work_bytes_max;     /* as memory_room.c counts */
     struct wheel wheel;
+    struct removed_work *removed; /* removed_work.h; NULL until its first search */
     uint64_t ticket_last;
     struct submitted_proposal *proposals;
     uint32_t changes_pending;

@@ -50,7 +50,6 @@ struct nested {
     uint64_t checked_us, passes;
     struct nested_cancel *cancels; /* nested_cancels.c, like the next */
     uint32_t cancels_pending;
-    struct removed_work *removed; /* removed_work.c */
 };
 
 /* Finds or creates core.nested. */

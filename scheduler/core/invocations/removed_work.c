@@ -3,7 +3,6 @@
 #include "common/buffer.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/ancestors.h"
-#include "scheduler/core/invocations/nested_waits.h"
 #include "scheduler/core/model/submit.h"
 #include "scheduler/state/jobs/jobs_family.h"
 
@@ -25,11 +24,6 @@ struct removed_work {
     uint64_t search_us;         /* UINT64_MAX: no search is due */
     uint32_t pending;
 };
-
-static struct removed_work *work_find(const struct core *c)
-{
-    return c->nested != nullptr ? c->nested->removed : nullptr;
-}
 
 /* A removal revokes the name and resets it. A mere revocation, as of a lost laptop, does not. */
 static bool is_removed(const struct catalog *k, const char *name)
@@ -95,14 +89,15 @@ void removed_work_search(struct core *c)
     if (!c->leader || c->catalog.revoked == nullptr) {
         return;
     }
-    struct nested *n = nested_get(c);
-    n->removed = n->removed != nullptr ? n->removed : mem_must(mem_zalloc(1, sizeof *n->removed));
-    n->removed->search_us = 0;
+    if (c->removed == nullptr) {
+        c->removed = mem_must(mem_zalloc(1, sizeof *c->removed));
+    }
+    c->removed->search_us = 0;
 }
 
 void removed_work_spawned(struct core *c, const struct job *j)
 {
-    struct removed_work *w = work_find(c);
+    struct removed_work *w = c->removed;
     if (c->leader && w != nullptr && w->users != nullptr && j->function->hold == HOLD_NONE) {
         job_check(&c->catalog, w, j);
     }
@@ -111,7 +106,7 @@ void removed_work_spawned(struct core *c, const struct job *j)
 static void cancel_done(void *data, struct status s, const char *, uint64_t)
 {
     struct core *c = data;
-    struct removed_work *w = work_find(c);
+    struct removed_work *w = c->removed;
     const bool has_ended =
         status_is_ok(s) || s.code == STATUS_CONFLICT || s.code == STATUS_NOT_FOUND;
     w->pending--;
@@ -122,7 +117,7 @@ static void cancel_done(void *data, struct status s, const char *, uint64_t)
 
 void removed_work_tick(struct core *c, struct core_time now)
 {
-    struct removed_work *w = work_find(c);
+    struct removed_work *w = c->removed;
     if (w == nullptr || w->pending > 0) {
         return;
     }
@@ -145,11 +140,11 @@ void removed_work_tick(struct core *c, struct core_time now)
 
 void removed_work_close(struct core *c)
 {
-    struct removed_work *w = work_find(c);
+    struct removed_work *w = c->removed;
     if (w != nullptr) {
         users_clear(w);
         buffer_close(&w->found);
         mem_free(w);
-        c->nested->removed = nullptr;
+        c->removed = nullptr;
     }
 }
