@@ -28,6 +28,23 @@ static void what_a_rule_allows_is_reached_and_nothing_else(void **)
     assert_false(restored);
 }
 
+/* WORLD lies in a private range, and in the range of each rule. */
+static void a_public_rule_reaches_only_public_addresses_of_its_range(void **)
+{
+    (void)listen_in(world_ns, SOCK_STREAM, "0.0.0.0", 80);
+    (void)listen_in(world_ns, SOCK_STREAM, "0.0.0.0", 443);
+    cell_add(ID_A, "0.0.0.0/0:443/public");
+    REACHES(ID_A, "203.0.113.5", 443);
+    REFUSED(ID_A, "203.0.113.5", 80);
+    REFUSED(ID_A, WORLD, 443);
+    cell_add(ID_B, "192.0.0.0/4:443/public");
+    REACHES(ID_B, "203.0.113.5", 443);
+    REFUSED(ID_B, WORLD, 443);
+    OK(egress_host_remove(host, ID_B, msg));
+    cell_add(ID_B, "198.0.0.0/8:443/public");
+    REFUSED(ID_B, "203.0.113.5", 443);
+}
+
 static void metadata_is_refused_whatever_the_rules_say(void **)
 {
     cell_add(ID_A, "0.0.0.0/0:1-65535/tcp");
@@ -386,6 +403,7 @@ int main(void)
     }
     const struct CMUnitTest tests[] = {
         MACHINE_TEST(what_a_rule_allows_is_reached_and_nothing_else),
+        MACHINE_TEST(a_public_rule_reaches_only_public_addresses_of_its_range),
         MACHINE_TEST(metadata_is_refused_whatever_the_rules_say),
         MACHINE_TEST(the_agent_s_own_addresses_are_refused),
         MACHINE_TEST(schedulers_are_refused_from_the_moment_they_are_known),
