@@ -205,8 +205,12 @@ struct status used_files_expect(struct descriptors *all, struct errmsg *msg)
     struct path_walk walk = {.all = all};
     struct buffer log = {}, written = {};
     struct status s = log_read(all->pid, &log, msg);
-    s = status_is_ok(s) ? records_take(&walk, &log, true, &written, msg) : s;
-    s = status_is_ok(s) ? records_take(&walk, &log, false, &written, msg) : s;
+    if (status_is_ok(s)) {
+        s = records_take(&walk, &log, true, &written, msg);
+    }
+    if (status_is_ok(s)) {
+        s = records_take(&walk, &log, false, &written, msg);
+    }
     buffer_close(&written);
     buffer_close(&log);
     return s;
