@@ -28,6 +28,7 @@
 #include "scheduler/core/releases/release_runs.h"
 #include "scheduler/core/scaling/demand.h"
 #include "scheduler/state/access_holders.h"
+#include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/pools.h"
 #include "scheduler/state/settings.h"
 
@@ -362,12 +363,25 @@ static void check_failures(struct core *c, struct core_time now, const struct fu
     }
 }
 
+static void check_isolation(struct core *c, struct core_time now, const struct function_state *f)
+{
+    struct errmsg why;
+    if (!status_is_ok(isolation_deployer_check(&c->catalog, f->current, &why))) {
+        const struct alert_found found = {.kind = ALERT_ISOLATION_UNMET,
+                                          .object = f->name,
+                                          .command = "skep function history",
+                                          .options = ""};
+        alert_raise(c, now, &found, "%s", why.text);
+    }
+}
+
 void alert_check_function(struct core *c, struct core_time now, const struct function_state *f)
 {
     work_bounds_alert(c, now, f);
     if (f->current == nullptr) {
         return;
     }
+    check_isolation(c, now, f);
     check_starts(c, now, f);
     check_timeouts(c, now, f);
     check_failures(c, now, f);

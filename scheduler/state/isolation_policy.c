@@ -125,6 +125,25 @@ struct status isolation_settings_check(const struct catalog *c, const struct fun
     return access_gvisor_check(&c->access, spec, msg);
 }
 
+struct status isolation_deployer_check(const struct catalog *c, const struct catalog_revision *r,
+                                       struct errmsg *msg)
+{
+    if (r->spec.builder != BUILDER_NONE || isolation_meets_gvisor(&r->spec)) {
+        return status_ok();
+    }
+    const char *slash = strchr(r->by, '/'); /* ROLE/NAME */
+    const char *deployer = slash != nullptr ? slash + 1 : "";
+    char own[CATALOG_TEXT_BYTES_MAX];
+    const char *setting = demanding_setting(c, deployer, nullptr, own);
+    if (setting == nullptr || !status_is_ok(isolation_start_check(c, &r->spec, nullptr))) {
+        return status_ok();
+    }
+    return status_fail(msg, STATUS_DENIED,
+                       "it runs in a cell, although the setting %s requires gVisor of its "
+                       "deployer; deploy it with isolation: gvisor, or delete it",
+                       setting);
+}
+
 struct status isolation_value_check(const char *value, struct errmsg *msg)
 {
     return strcmp(value, "cell") == 0 || strcmp(value, "gvisor") == 0

@@ -9,6 +9,7 @@
 #include "proto/message.h"
 
 struct catalog;
+struct catalog_revision;
 
 #define ISOLATION_SETTING "isolation.required"
 
@@ -33,6 +34,12 @@ struct status isolation_settings_check(const struct catalog *c, const struct fun
  * the setting or namespace, when they demand more than the spec asks for. */
 struct status isolation_allow(const struct catalog *c, const struct function_spec *spec,
                               const char *tenant, struct errmsg *msg);
+
+/* DENIED if the revision starts in a cell, although a tenant's setting demands gVisor of its
+ * deployer. It may be older than version 22, or its deployer's exemption may have ended. Stopping
+ * it would let the removal of a user stop a team's functions, so it is only reported. */
+struct status isolation_deployer_check(const struct catalog *c, const struct catalog_revision *r,
+                                       struct errmsg *msg);
 
 /* Checks a value for these settings. INVALID; the message does not name the key. */
 struct status isolation_value_check(const char *value, struct errmsg *msg);

@@ -19,6 +19,7 @@ static const struct {
     [ALERT_EMERGENCY] = {"emergency", 0},
     [ALERT_ACCESS_LOWERED] = {"access_lowered", 0},
     [ALERT_PRIVATE_OPENED] = {"private_opened", 0},
+    [ALERT_ISOLATION_UNMET] = {"isolation_unmet", 0},
     [ALERT_NO_CLUSTER_KEY] = {"no_cluster_key", 0},
     [ALERT_NODE_UNENCRYPTED] = {"node_unencrypted", 10},
     [ALERT_SCHEDULER_UNENCRYPTED] = {"scheduler_unencrypted", 60},

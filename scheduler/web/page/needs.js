@@ -58,6 +58,7 @@ const KINDS = new Map(Object.entries({
   pool_provider_fails: ["bad", "pool", "gets errors from its provider"],
   pool_join_fails: ["bad", "pool", "has machines that do not join"],
   namespace_full: ["warn", "namespace", "the namespace has reached a limit"],
+  isolation_unmet: ["bad", "function", "runs in a cell, although its deployer must use gVisor"],
   start_fails: ["bad", "function", "does not start"],
   calls_fail: ["bad", "function", "fails too many calls"],
   instance_unhealthy: ["warn", "function", "had an unhealthy instance"],

@@ -257,6 +257,27 @@ static void an_upgrade_stops_a_cell_where_gvisor_is_required(void **)
     assert_null(strstr(w->text, "start i2"));
 }
 
+static void a_stored_cell_against_a_tenants_setting_serves_and_is_reported(void **)
+{
+    world_replay_as(w, VERSION_21);
+    warm();
+    deploy("user/olga", "other", 2, "");
+    store_setting("tenant.kim.isolation", "gvisor");
+    world_raise(w, VERSION_22);
+    call();
+    said("invoke v2.1 i1");
+    user_query(w, 7, "why", "f");
+    expect_records(w, "the setting tenant.kim.isolation requires gVisor");
+    user_query(w, 7, "alerts", "");
+    expect_records(w, "isolation_unmet/f");
+    assert_null(strstr(w->records, "isolation_unmet/other"));
+    w->spec.isolation = "gvisor";
+    deploy("user/kim", "f", 3, "");
+    world_run(w, 100);
+    user_query(w, 7, "alerts", "");
+    assert_null(strstr(w->records, "isolation_unmet"));
+}
+
 static void an_upgrade_closes_an_instance_above_the_ceiling(void **)
 {
     world_replay_as(w, VERSION_21);
@@ -371,6 +392,7 @@ int main(void)
         WORLD_TEST(an_exemption_stays_while_its_tenant_has_a_cell),
         WORLD_TEST(a_shell_ends_when_its_owner_needs_gvisor),
         WORLD_TEST(an_upgrade_stops_a_cell_where_gvisor_is_required),
+        WORLD_TEST(a_stored_cell_against_a_tenants_setting_serves_and_is_reported),
         WORLD_TEST(an_upgrade_closes_an_instance_above_the_ceiling),
         WORLD_TEST(an_upgrade_narrows_stored_defaults_until_their_rules_are_named),
         WORLD_TEST(an_upgrade_keeps_the_public_part_of_a_wide_default),
