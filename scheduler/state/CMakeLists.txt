@@ -30,6 +30,7 @@ skep_library(scheduler_state
     exercise_records.c
     exercises.c
     findings.c
+    former_holders.c
     function_changes.c
     image_quota.c
     image_uses.c

@@ -1,6 +1,7 @@
 /* The tables of access, and the rights that follow from them. */
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/access_private.h"
+#include "scheduler/state/former_holders.h"
 #include "scheduler/state/personal_tokens.h"
 #include "scheduler/state/sso.h"
 #include "scheduler/state/user_certificates.h"
@@ -264,6 +265,7 @@ void access_close(struct access *a)
         access_token_free(a, a->tokens);
     }
     TABLE_FREE(struct access_token_user, a->token_users);
+    TABLE_FREE(struct former_holder, a->former_holders);
     TABLE_FREE(struct access_binding, a->bindings);
     TABLE_FREE(struct access_user, a->users);
     TABLE_FREE(struct access_role, a->roles);

@@ -252,6 +252,7 @@ struct access {
     struct access_binding *delegated;  /* those that are delegated, in the order of `bindings` */
     struct access_token *tokens, *tokens_by_hash;
     struct access_token_user *token_users; /* the oldest first */
+    struct former_holder *former_holders;  /* former_holders.h; the oldest first */
     struct sso *sso;                       /* sso.h; NULL: single sign-on was never set up */
     struct access_use *uses;
     struct personal_token *personal_tokens; /* the oldest first */

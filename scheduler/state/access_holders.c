@@ -7,6 +7,7 @@
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/access_invitations.h"
 #include "scheduler/state/catalog_internal.h"
+#include "scheduler/state/former_holders.h"
 #include "scheduler/state/namespace_limits.h"
 #include "scheduler/state/sso.h"
 #include "scheduler/state/user_certificates.h"
@@ -147,6 +148,7 @@ void access_name_hand_over(struct catalog *c, struct access_user *u,
                            const struct access_token *kept)
 {
     CHECK(kept == nullptr || strcmp(kept->by, u->name) != 0);
+    former_holders_follow_handover(c, u);
     name_reset(c, u);
     /* An independent token gains nothing from the newcomer, and a program may still need it. */
     tokens_end(c, u->name, false);
@@ -201,12 +203,13 @@ void access_user_remove(struct catalog *c, struct access_user *u, struct errmsg 
     u->emergency = false;
     u->suspended = false;
     sso_link_reset(&c->access, u);
-    name_reset(c, u);
     access_tenant_settings_end(c, u->name);
     status_ignore(
         status_fail(msg, STATUS_OK, "revoked %u binding%s", bindings, bindings == 1 ? "" : "s"));
     access_tell_revoked(c, u->name, msg);
     access_user_tokens_end(c, u->name);
+    former_holders_follow_removal(c, u->name);
+    name_reset(c, u);
 }
 
 static bool is_tenant_setting(const char *key, const char *prefix)

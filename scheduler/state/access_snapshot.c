@@ -2,6 +2,7 @@
 #include "common/units.h"
 #include "scheduler/state/access_internal.h"
 #include "scheduler/state/catalog_internal.h"
+#include "scheduler/state/former_holders.h"
 #include "scheduler/state/personal_tokens.h"
 #include "scheduler/state/sso.h"
 #include "scheduler/state/user_certificates.h"
@@ -153,6 +154,7 @@ struct status access_export(const struct access *a, struct arena *arena, struct 
                                .permission = permission_name((enum permission)u->key.permission),
                                .time_ms = u->time_ms};
     }
+    TRY(former_holders_export(a, arena, out));
     TRY(personal_tokens_export(a, arena, out));
     TRY(user_certificates_export(a, arena, out));
     return sso_export(a, arena, out);
@@ -363,6 +365,7 @@ struct status access_import(struct access *a, const struct state *s, struct errm
         }
         access_use_put(a, &key, s->uses[i].time_ms);
     }
+    TRY(former_holders_import(a, s, msg));
     TRY(personal_tokens_import(a, s, msg));
     user_certificates_import(a, s);
     return sso_import(a, s, msg);
@@ -442,5 +445,6 @@ uint64_t access_digest(uint64_t h, const struct access *a)
     for (const struct access_use *u = a->uses; u != nullptr; u = u->hh.next) {
         h = numbers(state_hash(h, &u->key, sizeof u->key), u->time_ms, 0, 0);
     }
+    h = former_holders_digest(h, a);
     return user_certificates_digest(personal_tokens_digest(sso_digest(h, a), a), a);
 }

@@ -19,6 +19,7 @@
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/access_reviews.h"
 #include "scheduler/state/catalog_internal.h"
+#include "scheduler/state/former_holders.h"
 #include "scheduler/state/namespace_limits.h"
 #include "scheduler/state/personal_tokens.h"
 
@@ -143,6 +144,7 @@ void access_token_end(struct catalog *c, struct access_token *k)
     if (access_tracks_holders(c)) {
         reserve(c, k->user, &k->scope);
     }
+    former_holders_follow_token(c, k);
     access_token_free(&c->access, k);
 }
 

@@ -4,8 +4,8 @@
  *     a removal, a restore or a new leader -> one search of the queues -> cancels, in batches
  *     a spawn that was on its way, or that a running call makes -> joins the next batch
  *
- * The invocations of API tokens are a team's work, so they stay. open_work.h ends holds, and
- * cluster/deploy_leases.h ends runs.
+ * scheduler/state/former_holders.h knows the user's API tokens, and the names that have a new
+ * holder. open_work.h ends holds, and cluster/deploy_leases.h ends runs.
  *
  * Thread: the core's, on the leader. */
 #ifndef SCHEDULER_CORE_INVOCATIONS_REMOVED_WORK_H

@@ -184,6 +184,7 @@ static void access_keep(struct merge *m)
     LIST_KEEP(api_tokens);
     LIST_KEEP(token_users);
     LIST_KEEP(lost_tokens);
+    LIST_KEEP(former_holders);
     LIST_KEEP(uses);
     LIST_KEEP(sso);
 }

@@ -1,0 +1,44 @@
+/* The last ended holder of each tenant's name, from version 22 on: an API token, or a removed user.
+ * An invocation has only its tenant's name and its time, and it outlasts both the token and the
+ * name's next handover. These records tell whether a removed user has started it.
+ *
+ * A token's invocations belong to the user who created or last rotated it. They go on when the
+ * token expires or is revoked, and end only if that user is removed.
+ *
+ * Thread: the core's. */
+#ifndef SCHEDULER_STATE_FORMER_HOLDERS_H
+#define SCHEDULER_STATE_FORMER_HOLDERS_H
+
+#include "scheduler/state/catalog.h"
+
+enum { FORMER_HOLDERS_MAX = 10000 }; /* At the limit, the oldest record is forgotten. */
+
+struct former_holder {
+    char tenant[NAME_BYTES_MAX + 1];
+    char owner[NAME_BYTES_MAX + 1];
+    uint64_t since_ms; /* It lasts until the since_ms of the name's present holder. */
+    bool removed;      /* the owner */
+    UT_hash_handle hh;
+};
+
+/* Whether the holder of the tenant's name at that time has ended, and its owner was removed. */
+bool former_holder_is_removed(const struct access *a, const char *tenant, uint64_t at_ms);
+
+/* ---- While a command is applied ---- */
+
+/* Call before the token is freed. */
+void former_holders_follow_token(struct catalog *c, const struct access_token *k);
+/* Call after the user's tokens have ended. */
+void former_holders_follow_removal(struct catalog *c, const char *user);
+/* Call before the name goes to a newcomer. */
+void former_holders_follow_handover(struct catalog *c, const struct access_user *u);
+
+/* ---- Snapshot ---- */
+
+/* Borrows from a. NOMEM. */
+struct status former_holders_export(const struct access *a, struct arena *arena, struct state *out);
+/* LIMIT: a name is too long. */
+struct status former_holders_import(struct access *a, const struct state *s, struct errmsg *msg);
+uint64_t former_holders_digest(uint64_t h, const struct access *a);
+
+#endif
