@@ -85,7 +85,7 @@ struct status volumes_map(struct descriptors *all, struct errmsg *msg);
 
 /* Notes what the cell has used of its watched volumes. UNSUPPORTED: too many files; CONFLICT: one
  * has changed since its use. */
-struct status used_files_expect(struct descriptors *all, struct errmsg *msg);
+struct status used_files_expect(struct descriptors *all, struct host_ids ids, struct errmsg *msg);
 
 /* ---- Between the files ---- */
 

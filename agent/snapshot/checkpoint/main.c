@@ -75,7 +75,7 @@ static struct status write_all(struct tree *t, struct descriptors *d, struct mem
     TRY(writable ? root_files_write(d, ids, msg) : status_ok());
     TRY(descriptors_share(d, msg));
     TRY(volumes_map(d, msg));
-    TRY(used_files_expect(d, msg));
+    TRY(used_files_expect(d, ids, msg));
     for (size_t i = 0; i < t->count; i++) {
         struct tree_process *p = &t->items[i];
         TRY(tree_has_ended(p)

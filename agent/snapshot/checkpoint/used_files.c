@@ -5,6 +5,7 @@
 
 #include "agent/cell/common/lookup_log.h"
 #include "agent/snapshot/checkpoint/proc.h"
+#include "agent/snapshot/checkpoint/search_rights.h"
 #include "common/cleanup.h"
 #include "common/file.h"
 #include "common/folders.h"
@@ -66,9 +67,11 @@ static struct status log_read(pid_t pid, struct buffer *log, struct errmsg *msg)
 
 struct path_walk {
     struct descriptors *all;
+    struct search_rights rights;
     char path[SNAPSHOT_PATH_BYTES_MAX];      /* without links; it ends at a missing name */
     struct stat file;                        /* the mode is 0 if there is none */
     bool is_whole;                           /* no part of the given path is left over */
+    bool is_closed;                          /* it is a directory that may not be entered */
     char rest[2 * SNAPSHOT_PATH_BYTES_MAX];  /* what is still to be walked */
     char directory[SNAPSHOT_PATH_BYTES_MAX]; /* of an earlier walk, to save lookups */
 };
@@ -117,6 +120,8 @@ static struct status path_walk(struct path_walk *w, const char *given, bool expe
         if (fd < 0 || fstat(fd, &w->file) != 0) {
             w->file = (struct stat){};
         }
+        w->is_closed = S_ISDIR(w->file.st_mode) && volumes_are_watched(w->all, w->path) &&
+                       !search_rights_allow(&w->rights, fd, &w->file);
         if (S_ISLNK(w->file.st_mode)) {
             if (expects && volumes_are_watched(w->all, w->path)) {
                 TRY(volumes_expect(w->all, w->path, &w->file, SNAPSHOT_EXPECTED_FILE, msg));
@@ -126,7 +131,7 @@ static struct status path_walk(struct path_walk *w, const char *given, bool expe
                 return status_ok();
             }
             at = w->rest;
-        } else if (w->is_whole || !S_ISDIR(w->file.st_mode)) {
+        } else if (w->is_whole || w->is_closed || !S_ISDIR(w->file.st_mode)) {
             return status_ok();
         } else {
             memcpy(w->directory, w->path, strlen(w->path) + 1);
@@ -154,9 +159,18 @@ static struct status write_take(struct path_walk *w, const char *record, struct 
                                 struct errmsg *msg)
 {
     TRY(path_walk(w, record + HEAD_CHARS, false, msg));
-    return volumes_are_watched(w->all, w->path)
-               ? buffer_append(written, w->path, strlen(w->path) + 1)
-               : status_ok();
+    if (w->is_closed || !volumes_are_watched(w->all, w->path)) {
+        return status_ok();
+    }
+    return buffer_append(written, w->path, strlen(w->path) + 1);
+}
+
+/* The lookup of "." fails for as long as the directory stays closed. */
+static struct status closed_expect(struct path_walk *w, struct errmsg *msg)
+{
+    char inside[sizeof w->path + sizeof "/."];
+    (void)snprintf(inside, sizeof inside, "%s/.", w->path);
+    return volumes_expect(w->all, inside, &(struct stat){}, SNAPSHOT_EXPECTED_MISSING, msg);
 }
 
 static struct status read_take(struct path_walk *w, const char *record,
@@ -168,9 +182,15 @@ static struct status read_take(struct path_walk *w, const char *record,
         return status_ok();
     }
     const uint64_t now = lookup_stamp(kind, w->is_whole ? &w->file : &(struct stat){});
-    if (strtoull(record + 1, nullptr, 16) != now && !was_written(written, w->path, true)) {
+    const bool sentry_saw_more =
+        w->is_closed && !w->is_whole && search_rights_is_of_cell(&w->rights, &w->file);
+    if (strtoull(record + 1, nullptr, 16) != now && !sentry_saw_more &&
+        !was_written(written, w->path, true)) {
         return status_fail(msg, STATUS_CONFLICT, "a volume changed while the code loaded: %.160s",
                            w->path);
+    }
+    if (w->is_closed) {
+        TRY(closed_expect(w, msg));
     }
     /* Each load changes a file that it only appends to, such as a log. */
     const bool has_content = w->is_whole && lookup_sees_content(kind, w->file.st_mode) &&
@@ -197,12 +217,13 @@ static struct status records_take(struct path_walk *w, const struct buffer *log,
     return status_ok();
 }
 
-struct status used_files_expect(struct descriptors *all, struct errmsg *msg)
+struct status used_files_expect(struct descriptors *all, struct host_ids ids, struct errmsg *msg)
 {
     if (!volumes_are_watched(all, nullptr)) {
         return status_ok();
     }
     struct path_walk walk = {.all = all};
+    TRY(search_rights_read(&walk.rights, all->pid, ids, msg));
     struct buffer log = {}, written = {};
     struct status s = log_read(all->pid, &log, msg);
     if (status_is_ok(s)) {

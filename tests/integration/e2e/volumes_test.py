@@ -78,7 +78,8 @@ LEARNS = """
 import os, pathlib
 os.symlink("/data/learned", "/tmp/model")
 os.chdir("/tmp/model/current")
-learned = [pathlib.Path("../closed").read_text(), pathlib.Path("weights").read_text(), sorted(os.listdir("/tmp/model/runs")), os.path.exists("../tuned")]
+learned = [pathlib.Path("../closed").read_text(), pathlib.Path("weights").read_text(), sorted(os.listdir("/tmp/model/runs")), os.path.exists("../tuned"),
+           os.path.exists("../locked/deep/key")]
 os.chdir("/")
 def handle(p):
     return learned
@@ -429,10 +430,11 @@ class Volumes(VolumeCase):
 
     def test_a_snapshot_depends_on_what_its_code_has_learned_of_a_volume(self) -> None:
         top = pathlib.Path(self.shared, "public/learned")
-        for name in ("v1/weights", "v2/weights", "runs/1", "closed"):
+        for name in ("v1/weights", "v2/weights", "runs/1", "closed", "locked/deep/key"):
             (top / name).parent.mkdir(parents=True, exist_ok=True)
             (top / name).write_text(name)
         (top / "current").symlink_to("v1")
+        (top / "locked").chmod(0)
 
         def start() -> tuple[str, list[object]]:
             wait_for(lambda: not self.cluster.ps("learns"), "no instance")
@@ -449,9 +451,10 @@ class Volumes(VolumeCase):
             (top / "next").rename(top / "current")
 
         self.cluster.deploy_python("learns", LEARNS, volumes="{/data: {directory: public}}", snapshot="memory", scaling="{idle: 200ms}")
-        expected: list[object] = ["closed", "v1/weights", ["1"], False]
+        expected: list[object] = ["closed", "v1/weights", ["1"], False, False]
         for change, index, value in ((rewrite_with_its_size_and_time, 0, "CLOSED"), (move_link, 1, "v2/weights"),
-                                     ((top / "runs/2").touch, 2, ["1", "2"]), ((top / "tuned").touch, 3, True)):
+                                     ((top / "runs/2").touch, 2, ["1", "2"]), ((top / "tuned").touch, 3, True),
+                                     (lambda: (top / "locked").chmod(0o755), 4, True)):
             wait_for(lambda: start() == ("restored", expected), "a start from the snapshot", deadline=90)
             (top / f"unused{index}").touch()
             self.assertEqual(start(), ("restored", expected))
