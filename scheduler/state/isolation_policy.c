@@ -5,6 +5,7 @@
 #include "scheduler/state/access_private.h"
 #include "scheduler/state/catalog_internal.h"
 #include "scheduler/state/egress_ceiling.h"
+#include "scheduler/state/function_changes.h"
 #include "scheduler/state/image_quota.h"
 
 #include <stdio.h>
@@ -125,16 +126,29 @@ struct status isolation_settings_check(const struct catalog *c, const struct fun
     return access_gvisor_check(&c->access, spec, msg);
 }
 
+/* As demanding_setting, for the deployer of a cell. The next build replaces a builder. */
+static const char *forbidding_setting(const struct catalog *c, const struct catalog_revision *r,
+                                      const struct command_setting *change,
+                                      char own[CATALOG_TEXT_BYTES_MAX])
+{
+    if (r->spec.builder != BUILDER_NONE || isolation_meets_gvisor(&r->spec)) {
+        return nullptr;
+    }
+    return demanding_setting(c, function_changes_author(r->by), change, own);
+}
+
+bool isolation_forbids(const struct catalog *c, const struct catalog_revision *r,
+                       const struct command_setting *change)
+{
+    char own[CATALOG_TEXT_BYTES_MAX];
+    return forbidding_setting(c, r, change, own) != nullptr;
+}
+
 struct status isolation_deployer_check(const struct catalog *c, const struct catalog_revision *r,
                                        struct errmsg *msg)
 {
-    if (r->spec.builder != BUILDER_NONE || isolation_meets_gvisor(&r->spec)) {
-        return status_ok();
-    }
-    const char *slash = strchr(r->by, '/'); /* ROLE/NAME */
-    const char *deployer = slash != nullptr ? slash + 1 : "";
     char own[CATALOG_TEXT_BYTES_MAX];
-    const char *setting = demanding_setting(c, deployer, nullptr, own);
+    const char *setting = forbidding_setting(c, r, nullptr, own);
     if (setting == nullptr || !status_is_ok(isolation_start_check(c, &r->spec, nullptr))) {
         return status_ok();
     }

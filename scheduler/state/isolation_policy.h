@@ -22,6 +22,9 @@ bool isolation_meets_gvisor(const struct function_spec *spec);
  * applied, or NULL. */
 bool isolation_is_demanded(const struct catalog *c, const char *tenant,
                            const struct command_setting *change);
+/* Whether the revision asks for a cell, although gVisor is demanded of its deployer. */
+bool isolation_forbids(const struct catalog *c, const struct catalog_revision *r,
+                       const struct command_setting *change);
 
 /* The part of isolation_allow that also holds for each start of an instance: the demands for gVisor
  * of the cluster and of the namespace, and the setting images.builder. DENIED. */

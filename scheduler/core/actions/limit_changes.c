@@ -5,7 +5,6 @@
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
 #include "scheduler/core/scaling/instance_states.h"
-#include "scheduler/state/function_changes.h"
 #include "scheduler/state/image_quota.h"
 #include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/settings.h"
@@ -23,18 +22,13 @@ static struct status built_check(const struct catalog *c, const struct catalog_r
                              r->spec.name);
 }
 
-/* The next build replaces a builder. */
 static struct status gvisor_check(const struct catalog *c, const struct catalog_revision *r,
                                   const struct command_setting *change, struct errmsg *msg)
 {
-    const char *deployer = function_changes_author(r->by);
-    if (r->spec.builder != BUILDER_NONE || isolation_meets_gvisor(&r->spec)) {
-        return status_ok();
-    }
-    const bool is_forbidden = strcmp(change->key, ISOLATION_SETTING) == 0
-                                  ? strcmp(change->value, "gvisor") == 0
-                                  : isolation_is_demanded(c, deployer, change) &&
-                                        !isolation_is_demanded(c, deployer, nullptr);
+    const bool adds_demand = strcmp(change->key, ISOLATION_SETTING) == 0
+                                 ? strcmp(change->value, "gvisor") == 0
+                                 : !isolation_forbids(c, r, nullptr);
+    const bool is_forbidden = adds_demand && isolation_forbids(c, r, change);
     return !is_forbidden ? status_ok()
                          : status_fail(msg, STATUS_CONFLICT,
                                        "%s runs in a cell; first deploy it with isolation: gvisor, "
