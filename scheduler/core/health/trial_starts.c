@@ -123,8 +123,9 @@ void trial_start_resume(struct core *c, const char *function, const struct diges
 {
     struct function_state *f = current_find(c, function, revision);
     if (f != nullptr) {
-        /* A deploy that changes nothing raises only the index (revision_history.c). */
-        const bool has_changed = f->current->order >= f->index;
+        /* A deploy that changes nothing raises only the index (revision_history.c). A higher order
+         * comes from the log of a restored cluster, and tells nothing. */
+        const bool has_changed = f->current->order == f->index;
         trial_start_begin(c, f, has_changed || !has_served(f));
     }
 }
