@@ -184,7 +184,6 @@ static void access_keep(struct merge *m)
     LIST_KEEP(api_tokens);
     LIST_KEEP(token_users);
     LIST_KEEP(lost_tokens);
-    LIST_KEEP(former_holders);
     LIST_KEEP(uses);
     LIST_KEEP(sso);
 }
@@ -213,6 +212,7 @@ static void access_edit(struct merge *m)
 
 void restore_access_edit(struct merge *m)
 {
+    LIST_KEEP(former_holders); /* They describe the jobs, which a backup does not have. */
     certificates_edit(m);
     revocations_edit(m);
     roles_edit(m);

@@ -227,6 +227,7 @@ static const struct {
     {"keys", true},
     {"lease_term", true}, /* Terms count in one cluster's log. */
     {"leases_kept", true},
+    {"former_holders", true}, /* of this cluster's jobs */
     {"clock_ahead_ms", true}, /* Nobody can confirm the clock of the backup's leader. */
     {"clock_since_ms", true},
     {"uploads", true},         /* Backups leave out the parts of unfinished uploads. */
