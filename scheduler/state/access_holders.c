@@ -148,7 +148,6 @@ void access_name_hand_over(struct catalog *c, struct access_user *u,
                            const struct access_token *kept)
 {
     CHECK(kept == nullptr || strcmp(kept->by, u->name) != 0);
-    former_holders_follow_handover(c, u);
     name_reset(c, u);
     /* An independent token gains nothing from the newcomer, and a program may still need it. */
     tokens_end(c, u->name, false);

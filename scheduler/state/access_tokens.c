@@ -356,6 +356,7 @@ struct status access_token_apply_put(struct catalog *c, const struct command *cm
     (void)snprintf(like.name, sizeof like.name, "%s", put->name);
     like.delegated = begins_delegated(c, &like);
     access_token_user_take(c, &like);
+    former_holders_follow_successor(c, &like);
     access_private_given(c, like.by, like.user, like.role, &like.scope, like.until_ms);
     access_token_put(&c->access, &like);
     if (like.kind == TOKEN_INVITATION && known == nullptr) {

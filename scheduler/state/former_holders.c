@@ -24,11 +24,28 @@ static void holder_forget(struct access *a, struct former_holder *h)
     }
 }
 
+static struct former_holder *holder_expendable(const struct access *a,
+                                               const struct access_scope *space)
+{
+    struct former_holder *oldest = nullptr;
+    unsigned count = 0;
+    for (struct former_holder *h = a->former_holders; h != nullptr; h = h->hh.next) {
+        if (strcmp(h->space.text, space->text) != 0) {
+            continue;
+        }
+        oldest = oldest != nullptr ? oldest : h;
+        if (++count == FORMER_HOLDERS_SHARE) {
+            return oldest;
+        }
+    }
+    return a->former_holders;
+}
+
 static void holder_put(struct access *a, const struct former_holder *like)
 {
     holder_forget(a, holder_find(a, like->tenant));
     if (HASH_COUNT(a->former_holders) == FORMER_HOLDERS_MAX) {
-        holder_forget(a, a->former_holders);
+        holder_forget(a, holder_expendable(a, &like->space));
     }
     struct former_holder *h = mem_must(mem_alloc(sizeof *h));
     *h = *like;
@@ -38,13 +55,10 @@ static void holder_put(struct access *a, const struct former_holder *like)
 bool former_holder_is_removed(const struct access *a, const char *tenant, uint64_t at_ms)
 {
     const struct former_holder *h = holder_find(a, tenant);
-    if (h == nullptr || !h->removed || at_ms < h->since_ms) {
+    if (h == nullptr || !h->removed || at_ms < h->since_ms || at_ms >= h->until_ms) {
         return false;
     }
-    if (strcmp(h->tenant, h->owner) == 0) {
-        const struct access_user *u = access_user_find(a, tenant);
-        return u != nullptr && at_ms < u->since_ms;
-    }
+    /* A restore can bring a token of that name. */
     const struct access_token *k = access_token_find(a, tenant);
     return k == nullptr || at_ms < k->since_ms;
 }
@@ -63,7 +77,9 @@ void former_holders_follow_token(struct catalog *c, const struct access_token *k
     if (catalog_cluster_version(c) < VERSION_22) {
         return;
     }
-    struct former_holder like = {.since_ms = k->since_ms};
+    struct former_holder like = {.space = access_scope_namespace(&k->scope),
+                                 .since_ms = k->since_ms,
+                                 .until_ms = UINT64_MAX};
     memcpy(like.tenant, k->user, sizeof like.tenant);
     memcpy(like.owner, owner_of(c, k), sizeof like.owner);
     const struct access_user *u = access_user_find(&c->access, like.owner);
@@ -83,7 +99,7 @@ void former_holders_follow_removal(struct catalog *c, const char *user)
     if (catalog_cluster_version(c) < VERSION_22) {
         return;
     }
-    struct former_holder like = {};
+    struct former_holder like = {.until_ms = c->time_ms};
     (void)snprintf(like.tenant, sizeof like.tenant, "%s", user);
     memcpy(like.owner, like.tenant, sizeof like.owner);
     holder_put(&c->access, &like);
@@ -92,11 +108,11 @@ void former_holders_follow_removal(struct catalog *c, const char *user)
     }
 }
 
-/* The record would also cover whoever has held the name since the removal. */
-void former_holders_follow_handover(struct catalog *c, const struct access_user *u)
+void former_holders_follow_successor(struct catalog *c, const struct access_token *k)
 {
-    if (u->holder_ms >= u->since_ms) {
-        holder_forget(&c->access, holder_find(&c->access, u->name));
+    struct former_holder *h = holder_find(&c->access, k->user);
+    if (h != nullptr && k->since_ms < h->until_ms) {
+        h->until_ms = k->since_ms;
     }
 }
 
@@ -110,8 +126,13 @@ struct status former_holders_export(const struct access *a, struct arena *arena,
         return status_of(STATUS_NOMEM);
     }
     for (const struct former_holder *h = a->former_holders; h != nullptr; h = h->hh.next) {
-        out->former_holders[out->former_holders_count++] = (struct state_former_holder){
-            .tenant = h->tenant, .owner = h->owner, .since_ms = h->since_ms, .removed = h->removed};
+        out->former_holders[out->former_holders_count++] =
+            (struct state_former_holder){.tenant = h->tenant,
+                                         .owner = h->owner,
+                                         .since_ms = h->since_ms,
+                                         .removed = h->removed,
+                                         .until_ms = h->until_ms,
+                                         .space = h->space.text};
     }
     return status_ok();
 }
@@ -120,9 +141,12 @@ struct status former_holders_import(struct access *a, const struct state *s, str
 {
     for (size_t i = 0; i < s->former_holders_count; i++) {
         const struct state_former_holder *from = &s->former_holders[i];
-        struct former_holder like = {.since_ms = from->since_ms, .removed = from->removed};
+        struct former_holder like = {
+            .since_ms = from->since_ms, .until_ms = from->until_ms, .removed = from->removed};
         TRY(catalog_take_text("former holder", from->tenant, like.tenant, sizeof like.tenant, msg));
         TRY(catalog_take_text("former owner", from->owner, like.owner, sizeof like.owner, msg));
+        TRY(catalog_take_text("namespace", from->space, like.space.text, sizeof like.space.text,
+                              msg));
         holder_put(a, &like);
     }
     return status_ok();
@@ -133,7 +157,9 @@ uint64_t former_holders_digest(uint64_t h, const struct access *a)
     for (const struct former_holder *f = a->former_holders; f != nullptr; f = f->hh.next) {
         h = state_hash(h, f->tenant, strlen(f->tenant) + 1);
         h = state_hash(h, f->owner, strlen(f->owner) + 1);
-        h = state_hash_word(state_hash_word(h, f->since_ms), f->removed);
+        h = state_hash(h, f->space.text, strlen(f->space.text) + 1);
+        h = state_hash_word(state_hash_word(h, f->since_ms), f->until_ms);
+        h = state_hash_word(h, f->removed);
     }
     return h;
 }

@@ -11,12 +11,15 @@
 
 #include "scheduler/state/catalog.h"
 
-enum { FORMER_HOLDERS_MAX = 10000 }; /* At the limit, the oldest record is forgotten. */
+/* At the limit, the oldest record is forgotten. A namespace that has its share loses its own. */
+enum { FORMER_HOLDERS_MAX = 10000, FORMER_HOLDERS_SHARE = 1000 };
 
 struct former_holder {
     char tenant[NAME_BYTES_MAX + 1];
     char owner[NAME_BYTES_MAX + 1];
-    uint64_t since_ms; /* It lasts until the since_ms of the name's present holder. */
+    struct access_scope space; /* a token's namespace; empty for a user */
+    uint64_t since_ms;
+    uint64_t until_ms; /* a user's removal, or the next token's since_ms; UINT64_MAX: none yet */
     bool removed;      /* the owner */
     UT_hash_handle hh;
 };
@@ -30,8 +33,8 @@ bool former_holder_is_removed(const struct access *a, const char *tenant, uint64
 void former_holders_follow_token(struct catalog *c, const struct access_token *k);
 /* Call after the user's tokens have ended. */
 void former_holders_follow_removal(struct catalog *c, const char *user);
-/* Call before the name goes to a newcomer. */
-void former_holders_follow_handover(struct catalog *c, const struct access_user *u);
+/* Call when a new token has taken its name. */
+void former_holders_follow_successor(struct catalog *c, const struct access_token *k);
 
 /* ---- Snapshot ---- */
 

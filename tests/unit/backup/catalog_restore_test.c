@@ -290,7 +290,8 @@ static void every_kind_of_state_comes_back_or_is_an_exception(void **)
     static const uint8_t kept[LEASE_KEPT_BYTES] = {1};
     backup.lost_tokens = &(struct pair){.key = "token.former", .value = "1700000000001"};
     backup.lost_tokens_count = 1;
-    backup.former_holders = &(struct state_former_holder){"token.former", "sam", 1, true};
+    backup.former_holders =
+        &(struct state_former_holder){"token.former", "sam", 1, true, 2, "shop"};
     backup.former_holders_count = 1;
     for (size_t i = 0; i < backup.api_tokens_count; i++) {
         backup.api_tokens[i].used_ms = 1; /* An unused token would be marked as an invitation. */

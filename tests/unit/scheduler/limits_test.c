@@ -17,6 +17,7 @@
 #include "scheduler/core/cluster/backup_restore.h"
 #include "scheduler/state/backup_spec.h"
 #include "scheduler/state/catalog.h"
+#include "scheduler/state/former_holders.h"
 #include "scheduler/state/image_quota.h"
 #include "scheduler/state/namespace_limits.h"
 #include "scheduler/state/sso.h"
@@ -175,6 +176,12 @@ static void limits_of_version_20_stay(void **)
     assert_int_equal(IMAGE_ENV_MANY_MAX, 192);
 }
 
+static void limits_of_version_22_stay(void **)
+{
+    assert_int_equal(FORMER_HOLDERS_MAX, 10000);
+    assert_int_equal(FORMER_HOLDERS_SHARE, 1000);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -188,6 +195,7 @@ int main(void)
         cmocka_unit_test(limits_of_version_7_stay),
         cmocka_unit_test(limits_of_version_8_stay),
         cmocka_unit_test(limits_of_version_20_stay),
+        cmocka_unit_test(limits_of_version_22_stay),
     };
     return cmocka_run_group_tests_name("limits of the state", tests, nullptr, nullptr);
 }

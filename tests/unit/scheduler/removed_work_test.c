@@ -2,8 +2,10 @@
 #include "tests/unit/scheduler/gate_world.h"
 
 #include "proto/stored_versions.h"
+#include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/ancestors.h"
 #include "scheduler/core/invocations/removed_work.h"
+#include "scheduler/state/access_internal.h"
 #include "scheduler/state/former_holders.h"
 
 enum { HOUR_MS = 3600 * 1000 };
@@ -164,6 +166,24 @@ static void the_next_holder_of_the_name_keeps_its_jobs(void **)
     assert_int_equal(queued(), 1);
 }
 
+/* A join into a name that has a role is no handover, but the next join is. */
+static void a_handover_after_a_readmission_cancels_nothing(void **)
+{
+    kim_join("s", "4000000000000000");
+    pause_briefly();
+    kim_remove();
+    pause_briefly();
+    grant(w, "kim", "developer", "a");
+    kim_join("t", "4111111111111111");
+    (void)spawn("kim", nullptr);
+    pause_briefly();
+    struct catalog *k = &w->core->catalog;
+    k->time_ms = w->now.unix_ms;
+    access_name_hand_over(k, access_user_find(&k->access, "kim"), nullptr);
+    world_run(w, 100);
+    assert_int_equal(queued(), 1);
+}
+
 static void a_name_that_is_reused_at_once_keeps_no_job_of_the_removed_user(void **)
 {
     const struct id128 former = spawn("kim", nullptr);
@@ -235,16 +255,25 @@ static void a_snapshot_keeps_the_former_holders(void **)
     arena_close(&a);
 }
 
-static void one_former_holder_too_many_replaces_the_oldest(void **)
+static void token_end_in(struct catalog *k, const char *space, unsigned number)
+{
+    struct access_token token = {};
+    (void)snprintf(token.user, sizeof token.user, "token.%s%u", space, number);
+    (void)snprintf(token.scope.text, sizeof token.scope.text, "%s", space);
+    former_holders_follow_token(k, &token);
+}
+
+static void at_the_limit_a_namespace_with_its_share_replaces_its_own_former_holders(void **)
 {
     struct catalog k = {.cluster_version = VERSION_22};
-    for (unsigned n = 0; n <= FORMER_HOLDERS_MAX; n++) {
-        struct access_token token = {};
-        (void)snprintf(token.user, sizeof token.user, "token.%u", n);
-        former_holders_follow_token(&k, &token);
+    token_end_in(&k, "a", 0);
+    for (unsigned n = 0; n < FORMER_HOLDERS_MAX; n++) {
+        token_end_in(&k, "b", n);
     }
     assert_int_equal(HASH_COUNT(k.access.former_holders), FORMER_HOLDERS_MAX);
-    assert_string_equal(k.access.former_holders->tenant, "token.1");
+    assert_string_equal(k.access.former_holders->tenant, "token.a0");
+    token_end_in(&k, "c", 0);
+    assert_string_equal(k.access.former_holders->tenant, "token.b1");
     access_close(&k.access);
 }
 
@@ -256,12 +285,13 @@ int main(void)
         WITH(setup_users, a_new_leader_finishes_the_cancels),
         WITH(setup_users, the_revocation_of_a_lost_laptop_cancels_nothing),
         WITH(setup_users, the_next_holder_of_the_name_keeps_its_jobs),
+        WITH(setup_users, a_handover_after_a_readmission_cancels_nothing),
         WITH(setup_users, a_name_that_is_reused_at_once_keeps_no_job_of_the_removed_user),
         WITH(setup_users, a_removal_cancels_the_jobs_of_the_users_tokens_alone),
         WITH(setup_users, the_jobs_of_expired_and_revoked_tokens_go_on_until_the_removal),
         WITH(setup_users, a_token_that_another_user_has_rotated_keeps_its_jobs),
         WITH(setup_users, a_snapshot_keeps_the_former_holders),
-        cmocka_unit_test(one_former_holder_too_many_replaces_the_oldest),
+        cmocka_unit_test(at_the_limit_a_namespace_with_its_share_replaces_its_own_former_holders),
     };
     return cmocka_run_group_tests(tests, nullptr, nullptr);
 }
