@@ -1,6 +1,7 @@
 #include "agent/runners/http/api_request.h"
 
 #include "common/base64.h"
+#include "common/check.h"
 #include "common/dates.h"
 #include "common/http/header_tokens.h"
 #include "common/percent.h"
@@ -436,11 +437,69 @@ bool api_request_upgrades(const struct http_request *r)
            strcmp(r->method, "GET") == 0;
 }
 
-/* The callee's agent checks the request, and says who has sent it (proto/http_caller.h). */
-static struct status head_write(const struct http_request *r, struct buffer *out)
+/* Returns "/SECRET", or "" for a base URL without one. */
+static const char *secret_path_of(const struct http_request *r)
 {
-    TRY(buffer_printf(out, "%s %s%s%s HTTP/1.1\r\nhost: %s\r\n", r->method, r->path,
-                      r->query[0] != '\0' ? "?" : "", r->query,
+    const char *blank = strchr(r->address, ' ');
+    return blank != nullptr ? blank + 1 : "";
+}
+
+/* Returns what follows the secret, which may be ""; NULL: the path lacks the secret. The time does
+ * not depend on how much of a guess is right. */
+static const char *callee_path_find(const struct http_request *r)
+{
+    const char *secret = secret_path_of(r);
+    const size_t size = strlen(secret);
+    if (strlen(r->path) < size) {
+        return nullptr;
+    }
+    unsigned difference = 0;
+    for (size_t i = 0; i < size; i++) {
+        difference |= (unsigned char)(r->path[i] ^ secret[i]);
+    }
+    const char *rest = r->path + size;
+    return difference == 0 && (rest[0] == '/' || rest[0] == '\0') ? rest : nullptr;
+}
+
+/* Returns the target of a Location from its first slash on; NULL: it is relative, or elsewhere. */
+static const char *own_target_find(const struct http_request *r, const char *location)
+{
+    if (location[0] == '/') {
+        return location[1] != '/' ? location : nullptr;
+    }
+    if (strncmp(location, "http://", strlen("http://")) != 0) {
+        return nullptr;
+    }
+    const char *host = location + strlen("http://");
+    const size_t size = strlen(r->host);
+    return strncmp(host, r->host, size) == 0 && host[size] == '/' ? host + size : nullptr;
+}
+
+/* The new Location is relative where it can be, because a caller may pass it on to a browser. */
+struct status api_request_redirect(const struct http_request *r, const char *location,
+                                   struct buffer *out)
+{
+    const char *secret = secret_path_of(r), *path = callee_path_find(r);
+    const char *target = own_target_find(r, location);
+    CHECK(path != nullptr);
+    if (secret[0] == '\0' || target == nullptr) {
+        return status_ok();
+    }
+    if (path[0] == '\0') {
+        return buffer_printf(out, "%s%s%c", secret, target, '\0');
+    }
+    TRY(buffer_printf(out, "."));
+    for (const char *at = strchr(path + 1, '/'); at != nullptr; at = strchr(at + 1, '/')) {
+        TRY(buffer_printf(out, "/.."));
+    }
+    return buffer_printf(out, "%s%c", target, '\0');
+}
+
+/* The callee's agent checks the request, and says who has sent it (proto/http_caller.h). */
+static struct status head_write(const struct http_request *r, const char *path, struct buffer *out)
+{
+    TRY(buffer_printf(out, "%s %s%s%s HTTP/1.1\r\nhost: %s\r\n", r->method,
+                      path[0] != '\0' ? path : "/", r->query[0] != '\0' ? "?" : "", r->query,
                       r->host[0] != '\0' ? r->host : "localhost"));
     for (const struct http_header *h = r->headers; h < r->headers + r->headers_count; h++) {
         if (!http_list_has(API_LOCAL_HEADERS ",expect,host", h->name)) {
@@ -462,11 +521,18 @@ static struct status head_write(const struct http_request *r, struct buffer *out
 static struct status url_decode(const struct http_request *r, struct arena *arena,
                                 struct api_request *out, struct errmsg *msg)
 {
+    const char *path = callee_path_find(r);
+    if (path == nullptr) {
+        return status_fail(msg, STATUS_DENIED,
+                           "the request lacks the secret path of this base URL; append your path "
+                           "to the whole value of SKEP_URL_NAME");
+    }
     struct buffer head = {};
     struct runner_ask *ask = arena_alloc(arena, sizeof *ask);
     struct trace_context *trace = arena_alloc(arena, sizeof *trace);
-    uint8_t *request =
-        status_is_ok(head_write(r, &head)) ? arena_alloc(arena, head.size + r->body.size) : nullptr;
+    uint8_t *request = status_is_ok(head_write(r, path, &head))
+                           ? arena_alloc(arena, head.size + r->body.size)
+                           : nullptr;
     const bool is_made = ask != nullptr && trace != nullptr && request != nullptr;
     if (is_made) {
         memcpy(request, head.data, head.size);
@@ -478,7 +544,8 @@ static struct status url_decode(const struct http_request *r, struct arena *aren
                                             (r->upload ? RUNNER_ASK_UPLOAD : 0),
                                    .payload = bytes_of(request, head.size + r->body.size),
                                    .trace = trace_read(r, trace)};
-        text_fill(ask->function, r->address);
+        (void)snprintf(ask->function, sizeof ask->function, "%.*s", (int)strcspn(r->address, " "),
+                       r->address);
         *out = (struct api_request){.route = API_CALL, .asks = ask, .count = 1};
     }
     buffer_close(&head);

@@ -1,6 +1,7 @@
 /* Decodes a request on the instance's socket (docs/reference/http-api.md) into the ASKs that do its
- * work. A request to a base URL has the callee's name as its address, and becomes one call. Any
- * process of the cell may have sent it. The agent and the leader check names and limits.
+ * work. A request to a base URL becomes one call. Its address is the callee's name, a blank, and
+ * the URL's secret path, which may be empty. Any process of the cell may have sent the request.
+ * The agent and the leader check names and limits.
  *
  * Thread: any; no shared state. */
 #ifndef AGENT_RUNNERS_HTTP_API_REQUEST_H
@@ -51,7 +52,13 @@ static inline bool api_request_is_for_url(const struct http_request *r)
 /* Is it the handshake of a WebSocket? */
 bool api_request_upgrades(const struct http_request *r);
 
-/* NOT_FOUND for an unknown path or method, INVALID, NOMEM. */
+/* For the Location of a redirect that answers a request to a base URL. The callee does not know the
+ * secret path, so a target on its own host is moved below that path. Writes the new text with its
+ * NUL, or nothing if the Location stays. NOMEM. */
+struct status api_request_redirect(const struct http_request *r, const char *location,
+                                   struct buffer *out);
+
+/* NOT_FOUND for an unknown path or method, DENIED without a base URL's secret, INVALID, NOMEM. */
 struct status api_request_decode(const struct http_request *r, struct arena *arena,
                                  struct api_request *out, struct errmsg *msg);
 

@@ -96,11 +96,11 @@ static void connection_accept(struct api_socket *s, const struct api_listener *l
     }
     struct api_connection *c = mem_zalloc(1, sizeof *c);
     if (c == nullptr || !watch(s, EPOLL_CTL_ADD, fd, API_EVENT_FIRST + number, EPOLLIN) ||
-        !status_is_ok(http_session_open(&c->session, &s->shared, &http_h1, l->function, false))) {
+        !status_is_ok(http_session_open(&c->session, &s->shared, &http_h1, l->callee, false))) {
         mem_free(c);
         return;
     }
-    if (l->function[0] != '\0') {
+    if (l->callee[0] != '\0') {
         (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
     }
     c->fd = fd_steal(&fd);
@@ -229,7 +229,7 @@ void api_socket_init(struct api_socket *s, int epoll_fd)
 }
 
 /* Writes the bound address back. False, with errno. */
-static bool listener_add(struct api_socket *s, const char *function, struct sockaddr *address,
+static bool listener_add(struct api_socket *s, const char *callee, struct sockaddr *address,
                          socklen_t size)
 {
     AUTO_CLOSE int fd = socket(address->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
@@ -240,7 +240,7 @@ static bool listener_add(struct api_socket *s, const char *function, struct sock
     }
     struct api_listener *l = &s->listeners[s->listeners_count++];
     l->fd = fd_steal(&fd);
-    (void)snprintf(l->function, sizeof l->function, "%s", function);
+    (void)snprintf(l->callee, sizeof l->callee, "%s", callee);
     return true;
 }
 
@@ -259,14 +259,16 @@ struct status api_socket_listen(struct api_socket *s, const char *path, struct e
     return status_ok();
 }
 
-struct status api_socket_listen_for(struct api_socket *s, const char *function, uint16_t *port,
-                                    struct errmsg *msg)
+struct status api_socket_listen_for(struct api_socket *s, const char *function,
+                                    const char *secret_path, uint16_t *port, struct errmsg *msg)
 {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     if (s->listeners_count == API_LISTENERS_MAX) {
         return status_fail(msg, STATUS_LIMIT, "there are too many base URLs");
     }
-    if (!listener_add(s, function, (struct sockaddr *)&address, sizeof address)) {
+    char callee[sizeof s->listeners[0].callee];
+    (void)snprintf(callee, sizeof callee, "%s %s", function, secret_path);
+    if (!listener_add(s, callee, (struct sockaddr *)&address, sizeof address)) {
         return status_fail(msg, status_from_errno(errno), "listen: %s", strerror(errno));
     }
     *port = ntohs(address.sin_port);
@@ -276,7 +278,7 @@ struct status api_socket_listen_for(struct api_socket *s, const char *function, 
 void api_socket_park(struct api_socket *s, bool parks)
 {
     for (unsigned i = 0; i < s->listeners_count && s->is_parked != parks; i++) {
-        if (s->listeners[i].function[0] != '\0') {
+        if (s->listeners[i].callee[0] != '\0') {
             (void)watch(s, parks ? EPOLL_CTL_DEL : EPOLL_CTL_ADD, s->listeners[i].fd,
                         EVENT_LISTENER + i, s->is_paused ? 0 : EPOLLIN);
         }

@@ -1,6 +1,6 @@
 /* The sockets on which an instance's processes call other functions, by HTTP/1.1 (api_calls.h): a
- * Unix socket for the API, and a port on the loopback for each callee. They need no token: only the
- * cell can reach them.
+ * Unix socket for the API, and a port on the loopback for each callee. Only the cell can reach
+ * them, so they need no token. A port also has a secret (api_urls.h).
  *
  *     api_socket_init -> api_socket_listen -> (events and answers -> api_socket_advance)* ->
  *     api_socket_close
@@ -17,14 +17,16 @@ enum {
     API_UNSENT_BYTES_MAX = 256 << 20, /* beyond it, a client that does not read is disconnected */
     API_LISTENERS_MAX = 65,
     API_NAME_BYTES = 128,
-    API_EVENT_FIRST = 1 << 16, /* data.u32 of its epoll events, from here on */
+    API_SECRET_PATH_BYTES = 34, /* a slash, 32 digits and the NUL */
+    API_EVENT_FIRST = 1 << 16,  /* data.u32 of its epoll events, from here on */
 };
 
 struct api_connection;
 
 struct api_listener {
     int fd;
-    char function[API_NAME_BYTES]; /* "": the API */
+    /* The address of its requests, as in api_request.h; "": the API. */
+    char callee[API_NAME_BYTES + API_SECRET_PATH_BYTES];
 };
 
 struct api_socket {
@@ -46,9 +48,10 @@ struct api_socket {
 void api_socket_init(struct api_socket *s, int epoll_fd);
 /* INVALID for a path that is too long, or what the system says. */
 struct status api_socket_listen(struct api_socket *s, const char *path, struct errmsg *msg);
-/* Opens a free port whose requests go to the function. LIMIT, or what the system says. */
-struct status api_socket_listen_for(struct api_socket *s, const char *function, uint16_t *port,
-                                    struct errmsg *msg);
+/* Opens a free port whose requests go to the function, if their paths begin with secret_path, which
+ * may be "". LIMIT, or what the system says. */
+struct status api_socket_listen_for(struct api_socket *s, const char *function,
+                                    const char *secret_path, uint16_t *port, struct errmsg *msg);
 /* Around a memory snapshot: Debian 12's runsc cannot save a TCP socket that epoll watches. */
 void api_socket_park(struct api_socket *s, bool parks);
 /* Makes descriptors for the clients available. Processes that have started keep the soft limit. */

@@ -164,6 +164,20 @@ static struct status items_relay(struct api_stream *s, const struct runner_answe
     return status_ok();
 }
 
+/* The new value of the header borrows from `text`. */
+static struct status location_move(const struct api_stream *s, struct http_header *headers,
+                                   size_t count, struct buffer *text)
+{
+    for (size_t i = 0; i < count && s->response.status / 100 == 3; i++) {
+        if (strcmp(headers[i].name, "location") == 0) {
+            TRY(api_request_redirect(s->http, headers[i].value, text));
+            headers[i].value = text->size > 0 ? (const char *)text->data : headers[i].value;
+            break;
+        }
+    }
+    return status_ok();
+}
+
 static struct status head_relay(struct api_stream *s, struct id128 invocation, struct errmsg *msg)
 {
     const struct http_response *response = &s->response;
@@ -182,6 +196,11 @@ static struct status head_relay(struct api_stream *s, struct id128 invocation, s
             headers[count++] = response->headers[i];
         }
     }
+    struct buffer location = {};
+    if (!status_is_ok(location_move(s, headers, count, &location))) {
+        buffer_close(&location);
+        return status_fail(msg, STATUS_NOMEM, "out of memory");
+    }
     id_format(invocation, INVOCATION_PREFIX, id);
     headers[count++] = (struct http_header){"skep-invocation", id};
     s->has_begun = true;
@@ -191,6 +210,7 @@ static struct status head_relay(struct api_stream *s, struct id128 invocation, s
                                                            .relayed = true,
                                                            .sized = response->length >= 0,
                                                            .length = (uint64_t)response->length});
+    buffer_close(&location);
     http_response_head_drop(&s->response);
     return status_ok();
 }

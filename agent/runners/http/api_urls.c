@@ -2,16 +2,24 @@
 
 #include "agent/runners/channel.h"
 #include "agent/runners/runner_args.h"
+#include "common/hex.h"
 
 #include <ctype.h>
+#include <errno.h>
+#include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/random.h>
 #include <unistd.h>
 
 #define PREFIX "SKEP_URL_"
+#define APP_VARIABLE "_SKEP_APP" /* clients/python/skep/app/place.py */
 
-enum { VARIABLE_BYTES = sizeof PREFIX + 2 * API_NAME_BYTES };
+enum {
+    VARIABLE_BYTES = sizeof PREFIX + 2 * API_NAME_BYTES,
+    URL_BYTES = sizeof "http://127.0.0.1:65535" + API_SECRET_PATH_BYTES,
+};
 
 static void variable_name(const char *function, char out[VARIABLE_BYTES])
 {
@@ -25,17 +33,56 @@ static void variable_name(const char *function, char out[VARIABLE_BYTES])
     out[size] = '\0';
 }
 
+/* The revision's own library passes requests for a public sibling's URL to the bare port
+ * (clients/python/skep/app/siblings.py). Anybody may call that function, so it needs no secret. */
+static bool is_public_sibling(const char *function)
+{
+    const char *text = getenv(APP_VARIABLE);
+    json_t *app = text != nullptr ? json_loads(text, 0, nullptr) : nullptr;
+    json_t *siblings = json_object_get(app, "siblings");
+    bool found = false;
+    for (void *at = json_object_iter(siblings); at != nullptr && !found;
+         at = json_object_iter_next(siblings, at)) {
+        const char *callee = json_string_value(json_object_iter_value(at));
+        found = callee != nullptr && strcmp(callee, function) == 0;
+    }
+    json_decref(app);
+    return found;
+}
+
+static struct status secret_path_draw(char out[API_SECRET_PATH_BYTES], struct errmsg *msg)
+{
+    uint8_t secret[(API_SECRET_PATH_BYTES - sizeof "/") / 2];
+    if (getrandom(secret, sizeof secret, 0) != sizeof secret) {
+        return status_fail(msg, STATUS_IO, "draw a secret: %s", strerror(errno));
+    }
+    out[0] = '/';
+    hex_format(bytes_of(secret, sizeof secret), out + 1);
+    return status_ok();
+}
+
+static struct status url_listen(struct api_socket *s, const char *function, char url[URL_BYTES],
+                                struct errmsg *msg)
+{
+    char secret_path[API_SECRET_PATH_BYTES] = "";
+    uint16_t port = 0;
+    if (!is_public_sibling(function)) {
+        TRY(secret_path_draw(secret_path, msg));
+    }
+    TRY(api_socket_listen_for(s, function, secret_path, &port, msg));
+    (void)snprintf(url, URL_BYTES, "http://127.0.0.1:%u%s", port, secret_path);
+    return status_ok();
+}
+
 static void url_open(struct api_socket *s, const char *function)
 {
     struct errmsg msg = {.text = ""};
-    char name[VARIABLE_BYTES], url[sizeof "http://127.0.0.1:65535"];
-    uint16_t port;
-    if (!status_is_ok(api_socket_listen_for(s, function, &port, &msg))) {
+    char name[VARIABLE_BYTES], url[URL_BYTES];
+    if (!status_is_ok(url_listen(s, function, url, &msg))) {
         channel_log("skep-runner: %.128s has no base URL: %s", function, msg.text);
         return;
     }
     variable_name(function, name);
-    (void)snprintf(url, sizeof url, "http://127.0.0.1:%u", port);
     (void)setenv(name, url, 0);
 }
 

@@ -2,6 +2,9 @@
  * client can use it, and a variable: SKEP_URL_LLM for `llm`, SKEP_URL_SHOP__RESIZE for
  * `shop/resize`.
  *
+ * The URL's path is a secret, because an app may fetch addresses that its visitors supply. Each
+ * callee has its own. The copies of a snapshot share the secrets, but not a loopback.
+ *
  * Thread: the runner's only one. */
 #ifndef AGENT_RUNNERS_HTTP_API_URLS_H
 #define AGENT_RUNNERS_HTTP_API_URLS_H

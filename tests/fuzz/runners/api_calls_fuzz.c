@@ -1,6 +1,6 @@
 /* A process of the cell writes to the instance's socket, or to a base URL if the first byte is 128
- * or more. That byte also chooses how the agent answers and in which pieces the rest arrives. A
- * stream's items are the input's bytes from "HTTP/1.1 " on. */
+ * or more. With 255, that URL has the secret path /s. That byte also chooses how the agent answers
+ * and in which pieces the rest arrives. A stream's items are the input's bytes from "HTTP/1.1 " on. */
 #include "agent/runners/http/api_calls.h"
 #include "common/check.h"
 #include "common/http/session.h"
@@ -101,8 +101,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     w.response = bytes_of(response, response != nullptr ? (size_t)(data + size - response) : 0);
     const struct http_config config = api_calls_http_config(&w.calls);
     http_shared_init(&shared, &config, on_wake);
+    const char *callee = data[0] == UINT8_MAX ? "model /s" : "model ";
     if (!status_is_ok(
-            http_session_open(&session, &shared, &http_h1, data[0] >= 128 ? "model" : "", false))) {
+            http_session_open(&session, &shared, &http_h1, data[0] >= 128 ? callee : "", false))) {
         return 0;
     }
     const size_t piece_max = size / (1 + data[0] % 8U) + 1;

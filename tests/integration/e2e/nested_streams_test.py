@@ -28,6 +28,10 @@ async def app(scope, receive, send):
         event = await receive()
         digest.update(event.get("body", b""))
         more = event.get("more_body")
+    if scope["path"].endswith("/moved") or (scope["path"], query) == ("/", "/bare"):
+        location = query.encode().replace(b"HOST", dict(scope["headers"])[b"host"])
+        await send({"type": "http.response.start", "status": 307, "headers": [(b"location", location)]})
+        return await send({"type": "http.response.body"})
     await send({"type": "http.response.start", "status": 418 if scope["path"] == "/tea" else 200, "headers": [(b"x-model", b"yes")]})
     if scope["path"] == "/tokens":
         left = asyncio.ensure_future(receive())
@@ -63,19 +67,33 @@ def handle(what):
 """
 
 CALLER = """
-import asyncio, http.client, json, os, socket, urllib.parse, skep
+import asyncio, http.client, json, os, socket, urllib.parse, urllib.request, skep
+
+def base(variable="MODEL"):
+    return urllib.parse.urlsplit(os.environ[variable]).path.removesuffix("/unused")
 
 def connect(variable="MODEL"):
     return http.client.HTTPConnection(urllib.parse.urlsplit(os.environ[variable]).netloc)
 
 def ask(method, target, body=None, variable="MODEL", connection=None, **headers):
     connection = connection or connect(variable)
-    connection.request(method, target, body, headers)
+    connection.request(method, base(variable) + target, body, headers)
     response = connection.getresponse()
     return response.status, response.headers["x-model"], response.read()
 
 def echo():
     return json.loads(ask("GET", "/")[2])[3]
+
+def guesses():
+    def status(path):
+        connection = connect()
+        connection.request("GET", path)
+        return connection.getresponse().status
+    return [status(path) for path in ("/", base()[:-1], base()[:-1] + "x/", base() + "0", base("SKEP_URL_WORDS"), base())]
+
+def redirects():
+    targets = "/moved?/x", "/a/b/moved?/x/y", "/a/moved?http://HOST/x/", "/a/moved?x", "?/bare"
+    return [json.load(urllib.request.urlopen(os.environ["SKEP_URL_MODEL"] + target))[1] for target in targets]
 
 def requests():
     kept, large = connect(), b"x" * (9 << 20)
@@ -86,7 +104,7 @@ def requests():
 
 def websocket():
     with socket.create_connection(("127.0.0.1", connect().port)) as sock, sock.makefile("rb") as file:
-        sock.sendall(b"GET / HTTP/1.1\\r\\nHost: x\\r\\nConnection: upgrade\\r\\nUpgrade: websocket\\r\\nSec-WebSocket-Version: 13\\r\\n"
+        sock.sendall(b"GET " + base().encode() + b"/ HTTP/1.1\\r\\nHost: x\\r\\nConnection: upgrade\\r\\nUpgrade: websocket\\r\\nSec-WebSocket-Version: 13\\r\\n"
                      b"Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\\r\\n\\r\\n")
         status = list(iter(file.readline, b"\\r\\n"))[0].split()[1]
         sock.sendall(b"\\x82\\x83\\0\\0\\0\\0abc")
@@ -109,7 +127,7 @@ def streams():
 def tokens(name, variable="MODEL"):
     connection = connect(variable)
     try:
-        connection.request("GET", f"/tokens?{name}")
+        connection.request("GET", f"{base(variable)}/tokens?{name}")
         yield from iter(connection.getresponse().readline, b"")
     finally:
         connection.close()
@@ -210,6 +228,12 @@ class BaseUrls(NestedCase):
 
     def test_from_a_web_handler(self) -> None:
         self.assert_everything("app", lambda what: self.get(self.app, what))
+
+    def test_a_request_needs_the_secret_of_its_callee(self) -> None:
+        self.assertEqual(self.get(self.app, "guesses"), [403, 403, 403, 403, 403, 200])
+
+    def test_a_redirect_stays_below_the_secret(self) -> None:
+        self.assertEqual(self.get(self.app, "redirects"), ["/x", "/x/y", "/x/", "/a/x", "/bare"])
 
     def test_from_a_server(self) -> None:
         self.remove_later("server")

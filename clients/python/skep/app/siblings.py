@@ -2,8 +2,9 @@
 
 The network often keeps an instance from the gateways. For such a URL, a thread of the instance
 listens on the loopback, and passes each request to the function's base URL (`calls` in the
-manifest). So this opens no way to a gateway, or to any other function. A base URL asks for no
-token, so only a public function is served like that.
+manifest). So this opens no way to a gateway, or to any other function. The relay asks for no
+token, so only a public function is served like that. Its base URL has no secret path:
+agent/runners/http/api_urls.c.
 """
 
 from __future__ import annotations
