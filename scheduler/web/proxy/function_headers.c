@@ -15,7 +15,8 @@
 enum {
     OPTIONS_BYTES = 256,
     LOCAL_BYTES = sizeof "http://localhost:65535",
-    ADDED_BYTES_MAX = 320, /* the fixed texts of a head, and its content-length */
+    ADDED_BYTES_MAX = 320,    /* the fixed texts of a head, and its content-length */
+    HIDDEN_COOKIES_MAX = 180, /* as many as a browser keeps for a host */
 };
 
 /* CGI and WSGI turn '-' into '_', so a client could forge x-forwarded-for as x_forwarded_for. A
@@ -142,20 +143,61 @@ static void header_put(struct buffer *out, const char *name, const char *value)
     text_put(out, "\r\n");
 }
 
+/* The names, without the suffix, of the function's own HttpOnly cookies in a request. */
+struct hidden_cookies {
+    struct bytes names[HIDDEN_COOKIES_MAX];
+    size_t count;
+};
+
+static bool name_has_suffix(const char *name, size_t name_size, const char *suffix)
+{
+    const size_t size = strlen(suffix);
+    return size > 0 && name_size > size && memcmp(name + name_size - size, suffix, size) == 0;
+}
+
+static void hidden_cookies_find(const char *list, const char *suffix, struct hidden_cookies *out)
+{
+    out->count = 0;
+    while (suffix[0] != '\0' && *list != '\0' && out->count < HIDDEN_COOKIES_MAX) {
+        const char *name = list + strspn(list, BLANKS), *end = list + strcspn(list, ";");
+        const size_t name_size = cookie_name_size(name);
+        if (name_has_suffix(name, name_size, suffix)) {
+            out->names[out->count++] = bytes_of(name, name_size - strlen(suffix));
+        }
+        list = end + (*end == ';');
+    }
+}
+
+/* Any function on the host can set a cookie without a suffix. An app that got it beside its own
+ * cookie of that name might take it for the session. Some frameworks ignore the case of names. */
+static bool cookie_shadows(const struct hidden_cookies *hidden, const char *name, size_t name_size)
+{
+    for (size_t i = 0; i < hidden->count; i++) {
+        if (hidden->names[i].size == name_size &&
+            strncasecmp((const char *)hidden->names[i].data, name, name_size) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void cookies_put(struct buffer *out, const char *list,
                         const struct function_header_rules *rules)
 {
     const size_t suffix_size = strlen(rules->cookie_suffix);
+    struct hidden_cookies hidden;
+    hidden_cookies_find(list, rules->cookie_suffix, &hidden);
     bool any = false;
     while (*list != '\0') {
         const char *name = list + strspn(list, BLANKS), *end = list + strcspn(list, ";");
         const size_t name_size = cookie_name_size(name);
         const char *rest = name + name_size;
-        const bool suffixed = suffix_size > 0 && name_size > suffix_size &&
-                              memcmp(rest - suffix_size, rules->cookie_suffix, suffix_size) == 0;
+        const bool suffixed = name_has_suffix(name, name_size, rules->cookie_suffix);
+        const bool is_foreign =
+            suffix_size > 0 && !suffixed &&
+            (cookie_is_reserved(name) || cookie_shadows(&hidden, name, name_size));
         const bool has_token = header_tokens_found(bytes_of(name, (size_t)(end - name)));
-        if (!has_token && !cookie_is_own(list, rules->own_cookie) &&
-            (suffix_size == 0 || suffixed || !cookie_is_reserved(name))) {
+        if (!has_token && !cookie_is_own(list, rules->own_cookie) && !is_foreign) {
             const char *begin = any ? list : name;
             text_put(out, any ? ";" : "cookie: ");
             put(out, begin, (size_t)(rest - begin) - (suffixed ? suffix_size : 0));

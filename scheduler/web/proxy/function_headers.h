@@ -23,7 +23,7 @@ struct function_header_rules {
 /* For a function that shares its host name with the functions on other ports. Browsers send all
  * cookies of a host to each of its ports. So the function's HttpOnly cookies get a suffix on their
  * way to the browser, and reach only that function again. Other cookies keep their names, because
- * scripts read them. */
+ * scripts read them, but are dropped beside an HttpOnly cookie of the same name. */
 void function_header_rules_share_host(struct function_header_rules *rules, uint16_t port,
                                       const char *function);
 

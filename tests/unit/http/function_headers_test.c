@@ -218,6 +218,15 @@ static void a_function_on_a_port_gets_only_its_own_hidden_cookies(void **)
                    GET "cookie: id=2; csrf=3\r\n" OURS "\r\n");
 }
 
+static void another_ports_cookie_does_not_replace_a_hidden_one(void **)
+{
+    const struct function_header_rules rules = {.cookie_suffix = ".skep-8501-a"};
+    const struct http_header header = {
+        "cookie", "id=1; id.skep-8501-a=2; ID =3; idle=4; csrf.skep-8502-b=5; csrf=6; id=7"};
+    request_expect(request_of(&header, 1), rules,
+                   GET "cookie: id=2; idle=4; csrf=6\r\n" OURS "\r\n");
+}
+
 static void a_function_on_a_port_sets_only_its_own_hidden_cookies(void **)
 {
     const struct function_header_rules rules = {.cookie_suffix = ".skep-8501-a"};
@@ -243,6 +252,7 @@ int main(void)
         cmocka_unit_test(the_date_of_an_images_files_validates_nothing),
         cmocka_unit_test(a_cookie_stays_on_the_functions_host),
         cmocka_unit_test(a_function_on_a_port_gets_only_its_own_hidden_cookies),
+        cmocka_unit_test(another_ports_cookie_does_not_replace_a_hidden_one),
         cmocka_unit_test(a_function_on_a_port_sets_only_its_own_hidden_cookies),
         cmocka_unit_test(a_long_connection_header_is_not_searched),
     };
