@@ -147,6 +147,25 @@ struct status sso_certificate_check(const struct access_user *u, const struct id
                : status_fail(msg, STATUS_DENIED, "your login has expired; run skep login");
 }
 
+struct status sso_token_check(const struct access *a, const struct access_token *k, uint64_t at_ms,
+                              struct errmsg *msg)
+{
+    constexpr uint64_t LAPSE_MS = UINT64_C(24) * 3600 * 1000 * SSO_LAPSE_DAYS;
+    const struct access_user *creator = k != nullptr ? access_user_find(a, k->by) : nullptr;
+    if (creator == nullptr || creator->link == nullptr) {
+        return status_ok();
+    }
+    /* login_ms is cluster time, which lags after a long outage (access_clock.h). */
+    if (at_ms < creator->link->login_ms + LAPSE_MS || at_ms < creator->link->until_ms) {
+        return status_ok();
+    }
+    return status_fail(msg, STATUS_DENIED,
+                       "the token has lapsed: its creator %s has not logged in for %d days, and "
+                       "must run skep login; for unattended work, use the token of a service "
+                       "account (a user without single sign-on)",
+                       creator->name, SSO_LAPSE_DAYS);
+}
+
 struct status sso_unlinked_check(const struct access *a, const char *name, struct errmsg *msg)
 {
     const struct access_user *u = access_user_find(a, name);

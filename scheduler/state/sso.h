@@ -20,6 +20,7 @@ enum {
     SSO_STRENGTH_BYTES = 128,
     SSO_NONCES_MAX = 20000,        /* beyond it the oldest is dropped */
     SSO_NONCE_MS = 15 * 60 * 1000, /* longer than an ID token is accepted */
+    SSO_LAPSE_DAYS = 7,            /* without a login, until a user's API tokens lapse */
 };
 
 struct sso_link {
@@ -73,6 +74,10 @@ bool sso_binding_applies(const struct access_user *u, const struct access_bindin
  * NULL. */
 struct status sso_certificate_check(const struct access_user *u, const struct identity *who,
                                     uint64_t unix_ms, struct errmsg *msg);
+/* DENIED if the token's creator is linked, and has not logged in for SSO_LAPSE_DAYS. Only a login
+ * shows that the provider still admits the account. k may be NULL. */
+struct status sso_token_check(const struct access *a, const struct access_token *k, uint64_t at_ms,
+                              struct errmsg *msg);
 /* DENIED for a linked user or a group, which cannot join, renew or be a break-glass user. */
 struct status sso_unlinked_check(const struct access *a, const char *name, struct errmsg *msg);
 

@@ -613,7 +613,8 @@ static bool judge(struct core *c, uint64_t peer, const struct message *m, bool r
     }
     struct errmsg former;
     const bool logged_in =
-        status_is_ok(sso_certificate_check(k.user, &p->who, c->gate.now.unix_ms, &former));
+        status_is_ok(sso_certificate_check(k.user, &p->who, c->gate.now.unix_ms, &former)) &&
+        status_is_ok(sso_token_check(k.access, k.token, k.now_ms, &former));
     if (!logged_in && !c->leader) { /* A follower may not have applied the login yet. */
         send_not_leader(c, peer, m);
         return false;
@@ -703,7 +704,7 @@ static struct status credential_lasts(const struct core *c, const struct peer *p
         return status_fail(msg, STATUS_DENIED, "the token has expired or was revoked");
     }
     if (p->by_token) {
-        return status_ok();
+        return sso_token_check(k->access, k->token, k->now_ms, msg);
     }
     if (!p->personal && user_certificate_is_revoked(&c->catalog, &p->who)) {
         return status_fail(msg, STATUS_DENIED, "the certificate of %s was revoked",

@@ -231,9 +231,13 @@ struct status ask_certificates(const struct core *c, const struct query *, struc
 static const char *token_state(const struct access *a, const struct access_token *k,
                                uint64_t now_ms)
 {
-    return now_ms >= k->until_ms                   ? "expired"
-           : access_token_restricted(a, k, now_ms) ? "restricted"
-                                                   : "active";
+    if (now_ms >= k->until_ms) {
+        return "expired";
+    }
+    if (!status_is_ok(sso_token_check(a, k, now_ms, nullptr))) {
+        return "lapsed";
+    }
+    return access_token_restricted(a, k, now_ms) ? "restricted" : "active";
 }
 
 /* Returns when the last of the token's older values expires; 0: none is valid. */

@@ -234,6 +234,14 @@ static void log_out(struct world *w)
     ALICE_DOES(w, SSO_USER, sso_user, "kim", SSO_LOGOUT, "");
 }
 
+/* The account has never logged in. */
+static void link_user(struct world *w)
+{
+    struct pair options[] = {{"issuer", "https://id.invalid", 0}, {"client", "skep", 0}};
+    ALICE_DOES(w, SSO_SET, sso_set, .options = options, .options_count = countof(options));
+    ALICE_DOES(w, SSO_USER, sso_user, "kim", SSO_LINK, "kim");
+}
+
 static void unlink_user(struct world *w)
 {
     ALICE_DOES(w, SSO_USER, sso_user, "kim", SSO_UNLINK, "");
@@ -314,6 +322,7 @@ static const struct way ways[] = {
     WAY(api_token, remove_user, "was revoked"),
     WAY(api_token, suspend, "its creator kim"),
     WAY(api_token, unbind, "its creator kim"),
+    WAY(api_token, link_user, "has lapsed", true),
     WAY(api_token, rotate_with_overlap, nullptr),
     WAY(personal_token, end_personal_token, "was revoked", true),
     WAY(personal_token, expire, "has expired", true),
@@ -584,6 +593,21 @@ static void a_new_token_with_the_same_hash_is_another_owner(void **state)
     expect_end(w, &works[SANDBOX], "has a new holder");
 }
 
+static void a_lapsed_token_opens_no_work_until_its_creator_logs_in(void **state)
+{
+    struct world *w = world_for(state, &works[SANDBOX]);
+    const struct message spawn = {
+        .type = MESSAGE_SPAWN, .request = 7, .spawn = {.function = "shop/f", .key = ""}};
+    api_token(w, LONG_MS);
+    link_user(w);
+    assert_false(pass(w, OWNER, &spawn));
+    has(w, "must run skep login");
+    assert_true(ask(w, OLGA, "api_tokens", ""));
+    expect_records(w, "state=lapsed");
+    OK(login(w, "kim", "", "team", OTHER_HASH));
+    work_ask(w, &works[SANDBOX], OWNER);
+}
+
 static void a_waiting_hold_gets_no_instance_after_its_right(void **state)
 {
     struct world *w = world_for(state, &works[SANDBOX]);
@@ -797,6 +821,7 @@ int main(void)
         cmocka_unit_test(the_lanes_of_an_upload_end_with_its_right),
         TEST(a_new_token_of_the_same_name_never_reaches_the_sandbox),
         TEST(a_new_token_with_the_same_hash_is_another_owner),
+        TEST(a_lapsed_token_opens_no_work_until_its_creator_logs_in),
         TEST(a_waiting_hold_gets_no_instance_after_its_right),
         TEST(an_invoker_loses_its_sandbox_with_the_sandbox_section),
         TEST(an_invoker_loses_its_sandbox_when_the_section_excludes_invokers),

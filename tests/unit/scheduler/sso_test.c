@@ -79,6 +79,22 @@ static void rights_follow_the_groups_of_the_last_login(void **)
     assert_int_equal(access_token_rights(&catalog.access, k, nullptr, now_ms), 0);
 }
 
+static void a_token_lapses_a_week_after_its_creators_last_login(void **)
+{
+    const struct access *a = &catalog.access;
+    IS(OK, login("bob", "1", "A Team"));
+    IS(OK, token("bob", "ci", "invoker", "a"));
+    IS(OK, token("olga", "service", "invoker", "a"));
+    const struct access_token *k = access_token_find(a, "token.ci");
+    now_ms = access_user_find(a, "bob")->link->login_ms + UINT64_C(7) * 24 * 3600 * 1000;
+    IS(OK, sso_token_check(a, k, now_ms - 1, &said).code);
+    IS(DENIED, sso_token_check(a, k, now_ms, &said).code);
+    SAID("skep login");
+    IS(OK, sso_token_check(a, access_token_find(a, "token.service"), now_ms, &said).code);
+    IS(OK, login("bob", "1", "A Team"));
+    IS(OK, sso_token_check(a, k, now_ms, &said).code);
+}
+
 static void unmapping_and_suspension_act_at_once(void **)
 {
     IS(OK, login("bob", "1", "sre"));
@@ -240,6 +256,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(rights_follow_the_groups_of_the_last_login),
+        TEST(a_token_lapses_a_week_after_its_creators_last_login),
         TEST(unmapping_and_suspension_act_at_once),
         TEST(a_replay_is_refused_by_a_replica_from_a_snapshot),
         TEST(nonces_are_bounded_by_count_and_time),
