@@ -1,6 +1,7 @@
 /* A process of the cell writes to the instance's socket, or to a base URL if the first byte is 128
  * or more. With 255, that URL has the secret path /s. That byte also chooses how the agent answers
- * and in which pieces the rest arrives. A stream's items are the input's bytes from "HTTP/1.1 " on. */
+ * and in which pieces the rest arrives. A stream's items are the input's bytes from "HTTP/1.1 "
+ * on. */
 #include "agent/runners/http/api_calls.h"
 #include "common/check.h"
 #include "common/http/session.h"
