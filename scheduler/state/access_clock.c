@@ -32,6 +32,7 @@ static void users_move_back(struct catalog *c)
         if (u->link != nullptr && u->link->login_ms >= c->clock_since_ms) {
             u->link->family[0] = '\0';
             u->link->until_ms = 0;
+            move_back(c, u->link->login_ms, &u->link->lapse_ms);
         }
     }
 }

@@ -22,6 +22,7 @@
 #include "scheduler/state/former_holders.h"
 #include "scheduler/state/namespace_limits.h"
 #include "scheduler/state/personal_tokens.h"
+#include "scheduler/state/sso.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -359,6 +360,7 @@ struct status access_token_apply_put(struct catalog *c, const struct command *cm
     former_holders_follow_successor(c, &like);
     access_private_given(c, like.by, like.user, like.role, &like.scope, like.until_ms);
     access_token_put(&c->access, &like);
+    sso_lapse_tell(&c->access, &like, msg);
     if (like.kind == TOKEN_INVITATION && known == nullptr) {
         access_invitation_tell(c, like.name, msg);
     }
@@ -475,5 +477,6 @@ struct status access_token_apply_rotate(struct catalog *c, const struct command 
     /* A role that was given for a limited time stays limited. */
     const bool may_last = k->lasting || k->kind == TOKEN_PROGRAM || k->kind == TOKEN_EARLIER;
     k->lasting = r->lasting && may_last;
+    sso_lapse_tell(&c->access, k, msg);
     return status_ok();
 }

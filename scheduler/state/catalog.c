@@ -24,6 +24,7 @@
 #include "scheduler/state/releases.h"
 #include "scheduler/state/revision_history.h"
 #include "scheduler/state/settings.h"
+#include "scheduler/state/sso.h"
 #include "scheduler/state/values/node_selectors.h"
 #include "scheduler/state/values/usage_ledger.h"
 #include "scheduler/state/vulns.h"
@@ -448,6 +449,7 @@ static struct status apply_cluster_version(struct catalog *c, const struct comma
     catalog_version_put(c, version);
     revision_history_begin(c);
     access_reviews_begin(c);
+    sso_lapses_begin(c);
     access_invitations_upgrade(c, earlier);
     access_callers_upgrade(c, earlier, msg);
     deployed_limits_upgrade(c, c, earlier, msg);

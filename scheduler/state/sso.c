@@ -3,6 +3,7 @@
 
 #include "common/hex.h"
 #include "common/store/digest.h"
+#include "proto/stored_versions.h"
 #include "scheduler/state/access_internal.h"
 
 #include <stdio.h>
@@ -147,23 +148,36 @@ struct status sso_certificate_check(const struct access_user *u, const struct id
                : status_fail(msg, STATUS_DENIED, "your login has expired; run skep login");
 }
 
+const struct sso_link *sso_token_lapse_find(const struct access *a, const struct access_token *k)
+{
+    const struct access_user *creator = k != nullptr ? access_user_find(a, k->by) : nullptr;
+    const struct sso_link *l = creator != nullptr ? creator->link : nullptr;
+    return l != nullptr && l->lapse_ms != 0 && l->lapse_ms < k->until_ms ? l : nullptr;
+}
+
 struct status sso_token_check(const struct access *a, const struct access_token *k, uint64_t at_ms,
                               struct errmsg *msg)
 {
-    constexpr uint64_t LAPSE_MS = UINT64_C(24) * 3600 * 1000 * SSO_LAPSE_DAYS;
-    const struct access_user *creator = k != nullptr ? access_user_find(a, k->by) : nullptr;
-    if (creator == nullptr || creator->link == nullptr) {
-        return status_ok();
-    }
-    /* login_ms is cluster time, which lags after a long outage (access_clock.h). */
-    if (at_ms < creator->link->login_ms + LAPSE_MS || at_ms < creator->link->until_ms) {
+    const struct sso_link *l = sso_token_lapse_find(a, k);
+    if (l == nullptr || at_ms < l->lapse_ms) {
         return status_ok();
     }
     return status_fail(msg, STATUS_DENIED,
                        "the token has lapsed: its creator %s has not logged in for %d days, and "
                        "must run skep login; for unattended work, use the token of a service "
                        "account (a user without single sign-on)",
-                       creator->name, SSO_LAPSE_DAYS);
+                       k->by, SSO_LAPSE_DAYS);
+}
+
+void sso_lapse_tell(const struct access *a, const struct access_token *k, struct errmsg *msg)
+{
+    if (sso_token_lapse_find(a, k) != nullptr) {
+        status_ignore(status_fail(msg, STATUS_OK,
+                                  "this token stops working whenever you have not logged in for %d "
+                                  "days; for unattended work, let a service account (a user "
+                                  "without single sign-on) create or rotate it",
+                                  SSO_LAPSE_DAYS));
+    }
 }
 
 struct status sso_unlinked_check(const struct access *a, const char *name, struct errmsg *msg)
@@ -216,6 +230,23 @@ void sso_link_groups_clear(struct access *a, struct sso_link *l)
         struct access_user *group = l->groups[--l->groups_count];
         group->members--;
         access_user_tidy(a, group);
+    }
+}
+
+void sso_lapse_defer(const struct catalog *c, struct sso_link *l, uint64_t from_ms, unsigned days)
+{
+    const uint64_t lapse_ms = from_ms + UINT64_C(24) * 3600 * 1000 * days;
+    if (catalog_cluster_version(c) >= VERSION_22 && lapse_ms > l->lapse_ms) {
+        l->lapse_ms = lapse_ms;
+    }
+}
+
+void sso_lapses_begin(struct catalog *c)
+{
+    for (const struct access_user *u = c->access.users; u != nullptr; u = u->hh.next) {
+        if (u->link != nullptr && u->link->lapse_ms == 0) {
+            sso_lapse_defer(c, u->link, c->time_ms, SSO_GRACE_DAYS);
+        }
     }
 }
 

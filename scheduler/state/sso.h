@@ -21,6 +21,7 @@ enum {
     SSO_NONCES_MAX = 20000,        /* beyond it the oldest is dropped */
     SSO_NONCE_MS = 15 * 60 * 1000, /* longer than an ID token is accepted */
     SSO_LAPSE_DAYS = 7,            /* without a login, until a user's API tokens lapse */
+    SSO_GRACE_DAYS = 30,           /* after an upgrade, until the first token lapses */
 };
 
 struct sso_link {
@@ -31,6 +32,7 @@ struct sso_link {
     char family[SERIAL_FAMILY_DIGITS + 1]; /* of the valid certificates; empty: there are none */
     uint64_t login_ms;
     uint64_t until_ms; /* no valid certificate expires later */
+    uint64_t lapse_ms; /* when the user's API tokens stop working; 0: before version 22 */
     size_t groups_count;
     struct access_user *groups[SSO_GROUPS_MAX];
 };
@@ -74,8 +76,10 @@ bool sso_binding_applies(const struct access_user *u, const struct access_bindin
  * NULL. */
 struct status sso_certificate_check(const struct access_user *u, const struct identity *who,
                                     uint64_t unix_ms, struct errmsg *msg);
-/* DENIED if the token's creator is linked, and has not logged in for SSO_LAPSE_DAYS. Only a login
- * shows that the provider still admits the account. k may be NULL. */
+/* Returns the link of the token's creator if the token lapses before it expires, and otherwise NULL.
+ * Only a login shows that the provider still admits the account. k may be NULL. */
+const struct sso_link *sso_token_lapse_find(const struct access *a, const struct access_token *k);
+/* DENIED if the token has lapsed. k may be NULL. */
 struct status sso_token_check(const struct access *a, const struct access_token *k, uint64_t at_ms,
                               struct errmsg *msg);
 /* DENIED for a linked user or a group, which cannot join, renew or be a break-glass user. */
@@ -86,6 +90,12 @@ struct status sso_unlinked_check(const struct access *a, const char *name, struc
 struct sso *sso_put(struct access *a);
 struct sso_link *sso_link_put(struct access_user *u);
 void sso_link_group_add(struct sso_link *l, struct access_user *group);
+/* From version 22 on, lets the user's API tokens work for at least that many days after from_ms. */
+void sso_lapse_defer(const struct catalog *c, struct sso_link *l, uint64_t from_ms, unsigned days);
+/* Gives each link of an earlier version SSO_GRACE_DAYS. */
+void sso_lapses_begin(struct catalog *c);
+/* For a new value of a token that can lapse, writes into msg how to prevent that. */
+void sso_lapse_tell(const struct access *a, const struct access_token *k, struct errmsg *msg);
 /* Invalidates the user's certificates and drops the user's groups. u may have no link. */
 void sso_link_reset(struct access *a, struct access_user *u);
 void sso_link_groups_clear(struct access *a, struct sso_link *l);

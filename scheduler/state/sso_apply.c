@@ -254,7 +254,9 @@ static struct status link_apply(struct catalog *c, const char *actor,
     }
     access_tokens_delegate(c);
     access_private_user_opened(c, actor, m->name, "linked an account to");
-    link_make(c, m->name, subject)->email[0] = '\0';
+    struct sso_link *l = link_make(c, m->name, subject);
+    l->email[0] = '\0';
+    sso_lapse_defer(c, l, c->time_ms, SSO_LAPSE_DAYS);
     access_user_find(&c->access, m->name)->invited = false;
     access_logins_end(c, m->name, nullptr);
     sso_link_reset(&c->access, access_user_find(&c->access, m->name));
@@ -470,6 +472,7 @@ struct status sso_apply_login(struct catalog *c, const struct command *cmd, stru
     const struct state_personal_token token = token_of(c, m, family);
     l->until_ms = token.until_ms > l->until_ms ? token.until_ms : l->until_ms;
     l->login_ms = c->time_ms;
+    sso_lapse_defer(c, l, access_now_ms(c), SSO_LAPSE_DAYS);
     if (!digest_is_zero(&m->token)) {
         personal_token_put(c, &token);
     }

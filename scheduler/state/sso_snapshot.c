@@ -20,7 +20,8 @@ static struct status export_user(const struct access_user *u, struct arena *aren
                                 .email = l->email,
                                 .family = l->family,
                                 .login_ms = l->login_ms,
-                                .until_ms = l->until_ms};
+                                .until_ms = l->until_ms,
+                                .lapse_ms = l->lapse_ms};
     for (size_t i = 0; i < l->groups_count && out->groups != nullptr; i++) {
         out->groups[i].text = l->groups[i]->name;
     }
@@ -78,6 +79,7 @@ static struct status import_user(struct access *a, const struct state_sso_user *
     }
     l->login_ms = from->login_ms;
     l->until_ms = from->until_ms;
+    l->lapse_ms = from->lapse_ms;
     TRY(catalog_take_text("link's issuer", from->issuer, l->issuer, sizeof l->issuer, msg));
     TRY(catalog_take_text("link's subject", from->subject, l->subject, sizeof l->subject, msg));
     TRY(catalog_take_text("link's family", from->family, l->family, sizeof l->family, msg));
@@ -133,6 +135,7 @@ uint64_t sso_digest(uint64_t h, const struct access *a)
         h = text_hash(text_hash(text_hash(h, u->name), l->issuer), l->subject);
         h = state_hash(text_hash(text_hash(h, l->strength), l->family), numbers, sizeof numbers);
         h = l->email[0] != '\0' ? text_hash(h, l->email) : h;
+        h = l->lapse_ms != 0 ? state_hash_word(h, l->lapse_ms) : h;
         for (size_t i = 0; i < l->groups_count; i++) {
             h = text_hash(h, l->groups[i]->name);
         }

@@ -6,6 +6,7 @@
 #include "scheduler/state/access_clock.h"
 #include "scheduler/state/access_holders.h"
 #include "scheduler/state/pool_joins.h"
+#include "scheduler/state/sso.h"
 #include "scheduler/state/user_certificates.h"
 
 #include <stdio.h>
@@ -45,11 +46,14 @@ static void api_tokens_check(struct core *c, struct core_time now)
 {
     for (const struct access_token *k = c->catalog.access.tokens; k != nullptr; k = k->hh.next) {
         const uint64_t from_ms = k->until_ms - access_token_lifetime_ms(k);
-        if (k->used_ms != 0 && is_due(from_ms, k->until_ms, core_rights_ms(c, now))) {
+        const uint64_t now_ms = core_rights_ms(c, now);
+        const struct sso_link *link = sso_token_lapse_find(&c->catalog.access, k);
+        const bool lapses = link != nullptr && is_due(link->login_ms, link->lapse_ms, now_ms);
+        if (k->used_ms != 0 && (lapses || is_due(from_ms, k->until_ms, now_ms))) {
             struct expiry e = {.object = k->user,
                                .command = "skep token list",
                                .scope = k->scope.text,
-                               .until_ms = k->until_ms};
+                               .until_ms = lapses ? link->lapse_ms : k->until_ms};
             const struct access_scope space = access_scope_namespace(&k->scope);
             if (k->kind == TOKEN_LOGIN) {
                 (void)snprintf(e.what, sizeof e.what, "the login of %s", k->name);
@@ -60,6 +64,12 @@ static void api_tokens_check(struct core *c, struct core_time now)
                                k->name);
                 (void)snprintf(e.remedy, sizeof e.remedy, "run skep token rotate %s --in %s",
                                k->name, space.text);
+            }
+            if (lapses) {
+                (void)snprintf(
+                    e.remedy, sizeof e.remedy,
+                    "%s must log in, or a service account must run skep token rotate %s --in %s",
+                    k->by, k->name, space.text);
             }
             expiry_raise(c, now, &e);
         }

@@ -530,6 +530,7 @@ struct status restore_access_add(struct merge *m, struct errmsg *msg)
 {
     if (m->with_access) {
         access_invitations_upgrade(&m->next, catalog_cluster_version(&m->saved));
+        sso_lapses_begin(&m->next);
     }
     if (m->kind == RESTORE_SAME_CA) {
         TRY(hosts_keep(m, msg));

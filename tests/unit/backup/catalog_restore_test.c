@@ -319,6 +319,8 @@ static void every_kind_of_state_comes_back_or_is_an_exception(void **)
     OK(restore_as(RESTORE_SAME_CA));
     assert_string_equal(said.text, "");
     OK(catalog_export(&cluster, &arena, &after));
+    assert_true(after.sso->users[0].lapse_ms > NOW_MS); /* The backup's version had no lapses. */
+    after.sso->users[0].lapse_ms = 0;
     for (const struct field *f = fields; f < fields + countof(fields); f++) {
         size_t e = 0;
         while (e < EXCEPTIONS && strcmp(exceptions[e].field, f->name) != 0) {

@@ -643,7 +643,7 @@ static void a_state_of_version_8_keeps_its_bytes(void **)
     struct state_binding binding = {.used_ms = 3, .reviewed_ms = 4, .reviewed_by = "b"};
     struct state_api_token token = {.reviewed_ms = 5, .reviewed_by = "c"};
     struct state_use use = {.binding = 6};
-    struct state_sso_user user = {"a", "b", "c", &text, 1, "d", "e", 2, 3, nullptr};
+    struct state_sso_user user = {"a", "b", "c", &text, 1, "d", "e", 2, 3, nullptr, 0};
     struct state_sso_nonce nonce = {digest, 4};
     struct state_sso sso = {&pair, 1, 7, &user, 1, &nonce, 1};
     struct state_inventory inventory = {bytes, "a", 2, true, 3, 4};

@@ -234,12 +234,18 @@ static void log_out(struct world *w)
     ALICE_DOES(w, SSO_USER, sso_user, "kim", SSO_LOGOUT, "");
 }
 
-/* The account has never logged in. */
-static void link_user(struct world *w)
+/* Instead of a week without a login, the time of the lapse moves. */
+static void lapse_in(struct world *w, uint64_t ms)
 {
     struct pair options[] = {{"issuer", "https://id.invalid", 0}, {"client", "skep", 0}};
     ALICE_DOES(w, SSO_SET, sso_set, .options = options, .options_count = countof(options));
     ALICE_DOES(w, SSO_USER, sso_user, "kim", SSO_LINK, "kim");
+    access_user_find(access_of(w), "kim")->link->lapse_ms = w->now.unix_ms + ms;
+}
+
+static void lapse(struct world *w)
+{
+    lapse_in(w, 0);
 }
 
 static void unlink_user(struct world *w)
@@ -322,7 +328,7 @@ static const struct way ways[] = {
     WAY(api_token, remove_user, "was revoked"),
     WAY(api_token, suspend, "its creator kim"),
     WAY(api_token, unbind, "its creator kim"),
-    WAY(api_token, link_user, "has lapsed", true),
+    WAY(api_token, lapse, "has lapsed", true),
     WAY(api_token, rotate_with_overlap, nullptr),
     WAY(personal_token, end_personal_token, "was revoked", true),
     WAY(personal_token, expire, "has expired", true),
@@ -599,13 +605,26 @@ static void a_lapsed_token_opens_no_work_until_its_creator_logs_in(void **state)
     const struct message spawn = {
         .type = MESSAGE_SPAWN, .request = 7, .spawn = {.function = "shop/f", .key = ""}};
     api_token(w, LONG_MS);
-    link_user(w);
+    lapse(w);
     assert_false(pass(w, OWNER, &spawn));
     has(w, "must run skep login");
     assert_true(ask(w, OLGA, "api_tokens", ""));
     expect_records(w, "state=lapsed");
     OK(login(w, "kim", "", "team", OTHER_HASH));
     work_ask(w, &works[SANDBOX], OWNER);
+}
+
+static void an_alert_precedes_the_lapse_of_a_token_in_use(void **state)
+{
+    struct world *w = world_for(state, &works[SANDBOX]);
+    struct state_use seen = {
+        .user = "token.ci", .scope = "", .permission = "", .time_ms = w->now.unix_ms};
+    api_token(w, LONG_MS);
+    ALICE_DOES(w, ACCESS_USED, access_used, .uses = &seen, .uses_count = 1);
+    lapse_in(w, LONG_MS / 2);
+    run(w, SHORT_MS);
+    assert_true(ask(w, ALICE, "alerts", ""));
+    expect_records(w, "kim must log in");
 }
 
 static void a_waiting_hold_gets_no_instance_after_its_right(void **state)
@@ -822,6 +841,7 @@ int main(void)
         TEST(a_new_token_of_the_same_name_never_reaches_the_sandbox),
         TEST(a_new_token_with_the_same_hash_is_another_owner),
         TEST(a_lapsed_token_opens_no_work_until_its_creator_logs_in),
+        TEST(an_alert_precedes_the_lapse_of_a_token_in_use),
         TEST(a_waiting_hold_gets_no_instance_after_its_right),
         TEST(an_invoker_loses_its_sandbox_with_the_sandbox_section),
         TEST(an_invoker_loses_its_sandbox_when_the_section_excludes_invokers),

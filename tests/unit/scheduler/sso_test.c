@@ -10,6 +10,7 @@
 #define FAMILY "4111111111111111"
 #define OTHER_FAMILY "4222222222222222"
 #define TAIL "3333333333333333"
+#define DAY_MS (UINT64_C(24) * HOUR_MS)
 
 static struct digest nonce;
 static const char *family;
@@ -79,20 +80,59 @@ static void rights_follow_the_groups_of_the_last_login(void **)
     assert_int_equal(access_token_rights(&catalog.access, k, nullptr, now_ms), 0);
 }
 
+static enum status_code long_token(const char *by, const char *name)
+{
+    return AS(by, API_TOKEN_PUT, api_token_put, .name = name, .role = "invoker", .scope = "a",
+              .hash = {{(uint8_t)name[0]}}, .for_ms = 60 * DAY_MS);
+}
+
+static enum status_code token_at(const char *user, uint64_t at_ms)
+{
+    const struct access_token *k = access_token_find(&catalog.access, user);
+    assert_non_null(k);
+    return sso_token_check(&catalog.access, k, at_ms, &said).code;
+}
+
+static void lapses_after(uint64_t days)
+{
+    IS(OK, token_at("token.ci", catalog.time_ms + days * DAY_MS - 1));
+    IS(DENIED, token_at("token.ci", catalog.time_ms + days * DAY_MS));
+}
+
 static void a_token_lapses_a_week_after_its_creators_last_login(void **)
 {
-    const struct access *a = &catalog.access;
     IS(OK, login("bob", "1", "A Team"));
-    IS(OK, token("bob", "ci", "invoker", "a"));
-    IS(OK, token("olga", "service", "invoker", "a"));
-    const struct access_token *k = access_token_find(a, "token.ci");
-    now_ms = access_user_find(a, "bob")->link->login_ms + UINT64_C(7) * 24 * 3600 * 1000;
-    IS(OK, sso_token_check(a, k, now_ms - 1, &said).code);
-    IS(DENIED, sso_token_check(a, k, now_ms, &said).code);
+    IS(OK, long_token("bob", "ci"));
+    SAID("not logged in for 7 days");
+    lapses_after(7);
     SAID("skep login");
-    IS(OK, sso_token_check(a, access_token_find(a, "token.service"), now_ms, &said).code);
+    now_ms += 8 * DAY_MS;
     IS(OK, login("bob", "1", "A Team"));
-    IS(OK, sso_token_check(a, k, now_ms, &said).code);
+    lapses_after(7);
+    IS(OK, grant("alice", "olga", "payload-reader", "a", 0));
+    IS(OK,
+       AS("olga", API_TOKEN_ROTATE, api_token_rotate, .name = "ci", .scope = "", .hash = {{1}}));
+    assert_string_equal(said.text, "");
+    IS(OK, token_at("token.ci", now_ms + 8 * DAY_MS));
+}
+
+static void a_link_leaves_a_week_for_the_first_login(void **)
+{
+    IS(OK, long_token("olga", "ci"));
+    IS(OK, link_change("alice", "olga", SSO_LINK));
+    lapses_after(7);
+}
+
+static void no_token_lapses_within_a_month_of_the_upgrade(void **)
+{
+    catalog.cluster_version = VERSION_21;
+    IS(OK, login("bob", "1", "A Team"));
+    IS(OK, long_token("bob", "ci"));
+    now_ms += 8 * DAY_MS;
+    IS(OK, token_at("token.ci", now_ms));
+    IS(OK, AS("alice", CLUSTER_VERSION, cluster_version, .version = VERSION_22));
+    IS(OK, login("bob", "1", "A Team"));
+    lapses_after(30);
 }
 
 static void unmapping_and_suspension_act_at_once(void **)
@@ -257,6 +297,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(rights_follow_the_groups_of_the_last_login),
         TEST(a_token_lapses_a_week_after_its_creators_last_login),
+        TEST(a_link_leaves_a_week_for_the_first_login),
+        TEST(no_token_lapses_within_a_month_of_the_upgrade),
         TEST(unmapping_and_suspension_act_at_once),
         TEST(a_replay_is_refused_by_a_replica_from_a_snapshot),
         TEST(nonces_are_bounded_by_count_and_time),
