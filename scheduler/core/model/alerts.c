@@ -69,6 +69,7 @@ static const struct {
     [ALERT_MINIMUMS_BLOCK] = {"minimums_block", 30},
     [ALERT_POOL_AT_MAX] = {"pool_at_max", 60},
     [ALERT_POOL_OUTDATED] = {"pool_outdated", 0},
+    [ALERT_POOL_MACHINES_UNKNOWN] = {"pool_machines_unknown", 60},
     [ALERT_STARTS_REFUSED] = {"starts_refused", 30},
     [ALERT_GPU_UNHEALTHY] = {"gpu_unhealthy", 0},
     [ALERT_GPU_DIRTY] = {"gpu_dirty", 60},

@@ -40,7 +40,7 @@ struct provider_fault {
     char text[MACHINE_TEXT_BYTES];
 };
 
-/* Of a machine record, or of a listed name that has none yet. */
+/* Of a machine record, or of a listed name that has none. */
 struct machine_watch {
     char name[NAME_BYTES_MAX + 1];
     struct pool_order order;

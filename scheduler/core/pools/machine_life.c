@@ -145,13 +145,12 @@ static void step_removing(struct pool_look *k, const struct catalog_machine *m,
     }
 }
 
+/* The backup's cluster may still run and use the machine, so only its record goes. */
 static void step_stray(struct pool_look *k, const struct catalog_machine *m,
-                       const struct machine_watch *w)
+                       const struct machine_watch *)
 {
-    if (w->listed == 0 && is_absent(k, w)) {
-        machine_send(k, m, MACHINE_GONE, "the provider does not list it");
-    } else if (k->pool->deleting || (w->listed > 0 && listed_after(k, m, STRAY_MS))) {
-        machine_send(k, m, MACHINE_REMOVING, "this cluster did not ask for it");
+    if (k->pool->deleting || state_age_ms(k, m) >= STRAY_MS) {
+        machine_send(k, m, MACHINE_GONE, "only its record, because its node has not registered");
     }
 }
 
@@ -210,9 +209,16 @@ static void faults_watch(const struct pool_look *k, const struct catalog_machine
     }
 }
 
-/* A listed name gets a record before anything is done to it. The commit also proves that this
- * leader is current: a deposed leader would take the new leader's machines for strays. */
-static void strays_record(struct pool_look *k)
+static bool has_registered(const struct core *c, const char *name)
+{
+    const struct node *n = node_find(c, name);
+    return n != nullptr && !n->lost && catalog_node_find(&c->catalog, name) != nullptr;
+}
+
+/* Another cluster of the same name has the same tags at the provider. So a listed machine without a
+ * record is never removed, and gets a record only when its node has registered here. Until then,
+ * its watch raises the alert pool_machines_unknown. */
+static void listed_adopt(struct pool_look *k)
 {
     const struct catalog *c = &k->core->catalog;
     struct machine_watch *w, *next;
@@ -224,11 +230,12 @@ static void strays_record(struct pool_look *k)
         if (w->listed == 0 || of != nullptr ||
             (catalog_node_find(c, w->name) != nullptr && !machine_name_is_of(w->name, k->pool))) {
             machine_watch_free(k->watch, w);
-        } else if (k->pool->machines_count < POOL_MACHINES_MAX) {
+        } else if (has_registered(k->core, w->name) &&
+                   k->pool->machines_count < POOL_MACHINES_MAX) {
             machine_propose(k, (struct command_machine_move){
                                    .name = w->name,
                                    .state = MACHINE_STRAY,
-                                   .why = "the provider lists it, but it has no record"});
+                                   .why = "the provider lists it, and its node has registered"});
         }
     }
 }
@@ -240,7 +247,7 @@ void machine_life_look(struct pool_look *k)
         [MACHINE_WANTED] = step_wanted,     [MACHINE_BOOTING] = step_booting,
         [MACHINE_JOINED] = step_joined,     [MACHINE_LEAVING] = step_leaving,
         [MACHINE_REMOVING] = step_removing, [MACHINE_STRAY] = step_stray};
-    strays_record(k);
+    listed_adopt(k);
     for (const struct catalog_machine *m = k->pool->machines; m != nullptr; m = m->next) {
         if (m->state == MACHINE_JOINED) {
             (void)is_emptied(k, m); /* Whoever has drained it may remove it at any time. */

@@ -5,8 +5,9 @@
 #include "scheduler/core/pools/pool_rounds.h"
 
 #include <stdio.h>
+#include <string.h>
 
-enum { FAULTS_ALERT = 3, JOIN_FAILURES_ALERT = 2 };
+enum { FAULTS_ALERT = 3, JOIN_FAILURES_ALERT = 2, NAMES_BYTES_MAX = 100 };
 
 static bool fault_counts(const struct provider_fault *f)
 {
@@ -30,6 +31,35 @@ static const struct provider_fault *fault_find(const struct catalog_pool *p,
     return fault_counts(&w->list_fault)           ? &w->list_fault
            : waits && fault_counts(&w->add_fault) ? &w->add_fault
                                                   : nullptr;
+}
+
+static void unknown_check(struct core *c, struct core_time now, const struct pool_watch *w,
+                          const char *object)
+{
+    struct alert_found found = {.kind = ALERT_POOL_MACHINES_UNKNOWN,
+                                .object = object,
+                                .command = "skep why",
+                                .options = ""};
+    char names[NAMES_BYTES_MAX] = "";
+    uint64_t named = 0;
+    for (const struct machine_watch *m = w->machines; m != nullptr; m = m->hh.next) {
+        if (m->listed == 0 || catalog_machine_find(&c->catalog, m->name) != nullptr) {
+            continue;
+        }
+        found.count++;
+        const size_t used = strlen(names);
+        if (used + strlen(", ") + strlen(m->name) < sizeof names) {
+            (void)snprintf(names + used, sizeof names - used, "%s%s", used > 0 ? ", " : "",
+                           m->name);
+            named++;
+        }
+    }
+    if (found.count > 0) {
+        alert_raise(c, now, &found,
+                    "the provider lists machines without a record here (%s%s): end them there, "
+                    "unless another cluster uses them",
+                    names, named < found.count ? " and more" : "");
+    }
 }
 
 static void managed_check(struct core *c, struct core_time now, const struct catalog_pool *p,
@@ -93,6 +123,7 @@ void pool_alerts_raise(struct core *c, struct core_time now)
                         "removed");
         } else if (p->spec.managed) {
             managed_check(c, now, p, object);
+            unknown_check(c, now, pool_watch_get(c, now, p), object);
         }
     }
 }

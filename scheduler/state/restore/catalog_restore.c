@@ -319,6 +319,16 @@ static struct status nodes_add(struct merge *m, struct errmsg *msg)
     return status_ok();
 }
 
+/* A node that comes back only for its labels or its mode would make its machine JOINED, and then
+ * lost and removed, although the backup's cluster may still use it. The leader adopts such a
+ * machine when its node registers. */
+static bool is_adopted_later(const struct merge *m, const struct catalog_machine *saved)
+{
+    return m->own.cluster_version >= VERSION_22 && !saved->external &&
+           catalog_node_find(&m->next, saved->name) != nullptr &&
+           catalog_node_find(m->cluster, saved->name) == nullptr;
+}
+
 /* A machine is JOINED only once this cluster has its node. A machine that has a certificate needs
  * its record, because the removal of the record revokes the certificate. */
 static struct status machines_add(struct merge *m, struct errmsg *)
@@ -330,7 +340,8 @@ static struct status machines_add(struct merge *m, struct errmsg *)
             const bool certified = m->kind == RESTORE_SAME_CA &&
                                    pool_certificate_find(&m->next, saved->name) != nullptr;
             if ((saved->joined_ms != 0 || certified) && saved->state != MACHINE_REMOVING &&
-                catalog_machine_find(&m->next, saved->name) == nullptr) {
+                catalog_machine_find(&m->next, saved->name) == nullptr &&
+                !is_adopted_later(m, saved)) {
                 struct catalog_machine *added = machine_add(
                     &m->next, p, saved->name, p->spec.managed ? MACHINE_STRAY : MACHINE_BOOTING);
                 added->generation = saved->generation;

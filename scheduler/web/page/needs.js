@@ -83,6 +83,7 @@ const KINDS = new Map(Object.entries({
   drain_waits: ["warn", "node", "is not drained yet"],
   pool_at_max: ["warn", "pool", "is at its maximum"],
   pool_outdated: ["warn", "pool", "cannot replace its outdated machines"],
+  pool_machines_unknown: ["warn", "pool", "has machines without a record"],
   pool_paused: ["warn", "pool", "is paused"],
   upgrade_open: ["info", "cluster", "An upgrade is not finalized"],
 }));

@@ -565,16 +565,23 @@ static void a_doubled_machine_does_not_wait_long_for_a_successor(void **state)
     assert_int_equal(hosts_count(w->cloud), 0);
 }
 
-static void a_listed_machine_without_a_record_is_removed_after_five_minutes(void **state)
+static void a_machine_of_another_cluster_is_named_and_never_removed(void **state)
 {
+    static const char other[] = "cpu-0123abcd";
     struct world *w = with_machines(state, "max=1", 0);
-    (void)host_create(w->cloud, "left-over", false);
-    run(w, UINT64_C(4) * MINUTE_S);
-    shows(w, "machines", "name=left-over pool=cpu state=stray");
+    (void)host_create(w->cloud, other, false);
+    run(w, UINT64_C(10) * MINUTE_S);
+    shows(w, "alerts", "alert=pool_machines_unknown/pool/cpu");
+    shows(w, "alerts", other);
+    set(w, "min=1");
     failover(w);
-    run(w, UINT64_C(4) * MINUTE_S);
-    assert_int_equal(hosts_count(w->cloud), 0);
-    assert_null(pool(w)->machines);
+    run(w, UINT64_C(10) * MINUTE_S);
+    shows(w, "pool", "machines=1 ready=1");
+    admin(w, "pool.delete", POOL_NAME, "");
+    run(w, UINT64_C(5) * MINUTE_S);
+    assert_null(pool(w));
+    assert_int_equal(hosts_count(w->cloud), 1);
+    assert_non_null(host_find(w->cloud, other));
 }
 
 static void a_deposed_leader_removes_none_of_the_new_machines(void **state)
@@ -692,7 +699,7 @@ int main(void)
         TEST(a_doubled_machine_is_removed_with_its_double),
         TEST(a_pool_keeps_its_capacity_although_every_machine_is_doubled),
         TEST(a_doubled_machine_does_not_wait_long_for_a_successor),
-        TEST(a_listed_machine_without_a_record_is_removed_after_five_minutes),
+        TEST(a_machine_of_another_cluster_is_named_and_never_removed),
         TEST(a_deposed_leader_removes_none_of_the_new_machines),
         TEST(an_empty_list_is_not_believed_while_nodes_are_connected),
         TEST(a_paused_pool_changes_nothing),

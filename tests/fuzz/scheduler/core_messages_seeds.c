@@ -180,7 +180,7 @@ static void machines_check(const struct buffer *steps)
     for (const struct catalog_machine *m = c->machines; m != nullptr; m = m->hh.next) {
         states |= 1U << m->state;
     }
-    CHECK(states == (1U << MACHINE_WANTED | 1U << MACHINE_BOOTING | 1U << MACHINE_STRAY));
+    CHECK(states == (1U << MACHINE_WANTED | 1U << MACHINE_BOOTING));
     core_world_end(w);
 }
 

@@ -577,6 +577,17 @@ static void a_node_that_only_an_exercise_had_drained_is_left_out(void **)
     assert_null(cluster.nodes);
 }
 
+static void a_cordon_does_not_make_a_machine_of_the_backup_a_member(void **)
+{
+    backup.pools[0].spec->managed = true;
+    backup.pools[0].spec->max = 1;
+    backup.machines[0].external = false;
+    backup.nodes[0].name = backup.machines[0].name;
+    OK(restore_as(RESTORE_SAME_CA));
+    assert_int_equal(catalog_node_mode(&cluster, "spot-1"), NODE_MODE_CORDONED);
+    assert_null(catalog_machine_find(&cluster, "spot-1"));
+}
+
 static void a_namespace_of_both_sides_gets_the_times_of_the_backup(void **)
 {
     for (uint32_t version = 19; version <= 20; version++) {
@@ -643,6 +654,7 @@ int main(void)
         TEST(a_lower_access_mode_comes_back_with_an_alert),
         TEST(the_schedule_takes_the_new_credentials_and_spares_existing_backups),
         TEST(a_node_that_only_an_exercise_had_drained_is_left_out),
+        TEST(a_cordon_does_not_make_a_machine_of_the_backup_a_member),
         TEST(a_held_or_foreign_copy_pauses_the_webhooks),
     };
     return cmocka_run_group_tests(tests, nullptr, nullptr);

@@ -376,13 +376,13 @@ static void a_snapshot_and_the_digest_have_pools_and_machines(void **state)
     buffer_close(&saved);
 }
 
-static void a_restored_pool_is_paused_and_adopts_the_nodes_that_come_back(void **state)
+/* Restores a backup with one machine into *other, which the caller tears down. */
+static struct world *with_restored_pool(void **state, void **other)
 {
     struct buffer saved = {};
-    void *other;
     (void)with_saved_machine(state, &saved);
-    assert_int_equal(world_setup(&other), 0);
-    struct world *w = other;
+    assert_int_equal(world_setup(other), 0);
+    struct world *w = *other;
     user_open(w, 1);
     world_lead(w, WORLD_TERM);
     const struct command restore = {.type = COMMAND_RESTORE,
@@ -392,6 +392,14 @@ static void a_restored_pool_is_paused_and_adopts_the_nodes_that_come_back(void *
                                                         .data = bytes_of(saved.data, saved.size),
                                                         .hold = ""}};
     assert_int_equal(world_apply(w, &restore).code, STATUS_OK);
+    buffer_close(&saved);
+    return w;
+}
+
+static void a_restored_pool_is_paused_and_adopts_the_nodes_that_come_back(void **state)
+{
+    void *other;
+    struct world *w = with_restored_pool(state, &other);
     run_minutes(w, 10);
     user_query(w, 2, "alerts", "");
     expect_records(w, "alert=pool_paused/pool/cpu");
@@ -401,7 +409,24 @@ static void a_restored_pool_is_paused_and_adopts_the_nodes_that_come_back(void *
     user_query(w, 2, "machines", "cpu");
     expect_records(w, "outdated=false id=i-1");
     assert_int_equal(state_of(w, MACHINE), MACHINE_JOINED);
-    buffer_close(&saved);
+    assert_int_equal(world_teardown(&other), 0);
+}
+
+static void a_restored_pool_removes_no_machine_whose_node_stays_away(void **state)
+{
+    void *other;
+    struct world *w = with_restored_pool(state, &other);
+    run_minutes(w, 10);
+    const struct command resume = {
+        .type = COMMAND_POOL_CHANGE, .by = "", .command_pool_change = {"cpu", POOL_RESUME}};
+    assert_int_equal(world_apply(w, &resume).code, STATUS_OK);
+    run_minutes(w, 1);
+    ask(w, "a");
+    report(w, "machine", MACHINE " running");
+    run_minutes(w, 2);
+    assert_int_equal(state_of(w, MACHINE), MACHINE_GONE);
+    user_query(w, 2, "alerts", "");
+    expect_records(w, "without a record here (" MACHINE ")");
     assert_int_equal(world_teardown(&other), 0);
 }
 
@@ -427,6 +452,7 @@ int main(void)
         TEST(a_pool_has_a_limit_of_machines),
         TEST(a_snapshot_and_the_digest_have_pools_and_machines),
         TEST(a_restored_pool_is_paused_and_adopts_the_nodes_that_come_back),
+        TEST(a_restored_pool_removes_no_machine_whose_node_stays_away),
     };
     return cmocka_run_group_tests(tests, nullptr, nullptr);
 }
