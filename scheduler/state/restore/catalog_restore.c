@@ -7,6 +7,8 @@
 #include "scheduler/state/catalog_restore.h"
 
 #include "common/dates.h"
+#include "common/retention.h"
+#include "proto/builders.h"
 #include "proto/stored_versions.h"
 #include "scheduler/state/access_clock.h"
 #include "scheduler/state/access_internal.h"
@@ -16,6 +18,7 @@
 #include "scheduler/state/deployed_limits.h"
 #include "scheduler/state/domains.h"
 #include "scheduler/state/exercises.h"
+#include "scheduler/state/isolation_policy.h"
 #include "scheduler/state/log_export.h"
 #include "scheduler/state/node_labels.h"
 #include "scheduler/state/pool_certificates.h"
@@ -262,6 +265,60 @@ static bool is_private_in(const struct catalog *c, const char *space)
     return n != nullptr && n->is_private;
 }
 
+/* Returns this cluster's value of a setting that the backup would replace; NULL: there is none. */
+static const char *own_value(const struct merge *m, const struct pair *saved)
+{
+    const char *own = catalog_setting_find(m->cluster, saved->key, nullptr);
+    if (m->own.cluster_version < VERSION_22 || own == nullptr || strcmp(own, saved->value) == 0) {
+        return nullptr;
+    }
+    return own;
+}
+
+static bool own_is_stricter(const struct merge *m, const struct pair *saved)
+{
+    static const struct {
+        const char *key, *value;
+    } strictest[] = {{SEAL_SETTING, "yes"},
+                     {ISOLATION_SETTING, "gvisor"},
+                     {BUILT_IMAGES_SETTING, "required"},
+                     {EXERCISES_SETTING, "no"}};
+    const char *own = own_value(m, saved);
+    if (own == nullptr) {
+        return false;
+    }
+    for (size_t i = 0; i < countof(strictest); i++) {
+        if (strcmp(saved->key, strictest[i].key) == 0) {
+            return strcmp(own, strictest[i].value) == 0;
+        }
+    }
+    if (strcmp(saved->key, RETENTION_SETTING) == 0) {
+        return setting_duration_ms(own) < setting_duration_ms(saved->value);
+    }
+    if (strcmp(saved->key, AUDIT_KEEP_SETTING) == 0) {
+        return setting_duration_ms(own) > setting_duration_ms(saved->value);
+    }
+    /* Of a tenant's settings, only the isolation can have this value. */
+    return strncmp(saved->key, TENANT_SETTINGS, strlen(TENANT_SETTINGS)) == 0 &&
+           strcmp(own, "gvisor") == 0;
+}
+
+/* Of two lists of rules, neither need be the stricter, so the operator decides. */
+static struct status egress_limit_check(const struct merge *m, const struct pair *saved,
+                                        struct errmsg *msg)
+{
+    struct name space;
+    const bool is_limit = strcmp(saved->key, NAMESPACES_SETTINGS EGRESS_WORD) == 0 ||
+                          setting_of_namespace(saved->key, EGRESS_WORD, &space);
+    if (!is_limit || own_value(m, saved) == nullptr) {
+        return status_ok();
+    }
+    return status_fail(msg, STATUS_CONFLICT,
+                       "the backup would replace this cluster's limit of egress by \"%.200s\": "
+                       "first run skep setting set %.90s \"\", and repeat the restore",
+                       saved->value, saved->key);
+}
+
 static struct status settings_add(struct merge *m, struct errmsg *msg)
 {
     for (size_t i = 0; i < m->out.namespaces_count; i++) {
@@ -278,7 +335,9 @@ static struct status settings_add(struct merge *m, struct errmsg *msg)
             is_private_in(&m->next, space.text) && !is_private_in(&m->saved, space.text);
         const bool is_decided = strcmp(p->key, ARCHITECTURE_SETTING) == 0 &&
                                 cluster_architecture_is_decided(m->cluster);
-        if (strcmp(p->key, HOLD_SETTING) != 0 && !is_foreign && !is_decided) {
+        TRY(egress_limit_check(m, p, msg));
+        if (strcmp(p->key, HOLD_SETTING) != 0 && !is_foreign && !is_decided &&
+            !own_is_stricter(m, p)) {
             TRY(unless_limit(catalog_setting_put(&m->next, p->key, p->value, msg)));
         }
     }

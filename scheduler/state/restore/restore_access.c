@@ -197,6 +197,11 @@ static void access_edit(struct merge *m)
     if (m->out.access_mode == ACCESS_UNSET) {
         m->out.access_mode = ACCESS_OFF;
     }
+    /* The actor is root here and keeps that role, so the stricter mode leaves an administrator. */
+    if (m->own.cluster_version >= VERSION_22 && m->own.access_mode > m->out.access_mode) {
+        m->out.access_mode = m->own.access_mode;
+        m->out.access_lowered_ms = m->own.access_lowered_ms;
+    }
     if (m->own.access_mode == ACCESS_ENFORCE && m->out.access_mode != ACCESS_ENFORCE &&
         m->out.access_lowered_ms == 0) {
         m->out.access_lowered_ms = m->own.time_ms; /* Raises the alert access_lowered. */

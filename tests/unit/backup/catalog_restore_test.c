@@ -546,8 +546,54 @@ static void a_backup_from_before_access_control_brings_its_revocations(void **)
     assert_int_equal(rights_in("admin", "cluster"), RIGHTS_ALL);
 }
 
-static void a_lower_access_mode_comes_back_with_an_alert(void **)
+static void the_stricter_access_mode_stays(void **)
 {
+    backup.access_mode = ACCESS_OFF;
+    backup.bindings_count = 0;
+    OK(restore_as(RESTORE_SAME_CA));
+    assert_int_equal(cluster.access.mode, ACCESS_ENFORCE);
+    assert_int_equal(cluster.access.lowered_ms, 0);
+    assert_int_equal(rights_in("admin", "cluster"), RIGHTS_ALL);
+}
+
+static void the_stricter_of_two_settings_stays(void **)
+{
+    static const char *const rows[][3] = {
+        {SEAL_SETTING, "yes", "no"},
+        {"isolation.required", "gvisor", "cell"},
+        {"tenant.olga.isolation", "gvisor", "cell"},
+        {"images.builder", "required", "optional"},
+        {EXERCISES_SETTING, "no", "yes"},
+        {RETENTION_SETTING, "1h", "2h"},
+        {AUDIT_KEEP_SETTING, "9600h", "720h"},
+    };
+    struct pair of_cluster, of_backup;
+    own.settings = &of_cluster;
+    backup.settings = &of_backup;
+    own.settings_count = backup.settings_count = 1;
+    for (size_t i = 0; i < countof(rows); i++) {
+        for (size_t side = 0; side < 2; side++) {
+            of_cluster = (struct pair){.key = rows[i][0], .value = rows[i][1 + side]};
+            of_backup = (struct pair){.key = rows[i][0], .value = rows[i][2 - side]};
+            OK(restore_as(RESTORE_OTHER_CA));
+            assert_string_equal(catalog_setting_find(&cluster, rows[i][0], ""), rows[i][1]);
+            catalog_close(&cluster);
+        }
+    }
+}
+
+static void another_limit_of_egress_is_refused(void **)
+{
+    own.settings = &(struct pair){.key = "namespaces.egress", .value = "none"};
+    own.settings_count = 1;
+    backup.settings[1] = (struct pair){.key = "namespaces.egress", .value = "internet"};
+    assert_int_equal(restore_as(RESTORE_OTHER_CA).code, STATUS_CONFLICT);
+    assert_non_null(strstr(said.text, "skep setting set namespaces.egress"));
+}
+
+static void a_lower_access_mode_comes_back_with_an_alert_in_version_21(void **)
+{
+    own.cluster_version = VERSION_21;
     backup.access_mode = ACCESS_REPORT;
     backup.access_lowered_ms = 0;
     OK(restore_as(RESTORE_SAME_CA));
@@ -651,7 +697,10 @@ int main(void)
         TEST(only_a_root_with_a_valid_certificate_restores_access),
         TEST(new_hosts_keep_names_that_the_backup_has_revoked),
         TEST(a_backup_from_before_access_control_brings_its_revocations),
-        TEST(a_lower_access_mode_comes_back_with_an_alert),
+        TEST(the_stricter_access_mode_stays),
+        TEST(the_stricter_of_two_settings_stays),
+        TEST(another_limit_of_egress_is_refused),
+        TEST(a_lower_access_mode_comes_back_with_an_alert_in_version_21),
         TEST(the_schedule_takes_the_new_credentials_and_spares_existing_backups),
         TEST(a_node_that_only_an_exercise_had_drained_is_left_out),
         TEST(a_cordon_does_not_make_a_machine_of_the_backup_a_member),
