@@ -633,15 +633,108 @@ struct status s3_get(struct s3 *s, const char *name, size_t bytes, struct backup
                                   : status_fail(msg, d.status.code, "%s: %s", what, d.msg.text);
 }
 
-struct status s3_remove(struct s3 *s, const char *name, struct errmsg *msg)
+/* ---- Removal ---- */
+
+/* Appends NAME=VALUE& unless the value is empty. */
+static void parameter_add(const struct s3 *s, char url[URL_BYTES], const char *name,
+                          const char *value)
+{
+    if (value[0] != '\0') {
+        char *escaped = mem_must(curl_lib.easy_escape(s->curl, value, 0));
+        const size_t used = strlen(url);
+        (void)snprintf(url + used, URL_BYTES - used, "%s=%s&", name, escaped);
+        curl_lib.free(escaped);
+    }
+}
+
+/* Leaves a page of ListObjectVersions in s->answer. The markers are empty for the first page. */
+static struct status versions_page_get(struct s3 *s, const char *key_prefix, const char *next_key,
+                                       const char *next_version, struct errmsg *msg)
+{
+    char url[URL_BYTES];
+    (void)snprintf(url, sizeof url, "%s?", s->base);
+    parameter_add(s, url, "key-marker", next_key);
+    parameter_add(s, url, "prefix", key_prefix);
+    parameter_add(s, url, "version-id-marker", next_version);
+    (void)snprintf(url + strlen(url), sizeof url - strlen(url), "versions=");
+    prepare(s, url);
+    return perform(s, "list the bucket's versions", nothing_digest, nullptr, msg);
+}
+
+static size_t on_delete_header(char *line, size_t, size_t size, void *arg)
+{
+    static const char marker[] = "x-amz-delete-marker: true";
+    bool *versioned = arg;
+    *versioned =
+        *versioned || (size >= sizeof marker && strncasecmp(line, marker, sizeof marker - 1) == 0);
+    return size;
+}
+
+/* With versioning, this only creates a delete marker, even for a missing object, and sets
+ * *versioned. */
+static struct status current_remove(struct s3 *s, const char *name, bool *versioned,
+                                    struct errmsg *msg)
 {
     char url[URL_BYTES], what[TARGET_PATH_BYTES + 16];
     (void)snprintf(url, sizeof url, "%s/%s%s", s->base, s->prefix, name);
     (void)snprintf(what, sizeof what, "DELETE %s", name);
     prepare(s, url);
     s->method = "DELETE";
-    struct status st = perform(s, what, nothing_digest, nullptr, msg);
+    (void)curl_lib.easy_setopt(s->curl, CURLOPT_HEADERFUNCTION, on_delete_header);
+    (void)curl_lib.easy_setopt(s->curl, CURLOPT_HEADERDATA, versioned);
+    const struct status st = perform(s, what, nothing_digest, nullptr, msg);
     return st.code == STATUS_NOT_FOUND ? status_ok() : st;
+}
+
+/* Deletes the page's elements of that key, up to the first failure. */
+static struct status listed_remove(struct s3 *s, struct bytes page, const char *element,
+                                   const char *key)
+{
+    char url[URL_BYTES], id[S3_TOKEN_BYTES_MAX];
+    while (s3_versions_next(&page, element, key, id)) {
+        unescape(id);
+        char *escaped = mem_must(curl_lib.easy_escape(s->curl, id, 0));
+        const int size = snprintf(url, sizeof url, "%s/%s?versionId=%s", s->base, key, escaped);
+        curl_lib.free(escaped);
+        if (size < 0 || (size_t)size >= sizeof url) {
+            return status_of(STATUS_LIMIT);
+        }
+        prepare(s, url);
+        s->method = "DELETE";
+        TRY(perform(s, "delete a version", nothing_digest, nullptr, nullptr));
+    }
+    return status_ok();
+}
+
+/* The delete markers go last: without them, a version that stays would be current again. */
+static struct status versions_remove(struct s3 *s, const char *name)
+{
+    char key[sizeof s->prefix + TARGET_PATH_BYTES];
+    (void)snprintf(key, sizeof key, "%s%s", s->prefix, name);
+    TRY(versions_page_get(s, key, "", "", nullptr));
+    struct buffer listing = s->answer;
+    s->answer = (struct buffer){};
+    const struct bytes page = bytes_of(listing.data, listing.size);
+    char truncated[sizeof "true"];
+    s3_element(page, "IsTruncated", truncated, sizeof truncated);
+    struct status st = listed_remove(s, page, "Version", key);
+    if (status_is_ok(st) && strcmp(truncated, "true") != 0) {
+        st = listed_remove(s, page, "DeleteMarker", key);
+    }
+    buffer_close(&listing);
+    return st;
+}
+
+struct status s3_remove(struct s3 *s, const char *name, struct errmsg *msg)
+{
+    bool versioned = false;
+    TRY(current_remove(s, name, &versioned, msg));
+    if (versioned) {
+        /* Object Lock or a policy may refuse this on purpose. s3_versions_find reports the backups
+         * that stay. */
+        status_ignore(versions_remove(s, name));
+    }
+    return status_ok();
 }
 
 /* Credentials that cannot delete still store backups, and backup_fails reports the deletions. */
@@ -703,30 +796,11 @@ static struct status rules_get(struct s3 *s, const char *key_prefix, struct s3_v
     return is_refusal(s, st) ? status_ok() : st;
 }
 
-/* Appends NAME=VALUE& unless the value is empty. */
-static void parameter_add(const struct s3 *s, char url[URL_BYTES], const char *name,
-                          const char *value)
-{
-    if (value[0] != '\0') {
-        char *escaped = mem_must(curl_lib.easy_escape(s->curl, value, 0));
-        const size_t used = strlen(url);
-        (void)snprintf(url + used, URL_BYTES - used, "%s=%s&", name, escaped);
-        curl_lib.free(escaped);
-    }
-}
-
 static struct status versions_list(struct s3 *s, const char *key_prefix, struct s3_versions *v,
                                    struct errmsg *msg)
 {
     for (unsigned page = 0; page < PAGES_MAX; page++) {
-        char url[URL_BYTES];
-        (void)snprintf(url, sizeof url, "%s?", s->base);
-        parameter_add(s, url, "key-marker", v->next_key);
-        parameter_add(s, url, "prefix", key_prefix);
-        parameter_add(s, url, "version-id-marker", v->next_version);
-        (void)snprintf(url + strlen(url), sizeof url - strlen(url), "versions=");
-        prepare(s, url);
-        TRY(perform(s, "list the bucket's versions", nothing_digest, nullptr, msg));
+        TRY(versions_page_get(s, key_prefix, v->next_key, v->next_version, msg));
         TRY(s3_versions_parse(v, bytes_of(s->answer.data, s->answer.size), s->prefix, msg));
         if (v->next_key[0] == '\0') {
             return status_ok();
@@ -737,28 +811,6 @@ static struct status versions_list(struct s3 *s, const char *key_prefix, struct 
     return v->count > 0 ? status_ok()
                         : status_fail(msg, STATUS_LIMIT,
                                       "the listing of versions has over %d pages", PAGES_MAX);
-}
-
-static size_t on_delete_header(char *line, size_t, size_t size, void *arg)
-{
-    static const char marker[] = "x-amz-delete-marker: true";
-    bool *versioned = arg;
-    *versioned =
-        *versioned || (size >= sizeof marker && strncasecmp(line, marker, sizeof marker - 1) == 0);
-    return size;
-}
-
-/* With versioning, even the deletion of a missing object creates a delete marker. */
-static struct status versioning_detect(struct s3 *s, bool *versioned, struct errmsg *msg)
-{
-    char url[URL_BYTES];
-    (void)snprintf(url, sizeof url, "%s/%s" PROBE_NAME, s->base, s->prefix);
-    prepare(s, url);
-    s->method = "DELETE";
-    (void)curl_lib.easy_setopt(s->curl, CURLOPT_HEADERFUNCTION, on_delete_header);
-    (void)curl_lib.easy_setopt(s->curl, CURLOPT_HEADERDATA, versioned);
-    const struct status st = perform(s, "DELETE " PROBE_NAME, nothing_digest, nullptr, msg);
-    return st.code == STATUS_NOT_FOUND ? status_ok() : st;
 }
 
 struct status s3_versions_find(const struct config_backup *config, const atomic_bool *canceled,
@@ -774,7 +826,8 @@ struct status s3_versions_find(const struct config_backup *config, const atomic_
     st = rules_get(s, key_prefix, v, msg);
     st = status_is_ok(st) ? versions_list(s, key_prefix, v, msg) : st;
     if (is_refusal(s, st)) {
-        st = config->without_payloads ? status_ok() : versioning_detect(s, &v->unlisted, msg);
+        st = config->without_payloads ? status_ok()
+                                      : current_remove(s, PROBE_NAME, &v->unlisted, msg);
     }
     s3_close(s);
     return st;

@@ -171,9 +171,23 @@ struct status s3_versions_parse(struct s3_versions *v, struct bytes page, const 
     return status_ok();
 }
 
+bool s3_versions_next(struct bytes *page, const char *element, const char *key,
+                      char id[S3_TOKEN_BYTES_MAX])
+{
+    struct bytes row;
+    while (element_next(page, element, &row)) {
+        s3_element(row, "VersionId", id, S3_TOKEN_BYTES_MAX);
+        if (id[0] != '\0' && bytes_equal(text_of(row, "Key"), bytes_of(key, strlen(key)))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void s3_versions_explain(const struct s3_versions *v, char *out, size_t size)
 {
-    const char *remedy = "add a lifecycle rule that expires noncurrent versions, or delete them";
+    const char *remedy = "delete them and allow s3:DeleteObjectVersion, or add a lifecycle rule "
+                         "that expires noncurrent versions";
     if (v->rule_days > 0) {
         remedy = "its lifecycle rule is too late for the retention limit; delete them, and shorten "
                  "the rule, lower --keep or use --no-payloads";
@@ -188,6 +202,6 @@ void s3_versions_explain(const struct s3_versions *v, char *out, size_t size)
     } else if (v->unlisted) {
         (void)snprintf(out, size,
                        "the bucket keeps old versions of deleted backups, and refuses to list "
-                       "them: allow s3:ListBucketVersions and s3:GetLifecycleConfiguration");
+                       "them: allow s3:ListBucketVersions and s3:DeleteObjectVersion");
     }
 }

@@ -1,6 +1,7 @@
-/* In a bucket with versioning, a deleted backup stays as an old version. This module decodes the
+/* In a bucket with versioning, a deleted backup can stay as an old version. This module decodes the
  * bucket's listing of versions and its lifecycle rules, and finds the versions that outlast the
- * retention limit. s3_versions_find sends the requests.
+ * retention limit, because the bucket has refused s3_remove their deletion. s3.c sends the
+ * requests.
  *
  * Thread: any; no shared state. */
 #ifndef SCHEDULER_BACKUP_S3_VERSIONS_H
@@ -34,6 +35,10 @@ uint64_t s3_versions_expiry_ms(struct bytes lifecycle, const char *key_prefix);
  * another document; CORRUPT. */
 struct status s3_versions_parse(struct s3_versions *v, struct bytes page, const char *prefix,
                                 struct errmsg *msg);
+/* Finds the next element ("Version" or "DeleteMarker") of exactly that key in a page of
+ * ListObjectVersions, and advances *page past it. id is XML text. False: there is none. */
+bool s3_versions_next(struct bytes *page, const char *element, const char *key,
+                      char id[S3_TOKEN_BYTES_MAX]);
 /* Writes the problem and its remedy, or an empty text if there is no problem. */
 void s3_versions_explain(const struct s3_versions *v, char *out, size_t size);
 

@@ -36,6 +36,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                        s3_versions_rule_days(bytes_of(data, size), "skep/prod-")};
     s = s3_versions_parse(&versions, bytes_of(data, size), "skep/", nullptr);
     (void)s;
+    struct bytes page = bytes_of(data, size);
+    (void)s3_versions_next(&page, "Version", "skep/a", token);
     (void)s3_versions_expiry_ms(bytes_of(data, size), "skep/prod.objects/");
     return 0;
 }

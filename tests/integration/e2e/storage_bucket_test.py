@@ -68,6 +68,10 @@ class RealServer(BucketCase):
         self.bucket.request("PUT", query={"lifecycle": ""},
                             body=f"<LifecycleConfiguration><Rule><ID>r</ID><Status>Enabled</Status>{rule}</Rule></LifecycleConfiguration>".encode())
 
+    def keys_with_versions(self) -> set[str]:
+        listing = ElementTree.fromstring(self.bucket.request("GET", query={"versions": "", "prefix": "skep/dev-2"}))
+        return {row.findtext("{*}Key", "") for row in listing.findall("{*}Version")}
+
     def test_a_schedule_that_cannot_write_is_refused(self) -> None:
         bucket = self.bucket
         self.cluster.skep("backup", "schedule", "s3://backups/first", *bucket.options)
@@ -82,10 +86,18 @@ class RealServer(BucketCase):
         self.assertNotIn("first/.skep-write-test", bucket.sizes())
         self.expect_no_versions()
 
-    def test_old_versions_are_reported_until_they_are_gone_or_expire_in_time(self) -> None:
+    def test_old_versions_are_deleted_or_else_reported_until_they_are_gone_or_expire_in_time(self) -> None:
         cluster, bucket = self.cluster, self.bucket
         bucket.enable_versioning()
+        # Skep deletes the versions of what it deletes itself, and only reports this one.
+        stamp = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(time.time() - 3600))
+        kept = f"skep/dev-{stamp}-7.since-{stamp}.skepbackup"
+        bucket.request("PUT", kept, body=b"x")
+        bucket.request("DELETE", kept)
         cluster.skep("backup", "schedule", TARGET, *bucket.options, "--every", "1s", "--keep", "1")
+        first = wait_for(lambda: cluster.rows("backup", "list"), "a backup")[0]["name"]
+        wait_for(lambda: f"skep/{first}" not in self.keys_with_versions(), "no version of the first backup is left")
+        self.assertIn(kept, self.keys_with_versions())
         wait_for(lambda: self.alert("backup_versions_kept"), "the alert")
         cluster.skep("backup", "schedule", "--every", "6h", "--keep", "28")
         cluster.transfer(cluster.followers()[0])

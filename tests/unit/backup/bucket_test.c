@@ -152,6 +152,19 @@ static void versions_count_unless_a_rule_removes_them_in_time(void **)
     }
 }
 
+static void only_versions_of_the_very_key_are_found(void **)
+{
+    struct bytes page = text(PAGE "<DeleteMarker><Key>p/a</Key><VersionId>3</VersionId>"
+                                  "</DeleteMarker>"
+                                  "<Version><Key>p/a</Key></Version>"
+                                  "<Version><Key>p/a</Key><VersionId>2</VersionId></Version>"
+                                  "<Version><Key>p/ab</Key><VersionId>1</VersionId></Version>");
+    char id[S3_TOKEN_BYTES_MAX];
+    assert_true(s3_versions_next(&page, "Version", "p/a", id));
+    assert_string_equal(id, "2");
+    assert_false(s3_versions_next(&page, "Version", "p/a", id));
+}
+
 int main(void)
 {
     (void)unsetenv("AWS_PROFILE");
@@ -162,6 +175,7 @@ int main(void)
         cmocka_unit_test(a_role_needs_keys_that_fit_a_header),
         cmocka_unit_test(only_rules_that_cover_every_backup_count),
         cmocka_unit_test(versions_count_unless_a_rule_removes_them_in_time),
+        cmocka_unit_test(only_versions_of_the_very_key_are_found),
     };
     return cmocka_run_group_tests(tests, nullptr, nullptr);
 }
