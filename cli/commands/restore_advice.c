@@ -20,7 +20,8 @@ static void access_print(FILE *to, enum restore_kind kind, uint64_t made_ms)
                     to);
     }
     (void)fputs("not restored: the audit log, function logs, statistics, and the hosts' "
-                "configuration files\n",
+                "configuration files\n"
+                "to save the backup's audit log, run: skep audit export --backup BACKUP --to DIR\n",
                 to);
 }
 

@@ -149,7 +149,8 @@ size_t backup_head_bytes(struct bytes start)
     (void)reader_bytes(&in, size);
     const uint32_t count = reader_u32(&in);
     const size_t table = count > BACKUP_OBJECTS_MAX ? 0 : (size_t)count * TABLE_ENTRY_BYTES;
-    return fixed + size + (format == BACKUP_FORMAT_OBJECTS ? sizeof count + table : 0);
+    const bool has_table = format == BACKUP_FORMAT_OBJECTS || format == BACKUP_FORMAT_AUDIT;
+    return fixed + size + (has_table ? sizeof count + table : 0);
 }
 
 static struct status table_take(struct backup_reader *r, struct errmsg *msg)
@@ -185,10 +186,10 @@ static struct status header_take(struct backup_reader *r, struct errmsg *msg)
     }
     uint32_t version = 0, size = 0;
     TRY(take_u32(r, true, &version, msg));
-    if (version != BACKUP_FORMAT_PLAIN && version != BACKUP_FORMAT_OBJECTS) {
+    if (version < BACKUP_FORMAT_PLAIN || version > BACKUP_FORMAT_AUDIT) {
         return status_fail(msg, STATUS_UNSUPPORTED,
                            "the backup is of format %" PRIu32 ", this skep reads up to %d", version,
-                           BACKUP_FORMAT_OBJECTS);
+                           BACKUP_FORMAT_AUDIT);
     }
     TRY(take_u32(r, true, &size, msg));
     if (size > BACKUP_HEADER_BYTES_MAX) {
@@ -214,7 +215,8 @@ static struct status header_take(struct backup_reader *r, struct errmsg *msg)
         }
         h->wrapped = bytes_of(copy, wrapped.size);
     }
-    return version == BACKUP_FORMAT_OBJECTS ? table_take(r, msg) : status_ok();
+    h->has_audit = version == BACKUP_FORMAT_AUDIT;
+    return version != BACKUP_FORMAT_PLAIN ? table_take(r, msg) : status_ok();
 }
 
 struct status backup_reader_open(struct backup_reader **out, const struct backup_source *source,
@@ -298,8 +300,8 @@ static struct status head_take(struct backup_reader *r, struct block_head *out, 
     h.plain = reader_u32(&in);
     h.stored = reader_u32(&in);
     bool sealed = (h.flags & BLOCK_SEALED) != 0;
-    if (h.kind < BACKUP_STATE || h.kind > BACKUP_INCOMPLETE ||
-        (r->in_objects && h.kind != BACKUP_CHUNK) ||
+    const uint8_t kind_max = r->header.has_audit ? BACKUP_AUDIT_HEAD : BACKUP_INCOMPLETE;
+    if (h.kind < BACKUP_STATE || h.kind > kind_max || (r->in_objects && h.kind != BACKUP_CHUNK) ||
         (h.kind == BACKUP_INCOMPLETE && h.plain > BACKUP_TEXT_BYTES_MAX) || zero != 0 ||
         (h.flags & ~(BLOCK_COMPRESSED | BLOCK_SEALED)) != 0 || h.plain > BLOCK_PLAIN_BYTES_MAX ||
         h.stored > BLOCK_STORED_BYTES_MAX || sealed != (r->header.wrapped.size > 0)) {
@@ -439,7 +441,8 @@ static struct status block_take(struct backup_reader *r, struct backup_block *ou
     } else if (h.kind == BACKUP_END) {
         TRY(end_take(r, plain, opened, msg));
         r->in_objects = true;
-    } else if (h.kind == BACKUP_INCOMPLETE) {
+    } else if (h.kind == BACKUP_INCOMPLETE || h.kind == BACKUP_AUDIT ||
+               h.kind == BACKUP_AUDIT_HEAD) {
         block.data = plain;
     } else {
         if (opened) {

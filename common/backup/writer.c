@@ -74,7 +74,12 @@ static struct status table_encode(const struct backup_objects *table, struct buf
 
 static struct status header_encode(const struct backup_header *h, struct buffer *out)
 {
-    const uint32_t format = h->objects.count > 0 ? BACKUP_FORMAT_OBJECTS : BACKUP_FORMAT_PLAIN;
+    uint32_t format = BACKUP_FORMAT_PLAIN;
+    if (h->has_audit) {
+        format = BACKUP_FORMAT_AUDIT;
+    } else if (h->objects.count > 0) {
+        format = BACKUP_FORMAT_OBJECTS;
+    }
     struct buffer body = {};
     struct status s = buffer_put_blob(&body, text_bytes(h->cluster));
     s = status_is_ok(s) ? buffer_put_blob(&body, text_bytes(h->scheduler)) : s;
@@ -87,7 +92,7 @@ static struct status header_encode(const struct backup_header *h, struct buffer 
     s = status_is_ok(s) ? buffer_put_u32(out, format) : s;
     s = status_is_ok(s) ? buffer_put_blob(out, bytes_of(body.data, body.size)) : s;
     buffer_close(&body);
-    return status_is_ok(s) && h->objects.count > 0 ? table_encode(&h->objects, out) : s;
+    return status_is_ok(s) && format != BACKUP_FORMAT_PLAIN ? table_encode(&h->objects, out) : s;
 }
 
 struct status backup_writer_open(struct backup_writer **out, struct backup_sink sink,
@@ -245,6 +250,18 @@ struct status backup_writer_incomplete(struct backup_writer *w, const char *name
     w->data_begun = true;
     return block_put(w, BACKUP_INCOMPLETE, bytes_of(name, strnlen(name, BACKUP_TEXT_BYTES_MAX)),
                      msg);
+}
+
+struct status backup_writer_audit(struct backup_writer *w, enum backup_kind kind, struct bytes text,
+                                  struct errmsg *msg)
+{
+    w->data_begun = true;
+    for (size_t at = 0; at < text.size;) {
+        size_t size = text.size - at < BACKUP_PIECE_BYTES ? text.size - at : BACKUP_PIECE_BYTES;
+        TRY(block_put(w, kind, bytes_of(text.data + at, size), msg));
+        at += size;
+    }
+    return status_ok();
 }
 
 static struct status tail_encode(const struct digest *digest, struct bytes signature,

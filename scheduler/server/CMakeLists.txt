@@ -32,6 +32,7 @@ skep_library(scheduler_server
     archive/audit_owners.c
     archive/audit_readers.c
     archive/audit_shelf.c
+    archive/backup_audit.c
     archive/backup_chunks.c
     archive/backup_fetch.c
     archive/backup_list.c

@@ -137,6 +137,10 @@ class Restored(unittest.TestCase):
         first.start()
         first.deploy_python("echo", ECHO)
         first.skep("setting", "set", "tenant.default.weight", "2")
+        # The backup then takes its oldest audit records from a file, and the newest from the state.
+        first.skep("setting", "set", "audit.sign_every", "1s")
+        wait_for(lambda: glob.glob(f"{first.data}/s1/data/audit/0*"), "a file of the audit log")
+        first.skep("setting", "set", "audit.sign_every", "")
         done = first.skep("spawn", "echo", "--data", '"before"').stdout.decode().strip()
         self.assertEqual(json.loads(first.skep("result", done, "--wait").stdout), "before")
         large = os.path.join(first.folder, "large")
@@ -162,6 +166,9 @@ class Restored(unittest.TestCase):
         self.assertEqual(json.loads(second.skep("result", queued[1], "--wait").stdout), "x" * 100000)
         settings = {row["key"]: row["value"] for row in second.rows("setting", "list")}
         self.assertEqual(settings.get("tenant.default.weight"), "2")
+        audit = pathlib.Path(second.folder, "audit")
+        self.assertRegex(second.skep("audit", "export", "--backup", saved, "--to", str(audit), *options).stdout, rb"records 1 to \d+ of cluster dev are intact")
+        self.assertIn("tenant.default.weight", (audit / "records.jsonl").read_text("ascii"))
         # Code and payloads are not the leader's alone: the next one has them too.
         second.kill(second.elected())
         self.assertEqual(json.loads(second.call("echo", '"still"')), "still")

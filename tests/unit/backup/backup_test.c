@@ -180,10 +180,34 @@ static void a_later_format_is_told_apart(void **state)
     struct buffer file = {};
     struct kit_read r;
     kit_backup(&k->scheduler, SMALL, nullptr, &file);
-    file.data[8] = BACKUP_FORMAT_OBJECTS + 1;
+    file.data[8] = BACKUP_FORMAT_AUDIT + 1;
     kit_read(bytes_of(file.data, file.size), nullptr, k->ca.pem, nullptr, &r);
     assert_int_equal(r.read.code, STATUS_UNSUPPORTED);
     buffer_close(&file);
+}
+
+static void only_a_backup_of_that_format_has_an_audit_log(void **state)
+{
+    const struct kit *k = *state;
+    for (int has_audit = 0; has_audit <= 1; has_audit++) {
+        const struct backup_header h = {.cluster = "test", .has_audit = has_audit == 1};
+        const struct bytes text = bytes_of("{}\n", 3);
+        struct buffer file = {};
+        struct backup_writer *w = nullptr;
+        struct kit_read r;
+        assert_true(
+            status_is_ok(backup_writer_open(&w, backup_sink_buffer(&file), &h, nullptr, nullptr)));
+        assert_true(status_is_ok(backup_writer_audit(w, BACKUP_AUDIT, text, nullptr)));
+        assert_true(status_is_ok(backup_writer_audit(w, BACKUP_AUDIT_HEAD, text, nullptr)));
+        assert_true(status_is_ok(
+            backup_writer_finish(w, 0, k->scheduler.pem, k->scheduler.key_pem, nullptr)));
+        backup_writer_close(w);
+        kit_read(bytes_of(file.data, file.size), nullptr, k->ca.pem, nullptr, &r);
+        assert_int_equal(r.read.code, h.has_audit ? STATUS_OK : STATUS_CORRUPT);
+        assert_int_equal(r.blocks[BACKUP_AUDIT], has_audit);
+        assert_int_equal(r.blocks[BACKUP_AUDIT_HEAD], has_audit);
+        buffer_close(&file);
+    }
 }
 
 /* The file has two chunks in one object, which follows the certificate, and an incomplete image. */
@@ -323,6 +347,7 @@ int main(void)
         cmocka_unit_test(another_key_than_the_certificates_is_refused),
         cmocka_unit_test(a_certificate_that_had_ended_is_refused),
         cmocka_unit_test(a_later_format_is_told_apart),
+        cmocka_unit_test(only_a_backup_of_that_format_has_an_audit_log),
         cmocka_unit_test(a_golden_file_with_an_object_is_read_only_while_it_is_whole),
         cmocka_unit_test(the_state_comes_first),
         cmocka_unit_test(data_over_the_limit_is_refused),

@@ -33,7 +33,7 @@ struct kit_read {
     struct backup_totals totals;
     struct backup_header header;
     char signer[NAME_BYTES_MAX + 1];
-    unsigned blocks[BACKUP_INCOMPLETE + 1];
+    unsigned blocks[BACKUP_AUDIT_HEAD + 1];
 };
 void kit_read(struct bytes file, const struct backup_seal *seal, const char *ca_pem,
               struct buffer *collected, struct kit_read *out);
