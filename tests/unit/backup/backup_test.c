@@ -210,6 +210,20 @@ static void only_a_backup_of_that_format_has_an_audit_log(void **state)
     }
 }
 
+static void a_golden_file_with_an_audit_log_is_read(void **state)
+{
+    uint8_t file[SMALL];
+    struct kit_read r;
+    const struct kit *k = *state;
+    const int fd = open(GOLDEN "/audit", O_RDONLY | O_CLOEXEC);
+    const size_t size = (size_t)read(fd, file, sizeof file);
+    assert_int_equal(close(fd), 0);
+    kit_read(bytes_of(file, size), nullptr, k->ca.pem, nullptr, &r);
+    assert_int_equal(r.read.code, STATUS_OK);
+    assert_int_equal(r.blocks[BACKUP_AUDIT], 2);
+    assert_int_equal(r.blocks[BACKUP_AUDIT_HEAD], 1);
+}
+
 /* The file has two chunks in one object, which follows the certificate, and an incomplete image. */
 static void a_golden_file_with_an_object_is_read_only_while_it_is_whole(void **state)
 {
@@ -348,6 +362,7 @@ int main(void)
         cmocka_unit_test(a_certificate_that_had_ended_is_refused),
         cmocka_unit_test(a_later_format_is_told_apart),
         cmocka_unit_test(only_a_backup_of_that_format_has_an_audit_log),
+        cmocka_unit_test(a_golden_file_with_an_audit_log_is_read),
         cmocka_unit_test(a_golden_file_with_an_object_is_read_only_while_it_is_whole),
         cmocka_unit_test(the_state_comes_first),
         cmocka_unit_test(data_over_the_limit_is_refused),

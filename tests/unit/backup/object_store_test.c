@@ -347,7 +347,7 @@ static void a_backup_of_a_later_format_stops_the_sweep(void **)
 {
     struct attempt a;
     store(1, A, 1);
-    OK(target_put(w.target, "prod-20240101T000000Z-0.skepbackup", bytes_of("SKEPBKUP\3\0\0\0", 12),
+    OK(target_put(w.target, "prod-20240101T000000Z-0.skepbackup", bytes_of("SKEPBKUP\4\0\0\0", 12),
                   nullptr));
     begin(&a, 1, 1, B);
     assert_int_equal(finish(&a, 2), STATUS_UNSUPPORTED);
