@@ -8,9 +8,8 @@
 #include <string.h>
 
 enum {
-    ALERTED_S = 2 * 60, /* after which the operator ends a machine without a record */
-    GROW_S = 45,        /* for waiting work to cause an `add`, also under a new leader */
-    WORK_S = 60,        /* after which work that has ended is no reason for an `add` */
+    GROW_S = 45, /* for waiting work to cause an `add`, also under a new leader */
+    WORK_S = 60, /* after which work that has ended is no reason for an `add` */
     EMPTY_S = 8 * 60,
     EMPTY_MAX = 1,  /* the spare machine */
     PLACING_S = 30, /* after which the instances of a machine that left have found their nodes */
@@ -56,22 +55,6 @@ static bool is_outdated(const struct world *w, const struct cloud_host *h)
 }
 
 /* ---- What always holds ---- */
-
-/* The cluster cannot tell a machine without a record from another cluster's. It may also come from
- * an `add` that took effect late. The operator follows the alert, and ends it. */
-static void unknown_hosts_end(struct world *w, const struct catalog *c)
-{
-    struct cloud_host *h, *next;
-    DL_FOREACH_SAFE(w->cloud->hosts, h, next) {
-        if (h->agent != nullptr || catalog_machine_find(c, h->name) != nullptr) {
-            continue;
-        }
-        h->unasked = true;
-        if (h->useless_s > ALERTED_S) {
-            host_end(w->cloud, h);
-        }
-    }
-}
 
 /* A replacement may exceed max by one machine. */
 static void max_check(struct world *w)
@@ -308,7 +291,6 @@ void pool_checks_moved(struct world *w, const struct command_machine_move *move)
 
 void pool_checks_sample(struct world *w, const struct catalog *c)
 {
-    unknown_hosts_end(w, c);
     max_check(w);
     surplus_check(w, c);
     empty_check(w);

@@ -9,6 +9,8 @@
 #include "simulations/agents.h"
 
 #define POOL_NAME "cpu"
+#define POOL_MARK                                                                                  \
+    "0000" /* It ends the names of own machines, since the cores have no cluster ID. */
 #define IMAGE_MISTYPED "typo" /* The provider refuses this value of the option `image`. */
 
 enum {

@@ -191,7 +191,7 @@ static void runner_crash(struct world *w)
 static void stray_start(struct world *w)
 {
     char name[NAME_BYTES_MAX + 1];
-    (void)snprintf(name, sizeof name, "left-%" PRIu64, world_now(w));
+    (void)snprintf(name, sizeof name, POOL_NAME "-%04" PRIx64 POOL_MARK, world_now(w) % UINT16_MAX);
     host_create(w->cloud, name, false)->unasked = true;
 }
 

@@ -38,7 +38,7 @@ enum machine_state {
     MACHINE_JOINED,   /* its node is admitted */
     MACHINE_LEAVING,  /* its node is being drained */
     MACHINE_REMOVING, /* its node is removed; the provider may still have the machine */
-    MACHINE_STRAY,    /* a backup has it, and its node has not registered with this cluster */
+    MACHINE_STRAY,    /* the provider or a backup has it, but this cluster has no order for it */
     MACHINE_STATES
 };
 

@@ -8,6 +8,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 enum {
     FAULTY_GPU_S = 10 * 60,   /* An operator or the driver may reset the GPU sooner. */
@@ -193,6 +194,32 @@ struct pool_counts pool_count(const struct core *c, const struct catalog_pool *p
 }
 
 /* One lost node of a small pool is no pattern. */
+enum { MARK_BYTES = 4 };
+
+void machine_name_make(const struct core *c, const struct catalog_pool *p, uint64_t bits,
+                       char out[NAME_BYTES_MAX + 1])
+{
+    static const char digits[] = "0123456789abcdefghjkmnpqrstvwxyz";
+    constexpr uint64_t base = sizeof digits - 1;
+    char suffix[MACHINE_SUFFIX_BYTES + 1] = "";
+    for (size_t d = 0; d < MACHINE_SUFFIX_BYTES - MARK_BYTES; d++, bits /= base) {
+        suffix[d] = digits[bits % base];
+    }
+    uint64_t mark = c->cluster_id.id.low;
+    for (size_t d = 1; d <= MARK_BYTES; d++, mark /= base) {
+        suffix[MACHINE_SUFFIX_BYTES - d] = digits[mark % base];
+    }
+    (void)snprintf(out, NAME_BYTES_MAX + 1, "%.*s-%s", POOL_NAME_BYTES_MAX, p->name, suffix);
+}
+
+bool machine_name_is_own(const struct core *c, const struct catalog_pool *p, const char *name)
+{
+    char own[NAME_BYTES_MAX + 1];
+    machine_name_make(c, p, 0, own);
+    const size_t mark_at = strlen(own) - MARK_BYTES;
+    return machine_name_is_of(name, p) && strcmp(name + mark_at, own + mark_at) == 0;
+}
+
 bool pool_is_braked(const struct pool_counts *n)
 {
     const uint32_t lost = n->lost + n->leaving_lost;

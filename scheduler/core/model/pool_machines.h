@@ -53,6 +53,13 @@ const char *machine_outdated(const struct core *c, const struct catalog_machine 
 /* "wanted", "booting", "ready", "lost", "cordoned", "leaving", "removing" or "stray". */
 const char *machine_condition(const struct core *c, const struct catalog_machine *m);
 
+/* Writes POOL-RRRRMMMM: R is from the random bits, and M, the mark, is the end of the cluster's ID.
+ * Clusters of one name have the same tags at a provider, but a backup does not carry the ID. */
+void machine_name_make(const struct core *c, const struct catalog_pool *p, uint64_t bits,
+                       char out[NAME_BYTES_MAX + 1]);
+/* Whether it is a name of the pool with this cluster's mark. */
+bool machine_name_is_own(const struct core *c, const struct catalog_pool *p, const char *name);
+
 /* Whether so many nodes are lost that a common cause is likelier than broken machines. Nothing is
  * replaced then. */
 bool pool_is_braked(const struct pool_counts *n);

@@ -145,12 +145,18 @@ static void step_removing(struct pool_look *k, const struct catalog_machine *m,
     }
 }
 
-/* The backup's cluster may still run and use the machine, so only its record goes. */
 static void step_stray(struct pool_look *k, const struct catalog_machine *m,
-                       const struct machine_watch *)
+                       const struct machine_watch *w)
 {
-    if (k->pool->deleting || state_age_ms(k, m) >= STRAY_MS) {
-        machine_send(k, m, MACHINE_GONE, "only its record, because its node has not registered");
+    if (!machine_name_is_own(k->core, k->pool, m->name)) {
+        /* The backup's cluster may still run and use the machine. */
+        if (k->pool->deleting || state_age_ms(k, m) >= STRAY_MS) {
+            machine_send(k, m, MACHINE_GONE, "only its record, since its node has not registered");
+        }
+    } else if (w->listed == 0 && is_absent(k, w)) {
+        machine_send(k, m, MACHINE_GONE, "the provider does not list it");
+    } else if (k->pool->deleting || (w->listed > 0 && listed_after(k, m, STRAY_MS))) {
+        machine_send(k, m, MACHINE_REMOVING, "this cluster no longer wants it");
     }
 }
 
@@ -215,10 +221,10 @@ static bool has_registered(const struct core *c, const char *name)
     return n != nullptr && !n->lost && catalog_node_find(&c->catalog, name) != nullptr;
 }
 
-/* Another cluster of the same name has the same tags at the provider. So a listed machine without a
- * record is never removed, and gets a record only when its node has registered here. Until then,
- * its watch raises the alert pool_machines_unknown. */
-static void listed_adopt(struct pool_look *k)
+/* A listed name gets a record before anything is done to it. The commit also proves that this
+ * leader is current: a deposed leader would take the new leader's machines for strays. A name that
+ * may be another cluster's keeps only its watch, which raises the alert pool_machines_unknown. */
+static void strays_record(struct pool_look *k)
 {
     const struct catalog *c = &k->core->catalog;
     struct machine_watch *w, *next;
@@ -230,12 +236,13 @@ static void listed_adopt(struct pool_look *k)
         if (w->listed == 0 || of != nullptr ||
             (catalog_node_find(c, w->name) != nullptr && !machine_name_is_of(w->name, k->pool))) {
             machine_watch_free(k->watch, w);
-        } else if (has_registered(k->core, w->name) &&
+        } else if ((machine_name_is_own(k->core, k->pool, w->name) ||
+                    has_registered(k->core, w->name)) &&
                    k->pool->machines_count < POOL_MACHINES_MAX) {
             machine_propose(k, (struct command_machine_move){
                                    .name = w->name,
                                    .state = MACHINE_STRAY,
-                                   .why = "the provider lists it, and its node has registered"});
+                                   .why = "the provider lists it, but it has no record"});
         }
     }
 }
@@ -247,7 +254,7 @@ void machine_life_look(struct pool_look *k)
         [MACHINE_WANTED] = step_wanted,     [MACHINE_BOOTING] = step_booting,
         [MACHINE_JOINED] = step_joined,     [MACHINE_LEAVING] = step_leaving,
         [MACHINE_REMOVING] = step_removing, [MACHINE_STRAY] = step_stray};
-    listed_adopt(k);
+    strays_record(k);
     for (const struct catalog_machine *m = k->pool->machines; m != nullptr; m = m->next) {
         if (m->state == MACHINE_JOINED) {
             (void)is_emptied(k, m); /* Whoever has drained it may remove it at any time. */

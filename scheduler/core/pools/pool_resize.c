@@ -44,18 +44,13 @@ static uint32_t room_to_add(const struct pool_look *k, uint32_t max)
 
 static void machines_add(struct pool_look *k, uint32_t count, bool replaces, const char *why)
 {
-    static const char digits[] = "0123456789abcdefghjkmnpqrstvwxyz";
     /* An outdated machine that leaves is not taken back, and its work needs a successor too. */
     const bool surges = replaces || k->counts.leaving_outdated > 0;
     const uint32_t room =
         room_to_add(k, surges ? pool_surge_max(&k->core->catalog, k->pool) : k->pool->spec.max);
     for (uint32_t i = 0; i < count && i < room && pool_may_propose(k); i++) {
-        char name[NAME_BYTES_MAX + 1], suffix[MACHINE_SUFFIX_BYTES + 1] = "";
-        uint64_t bits = k->core->env.random(k->core->env.data);
-        for (size_t d = 0; d < MACHINE_SUFFIX_BYTES; d++, bits /= sizeof digits - 1) {
-            suffix[d] = digits[bits % (sizeof digits - 1)];
-        }
-        (void)snprintf(name, sizeof name, "%.*s-%s", POOL_NAME_BYTES_MAX, k->pool->name, suffix);
+        char name[NAME_BYTES_MAX + 1];
+        machine_name_make(k->core, k->pool, k->core->env.random(k->core->env.data), name);
         if (machine_watch_find(k->watch, name) == nullptr) {
             machine_watch_get(k->watch, name)->replaces = replaces;
             machine_propose(k, (struct command_machine_move){

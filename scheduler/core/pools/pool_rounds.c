@@ -33,6 +33,13 @@ static void want_update(struct pool_look *k)
     w->at_max_us = !w->want.at_max ? 0 : w->at_max_us != 0 ? w->at_max_us : k->now.mono_us;
 }
 
+/* It may show a machine that has no record. */
+static bool first_list_comes(const struct pool_look *k)
+{
+    return k->watch->listed_us == 0 && k->watch->list_fault.count == 0 &&
+           pool_has_runner(k->watch, k->now);
+}
+
 static void look(struct pool_look *k)
 {
     const struct catalog_pool *p = k->pool;
@@ -51,7 +58,7 @@ static void look(struct pool_look *k)
         }
         template_record(k);
         pool_spares_look(k);
-    } else if (p->machines == nullptr) {
+    } else if (p->machines == nullptr && !first_list_comes(k)) {
         pool_propose(k, &(struct command){.type = COMMAND_POOL_CHANGE,
                                           .command_pool_change = {p->name, POOL_END}});
     }

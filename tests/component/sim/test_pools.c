@@ -17,6 +17,8 @@
 #include <string.h>
 #include <cmocka.h>
 
+#define LEFT_OVER POOL_NAME "-left" POOL_MARK
+
 enum { MINUTE_S = 60, HOST_SLOTS = HOST_CPUS, STEP_US = 250000 };
 
 static void on_time(struct world *w, void *, uint64_t)
@@ -565,6 +567,18 @@ static void a_doubled_machine_does_not_wait_long_for_a_successor(void **state)
     assert_int_equal(hosts_count(w->cloud), 0);
 }
 
+static void an_own_machine_without_a_record_is_removed_after_five_minutes(void **state)
+{
+    struct world *w = with_machines(state, "max=1", 0);
+    (void)host_create(w->cloud, LEFT_OVER, false);
+    run(w, UINT64_C(4) * MINUTE_S);
+    shows(w, "machines", "name=" LEFT_OVER " pool=cpu state=stray");
+    failover(w);
+    run(w, UINT64_C(4) * MINUTE_S);
+    assert_int_equal(hosts_count(w->cloud), 0);
+    assert_null(pool(w)->machines);
+}
+
 static void a_machine_of_another_cluster_is_named_and_never_removed(void **state)
 {
     static const char other[] = "cpu-0123abcd";
@@ -625,7 +639,7 @@ static void a_paused_pool_changes_nothing(void **state)
 {
     struct world *w = with_machines(state, "min=1 max=3", 1);
     admin(w, "pool.pause", POOL_NAME, "");
-    (void)host_create(w->cloud, "left-over", false);
+    (void)host_create(w->cloud, LEFT_OVER, false);
     set(w, "min=2 option=image=2");
     run(w, UINT64_C(20) * MINUTE_S);
     assert_int_equal(hosts_count(w->cloud), 2);
@@ -699,6 +713,7 @@ int main(void)
         TEST(a_doubled_machine_is_removed_with_its_double),
         TEST(a_pool_keeps_its_capacity_although_every_machine_is_doubled),
         TEST(a_doubled_machine_does_not_wait_long_for_a_successor),
+        TEST(an_own_machine_without_a_record_is_removed_after_five_minutes),
         TEST(a_machine_of_another_cluster_is_named_and_never_removed),
         TEST(a_deposed_leader_removes_none_of_the_new_machines),
         TEST(an_empty_list_is_not_believed_while_nodes_are_connected),

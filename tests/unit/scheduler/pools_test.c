@@ -2,6 +2,8 @@
 #include "tests/unit/scheduler/world.h"
 
 #include "proto/stored_versions.h"
+#include "scheduler/core/model/pool_machines.h"
+#include "scheduler/core/nodes/conflicts.h"
 #include "scheduler/core/pools/pool_tally.h"
 #include "scheduler/state/pools.h"
 
@@ -376,6 +378,23 @@ static void a_snapshot_and_the_digest_have_pools_and_machines(void **state)
     buffer_close(&saved);
 }
 
+static void a_name_ends_with_the_mark_of_its_cluster(void **state)
+{
+    struct world *w = with_pool(state, "1");
+    const struct catalog_pool *p = catalog_pool_find(catalog(w), "cpu");
+    struct cluster_id id = {.id = {.low = 0x10c41}, .kind = CLUSTER_ID_BOOTSTRAPPED};
+    char name[NAME_BYTES_MAX + 1];
+    conflicts_own_cluster(w->core, &id);
+    machine_name_make(w->core, p, 10, name);
+    assert_string_equal(name, "cpu-a0002321");
+    assert_true(machine_name_is_own(w->core, p, name));
+    assert_false(machine_name_is_own(w->core, p, "gpu-a0002321"));
+    assert_false(machine_name_is_own(w->core, p, "cpu"));
+    id.id.low++;
+    conflicts_own_cluster(w->core, &id);
+    assert_false(machine_name_is_own(w->core, p, name));
+}
+
 /* Restores a backup with one machine into *other, which the caller tears down. */
 static struct world *with_restored_pool(void **state, void **other)
 {
@@ -451,6 +470,7 @@ int main(void)
         TEST(deleting_an_external_pool_drains_and_removes_its_nodes),
         TEST(a_pool_has_a_limit_of_machines),
         TEST(a_snapshot_and_the_digest_have_pools_and_machines),
+        TEST(a_name_ends_with_the_mark_of_its_cluster),
         TEST(a_restored_pool_is_paused_and_adopts_the_nodes_that_come_back),
         TEST(a_restored_pool_removes_no_machine_whose_node_stays_away),
     };
