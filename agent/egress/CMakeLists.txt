@@ -10,6 +10,7 @@ skep_library(agent_egress
     egress_rules.c
     firewall.c
     forwarding.c
+    link_guard.c
     nameserver.c
     netns.c
     nft.c

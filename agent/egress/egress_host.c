@@ -4,6 +4,7 @@
 
 #include "agent/egress/conntrack.h"
 #include "agent/egress/forwarding.h"
+#include "agent/egress/link_guard.h"
 #include "agent/egress/nameserver.h"
 #include "agent/egress/netns.h"
 #include "agent/egress/nft.h"
@@ -403,10 +404,28 @@ void egress_host_each(const struct egress_host *h, void (*fn)(void *arg, const c
     (void)closedir(dir);
 }
 
+/* The previous release made links without a guard. */
+static void guard_one(void *arg, const char *id)
+{
+    struct egress_cell cell;
+    struct errmsg msg = {};
+    struct rtnl *r = nullptr;
+    if (!egress_cell_find(arg, id, &cell)) {
+        return;
+    }
+    if (!status_is_ok(rtnl_open(&r, &msg)) ||
+        !status_is_ok(link_guard_add(r, cell.place.link, &msg))) {
+        LOG_ERROR("cannot guard a cell's link against a flush of nftables", LOG_STR("instance", id),
+                  LOG_STR("why", msg.text));
+    }
+    rtnl_close(r);
+}
+
 struct status egress_host_adopt(struct egress_host *h, struct errmsg *msg)
 {
     h->has_table = true; /* to be looked after, whatever fails here */
     TRY(egress_table_make(h, msg));
+    egress_host_each(h, guard_one, h);
     connections_judge(h);
     return status_ok();
 }
@@ -599,14 +618,17 @@ static struct status probe_inside(void *arg, struct errmsg *msg)
     buffer_close(&table);
     TRY(s);
     egress_place_of(h->network, 0, &cell.place);
-    struct buffer text = {};
-    s = apply(&text, egress_cell_text(&t, &cell, &text), msg);
-    buffer_close(&text);
-    TRY(s);
     TRY(rtnl_open(&r, msg));
     AUTO_CLOSE int ns = open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC);
     s = rtnl_veth_add(r, cell.place.link, CELL_LINK, ns, msg);
+    if (status_is_ok(s)) {
+        s = link_guard_add(r, cell.place.link, msg);
+    }
     rtnl_close(r);
+    TRY(s);
+    struct buffer text = {};
+    s = apply(&text, egress_cell_text(&t, &cell, &text), msg);
+    buffer_close(&text);
     return s;
 }
 

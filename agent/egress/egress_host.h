@@ -15,7 +15,8 @@
  *
  * The table is this agent's alone: whoever else touches it, the agent makes all of it again, in one
  * transaction, from the files; and the kernel forgets connections that began in the meantime and
- * that the rules refuse.
+ * that the rules refuse. After a flush of all rules, nothing leaves a cell until then
+ * (link_guard.h).
  *
  * The table and the forwarding come with the first network and go with the last one of an agent
  * that ends. net.ipv4.ip_forward is never touched: while it is 0, the links forward by settings of

@@ -2,6 +2,7 @@
 #include "agent/egress/egress_host_internal.h"
 
 #include "agent/egress/forwarding.h"
+#include "agent/egress/link_guard.h"
 #include "agent/egress/netns.h"
 #include "agent/egress/rtnl.h"
 #include "common/cleanup.h"
@@ -128,6 +129,7 @@ static struct status pair_make(struct egress_host *h, struct rtnl *r, int ns,
 
 static struct status pair_fill(struct rtnl *r, int ns, const struct inside *in, struct errmsg *msg)
 {
+    TRY(link_guard_add(r, in->place->link, msg));
     TRY(rtnl_address_add(r, in->place->link, &in->place->host4, msg));
     if (in->v6) {
         TRY(rtnl_address_add(r, in->place->link, &in->place->host6, msg));

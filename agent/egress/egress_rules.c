@@ -271,6 +271,7 @@ struct status egress_table_text(const struct egress_table *t, struct buffer *out
 {
     struct egress_rules_writer w = {.out = out, .table = t->name, .status = status_ok()};
     PUT(&w, "add table inet %s", t->name);
+    PUT(&w, "add table netdev %s", t->name);
     PUT(&w, "add counter inet %s refused", t->name);
     PUT(&w, "add counter inet %s limited", t->name);
     put_sets(&w, t);
@@ -280,7 +281,13 @@ struct status egress_table_text(const struct egress_table *t, struct buffer *out
 
 struct status egress_table_remove_text(const char *table, struct buffer *out)
 {
-    return buffer_printf(out, "add table inet %s\ndelete table inet %s\n", table, table);
+    static const char *const families[] = {"inet", "netdev"};
+    struct egress_rules_writer w = {.out = out, .table = table, .status = status_ok()};
+    for (size_t i = 0; i < countof(families); i++) {
+        PUT(&w, "add table %s %s", families[i], table);
+        PUT(&w, "delete table %s %s", families[i], table);
+    }
+    return w.status;
 }
 
 void egress_shut_text(const char *table, char out[EGRESS_SHUT_BYTES])
@@ -467,6 +474,16 @@ static void put_open_ports(struct egress_rules_writer *w, const struct open_port
     }
 }
 
+/* Undoes the link's guard (link_guard.h). The chain is not in the inet table, because an agent of
+ * the previous release rebuilds that table without it, and would cut off the cells that it adopts. */
+static void put_admission(struct egress_rules_writer *w, const char *link)
+{
+    PUT(w, "add chain netdev %s %s { type filter hook ingress device \"%s\" priority 0; }",
+        w->table, link, link);
+    PUT(w, "flush chain netdev %s %s", w->table, link);
+    PUT(w, "add rule netdev %s %s meta pkttype set host", w->table, link);
+}
+
 #define SPACE_START "# namespace "
 
 struct status egress_cell_text(const struct egress_table *t, const struct egress_cell *cell,
@@ -500,6 +517,7 @@ struct status egress_cell_text(const struct egress_table *t, const struct egress
     PUT(&w, "add rule inet %s r_%s ct state established,related accept", table, link);
     PUT(&w, "add rule inet %s r_%s drop", table, link);
     put_elements(&w, "add", place);
+    put_admission(&w, link);
     return w.status;
 }
 
@@ -517,6 +535,8 @@ struct status egress_cell_remove_text(const char *table, const struct egress_pla
     for (size_t i = 0; i < sizeof kinds; i++) {
         PUT(&w, "delete chain inet %s %c_%s", table, kinds[i], place->link);
     }
+    PUT(&w, "add chain netdev %s %s", table, place->link);
+    PUT(&w, "delete chain netdev %s %s", table, place->link);
     return w.status;
 }
 

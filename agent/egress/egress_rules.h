@@ -8,6 +8,9 @@
  *     pre       questions to a resolver at a link-local address get there
  *     post      their addresses are masqueraded
  *
+ * A table of the family netdev has the same name, and a chain for each link. Without that chain,
+ * nothing leaves the cell (link_guard.h).
+ *
  * Every text may be applied again: what is there already is replaced.
  *
  * Thread: any; no shared state, no I/O. */
@@ -84,7 +87,7 @@ struct egress_cell {
     size_t count;
 };
 
-/* Writes the text of one cell's chain: what the cell may reach. NOMEM. */
+/* Writes the text of one cell's chain: what the cell may reach. The text applies only while the cell's link exists. NOMEM. */
 struct status egress_cell_text(const struct egress_table *t, const struct egress_cell *cell,
                                struct buffer *out);
 struct status egress_cell_remove_text(const char *table, const struct egress_place *place,

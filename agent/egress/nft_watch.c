@@ -108,9 +108,11 @@ static void message_take(struct nft_watch *w, const struct nlmsghdr *m)
     if (m->nlmsg_type >> 8 != NFNL_SUBSYS_NFTABLES || mnl_nlmsg_get_payload_len(m) < sizeof *head) {
         return;
     }
+    const bool is_our_family =
+        head->nfgen_family == NFPROTO_INET || head->nfgen_family == NFPROTO_NETDEV;
     if ((m->nlmsg_type & 0xff) == NFT_MSG_NEWGEN) {
         transaction_end(w, m);
-    } else if (head->nfgen_family == NFPROTO_INET && !w->touched) {
+    } else if (is_our_family && !w->touched) {
         const char *table = text_of(m, ATTRIBUTE_TABLE);
         w->touched = table != nullptr && strcmp(table, w->table) == 0;
     }

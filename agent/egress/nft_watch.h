@@ -17,8 +17,8 @@ enum { NFT_WATCH_PROGRAM_BYTES = 16 };
 
 struct nft_watch;
 
-/* Watches a table of the family inet in the calling thread's network namespace, whether or not it
- * exists. NOMEM, IO, DENIED. */
+/* Watches the inet and netdev tables of this name in the calling thread's network namespace,
+ * whether or not they exist. NOMEM, IO, DENIED. */
 struct status nft_watch_open(struct nft_watch **out, const char *table, struct errmsg *msg);
 /* NULL is fine. */
 void nft_watch_close(struct nft_watch *w);

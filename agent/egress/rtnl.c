@@ -3,9 +3,13 @@
 #include "common/check.h"
 #include "common/mem.h"
 
+#include <arpa/inet.h>
 #include <errno.h>
 #include <libmnl/libmnl.h>
+#include <linux/if_ether.h>
 #include <linux/if_link.h>
+#include <linux/pkt_cls.h>
+#include <linux/pkt_sched.h>
 #include <linux/rtnetlink.h>
 #include <linux/veth.h>
 #include <net/if.h>
@@ -193,4 +197,36 @@ struct status rtnl_route_add(struct rtnl *r, const struct ip_range *gateway, str
     route->rtm_type = RTN_UNICAST;
     mnl_attr_put(&q.head, RTA_GATEWAY, address_size(gateway), gateway->address);
     return ask(r, &q, msg, "add a default route");
+}
+
+static struct status ask_unless_present(struct rtnl *r, struct rtnl_request *q, struct errmsg *msg,
+                                        const char *what)
+{
+    const struct status s = ask(r, q, msg, what);
+    return s.code == STATUS_EXISTS ? status_ok() : s;
+}
+
+struct status rtnl_ingress_filter_add(struct rtnl *r, const char *name, int program_fd,
+                                      struct errmsg *msg)
+{
+    constexpr uint32_t QUEUE = TC_H_MAKE(TC_H_INGRESS, 0U);
+    constexpr uint32_t PRIORITY = 1U << 16;
+    const int index = (int)if_nametoindex(name);
+    struct rtnl_request q;
+    struct tcmsg *tc = begin(r, &q, RTM_NEWQDISC, NLM_F_CREATE | NLM_F_EXCL, sizeof *tc);
+    *tc = (struct tcmsg){.tcm_ifindex = index, .tcm_handle = QUEUE, .tcm_parent = TC_H_INGRESS};
+    mnl_attr_put_strz(&q.head, TCA_KIND, "ingress");
+    TRY(ask_unless_present(r, &q, msg, "add a link's ingress queue (kernel module sch_ingress)"));
+
+    tc = begin(r, &q, RTM_NEWTFILTER, NLM_F_CREATE | NLM_F_EXCL, sizeof *tc);
+    *tc = (struct tcmsg){.tcm_ifindex = index,
+                         .tcm_handle = 1,
+                         .tcm_parent = QUEUE,
+                         .tcm_info = PRIORITY | htons(ETH_P_ALL)};
+    mnl_attr_put_strz(&q.head, TCA_KIND, "bpf");
+    struct nlattr *options = mnl_attr_nest_start(&q.head, TCA_OPTIONS);
+    mnl_attr_put_u32(&q.head, TCA_BPF_FD, (uint32_t)program_fd);
+    mnl_attr_put_u32(&q.head, TCA_BPF_FLAGS, TCA_BPF_FLAG_ACT_DIRECT);
+    mnl_attr_nest_end(&q.head, options);
+    return ask_unless_present(r, &q, msg, "add a link's filter (kernel module cls_bpf)");
 }

@@ -1,4 +1,4 @@
-/* The few requests of rtnetlink(7) that a cell's network needs. Each is one message and its
+/* The few requests of rtnetlink(7) that a cell's network needs. Each waits for its
  * acknowledgement, in the network namespace in which the socket was opened.
  *
  * Thread: any, blocking; a socket is its owner's. */
@@ -35,5 +35,9 @@ struct status rtnl_address_add(struct rtnl *r, const char *name, const struct ip
                                struct errmsg *msg);
 /* Adds a default route through the gateway, one address. */
 struct status rtnl_route_add(struct rtnl *r, const struct ip_range *gateway, struct errmsg *msg);
+/* Runs a BPF program on each packet that the link receives, before nftables. A link that has such a
+ * filter keeps it. program_fd is borrowed. */
+struct status rtnl_ingress_filter_add(struct rtnl *r, const char *name, int program_fd,
+                                      struct errmsg *msg);
 
 #endif

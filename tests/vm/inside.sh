@@ -11,7 +11,7 @@ export PATH=$build/bin:$PATH
 folder=$(mktemp -d)
 uname -r
 # nftables would ask for them one by one, and for all again after each: 45 calls of modprobe, which take a second each here.
-modprobe -a nft_objref nft_reject_inet nft_fib_inet nft_ct nft_chain_nat nft_masq
+modprobe -a nft_objref nft_reject_inet nft_fib_inet nft_ct nft_chain_nat nft_masq sch_ingress cls_bpf
 
 echo "== in a container"
 mkdir /sys/fs/cgroup/container

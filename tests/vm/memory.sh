@@ -6,7 +6,7 @@
 set -euo pipefail
 export PATH=$1/bin:$PATH
 cd "$(mktemp -d)"
-modprobe -a nft_objref nft_reject_inet nft_fib_inet nft_ct nft_chain_nat nft_masq
+modprobe -a nft_objref nft_reject_inet nft_fib_inet nft_ct nft_chain_nat nft_masq sch_ingress cls_bpf
 
 # deploy NAME [KEY]: a function that takes the given MiB, and returns how many it holds.
 deploy() {

@@ -54,6 +54,7 @@ static void rules_that_others_change_come_back(void **)
         "flush ruleset",
         "flush table inet TABLE",
         "delete table inet TABLE",
+        "delete table netdev TABLE",
         "flush chain inet TABLE c_LINK",
         "flush chain inet TABLE forward",
         "insert rule inet TABLE c_LINK accept",
@@ -163,6 +164,39 @@ static void nothing_passes_while_the_rules_cannot_be_made(void **)
     assert_true(hears(sink));
     (void)close(dial_from(ID_A, SOCK_DGRAM, WORLD, PORT_OTHER).fd);
     assert_false(hears(other));
+}
+
+/* No datagram of the cell reaches the world or this machine. */
+static void assert_cut_off(const char *id)
+{
+    const int own = listen_in(-1, SOCK_DGRAM, OWN, PORT_OTHER);
+    const int far = listen_in(world_ns, SOCK_DGRAM, WORLD, PORT_OTHER);
+    (void)close(dial_from(id, SOCK_DGRAM, OWN, PORT_OTHER).fd);
+    (void)close(dial_from(id, SOCK_DGRAM, WORLD, PORT_OTHER).fd);
+    assert_false(hears(own));
+    assert_false(hears(far));
+}
+
+static void nothing_leaves_after_a_flush_without_an_agent(void **)
+{
+    cell_add(ID_A, WORLD "/32:4430/tcp");
+    egress_host_close(host);
+    REACHES(ID_A, WORLD, PORT);
+    OK(nft_apply("flush ruleset", msg));
+    assert_cut_off(ID_A);
+    host_open();
+    OK(egress_host_adopt(host, msg));
+    REACHES(ID_A, WORLD, PORT);
+}
+
+static void an_adopted_link_gets_its_guard(void **)
+{
+    cell_add(ID_A, WORLD "/32:4430/tcp");
+    assert_int_equal(system("PATH=/usr/sbin:/sbin tc qdisc delete dev skep64408000 ingress"), 0);
+    OK(egress_host_adopt(host, msg));
+    REACHES(ID_A, WORLD, PORT);
+    OK(nft_apply("flush ruleset", msg));
+    assert_cut_off(ID_A);
 }
 
 /* Does a byte come through an open connection? */
@@ -361,6 +395,8 @@ int main(void)
         MACHINE_TEST(a_missing_table_is_seen_without_being_told),
         MACHINE_TEST(a_network_is_made_and_removed_though_the_rules_are_gone),
         MACHINE_TEST(nothing_passes_while_the_rules_cannot_be_made),
+        MACHINE_TEST(nothing_leaves_after_a_flush_without_an_agent),
+        MACHINE_TEST(an_adopted_link_gets_its_guard),
         MACHINE_TEST(connections_that_began_without_rules_end_with_them),
         MACHINE_TEST(cells_of_a_former_range_keep_their_rules),
         MACHINE_TEST(a_cell_of_a_former_range_leaves_nothing),

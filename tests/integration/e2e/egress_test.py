@@ -254,7 +254,7 @@ class Egress(ClusterCase):
 
     @staticmethod
     def table():
-        (name,) = [line.split()[-1] for line in command("nft", "list", "tables").splitlines() if " skep_" in line]
+        (name,) = [line.split()[-1] for line in command("nft", "list", "tables").splitlines() if " inet skep_" in line]
         return name
 
     def configure(self, lines, instead_of=""):
