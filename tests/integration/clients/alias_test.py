@@ -68,7 +68,8 @@ class Names(unittest.TestCase):
     def test_a_build_does_not_start_the_entry_point(self):
         created = []
 
-        async def create(*, app, image):
+        async def create(*, app, image, manifest):
+            self.assertEqual(manifest, {"isolation": "cell"})
             created.append(image)
             raise LookupError
 
@@ -76,7 +77,8 @@ class Names(unittest.TestCase):
             return await create(**keywords)
 
         waits = importlib.import_module("skep._caller.aio").Waits
-        with mock.patch.object(waits, "run", run), self.assertRaises(LookupError):
+        no_gvisor = mock.patch("skep.app.cluster.has_gvisor", return_value=False)
+        with mock.patch.object(waits, "run", run), no_gvisor, self.assertRaises(LookupError):
             modal.Image.debian_slim().cmd(["migrate"]).build()
         self.assertEqual(importlib.import_module("skep.app.sandbox").SandboxMaker.default_command(created[0]), ())
 

@@ -21,7 +21,7 @@ import mock_api
 import skep
 from skep._cli import archive, entry_options
 from skep.app import cluster, deploy_tool, handlers, instance, library_files, local_files, manifest, output, place, siblings, values
-from skep.app import python_steps
+from skep.app import python_steps, sandbox
 
 HERE = pathlib.Path(__file__).resolve().parent
 
@@ -546,6 +546,27 @@ class Declarations(Case):
         with self.assertRaises(SystemExit):
             entry_options.parse("", main, [])
         self.assertIn("required: --count", self.notes.getvalue())
+
+
+class Sandboxes(Case):
+    def isolation(self, gpu: object = None, **more: str) -> object:
+        options = {"image": None, "secrets": [], "volumes": {}, "cpu": None, "memory": None, "gpu": gpu, "block_network": True}
+        plan = manifest.Plan("skep", pathlib.Path(tempfile.mkdtemp(dir=self.folder)))
+        return sandbox._function_keys(plan, options, more, 60).get("isolation", "cell")
+
+    def test_a_sandbox_shares_the_kernel_only_on_request(self) -> None:
+        self.assertRaisesRegex(skep.Invalid, 'no node offers gVisor; install runsc.*"isolation": "cell"', self.isolation)
+        self.assertEqual(self.isolation(isolation="cell"), "cell")
+        self.offers["gvisor"] = True
+        self.assertEqual(self.isolation(), "gvisor")
+        self.assertRaisesRegex(skep.Invalid, "gVisor has no GPUs.*SKEP_ALLOW_SHARED_KERNEL=1", self.isolation, gpu="any")
+        self.assertEqual(self.isolation(gpu="any", isolation="cell"), "cell")
+
+    def test_the_variable_allows_a_cell_only_where_gvisor_is_impossible(self) -> None:
+        with mock.patch.dict(os.environ, SKEP_ALLOW_SHARED_KERNEL="1"):
+            self.assertEqual(self.isolation(), "cell")
+            self.offers["gvisor"] = True
+            self.assertEqual((self.isolation(), self.isolation(gpu="any")), ("gvisor", "cell"))
 
 
 class Locks(Case):

@@ -46,7 +46,8 @@ class Libraries(ClusterCase):
 
     def as_modal(self, program, *words):
         url = json.loads(pathlib.Path(self.cluster.contexts).with_name("web.json").read_text())["url"]
-        environ = {**self.cluster.environ, **QUIET, "SKEP_URL": url, "HOME": str(self.folder), "PATH": f"{self.programs}:{os.environ['PATH']}"}
+        environ = {**self.cluster.environ, **QUIET, "SKEP_URL": url, "HOME": str(self.folder), "PATH": f"{self.programs}:{os.environ['PATH']}",
+                   "SKEP_ALLOW_SHARED_KERNEL": "1"}
         command = ["python3", ONLY_PORT, urllib.parse.urlsplit(url).port, os.path.join(self.cluster.programs, "skep"), "as-modal", program, *words]
         done = run(command, timeout=INSTALL_SECONDS, env=environ, cwd=self.folder, text=True)
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)

@@ -71,7 +71,8 @@ class Store(ClusterCase):
     def prepare(cls):
         web = json.loads(pathlib.Path(cls.cluster.contexts).with_name("web.json").read_text())
         variables = {f"SKEP_{key.upper()}": web[key] for key in ("url", "ca", "token")}
-        cls.enterClassContext(mock.patch.dict(os.environ, variables, PYTHONPATH=str(LIBRARY), XDG_CACHE_HOME=os.path.join(cls.cluster.folder, "cache")))
+        cls.enterClassContext(mock.patch.dict(os.environ, variables, PYTHONPATH=str(LIBRARY), XDG_CACHE_HOME=os.path.join(cls.cluster.folder, "cache"),
+                                              SKEP_ALLOW_SHARED_KERNEL="1"))
         library_cluster.offers()["writable_root"] = False
         cls.addClassCleanup(volume_sandbox._close_all)
 

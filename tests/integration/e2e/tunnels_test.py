@@ -37,7 +37,7 @@ class Tunnels(SandboxCase):
 
     def test_without_a_domain_each_process_serves_ports_on_loopback(self) -> None:
         variables = {f"SKEP_{key.upper()}": self.web[key] for key in ("url", "ca", "token")}
-        self.enterContext(mock.patch.dict(os.environ, variables, PYTHONPATH=str(CLIENTS / "python"),
+        self.enterContext(mock.patch.dict(os.environ, variables, PYTHONPATH=str(CLIENTS / "python"), SKEP_ALLOW_SHARED_KERNEL="1",
                                           XDG_CACHE_HOME=os.path.join(self.cluster.folder, "cache")))
         library_cluster.offers()["writable_root"] = False  # Building a base image needs a package registry.
         for ports in ([0], ["80"], 80, range(1, 34)):

@@ -187,8 +187,8 @@ class Sandbox(Hold):
     ) -> Sandbox:
         """Creates a sandbox, and returns it when it runs. You need the permission to deploy.
 
-        It uses gVisor if a node offers that and no GPU is needed. Otherwise it shares the node's
-        kernel, and a warning says so.
+        It runs under gVisor, and raises Invalid with a GPU or if no node offers gVisor. For code
+        that you trust, `manifest={"isolation": "cell"}` shares the node's kernel instead.
 
         Example:
             box = skep.Sandbox.create("python3", "-m", "http.server", "8000", timeout=600)

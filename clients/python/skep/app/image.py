@@ -226,7 +226,11 @@ class Image:
         It starts and ends a sandbox of `app`, so you need the permission to deploy. The command of
         `cmd` does not run.
         """
-        box = await waits.run(skep.Sandbox.create, app=app, image=self.cmd([]))
+        from . import cluster
+
+        # No command runs in this sandbox, so a cell is enough.
+        keys = None if await waits.thread(cluster.has_gvisor) else {"isolation": "cell"}
+        box = await waits.run(skep.Sandbox.create, app=app, image=self.cmd([]), manifest=keys)
         await waits.run(box.terminate)
         return self
 

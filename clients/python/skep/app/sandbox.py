@@ -15,7 +15,7 @@ import os
 import tempfile
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NoReturn
 
 import skep
 
@@ -38,6 +38,8 @@ _SECONDS_MAX = 24 * 3600
 _IDLE_SECONDS_MIN = 5
 _INSTANCE_WAIT = "10m"
 _SNAPSHOT_SECONDS_MAX = 365 * 24 * 3600
+# For libraries that call Sandbox.create, and so give their user no way to pass `manifest=`.
+_SHARED_KERNEL_VARIABLE = "SKEP_ALLOW_SHARED_KERNEL"
 # `verbose` asks for more logs in Modal's dashboard, and `cidr_allowlist` is an older name.
 _HANDLED_KEYWORDS = ("verbose", "environment_name", "cidr_allowlist")
 
@@ -77,6 +79,19 @@ def _digest(keys: dict[str, Any], stage: Path) -> str:
     return digest.hexdigest()[:12]
 
 
+def _refuse_shared_kernel(has_gpu: bool) -> NoReturn:
+    if has_gpu:
+        problem = "gVisor has no GPUs; omit gpu="
+    else:
+        problem = "no node offers gVisor; install runsc on a node whose agent runs as root"
+        cluster.offers.cache_clear()  # The next attempt may find such a node.
+    raise skep.Invalid(
+        f"{place.caller()}: a sandbox needs gVisor, but {problem}. To let code that you trust "
+        'share the node\'s kernel, pass manifest={"isolation": "cell"}, '
+        f"or set {_SHARED_KERNEL_VARIABLE}=1"
+    )
+
+
 def _function_keys(
     plan: manifest.Plan, options: dict[str, Any], more: Mapping[str, Any], idle_seconds: float
 ) -> dict[str, Any]:
@@ -85,11 +100,8 @@ def _function_keys(
         keys["code"] = manifest.CODE_FOLDER
     if cluster.has_gvisor() and not options["gpu"]:
         keys["isolation"] = "gvisor"
-    elif "isolation" not in more:
-        why = "gVisor has no GPUs" if cluster.has_gvisor() else "no node offers gVisor"
-        place.note(
-            f"{why}, so this sandbox shares the node's kernel; do not run strangers' code in it"
-        )
+    elif "isolation" not in more and os.environ.get(_SHARED_KERNEL_VARIABLE) != "1":
+        _refuse_shared_kernel(bool(options["gpu"]))
     manifest._merge(keys, more)
     return keys
 
