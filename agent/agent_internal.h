@@ -136,6 +136,9 @@ void encryption_tick(struct agent *a);
 struct status encryption_move(struct agent *a, struct errmsg *msg);
 /* The leader has said whether the cluster has a key. */
 void encryption_key_heard(struct agent *a, bool present);
+/* Returns why the node must take no code or images, since they would be unencrypted. Empty: its
+ * vault waits for running fetches. NULL: it may take them. Borrowed. */
+const char *encryption_refusal(const struct agent *a);
 
 /* ---- repair.c ---- */
 /* After the self check has opened. NOMEM. */

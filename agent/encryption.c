@@ -35,6 +35,16 @@ static const char *why_plain(struct agent *a)
                                          : nullptr;
 }
 
+const char *encryption_refusal(const struct agent *a)
+{
+    const struct vault *v = &a->vault;
+    const bool encrypts = a->encryption.moved || v->host_method != nullptr;
+    if (encrypts || a->encryption.key != CLUSTER_KEY_PRESENT || a->config->allow_unencrypted) {
+        return nullptr;
+    }
+    return v->why.text;
+}
+
 static void report(struct agent *a)
 {
     const char *why = why_plain(a);
@@ -92,7 +102,9 @@ void encryption_key_heard(struct agent *a, bool present)
     a->encryption.key = key;
     encryption_tick(a);
     const char *why = why_plain(a);
-    if (present && why != nullptr) {
+    if (encryption_refusal(a) != nullptr) {
+        (void)repair_check(a); /* The leader's first start may follow at once. */
+    } else if (present && why != nullptr) {
         LOG_WARN("code and images are not encrypted on this node", LOG_STR("why", why));
     }
 }

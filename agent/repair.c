@@ -1,6 +1,7 @@
 /* Checks the node's storage after each heartbeat, and repairs what a passing fault has left: a
  * damaged vault or volume, a deleted directory, a failed probe. While the storage has a fault, the
- * node reports it as no_cells and refuses starts, and its ready instances continue.
+ * node reports it as no_cells and refuses starts, and its ready instances continue. Storage that
+ * would keep code and images unencrypted counts as faulty.
  *
  * Thread: the loop's. A periodic check runs on the thread pool, since a busy filesystem blocks. */
 #include "agent/agent_internal.h"
@@ -118,6 +119,7 @@ static void fault_describe(const struct repair *r, const struct repair_findings 
                            char out[FAULT_BYTES])
 {
     const char *data = r->agent->config->data;
+    const char *refusal = encryption_refusal(r->agent);
     out[0] = '\0';
     if (f->disk_error == ENOSPC) {
         (void)snprintf(out, FAULT_BYTES, "the disk of %.200s is full; fix: free space on it", data);
@@ -132,6 +134,14 @@ static void fault_describe(const struct repair *r, const struct repair_findings 
                        r->vault_why.text);
     } else if (f->recreated != nullptr) {
         (void)snprintf(out, FAULT_BYTES, "the agent's directory \"%s\" was deleted", f->recreated);
+    } else if (refusal != nullptr && refusal[0] == '\0') {
+        (void)snprintf(out, FAULT_BYTES, "encryption begins when the current fetches have ended");
+    } else if (refusal != nullptr) {
+        (void)snprintf(
+            out, FAULT_BYTES,
+            "cannot encrypt code and images: %.200s; fix: put the agent's data directory "
+            "on an encrypted disk, or set allow_unencrypted: yes in agent.yaml",
+            refusal);
     }
 }
 

@@ -4,7 +4,7 @@
  * data directory. Elsewhere the agent prepares an encrypted filesystem (ephemeral_fs.h), and mounts
  * it below /run/skep-vault once it learns that the cluster has a key. That mount outlives the
  * agent, as instances do. Until then, and where the agent cannot make the filesystem, the vault is
- * the data directory and holds plaintext.
+ * the data directory and holds plaintext, if the node takes any (encryption_refusal).
  *
  * Thread: the loop's. */
 #ifndef AGENT_ARTIFACT_VAULT_H

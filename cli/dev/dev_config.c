@@ -22,6 +22,8 @@ enum {
 };
 
 #define ALLOW_FAULTS "drill: {allow: [all]}\n"
+/* An agent without root cannot encrypt, and the cluster key lies on the same disk anyway. */
+#define ALLOW_UNENCRYPTED "allow_unencrypted: yes\n"
 
 /* Writes DATA/NAME/FILE; secret: for the owner only. */
 static struct status write_in(const struct dev *d, const char *name, const char *file, bool secret,
@@ -197,7 +199,7 @@ static struct status agent_write(const struct dev *d, const struct daemon *k, st
     if (status_is_ok(s)) {
         s = buffer_printf(&text,
                           "capacity: {cpu: %d, memory: %" PRIu64 "Mi}\n"
-                          "listen: 127.0.0.1:0\n" ALLOW_FAULTS,
+                          "listen: 127.0.0.1:0\n" ALLOW_FAULTS ALLOW_UNENCRYPTED,
                           get_nprocs(), share_mib);
     }
     if (status_is_ok(s)) {

@@ -53,6 +53,7 @@ const char HOST_FACTS_SCRIPT[] =
     "    echo \"$role.ca=$(tr -d '\\n' <\"$(value ca)\")\"\n"
     "    echo \"$role.cert=$(tr '\\n' '|' <\"$(value cert)\")\"\n"
     "    [ ! -s \"$(value ca_key)\" ] || echo ca_key=1\n"
+    "    value allow_unencrypted | grep -qixE 'yes|true|on' && echo allows_unencrypted=1\n"
     "    address=$(value advertise)\n"
     "    echo \"$role.advertise=$address\"\n"
     "    grep -B1 'host LOCAL' /proc/net/fib_trie | grep -qwF -e \"${address%:*}\" ||\n"
@@ -143,6 +144,7 @@ static void line_take(const struct fact_line *l, struct host_facts *f)
                                                       : f->kept_reads;
     f->has_archive |= strcmp(l->key, "archive") == 0;
     f->has_python |= strcmp(l->key, "python") == 0;
+    f->allows_unencrypted |= strcmp(l->key, "allows_unencrypted") == 0;
     if (strcmp(l->key, "unverified") == 0) {
         f->unverified = true;
         (void)snprintf(f->gpus_before, sizeof f->gpus_before, "%.*s", FACT_BYTES - 1, l->value);

@@ -41,6 +41,7 @@ struct host_facts {
     unsigned kept_reads;
     bool has_archive;             /* `installed` is the archive's version */
     bool has_python;              /* for functions without an image */
+    bool allows_unencrypted;      /* in agent.yaml */
     bool unverified;              /* UNVERIFIED_FILE */
     char gpus_before[FACT_BYTES]; /* its text: the counts of a node_proof, or none */
     bool systemd;

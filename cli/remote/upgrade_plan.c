@@ -203,16 +203,23 @@ static struct status gateways_check(const struct record *member, struct errmsg *
     return s;
 }
 
+/* The cluster version of the build to install. */
+static unsigned target_version(const struct remote_hosts *hosts, const struct package_set *p)
+{
+    unsigned reads = p->cluster_version;
+    for (size_t i = 0; i < hosts->count && reads == 0 && p->source == SOURCE_HOSTS; i++) {
+        reads = remote_host_of(hosts->items[i])->facts.kept_reads;
+    }
+    return reads;
+}
+
 struct status upgrade_plan_check(const struct remote_hosts *hosts, const struct records *members,
                                  const struct records *nodes, const struct package_set *p,
                                  struct errmsg *msg)
 {
     TRY(schedulers_check(members, msg));
     const uint64_t has = record_number(members->rows, "cluster_version");
-    unsigned reads = p->cluster_version;
-    for (size_t i = 0; i < hosts->count && reads == 0 && p->source == SOURCE_HOSTS; i++) {
-        reads = remote_host_of(hosts->items[i])->facts.kept_reads;
-    }
+    const unsigned reads = target_version(hosts, p);
     if (reads < has) {
         return status_fail(msg, STATUS_UNSUPPORTED,
                            "cannot downgrade to %s: the cluster is finalized at cluster version "
@@ -229,4 +236,28 @@ struct status upgrade_plan_check(const struct remote_hosts *hosts, const struct 
     }
     TRY(agents_check(members->rows, nodes, msg));
     return gateways_check(members->rows, msg);
+}
+
+struct status upgrade_plan_check_encryption(const struct remote_hosts *hosts,
+                                            const struct records *nodes,
+                                            const struct package_set *p, struct errmsg *msg)
+{
+    if (target_version(hosts, p) <= VERSION_OLDEST) {
+        return status_ok();
+    }
+    for (size_t i = 0; i < hosts->count; i++) {
+        const struct remote_host *h = remote_host_of(hosts->items[i]);
+        const struct record *node = row_of(h, HOST_AGENT, nodes);
+        const bool is_upgraded = h->examined && h->stage != STAGE_CURRENT;
+        if (is_upgraded && node != nullptr && record_is(node, "encryption", "none") &&
+            !h->facts.allows_unencrypted) {
+            return status_fail(
+                msg, STATUS_UNSUPPORTED,
+                "node %.63s cannot encrypt code and images, and would start no instance after the "
+                "upgrade: "
+                "fix what skep node show says, or set allow_unencrypted: yes in its agent.yaml",
+                h->role_names[HOST_AGENT]);
+        }
+    }
+    return status_ok();
 }

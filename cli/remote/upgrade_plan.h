@@ -34,4 +34,10 @@ struct status upgrade_plan_check(const struct remote_hosts *hosts, const struct 
                                  const struct records *nodes, const struct package_set *p,
                                  struct errmsg *msg);
 
+/* For a cluster with a key. UNSUPPORTED when a node cannot encrypt, and its new agent would refuse
+ * all instances for that reason. Call it after upgrade_plan_make. */
+struct status upgrade_plan_check_encryption(const struct remote_hosts *hosts,
+                                            const struct records *nodes,
+                                            const struct package_set *p, struct errmsg *msg);
+
 #endif

@@ -254,7 +254,8 @@ struct agent_config {
     char *listen;    /* where other agents get memory snapshots; NULL: no exchange */
     char *advertise; /* how they reach it; NULL: as listen says */
     char *data;
-    bool data_encrypted; /* the operator states that the disk of `data` is encrypted */
+    bool data_encrypted;    /* the operator states that the disk of `data` is encrypted */
+    bool allow_unencrypted; /* the node also runs instances if it cannot encrypt their files */
     struct config_identity identity;
     uint32_t cpu_millis; /* what the agent may hand out */
     uint64_t memory_bytes;

@@ -162,6 +162,8 @@ static const struct config_key agent_keys[] = {
     {KEY("data", data), PATH, .required = true, .help = "Data directory"},
     {KEY("data_encrypted", data_encrypted), SWITCH("no"),
      .help = "`yes` states that the disk of `data` is [encrypted](../operate/encryption.md#nodes)"},
+    {KEY("allow_unencrypted", allow_unencrypted), SWITCH("no"),
+     .help = "`yes` lets a node that cannot encrypt keep code and images unencrypted"},
     {KEY("ca", identity.ca), PATH, .required = true, .help = "CA certificate, a PEM file"},
     {KEY("cert", identity.cert), PATH, .required = true, .help = "Node certificate, a PEM file"},
     {KEY("key", identity.key), PATH, .required = true, .help = "Private key, a PEM file"},

@@ -111,7 +111,6 @@ def cgroup_mounts():
 
 class Site:
     def __init__(self, name):
-        self.with_loop_devices = set()  # the hosts that can mount and limit filesystems in files
         self.name = name
         self.record = f"{SITES}/{name}"
         self.cgroup = f"skep-site-{name}"
@@ -191,9 +190,8 @@ class Site:
         write(f"{root}/etc/systemd/network/10-site.network",
               f"[Match]\nName=host0\n[Network]\nAddress={address}/24\nGateway={WORKSTATION}\nLinkLocalAddressing=no\nIPv6AcceptRA=no\n")
         options = self._delegate_cgroups(host)
-        if host in self.with_loop_devices:
-            write(f"{root}/etc/tmpfiles.d/loop.conf", LOOP_DEVICES)
-            options.append("--bind=/sys/fs/ext4")  # The host's own /sys is read-only.
+        write(f"{root}/etc/tmpfiles.d/loop.conf", LOOP_DEVICES)  # An agent needs them for its encrypted filesystem.
+        options.append("--bind=/sys/fs/ext4")  # The host's own /sys is read-only.
         if user_data is not None:
             os.unlink(f"{root}/etc/cloud/cloud-init.disabled")
             write(f"{root}/var/lib/cloud/seed/nocloud/meta-data", f"instance-id: {host}\nlocal-hostname: {host}\n")

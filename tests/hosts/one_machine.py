@@ -91,7 +91,6 @@ class OneMachine(lifecycle.Lifecycle):
     def hosts_boot(self):
         self.cleanups.callback(self.site.close)
         self.site.open()
-        self.site.with_loop_devices = {"box"}
         self.boot(["box", "laptop"])
         shutil.copytree(PIP, self.site.path(f"laptop/root{PIP}"))
         self.owner, self.colleague = Terminal.on_host(self, "box", "admin"), Terminal.on_host(self, "laptop", "bob")

@@ -138,7 +138,6 @@ class ThreeMachines(one_machine.OneMachine):
     def hosts_boot(self) -> None:
         self.cleanups.callback(self.site.close)
         self.site.open()
-        self.site.with_loop_devices = set(HOSTS)
         self.boot([*HOSTS, "laptop"])
         shutil.copytree(PIP, self.site.path(f"laptop/root{PIP}"))
         for host in HOSTS:

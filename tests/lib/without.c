@@ -7,10 +7,12 @@
  * controller is mounted. killable: seccomp(2) lacks WAIT_KILLABLE_RECV, as before Linux 5.19.
  * ptrace: it is refused. erofs: a mount with the arguments of an image finds no such filesystem.
  * xsave: ptrace finds no such registers. nfnetlink: there is no such netlink protocol.
- * filter: seccomp(2) refuses a cell's filter, but not that of the agent's first probe. */
+ * filter: seccomp(2) refuses a cell's filter, but not that of the agent's first probe.
+ * fscrypt: no filesystem takes an encryption key. */
 #include <elf.h>
 #include <errno.h>
 #include <linux/filter.h>
+#include <linux/fscrypt.h>
 #include <linux/netlink.h>
 #include <linux/seccomp.h>
 #include <sched.h>
@@ -82,6 +84,11 @@ static int without_nfnetlink(void)
     return refuse(SYS_socket, 2, BPF_JEQ, NETLINK_NETFILTER, EPROTONOSUPPORT);
 }
 
+static int without_fscrypt(void)
+{
+    return refuse(SYS_ioctl, 1, BPF_JEQ, FS_IOC_ADD_ENCRYPTION_KEY, EOPNOTSUPP);
+}
+
 static int without_erofs(void)
 {
     struct sock_filter code[] = {
@@ -118,6 +125,7 @@ static const struct {
     {"landlock", without_landlock}, {"userns", without_userns},       {"cgroups", without_cgroups},
     {"killable", without_killable}, {"ptrace", without_ptrace},       {"erofs", without_erofs},
     {"xsave", without_xsave},       {"nfnetlink", without_nfnetlink}, {"filter", without_filter},
+    {"fscrypt", without_fscrypt},
 };
 
 int main(int argc, char **argv)

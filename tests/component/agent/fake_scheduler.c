@@ -339,7 +339,8 @@ static void config_write(const struct fake *f)
     (void)snprintf(text, sizeof text,
                    "cluster: test\nname: n1\nschedulers: [\"127.0.0.1:%u\"]\ndata: %s/data\n"
                    "ca: %s/ca.pem\ncert: %s/cert.pem\nkey: %s/key.pem\n"
-                   "capacity: {cpu: 4, memory: 2Gi}\nlabels: {zone: a}\n",
+                   "capacity: {cpu: 4, memory: 2Gi}\nlabels: {zone: a}\n"
+                   "allow_unencrypted: yes\n", /* The tests also run without root. */
                    f->port, f->folder, f->folder, f->folder, f->folder);
     file_write(f, "agent.yaml", text, 0600);
 }

@@ -1,6 +1,7 @@
 """Code, images and logs are encrypted on a node's disk, and what the node held unencrypted goes away."""
 
 import os
+import pathlib
 import signal
 import tempfile
 
@@ -73,3 +74,37 @@ class Vault(ClusterCase):
             self.cluster.skep("function", "delete", name, "--yes")
         wait_for(lambda: not self.cluster.ps() and self.node()["plaintext"] == "", "no plaintext is left")
         self.assertEqual(self.holding("old") + self.holding("new"), [])
+
+
+class NoVault(ClusterCase):
+    SCHEDULERS, AGENTS = 1, 1
+
+    def restart(self, config: pathlib.Path, text: str) -> None:
+        """Starts the agent as after a reboot."""
+        self.cluster.kill("n1", signal.SIGTERM)
+        run([f"{BIN}/skep-agent", "stop-instances", "--data", str(config.with_name("data"))])
+        config.write_text(text)
+        self.cluster.restart("n1")
+
+    def test_a_node_that_cannot_encrypt_takes_no_code_unless_it_is_allowed_to(self) -> None:
+        cluster = self.cluster
+        if cluster.rows("node", "show", "n1")[0]["encryption"] != "ephemeral":
+            self.skipTest("the agent makes no encrypted filesystem on this machine")
+        agent = pathlib.Path(cluster.folder, "lacking/skep-agent")
+        agent.parent.mkdir()
+        agent.write_text(f'#!/bin/sh\nexec {os.environ["SKEP_WITHOUT"]} fscrypt -- {BIN}/skep-agent "$@"\n')
+        agent.chmod(0o755)
+        cluster.programs_of["n1"] = str(agent.parent)
+        config = pathlib.Path(cluster.data, "n1/config.yaml")
+        allowing = config.read_text()
+        cluster.deploy_files("plain", {"text": "plain-code-mark"}, command="[/bin/cat, /app/text]")
+
+        self.restart(config, allowing.replace("allow_unencrypted: yes\n", ""))
+        wait_for(lambda: "cannot encrypt" in cluster.rows("node", "list")[0].get("cells_why", ""), "the node refuses")
+        invocation = cluster.skep("spawn", "plain", "--data", "x").stdout.decode().strip()
+        wait_for(lambda: b"allow_unencrypted" in cluster.skep("why", "plain").stdout, "skep why names the step")
+        self.assertEqual(files_holding(str(config.parent), "plain-code-mark"), [])
+
+        self.restart(config, allowing)
+        self.assertIn(b"plain-code-mark", cluster.skep("result", invocation, "--wait").stdout)
+        self.assertNotEqual(files_holding(str(config.parent), "plain-code-mark"), [])

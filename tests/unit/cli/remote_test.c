@@ -434,6 +434,24 @@ static void an_upgrade_takes_a_finalized_cluster_of_the_oldest_release(void **)
     }
 }
 
+static void an_upgrade_refuses_a_node_that_would_start_nothing(void **)
+{
+    struct record rows[] = {ROW(F("name", "n1"), F("encryption", "ephemeral")),
+                            ROW(F("name", "n2"), F("encryption", "none"))};
+    const struct records nodes = RECORDS(rows);
+    const struct package_set next = {.cluster_version = 22}, previous = {.cluster_version = 21};
+    hosts_add("n1,n2", HOST_AGENT);
+    host("n1")->stage = host("n2")->stage = STAGE_NODE;
+    assert_int_equal(upgrade_plan_check_encryption(&hosts, &nodes, &next, &msg).code,
+                     STATUS_UNSUPPORTED);
+    assert_non_null(strstr(msg.text, "node n2 cannot encrypt"));
+    assert_non_null(strstr(msg.text, "allow_unencrypted: yes in its agent.yaml"));
+    assert_int_equal(upgrade_plan_check_encryption(&hosts, &nodes, &previous, &msg).code,
+                     STATUS_OK);
+    host("n2")->facts.allows_unencrypted = true;
+    assert_int_equal(upgrade_plan_check_encryption(&hosts, &nodes, &next, &msg).code, STATUS_OK);
+}
+
 static void an_upgrade_refuses_what_is_older_and_names_both_ways(void **)
 {
     const struct {
@@ -497,6 +515,7 @@ int main(void)
         T(an_upgrade_tests_a_node_that_is_not_reserved),
         T(pools_replace_only_machines_of_another_build),
         T(an_upgrade_takes_a_finalized_cluster_of_the_oldest_release),
+        T(an_upgrade_refuses_a_node_that_would_start_nothing),
         T(an_upgrade_refuses_what_is_older_and_names_both_ways),
         T(a_rollback_works_until_the_upgrade_is_finalized),
     };

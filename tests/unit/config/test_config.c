@@ -224,6 +224,7 @@ static void an_agent_without_capacity_has_the_machines(void **)
     assert_int_equal(c->logs_keep_ms, 7 * 24 * 3600 * 1000);
     assert_null(c->cells_root);
     assert_false(c->gpu_shared);
+    assert_false(c->allow_unencrypted);
     assert_null(c->cells_etc);
     assert_null(c->listen);
     agent_config_close(c);
