@@ -90,8 +90,8 @@ static void fscrypt_check(struct host_rig *rig)
     const bool made = status_is_ok(ephemeral_fs_make(rig->directory, &mount_fd, &msg));
     check_result_set(&r, made, made ? "an agent can encrypt code and images" : msg.text);
     check_result_suggest(&r, "keep the agent's data directory on an encrypted disk, or set "
-                             "allow_unencrypted: yes in agent.yaml; "
-                             "otherwise the node starts no instance in a cluster with a key");
+                             "allow_unencrypted: yes in agent.yaml; otherwise the node starts no "
+                             "instance in a cluster with a key");
     host_rig_report(rig, "fscrypt", "", HOST_WARNING, &r);
 }
 

@@ -475,7 +475,7 @@ static void put_open_ports(struct egress_rules_writer *w, const struct open_port
 }
 
 /* Undoes the link's guard (link_guard.h). The chain is not in the inet table, because an agent of
- * the previous release rebuilds that table without it, and would cut off the cells that it adopts. */
+ * the previous release rebuilds that table without it, and would cut off the cells it adopts. */
 static void put_admission(struct egress_rules_writer *w, const char *link)
 {
     PUT(w, "add chain netdev %s %s { type filter hook ingress device \"%s\" priority 0; }",

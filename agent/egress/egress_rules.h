@@ -87,7 +87,8 @@ struct egress_cell {
     size_t count;
 };
 
-/* Writes the text of one cell's chain: what the cell may reach. The text applies only while the cell's link exists. NOMEM. */
+/* Writes the text of one cell's chain: what the cell may reach. The text applies only while the
+ * cell's link exists. NOMEM. */
 struct status egress_cell_text(const struct egress_table *t, const struct egress_cell *cell,
                                struct buffer *out);
 struct status egress_cell_remove_text(const char *table, const struct egress_place *place,

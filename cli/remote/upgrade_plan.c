@@ -254,8 +254,8 @@ struct status upgrade_plan_check_encryption(const struct remote_hosts *hosts,
             return status_fail(
                 msg, STATUS_UNSUPPORTED,
                 "node %.63s cannot encrypt code and images, and would start no instance after the "
-                "upgrade: "
-                "fix what skep node show says, or set allow_unencrypted: yes in its agent.yaml",
+                "upgrade: fix what skep node show says, or set allow_unencrypted: yes in its "
+                "agent.yaml",
                 h->role_names[HOST_AGENT]);
         }
     }
