@@ -93,8 +93,19 @@ struct status dev_process_start_pool(const struct dev *d, struct daemon *k, stru
     (void)snprintf(contexts, sizeof contexts, "SKEP_CONTEXTS=%s/%s/contexts.yaml", d->data,
                    k->name);
     walls_format(d->walls_not_needed, walls);
-    const char *argv[] = {skep,   "pool",   "run",   d->pool, "--allow-faults",     "all",
-                          "--",   provider, "--dir", d->data, "--walls-not-needed", walls,
+    const char *argv[] = {skep,
+                          "pool",
+                          "run",
+                          d->pool,
+                          "--allow-faults",
+                          "all",
+                          "--",
+                          provider,
+                          "--dir",
+                          d->data,
+                          "--walls-not-needed",
+                          walls,
+                          "--allow-unencrypted",
                           nullptr};
     char **env = environment_with(contexts);
     struct status s = daemon_spawn(d, k, argv, env, msg);

@@ -174,7 +174,7 @@ def write_file(path: str, text: str) -> None:
     os.rename(f.name, path)
 
 
-def agent_config(options: Options, slot: int, walls_not_needed: list[str], faults: str) -> str:
+def agent_config(options: Options, slot: int, walls_not_needed: list[str], allow_unencrypted: bool, faults: str) -> str:
     """`skep-agent join` adds the identity and the schedulers. JSON values are valid YAML."""
     config: Json = {
         "capacity": {key: value for key, value in (("cpu", options.cpu), ("memory", options.memory)) if value},
@@ -182,6 +182,8 @@ def agent_config(options: Options, slot: int, walls_not_needed: list[str], fault
         "cells": {"uids": {"first": UID_FIRST + slot * UID_COUNT}, "walls_not_needed": walls_not_needed},
         "gpu": {"discovery": "off"},
     }
+    if allow_unencrypted:
+        config["allow_unencrypted"] = "yes"
     if faults not in ("", "none"):
         config["drill"] = {"allow": faults.split(",")}
     if options.gpus > 0:
@@ -192,8 +194,8 @@ def agent_config(options: Options, slot: int, walls_not_needed: list[str], fault
 class Host:
     """The machines in a directory. Use it while holding `locked`."""
 
-    def __init__(self, directory: str, walls_not_needed: list[str]) -> None:
-        self.directory, self.walls_not_needed = os.path.abspath(directory), walls_not_needed
+    def __init__(self, directory: str, walls_not_needed: list[str], allow_unencrypted: bool) -> None:
+        self.directory, self.walls_not_needed, self.allow_unencrypted = os.path.abspath(directory), walls_not_needed, allow_unencrypted
 
     @contextlib.contextmanager
     def locked(self) -> Iterator[None]:
@@ -237,7 +239,7 @@ class Host:
         if slot >= MACHINES_MAX:
             raise Refusal("capacity", f"{self.directory} has {MACHINES_MAX} machines")
         machine = Machine(os.urandom(4).hex(), request["cluster"], request["pool"], request["machine"], slot)
-        config, token = agent_config(options, slot, self.walls_not_needed, request.get("allow_faults", "")), request["token"]
+        config, token = agent_config(options, slot, self.walls_not_needed, self.allow_unencrypted, request.get("allow_faults", "")), request["token"]
         joins = not happens(options.never_join)
         os.mkdir(self.path(machine), 0o700)
         write_file(self.path(machine, "config.yaml"), config)
@@ -356,9 +358,10 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="skep-provider-local", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--dir", required=True, help="the directory of the machines")
     parser.add_argument("--walls-not-needed", default="", metavar="NAMES", help="isolation layers that this host may lack")
+    parser.add_argument("--allow-unencrypted", action="store_true", help="run instances although an agent cannot encrypt, as without root")
     parser.add_argument("--remove-all", action="store_true", help="remove every machine in the directory instead of reading a request")
     args = parser.parse_args()
-    host = Host(args.dir, re.findall(r"[^, ]+", args.walls_not_needed))
+    host = Host(args.dir, re.findall(r"[^, ]+", args.walls_not_needed), args.allow_unencrypted)
     if args.remove_all:
         try:
             with host.locked():

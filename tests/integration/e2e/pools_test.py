@@ -33,6 +33,9 @@ class DevPool(ClusterCase):
         ids = [cluster.skep("spawn", "work", "--data", '"burst"', "--key", n).stdout.decode().strip() for n in range(2)]
         wait_for(lambda: cluster.holding("work", "burst") >= 2, "both invocations run", MACHINE_SECONDS)
         cluster.note_instances()
+        # Without root, these agents could not encrypt.
+        configs = [path.read_text() for path in Path(cluster.data).glob("machine.*/config.yaml")]
+        self.assertEqual({"allow_unencrypted" in text for text in configs}, {True})
         cluster.release("work", "burst")
         for invocation in ids:
             self.assertEqual(cluster.skep("result", invocation, "--wait").stdout.strip(), b'"burst"')
