@@ -5,7 +5,9 @@
 #include "cli/packages/lock_file.h"
 #include "common/manifest/packages.h"
 
+#include <stdlib.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 void ecosystem_begin(struct build *b, struct project *p, enum package_set set, struct errmsg *msg)
 {
@@ -56,9 +58,25 @@ struct status ecosystem_tool_check(struct build *b)
                              b->native.advice);
 }
 
+/* The tools skip a missing file, and would ask their public source for private names. */
+static struct status settings_check(struct build *b)
+{
+    for (const char *const *name = b->ecosystem->settings; name != nullptr && *name != nullptr;
+         name++) {
+        const char *path = getenv(*name);
+        if (path != nullptr && path[0] == '/' && access(path, R_OK) != 0) {
+            return status_fail(b->msg, STATUS_FAILED,
+                               "%s names %s, which cannot be read; correct or unset the variable",
+                               *name, path);
+        }
+    }
+    return status_ok();
+}
+
 /* The tools create files by the umask, and the cell's user must be able to read them. */
 struct status ecosystem_install(struct build *b)
 {
+    TRY(settings_check(b));
     TRY(git_logins_open(b));
     const mode_t before = umask(022);
     const struct status s = b->ecosystem->install(b);

@@ -203,9 +203,12 @@ static struct status npm_install(struct build *b)
     return node_tree_finish(b, copy);
 }
 
-const struct ecosystem ecosystem_npm = {.name = "npm",
-                                        .tool = "npm",
-                                        .tool_locks = true,
-                                        .runs_git = true,
-                                        .inputs = npm_inputs,
-                                        .install = npm_install};
+const struct ecosystem ecosystem_npm = {
+    .name = "npm",
+    .tool = "npm",
+    .tool_locks = true,
+    .runs_git = true,
+    /* `npm run` sets the name in lower case, also without the file. */
+    .settings = WORDS("NPM_CONFIG_USERCONFIG"),
+    .inputs = npm_inputs,
+    .install = npm_install};

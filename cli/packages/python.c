@@ -287,6 +287,7 @@ const struct ecosystem ecosystem_python = {.name = "python",
                                            .tool = "uv",
                                            .lock_fits_one_architecture = true,
                                            .runs_git = true,
+                                           .settings = WORDS("PIP_CONFIG_FILE"),
                                            .inputs = python_inputs,
                                            .lock_flaw = python_lock_flaw,
                                            .install = python_install};

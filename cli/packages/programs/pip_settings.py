@@ -18,6 +18,9 @@ LISTS = ("extra-index-url", "find-links", "trusted-host", "no-binary", "only-bin
 SWITCHES = ("no-index", "pre", "require-hashes", "no-build")
 VARIABLES = {"client-cert": ["SSL_CLIENT_CERT"], "proxy": ["HTTP_PROXY", "HTTPS_PROXY", "http_proxy", "https_proxy"]}
 NUMBERS = {"timeout": "UV_HTTP_TIMEOUT", "retries": "UV_HTTP_RETRIES"}
+UV_FURTHER_INDEXES = ("UV_INDEX", "UV_EXTRA_INDEX_URL")
+UV_INDEXES = (*UV_FURTHER_INDEXES, "UV_INDEX_URL", "UV_DEFAULT_INDEX")
+SOURCE_ADVICE = "correct it, or remove it from the requirements or from this machine's settings for pip and uv"
 
 
 def key_of(name: str) -> str:
@@ -41,7 +44,8 @@ def configured() -> dict[str, str]:
     for path in configuration_files():
         parser = configparser.RawConfigParser()
         try:
-            parser.read(path, encoding="utf-8-sig")
+            if not parser.read(path, encoding="utf-8-sig") and os.path.isfile(path):
+                raise ValueError(f"{path}: cannot be read, and may name a private index; make it readable, or set PIP_CONFIG_FILE={os.devnull}")
         except (configparser.Error, UnicodeError) as error:  # Its text may quote a password.
             raise ValueError(f"{path}: is not a valid configuration file of pip ({type(error).__name__})") from None
         for name in sections.keys() & parser.sections():
@@ -56,17 +60,35 @@ def local_path(source: str) -> Path | None:
     return None if "://" in source else Path(os.path.expanduser(source)).absolute()
 
 
+def indexes_of(variable: str) -> list[str]:
+    """uv takes NAME=URL too."""
+    return [re.sub(r"^[\w.-]+=", "", index) for index in os.environ.get(variable, "").split()]
+
+
 class PipSettings:
     def __init__(self, option_lines: list[str]) -> None:
         self.values = configured()
         self.lists = {key: self.values.get(key, "").split() for key in LISTS}
-        of_machine = self.further_sources()
+        self.project_has_index = False
         for line in option_lines:
             self.line_take(line)
-        self.of_project = [source for source in self.further_sources() if source not in of_machine]
 
-    def further_sources(self) -> list[str]:
-        return self.lists["extra-index-url"] + self.lists["find-links"]
+    def indexes(self) -> list[str]:
+        return ([self.values["index-url"]] if "index-url" in self.values else []) + self.lists["extra-index-url"]
+
+    def sources_check(self) -> None:
+        """Refuses the settings if a source would be skipped, since another source could supply a package of the same name."""
+        sources = self.indexes() + self.lists["find-links"]
+        if "index-url" not in self.values:
+            sources += [index for name in UV_INDEXES for index in indexes_of(name)]
+        elif not self.project_has_index:
+            known = {index.rstrip("/") for index in self.indexes()}
+            for name in UV_FURTHER_INDEXES:
+                if any(index.rstrip("/") not in known for index in indexes_of(name)):
+                    raise ValueError(f"{name} does not apply beside the index-url of pip's settings; put its URL into PIP_EXTRA_INDEX_URL, or unset it")
+        for source in sources:
+            if (path := local_path(source)) and not path.exists():
+                raise ValueError(f"the package source {source} does not exist; {SOURCE_ADVICE}")
 
     def line_take(self, line: str) -> None:
         if os.path.exists(path := line.removeprefix("--find-links ")):
@@ -85,6 +107,7 @@ class PipSettings:
                 raise ValueError(f"{name} in the requirements needs a value")
         if "index-url" in dict(given):
             self.lists["extra-index-url"] = []
+            self.project_has_index = True
         for key, value in given:
             if key in LISTS:
                 self.lists[key].append(value)
@@ -131,7 +154,7 @@ class PipSettings:
                 environ.setdefault("UV_INDEX_STRATEGY", "unsafe-best-match")
             # uv's own indexes would come first, and be asked for the names of a private index.
             if "index-url" in self.values:
-                for name in ("UV_INDEX", "UV_INDEX_URL", "UV_DEFAULT_INDEX", "UV_EXTRA_INDEX_URL"):
+                for name in UV_INDEXES:
                     if environ.pop(name, "") not in ("", self.values["index-url"]):
                         print(f"warning: {name} is ignored, because the requirements or pip's settings have an index-url", file=sys.stderr)
                 environ["UV_CONFIG_FILE"] = os.path.abspath("uv.toml") if os.path.exists("uv.toml") else os.devnull

@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote, unquote, urlsplit, urlunsplit
 
-from pip_settings import PipSettings, local_path
+from pip_settings import SOURCE_ADVICE, PipSettings, local_path
 
 VARIABLE = re.compile(r"\$\{([A-Z0-9_]+)\}")
 URL = re.compile(r"(?:[a-z][a-z0-9+]*://|\$\{)[^\s\"']+")
@@ -29,7 +29,6 @@ HASH = re.compile(r"\s+--hash[= ]\s*(\S+)")
 PIN = re.compile(r"([\w.-]+)==([^\s;]+)")
 NAMED = re.compile(r"\w[\w.-]*\s*(\[[^]]*\])?\s*($|[<>=!~;(])")
 SECRET_BYTES_MIN = 4
-SOURCE_ADVICE = "correct it, or remove it from the requirements"
 
 
 class Refused(Exception):
@@ -137,7 +136,7 @@ class Installer:
         self.requirements = list(map(for_uv, plan["requirements"]))
         self.said = ""  # by the last run of uv
         self.urls = [(name_of(line), url) for line in self.requirements + plan["constraints"] for url in urls_of(line)]
-        self.needed_sources: list[str] = []
+        self.needs_all_sources = True
         self.secrets: dict[str, str] = {}
         for url in urls_of("\n".join(self.requirements + plan["constraints"] + plan["options"] + plan["lock"])):
             parts = urlsplit(expanded(url) if url.startswith("$") else url)
@@ -146,17 +145,29 @@ class Installer:
             for found in VARIABLE.finditer(url):
                 self.secrets.update({form: found[0] for form in (expanded(found[0]), quote(expanded(found[0])))})
 
-    def configure(self, options: list[str], chooses_versions: bool = False) -> None:
+    def configure(self, options: list[str], has_hashes: bool = False) -> None:
         self.settings = PipSettings([*map(expanded, options), *(["--find-links wheels"] if os.path.isdir("wheels") else [])])
-        # Without one of the project's sources, the index could supply another package of the same name. A lock has chosen already.
-        self.needed_sources = self.settings.of_project if chooses_versions and not self.settings.is_on("no-index") else []
-        for source in self.needed_sources:
-            if (path := local_path(source)) and not path.exists():
-                raise Refused(f"the package source {source} does not exist; {SOURCE_ADVICE}")
+        # Without one of the sources, an index could supply another package of the same name. Only hashes rule that out.
+        self.needs_all_sources = not has_hashes and not self.settings.is_on("no-index")
         self.sources = self.settings.lines()
         self.constraints = list(map(for_uv, self.plan["constraints"])) + [f"-c {local_path(name) or name}" for name in self.settings.lists["constraint"]]
         for parts in map(urlsplit, urls_of("\n".join(self.sources))):
             self.secrets.setdefault(parts.password or parts.username or "", "****")
+        if self.needs_all_sources:
+            self.settings.sources_check()
+            self.logins_check()
+
+    def logins_check(self) -> None:
+        """While uv takes the best version of all indexes, it silently skips one that refuses it. So each index is first asked alone."""
+        if not self.settings.lists["extra-index-url"]:
+            return
+        for index in self.settings.indexes():
+            if local_path(index):
+                continue
+            self.run("compile", [f"--index-url {index}", "pip==0.0.0"], "--no-deps", "--index-strategy=first-index", quiet=True)
+            has_login = without_secrets(index) != index  # A public bucket answers 403 for each package that it lacks.
+            if "401 Unauthorized" in self.said or (has_login and "403 Forbidden" in self.said):
+                raise Refused(f"the index at {location(index)[0]} refuses access; pass a valid login, or remove the index")
 
     def redacted(self, text: str) -> str:
         for secret in sorted(self.secrets, key=len, reverse=True):
@@ -189,7 +200,7 @@ class Installer:
         links = [line for line in lines if line.startswith("--find-links")]
         unread = list(map(location, re.findall(r"Failed to read `--find-links` URL: (\S+)", self.said)))
         if process.returncode != 0 and (gone := [line for line in links if location(line.split()[1]) in unread]):
-            if any(location(source) in unread for source in self.needed_sources):
+            if self.needs_all_sources:
                 raise Refused(f"a --find-links URL cannot be read; {SOURCE_ADVICE}")
             print("warning: continuing without that --find-links URL", file=sys.stderr)
             return self.run(verb, [line for line in lines if line not in gone], *words)
@@ -199,6 +210,8 @@ class Installer:
             print(f"warning: resolving again with the URL of {name_of(needed[0])}", file=sys.stderr)
             return self.run(verb, lines + needed, *words)
         if process.returncode != 0 and "error sending request" in self.said and links and "--no-index" not in lines:
+            if self.needs_all_sources:
+                raise Refused("an index cannot be reached; to install only from wheels/ and --find-links, put --no-index into the requirements")
             print("warning: an index cannot be reached, so only wheels/ and --find-links are searched", file=sys.stderr)
             return self.run(verb, ["--no-index", *(line for line in lines if not re.match("--(extra-)?index-url", line))], *words)
         return (self.work / "output").read_text(encoding="utf-8") if process.returncode == 0 else None
@@ -244,7 +257,7 @@ class Installer:
         return line
 
     def resolve(self) -> bool:
-        self.configure(self.plan["options"], chooses_versions=True)
+        self.configure(self.plan["options"])
         wanted = self.sources + [self.at_earlier_commit(HASH.sub("", line)) for line in self.requirements]
         constraints, kept = [HASH.sub("", line) for line in self.constraints], self.of_conda()
         if kept:
@@ -305,9 +318,10 @@ class Installer:
         return True
 
     def install(self) -> bool:
-        # A repeated --index-url would drop the extra indexes.
-        self.configure(self.plan["options"] + [line for line in self.plan["lock"] if is_option(line) and line not in self.plan["options"]])
         lines = [self.with_secrets(for_uv(line)) for line in self.plan["lock"] if not is_option(line)]
+        # A repeated --index-url would drop the extra indexes.
+        options = self.plan["options"] + [line for line in self.plan["lock"] if is_option(line) and line not in self.plan["options"]]
+        self.configure(options, has_hashes=all(HASH.search(line) for line in lines if is_named(HASH.sub("", line))))
         words = ["--no-deps", "--target", self.plan["target"]]
         if self.settings.is_on("no-build"):  # Unlike --only-binary, it does not make the resolution choose older versions.
             words.append("--no-build")

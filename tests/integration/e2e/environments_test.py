@@ -40,9 +40,13 @@ class Environments(ProjectCase):
         for version in "123":
             write_wheel(top / version / "private", "private", version)
         url = self.serve(top)
-        write_files(top, {"pip.conf": f"[global]\nindex-url = {url}/3\n[install]\nindex_url = {url}/1\nfind-links =\n  {top}/missing\n", "bad.conf": "x"})
+        write_files(top, {"pip.conf": f"[global]\nindex-url = {url}/3\n[install]\nindex_url = {url}/1\nfind-links =\n  {top}/links\n", "bad.conf": "x"})
         environ = {name: value for name, value in self.cluster.environ.items() if not name.startswith(("PIP_", "UV_"))}
         environ.update(PIP_CONFIG_FILE=f"{top}/pip.conf", no_proxy="*")
+        folder = self.project("index", "{python: [private]}")
+        self.fails(FAILED, "deploy", folder, env=environ, says="links does not exist")
+        self.fails(FAILED, "deploy", folder, env=environ | {"PIP_CONFIG_FILE": f"{top}/absent.conf"}, says="PIP_CONFIG_FILE names .*absent.conf")
+        (top / "links").mkdir()
         for variables, options, version in (({}, "", 1), ({"PIP_INDEX_URL": f"{url}/2"}, "", 2), ({"PIP_EXTRA_INDEX_URL": f"{url}/3"}, f"-i {url}/2", 2),
                                             ({}, f"-i {url}/3 --extra-index-url={url}/2", 3)):
             folder = self.project("index", "{python: requirements.txt}", {"requirements.txt": f"{options}\nprivate\n"})
@@ -53,6 +57,8 @@ class Environments(ProjectCase):
         folder = self.project("offline", "{python: [private]}")
         write_wheel(f"{folder}/wheels", "private", "4")
         environ.update(PIP_INDEX_URL=f"http://127.0.0.1:{free_ports(1)[0]}", PIP_RETRIES="0")
+        self.fails(FAILED, "deploy", folder, env=environ, says="an index cannot be reached")
+        environ.update(PIP_NO_INDEX="1")
         self.assertIn(b"+ private==4", self.cluster.skep("deploy", folder, "--no-trial", "--verbose", env=environ).stderr)
 
     def test_what_pip_accepts_and_uv_alone_refuses(self) -> None:
@@ -73,9 +79,10 @@ class Environments(ProjectCase):
         self.assertEqual(self.value("lenient", "second.VERSION"), "1")
 
         write_wheel(f"{folder}/wheels", "second", "1", files={"second/__init__.py": "VERSION = 'not locked'"})
-        digest = hashlib.sha256((top / "own/second/second-1-py3-none-any.whl").read_bytes()).hexdigest()
-        write_files(folder, {"requirements.txt": wanted})  # With a lock, the missing page does no harm.
-        write_files(folder, {"requirements.lock": f"first==1\nlinked @ {url}/linked-1-py3-none-any.whl\nsecond==1 --hash=sha256:{digest}\n"})
+        first, second = (f"{name}==1 --hash=sha256:{hashlib.sha256((top / f'own/{name}/{name}-1-py3-none-any.whl').read_bytes()).hexdigest()}"
+                         for name in ("first", "second"))
+        write_files(folder, {"requirements.txt": wanted})  # With hashes, the missing page does no harm.
+        write_files(folder, {"requirements.lock": f"{first}\nlinked @ {url}/linked-1-py3-none-any.whl\n{second}\n"})
         self.cluster.skep("deploy", folder, "--no-trial", "--locked", env=environ)
         self.assertEqual(self.value("lenient", "second.VERSION"), "1")
 

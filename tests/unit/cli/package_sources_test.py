@@ -10,10 +10,17 @@ import unittest
 
 SOURCE = pathlib.Path(__file__).resolve().parents[3]
 GONE = "http://127.0.0.1/gone.html"
+DOWN = "http://127.0.0.1/down"
 UV = f"""#!/bin/sh
 if grep -qF {GONE} requirements.in; then echo 'error: Failed to read `--find-links` URL: {GONE}' >&2; exit 2; fi
+if grep -qF {DOWN} requirements.in; then echo 'cause: error sending request for url' >&2; exit 2; fi
+case "$*" in *first-index*)
+    if grep -qF /401 requirements.in; then echo 'hint: An index URL could not be queried (401 Unauthorized)' >&2; exit 1; fi
+    if grep -qF /403 requirements.in; then echo 'hint: An index returned a 403 Forbidden error' >&2; exit 1; fi
+esac
 echo private==1
 """
+HASHED = f"private==1 --hash=sha256:{'0' * 64}"
 MMDEBSTRAP = "#!/bin/sh\n[ -e ../mirrors ] || cp mirrors.list ../mirrors\nexit 1\n"
 
 
@@ -28,24 +35,42 @@ class Case(unittest.TestCase):
 
 
 class PythonSources(Case):
-    def error_of(self, verb: str, *options: str, **variables: str) -> str:
+    def error_of(self, verb: str, *options: str, locked: str = HASHED, **variables: str) -> str:
         plan = {"uv": self.program("uv", UV), "work": str(self.folder), "target": "target", "python": sys.executable, "conda": False, "foreign": "",
-                "requirements": ["private"], "constraints": [], "options": options, "lock": ["private==1"] if verb == "install" else []}
+                "requirements": ["private"], "constraints": [], "options": options, "lock": [locked] if verb == "install" else []}
         (self.folder / "plan.json").write_text(json.dumps(plan))
         done = subprocess.run([sys.executable, "-B", SOURCE / "cli/packages/programs/run_uv.py", verb, "plan.json"], cwd=self.folder, text=True,
                               capture_output=True, env={"PATH": os.environ["PATH"], "PIP_CONFIG_FILE": os.devnull, **variables})
         return (self.folder / "error").read_text() if done.returncode != 0 else ""
 
-    def test_only_a_lock_makes_up_for_a_missing_source_of_the_project(self) -> None:
+    def test_only_hashes_make_up_for_a_missing_source(self) -> None:
         for option, says in (("--find-links absent", "absent does not exist"), (f"--find-links {GONE}", "cannot be read"),
-                             ("--extra-index-url file:///absent", "does not exist"), ("--extra-index-url ${UNSET}", "${UNSET} does not exist")):
+                             ("--extra-index-url file:///absent", "does not exist"), ("--extra-index-url ${UNSET}", "${UNSET} does not exist"),
+                             (f"--index-url {DOWN} --find-links /", "put --no-index into")):
             with self.subTest(option):
                 self.assertIn(says, self.error_of("resolve", option))
+                self.assertIn(says, self.error_of("install", option, locked="private==1"))
                 self.assertEqual(self.error_of("install", option), "")
 
-    def test_a_source_may_be_missing_without_an_index_or_in_the_machines_settings(self) -> None:
+    def test_a_source_may_be_missing_without_an_index(self) -> None:
         self.assertEqual(self.error_of("resolve", "--no-index", "--find-links absent"), "")
-        self.assertEqual(self.error_of("resolve", PIP_FIND_LINKS=f"absent {GONE}"), "")
+
+    def test_a_source_of_the_machine_must_exist_too(self) -> None:
+        (self.folder / "pip.conf").write_text("[global]\nextra-index-url = file:///absent\n")
+        for name, value in (("PIP_CONFIG_FILE", "pip.conf"), ("PIP_INDEX_URL", "/absent"), ("PIP_FIND_LINKS", "absent"), ("UV_INDEX", "own=/absent")):
+            self.assertIn("absent does not exist", self.error_of("resolve", **{name: value}), name)
+        self.assertIn("cannot be read", self.error_of("resolve", PIP_FIND_LINKS=GONE))
+
+    def test_an_index_that_refuses_access_is_not_skipped(self) -> None:
+        for index in "http://127.0.0.1/401", "http://ci:expired@127.0.0.1/403":
+            self.assertIn("the index at 127.0.0.1 refuses access", self.error_of("resolve", PIP_EXTRA_INDEX_URL=index))
+        self.assertEqual(self.error_of("resolve", PIP_EXTRA_INDEX_URL="http://127.0.0.1/403"), "")
+
+    def test_only_the_project_overrides_a_further_index_of_uv(self) -> None:
+        mirror, own = "http://127.0.0.1/mirror", "http://127.0.0.1/own"
+        self.assertIn("UV_INDEX does not apply", self.error_of("resolve", PIP_INDEX_URL=mirror, UV_INDEX=own))
+        self.assertEqual(self.error_of("resolve", PIP_INDEX_URL=mirror, PIP_EXTRA_INDEX_URL=own, UV_INDEX=f"own={own}/"), "")
+        self.assertEqual(self.error_of("resolve", f"-i {mirror}", UV_INDEX=own), "")
 
 
 class DebianMirrors(Case):
