@@ -147,7 +147,9 @@ static struct status default_choose(struct build *b, const struct python_version
         of_nodes = words_have(&w->allowed, nodes->items[i]) ? nodes->items[i] : nullptr;
     }
     TRY(b->ecosystem->inputs(b));
-    if (allows_own && (of_nodes == nullptr || b->native.lock_name != nullptr)) {
+    if (allows_own && of_nodes == nullptr) {
+        *use = CONDA_REQUIRED;
+    } else if (allows_own && b->native.lock_name != nullptr) {
         *use = CONDA_IF_INSTALLED;
     } else if (!lock_file_holds(b)) {
         b->project->python_version = of_nodes != nullptr ? of_nodes : w->allowed.items[0];
@@ -160,7 +162,7 @@ struct status python_version_choose(struct build *b, const struct words *nodes, 
 {
     struct python_version_wish w = {};
     TRY(wish_read(b, &w));
-    enum conda_use use = w.named != nullptr && nodes->count > 0 ? CONDA_IF_INSTALLED : CONDA_NO;
+    enum conda_use use = w.named != nullptr && nodes->count > 0 ? CONDA_REQUIRED : CONDA_NO;
     b->project->python_version = w.named;
     TRY(w.named == nullptr ? default_choose(b, &w, nodes, &use) : status_ok());
     const char *version = b->project->python_version;
@@ -181,7 +183,9 @@ struct status python_version_choose(struct build *b, const struct words *nodes, 
                    : "Skep brings it with micromamba, which is not installed; " MICROMAMBA_ADVICE,
         is_too_old ? "" : build_tool_hint());
     if (use == CONDA_REQUIRED) {
-        return status_fail(b->msg, STATUS_INVALID, "%s", text);
+        return status_fail(b->msg, STATUS_INVALID, "%s. Or let %s allow the nodes' version", text,
+                           has_file(b, PYTHON_VERSION_FILE) ? PYTHON_VERSION_FILE
+                                                            : "requires-python");
     }
     (void)fprintf(stderr, "warning: %s\n", text);
     return status_ok();

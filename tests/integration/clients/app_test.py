@@ -98,8 +98,9 @@ class Images(Case):
 
     def test_a_stated_python_version_is_not_replaced_by_another(self) -> None:
         with mock.patch.dict(os.environ, SKEP_PROGRAM="skep"), mock.patch("shutil.which", return_value=None):
-            with self.assertRaisesRegex(skep.Invalid, "program.py:2: Python 3.12 needs micromamba"):
-                self.keys('image=Image.debian_slim("3.12")')
+            for self.offers["writable_root"] in (True, False):
+                with self.assertRaisesRegex(skep.Invalid, "program.py:2: Python 3.12 needs micromamba"):
+                    self.keys('image=Image.debian_slim("3.12")')
 
     def test_conda_packages_come_with_their_python(self):
         keys = self.keys('image=Image.micromamba("3.12").micromamba_install("samtools", channels=["bioconda"])')

@@ -147,7 +147,7 @@ class ImagePlan:
             self.python, self.has_conda = wanted, True
         elif wanted in own_versions:
             self.python = wanted
-        elif stated and self.can_build:
+        elif stated:
             raise skep.Invalid(
                 f"{self.base.at}: Python {stated} needs micromamba on this machine; install it, "
                 f"deploy with --remote, or choose python_version= from {', '.join(own_versions)}"
