@@ -112,24 +112,10 @@ static struct status section_resolve(struct build *b, const char *entry, const c
     char *text = nullptr;
     TRY(client_run(b, "resolve", known, nullptr));
     TRY(build_read(b, build_text(b, "%s/section", b->work), &text));
-    if (!model_lock_find(b, text, entry, out)) {
+    if (!model_lock_find(b, text, entry, out) || !model_lock_is_complete(out)) {
         return status_fail(b->msg, STATUS_FAILED, "%s: the hub's list of files is invalid", entry);
     }
     return status_ok();
-}
-
-/* For a section without sizes. 0 if the hub does not answer, since the model's layer may exist. */
-static uint64_t section_measure(struct build *b, const struct model_section *section)
-{
-    char *text = nullptr;
-    if (!status_is_ok(client_run(b, "measure", section->text, nullptr))) {
-        (void)unlink(build_text(b, "%s/error", b->work));
-        return 0;
-    }
-    if (!status_is_ok(build_read(b, build_text(b, "%s/bytes", b->work), &text))) {
-        return 0;
-    }
-    return strtoull(text, nullptr, 10);
 }
 
 static struct status models_part_make(struct build *b, const char *recipe, const char *tree)
@@ -143,7 +129,7 @@ static void whole_add(struct build *b, const char *entry, const struct model_sec
 {
     const char *recipe =
         build_text(b, "%s%s", text_before(b, entry, " "), strchr(section->text, '\n'));
-    uint64_t bytes = section->has_sizes ? 0 : section_measure(b, section);
+    uint64_t bytes = 0;
     for (size_t i = 0; i < section->count; i++) {
         bytes += section->files[i].bytes;
     }
@@ -156,13 +142,13 @@ static void recipe_add(struct build *b, struct words *recipe, const char *kind,
 {
     words_add(b, recipe,
               build_text(b, "  %s %s\n  content %" PRIu64 " %s %s", kind, file->path, file->bytes,
-                         file->sha256 != nullptr ? file->sha256 : "-", file->path));
+                         file->sha256, file->path));
 }
 
 /* An ONNX loader may refuse external data behind a link that leaves the graph's directory. */
 static bool may_be_blob(const struct model_file *file)
 {
-    return file->sha256 != nullptr && strstr(file->path, ".onnx") == nullptr;
+    return strstr(file->path, ".onnx") == nullptr;
 }
 
 /* A layer with other files than blobs depends on the commit. */
@@ -224,7 +210,8 @@ static void parts_add(struct build *b, const struct model_section *sections)
 }
 
 /* A lock of an earlier release gets its digests only when its layers are built, so that a deploy
- * whose layers exist needs no hub. */
+ * whose layers exist needs no hub. Nothing is downloaded for a lock that cannot get them: the
+ * hub's own digests would only show that the hub agrees with itself. */
 static struct status section_get(struct build *b, const char *entry, struct model_section *out,
                                  bool *changed)
 {
@@ -235,11 +222,10 @@ static struct status section_get(struct build *b, const char *entry, struct mode
         return status_ok();
     }
     if (b->foreign || b->project->locked) {
-        (void)fprintf(stderr, "warning: %s lacks digests of %s, so its files are not checked; %s\n",
-                      b->lock_name, entry,
-                      b->foreign ? "delete the file to lock them"
-                                 : "deploy once with --rebuild, and without --locked, to add them");
-        return status_ok();
+        return status_fail(
+            b->msg, STATUS_FAILED, "%s lacks digests of %s; %s", b->lock_name, entry,
+            b->foreign ? "write the commit as NAME@COMMIT in packages.models, and delete the file"
+                       : "deploy once with --rebuild, and without --locked, to add them");
     }
     *changed = true;
     return section_resolve(b, entry, out->text, out);

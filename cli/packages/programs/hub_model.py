@@ -1,7 +1,6 @@
 """Chooses and downloads the files of a model with the Hugging Face Hub's client, for cli/packages/models.c.
 
     hub_model.py CLIENT resolve    completes the section of the lock file in the file `section`, and keeps what it has
-    hub_model.py CLIENT measure    writes the size of that section's files into the file `bytes`
     hub_model.py CLIENT fetch DIR  adds the files of the sections in `section` to DIR, in the layout of the hub's cache
 
 CLIENT is the directory in which the client is installed. After a failure, the file `error` has the reason.
@@ -298,11 +297,6 @@ class Model:
         lines += [f"  content {content.size} {content.sha256} {path}" for path, content in self.contents.items()]
         return "\n".join(lines) + "\n"
 
-    def measure(self) -> int:
-        self.check()
-        listing = self.ask_hub()
-        return sum(self.announced(path, listing.get(path)).size for path in self.files)
-
     def downloads(self) -> pathlib.Path:
         return pathlib.Path("downloads", self.name, self.commit).absolute()
 
@@ -315,9 +309,7 @@ class Model:
 
     def download_checked(self, path: str) -> None:
         target = self.download(path)
-        locked = self.contents.get(path)
-        if locked is None:
-            return
+        locked = self.contents[path]
         if (size := target.stat().st_size) != locked.size:
             raise Refused(f"the hub sent {size} bytes for {path}, and the lock file expects {locked.size}")
         if locked.sha256 != NO_DIGEST and (sha256 := content_of(target).sha256) != locked.sha256:
@@ -396,8 +388,6 @@ def main(client: str, step: str, tree: str = "") -> None:
         try:
             if step == "resolve":
                 section.write_text(model.resolve())
-            elif step == "measure":
-                pathlib.Path("bytes").write_text(str(model.measure()))
             else:
                 model.fetch(tree)
         except (Exception, KeyboardInterrupt) as error:

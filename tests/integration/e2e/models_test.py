@@ -192,7 +192,7 @@ class Local(ProjectCase):
                          [digests(weights), "012345678"])
         self.assertEqual(self.value("many", "[path.is_symlink() for path in pathlib.Path('/opt/models').rglob('*.onnx_data')]"), [False])
 
-    def test_a_lock_without_sizes_stays_until_its_layer_is_built_again(self) -> None:
+    def test_a_lock_without_sizes_gets_its_digests_before_a_download(self) -> None:
         weights = shards(4)
         self.hub.commit("mirrored/old", weights)
         folder = pathlib.Path(self.project("old", "{models: [mirrored/old]}", imports=READS))
@@ -200,11 +200,12 @@ class Local(ProjectCase):
         whole = (folder / "models.lock").read_text()
         old = re.sub(r"  content .*\n", "", whole)
         (folder / "models.lock").write_text(old)
-        revision, said = self.deploy(folder, self.mock, SMALL_LAYERS, "--locked")
-        self.assertIn("layer 1 of 1: mirrored-old (4Mi)", said)
-        self.assertEqual((self.deploy(folder, self.mock)[0], (folder / "models.lock").read_text()), (revision, old))
+        self.hub.commit("mirrored/old", shards(1))
+        self.hub.downloads.clear()
+        self.fails(FAILED, "deploy", folder, self.mock, SMALL_LAYERS, "--locked", says="lacks digests of mirrored/old; deploy once with --rebuild")
+        self.assertEqual((self.shards_downloaded(), (folder / "models.lock").read_text()), ([], old))
+        self.deploy(folder, self.mock, SMALL_LAYERS, "--rebuild")
         self.assertEqual(self.value("old", "digests('mirrored/old')"), digests(weights))
-        self.deploy(folder, self.mock, "--rebuild")
         self.assertEqual((folder / "models.lock").read_text(), whole)
 
     def test_weights_without_a_digest_on_the_hub_are_locked_by_their_first_download(self) -> None:
@@ -219,7 +220,7 @@ class Local(ProjectCase):
 
         lock, digest = (folder / "models.lock").read_text(), weights["shards/0.safetensors"].sha256
         replace(folder / "models.lock", digest, "-")  # as release 0.3.0 wrote it
-        self.assertIn("models.lock lacks digests of modern/model", self.deploy(folder, self.mock, "--locked")[1])
+        self.fails(FAILED, "deploy", folder, self.mock, "--locked", says="models.lock lacks digests of modern/model")
         self.deploy(folder, self.mock, "--rebuild")
         self.assertEqual((folder / "models.lock").read_text(), lock)
 
