@@ -74,6 +74,16 @@ static bool is_set(struct exec_words env, const char *pair)
     return found;
 }
 
+/* A tool in a script then fails, and takes no public package of a private name. */
+static const char *dead_index(struct step_sandbox *b, const char *pair, size_t name_size)
+{
+    static const char value[] = "=https://withheld-by-skep.invalid/";
+    char *text = mem_must(arena_alloc(b->planning->arena, name_size + sizeof value));
+    memcpy(text, pair, name_size);
+    memcpy(text + name_size, value, sizeof value);
+    return text;
+}
+
 /* A secret takes precedence over the step's own variables, and those over --build-env. */
 static struct exec_words env_make(struct step_sandbox *b, const struct step *s)
 {
@@ -92,9 +102,12 @@ static struct exec_words env_make(struct step_sandbox *b, const struct step *s)
         if (is_own || build_variable_reaches(pair, s->arg) ||
             build_variable_reaches(pair, s->names)) {
             all[count++] = pair;
-        } else {
-            status_ignore(buffer_printf(&b->withheld, "%s%.*s", b->withheld.size > 0 ? ", " : "",
-                                        (int)size, pair));
+            continue;
+        }
+        status_ignore(buffer_printf(&b->withheld, "%s%.*s", b->withheld.size > 0 ? ", " : "",
+                                    (int)size, pair));
+        if (build_variable_is_index(pair)) {
+            all[count++] = dead_index(b, pair, size);
         }
     }
     return (struct exec_words){all, count};

@@ -1,5 +1,6 @@
 #include "cli/common/build_variable.h"
 
+#include "common/function/credential_file.h"
 #include "common/manifest/keys.h"
 
 #include <ctype.h>
@@ -13,10 +14,7 @@
 #define CONDA_TOOLS "conda mamba micromamba"
 #define HUB_TOOLS "hf huggingface-cli"
 
-enum {
-    NAME_BYTES = 256,
-    TOKEN_BYTES_MIN = 16, /* Some indexes take their token as a part of the path. */
-};
+enum { NAME_BYTES = 256 };
 
 /* Both columns are separated by blanks. */
 static const struct {
@@ -66,12 +64,12 @@ static bool name_is_among(const char *variable, const char *patterns)
 static bool is_plain_address(const char *variable)
 {
     const char *value = value_of(variable);
-    size_t run = 0;
-    for (const char *at = value; *at != '\0' && run < TOKEN_BYTES_MIN; at++) {
+    size_t run = 0, size;
+    for (const char *at = value; *at != '\0' && run < CREDENTIAL_TOKEN_BYTES_MIN; at++) {
         run = isalnum((unsigned char)*at) ? run + 1 : 0;
     }
-    return run < TOKEN_BYTES_MIN && strpbrk(value, "@?") == nullptr &&
-           name_is_among(variable, addresses);
+    return run < CREDENTIAL_TOKEN_BYTES_MIN && strpbrk(value, "@?") == nullptr &&
+           credential_token_find(value, &size) == nullptr && name_is_among(variable, addresses);
 }
 
 static bool is_in_word(char c)
@@ -116,6 +114,13 @@ bool build_variable_reaches(const char *variable, struct exec_words texts)
     return reaches;
 }
 
+bool build_variable_is_index(const char *variable)
+{
+    return name_is_among(
+        variable,
+        "PIP_INDEX_URL UV_INDEX UV_DEFAULT_INDEX UV_*INDEX_URL NPM_CONFIG_REGISTRY YARN_REGISTRY");
+}
+
 /* A name without a password is a token, and so may be a long one, as in TOKEN:x-oauth-basic. Tools
  * print that name. */
 static void login_hide(const char *start, const char *end, void (*hide)(struct bytes secret))
@@ -123,7 +128,7 @@ static void login_hide(const char *start, const char *end, void (*hide)(struct b
     const char *colon = memchr(start, ':', (size_t)(end - start));
     const size_t name_size = (size_t)((colon != nullptr ? colon : end) - start);
     const bool has_password = colon != nullptr && colon + 1 < end;
-    if (!has_password || name_size >= TOKEN_BYTES_MIN) {
+    if (!has_password || name_size >= CREDENTIAL_TOKEN_BYTES_MIN) {
         hide(bytes_of(start, name_size));
     }
     if (has_password) {
@@ -146,5 +151,9 @@ void build_variable_secrets(const char *variable, void (*hide)(struct bytes secr
         if (end != nullptr) {
             login_hide(at, end, hide);
         }
+    }
+    size_t size = 0;
+    for (const char *at = value; (at = credential_token_find(at, &size)) != nullptr; at += size) {
+        hide(bytes_of(at, size));
     }
 }

@@ -10,6 +10,9 @@
  * reads it. The address of a mirror or a proxy is for every step, unless it may hold a login. */
 bool build_variable_reaches(const char *variable, struct exec_words texts);
 
+/* Whether a package tool that lacks the variable asks its public index instead. */
+bool build_variable_is_index(const char *variable);
+
 /* Calls `hide` for the value, and for the password or token of a URL in it, unless the value is
  * such an address or a path. */
 void build_variable_secrets(const char *variable, void (*hide)(struct bytes secret));

@@ -165,6 +165,17 @@ static struct status tool_fetch(struct build *b, const char **path)
     return status_ok();
 }
 
+/* npm writes the registry's URL into the lock for each package. */
+static bool registry_has_token(void)
+{
+    const char *const urls[] = {getenv("npm_config_registry"), getenv("NPM_CONFIG_REGISTRY")};
+    bool found = false;
+    for (size_t i = 0, size; i < countof(urls) && !found; i++) {
+        found = urls[i] != nullptr && credential_token_find(urls[i], &size) != nullptr;
+    }
+    return found;
+}
+
 static struct status npm_install(struct build *b)
 {
     const struct node_build *n = b->own;
@@ -193,6 +204,9 @@ static struct status npm_install(struct build *b)
                       : WORDS("npm", b->project->locked ? "ci" : "install", "--omit=dev",
                               "--ignore-scripts", "--install-links", "--package-lock", "--no-audit",
                               "--no-fund", "--no-update-notifier"));
+    if (native == nullptr && registry_has_token()) {
+        words_add(b, &command, "--omit-lockfile-registry-resolved");
+    }
     TRY(build_run(b, tool, copy, &command));
     TRY(build_read(b, lock, &text));
     if (native != nullptr && b->lock != nullptr && strcmp(text, b->lock) != 0) {

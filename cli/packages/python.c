@@ -3,6 +3,7 @@
 #include "cli/common/programs.h"
 #include "cli/packages/uv.h"
 
+#include "common/function/credential_file.h"
 #include "common/function/layer_kind.h"
 #include "common/manifest/build_keys.h"
 #include "common/manifest/root.h"
@@ -183,6 +184,10 @@ static const char *option_flaw(struct build *b, const char *line)
     value += strspn(value, " =");
     if (value[0] == '/' || strncmp(value, "file:", strlen("file:")) == 0) {
         return "an absolute path";
+    }
+    size_t size;
+    if (credential_token_find(value, &size) != nullptr) {
+        return "a URL that may have a token in its path";
     }
     const char *login =
         host != nullptr ? build_text(b, "%.*s", (int)strcspn(host + 3, "/"), host + 3) : "";

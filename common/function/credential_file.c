@@ -2,11 +2,16 @@
 
 #include "common/file.h"
 
+#include <ctype.h>
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <stdcountof.h>
 #include <stdio.h>
 #include <string.h>
+
+#define TOKEN_CHARACTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_-"
+
+enum { TOKEN_CHANGES_MIN = 4 };
 
 struct file_start {
     char text[CREDENTIAL_FILE_BYTES_READ + 1];
@@ -53,16 +58,49 @@ static bool has_url_with_password(const char *line)
     return false;
 }
 
+/* A name seldom changes between letters and digits, or from lower to upper case. */
+static bool is_random(const char *word, size_t size)
+{
+    size_t changes = 0;
+    for (size_t i = 1; i < size; i++) {
+        const int before = (unsigned char)word[i - 1], after = (unsigned char)word[i];
+        if ((isdigit(before) && isalpha(after)) || (isalpha(before) && isdigit(after)) ||
+            (islower(before) && isupper(after))) {
+            changes++;
+        }
+    }
+    return size >= CREDENTIAL_TOKEN_BYTES_MIN && changes >= TOKEN_CHANGES_MIN;
+}
+
+const char *credential_token_find(const char *text, size_t *size)
+{
+    for (const char *at = text; (at = strstr(at, "://")) != nullptr;) {
+        at += strlen("://");
+        const char *end = at + strcspn(at, " \t\r\n?#");
+        for (at += strcspn(at, "/ \t\r\n?#"); at < end;) {
+            const size_t word = strspn(at, TOKEN_CHARACTERS);
+            if (is_random(at, word)) {
+                *size = word;
+                return at;
+            }
+            at += word > 0 ? word : 1;
+        }
+    }
+    return nullptr;
+}
+
 /* Most such files have only settings, or take their token from a variable. */
 static bool has_registry_login(const struct file_start *s)
 {
     for (const char *at = s->text; *at != '\0'; at += strspn(at, "\r\n")) {
         char line[CREDENTIAL_FILE_BYTES_READ + 1];
         const size_t size = strcspn(at, "\r\n");
+        size_t token_size;
         (void)snprintf(line, sizeof line, "%.*s", (int)size, at);
         if (strstr(line, "${") == nullptr &&
             (strstr(line, "_auth") != nullptr || strstr(line, "_password") != nullptr ||
-             strstr(line, "npmAuth") != nullptr || has_url_with_password(line))) {
+             strstr(line, "npmAuth") != nullptr || has_url_with_password(line) ||
+             credential_token_find(line, &token_size) != nullptr)) {
             return true;
         }
         at += size;

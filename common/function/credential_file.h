@@ -5,12 +5,17 @@
 #ifndef COMMON_FUNCTION_CREDENTIAL_FILE_H
 #define COMMON_FUNCTION_CREDENTIAL_FILE_H
 
-enum { CREDENTIAL_FILE_BYTES_READ = 16 << 10 };
+#include <stddef.h>
+
+enum { CREDENTIAL_FILE_BYTES_READ = 16 << 10, CREDENTIAL_TOKEN_BYTES_MIN = 16 };
 
 /* Whether a file or a link that is not empty holds credentials, by its name and its first bytes.
  * path: relative to the open directory `root`. A link is judged only by its name. */
 bool credential_file_is(int root, const char *path);
 /* Whether that is possible for some content. */
 bool credential_file_may_be(const char *path);
+/* Some indexes take their token as a part of the path. Returns the first random word in the path of
+ * a URL of the text, or NULL. cli/packages/programs/run_uv.py has the same rule. */
+const char *credential_token_find(const char *text, size_t *size);
 
 #endif

@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote, unquote, urlsplit, urlunsplit
 
-from pip_settings import SOURCE_ADVICE, PipSettings, local_path
+from pip_settings import SOURCE_ADVICE, UV_INDEXES, PipSettings, local_path
 
 VARIABLE = re.compile(r"\$\{([A-Z0-9_]+)\}")
 URL = re.compile(r"(?:[a-z][a-z0-9+]*://|\$\{)[^\s\"']+")
@@ -29,6 +29,7 @@ HASH = re.compile(r"\s+--hash[= ]\s*(\S+)")
 PIN = re.compile(r"([\w.-]+)==([^\s;]+)")
 NAMED = re.compile(r"\w[\w.-]*\s*(\[[^]]*\])?\s*($|[<>=!~;(])")
 SECRET_BYTES_MIN = 4
+TOKEN_CHANGES_MIN = 4
 
 
 class Refused(Exception):
@@ -61,6 +62,12 @@ def without_secrets(url: str) -> str:
         host = parts.netloc
     query = parts.query if VARIABLE.search(parts.query) else ""
     return url if (host, query) == (parts.netloc, parts.query) else urlunsplit(parts._replace(netloc=host, query=query))
+
+
+def path_tokens(text: str) -> list[str]:
+    """The random words in the paths of URLs, as common/function/credential_file.h finds them."""
+    words = re.findall(r"(?a)[\w-]{16,}", " ".join(re.findall(r"://[^/\s?#]*([^\s?#]*)", text)))
+    return [word for word in words if len(re.findall(r"(?=\d[A-Za-z]|[A-Za-z]\d|[a-z][A-Z])", word)) >= TOKEN_CHANGES_MIN]
 
 
 def git_login_take(url: str) -> str | None:
@@ -138,6 +145,7 @@ class Installer:
         self.urls = [(name_of(line), url) for line in self.requirements + plan["constraints"] for url in urls_of(line)]
         self.needs_all_sources = True
         self.secrets: dict[str, str] = {}
+        self.tokens: list[str] = []  # in the paths of the sources
         for url in urls_of("\n".join(self.requirements + plan["constraints"] + plan["options"] + plan["lock"])):
             parts = urlsplit(expanded(url) if url.startswith("$") else url)
             literal = [parts.password or parts.username or "", parts.query] if "http" in parts.scheme else []
@@ -153,6 +161,8 @@ class Installer:
         self.constraints = list(map(for_uv, self.plan["constraints"])) + [f"-c {local_path(name) or name}" for name in self.settings.lists["constraint"]]
         for parts in map(urlsplit, urls_of("\n".join(self.sources))):
             self.secrets.setdefault(parts.password or parts.username or "", "****")
+        uv_indexes = [os.environ.get(name, "") for name in UV_INDEXES]
+        self.tokens = path_tokens(" ".join(source for source in self.settings.indexes() + self.settings.lists["find-links"] + uv_indexes if "http" in source))
         if self.needs_all_sources:
             self.settings.sources_check()
             self.logins_check()
@@ -165,13 +175,20 @@ class Installer:
             if local_path(index):
                 continue
             self.run("compile", [f"--index-url {index}", "pip==0.0.0"], "--no-deps", "--index-strategy=first-index", quiet=True)
-            has_login = without_secrets(index) != index  # A public bucket answers 403 for each package that it lacks.
+            has_login = without_secrets(index) != index or path_tokens(index)  # A public bucket answers 403 for each package that it lacks.
             if "401 Unauthorized" in self.said or (has_login and "403 Forbidden" in self.said):
                 raise Refused(f"the index at {location(index)[0]} refuses access; pass a valid login, or remove the index")
 
     def redacted(self, text: str) -> str:
         for secret in sorted(self.secrets, key=len, reverse=True):
             text = text.replace(secret, self.secrets[secret]) if len(secret) >= SECRET_BYTES_MIN else text
+        return text
+
+    def shown(self, text: str) -> str:
+        """Unlike `redacted`, this must not change a line of a lock: a package's URL may need the token."""
+        text = self.redacted(text)
+        for token in self.tokens:
+            text = text.replace(token, "****")
         return text
 
     def file(self, name: str, lines: list[str]) -> str:
@@ -196,7 +213,7 @@ class Installer:
                 for line in process.stderr or ():
                     self.said += line
                     if not quiet and not line.startswith("Using "):
-                        print(self.redacted(line.replace(f"{self.work}/", "")), end="", file=sys.stderr, flush=True)
+                        print(self.shown(line.replace(f"{self.work}/", "")), end="", file=sys.stderr, flush=True)
         links = [line for line in lines if line.startswith("--find-links")]
         unread = list(map(location, re.findall(r"Failed to read `--find-links` URL: (\S+)", self.said)))
         if process.returncode != 0 and (gone := [line for line in links if location(line.split()[1]) in unread]):
@@ -296,7 +313,7 @@ class Installer:
             hashes = own or HASH.findall(line)
             lines.append((" \\\n    " if len(hashes) > 1 else " ").join([locked, *(f"--hash={digest}" for digest in hashes)]))
         public = [line for line in self.plan["options"] if not re.search(r"[\s=](/|file:)", line) and all(without_secrets(u) == u for u in URL.findall(line))]
-        self.file("lock.txt", public + sorted(lines))
+        self.file("lock.txt", [line for line in public if not path_tokens(line)] + sorted(lines))
 
     def with_secrets(self, line: str) -> str:
         """Puts back what without_secrets has dropped."""
@@ -364,7 +381,7 @@ def main() -> int:
     except (Refused, ValueError, OSError) as error:
         if installer is None:
             sys.exit(f"error: {error}")
-        installer.file("error", [installer.redacted(str(error))])
+        installer.file("error", [installer.shown(str(error))])
         return 1
 
 

@@ -222,6 +222,8 @@ class Steps(StepCase):
             self.assertNotIn("hf_marker", said)
             self.assertEqual(self.shell("token", "grep -c hf_marker /unnamed; cat /named /declared"), "0\n11\n1")
         self.fails(FAILED, "deploy", self.app("token", "RUN env | grep ^HF_\n"), "--build-env=HF_TOKEN=a", says=r"did not get HF_TOKEN.*NAME=\$NAME")
+        self.fails(FAILED, "deploy", self.app("token", "RUN env | grep ^PIP_INDEX; false\n"), "--build-env=PIP_INDEX_URL=http://ci:abc@index.test/",
+                   says="(?s)=https://withheld-by-skep.invalid/.*did not get PIP_INDEX_URL")
 
     def test_credentials_stay_out_of_the_context_unless_a_rule_names_them(self) -> None:
         files = {".env": "A=1", "named.env": "B=1", "tls.pem": "-----BEGIN PRIVATE KEY-----", ".npmrc": "_authToken=a", ".dockerignore": "!named.env"}

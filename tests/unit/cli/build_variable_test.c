@@ -13,6 +13,7 @@
 #include <string.h>
 
 #define INDEX_WITH_LOGIN "PIP_INDEX_URL=https://ci:password@index.test/simple"
+#define TOKEN "3f2a9c1e-7b4d-4e8a-9c2f-5d6e7a8b9c0d"
 
 static void a_step_gets_what_it_or_its_tool_names(void **)
 {
@@ -32,6 +33,8 @@ static void a_step_gets_what_it_or_its_tool_names(void **)
         {"PIP_INDEX_URL=https://index.test/simple", "./install.sh", true},
         {"PIP_INDEX_URL=https://index.test/0123456789abcdef/simple", "./install.sh", false},
         {"PIP_INDEX_URL=https://index.test/simple?key=a", "./install.sh", false},
+        {"PIP_INDEX_URL=https://index.test/" TOKEN "/simple", "./install.sh", false},
+        {"PIP_INDEX_URL=https://index.test/pypi-remote-cache-py311/simple", "./install.sh", true},
         {"npm_config__auth=a", "npm ci", true},
         {"http_proxy=http://proxy.test:3128", "make", true},
         {"http_proxy=http://a:b@proxy.test", "make", false},
@@ -63,6 +66,7 @@ static void all_but_addresses_and_paths_are_hidden(void **)
         {"AWS_SECRET_ACCESS_KEY=/abc", "/abc|"},
         {"HF_ENDPOINT=https://mirror.test", ""},
         {INDEX_WITH_LOGIN, "https://ci:password@index.test/simple|password|"},
+        {"UV_INDEX=http://a.test/" TOKEN "/b", "http://a.test/" TOKEN "/b|" TOKEN "|"},
         {"ANY=http://token:@a.test", "http://token:@a.test|token|"},
         {"ANY=http://0123456789abcdef:b@c", "http://0123456789abcdef:b@c|0123456789abcdef|b|"},
         {"UV_INDEX=http://a@b.test http://c.test/@d", "http://a@b.test http://c.test/@d|a|"},

@@ -18,6 +18,7 @@ case "$*" in *first-index*)
     if grep -qF /401 requirements.in; then echo 'hint: An index URL could not be queried (401 Unauthorized)' >&2; exit 1; fi
     if grep -qF /403 requirements.in; then echo 'hint: An index returned a 403 Forbidden error' >&2; exit 1; fi
 esac
+cat requirements.in >&2
 echo private==1
 """
 HASHED = f"private==1 --hash=sha256:{'0' * 64}"
@@ -41,6 +42,7 @@ class PythonSources(Case):
         (self.folder / "plan.json").write_text(json.dumps(plan))
         done = subprocess.run([sys.executable, "-B", SOURCE / "cli/packages/programs/run_uv.py", verb, "plan.json"], cwd=self.folder, text=True,
                               capture_output=True, env={"PATH": os.environ["PATH"], "PIP_CONFIG_FILE": os.devnull, **variables})
+        self.said = done.stderr
         return (self.folder / "error").read_text() if done.returncode != 0 else ""
 
     def test_only_hashes_make_up_for_a_missing_source(self) -> None:
@@ -65,6 +67,12 @@ class PythonSources(Case):
         for index in "http://127.0.0.1/401", "http://ci:expired@127.0.0.1/403":
             self.assertIn("the index at 127.0.0.1 refuses access", self.error_of("resolve", PIP_EXTRA_INDEX_URL=index))
         self.assertEqual(self.error_of("resolve", PIP_EXTRA_INDEX_URL="http://127.0.0.1/403"), "")
+
+    def test_a_token_in_the_path_of_an_index_is_neither_locked_nor_shown(self) -> None:
+        token, named = "3f2a9c1e-7b4d-4e8a-9c2f-5d6e7a8b9c0d", "--extra-index-url http://127.0.0.1/pypi-remote-cache-py311"
+        self.assertEqual(self.error_of("resolve", f"--index-url http://127.0.0.1/{token}/simple", named), "")
+        self.assertEqual((self.folder / "lock.txt").read_text(), f"{named}\nprivate==1\n")
+        self.assertIn("/****/simple", self.said)
 
     def test_only_the_project_overrides_a_further_index_of_uv(self) -> None:
         mirror, own = "http://127.0.0.1/mirror", "http://127.0.0.1/own"

@@ -12,6 +12,7 @@ from collections.abc import Callable, Sequence
 
 _BYTES_READ = 16 << 10
 _LISTED_MAX = 10
+_TOKEN_CHANGES_MIN = 4
 _PUBLIC = (
     "*.example *.sample *.template *.tmpl *.dist .env[-_]example "
     ".env[-_]sample .env[-_]template example.env sample.env template.env "
@@ -46,9 +47,17 @@ def _is_secret_key(start: bytes) -> bool:
     return _has_private_key(start) or (len(start) < _BYTES_READ and not is_public)
 
 
+def _has_token_in_a_path(line: bytes) -> bool:
+    paths = b" ".join(re.findall(rb"://[^/\s?#]*([^\s?#]*)", line))
+    change = rb"(?=\d[A-Za-z]|[A-Za-z]\d|[a-z][A-Z])"
+    words = re.findall(rb"[\w-]{16,}", paths)
+    return any(len(re.findall(change, word)) >= _TOKEN_CHANGES_MIN for word in words)
+
+
 def _has_registry_login(start: bytes) -> bool:
     login = rb"_auth|_password|npmAuth|://[^@/ :]*:[^@/ ]*@"
-    return any(b"${" not in line and re.search(login, line) for line in start.splitlines())
+    lines = [line for line in start.splitlines() if b"${" not in line]
+    return any(re.search(login, line) or _has_token_in_a_path(line) for line in lines)
 
 
 # None stands for names without a dot.
