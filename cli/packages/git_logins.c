@@ -11,6 +11,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#define ALIAS_FORMAT "skep-login-%zu"
+#define URL_ENDS " \t\r\n\"'\\"
+
 static const char *folder_of(struct build *b)
 {
     return build_text(b, "%s/git", b->work);
@@ -38,6 +41,13 @@ static const char *escaped(struct build *b, const char *text)
     return build_text(b, "%s%s", done, text);
 }
 
+/* npm chooses a program by its mode, and would fail on a noexec file system. */
+static bool wrapper_runs(struct build *b)
+{
+    const char *folder = folder_of(b);
+    return strchr(folder, ':') == nullptr && build_has_tool(b, build_text(b, "%s/git", folder));
+}
+
 static void environment_make(struct build *b, const char *folder)
 {
     const char *path = getenv("PATH"), *given = getenv("GIT_CONFIG_PARAMETERS");
@@ -49,14 +59,14 @@ static void environment_make(struct build *b, const char *folder)
                  build_text(b, "%s'include.path=%s/repositories' 'include.path=%s/servers'",
                             given != nullptr && given[0] != '\0' ? build_text(b, "%s ", given) : "",
                             quoted, quoted));
-    /* npm chooses a program by its mode, and would fail on a noexec file system. */
-    if (strchr(folder, ':') == nullptr && build_has_tool(b, build_text(b, "%s/git", folder))) {
+    if (wrapper_runs(b)) {
         variable_put(b, "PATH",
                      build_text(b, "%s:%s", folder, path != nullptr ? path : "/usr/bin:/bin"));
     } else {
         (void)fprintf(stderr,
                       "warning: the cache directory is noexec or has a colon in its path, so "
-                      "logins in Git URLs may show in command lines; set XDG_CACHE_HOME\n");
+                      "logins in the Git URLs of dependencies may show in command lines; set "
+                      "XDG_CACHE_HOME\n");
     }
 }
 
@@ -73,6 +83,96 @@ struct status git_logins_open(struct build *b)
     }
     return status_ok();
 }
+
+/* ---- Aliases ---- */
+
+static bool follows(const char *text, const char *at, const char *mark)
+{
+    const size_t size = strlen(mark);
+    return (size_t)(at - text) >= size && strncmp(at - size, mark, size) == 0;
+}
+
+/* As package.json, pyproject.toml and the lock of pnpm write it. Any other URL is an index or an
+ * archive, which a tool fetches itself. */
+static bool is_repository(const char *text, const char *url)
+{
+    const char *path_end = url + strcspn(url, URL_ENDS "#?");
+    return follows(text, url, "git+") || follows(text, url, "git = \"") ||
+           follows(text, url, "repo: ") || follows(url, path_end, ".git");
+}
+
+/* Returns the first login in the URL of a repository at or after `from`, or NULL. */
+static const char *login_find(const char *text, const char *from, size_t *size)
+{
+    for (const char *at = from; (at = strstr(at, "://")) != nullptr;) {
+        const char *scheme = follows(text, at, "https") ? "https" : "http";
+        const bool is_wanted =
+            follows(text, at, scheme) && is_repository(text, at - strlen(scheme));
+        at += strlen("://");
+        const char *end = memrchr(at, '@', strcspn(at, URL_ENDS "/#?"));
+        if (is_wanted && end != nullptr && end > at) {
+            *size = (size_t)(end - at);
+            return at;
+        }
+    }
+    return nullptr;
+}
+
+bool git_logins_exist(const char *text)
+{
+    size_t size;
+    return login_find(text, text, &size) != nullptr;
+}
+
+static struct status alias_get(struct build *b, const char *login, const char **alias)
+{
+    size_t i = 0;
+    while (i < b->git_logins.count && strcmp(b->git_logins.items[i], login) != 0) {
+        i++;
+    }
+    *alias = build_text(b, ALIAS_FORMAT, i);
+    if (i < b->git_logins.count) {
+        return status_ok();
+    }
+    if (!wrapper_runs(b)) {
+        return status_fail(
+            b->msg, STATUS_UNSUPPORTED,
+            "a login in a Git URL needs git, and a cache directory that allows programs "
+            "and has no colon in its path; install git, or set XDG_CACHE_HOME");
+    }
+    words_add(b, &b->git_logins, login);
+    return build_write(b, build_text(b, "%s/alias.%s", folder_of(b), *alias),
+                       build_text(b, "%s\n", login));
+}
+
+struct status git_logins_hide(struct build *b, const char *text, const char **out)
+{
+    const char *done = "", *rest = text;
+    size_t size = 0;
+    for (const char *login; (login = login_find(text, rest, &size)) != nullptr;
+         rest = login + size) {
+        const char *alias = "";
+        TRY(alias_get(b, build_text(b, "%.*s", (int)size, login), &alias));
+        done = build_text(b, "%s%.*s%s", done, (int)(login - rest), rest, alias);
+    }
+    *out = build_text(b, "%s%s", done, rest);
+    return status_ok();
+}
+
+const char *git_logins_restore(struct build *b, const char *text)
+{
+    for (size_t i = 0; i < b->git_logins.count; i++) {
+        const char *alias = build_text(b, "://" ALIAS_FORMAT "@", i), *done = "";
+        for (const char *at; (at = strstr(text, alias)) != nullptr; text = at + strlen(alias)) {
+            done =
+                build_text(b, "%s%.*s://%s@", done, (int)(at - text), text, b->git_logins.items[i]);
+        }
+        text = build_text(b, "%s%s", done, text);
+    }
+    return text;
+}
+
+/* ---- Logins that have no alias ---- */
 
 /* Returns the project's file that has the URL with a login. Tools may append ".git" to a URL. */
 static const char *source_find(struct build *b, const char *url)
@@ -127,6 +227,6 @@ void git_logins_close(struct build *b)
     shown_warn(b, "shown-by-git", ".gitmodules or Git's configuration", &told);
     /* After a failure, the directory is removed with b->work. */
     (void)!status_is_ok(package_remove(folder_of(b), b->msg));
-    b->environment = (struct words){};
+    b->environment = b->git_logins = (struct words){};
     *b->msg = why;
 }

@@ -4,6 +4,7 @@
 
 #include "cli/common/builder_files.h"
 #include "cli/deploy/deployment.h"
+#include "cli/packages/git_logins.h"
 #include "common/cleanup.h"
 #include "common/function/credential_file.h"
 
@@ -39,13 +40,19 @@ static bool project_has(struct build *b, const char *path)
     return access(build_path(b, build_text(b, "%s%s", n->home, path)), F_OK) == 0;
 }
 
+static struct status input_write(struct build *b, const char *path, const char *text)
+{
+    TRY(git_logins_hide(b, text, &text));
+    return build_write(b, path, text);
+}
+
 /* The tools read only UTF-8. */
 static struct status text_copy(struct build *b, const char *path, const char *copy)
 {
     const struct node_build *n = b->own;
     char *text;
     TRY(build_read(b, build_text(b, "%s%s", n->home, path), &text));
-    return build_write(b, build_text(b, "%s/%s", copy, path), text);
+    return input_write(b, build_text(b, "%s/%s", copy, path), text);
 }
 
 /* npm packs a local package into the layer, whatever .skepignore says. A builder has only the
@@ -122,7 +129,7 @@ static struct status copy_make(struct build *b, const char *copy)
     if (mkdir(copy, 0700) != 0) {
         return build_file_fail(b, copy);
     }
-    TRY(build_write(b, build_text(b, "%s/package.json", copy), n->manifest));
+    TRY(input_write(b, build_text(b, "%s/package.json", copy), n->manifest));
     for (size_t i = 0; i < countof(settings); i++) {
         TRY(project_has(b, settings[i]) ? text_copy(b, settings[i], copy) : status_ok());
     }
@@ -191,7 +198,7 @@ static struct status npm_install(struct build *b)
                                                         : build_need_tool(b, tool, NPM_ADVICE));
     WORDS_ADD(b, &command, path);
     TRY(copy_make(b, copy));
-    TRY(b->lock != nullptr ? build_write(b, lock, b->lock) : status_ok());
+    TRY(b->lock != nullptr ? input_write(b, lock, b->lock) : status_ok());
     if (native != nullptr && native->relock != nullptr) {
         struct words first = {};
         WORDS_ADD(b, &first, path);
@@ -209,11 +216,12 @@ static struct status npm_install(struct build *b)
     }
     TRY(build_run(b, tool, copy, &command));
     TRY(build_read(b, lock, &text));
-    if (native != nullptr && b->lock != nullptr && strcmp(text, b->lock) != 0) {
+    const char *written = git_logins_restore(b, text);
+    if (native != nullptr && b->lock != nullptr && strcmp(written, b->lock) != 0) {
         return status_fail(b->msg, STATUS_FAILED, "%s is out of date; run `%s install`",
                            b->lock_name, tool);
     }
-    b->lock = text;
+    b->lock = written;
     return node_tree_finish(b, copy);
 }
 

@@ -1,6 +1,7 @@
 /* Has uv, Poetry or PDM install its own lock file into a temporary virtual environment. An exported
  * requirements file would lose which index each package comes from, and the tool's credentials. */
 #include "cli/common/programs.h"
+#include "cli/packages/git_logins.h"
 #include "cli/packages/python.h"
 #include "cli/packages/uv.h"
 
@@ -68,13 +69,19 @@ void python_tool_find(struct build *b, const char *root, const char *named, cons
     }
 }
 
-/* ---- Files that the tools cannot decode ---- */
+/* ---- Files that the tools must not read as they are ---- */
 
 static bool is_decodable(struct build *b, const char *path)
 {
     struct bytes raw;
     return !status_is_ok(build_read_raw(b, path, &raw)) ||
            (raw.size == strlen((const char *)raw.data) && raw.data[0] < 0x80);
+}
+
+static bool has_git_login(struct build *b, const char *path)
+{
+    char *text;
+    return status_is_ok(build_read(b, path, &text)) && git_logins_exist(text);
 }
 
 /* Makes `mirror` + `folder` a directory whose entries, like those of its parents, link to the real
@@ -110,7 +117,9 @@ static struct status folder_resolve(struct build *b, const char *file, const cha
     return status_ok();
 }
 
-/* Returns the directory in which the tool runs: the project's, or a mirror with files in UTF-8. */
+/* Returns the directory in which the tool runs: the project's, or a mirror whose files are in
+ * UTF-8, and have aliases for their logins. The lock of Poetry or PDM has a digest of the URLs,
+ * which an alias would change. Poetry runs no git by default. */
 static struct status home_prepare(struct build *b, const char **home)
 {
     const struct python_build *p = b->own;
@@ -118,7 +127,16 @@ static struct status home_prepare(struct build *b, const char **home)
                                  b->lock_name};
     const char *mirror = build_text(b, "%s/mirror", b->work), *folder = "";
     TRY(folder_resolve(b, files[0], home));
-    if (is_decodable(b, files[0]) && is_decodable(b, files[1])) {
+    const bool has_login = has_git_login(b, files[0]) || has_git_login(b, files[1]);
+    if (has_login && strcmp(p->tool->program, "pdm") == 0) {
+        return status_fail(
+            b->msg, STATUS_INVALID,
+            "pdm would show the login of a Git URL in a command line; remove it from %s and %s, "
+            "and use a Git credential helper",
+            files[0], files[1]);
+    }
+    const bool needs_aliases = has_login && p->tool->is_uv;
+    if (!needs_aliases && is_decodable(b, files[0]) && is_decodable(b, files[1])) {
         return status_ok();
     }
     TRY(mirror_make(b, mirror, *home));
@@ -127,9 +145,11 @@ static struct status home_prepare(struct build *b, const char **home)
         char *text;
         TRY(folder_resolve(b, files[i], &folder));
         TRY(build_read(b, files[i], &text));
+        const char *copy = text;
+        TRY(needs_aliases ? git_logins_hide(b, text, &copy) : status_ok());
         TRY(build_write(
             b, build_text(b, "%s%s/%s", mirror, folder, files[i] + strlen(build_home(b, files[i]))),
-            text));
+            copy));
     }
     return status_ok();
 }

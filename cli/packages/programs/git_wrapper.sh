@@ -17,6 +17,10 @@ has_login() {
 
 # A login also serves the other repositories of its server, since submodules with relative URLs inherit it.
 store() {
+    if [ -z "${login%%:*}" ]; then # Git takes no empty name from a helper.
+        echo "error: the login for $server${path%%[?#]*} has no user name; write one before the colon" >&2
+        exit 1
+    fi
     file=$(mktemp "$SKEP_GIT_FOLDER/login.XXXXXXXX") || exit
     case $login in
     *:*) # The empty value turns other helpers off.
@@ -47,10 +51,9 @@ redirect() {
 }
 
 # Sets target to where $url leads, and makes the URL without the login lead there too. An insteadOf setting may match only one of the two.
-# A login without a user name stays in the target, since Git takes none from a helper.
 target_keep() {
     target=$(rewritten "$url") || target=$url
-    if [ "$target" = "$url" ] && [ -n "${login%%:*}" ]; then
+    if [ "$target" = "$url" ]; then
         target=$server$path
     fi
     if [ "$(rewritten "$server$path")" != "$target" ]; then
@@ -63,7 +66,7 @@ added_login_store() {
     case $1 in
     *[[:space:]\"\\]*) ;;
     *://* | *@*:*)
-        if has_login "$(rewritten "$1")" && [ -n "${login%%:*}" ]; then
+        if has_login "$(rewritten "$1")"; then
             store
             redirect "$1" "$server$path" >>"$added" || exit
         fi
@@ -95,11 +98,6 @@ urls=
 for word; do
     shift
     if [ -n "$SKEP_GIT_FOLDER" ] && [ -n "$GIT_CONFIG_PARAMETERS" ] && has_login "$word"; then
-        if [ -n "$transport" ] && [ -z "${login%%:*}" ]; then
-            printf '%s\n' "$server${path%%[?#]*}" >>"$shown"
-            set -- "$@" "$word"
-            continue
-        fi
         urls="$urls$word
 "
         word=$server$path
@@ -122,11 +120,14 @@ IFS='
 '
 for url in $SKEP_GIT_URLS; do
     has_login "$url" || exit
-    store
-    [ -n "$transport" ] || target_keep
-    if [ "$1" != --skep-store ] || [ "$target" = "$url" ]; then
+    if [ -f "$SKEP_GIT_FOLDER/alias.$login" ]; then
+        read -r login <"$SKEP_GIT_FOLDER/alias.$login"
+        url=${server%%:*}://$login@${server#*://}$path
+    elif [ "$1" != --skep-store ]; then
         printf '%s\n' "$server${path%%[?#]*}" >>"$shown"
     fi
+    store
+    [ -n "$transport" ] || target_keep
 done
 unset SKEP_GIT_URLS
 [ "$1" != --skep-store ] || exit 0

@@ -102,6 +102,17 @@ class Images(Case):
                 with self.assertRaisesRegex(skep.Invalid, "program.py:2: Python 3.12 needs micromamba"):
                     self.keys('image=Image.debian_slim("3.12")')
 
+    def test_git_gets_the_logins_of_a_step_through_variables(self) -> None:
+        logins = {"a": "ann:p%40ss", "b": "bob:${TOKEN}", "c": "${TOKEN}"}
+        wanted = [f"{name} @ git+https://{login}@git.test/{name}.git@main" for name, login in logins.items()]
+        step = self.keys(f'image=Image.from_registry("a").run_commands("true").pip_install({wanted})')["build"]["steps"][-1]
+        self.assertNotRegex(step["run"], r"p%40ss|git\+https://[^/]*@")
+        environ = {"PATH": os.environ["PATH"], "GIT_CONFIG_NOSYSTEM": "1", "GIT_TERMINAL_PROMPT": "0", "TOKEN": "made-up", **step["env"]}
+        for name, answer in ("a", "ann\npassword=p@ss"), ("b", "bob\npassword=made-up"), ("c", "made-up\npassword="):
+            done = subprocess.run(["sh", "-c", step["run"].splitlines()[0] + "; git credential fill"], input=f"url=https://git.test/{name}.git\n",
+                                  env=environ, capture_output=True, text=True)
+            self.assertIn(f"username={answer}\n", done.stdout, done.stderr)
+
     def test_conda_packages_come_with_their_python(self):
         keys = self.keys('image=Image.micromamba("3.12").micromamba_install("samtools", channels=["bioconda"])')
         self.assertEqual(json.loads((self.stage / keys["packages"]["conda"]).read_text()),

@@ -11,7 +11,7 @@ import unittest
 from typing import BinaryIO
 
 from architecture import CONDA_PLATFORM, LOCK_ENDING
-from cluster import FAILED
+from cluster import FAILED, USAGE
 from ecosystems_test import write_channel
 from lock_files_test import PROGRAMS, PROJECT, LockedCase
 from projects import QuietFiles, programs_showing, publish_repository, write_files, write_library
@@ -27,7 +27,7 @@ class Private(QuietFiles):
     def send_head(self) -> BinaryIO | None:
         Private.showing += programs_showing(PASSWORD)
         user = self.path.split("/")[1]
-        login = {"token": f"{PASSWORD}:", "nameless": f":{PASSWORD}"}.get(user, f"{user}:{PASSWORD}")
+        login = f"{PASSWORD}:" if user == "token" else f"{user}:{PASSWORD}"
         if user == "t" or self.headers["Authorization"] == f"Basic {base64.b64encode(login.encode()).decode()}":
             return super().send_head()
         self.send_response(401)
@@ -91,19 +91,18 @@ class Credentials(LockedCase):
         write_files(source, {".gitmodules": f'[submodule "part"]\npath = part\nurl = http://part:{PASSWORD}@{self.host}/part/code.git\n'})
         self.warns(self.deploy_requirement("parent", "parent:${PASSWORD}"), ".gitmodules or Git's configuration", "part")
 
-    def test_a_password_without_a_user_works_with_a_warning(self) -> None:
-        self.warns(self.deploy_requirement("nameless", ":${PASSWORD}"), "requirements.txt", "nameless")
-        Private.showing.clear()
+    def test_a_password_without_a_user_is_refused(self) -> None:
+        wanted = f"ofnameless @ git+http://:${{PASSWORD}}@{self.host}/nameless/code.git@main\n"
+        self.fails(FAILED, "deploy", self.project("nameless", "{python: requirements.txt}", {"requirements.txt": wanted}), says="has no user name")
 
     @unittest.skipUnless(os.geteuid() == 0, "only root mounts file systems")
-    def test_a_noexec_cache_works_with_a_warning(self) -> None:
+    def test_a_noexec_cache_refuses_a_login(self) -> None:
         folder, cache = self.node_project("noexec", f"noexec:{PASSWORD}@"), tempfile.mkdtemp(dir=self.cluster.folder)
         script = 'mount -t tmpfs -o noexec cache "$0"; XDG_CACHE_HOME=$0 exec "$@"'
         done = subprocess.run(["unshare", "--mount", "sh", "-ec", script, cache, f"{self.cluster.programs}/skep", "deploy", "--no-trial", folder],
                               env=self.cluster.environ, capture_output=True, text=True, timeout=280)
-        Private.showing.clear()
-        self.assertEqual(done.returncode, 0, done.stderr)
-        self.assertIn("the cache directory is noexec", done.stderr)
+        self.assertEqual(done.returncode, USAGE, done.stderr)
+        self.assertIn("a login in a Git URL needs", done.stderr)
 
     def warns(self, said: str, source: str, name: str) -> None:
         """The warning is about the moment before Skep's wrapper, a shell script, has removed the login."""
@@ -129,7 +128,7 @@ class Credentials(LockedCase):
 
     def test_package_json_and_its_dependencies(self) -> None:
         _, said = self.deploy(self.node_project("npm", f"npm:{PASSWORD}@"))
-        self.warns(said, "package.json", "npm")
+        self.assertNotIn("warning: package.json has a login", said)
         self.warns(said, "a dependency of package.json", "npminner")
         self.assertIn(b"// from npm", self.layer_bytes())
 
@@ -144,19 +143,25 @@ class Credentials(LockedCase):
     def test_lock_files_of_node_tools(self) -> None:
         for tool in ("pnpm", "yarn"):
             with self.subTest(tool):
-                self.warns(self.deploy_locked_by(self.node_project(tool, f"{tool}:{PASSWORD}@"), tool, "install"), "package.json", tool)
+                self.assertNotIn("has a login", self.deploy_locked_by(self.node_project(tool, f"{tool}:{PASSWORD}@"), tool, "install"))
                 self.assertEqual(Private.showing, [])
 
     @unittest.skipUnless(all(map(os.path.exists, PROGRAMS)), "the tools are not installed")
     def test_lock_files_of_python_tools(self) -> None:
         self.cluster.environ["POETRY_SYSTEM_GIT_CLIENT"] = "true"
-        for tool in ("uv", "poetry", "pdm"):
+        for tool in ("uv", "poetry"):
             with self.subTest(tool):
                 self.publish(tool)
                 text = PROJECT.replace("NEEDS", f'"of{tool} @ git+http://{tool}:{PASSWORD}@{self.host}/{tool}/code.git@main"')
                 folder = self.project(tool, "{python: pyproject.toml}", {"pyproject.toml": text}, f"import of{tool}")
-                self.warns(self.deploy_locked_by(folder, tool, "lock"), "pyproject.toml", tool)
+                said = self.deploy_locked_by(folder, tool, "lock")
+                if tool == "poetry":  # Only its optional client runs git.
+                    self.warns(said, "pyproject.toml", tool)
+                else:
+                    self.assertNotIn("has a login", said)
                 self.assertEqual((self.value(tool, f"of{tool}.VERSION"), Private.showing), (tool, []))
+        folder = self.project("pdm", "{python: pyproject.toml}", {"pyproject.toml": text, "pdm.lock": ""})
+        self.fails(USAGE, "deploy", folder, says="pdm would show the login")
 
     def conda_project(self, channel: str) -> str:
         return self.project("conda", "{}", {"skep.yaml": "name: conda\ncommand: [cat]\npackages: {conda: environment.yml}\n",

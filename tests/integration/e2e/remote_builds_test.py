@@ -51,7 +51,7 @@ class Packages(BuilderCase):
         self.mirrors.authorization = f"Basic {base64.b64encode(b'ci:p@ss').decode()}"
         folder = self.project("logins", "{python: requirements.txt, npm: package.json}", imports="import both", files={
             "requirements.txt": f"both @ {url}\n", "package.json": json.dumps({"dependencies": {"both": url}})})
-        self.assertEqual(re.findall(r"warning: (.*) has a login .* users of the node", self.remote(folder)[1]), ["package.json"])
+        self.assertNotIn("has a login", self.remote(folder)[1])
         self.assertEqual(self.value("logins", "[both.VERSION, os.path.isdir('/node_modules/both')]"), ["private", True])
 
     def test_an_image_of_a_registry(self):

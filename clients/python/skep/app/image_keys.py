@@ -199,6 +199,8 @@ class Built:
     def _run(self, step: Step, command: str, **more: object) -> None:
         given = step.options
         env = {name: value for name, value in given.get("env", {}).items() if value is not None}
+        if step.kind == "pip":
+            env.update(python_steps.git_variables(step))
         volumes = given.get("volumes", {})
         self.deploy.volumes += volumes.values()
         self._append(

@@ -65,6 +65,8 @@ _COMMAND_FLAG = re.compile(
     r"--(no-deps|no-build-isolation|no-cache-dir|upgrade|force-reinstall|pre)|-U"
 )
 _REPOSITORY = re.compile(r"\b(git|hg|svn|bzr)\+\w+://")
+_GIT_LOGIN = re.compile(r"git\+(https?://)([^/\s]+)@([^/\s]+)([^\s@#;]*)")
+_VARIABLE = re.compile(r"\$\{\w+\}")
 _COMMIT = re.compile(r"@[0-9a-f]{7,64}\b")
 _INCLUDES_MAX = 20
 
@@ -220,6 +222,45 @@ def why_no_lock(step: Step) -> str | None:
 # ---- Commands ----
 
 
+def _git_logins(step: Step) -> list[tuple[str, str, str, str]]:
+    """The scheme, login, host and path of each repository with a login."""
+    return list(dict.fromkeys(_GIT_LOGIN.findall("\n".join(requirements(step)))))
+
+
+def git_variables(step: Step) -> dict[str, str]:
+    """The logins that the requirements spell out, which `_git_helpers` reads."""
+    return {
+        f"GIT_LOGIN_{number}": login
+        for number, (_, login, _, _) in enumerate(_git_logins(step))
+        if not _VARIABLE.search(login)
+    }
+
+
+def _git_helpers(step: Step) -> str:
+    """A command that hands the logins to git through variables.
+
+    Other users of the node can read the command lines of the step's shell and of git.
+    """
+    own, inherited = [], []
+    for number, (scheme, login, host, path) in enumerate(_git_logins(step)):
+        if login.startswith(":"):
+            raise skep.Invalid(f"{step.at}: the login for {host}{path} needs a user name")
+        value = login if _VARIABLE.search(login) else f"${{GIT_LOGIN_{number}}}"
+        # A lone name is a token, whose password is empty.
+        answer = f'l="{value}"; case $l in *:*) ;; *) l=$l: ;; esac; echo "url={scheme}$l@{host}"'
+        helper = f"!f() {{ {answer}; }}; f"
+        key = f"credential.{scheme}{host}"
+        # The empty value turns other helpers off. Submodules may need the login too.
+        own += [f"{key}{path}.helper="] if ":" in login else []
+        own.append(f"{key}{path}.helper={helper}")
+        inherited.append(f"{key}.helper={helper}")
+    if not own:
+        return ""
+    settings = " ".join("'" + each.replace("'", "'\\''") + "'" for each in own + inherited)
+    earlier = '"${GIT_CONFIG_PARAMETERS:+$GIT_CONFIG_PARAMETERS }"'
+    return f"export GIT_CONFIG_PARAMETERS={earlier}{shlex.quote(settings)}\n"
+
+
 def _command(step: Step, has_conda: bool, more: str) -> str:
     """Writes the requirements to a file, and runs the installer with `more` options."""
     if not uses_uv(step, has_conda):
@@ -230,10 +271,10 @@ def _command(step: Step, has_conda: bool, more: str) -> str:
         installer = f"{_UV_SETTINGS}{_UV} pip install --index-strategy unsafe-best-match"
     lines = requirements(step)
     flags = [line for line in lines if _COMMAND_FLAG.fullmatch(line)]
-    wanted = [line for line in lines if line not in flags]
+    wanted = [_GIT_LOGIN.sub(r"git+\1\3\4", line) for line in lines if line not in flags]
     words = [installer, *flags, step.options.get("extra_options"), "-r", _REQUIREMENTS_FILE, more]
     write = f"printf '%s\\n' {shlex.join(wanted)} >{_REQUIREMENTS_FILE}"
-    return write + "\n" + " ".join(filter(None, words))
+    return _git_helpers(step) + write + "\n" + " ".join(filter(None, words))
 
 
 def install_command(step: Step, has_conda: bool) -> str:
