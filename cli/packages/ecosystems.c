@@ -58,7 +58,8 @@ struct status ecosystem_tool_check(struct build *b)
                              b->native.advice);
 }
 
-/* The tools skip a missing file, and would ask their public source for private names. */
+/* The tools skip a missing file, and would ask their public source for private names. The last
+ * words are those of UnusableSource in programs/pip_settings.py. */
 static struct status settings_check(struct build *b)
 {
     for (const char *const *name = b->ecosystem->settings; name != nullptr && *name != nullptr;
@@ -66,7 +67,8 @@ static struct status settings_check(struct build *b)
         const char *path = getenv(*name);
         if (path != nullptr && path[0] == '/' && access(path, R_OK) != 0) {
             return status_fail(b->msg, STATUS_FAILED,
-                               "%s names %s, which cannot be read; correct or unset the variable",
+                               "%s names %s, which cannot be read; correct or unset the variable "
+                               "(unusable package source)",
                                *name, path);
         }
     }

@@ -23,6 +23,13 @@ UV_INDEXES = (*UV_FURTHER_INDEXES, "UV_INDEX_URL", "UV_DEFAULT_INDEX")
 SOURCE_ADVICE = "correct it, or remove it from the requirements or from this machine's settings for pip and uv"
 
 
+class UnusableSource(ValueError):
+    """clients/python/skep/app/deploy_tool.py knows the last words, and then tries no build step, which would lack the source too."""
+
+    def __str__(self) -> str:
+        return f"{self.args[0]} (unusable package source)"
+
+
 def key_of(name: str) -> str:
     key = name.lower().replace("_", "-").removeprefix("--")
     return ALIASES.get(key, key)
@@ -45,7 +52,7 @@ def configured() -> dict[str, str]:
         parser = configparser.RawConfigParser()
         try:
             if not parser.read(path, encoding="utf-8-sig") and os.path.isfile(path):
-                raise ValueError(f"{path}: cannot be read, and may name a private index; make it readable, or set PIP_CONFIG_FILE={os.devnull}")
+                raise UnusableSource(f"{path}: cannot be read, and may name a private index; make it readable, or set PIP_CONFIG_FILE={os.devnull}")
         except (configparser.Error, UnicodeError) as error:  # Its text may quote a password.
             raise ValueError(f"{path}: is not a valid configuration file of pip ({type(error).__name__})") from None
         for name in sections.keys() & parser.sections():
@@ -85,10 +92,10 @@ class PipSettings:
             known = {index.rstrip("/") for index in self.indexes()}
             for name in UV_FURTHER_INDEXES:
                 if any(index.rstrip("/") not in known for index in indexes_of(name)):
-                    raise ValueError(f"{name} does not apply beside the index-url of pip's settings; put its URL into PIP_EXTRA_INDEX_URL, or unset it")
+                    raise UnusableSource(f"{name} does not apply beside the index-url of pip's settings; put its URL into PIP_EXTRA_INDEX_URL, or unset it")
         for source in sources:
             if (path := local_path(source)) and not path.exists():
-                raise ValueError(f"the package source {source} does not exist; {SOURCE_ADVICE}")
+                raise UnusableSource(f"the package source {source} does not exist; {SOURCE_ADVICE}")
 
     def line_take(self, line: str) -> None:
         if os.path.exists(path := line.removeprefix("--find-links ")):

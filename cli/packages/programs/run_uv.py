@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote, unquote, urlsplit, urlunsplit
 
-from pip_settings import SOURCE_ADVICE, UV_INDEXES, PipSettings, local_path
+from pip_settings import SOURCE_ADVICE, UV_INDEXES, PipSettings, UnusableSource, local_path
 
 VARIABLE = re.compile(r"\$\{([A-Z0-9_]+)\}")
 URL = re.compile(r"(?:[a-z][a-z0-9+]*://|\$\{)[^\s\"']+")
@@ -179,7 +179,7 @@ class Installer:
             self.run("compile", [f"--index-url {index}", "pip==0.0.0"], "--no-deps", "--index-strategy=first-index", quiet=True)
             has_login = without_secrets(index) != index or path_tokens(index)  # A public bucket answers 403 for each package that it lacks.
             if "401 Unauthorized" in self.said or (has_login and "403 Forbidden" in self.said):
-                raise Refused(f"the index at {location(index)[0]} refuses access; pass a valid login, or remove the index")
+                raise UnusableSource(f"the index at {location(index)[0]} refuses access; pass a valid login, or remove the index")
 
     def redacted(self, text: str) -> str:
         for secret in sorted(self.secrets, key=len, reverse=True):
@@ -220,7 +220,7 @@ class Installer:
         unread = list(map(location, re.findall(r"Failed to read `--find-links` URL: (\S+)", self.said)))
         if process.returncode != 0 and (gone := [line for line in links if location(line.split()[1]) in unread]):
             if self.needs_all_sources:
-                raise Refused(f"a --find-links URL cannot be read; {SOURCE_ADVICE}")
+                raise UnusableSource(f"a --find-links URL cannot be read; {SOURCE_ADVICE}")
             print("warning: continuing without that --find-links URL", file=sys.stderr)
             return self.run(verb, [line for line in lines if line not in gone], *words)
         # A package of a private index may depend on a URL, which uv follows only if the user names it too.
@@ -230,9 +230,11 @@ class Installer:
             return self.run(verb, lines + needed, *words)
         if process.returncode != 0 and "error sending request" in self.said and links and "--no-index" not in lines:
             if self.needs_all_sources:
-                raise Refused("an index cannot be reached; to install only from wheels/ and --find-links, put --no-index into the requirements")
+                raise UnusableSource("an index cannot be reached; to install only from wheels/ and --find-links, put --no-index into the requirements")
             print("warning: an index cannot be reached, so only wheels/ and --find-links are searched", file=sys.stderr)
             return self.run(verb, ["--no-index", *(line for line in lines if not re.match("--(extra-)?index-url", line))], *words)
+        if process.returncode != 0 and not quiet and re.search("Failed to fetch|401 Unauthorized", self.said):
+            raise UnusableSource("uv failed; see its output above")
         return (self.work / "output").read_text(encoding="utf-8") if process.returncode == 0 else None
 
     def of_conda(self) -> dict[str, importlib.metadata.Distribution]:

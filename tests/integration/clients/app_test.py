@@ -596,6 +596,14 @@ class Locks(Case):
         self.assertEqual(self.deploy("--locked"), ["pip-old.lock"])
         self.assertEqual(self.deploy(), [])
 
+    def test_a_failure_tells_whether_a_package_source_was_unusable(self) -> None:
+        for said, lacks_source in ("uv failed (unusable package source)", True), ("uv failed", False):
+            self.write({"failing": f"#!/bin/sh\necho '{said}' >&2\nexit 1\n"})
+            (self.folder / "failing").chmod(0o755)
+            with mock.patch.dict(os.environ, SKEP_PROGRAM=str(self.folder / "failing")), self.assertRaises(deploy_tool.DeployFailed) as caught:
+                deploy_tool.run({}, self.folder, [])
+            self.assertEqual(caught.exception.lacks_source, lacks_source)
+
     def test_a_lock_file_for_arm64_stays_as_long_as_its_input(self):
         self.write({"program.skep-locks/pip-old.arm64.lock": "", "program.skep-locks/pip-new.arm64.lock": ""})
         self.assertEqual(self.deploy(), ["pip-new.arm64.lock"])

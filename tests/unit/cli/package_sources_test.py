@@ -62,6 +62,7 @@ class PythonSources(Case):
         for name, value in (("PIP_CONFIG_FILE", "pip.conf"), ("PIP_INDEX_URL", "/absent"), ("PIP_FIND_LINKS", "absent"), ("UV_INDEX", "own=/absent")):
             self.assertIn("absent does not exist", self.error_of("resolve", **{name: value}), name)
         self.assertIn("cannot be read", self.error_of("resolve", PIP_FIND_LINKS=GONE))
+        self.assertIn("(unusable package source)", self.error_of("resolve", PIP_INDEX_URL="/absent"))
 
     def test_an_index_that_refuses_access_is_not_skipped(self) -> None:
         for index in "http://127.0.0.1/401", "http://ci:expired@127.0.0.1/403":

@@ -34,6 +34,7 @@ PLACE = "_at"  # in the keys of a function or a step: "FILE:LINE", and perhaps "
 RENEW_S = 15.0
 _COLUMNS_VARIABLE = "_SKEP_COLUMNS"  # cli/image/meter.h
 _PROGRESS_END = "\x1b[K\r"
+_UNUSABLE_SOURCE = "(unusable package source)"  # cli/packages/programs/pip_settings.py
 _READ_BYTES = 1 << 16
 
 # With this first line, a deploy gives its advice in the library's terms: cli/deploy/deployment.c.
@@ -43,9 +44,10 @@ _STAGED_FOLDER = re.compile(r"(?<![\w/])_skep_files/[^/\s]+(?=/)")
 
 
 class DeployFailed(exception.ImageBuildError):
-    def __init__(self, exit_code: int) -> None:
+    def __init__(self, exit_code: int, lacks_source: bool) -> None:
         super().__init__("the deploy has failed")
         self.exit_code = exit_code
+        self.lacks_source = lacks_source  # A build step could then install a public namesake.
 
 
 def program() -> str | None:
@@ -199,8 +201,11 @@ def _failure_reason(step: str, command: str) -> str:
     return separator + reason
 
 
-def _relay(messages: IO[bytes], manifest: list[_Line]) -> None:
-    """The author has never seen the staged directory, so its places become the program's."""
+def _relay(messages: IO[bytes], manifest: list[_Line]) -> bool:
+    """The author has never seen the staged directory, so its places become the program's.
+
+    Returns whether a package source was unusable.
+    """
     origins = dict(enumerate(manifest, 1))
 
     def in_program(found: re.Match[str]) -> str:
@@ -211,11 +216,14 @@ def _relay(messages: IO[bytes], manifest: list[_Line]) -> None:
             step = f": {title}{_failure_reason(step, origin.run)}"
         return (at or "skep.yaml") + step
 
+    lacks_source = False
     for line in _lines(messages):
+        lacks_source = lacks_source or _UNUSABLE_SOURCE in line
         text = _STAGED_FOLDER.sub("", _MANIFEST_PLACE.sub(in_program, line))
         if text.endswith(_PROGRESS_END):  # A line that wraps could not be replaced.
             text = text.removesuffix(_PROGRESS_END)[: _columns() - 1] + _PROGRESS_END
         output.show(sys.stderr, text)
+    return lacks_source
 
 
 def _rename_locks(stage: Path, names: Mapping[str, str]) -> None:
@@ -302,7 +310,7 @@ def run(
     ) as process:
         try:
             assert process.stderr is not None
-            _relay(process.stderr, manifest)
+            lacks_source = _relay(process.stderr, manifest)
             process.wait()
         except BaseException:
             process.terminate()  # It ends its build steps.
@@ -315,4 +323,4 @@ def run(
     is_final = process.returncode == 0 and may_change_locks
     _keep_locks(stage, lock_folder, prunes=locks is not None and is_final)
     if process.returncode:
-        raise DeployFailed(process.returncode)
+        raise DeployFailed(process.returncode, lacks_source)

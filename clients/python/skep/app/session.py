@@ -353,9 +353,9 @@ class _Sender:
                     _reduce_for_early_deploy(plan, only)
                 try:
                     self.deploy(plan, only, is_early=bool(early))
-                except deploy_tool.DeployFailed:
+                except deploy_tool.DeployFailed as failed:
                     may_resolve = not self.choices.is_plan and not self.choices.is_locked
-                    if not may_resolve:
+                    if not may_resolve or failed.lacks_source:
                         raise
                     if not plan.give_up_layers(only):
                         plan.suggest_python_version(only)
