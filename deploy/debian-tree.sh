@@ -54,6 +54,11 @@ options=(--user "$(id -u):$(id -g)" --certificates "$(host_certificates)")
 for file in "${PIP_CONFIG_FILE:-}" "${XDG_CONFIG_HOME:-$HOME/.config}/pip/pip.conf" "$HOME/.pip/pip.conf" /etc/pip.conf; do
     [ ! -f "$file" ] || { options+=(--pip-config "$file") && break; }
 done
+# A build of packages fails without one of its sources.
+read -ra links <<<"${PIP_FIND_LINKS:-}"
+for link in "${links[@]}"; do
+    [ ! -d "${link#file://}" ] || options+=(--mount "${link#file://}")
+done
 # A worktree's history is outside of it.
 if [ -f "$deploy/../.git" ] && history=$(git -C "$deploy" rev-parse --path-format=absolute --git-common-dir 2>/dev/null); then
     options+=(--mount "$history")
