@@ -1,6 +1,7 @@
 """packages.models with the hub's real client: locks, tokens and errors against a mock hub."""
 
 import functools
+import hashlib
 import os
 import pathlib
 import re
@@ -192,7 +193,13 @@ class Local(ProjectCase):
                          [digests(weights), "012345678"])
         self.assertEqual(self.value("many", "[path.is_symlink() for path in pathlib.Path('/opt/models').rglob('*.onnx_data')]"), [False])
 
-    def test_a_lock_without_sizes_gets_its_digests_before_a_download(self) -> None:
+    def cache_entry(self, entry: str, lock: str) -> pathlib.Path:
+        """Earlier releases have stored their layers under this key too."""
+        sections = re.sub(r"(?m)^#.*\n", "", lock)
+        key = hashlib.sha256(f"2 models {os.uname().machine} {len(entry) + 1} 0 parts\n{entry}\0{sections}".encode()).hexdigest()
+        return pathlib.Path(self.cache, f"skep/layers/models-{key[:32]}-lists")
+
+    def test_a_lock_without_sizes_serves_only_while_its_layers_exist(self) -> None:
         weights = shards(4)
         self.hub.commit("mirrored/old", weights)
         folder = pathlib.Path(self.project("old", "{models: [mirrored/old]}", imports=READS))
@@ -204,6 +211,11 @@ class Local(ProjectCase):
         self.hub.downloads.clear()
         self.fails(FAILED, "deploy", folder, self.mock, SMALL_LAYERS, "--locked", says="lacks digests of mirrored/old; deploy once with --rebuild")
         self.assertEqual((self.shards_downloaded(), (folder / "models.lock").read_text()), ([], old))
+
+        self.cache_entry("mirrored/old", whole).rename(self.cache_entry("mirrored/old", old))  # as if an earlier release had built it
+        revision = self.deploy(folder, self.mock, "--locked")[0]
+        self.assertEqual((self.deploy(folder, self.mock)[0], self.shards_downloaded(), (folder / "models.lock").read_text()), (revision, [], old))
+        self.assertEqual(self.value("old", "digests('mirrored/old')"), digests(weights))
         self.deploy(folder, self.mock, SMALL_LAYERS, "--rebuild")
         self.assertEqual(self.value("old", "digests('mirrored/old')"), digests(weights))
         self.assertEqual((folder / "models.lock").read_text(), whole)
