@@ -457,9 +457,18 @@ COMMANDS = (
         Option("object", arg="NAME", help="Only this function, node or other object; NAMESPACE/ matches all in a namespace"),
         Option("action", arg="NAME", help="Only this action (dead.purge), or all of a group (dead)"),
         Option("since", arg="WHEN", help="Only since a date or a time ago (default 24h)"), COMMON["context"], COMMON["output"],)),
-    Command("audit export", summary="Export and verify the signed audit log", example="--to ./audit", section="Security", has_code=True, options=(
+    Command("audit export", summary="Export and verify the signed audit log", example="--to ./audit", details="BACKUP is a file, a listed name, latest, or s3://BUCKET/PREFIX[/NAME].", section="Security", has_code=True, options=(
         Option("to", arg="DIR", help="Output directory (required)"),
-        Option("ca", arg="FILE", help="CA certificate for the signature (default: the context's)"), COMMON["context"], COMMON["output"],)),
+        Option("ca", arg="FILE", help="CA certificate for the signature (default: the context's)"),
+        Option("backup", arg="BACKUP", help="Export the log in this backup, instead of the cluster's"),
+        Option("cluster-key", arg="KEY", help="Decryption key: a file, file:PATH, credential:NAME or pkcs11:URI"),
+        Option("credentials", arg="FILE", help="The bucket's keys, in the format of AWS; - is stdin"),
+        Option("instance-role", help="Use the EC2 instance's role instead of --credentials"),
+        Option("endpoint", arg="URL", help="S3 endpoint (default: AWS)"),
+        Option("endpoint-ca", arg="FILE", help="CA certificate of the endpoint"),
+        Option("region", arg="NAME", help="S3 region (default us-east-1)"),
+        Option("cluster", arg="NAME", help="Whose latest backup (default: the context's)"),
+        Option("partial", help="Accept a backup with damaged objects"), COMMON["context"], COMMON["output"],)),
     Command("audit verify", args="DIR", summary="Verify an audit log export offline", example="./audit --until 1h", section="Security", has_code=True, options=(
         Option("ca", arg="FILE", help="CA certificate for the signature (default: the context's)"),
         Option("until", arg="WHEN", help="Fail unless the export reaches this date or time ago"), COMMON["context"], COMMON["output"],)),
