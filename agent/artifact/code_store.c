@@ -1,5 +1,6 @@
 #include "agent/artifact/code_store_internal.h"
 
+#include "agent/disk/removal_queue.h"
 #include "common/check.h"
 #include "common/clock.h"
 #include "common/log.h"
@@ -97,8 +98,11 @@ static struct status work_start(struct revision *r, enum work_kind kind, uint32_
         mem_free(w);
         return s;
     }
-    int rc = uv_queue_work(r->code->loop, &w->work, code_store_work_run, on_work_done);
-    CHECK(rc == 0);
+    if (kind == WORK_REMOVE) {
+        removal_queue_add(r->code->loop, &w->work, r, code_store_work_run, on_work_done);
+    } else {
+        CHECK(uv_queue_work(r->code->loop, &w->work, code_store_work_run, on_work_done) == 0);
+    }
     r->works++;
     r->code->works++;
     return status_ok();
@@ -579,6 +583,7 @@ struct status code_store_get(struct code_store *c, const struct digest *revision
         return status_fail(msg, s.code, "code: out of memory");
     }
     DL_APPEND(r->waits, wait); /* of a revision being removed: fetched anew after that */
+    removal_queue_hurry(r);
     *here = false;
     return status_ok();
 }

@@ -2,6 +2,7 @@
 
 #include "agent/artifact/image_pull.h"
 #include "agent/artifact/image_store_internal.h"
+#include "agent/disk/removal_queue.h"
 #include "common/check.h"
 #include "common/log.h"
 #include "common/mem.h"
@@ -122,7 +123,11 @@ struct status image_store_work_start(struct image *i, enum work_kind kind, uint6
     }
     *w = (struct work){.kind = kind, .image = i, .until = until};
     w->work.data = w;
-    CHECK(uv_queue_work(i->store->loop, &w->work, on_work, on_work_done) == 0);
+    if (kind == WORK_REMOVE || kind == WORK_UNMOUNT) {
+        removal_queue_add(i->store->loop, &w->work, i, on_work, on_work_done);
+    } else {
+        CHECK(uv_queue_work(i->store->loop, &w->work, on_work, on_work_done) == 0);
+    }
     i->store->works++;
     return status_ok();
 }
@@ -451,6 +456,7 @@ struct status image_store_get(struct image_store *s, const struct image_wanted *
     disk_use_note(&i->use, image_store_is_coming(i) ? nullptr : w->function);
     image_store_scrub_want(i);
     DL_APPEND(i->waits, wait);
+    removal_queue_hurry(i);
     if (i->state == IMAGE_KEPT || i->state == IMAGE_PAUSED) {
         const struct status provided = provide(i, msg);
         if (!status_is_ok(provided)) {

@@ -4,4 +4,5 @@ skep_library(agent_disk
     disk_budget.c
     disk_owners.c
     eviction.c
+    removal_queue.c
   LINK skep_store skep_proto skep_common PkgConfig::libuv)

@@ -48,6 +48,6 @@ skep_library(agent_instance
     pipe_probe.c
     prewarm.c
     runner_channel.c
-  LINK agent_artifact agent_cell agent_core agent_egress agent_gpu agent_runners agent_snapshot
+  LINK agent_artifact agent_cell agent_core agent_disk agent_egress agent_gpu agent_runners agent_snapshot
     agent_snapshot_node agent_volume skep_seal skep_config skep_function skep_manifest skep_pki
     skep_runner_protocol skep_proto PkgConfig::jansson PkgConfig::libuv)

@@ -3,6 +3,7 @@
  * successor (instance_adopt.c). */
 #include "agent/instance/instance.h"
 
+#include "agent/disk/removal_queue.h"
 #include "agent/instance/ended_log.h"
 #include "agent/instance/ended_log_shares.h"
 #include "agent/instance/log_class.h"
@@ -148,7 +149,7 @@ static bool work_start(struct instance_table *t, const char *folder)
     w->work.data = w;
     w->table = t;
     (void)snprintf(w->folder, sizeof w->folder, "%s", folder);
-    CHECK(uv_queue_work(t->config.loop, &w->work, on_work, on_work_done) == 0);
+    removal_queue_add(t->config.loop, &w->work, nullptr, on_work, on_work_done);
     t->works++;
     return true;
 }

@@ -2,6 +2,7 @@
  * its files are in use only while they are being read. */
 #include "agent/snapshot/snapshots_internal.h"
 
+#include "agent/disk/removal_queue.h"
 #include "common/check.h"
 
 #include <stdio.h>
@@ -135,7 +136,7 @@ static void budget_evict(void *data, const struct disk_item *item)
         .work = {.data = v}, .table = t, .name = item->id, .bytes = item->bytes};
     DL_APPEND(t->evictions, v);
     t->works++;
-    CHECK(uv_queue_work(t->config.loop, &v->work, on_evict, on_evicted) == 0);
+    removal_queue_add(t->config.loop, &v->work, nullptr, on_evict, on_evicted);
     if (e == nullptr || digest_compare(&e->name, &item->id) != 0) {
         return;
     }

@@ -2,6 +2,7 @@
  * on the loop. */
 #include "agent/snapshot/snapshots_internal.h"
 
+#include "agent/disk/removal_queue.h"
 #include "agent/snapshot/snapshot_work.h"
 #include "common/check.h"
 #include "common/cleanup.h"
@@ -29,7 +30,11 @@ struct status snapshots_work_start(struct snapshots_entry *e, const struct snaps
     w->store = e->table->store;
     w->cancel = &e->table->cancel;
     w->status = status_ok();
-    CHECK(uv_queue_work(e->table->config.loop, &w->work, on_work, on_work_done) == 0);
+    if (w->kind == WORK_DELETE) {
+        removal_queue_add(e->table->config.loop, &w->work, nullptr, on_work, on_work_done);
+    } else {
+        CHECK(uv_queue_work(e->table->config.loop, &w->work, on_work, on_work_done) == 0);
+    }
     e->works++;
     e->table->works++;
     return status_ok();

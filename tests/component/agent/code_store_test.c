@@ -5,6 +5,8 @@
 #include "tests/component/snapshot/nodes.h"
 
 #include <errno.h>
+#include <limits.h>
+#include <string.h>
 
 enum {
     QUESTIONS_MAX = 64,
@@ -41,11 +43,23 @@ struct getting {
 
 /* Removals of files until one fails, that one included; 0: none does. */
 static unsigned removal_fails;
+/* While this is set, the removal of a revision's files does not return. */
+static _Atomic bool removals_hang;
+
+static bool is_in_removed_code(int directory)
+{
+    char link[32], path[PATH_MAX] = "";
+    (void)snprintf(link, sizeof link, "/proc/self/fd/%d", directory);
+    return readlink(link, path, sizeof path - 1) > 0 && strstr(path, ".gone") != nullptr;
+}
 
 int __real_unlinkat(int at, const char *name, int flags);
 int __wrap_unlinkat(int at, const char *name, int flags);
 int __wrap_unlinkat(int at, const char *name, int flags)
 {
+    while (removals_hang && is_in_removed_code(at)) {
+        uv_sleep(1);
+    }
     if (removal_fails > 0 && --removal_fails == 0) {
         errno = EIO;
         return -1;
@@ -137,6 +151,7 @@ static int setup(void **state)
 static int teardown(void **state)
 {
     struct coding *t = *state;
+    removals_hang = false;
     code_store_close(t->code);
     disk_budget_close(t->budget);
     uv_close((uv_handle_t *)&t->scheduler, nullptr);
@@ -217,6 +232,39 @@ static void half_removed_code_does_not_count(void **state)
     get(t, 0);
     assert_int_equal(removal_fails, 0);
     assert_true(has_file(t, 0, "main") && has_file(t, 0, "more"));
+}
+
+static void a_batch_of_removals_does_not_delay_a_fetch(void **state)
+{
+    enum { BATCH = 8 }; /* The pool has 4 threads. */
+    struct coding *t = *state;
+    static struct getting other, last;
+    for (int n = 0; n < BATCH; n++) {
+        const struct digest revision = revision_n(n);
+        get(t, n);
+        code_store_put(t->code, &revision);
+    }
+    struct buffer memory;
+    size_t count;
+    const struct disk_item *items = disk_budget_items(t->budget, &memory, &count);
+    assert_int_equal(count, BATCH);
+    removals_hang = true;
+    for (size_t k = 0; k < count; k++) {
+        disk_budget_evict(t->budget, &items[k]);
+    }
+    buffer_close(&memory);
+    get_begin(t, &other, BATCH, t->chunks.digests, t->chunks.count);
+    NODES_UNTIL(&t->nodes, other.done);
+    assert_true(status_is_ok(other.said));
+    assert_true(has_file(t, 1, "main"));
+
+    /* Code that is wanted again passes the queue, and the rest of the batch still goes. */
+    get_begin(t, &last, BATCH - 1, t->chunks.digests, t->chunks.count);
+    removals_hang = false;
+    NODES_UNTIL(&t->nodes, last.done && code_store_is_idle(t->code));
+    for (int n = 0; n < BATCH; n++) {
+        assert_int_equal(has_file(t, n, "main"), n == BATCH - 1);
+    }
 }
 
 static bool has_chunk(const struct coding *t, const struct digest *digest)
@@ -399,6 +447,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(code_is_wanted_while_it_is_removed, setup, teardown),
         cmocka_unit_test_setup_teardown(half_removed_code_does_not_count, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_batch_of_removals_does_not_delay_a_fetch, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(two_fetches_share_a_store_for_one, setup, teardown),
         cmocka_unit_test_setup_teardown(read_only_code_is_unpacked_again, setup, teardown),
         cmocka_unit_test_setup_teardown(intact_code_is_verified_without_a_scheduler, setup,
