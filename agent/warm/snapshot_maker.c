@@ -14,6 +14,7 @@
 #include "common/function/layer_kind.h"
 #include "common/log.h"
 #include "common/manifest/sizes.h"
+#include "common/manifest/web.h"
 #include "common/mem.h"
 #include "common/retention.h"
 
@@ -649,10 +650,22 @@ static void secrets_check(struct snapshot_maker *m)
         return;
     }
     give_up(m, "");
-    (void)snprintf(m->why, sizeof m->why,
-                   "the code looks for %.100s while it loads, and a snapshot is taken without "
-                   "secrets; read secrets in the handler or in after_restore",
-                   path);
+    const struct function_spec *spec = m->jobs->start.spec;
+    const bool is_probed = spec_is_server(spec) &&
+                           (spec->web_ready == nullptr || strcmp(spec->web_ready, "port") != 0);
+    if (is_probed) {
+        (void)snprintf(
+            m->why, sizeof m->why,
+            "the code looks for %.60s while it loads or answers the readiness probe, and "
+            "a snapshot is taken without secrets; read them in a route, and set "
+            "web.ready to a path that reads none",
+            path);
+    } else {
+        (void)snprintf(m->why, sizeof m->why,
+                       "the code looks for %.100s while it loads, and a snapshot is taken without "
+                       "secrets; read secrets in the handler or in after_restore",
+                       path);
+    }
     m->wanted_secret = m->refused = true;
     m->quotes = false;
 }
