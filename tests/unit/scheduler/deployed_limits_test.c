@@ -12,6 +12,9 @@
 #include "proto/stored_versions.h"
 #include "scheduler/core/base/core_internal.h"
 #include "scheduler/core/invocations/open_work.h"
+#include "scheduler/core/model/functions.h"
+#include "scheduler/core/model/instances.h"
+#include "scheduler/core/scaling/leaving.h"
 #include "scheduler/state/catalog_restore.h"
 #include "scheduler/state/egress_ceiling.h"
 #include "tests/unit/scheduler/world.h"
@@ -134,10 +137,13 @@ static const struct job *sandbox_open(void)
 static void a_lower_ceiling_closes_instances_and_narrows_starts(void **)
 {
     warm();
+    const struct instance *old = function_state_find(w->core, "f")->instances;
     assert_string_equal(rules, BOTH);
     set("namespaces.egress", "internet");
     said("this narrows the egress of f");
     call();
+    assert_string_equal(leaving_reason_text(w->core, old),
+                        "its function was restarted under a narrower egress limit");
     assert_null(strstr(w->text, "invoke"));
     said("start i2");
     assert_string_equal(rules, "internet ");
