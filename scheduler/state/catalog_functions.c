@@ -290,16 +290,21 @@ struct status catalog_function_idle(const struct catalog *c, const struct catalo
 {
     const struct job_function *jobs = jobs_function_find(&c->jobs, f->name);
     if (jobs != nullptr && jobs->queued > 0) {
+        const bool one = jobs->queued == 1;
         return status_fail(msg, STATUS_CONFLICT,
-                           "%" PRIu64 " durable invocations of %s have not finished; wait for them "
-                           "or cancel them: skep cancel --function %s",
-                           jobs->queued, f->name, f->name);
+                           "%" PRIu64 " durable %s of %s %s not finished; wait for %s: "
+                           "skep cancel --function %s",
+                           jobs->queued, one ? "invocation" : "invocations", f->name,
+                           one ? "has" : "have", one ? "it or cancel it" : "them or cancel them",
+                           f->name);
     }
     if (jobs_holds_queued(jobs) > 0) {
-        return status_fail(msg, STATUS_CONFLICT,
-                           "%" PRIu64 " sandboxes or shells of %s are open; wait for them or "
-                           "cancel them: skep cancel --function %s",
-                           jobs_holds_queued(jobs), f->name, f->name);
+        const bool one = jobs_holds_queued(jobs) == 1;
+        return status_fail(
+            msg, STATUS_CONFLICT,
+            "%" PRIu64 " %s of %s %s open; wait for %s: skep cancel --function %s",
+            jobs_holds_queued(jobs), one ? "sandbox or shell" : "sandboxes or shells", f->name,
+            one ? "is" : "are", one ? "it or cancel it" : "them or cancel them", f->name);
     }
     return status_ok();
 }

@@ -118,7 +118,7 @@ static void a_deletion_takes_all_functions_or_none(void **)
     deploy("a/shop", "", "");
     spawn("a/page");
     delete_as(OLGA, "a/shop");
-    said("CONFLICT nothing is deleted: 1 durable invocations of a/page have not finished");
+    said("CONFLICT nothing is deleted: 1 durable invocation of a/page has not finished");
     assert_non_null(find("a/cart"));
 
     deploy("a/page", "other", "");
@@ -137,7 +137,7 @@ static void a_spawn_ahead_of_the_deletion_in_the_log_keeps_all_functions(void **
     spawn("a/mail");
     w->hold = false;
     world_commit(w);
-    said("CONFLICT nothing is deleted: 1 durable invocations of a/mail have not finished");
+    said("CONFLICT nothing is deleted: 1 durable invocation of a/mail has not finished");
     assert_true(find("a/cart") != nullptr && find("a/mail") != nullptr &&
                 find("a/page") != nullptr);
 }

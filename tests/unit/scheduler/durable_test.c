@@ -810,8 +810,8 @@ static void a_function_with_queued_work_is_not_deleted(void **state)
     spawn(w, 7, "x");
     forget_lines(w);
     user_admin(w, 8, "function.delete", "f", nullptr, nullptr);
-    expect(w, "u1 reply 8 CONFLICT 1 durable invocations of f have not finished; wait for them or "
-              "cancel them: skep cancel --function f\n");
+    expect(w, "u1 reply 8 CONFLICT 1 durable invocation of f has not finished; wait for it or "
+              "cancel it: skep cancel --function f\n");
     user_admin(w, 9, "invocation.cancel", "", "function", "f");
     user_admin(w, 10, "function.delete", "f", nullptr, nullptr);
     assert_non_null(strstr(w->text, "u1 reply 10 OK"));
