@@ -231,8 +231,11 @@
 {"user", "suspend", "NAME", ASKS, "Deny all of a user's requests immediately", "bob",
  ACTION("user.suspend", "suspended"), OPTIONS(UNSEEN)},
 {"user", "remove", "NAME", PROMPTS, "Revoke a user's credentials, bindings and tokens", "bob",
- .confirm = "Remove user %s, with all bindings and tokens? This cannot be undone.",
- ACTION("user.remove", "removed"), OPTIONS(UNSEEN)},
+ .confirm = "Remove user %s, with all bindings and tokens, and cancel the user's durable "
+            "invocations? This cannot be undone.",
+ ACTION("user.remove", "removed"),
+ .details = "Also cancels the user's durable invocations, with their descendants.",
+ OPTIONS(UNSEEN)},
 {"user", "resume", "NAME", ASKS, "Lift a user's suspension", "bob",
  ACTION("user.resume", "resumed")},
 {"user", "emergency", "NAME [yes|no]", ASKS, "Set whether a user is a break-glass user", "alice",

@@ -319,7 +319,7 @@ class Snapshots(ClusterCase):
         self.wait_state("loaded", "offered")
         wait_for(lambda: cluster.metric("skep_agent_standby_instances", "n1") > 0, "a standby instance", DEADLINE)
         before = time.time_ns()
-        self.assertIn(b"restarting", cluster.skep("function", "restart", "loaded").stdout)
+        self.assertRegex(cluster.skep("function", "restart", "loaded").stdout, b"(?s)restarting.*the restart is finished")
         loaded = int(cluster.call("loaded"))
         self.assertGreater(loaded, before)
         wait_for(lambda: (s := self.snapshot("loaded"))["state"] == "offered" and s["made_ms"] > before // 10**6, "a new snapshot", DEADLINE)

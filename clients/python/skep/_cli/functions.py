@@ -301,7 +301,13 @@ def restart(args: Arguments) -> int:
     actions.forward(args)
     if args.has("no-wait"):
         return 0
-    return _await_restart(args.name)
+    code = _await_restart(args.name)
+    # The wait also succeeds for a restart that only lacks capacity.
+    if code == 0 and not args.wants_json:
+        with contextlib.suppress(skep.Error):
+            if api.rows("function", name=args.name)[0]["restart"] == "finished":
+                console.say("the restart is finished")
+    return code
 
 
 def delete(args: Arguments) -> int:
