@@ -110,6 +110,17 @@ static void a_successor_reads_no_text_of_a_deleted_function(void **state)
     assert_null(strstr(w->records, "its words"));
 }
 
+static void a_rollback_cancels_the_snapshot_that_waits_to_be_made(void **state)
+{
+    struct world *w = *state;
+    world_deploy(w, "g", 3);
+    tell_one(w, 1, "g", 3, SNAPSHOT_MAKING, "");
+    assert_null(strstr(w->text, "delete"));
+    user_admin(w, 4, "function.rollback", "g", "revision", "02ab");
+    assert_non_null(strstr(w->text, "delete r3"));
+    forget_lines(w);
+}
+
 static void a_lost_node_s_snapshots_are_forgotten(void **state)
 {
     struct world *w = *state;
@@ -448,6 +459,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_node_s_word_counts_until_its_next_one),
         TEST(a_successor_reads_no_text_of_a_deleted_function),
+        TEST(a_rollback_cancels_the_snapshot_that_waits_to_be_made),
         TEST(a_lost_node_s_snapshots_are_forgotten),
         TEST(a_registration_tells_too_and_a_restarted_agent_begins_anew),
         TEST(an_answer_has_a_limit),
