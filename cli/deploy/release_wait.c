@@ -21,6 +21,7 @@ struct followed {
     uint64_t index; /* of the deploy */
     char told[32];  /* the state and the step that were printed last */
     uint64_t told_ms;
+    struct release_failure *failure;
     bool staged;
     bool current; /* the revision has become the current one */
 };
@@ -51,17 +52,41 @@ static void progress_tell(struct followed *f, const struct record *r)
                     f->revision, record_value(r, "share"), record_value(r, "waits_for"));
 }
 
+static void failure_note(const struct followed *f, const struct record *r)
+{
+    struct release_failure *failure = f->failure;
+    const char *error = record_value(r, "error");
+    if (failure->count++ > 0 && (failure->has_error || error[0] == '\0')) {
+        return;
+    }
+    failure->has_error = error[0] != '\0';
+    (void)snprintf(failure->function.text, sizeof failure->function.text, "%s", f->function);
+    (void)snprintf(failure->instance, sizeof failure->instance, "%s",
+                   record_value(r, "failed_instance"));
+    (void)snprintf(failure->text, sizeof failure->text,
+                   "revision %.12s %s: %s; revision %.12s stays current%s%s", f->revision,
+                   failure->has_error ? "did not start" : "is not deployed",
+                   record_value(r, "reason"), record_value(r, "current_revision"),
+                   failure->has_error ? "; the last error was " : "", error);
+}
+
+void release_wait_failure_tell(struct client *client, const struct release_failure *failure)
+{
+    if (failure->count > 1) {
+        (void)fprintf(stderr,
+                      "skep: the deploy has failed, so %zu functions keep their revisions\n",
+                      failure->count);
+    }
+    if (failure->count > 0) {
+        start_wait_log_print(client, failure->function.text, failure->instance);
+        start_wait_tell(failure->function.text, "%s", failure->text);
+    }
+}
+
 static void end_tell(const struct followed *f, const struct record *r)
 {
     const char *error = record_value(r, "error");
     start_wait_log_print(f->client, f->function, record_value(r, "failed_instance"));
-    if (f->staged) {
-        start_wait_tell(f->function, "revision %.12s %s: %s; revision %.12s stays current%s%s",
-                        f->revision, error[0] == '\0' ? "is not deployed" : "did not start",
-                        record_value(r, "reason"), record_value(r, "current_revision"),
-                        error[0] == '\0' ? "" : "; the last error was ", error);
-        return;
-    }
     start_wait_tell(
         f->function, "canary revision %.12s was %s by %s: %s; revision %.12s is current%s%s",
         f->revision, record_is(r, "state", "superseded") ? "superseded" : "rolled back",
@@ -122,7 +147,7 @@ static bool is_over(struct followed *f, const struct record *r, int *code)
             f->staged ? "" : "canary ", f->revision,
             record_value(r, record_is(r, "open", "true") ? "revision" : "current_revision"));
     } else if (!record_is(r, "open", "true") || record_is(r, "state", "rolling_back")) {
-        end_tell(f, r);
+        (f->staged ? failure_note : end_tell)(f, r);
     } else if (record_is(r, "state", "promoting")) {
         if (promotion_is_awaited(r)) {
             return false;
@@ -155,7 +180,7 @@ static struct status ask(struct client *client, struct followed *f, bool *over, 
     return s;
 }
 
-int release_wait(const struct deployment *d, bool *current)
+int release_wait(const struct deployment *d, bool *current, struct release_failure *failure)
 {
     struct client *client = d->client;
     const char *function = d->spec.name;
@@ -163,6 +188,7 @@ int release_wait(const struct deployment *d, bool *current)
                          .function = function,
                          .revision = d->revision,
                          .index = d->index,
+                         .failure = failure,
                          .staged = d->staged};
     uint64_t answered_ms = now_ms();
     for (uint32_t pause_ms = ASK_EVERY_MS;;

@@ -160,11 +160,16 @@ static int was_replaced(const struct waited *w, const struct record *f)
         return did_not_start(w, f);
     }
     /* A revision that has served at an earlier time keeps that state when its trial fails. */
-    if (history_says(w, "state", "failed") ||
+    const bool has_failed = history_says(w, "state", "failed");
+    if (has_failed ||
         (needs_instance(w) && !w->started &&
          (!history_says(w, "state", "served") || history_says(w, "rolled_back", "true")))) {
-        start_wait_tell(w->function, "revision %.*s did not start; revision %.*s is current",
-                        REVISION_SHOWN, w->revision, REVISION_SHOWN, current);
+        start_wait_tell(
+            w->function, "revision %.*s %s; revision %.*s is current", REVISION_SHOWN, w->revision,
+            has_failed                               ? "did not start"
+            : history_says(w, "rolled_back", "true") ? "was rolled back"
+                                                     : "was replaced before it was ready",
+            REVISION_SHOWN, current);
         return CLI_FAILED;
     }
     start_wait_tell(w->function, "revision %.*s has replaced %.*s", REVISION_SHOWN, current,

@@ -148,7 +148,7 @@ class Canaries(RoutesCase):
         write("euros")
         cluster.skep("deploy", folder)
         write("cents", "if os.environ['SKEP_FUNCTION'] == 'cart':\n    import absent\n")
-        self.fails(FAILED, "deploy", folder, says=r"(?s)price: revision \w+ is not deployed: in cart, 3 starts.*absent")
+        self.fails(FAILED, "deploy", folder, says=r"(?s)functions keep their revisions.*cart: revision \w+ did not start: in cart, 3 starts.*absent")
         self.assertEqual(json.loads(cluster.call("price")), {"euros": 5})
 
         write("cents")
