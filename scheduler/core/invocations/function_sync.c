@@ -298,9 +298,10 @@ void function_state_sync(struct core *c, struct core_time now, const char *name)
     if (known == nullptr || known->index != f->index || deployed || f->canary != nullptr) {
         node_snapshots_follow(c, name);
     }
-    /* A staged revision becomes current also if it has found no capacity beside the old one. */
+    /* A staged revision becomes current also if others have withheld the capacity for its trial. */
     const bool is_untested =
         deployed && f->canary != nullptr && f->canary->ready == 0 &&
+        (f->release == nullptr || !f->release->passed) &&
         digest_compare(&known->current, &f->canary->id) == 0 && known->release != nullptr &&
         known->release->record.state == RELEASE_DONE && known->release->record.steps_count == 0;
     follow(c, now, f, known);

@@ -317,15 +317,14 @@ static void instances_hold(struct pool_census *s, struct core_time now,
 {
     struct plan_need *outgoing = nullptr;
     uint32_t replaced = 0, overbooked = 0;
-    const uint32_t canaries =
-        f->next == f->canary && !release_is_staged(f) ? release_starts_lacking(s->core, f) : 0;
+    const uint32_t canaries = f->next == f->canary ? release_starts_lacking(s->core, f) : 0;
     const bool old_stay = canaries > 0 && !release_starts_may_evict(f);
     for (const struct instance *i = f->instances; i != nullptr; i = i->next) {
         const bool staying = i->holding == HOLDING_STAYING;
         const bool serves = !staying && instance_is_leaving(i) && rollout_serves(i);
         const bool canary = i->side == f->canary;
-        const bool reserved =
-            staying ? canary || need->lacking > 0 : serves && replaced < f->bounds.min;
+        const bool reserved = staying ? (canary && !f->release->passed) || need->lacking > 0
+                                      : serves && replaced < f->bounds.min;
         enum plan_use use;
         if (!use_of(s, i, is_busy(i) || reserved || (staying && old_stay), &use)) {
             continue;

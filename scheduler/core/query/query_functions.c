@@ -397,7 +397,9 @@ void put_revision(const struct core *c, struct table *t, const struct catalog_fu
     put_number(t, "index", r->index);
     put_number(t, "time_ms", r->time_ms);
     put_bool(t, "current", digest_compare(&r->id, &f->current) == 0);
-    put(t, "state", VALUE_TEXT, proofs[revision_proof(soft, r)]);
+    const enum revision_proof proof = revision_proof(soft, r);
+    const bool was_current = r->order != 0;
+    put(t, "state", VALUE_TEXT, proof == PROOF_SERVED && !was_current ? "started" : proofs[proof]);
     put_bool(t, "rolled_back", r != canary && revision_is_rolled_back(soft, r));
     put_bool(t, "rollback_target", r == previous);
     put_revision_authors(t, f, r);

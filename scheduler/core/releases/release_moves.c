@@ -17,7 +17,7 @@
 enum {
     AGAIN_US = 1000000,
     PENDING_US_MAX = 120000000, /* between the commits of one deploy */
-    UNTESTED_US = 2000000,      /* A staged revision waits so long for free capacity. */
+    NEVER_FITS_MS = 2000,       /* until a staged revision that fits no node is given up */
 };
 
 /* ---- The verdict ---- */
@@ -65,31 +65,52 @@ static struct release_view roots_view(struct core_time now, const struct release
     return v;
 }
 
-/* A revision that finds no capacity beside the old one gets its trial once it is current. */
-static enum release_verdict staged_verdict(const struct core *c, struct core_time now,
-                                           const struct function_state *f)
+/* How long a staged revision waits for capacity. The function's last old instance may take work
+ * for a timeout before it is closed (victims.c). */
+static uint64_t capacity_wait_ms(const struct function_state *f)
+{
+    const uint64_t own_work_ms = f->side->ready > 0 ? 2 * f->current->spec.timeout_ms : 0;
+    return f->canary->revision->spec.startup_timeout_ms + own_work_ms;
+}
+
+/* A revision stays untested only if others' work or a pool has withheld the capacity for all of
+ * that time. It then gets its trial once it is current. */
+static enum release_verdict staged_verdict(struct core_time now, const struct function_state *f)
 {
     const struct revision_state *s = f->canary;
     const struct release_view view = view_of(now, f);
-    const bool untested =
-        s->starting == 0 && view.failed_starts == 0 &&
-        (fleet_totals(c->fleet).nodes == 0 || view.lacking_ms * 1000 >= UNTESTED_US ||
-         (s->refused > 0 && now.mono_us - s->refused_us >= UNTESTED_US));
-    if (s->ready > 0 || untested) {
-        return s->ready == 0 && view.never_fits ? RELEASE_BACK_CAPACITY : RELEASE_GO_DONE;
+    if (s->ready > 0 || f->release->passed) {
+        return RELEASE_GO_DONE;
     }
-    const enum release_verdict verdict = release_rule_next(&view);
-    return verdict == RELEASE_BACK_CAPACITY ? RELEASE_BACK_STARTS : verdict;
+    if (view.failed_starts + s->failures > 0) {
+        const enum release_verdict verdict = release_rule_next(&view);
+        return verdict == RELEASE_BACK_CAPACITY ? RELEASE_BACK_STARTS : verdict;
+    }
+    if (s->starting > 0) {
+        return RELEASE_WAIT_INSTANCE;
+    }
+    if (view.never_fits && view.lacking_ms >= NEVER_FITS_MS) {
+        return RELEASE_BACK_CAPACITY;
+    }
+    if (view.unready_ms < capacity_wait_ms(f)) {
+        return RELEASE_WAIT_INSTANCE;
+    }
+    const bool is_withheld = s->refused == 0 && f->release->lacking_why[0] != '\0' &&
+                             (f->obstacles.node_fits || f->obstacles.pool_fits);
+    return is_withheld ? RELEASE_GO_DONE : RELEASE_BACK_UNREADY;
 }
 
-/* A function that has come with the deploy is current already, and has a trial instance. */
+/* A function that has come with the deploy is current already, and has a trial instance. Canaries
+ * keep their capacity, so they do not wait for a trial that lacks it. */
 static enum release_verdict newcomer_verdict(const struct core *c, struct core_time now,
                                              const struct function_state *f)
 {
-    const enum trial_state state = trial_state(c, now, f);
+    const bool cannot_start =
+        release_group_splits(f->release_group)
+            ? trial_state(c, now, f) == TRIAL_WAITING || trial_start_lacks_capacity(now, f)
+            : trial_start_awaits_builder(now, f);
     if (revision_proof(f, f->current) == PROOF_SERVED ||
-        f->trial_start.state == TRIAL_START_SKIPPED || state == TRIAL_WAITING ||
-        trial_start_lacks_capacity(now, f)) {
+        f->trial_start.state == TRIAL_START_SKIPPED || cannot_start) {
         return RELEASE_GO_DONE;
     }
     return trial_is_lost(f) || f->trial_start.gave_up ? RELEASE_BACK_STARTS : RELEASE_WAIT_INSTANCE;
@@ -111,7 +132,7 @@ static enum release_verdict member_verdict(const struct core *c, struct core_tim
                                                       : RELEASE_GO_DONE;
     }
     if (release_is_staged(f)) {
-        return staged_verdict(c, now, f);
+        return staged_verdict(now, f);
     }
     const struct release_view view = view_of(now, f);
     const enum release_verdict verdict =
@@ -326,13 +347,15 @@ void release_moves_tick(struct core *c, struct core_time now, struct function_st
 {
     struct release_run *run = f->release;
     release_starts_tick(c, now, f);
-    /* A cluster without a ready node says nothing about the canary, so its clocks stop. */
-    const bool no_nodes = fleet_totals(c->fleet).nodes == 0;
+    /* A cluster without a ready node says nothing about the canary, so its clocks stop. A staged
+     * deploy ends, as the trial of a single function does. */
+    const bool no_nodes = fleet_totals(c->fleet).nodes == 0 && !release_is_staged(f);
     run->restored = run->restored && f->canary->ready == 0;
     if (run->lacking_us != 0 && (no_nodes || run->restored)) {
         run->lacking_us = now.mono_us;
     }
-    if (f->canary->ready > 0 || no_nodes || !core_settled(c, now) ||
+    const bool awaits_nodes = no_nodes || (run->restored && release_is_staged(f));
+    if (f->canary->ready > 0 || awaits_nodes || !core_settled(c, now) ||
         prefetch_awaited(now, f) != nullptr) {
         run->ready_us = now.mono_us;
     }

@@ -48,7 +48,8 @@ static void state_tell(struct core *c, struct core_time now, const struct functi
         decisions_of(c, now, about, "the canary revision %.12s is promoted by %s", revision,
                      r->ended_by);
     } else {
-        decisions_of(c, now, about, "the canary revision %.12s is %s by %s: %s", revision,
+        decisions_of(c, now, about, "the %s revision %.12s is %s by %s: %s",
+                     r->steps_count > 0 ? "canary" : "new", revision,
                      r->state == RELEASE_BACK ? "rolled back" : "superseded", r->ended_by,
                      r->reason);
     }
@@ -62,6 +63,7 @@ static void results_forget(struct release_run *run)
     memset(run->losses, 0, sizeof run->losses);
     run->old_roots = run->error_ms = 0;
     run->failed_starts = 0;
+    run->passed = false;
     run->error[0] = '\0';
 }
 
@@ -160,6 +162,7 @@ void release_run_exited(struct core *c, struct core_time now, const struct insta
     const bool stopped = i->state != INSTANCE_READY || (i->ending && code == STATUS_OK);
     if (i->side == f->canary && !stopped && i->used_us == i->ready_us && start_is_own_fault(code)) {
         f->release->failed_starts += f->canary->ready <= 1;
+        f->release->passed = false;
         f->release->failed_instance = i->id;
         release_run_error_note(c, now, f->release, "an exit before the first invocation", message);
     }

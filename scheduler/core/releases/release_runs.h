@@ -41,6 +41,7 @@ struct release_run {
     uint64_t boot_ms;
     uint64_t following[2]; /* waiting jobs that must run on the old side, and on the canary's */
     bool never_fits;
+    bool passed;             /* a staged revision has had a ready instance under this leader */
     bool may_surge;          /* quota_surge_set */
     bool is_grown;           /* the canary has the instances that it needs, or can get */
     bool restored;           /* from a backup, and its canary has not been ready since */
@@ -49,8 +50,8 @@ struct release_run {
     char lacking_why[REASON_BYTES_MAX];
 };
 
-/* Whether the function's canary is that of a staged deploy, which gets no invocation, and only
- * free capacity. */
+/* Whether the function's canary is that of a staged deploy, which gets no invocation, and one
+ * trial instance. */
 static inline bool release_is_staged(const struct function_state *f)
 {
     return f->canary != nullptr && f->release->record->steps_count == 0;

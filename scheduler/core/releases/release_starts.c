@@ -4,6 +4,7 @@
 #include "scheduler/core/health/start_failures.h"
 #include "scheduler/core/model/functions.h"
 #include "scheduler/core/model/instances.h"
+#include "scheduler/core/model/namespace_states.h"
 #include "scheduler/core/releases/release_groups.h"
 #include "scheduler/core/releases/release_runs.h"
 #include "scheduler/core/releases/release_sides.h"
@@ -18,6 +19,8 @@
 enum { TURN_US = 5000000 };
 /* A release that is held for longer must stay within the quota. */
 enum { SURGE_MS_MAX = 3600000 };
+/* Long enough to commit the end of a staged deploy. */
+enum { PASSED_KEPT_US_MIN = 1000000 };
 
 static uint64_t smaller(uint64_t a, uint64_t b)
 {
@@ -85,7 +88,8 @@ bool release_starts_is_needed(const struct function_state *f)
 
 uint32_t release_starts_lacking(const struct core *c, const struct function_state *f)
 {
-    const uint32_t want = wanted(c, f), have = revision_state_staying(f->canary);
+    const uint32_t want = f->release->passed ? 0 : wanted(c, f);
+    const uint32_t have = revision_state_staying(f->canary);
     const struct release_group *g = f->release_group;
     const bool ends = release_group_is_ending(g) ? f->release->record->ending == RELEASE_BACK &&
                                                        !release_starts_is_needed(f)
@@ -110,13 +114,37 @@ bool release_starts_may_evict(const struct function_state *f)
 {
     const uint64_t old = f->side->ready - f->side->leaving;
     const uint64_t canaries = revision_state_staying(f->canary);
+    if (release_is_staged(f)) {
+        return canaries == 0;
+    }
     if (canaries == 0 && release_group_is_promoting(f->release_group) &&
         f->side->slots + f->side->pinned_count + f->release->following[0] == 0) {
         return true;
     }
-    return old > 1 && !release_is_staged(f) &&
-           (canaries == 0 || (canaries + 1) * RELEASE_WEIGHT_ALL <=
-                                 (canaries + old) * release_weight(f->release->record));
+    return old > 1 && (canaries == 0 || (canaries + 1) * RELEASE_WEIGHT_ALL <=
+                                            (canaries + old) * release_weight(f->release->record));
+}
+
+static bool awaits_turn(const struct function_state *f)
+{
+    return f->canary != nullptr ? !f->release->passed && revision_state_staying(f->canary) == 0
+                                : trial_start_is_wanted(f) && f->side->starting == 0;
+}
+
+/* While the other trials are under way, the switch is probably nearer than a start of the old
+ * revision. So the instance stays for as long as a start takes. */
+bool release_starts_is_spare(struct core_time now, const struct instance *i)
+{
+    const struct function_state *f = i->function;
+    if (i->side != f->canary || !f->release->passed) {
+        return false;
+    }
+    const struct function_state *other = f->release_group->members;
+    while (other != nullptr && !awaits_turn(other)) {
+        other = other->member_next;
+    }
+    return other != nullptr ||
+           now.mono_us - i->ready_us >= larger((uint64_t)f->times.start_us, PASSED_KEPT_US_MIN);
 }
 
 /* ---- Whose start is next ---- */
@@ -227,8 +255,27 @@ static void leaving_update(struct core *c, struct function_state *f)
     }
 }
 
+/* The trials of one deploy take turns, so no member's time runs during a turn. */
+static void trial_note(struct core_time now, const struct function_state *f)
+{
+    const struct revision_state *s = f->canary;
+    struct release_run *run = f->release;
+    run->passed = run->passed || s->ready > 0;
+    const bool has_turn = s->starting > 0 || (f->next == s && f->claim.granted > 0);
+    if (has_turn && s->failures + s->refused == 0) {
+        for (const struct function_state *g = f->release_group->members; g != nullptr;
+             g = g->member_next) {
+            g->space->trial_us = now.mono_us;
+        }
+    }
+    run->ready_us = larger(run->ready_us, f->space->trial_us);
+}
+
 void release_starts_tick(struct core *c, struct core_time now, struct function_state *f)
 {
+    if (release_is_staged(f)) {
+        trial_note(now, f);
+    }
     capacity_note(now, f);
     leaving_update(c, f);
     release_starts_choose(c, now, f);

@@ -47,7 +47,7 @@ uint32_t preemption_wanted(const struct core *c, struct core_time now,
         return wanted > 0 && f->claim.granted > 0 && claim_was_passed(c, f);
     }
     if (f->next == f->canary) {
-        return f->claim.granted == 0 && f->canary->starting == 0 && !release_is_staged(f);
+        return f->claim.granted == 0 && f->canary->starting == 0;
     }
     const int64_t ready = f->side->ready - f->side->leaving, starting = f->side->starting;
     const int64_t granted = f->claim.granted;
@@ -74,13 +74,16 @@ static void reason_write(const struct function_state *f, const struct victim *v,
     if (i->spent && i->inflight > 0) {
         (void)snprintf(out, REASON_BYTES_MAX, "%s", hold_shares_reason(f, i));
     } else if (i->function == f) {
-        (void)snprintf(out, REASON_BYTES_MAX, "%s",
-                       f->next == f->canary   ? "evicted for the canary revision"
-                       : !instance_is_live(i) ? "evicted for the new revision"
-                       : i->health.probe != 0 ? "the path of web.ready keeps failing"
-                       : i->leaving.ordered == LEAVE_UNHEALTHY ? "its invocations keep failing"
-                       : i->rotation.outdated                  ? "it has an old secret"
-                                                               : "evicted for its replacement");
+        (void)snprintf(
+            out, REASON_BYTES_MAX, "%s",
+            release_is_staged(f)
+                ? (i->side == f->canary ? "its trial has passed" : "evicted for the new revision")
+            : f->next == f->canary                  ? "evicted for the canary revision"
+            : !instance_is_live(i)                  ? "evicted for the new revision"
+            : i->health.probe != 0                  ? "the path of web.ready keeps failing"
+            : i->leaving.ordered == LEAVE_UNHEALTHY ? "its invocations keep failing"
+            : i->rotation.outdated                  ? "it has an old secret"
+                                                    : "evicted for its replacement");
     } else if (i->function->priority < f->priority && v->verdict.rule != PREEMPT_SPARE) {
         (void)snprintf(out, REASON_BYTES_MAX, "preempted by %s, which has a higher priority",
                        other);

@@ -49,7 +49,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
                   "restarted_ms? load_us? fetch_bytes? fetched_bytes? fetch_bytes_per_second? "
                   "fetch_left_ms?",
         .manifest_keys = true},
-    [SHAPE_REVISION] = {.name = "Revision", .states = "unknown untried failed served",
+    [SHAPE_REVISION] = {.name = "Revision", .states = "unknown untried failed started served",
         TEXTS = "revision state? by? rollback_by?", NUMBERS = "index time_ms rollback_ms?",
         BOOLS = "current canary? rolled_back? rollback_target?"},
     [SHAPE_SETTING] = {.name = "Setting", TEXTS = "key value", BOOLS = "sensitive"},

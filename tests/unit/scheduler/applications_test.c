@@ -38,6 +38,7 @@ struct app {
     unsigned without_price;       /* the version whose middle does not call price */
     bool same_front, same_middle; /* the function has one revision for all versions */
     bool front_apart;             /* front calls nothing, and always fails */
+    bool no_trial;
     uint32_t callers, work_ms;
     uint64_t requests, mixed, failed, served[VERSIONS_MAX];
     struct run runs[RUNS_MAX];
@@ -84,7 +85,7 @@ static enum status_code deploy_one(struct app *a, unsigned n, unsigned version, 
                                                    .hold = hold,
                                                    .application = version * 16 + steps_count,
                                                    .functions = n == 0 ? FUNCTIONS : 0,
-                                                   .staged = steps_count == 0}};
+                                                   .staged = steps_count == 0 && !a->no_trial}};
     return world_apply(a->world, &cmd).code;
 }
 
@@ -555,9 +556,59 @@ static void on_a_full_cluster_a_broken_function_takes_the_others_back(void **sta
     a->callers = 0;
     a->broken[0] = 2;
     deploy(a, 2, 0, false);
-    run_to_end(a, RELEASE_DONE);
+    run_to_end(a, RELEASE_BACK);
     run(a, 60000);
     expect_version(a, 1);
+}
+
+/* One busy instance of each function of version 2 fills the node. */
+static void have_busy_node(struct app *a)
+{
+    a->world->spec.memory_bytes = WORLD_MEMORY / 3 - 1;
+    a->world->spec.startup_timeout_ms = 600000;
+    a->callers = 0;
+    deploy(a, 2, 0, false);
+    run(a, 30000);
+    a->callers = 4;
+    run(a, 10000);
+    expect_version(a, 2);
+    a->failed = a->mixed = 0;
+}
+
+static void trials_on_a_full_cluster_end_under_steady_traffic(void **state)
+{
+    struct app *a = *state;
+    have_busy_node(a);
+    deploy(a, 3, 0, false);
+    run(a, 60000);
+    expect_version(a, 3);
+    assert_true(a->served[3] > 0);
+    assert_int_equal(a->failed, 0);
+}
+
+static void a_failed_deploy_on_a_busy_cluster_serves_nothing(void **state)
+{
+    struct app *a = *state;
+    have_busy_node(a);
+    a->broken[0] = 3;
+    deploy(a, 3, 0, false);
+    run(a, 60000);
+    assert_int_equal(record_of(a)->state, RELEASE_BACK);
+    const uint64_t served = a->served[2];
+    run(a, 5000);
+    assert_true(a->served[2] > served);
+    assert_int_equal(a->mixed + a->failed + a->served[3], 0);
+}
+
+static void a_trial_gets_its_turn_beside_busy_functions_of_its_deploy(void **state)
+{
+    struct app *a = *state;
+    a->front_apart = true;
+    have_busy_node(a);
+    a->world->spec.memory_bytes = WORLD_MEMORY;
+    deploy(a, 3, 0, false);
+    run(a, 60000);
+    expect_version(a, 3);
 }
 
 static void functions_go_back_to_one_deploy_although_it_never_served(void **state)
@@ -566,9 +617,10 @@ static void functions_go_back_to_one_deploy_although_it_never_served(void **stat
     a->callers = 0;
     run(a, 130000);
     admin(a, "node.cordon", "n1", nullptr);
+    a->no_trial = true;
     for (unsigned version = 2; version <= 3; version++) {
         deploy(a, version, 0, false);
-        run_to_end(a, RELEASE_DONE);
+        run(a, 1000);
     }
     a->broken[0] = 3;
     a->callers = 1;
@@ -712,6 +764,9 @@ int main(void)
         TEST(a_lack_of_capacity_does_not_stop_a_plain_deploy),
         TEST(no_function_switches_if_one_fits_no_node),
         TEST(on_a_full_cluster_a_broken_function_takes_the_others_back),
+        TEST(trials_on_a_full_cluster_end_under_steady_traffic),
+        TEST(a_failed_deploy_on_a_busy_cluster_serves_nothing),
+        TEST(a_trial_gets_its_turn_beside_busy_functions_of_its_deploy),
         TEST(functions_go_back_to_one_deploy_although_it_never_served),
         TEST(an_interrupted_deploy_switches_nothing),
         TEST(each_rollback_undoes_one_deploy_of_the_application),

@@ -215,9 +215,9 @@ static void a_rollback_to_a_revision_that_did_not_start_is_tried_and_undone(void
 
 /* ---- Applications ---- */
 
-/* Stages the revision as one of the two functions of that deploy. */
+/* Stages the revision in that deploy. Only the last of its functions gives their number. */
 static void stage(struct world *w, const char *function, unsigned revision, uint64_t application,
-                  bool is_last)
+                  uint32_t functions)
 {
     struct function_spec spec = w->spec;
     spec.name = function;
@@ -226,7 +226,7 @@ static void stage(struct world *w, const char *function, unsigned revision, uint
                                 .command_deploy = {.spec = &spec,
                                                    .revision = world_revision(revision),
                                                    .application = application,
-                                                   .functions = is_last ? 2 : 0,
+                                                   .functions = functions,
                                                    .staged = true}};
     assert_int_equal(world_apply(w, &cmd).code, STATUS_OK);
     request(w, function, revision);
@@ -254,21 +254,114 @@ static void run_with_broken(struct world *w, unsigned revision)
     }
 }
 
-static void a_new_function_that_fails_late_takes_the_others_of_its_deploy_back(void **state)
+static void the_others_of_a_deploy_wait_for_the_trial_of_a_new_function(void **state)
 {
     struct world *w = *state;
     w->spec.memory_bytes = WORLD_MEMORY;
     w->spec.timeout_ms = w->spec.startup_timeout_ms = 600000;
     have_serving(w);
     user_call(w, 1, 1, "g", "a", 600000);
-    stage(w, "g", 3, 11, false);
-    stage(w, "h", 4, 11, true);
+    stage(w, "g", 3, 11, 0);
+    stage(w, "h", 4, 11, 2);
     world_run(w, 5000);
-    expect_function(w, "g", " revision=03ab");
+    expect_function(w, "g", " revision=02ab");
     agent_result(w, 1, 1, 1, 1, STATUS_OK, "");
     run_with_broken(w, 4);
     expect_function(w, "g", " revision=02ab");
     expect_function(w, "h", "start=failed");
+}
+
+static const char *const models[] = {"a", "b", "c"};
+
+/* The node holds two of the three functions. Their revisions 2 to 4 have served. */
+static void have_models(struct world *w)
+{
+    w->spec.memory_bytes = WORLD_MEMORY / 2;
+    w->spec.idle_ms = 3600000;
+    w->spec.timeout_ms = 600000;
+    w->spec.startup_timeout_ms = 60000;
+    for (unsigned n = 0; n < 3; n++) {
+        deploy(w, models[n], 2 + n);
+    }
+    run_with_broken(w, 0);
+}
+
+static void models_stage(struct world *w)
+{
+    for (unsigned n = 0; n < 3; n++) {
+        stage(w, models[n], 5 + n, 11, n == 2 ? 3 : 0);
+    }
+}
+
+static void expect_models(struct world *w, unsigned first_revision)
+{
+    for (unsigned n = 0; n < 3; n++) {
+        const struct digest id = world_revision(first_revision + n);
+        assert_memory_equal(&function_state_find(w->core, models[n])->current->id, &id, sizeof id);
+    }
+}
+
+static void more_models_than_fit_are_tried_in_turn_and_then_switch(void **state)
+{
+    struct world *w = *state;
+    have_models(w);
+    models_stage(w);
+    world_run(w, 20000);
+    expect_models(w, 2);
+    run_with_broken(w, 0);
+    expect_models(w, 5);
+    for (unsigned n = 0; n < 3; n++) {
+        expect_function(w, models[n], "trial=passed");
+    }
+}
+
+static void a_new_leader_goes_on_with_the_trials_of_a_deploy(void **state)
+{
+    struct world *w = *state;
+    have_models(w);
+    models_stage(w);
+    world_run(w, 20000);
+    world_follow(w, "127.0.0.1:2");
+    world_lead(w, WORLD_TERM);
+    agent_register_empty(w, 1);
+    world_run(w, 20000);
+    expect_models(w, 2);
+    run_with_broken(w, 0);
+    expect_models(w, 5);
+}
+
+static void no_model_becomes_current_if_one_does_not_start(void **state)
+{
+    struct world *w = *state;
+    have_models(w);
+    models_stage(w);
+    run_with_broken(w, 7);
+    expect_models(w, 2);
+    user_query(w, 3, "history", "a");
+    expect_records(w, "current=false state=started");
+    forget_lines(w);
+}
+
+static void a_deploy_that_others_keep_from_its_trials_is_tried_and_undone_later(void **state)
+{
+    struct world *w = *state;
+    have_models(w);
+    w->spec.memory_bytes = WORLD_MEMORY;
+    w->spec.scale_min = 1;
+    w->spec.priority++;
+    deploy(w, "other", 8);
+    run_with_broken(w, 0);
+    w->spec.memory_bytes = WORLD_MEMORY / 2;
+    w->spec.scale_min = 0;
+    w->spec.priority--;
+    models_stage(w);
+    world_run(w, 55000);
+    expect_models(w, 2);
+    world_run(w, 10000);
+    expect_models(w, 5);
+    user_admin(w, 7, "function.delete", "other", nullptr, nullptr);
+    run_with_broken(w, 7);
+    expect_models(w, 2);
 }
 
 /* ---- Without capacity ---- */
@@ -775,7 +868,11 @@ int main(void)
         TEST(an_earlier_revision_that_is_deployed_again_must_start_again),
         TEST(a_failed_deploy_returns_to_a_revision_that_was_never_tried),
         TEST(a_rollback_to_a_revision_that_did_not_start_is_tried_and_undone),
-        TEST(a_new_function_that_fails_late_takes_the_others_of_its_deploy_back),
+        TEST(the_others_of_a_deploy_wait_for_the_trial_of_a_new_function),
+        TEST(more_models_than_fit_are_tried_in_turn_and_then_switch),
+        TEST(a_new_leader_goes_on_with_the_trials_of_a_deploy),
+        TEST(no_model_becomes_current_if_one_does_not_start),
+        TEST(a_deploy_that_others_keep_from_its_trials_is_tried_and_undone_later),
         TEST(a_revision_that_fits_no_node_is_undone),
         TEST(a_new_function_that_fits_no_node_is_untested),
         TEST(a_deploy_is_undone_if_no_node_is_in_use),
