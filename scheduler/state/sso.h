@@ -76,7 +76,7 @@ bool sso_binding_applies(const struct access_user *u, const struct access_bindin
  * NULL. */
 struct status sso_certificate_check(const struct access_user *u, const struct identity *who,
                                     uint64_t unix_ms, struct errmsg *msg);
-/* Returns the link of the token's creator if the token lapses before it expires, and otherwise NULL.
+/* Returns the link of the token's creator if the token lapses before it expires, or else NULL.
  * Only a login shows that the provider still admits the account. k may be NULL. */
 const struct sso_link *sso_token_lapse_find(const struct access *a, const struct access_token *k);
 /* DENIED if the token has lapsed. k may be NULL. */
