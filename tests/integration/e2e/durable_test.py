@@ -398,7 +398,7 @@ class Durable(ClusterCase):
         def deleted():
             """The schedule goes on, and an unfinished run prevents the deletion."""
             answer = self.cluster.skep("function", "delete", "clock", "--yes", check=False)
-            self.assertTrue(answer.returncode == DONE or b"have not finished" in answer.stderr, answer.stderr)
+            self.assertTrue(answer.returncode == DONE or b"not finished; wait for" in answer.stderr, answer.stderr)
             return answer.returncode == DONE
 
         wait_for(deleted, "the function is deleted between two runs", 60)

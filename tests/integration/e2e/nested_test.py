@@ -221,7 +221,7 @@ class Nested(ClusterCase):
         self.assertLessEqual({"front", "count"}, members())
         said = deploy("double poll", "--at-once")
         self.assertIn("front is deleted", said)
-        self.assertRegex(said, "warning: count .*have not finished.*skep function delete count")
+        self.assertRegex(said, "warning: count .*has not finished.*skep function delete count")
         self.assertEqual(members(), {"shell", "batched", "double", "poll", "count"})
         self.cluster.skep("cancel", "--function", "count")
         for name in members():
