@@ -298,16 +298,26 @@ static bool has_waited(struct core_time now, const struct function_state *f, uin
     return waited_us >= limit_us && waited_us - limit_us >= own_work_us(f);
 }
 
+/* The builder needs time to end before the trial does. */
+static uint64_t builder_wait_us(const struct function_spec *spec)
+{
+    const uint64_t half_us = spec->startup_timeout_ms * 1000 / 2;
+    return half_us < BUILDER_WAIT_US ? half_us : BUILDER_WAIT_US;
+}
+
+bool trial_start_staged_awaits_builder(const struct function_state *f, uint64_t waited_ms)
+{
+    return f->next == f->canary && f->pending_us != 0 && f->obstacles.boot_ms == 0 &&
+           waited_ms * 1000 >= builder_wait_us(&f->canary->revision->spec) && builder_withholds(f);
+}
+
 bool trial_start_awaits_builder(struct core_time now, const struct function_state *f)
 {
     if (f->current == nullptr || !trial_start_lacks_capacity(now, f) || f->pending_us == 0 ||
         f->obstacles.boot_ms != 0) {
         return false;
     }
-    /* The builder needs time to end before the trial does. */
-    const uint64_t half_us = f->current->spec.startup_timeout_ms * 1000 / 2;
-    return has_waited(now, f, half_us < BUILDER_WAIT_US ? half_us : BUILDER_WAIT_US) &&
-           builder_withholds(f);
+    return has_waited(now, f, builder_wait_us(&f->current->spec)) && builder_withholds(f);
 }
 
 static void requested_round(struct core *c, struct core_time now, struct function_state *f)

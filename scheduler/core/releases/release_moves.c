@@ -74,7 +74,8 @@ static uint64_t capacity_wait_ms(const struct function_state *f)
 }
 
 /* A revision stays untested only if others' work or a pool has withheld the capacity for all of
- * that time. It then gets its trial once it is current. */
+ * that time, or if a builder holds it, which ends only after the deploy. It then gets its trial
+ * once it is current. */
 static enum release_verdict staged_verdict(struct core_time now, const struct function_state *f)
 {
     const struct revision_state *s = f->canary;
@@ -92,7 +93,9 @@ static enum release_verdict staged_verdict(struct core_time now, const struct fu
     if (view.never_fits && view.lacking_ms >= NEVER_FITS_MS) {
         return RELEASE_BACK_CAPACITY;
     }
-    if (view.unready_ms < capacity_wait_ms(f)) {
+    const uint64_t waited_ms =
+        view.lacking_ms < view.unready_ms ? view.lacking_ms : view.unready_ms;
+    if (view.unready_ms < capacity_wait_ms(f) && !trial_start_staged_awaits_builder(f, waited_ms)) {
         return RELEASE_WAIT_INSTANCE;
     }
     const bool is_withheld = s->refused == 0 && f->release->lacking_why[0] != '\0' &&

@@ -456,9 +456,8 @@ static void a_trial_waits_for_the_work_of_others_for_the_startup_timeout(void **
     expect_function(w, "g", "start=idle start_why= trial=skipped trial_why=1 node");
 }
 
-static void a_trial_says_that_it_waits_for_a_builder(void **state)
+static void have_builder(struct world *w)
 {
-    struct world *w = *state;
     w->spec.timeout_ms = w->spec.startup_timeout_ms = 600000;
     w->spec.builder = BUILDER_DEPLOY;
     world_deploy(w, "skep.deploy", 9);
@@ -467,6 +466,27 @@ static void a_trial_says_that_it_waits_for_a_builder(void **state)
     expect_start(w, "a1 start i1 skep.deploy");
     w->spec.builder = BUILDER_NONE;
     w->spec.memory_bytes = WORLD_MEMORY;
+}
+
+static void a_staged_deploy_waits_only_briefly_for_a_builder(void **state)
+{
+    struct world *w = *state;
+    have_builder(w);
+    world_deploy(w, "g", 2);
+    world_deploy(w, "h", 3);
+    stage(w, "g", 4, 11, 0);
+    stage(w, "h", 5, 11, 2);
+    world_run(w, 10000);
+    expect_function(w, "g", " revision=02ab");
+    world_run(w, 30000);
+    expect_function(w, "g", " revision=04ab");
+    expect_function(w, "g", "trial=running trial_why=a builder holds the capacity");
+}
+
+static void a_trial_says_that_it_waits_for_a_builder(void **state)
+{
+    struct world *w = *state;
+    have_builder(w);
     deploy(w, "g", 2);
     world_run(w, 16000);
     expect_function(w, "g", "trial=running trial_why=a builder holds the capacity");
@@ -879,6 +899,7 @@ int main(void)
         TEST(a_trial_evicts_an_instance_that_has_idled_for_a_second),
         TEST(a_trial_leaves_a_minimum_alone),
         TEST(a_trial_waits_for_the_work_of_others_for_the_startup_timeout),
+        TEST(a_staged_deploy_waits_only_briefly_for_a_builder),
         TEST(a_trial_says_that_it_waits_for_a_builder),
         TEST(trials_take_turns_for_longer_than_one_startup_timeout),
         TEST(a_trial_waits_for_the_work_of_its_own_old_instance),
