@@ -574,6 +574,11 @@ class Sandboxes(Case):
         self.assertRaisesRegex(skep.Invalid, "gVisor has no GPUs.*SKEP_ALLOW_SHARED_KERNEL=1", self.isolation, gpu="any")
         self.assertEqual(self.isolation(gpu="any", isolation="cell"), "cell")
 
+    def test_a_sandbox_waits_for_the_probe_of_a_new_node(self) -> None:
+        self.offers["gvisor_pending"] = True
+        cluster.offers.cache_clear.side_effect = lambda: self.offers.update(gvisor=True, gvisor_pending=False)
+        self.assertEqual(self.isolation(), "gvisor")
+
     def test_the_variable_allows_a_cell_only_where_gvisor_is_impossible(self) -> None:
         with mock.patch.dict(os.environ, SKEP_ALLOW_SHARED_KERNEL="1"):
             self.assertEqual(self.isolation(), "cell")

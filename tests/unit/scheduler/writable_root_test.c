@@ -11,6 +11,7 @@
 #include "common/manifest/sizes.h"
 #include "common/manifest/step_needs.h"
 #include "proto/codec.h"
+#include "proto/node_checks.h"
 #include "tests/unit/scheduler/world.h"
 
 #include <string.h>
@@ -137,7 +138,7 @@ static void offers_come_from_the_nodes_that_a_namespace_may_use(void **state)
     struct world *w = *state;
     expect_offers(w, "",
                   "writable_root=false gvisor=false python= architecture=x86-64 gateway= "
-                  "read_only_steps=true");
+                  "gvisor_pending=false read_only_steps=true");
     agent_open(w, 2);
     agent_register(
         w, 2,
@@ -156,6 +157,14 @@ static void offers_come_from_the_nodes_that_a_namespace_may_use(void **state)
     expect_offers(w, "lab", "writable_root=true gvisor=true");
 }
 
+static void offers_tell_that_a_node_still_probes_gvisor(void **state)
+{
+    struct world *w = *state;
+    agent_open(w, 2);
+    agent_register(w, 2, &(struct node_register){.gvisor_why = NODE_CHECKS_GVISOR_PENDING});
+    expect_offers(w, "", "gvisor_pending=true");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -164,6 +173,8 @@ int main(void)
                                         world_teardown),
         cmocka_unit_test_setup_teardown(a_burst_waits_for_the_capable_node, setup, world_teardown),
         cmocka_unit_test_setup_teardown(offers_come_from_the_nodes_that_a_namespace_may_use, setup,
+                                        world_teardown),
+        cmocka_unit_test_setup_teardown(offers_tell_that_a_node_still_probes_gvisor, setup,
                                         world_teardown),
         cmocka_unit_test_setup_teardown(the_key_waits_for_a_capable_node, setup, world_teardown),
     };

@@ -6,6 +6,7 @@ import contextlib
 import functools
 import os
 import re
+import time
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
@@ -17,6 +18,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 NAMESPACE_VARIABLE = "SKEP_NAMESPACE"
+_PROBE_SECONDS_MAX = 180  # as GVISOR_PROBE_MS_MAX
 
 
 @functools.lru_cache(maxsize=None)
@@ -109,6 +111,11 @@ def lock_ending() -> str:
 
 
 def has_gvisor() -> bool:
+    """Waits for a node that has just started and still probes gVisor."""
+    deadline = time.monotonic() + _PROBE_SECONDS_MAX
+    while not offers()["gvisor"] and offers().get("gvisor_pending") and time.monotonic() < deadline:
+        time.sleep(0.1)
+        offers.cache_clear()
     return bool(offers()["gvisor"])
 
 

@@ -83,10 +83,7 @@ def _refuse_shared_kernel(has_gpu: bool) -> NoReturn:
     if has_gpu:
         problem = "gVisor has no GPUs; omit gpu="
     else:
-        problem = (
-            "no node offers gVisor; install runsc on a node whose agent runs as root, "
-            "or try again if that agent has just started"
-        )
+        problem = "no node offers gVisor; install runsc on a node whose agent runs as root"
         cluster.offers.cache_clear()  # The next attempt may find such a node.
     raise skep.Invalid(
         f"{place.caller()}: a sandbox needs gVisor, but {problem}. To let code that you trust "
