@@ -18,7 +18,7 @@ has_login() {
 # A login also serves the other repositories of its server, since submodules with relative URLs inherit it.
 store() {
     if [ -z "${login%%:*}" ]; then # Git takes no empty name from a helper.
-        echo "error: the login for $server${path%%[?#]*} has no user name; write one before the colon" >&2
+        echo "error: the login for $server${path%%[?#]*} has no user name, so write one before the colon" >&2
         exit 1
     fi
     file=$(mktemp "$SKEP_GIT_FOLDER/login.XXXXXXXX") || exit

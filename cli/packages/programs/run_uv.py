@@ -77,7 +77,7 @@ def git_login_take(url: str) -> str | None:
     parts = urlsplit(without_revision(url))
     login, _, host = parts.netloc.rpartition("@")
     if login.startswith(":"):
-        raise Refused(f"the login for {host}{parts.path} has no user name; write one before the colon")
+        raise Refused(f"the login for {host}{parts.path} has no user name, so write one before the colon")
     environ = {**os.environ, "SKEP_GIT_URLS": f"{parts.scheme[4:]}://{quote(login, safe=':%')}@{host}{parts.path}"}
     stored = subprocess.run(["/bin/sh", f"{environ['SKEP_GIT_FOLDER']}/git", "--skep-store"], env=environ).returncode == 0
     return url.replace(f"{login}@", "", 1) if stored else None
