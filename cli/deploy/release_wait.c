@@ -1,5 +1,6 @@
 #include "cli/deploy/release_wait.h"
 
+#include "cli/common/builder_files.h"
 #include "cli/common/cli.h"
 #include "cli/deploy/start_wait.h"
 #include "common/clock.h"
@@ -161,6 +162,13 @@ static bool is_over(struct followed *f, const struct record *r, int *code)
             "or skep release abort %s",
             f->revision, record_value(r, "share"), f->function, f->function);
         *code = CLI_DONE;
+    } else if (builder_own() != BUILDER_NONE && record_is(r, "awaits_builder", "true")) {
+        start_wait_tell(f->function,
+                        "a builder holds the capacity that a trial needs, so the trials run after "
+                        "this command, and the new revisions become current only if they pass; see "
+                        "skep release status %s, and add capacity or pass --no-trial",
+                        f->function);
+        *code = CLI_UNKNOWN;
     } else {
         progress_tell(f, r);
         return false;

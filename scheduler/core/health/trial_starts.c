@@ -10,6 +10,7 @@
 #include "scheduler/core/model/node_snapshots.h"
 #include "scheduler/core/model/nodes.h"
 #include "scheduler/core/model/revision_notes.h"
+#include "scheduler/core/releases/release_runs.h"
 #include "scheduler/core/scaling/demand.h"
 #include "scheduler/core/scaling/pool_fit.h"
 #include "scheduler/core/scaling/prefetch.h"
@@ -305,19 +306,22 @@ static uint64_t builder_wait_us(const struct function_spec *spec)
     return half_us < BUILDER_WAIT_US ? half_us : BUILDER_WAIT_US;
 }
 
-bool trial_start_staged_awaits_builder(const struct function_state *f, uint64_t waited_ms)
+static bool has_waited_for_builder(struct core_time now, const struct function_state *f)
 {
-    return f->next == f->canary && f->pending_us != 0 && f->obstacles.boot_ms == 0 &&
-           waited_ms * 1000 >= builder_wait_us(&f->canary->revision->spec) && builder_withholds(f);
+    if (f->canary == nullptr) {
+        return f->current != nullptr && trial_start_lacks_capacity(now, f) &&
+               has_waited(now, f, builder_wait_us(&f->current->spec));
+    }
+    const struct release_run *run = f->release;
+    const uint64_t since_us = run->lacking_us > run->ready_us ? run->lacking_us : run->ready_us;
+    return release_is_staged(f) && f->next == f->canary && run->lacking_us != 0 &&
+           now.mono_us - since_us >= builder_wait_us(&f->canary->revision->spec);
 }
 
 bool trial_start_awaits_builder(struct core_time now, const struct function_state *f)
 {
-    if (f->current == nullptr || !trial_start_lacks_capacity(now, f) || f->pending_us == 0 ||
-        f->obstacles.boot_ms != 0) {
-        return false;
-    }
-    return has_waited(now, f, builder_wait_us(&f->current->spec)) && builder_withholds(f);
+    return f->pending_us != 0 && f->obstacles.boot_ms == 0 && has_waited_for_builder(now, f) &&
+           builder_withholds(f);
 }
 
 static void requested_round(struct core *c, struct core_time now, struct function_state *f)

@@ -66,10 +66,9 @@ bool trial_start_is_alone(const struct core *c, const struct function_state *f);
 bool trial_start_wants_machine(const struct core *c, const struct function_state *f);
 /* Whether the requested start has lacked capacity for more than a moment. */
 bool trial_start_lacks_capacity(struct core_time now, const struct function_state *f);
-/* Whether the requested start can get capacity only once a deploy's builder has ended. */
+/* Whether the requested start, or the staged revision, can get capacity only once a deploy's
+ * builder has ended. */
 bool trial_start_awaits_builder(struct core_time now, const struct function_state *f);
-/* The same for the staged revision of f, which has lacked capacity for that long. */
-bool trial_start_staged_awaits_builder(const struct function_state *f, uint64_t waited_ms);
 /* Whether the requested start has failed, and neither a rollback nor trial_start_end has
  * followed. */
 bool trial_start_has_failed(const struct function_state *f);

@@ -119,6 +119,9 @@ static void release_row(const struct core *c, struct table *t, const struct cata
     const bool has_error = f != nullptr && f->release != nullptr && gate_reads_words(c, k->name);
     put(t, "error", VALUE_TEXT, has_error ? gate_error_shown(c, k->name, f->release->error) : "");
     put(t, "waits_for", VALUE_TEXT, waits_for);
+    if (f != nullptr && f->canary != nullptr && release_moves_await_builder(t->now, f)) {
+        put_bool(t, "awaits_builder", true);
+    }
     put_figures(t, f, r);
     put_others(c, t, f);
     char instance[ID_STRING_BYTES] = "";

@@ -74,8 +74,7 @@ static uint64_t capacity_wait_ms(const struct function_state *f)
 }
 
 /* A revision stays untested only if others' work or a pool has withheld the capacity for all of
- * that time, or if a builder holds it, which ends only after the deploy. It then gets its trial
- * once it is current. */
+ * that time. It then gets its trial once it is current. */
 static enum release_verdict staged_verdict(struct core_time now, const struct function_state *f)
 {
     const struct revision_state *s = f->canary;
@@ -93,9 +92,7 @@ static enum release_verdict staged_verdict(struct core_time now, const struct fu
     if (view.never_fits && view.lacking_ms >= NEVER_FITS_MS) {
         return RELEASE_BACK_CAPACITY;
     }
-    const uint64_t waited_ms =
-        view.lacking_ms < view.unready_ms ? view.lacking_ms : view.unready_ms;
-    if (view.unready_ms < capacity_wait_ms(f) && !trial_start_staged_awaits_builder(f, waited_ms)) {
+    if (view.unready_ms < capacity_wait_ms(f)) {
         return RELEASE_WAIT_INSTANCE;
     }
     const bool is_withheld = s->refused == 0 && f->release->lacking_why[0] != '\0' &&
@@ -109,9 +106,8 @@ static enum release_verdict newcomer_verdict(const struct core *c, struct core_t
                                              const struct function_state *f)
 {
     const bool cannot_start =
-        release_group_splits(f->release_group)
-            ? trial_state(c, now, f) == TRIAL_WAITING || trial_start_lacks_capacity(now, f)
-            : trial_start_awaits_builder(now, f);
+        release_group_splits(f->release_group) &&
+        (trial_state(c, now, f) == TRIAL_WAITING || trial_start_lacks_capacity(now, f));
     if (revision_proof(f, f->current) == PROOF_SERVED ||
         f->trial_start.state == TRIAL_START_SKIPPED || cannot_start) {
         return RELEASE_GO_DONE;
@@ -368,6 +364,15 @@ void release_moves_tick(struct core *c, struct core_time now, struct function_st
 }
 
 /* ---- For people ---- */
+
+bool release_moves_await_builder(struct core_time now, const struct function_state *f)
+{
+    const struct function_state *g = release_is_staged(f) ? f->release_group->members : nullptr;
+    while (g != nullptr && !trial_start_awaits_builder(now, g)) {
+        g = g->member_next;
+    }
+    return g != nullptr;
+}
 
 static void wait_explain(struct core_time now, const struct function_state *f,
                          enum release_verdict verdict, char *out, size_t size)

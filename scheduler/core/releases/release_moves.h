@@ -11,6 +11,8 @@ void release_moves_tick(struct core *c, struct core_time now, struct function_st
  * whether it is gradual. The lists are in the arena. */
 void release_moves_end(const struct function_state *f, uint32_t state, struct arena *a,
                        struct command_release_move *m);
+/* Whether f's open release is staged, and one of its trials needs the capacity of a builder. */
+bool release_moves_await_builder(struct core_time now, const struct function_state *f);
 /* What the function's open release waits for. */
 void release_moves_explain(const struct core *c, struct core_time now,
                            const struct function_state *f, char out[REASON_BYTES_MAX]);

@@ -468,19 +468,46 @@ static void have_builder(struct world *w)
     w->spec.memory_bytes = WORLD_MEMORY;
 }
 
-static void a_staged_deploy_waits_only_briefly_for_a_builder(void **state)
+/* The deploy's own builder ends only when it learns that it is in the way. */
+static void stage_beside_builder(struct world *w, bool h_is_new)
 {
-    struct world *w = *state;
     have_builder(w);
     world_deploy(w, "g", 2);
-    world_deploy(w, "h", 3);
+    if (!h_is_new) {
+        world_deploy(w, "h", 3);
+    }
     stage(w, "g", 4, 11, 0);
     stage(w, "h", 5, 11, 2);
-    world_run(w, 10000);
+    world_run(w, 60000);
     expect_function(w, "g", " revision=02ab");
-    world_run(w, 30000);
+    user_query(w, 3, "releases", "g");
+    expect_records(w, "awaits_builder=true");
+    agent_ended(w, 1, 1, STATUS_OK, "");
+}
+
+static void a_staged_deploy_is_tried_once_its_builder_has_ended(void **state)
+{
+    struct world *w = *state;
+    stage_beside_builder(w, false);
+    run_with_broken(w, 0);
     expect_function(w, "g", " revision=04ab");
-    expect_function(w, "g", "trial=running trial_why=a builder holds the capacity");
+}
+
+static void a_builder_does_not_let_a_broken_sibling_pass(void **state)
+{
+    struct world *w = *state;
+    stage_beside_builder(w, false);
+    run_with_broken(w, 5);
+    expect_function(w, "g", " revision=02ab");
+}
+
+static void a_builder_does_not_let_a_broken_new_function_pass(void **state)
+{
+    struct world *w = *state;
+    stage_beside_builder(w, true);
+    run_with_broken(w, 5);
+    expect_function(w, "g", " revision=02ab");
+    expect_function(w, "h", "start=failed");
 }
 
 static void a_trial_says_that_it_waits_for_a_builder(void **state)
@@ -899,7 +926,9 @@ int main(void)
         TEST(a_trial_evicts_an_instance_that_has_idled_for_a_second),
         TEST(a_trial_leaves_a_minimum_alone),
         TEST(a_trial_waits_for_the_work_of_others_for_the_startup_timeout),
-        TEST(a_staged_deploy_waits_only_briefly_for_a_builder),
+        TEST(a_staged_deploy_is_tried_once_its_builder_has_ended),
+        TEST(a_builder_does_not_let_a_broken_sibling_pass),
+        TEST(a_builder_does_not_let_a_broken_new_function_pass),
         TEST(a_trial_says_that_it_waits_for_a_builder),
         TEST(trials_take_turns_for_longer_than_one_startup_timeout),
         TEST(a_trial_waits_for_the_work_of_its_own_old_instance),
