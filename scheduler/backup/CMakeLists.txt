@@ -7,6 +7,7 @@ skep_library(scheduler_backup
     object_store.c
     s3.c
     s3_list.c
+    s3_removal.c
     s3_sign.c
     s3_versions.c
     target.c

@@ -8,8 +8,8 @@
 #include "common/store/chunks.h"
 #include "scheduler/backup/curl_lib.h"
 #include "scheduler/backup/instance_role.h"
+#include "scheduler/backup/s3_internal.h"
 #include "scheduler/backup/s3_sign.h"
-#include "scheduler/backup/s3_versions.h"
 
 #include <errno.h>
 #include <openssl/evp.h>
@@ -20,15 +20,11 @@
 #include <strings.h>
 #include <unistd.h>
 
-#define PROBE_NAME ".skep-write-test"
-
 enum {
-    URL_BYTES = CONFIG_PATH_BYTES_MAX + S3_TOKEN_BYTES_MAX * 3 + 512,
     CONNECT_S = 10,
     SLOW_S = 60, /* slower than SLOW_BYTES_S for so long: given up */
     SLOW_BYTES_S = 1024,
     HASH_BYTES = 1 << 20,
-    PAGES_MAX = 100,
     HTTP_NOT_IMPLEMENTED = 501,
     HTTP_OK = 200,
     HTTP_PARTIAL_CONTENT = 206,
@@ -44,27 +40,6 @@ enum {
 /* The SHA-256 of no bytes. */
 static const char nothing_digest[] =
     "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
-
-struct s3 {
-    CURL *curl;
-    char base[CONFIG_PATH_BYTES_MAX + 1];   /* ENDPOINT/BUCKET */
-    char prefix[CONFIG_PATH_BYTES_MAX + 1]; /* of keys; ends in a slash when not empty */
-    char region[CONFIG_PATH_BYTES_MAX + 1];
-    const char *method; /* of the prepared request */
-    uint64_t *position; /* in its upload or download; each try resets it; may be NULL */
-    char url[URL_BYTES];
-    const char *ca;      /* of the configuration */
-    const char *ca_text; /* likewise */
-    int ca_fd;           /* of its file, once ca_path is set */
-    char ca_path[CURL_LIB_CA_PATH_BYTES];
-    struct s3_credentials credentials;
-    bool uses_role;
-    struct instance_role role;
-    const atomic_bool *canceled;
-    struct buffer answer;
-    bool answer_long;
-    char error[CURL_ERROR_SIZE];
-};
 
 /* What a PUT reads. */
 struct body {
@@ -178,7 +153,7 @@ static int on_progress(void *arg, curl_off_t, curl_off_t, curl_off_t, curl_off_t
     return atomic_load(s->canceled) ? 1 : 0;
 }
 
-static void prepare(struct s3 *s, const char *url)
+void s3_prepare(struct s3 *s, const char *url)
 {
     CURL *c = s->curl;
     curl_lib.easy_reset(c);
@@ -328,10 +303,22 @@ static struct status perform(struct s3 *s, const char *what, const char *body_di
     return st;
 }
 
+struct status s3_send(struct s3 *s, const char *what, struct errmsg *msg)
+{
+    return perform(s, what, nothing_digest, nullptr, msg);
+}
+
+bool s3_is_refusal(const struct s3 *s, struct status st)
+{
+    long http = 0;
+    (void)curl_lib.easy_getinfo(s->curl, CURLINFO_RESPONSE_CODE, &http);
+    return http == HTTP_NOT_IMPLEMENTED || st.code == STATUS_DENIED ||
+           st.code == STATUS_NOT_FOUND || st.code == STATUS_IO || st.code == STATUS_UNSUPPORTED;
+}
+
 /* ---- Verbs ---- */
 
-/* An element's text with the five entities that XML has of its own. */
-static void unescape(char *text)
+void s3_unescape(char *text)
 {
     static const struct {
         const char *entity;
@@ -357,7 +344,7 @@ static void unescape(char *text)
 /* Of keys that begin with `ours`. */
 static struct status page_get(struct s3 *s, const char *ours, const char *token, struct errmsg *msg)
 {
-    char url[URL_BYTES];
+    char url[S3_URL_BYTES];
     char *next = curl_lib.easy_escape(s->curl, token, 0);
     char *prefix = curl_lib.easy_escape(s->curl, ours, 0);
     struct status st = status_fail(msg, STATUS_NOMEM, "out of memory");
@@ -366,9 +353,9 @@ static struct status page_get(struct s3 *s, const char *ours, const char *token,
         (void)snprintf(url, sizeof url, "%s?%s%s%slist-type=2&prefix=%s", s->base,
                        token[0] != '\0' ? "continuation-token=" : "", next,
                        token[0] != '\0' ? "&" : "", prefix);
-        prepare(s, url);
+        s3_prepare(s, url);
         (void)curl_lib.easy_setopt(s->curl, CURLOPT_HTTPGET, 1L);
-        st = perform(s, "list the bucket", nothing_digest, nullptr, msg);
+        st = s3_send(s, "list the bucket", msg);
     }
     curl_lib.free(next);
     curl_lib.free(prefix);
@@ -385,7 +372,7 @@ struct status s3_list(struct s3 *s, const char *start, struct target_visitor v, 
         if (token[0] == '\0') {
             return status_ok();
         }
-        unescape(token);
+        s3_unescape(token);
     }
     return status_fail(msg, STATUS_LIMIT, "the bucket's list has over %d pages", LIST_PAGES_MAX);
 }
@@ -420,7 +407,7 @@ static struct status body_digest(const struct s3 *s3, const struct body *b, cons
 
 static void prepare_put(struct s3 *s, const char *url, struct body *body)
 {
-    prepare(s, url);
+    s3_prepare(s, url);
     s->method = "PUT";
     s->position = &body->at;
     (void)curl_lib.easy_setopt(s->curl, CURLOPT_UPLOAD, 1L);
@@ -453,7 +440,7 @@ static struct status checksums_compute(const struct s3 *s, const struct body *bo
 
 struct status s3_put(struct s3 *s, const char *name, int fd, uint64_t bytes, struct errmsg *msg)
 {
-    char url[URL_BYTES], what[TARGET_PATH_BYTES + 16];
+    char url[S3_URL_BYTES], what[TARGET_PATH_BYTES + 16];
     struct body body = {.fd = fd, .size = bytes};
     struct s3_checksums sums;
     TRY(checksums_compute(s, &body, &sums, msg));
@@ -493,7 +480,7 @@ static struct status post(struct s3 *s, const char *url, const char *what, struc
     struct curl_slist *headers = nullptr;
     TRY(digest_of(&body, 1, &digest));
     digest_format(&digest, hex);
-    prepare(s, url);
+    s3_prepare(s, url);
     s->method = "POST";
     header_add(&headers, body.size > 0 ? "Content-Type: application/xml"
                                        : "Content-Type: application/octet-stream");
@@ -510,7 +497,7 @@ static struct status post(struct s3 *s, const char *url, const char *what, struc
 static struct status part_put(struct s3 *s, struct s3_upload *u, unsigned number, struct body *body,
                               struct errmsg *msg)
 {
-    char url[URL_BYTES], what[TARGET_PATH_BYTES + 32], line[S3_ETAG_BYTES + 96];
+    char url[S3_URL_BYTES], what[TARGET_PATH_BYTES + 32], line[S3_ETAG_BYTES + 96];
     struct s3_checksums sums;
     TRY(checksums_compute(s, body, &sums, msg));
     (void)snprintf(url, sizeof url, "%s/%s%s?partNumber=%u&uploadId=%s", s->base, s->prefix,
@@ -531,11 +518,11 @@ static struct status part_put(struct s3 *s, struct s3_upload *u, unsigned number
 static struct status upload_begin(struct s3 *s, struct s3_upload *u, struct errmsg *msg)
 {
     static const char head[] = "<CompleteMultipartUpload>";
-    char url[URL_BYTES], id[S3_TOKEN_BYTES_MAX];
+    char url[S3_URL_BYTES], id[S3_TOKEN_BYTES_MAX];
     (void)snprintf(url, sizeof url, "%s/%s%s?uploads=", s->base, s->prefix, u->name);
     TRY(post(s, url, "begin a multipart upload", bytes_of("", 0), msg));
     s3_element(bytes_of(s->answer.data, s->answer.size), "UploadId", id, sizeof id);
-    unescape(id);
+    s3_unescape(id);
     u->id = id[0] != '\0' ? curl_lib.easy_escape(s->curl, id, 0) : nullptr;
     if (u->id == nullptr) {
         return status_fail(msg, STATUS_CORRUPT, "the bucket gave the multipart upload no ID");
@@ -553,7 +540,7 @@ struct status s3_upload_part(struct s3 *s, struct s3_upload *u, int fd, uint64_t
 struct status s3_upload_complete(struct s3 *s, struct s3_upload *u, struct errmsg *msg)
 {
     static const char tail[] = "</CompleteMultipartUpload>";
-    char url[URL_BYTES];
+    char url[S3_URL_BYTES];
     TRY(buffer_append(&u->listing, tail, sizeof tail - 1));
     (void)snprintf(url, sizeof url, "%s/%s%s?uploadId=%s", s->base, s->prefix, u->name, u->id);
     TRY(post(s, url, "complete a multipart upload", bytes_of(u->listing.data, u->listing.size),
@@ -566,15 +553,14 @@ struct status s3_upload_complete(struct s3 *s, struct s3_upload *u, struct errms
 void s3_upload_close(struct s3 *s, struct s3_upload *u)
 {
     if (u->id != nullptr) {
-        char url[URL_BYTES];
+        char url[S3_URL_BYTES];
         (void)snprintf(url, sizeof url, "%s/%s%s?uploadId=%s", s->base, s->prefix, u->name, u->id);
-        prepare(s, url);
+        s3_prepare(s, url);
         s->method = "DELETE";
         /* Also a scheduler that stops aborts the upload, since the bucket charges for the parts. */
         (void)curl_lib.easy_setopt(s->curl, CURLOPT_NOPROGRESS, 1L);
         (void)curl_lib.easy_setopt(s->curl, CURLOPT_TIMEOUT, (long)CONNECT_S);
-        (void)!status_is_ok(
-            perform(s, "abort a multipart upload", nothing_digest, nullptr, nullptr));
+        (void)!status_is_ok(s3_send(s, "abort a multipart upload", nullptr));
     }
     curl_lib.free(u->id);
     u->id = nullptr;
@@ -610,11 +596,11 @@ static size_t on_download(char *data, size_t one, size_t size, void *arg)
 struct status s3_get(struct s3 *s, const char *name, size_t bytes, struct backup_sink sink,
                      struct errmsg *msg)
 {
-    char url[URL_BYTES], what[TARGET_PATH_BYTES + 16];
+    char url[S3_URL_BYTES], what[TARGET_PATH_BYTES + 16];
     struct download d = {.s3 = s, .sink = sink};
     (void)snprintf(url, sizeof url, "%s/%s%s", s->base, s->prefix, name);
     (void)snprintf(what, sizeof what, "GET %s", name);
-    prepare(s, url);
+    s3_prepare(s, url);
     s->position = &d.at;
     (void)curl_lib.easy_setopt(s->curl, CURLOPT_WRITEFUNCTION, on_download);
     (void)curl_lib.easy_setopt(s->curl, CURLOPT_WRITEDATA, &d);
@@ -623,7 +609,7 @@ struct status s3_get(struct s3 *s, const char *name, size_t bytes, struct backup
         (void)snprintf(range, sizeof range, "0-%zu", bytes - 1);
         (void)curl_lib.easy_setopt(s->curl, CURLOPT_RANGE, range);
     }
-    struct status st = perform(s, what, nothing_digest, nullptr, msg);
+    struct status st = s3_send(s, what, msg);
     long http = 0;
     (void)curl_lib.easy_getinfo(s->curl, CURLINFO_RESPONSE_CODE, &http);
     if (http == HTTP_BAD_RANGE) {
@@ -633,109 +619,7 @@ struct status s3_get(struct s3 *s, const char *name, size_t bytes, struct backup
                                   : status_fail(msg, d.status.code, "%s: %s", what, d.msg.text);
 }
 
-/* ---- Removal ---- */
-
-/* Appends NAME=VALUE& unless the value is empty. */
-static void parameter_add(const struct s3 *s, char url[URL_BYTES], const char *name,
-                          const char *value)
-{
-    if (value[0] != '\0') {
-        char *escaped = mem_must(curl_lib.easy_escape(s->curl, value, 0));
-        const size_t used = strlen(url);
-        (void)snprintf(url + used, URL_BYTES - used, "%s=%s&", name, escaped);
-        curl_lib.free(escaped);
-    }
-}
-
-/* Leaves a page of ListObjectVersions in s->answer. The markers are empty for the first page. */
-static struct status versions_page_get(struct s3 *s, const char *key_prefix, const char *next_key,
-                                       const char *next_version, struct errmsg *msg)
-{
-    char url[URL_BYTES];
-    (void)snprintf(url, sizeof url, "%s?", s->base);
-    parameter_add(s, url, "key-marker", next_key);
-    parameter_add(s, url, "prefix", key_prefix);
-    parameter_add(s, url, "version-id-marker", next_version);
-    (void)snprintf(url + strlen(url), sizeof url - strlen(url), "versions=");
-    prepare(s, url);
-    return perform(s, "list the bucket's versions", nothing_digest, nullptr, msg);
-}
-
-static size_t on_delete_header(char *line, size_t, size_t size, void *arg)
-{
-    static const char marker[] = "x-amz-delete-marker: true";
-    bool *versioned = arg;
-    *versioned =
-        *versioned || (size >= sizeof marker && strncasecmp(line, marker, sizeof marker - 1) == 0);
-    return size;
-}
-
-/* With versioning, this only creates a delete marker, even for a missing object, and sets
- * *versioned. */
-static struct status current_remove(struct s3 *s, const char *name, bool *versioned,
-                                    struct errmsg *msg)
-{
-    char url[URL_BYTES], what[TARGET_PATH_BYTES + 16];
-    (void)snprintf(url, sizeof url, "%s/%s%s", s->base, s->prefix, name);
-    (void)snprintf(what, sizeof what, "DELETE %s", name);
-    prepare(s, url);
-    s->method = "DELETE";
-    (void)curl_lib.easy_setopt(s->curl, CURLOPT_HEADERFUNCTION, on_delete_header);
-    (void)curl_lib.easy_setopt(s->curl, CURLOPT_HEADERDATA, versioned);
-    const struct status st = perform(s, what, nothing_digest, nullptr, msg);
-    return st.code == STATUS_NOT_FOUND ? status_ok() : st;
-}
-
-/* Deletes the page's elements of that key, up to the first failure. */
-static struct status listed_remove(struct s3 *s, struct bytes page, const char *element,
-                                   const char *key)
-{
-    char url[URL_BYTES], id[S3_TOKEN_BYTES_MAX];
-    while (s3_versions_next(&page, element, key, id)) {
-        unescape(id);
-        char *escaped = mem_must(curl_lib.easy_escape(s->curl, id, 0));
-        const int size = snprintf(url, sizeof url, "%s/%s?versionId=%s", s->base, key, escaped);
-        curl_lib.free(escaped);
-        if (size < 0 || (size_t)size >= sizeof url) {
-            return status_of(STATUS_LIMIT);
-        }
-        prepare(s, url);
-        s->method = "DELETE";
-        TRY(perform(s, "delete a version", nothing_digest, nullptr, nullptr));
-    }
-    return status_ok();
-}
-
-/* The delete markers go last: without them, a version that stays would be current again. */
-static struct status versions_remove(struct s3 *s, const char *name)
-{
-    char key[sizeof s->prefix + TARGET_PATH_BYTES];
-    (void)snprintf(key, sizeof key, "%s%s", s->prefix, name);
-    TRY(versions_page_get(s, key, "", "", nullptr));
-    struct buffer listing = s->answer;
-    s->answer = (struct buffer){};
-    const struct bytes page = bytes_of(listing.data, listing.size);
-    char truncated[sizeof "true"];
-    s3_element(page, "IsTruncated", truncated, sizeof truncated);
-    struct status st = listed_remove(s, page, "Version", key);
-    if (status_is_ok(st) && strcmp(truncated, "true") != 0) {
-        st = listed_remove(s, page, "DeleteMarker", key);
-    }
-    buffer_close(&listing);
-    return st;
-}
-
-struct status s3_remove(struct s3 *s, const char *name, struct errmsg *msg)
-{
-    bool versioned = false;
-    TRY(current_remove(s, name, &versioned, msg));
-    if (versioned) {
-        /* Object Lock or a policy may refuse this on purpose. s3_versions_find reports the backups
-         * that stay. */
-        status_ignore(versions_remove(s, name));
-    }
-    return status_ok();
-}
+/* ---- The probe ---- */
 
 /* Credentials that cannot delete still store backups, and backup_fails reports the deletions. */
 struct status s3_probe(struct s3 *s, struct errmsg *msg)
@@ -745,90 +629,11 @@ struct status s3_probe(struct s3 *s, struct errmsg *msg)
     if (fd < 0) {
         return status_fail(msg, STATUS_IO, "create an in-memory file: %s", strerror(errno));
     }
-    TRY(s3_put(s, PROBE_NAME, fd, sizeof text - 1, msg));
-    char url[URL_BYTES];
-    (void)snprintf(url, sizeof url, "%s/%s" PROBE_NAME, s->base, s->prefix);
-    prepare(s, url);
-    const struct status read = perform(s, "GET " PROBE_NAME, nothing_digest, nullptr, msg);
-    (void)!status_is_ok(s3_remove(s, PROBE_NAME, nullptr));
+    TRY(s3_put(s, S3_PROBE_NAME, fd, sizeof text - 1, msg));
+    char url[S3_URL_BYTES];
+    (void)snprintf(url, sizeof url, "%s/%s" S3_PROBE_NAME, s->base, s->prefix);
+    s3_prepare(s, url);
+    const struct status read = s3_send(s, "GET " S3_PROBE_NAME, msg);
+    (void)!status_is_ok(s3_remove(s, S3_PROBE_NAME, nullptr));
     return read.code == STATUS_NOT_FOUND ? status_ok() : read; /* Another probe has removed it. */
-}
-
-/* ---- Old versions ---- */
-
-/* Whether the last request failed because the service lacks the operation or the credentials lack
- * the permission. */
-static bool is_refusal(const struct s3 *s, struct status st)
-{
-    long http = 0;
-    (void)curl_lib.easy_getinfo(s->curl, CURLINFO_RESPONSE_CODE, &http);
-    return http == HTTP_NOT_IMPLEMENTED || st.code == STATUS_DENIED ||
-           st.code == STATUS_NOT_FOUND || st.code == STATUS_IO || st.code == STATUS_UNSUPPORTED;
-}
-
-static struct status lifecycle_get(struct s3 *s, struct errmsg *msg)
-{
-    char url[URL_BYTES];
-    (void)snprintf(url, sizeof url, "%s?lifecycle=", s->base);
-    prepare(s, url);
-    return perform(s, "get the lifecycle rules", nothing_digest, nullptr, msg);
-}
-
-struct status s3_expiry_ms(struct s3 *s, const char *start, uint64_t *ms, struct errmsg *msg)
-{
-    char key_prefix[sizeof s->prefix + TARGET_PATH_BYTES];
-    (void)snprintf(key_prefix, sizeof key_prefix, "%s%s", s->prefix, start);
-    const struct status st = lifecycle_get(s, msg);
-    if (status_is_ok(st)) {
-        *ms = s3_versions_expiry_ms(bytes_of(s->answer.data, s->answer.size), key_prefix);
-    }
-    return is_refusal(s, st) ? status_ok() : st;
-}
-
-static struct status rules_get(struct s3 *s, const char *key_prefix, struct s3_versions *v,
-                               struct errmsg *msg)
-{
-    const struct status st = lifecycle_get(s, msg);
-    if (status_is_ok(st)) {
-        v->rule_days = s3_versions_rule_days(bytes_of(s->answer.data, s->answer.size), key_prefix);
-    }
-    v->rules_unread = st.code == STATUS_DENIED;
-    return is_refusal(s, st) ? status_ok() : st;
-}
-
-static struct status versions_list(struct s3 *s, const char *key_prefix, struct s3_versions *v,
-                                   struct errmsg *msg)
-{
-    for (unsigned page = 0; page < PAGES_MAX; page++) {
-        TRY(versions_page_get(s, key_prefix, v->next_key, v->next_version, msg));
-        TRY(s3_versions_parse(v, bytes_of(s->answer.data, s->answer.size), s->prefix, msg));
-        if (v->next_key[0] == '\0') {
-            return status_ok();
-        }
-        unescape(v->next_key);
-        unescape(v->next_version);
-    }
-    return v->count > 0 ? status_ok()
-                        : status_fail(msg, STATUS_LIMIT,
-                                      "the listing of versions has over %d pages", PAGES_MAX);
-}
-
-struct status s3_versions_find(const struct config_backup *config, const atomic_bool *canceled,
-                               struct s3_versions *v, struct errmsg *msg)
-{
-    struct s3 *s = nullptr;
-    struct status st = s3_open(&s, config, canceled, msg);
-    if (s == nullptr) {
-        return st;
-    }
-    char key_prefix[sizeof s->prefix + sizeof v->cluster->text + 1];
-    (void)snprintf(key_prefix, sizeof key_prefix, "%s%s-", s->prefix, v->cluster->text);
-    st = rules_get(s, key_prefix, v, msg);
-    st = status_is_ok(st) ? versions_list(s, key_prefix, v, msg) : st;
-    if (is_refusal(s, st)) {
-        st = config->without_payloads ? status_ok()
-                                      : current_remove(s, PROBE_NAME, &v->unlisted, msg);
-    }
-    s3_close(s);
-    return st;
 }

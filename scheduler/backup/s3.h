@@ -37,7 +37,8 @@ void s3_upload_close(struct s3 *s, struct s3_upload *u);
 /* As target_get_start; with 0 bytes, as target_get. */
 struct status s3_get(struct s3 *s, const char *name, size_t bytes, struct backup_sink sink,
                      struct errmsg *msg);
-/* With versioning, also deletes the file's versions, as far as the bucket allows that. */
+/* With versioning, also deletes the file's versions, as far as the bucket allows that. A
+ * version that stays is no failure: the first such reason since s3_open is logged. */
 struct status s3_remove(struct s3 *s, const char *name, struct errmsg *msg);
 /* Checks that the credentials can write and read under the prefix, with a small object that is then
  * deleted. */

@@ -1,7 +1,7 @@
 /* In a bucket with versioning, a deleted backup can stay as an old version. This module decodes the
  * bucket's listing of versions and its lifecycle rules, and finds the versions that outlast the
- * retention limit, because the bucket has refused s3_remove their deletion. s3.c sends the
- * requests.
+ * retention limit, because the bucket has refused s3_remove their deletion. s3_removal.c sends
+ * the requests.
  *
  * Thread: any; no shared state. */
 #ifndef SCHEDULER_BACKUP_S3_VERSIONS_H
