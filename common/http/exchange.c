@@ -34,6 +34,7 @@ struct http_exchange *http_exchange_new(struct http_session *s, size_t headers_c
                     .path = "",
                     .query = "",
                     .address = s->address,
+                    .listener = s->listener,
                     .headers = x->headers,
                     .version = s->protocol->version,
                     .secure = s->secure && !s->forwarded,

@@ -80,9 +80,10 @@ struct http_request {
     const char *method; /* "GET"; the library leaves out the body of an answer to "HEAD" */
     /* begins with '/'; visible ASCII, normalized (target.h), without the query */
     const char *path;
-    const char *query;   /* behind the '?', not decoded; "" when there is none */
-    const char *host;    /* of an absolute target, Host or :authority; "" only in HTTP/1.0 */
-    const char *address; /* the client's: "192.0.2.1:51234", "[2001:db8::1]:51234" */
+    const char *query;    /* behind the '?', not decoded; "" when there is none */
+    const char *host;     /* of an absolute target, Host or :authority; "" only in HTTP/1.0 */
+    const char *address;  /* the client's: "192.0.2.1:51234", "[2001:db8::1]:51234" */
+    const void *listener; /* as in its session (session.h); usually NULL */
     const struct http_header *headers;
     size_t headers_count;
     unsigned version;         /* 1 or 2 */

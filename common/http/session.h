@@ -137,6 +137,7 @@ struct http_session {
     const struct http_protocol *protocol; /* NULL before open and after close */
     void *state;                          /* the protocol's */
     const char *address;
+    const void *listener; /* the owner may set it after open, for the requests; borrowed */
     bool secure, forwarded;
     char forward_note[HTTP_FORWARD_NOTE_BYTES];
     uint16_t side_port; /* as in struct http_request */

@@ -440,8 +440,8 @@ bool api_request_upgrades(const struct http_request *r)
 /* Returns "/SECRET", or "" for a base URL without one. */
 static const char *secret_path_of(const struct http_request *r)
 {
-    const char *blank = strchr(r->address, ' ');
-    return blank != nullptr ? blank + 1 : "";
+    const struct api_callee *callee = r->listener;
+    return callee != nullptr ? callee->secret_path : "";
 }
 
 /* Returns what follows the secret, which may be ""; NULL: the path lacks the secret. The time does
@@ -521,6 +521,7 @@ static struct status head_write(const struct http_request *r, const char *path, 
 static struct status url_decode(const struct http_request *r, struct arena *arena,
                                 struct api_request *out, struct errmsg *msg)
 {
+    const struct api_callee *callee = r->listener;
     const char *path = callee_path_find(r);
     if (path == nullptr) {
         return status_fail(msg, STATUS_DENIED,
@@ -544,8 +545,7 @@ static struct status url_decode(const struct http_request *r, struct arena *aren
                                             (r->upload ? RUNNER_ASK_UPLOAD : 0),
                                    .payload = bytes_of(request, head.size + r->body.size),
                                    .trace = trace_read(r, trace)};
-        (void)snprintf(ask->function, sizeof ask->function, "%.*s", (int)strcspn(r->address, " "),
-                       r->address);
+        (void)snprintf(ask->function, sizeof ask->function, "%s", callee->function);
         *out = (struct api_request){.route = API_CALL, .asks = ask, .count = 1};
     }
     buffer_close(&head);

@@ -1,6 +1,6 @@
 /* Decodes a request on the instance's socket (docs/reference/http-api.md) into the ASKs that do its
- * work. A request to a base URL becomes one call. Its address is the callee's name, a blank, and
- * the URL's secret path, which may be empty. Any process of the cell may have sent the request.
+ * work. A request to a base URL becomes one call. Its `listener` is a struct api_callee, and
+ * that of any other request is NULL. Any process of the cell may have sent the request.
  * The agent and the leader check names and limits.
  *
  * Thread: any; no shared state. */
@@ -21,6 +21,14 @@ enum {
     API_WHOLE_BYTES_MAX = RUNNER_FRAME_BYTES_MAX - 4 * HTTP_HEAD_BYTES_MAX,
     API_BATCH_ITEMS_MAX = 256,
     API_BATCH_VALUES_MAX = 4096, /* in its JSON */
+    API_NAME_BYTES = 128,
+    API_SECRET_PATH_BYTES = 34, /* a slash, 32 digits and the NUL */
+};
+
+/* Where the requests to a base URL go. */
+struct api_callee {
+    char function[API_NAME_BYTES];
+    char secret_path[API_SECRET_PATH_BYTES]; /* "/SECRET"; "": the URL has none */
 };
 
 enum api_route {
@@ -46,7 +54,7 @@ struct api_request {
 
 static inline bool api_request_is_for_url(const struct http_request *r)
 {
-    return r->address[0] != '\0';
+    return r->listener != nullptr;
 }
 
 /* Is it the handshake of a WebSocket? */

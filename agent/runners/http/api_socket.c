@@ -58,6 +58,11 @@ static bool watch(const struct api_socket *s, int operation, int fd, uint32_t nu
                      &(struct epoll_event){.events = events, .data.u32 = number}) == 0;
 }
 
+static bool listener_is_for_url(const struct api_listener *l)
+{
+    return l->callee.function[0] != '\0';
+}
+
 static void listener_pause(struct api_socket *s, bool paused)
 {
     for (unsigned i = 0; i < s->listeners_count && s->is_paused != paused; i++) {
@@ -96,11 +101,12 @@ static void connection_accept(struct api_socket *s, const struct api_listener *l
     }
     struct api_connection *c = mem_zalloc(1, sizeof *c);
     if (c == nullptr || !watch(s, EPOLL_CTL_ADD, fd, API_EVENT_FIRST + number, EPOLLIN) ||
-        !status_is_ok(http_session_open(&c->session, &s->shared, &http_h1, l->callee, false))) {
+        !status_is_ok(http_session_open(&c->session, &s->shared, &http_h1, "", false))) {
         mem_free(c);
         return;
     }
-    if (l->callee[0] != '\0') {
+    if (listener_is_for_url(l)) {
+        c->session.listener = &l->callee;
         (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
     }
     c->fd = fd_steal(&fd);
@@ -229,8 +235,8 @@ void api_socket_init(struct api_socket *s, int epoll_fd)
 }
 
 /* Writes the bound address back. False, with errno. */
-static bool listener_add(struct api_socket *s, const char *callee, struct sockaddr *address,
-                         socklen_t size)
+static bool listener_add(struct api_socket *s, const struct api_callee *callee,
+                         struct sockaddr *address, socklen_t size)
 {
     AUTO_CLOSE int fd = socket(address->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0 || bind(fd, address, size) != 0 || listen(fd, BACKLOG) != 0 ||
@@ -240,7 +246,7 @@ static bool listener_add(struct api_socket *s, const char *callee, struct sockad
     }
     struct api_listener *l = &s->listeners[s->listeners_count++];
     l->fd = fd_steal(&fd);
-    (void)snprintf(l->callee, sizeof l->callee, "%s", callee);
+    l->callee = *callee;
     return true;
 }
 
@@ -251,7 +257,7 @@ struct status api_socket_listen(struct api_socket *s, const char *path, struct e
         return status_fail(msg, STATUS_INVALID, "listen on %.128s: the path is too long", path);
     }
     memcpy(address.sun_path, path, strlen(path));
-    if (!listener_add(s, "", (struct sockaddr *)&address, sizeof address)) {
+    if (!listener_add(s, &(struct api_callee){}, (struct sockaddr *)&address, sizeof address)) {
         return status_fail(msg, status_from_errno(errno), "listen on %s: %s", path,
                            strerror(errno));
     }
@@ -266,9 +272,10 @@ struct status api_socket_listen_for(struct api_socket *s, const char *function,
     if (s->listeners_count == API_LISTENERS_MAX) {
         return status_fail(msg, STATUS_LIMIT, "there are too many base URLs");
     }
-    char callee[sizeof s->listeners[0].callee];
-    (void)snprintf(callee, sizeof callee, "%s %s", function, secret_path);
-    if (!listener_add(s, callee, (struct sockaddr *)&address, sizeof address)) {
+    struct api_callee callee = {};
+    (void)snprintf(callee.function, sizeof callee.function, "%s", function);
+    (void)snprintf(callee.secret_path, sizeof callee.secret_path, "%s", secret_path);
+    if (!listener_add(s, &callee, (struct sockaddr *)&address, sizeof address)) {
         return status_fail(msg, status_from_errno(errno), "listen: %s", strerror(errno));
     }
     *port = ntohs(address.sin_port);
@@ -278,7 +285,7 @@ struct status api_socket_listen_for(struct api_socket *s, const char *function,
 void api_socket_park(struct api_socket *s, bool parks)
 {
     for (unsigned i = 0; i < s->listeners_count && s->is_parked != parks; i++) {
-        if (s->listeners[i].callee[0] != '\0') {
+        if (listener_is_for_url(&s->listeners[i])) {
             (void)watch(s, parks ? EPOLL_CTL_DEL : EPOLL_CTL_ADD, s->listeners[i].fd,
                         EVENT_LISTENER + i, s->is_paused ? 0 : EPOLLIN);
         }

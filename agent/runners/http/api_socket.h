@@ -10,23 +10,21 @@
 #define AGENT_RUNNERS_HTTP_API_SOCKET_H
 
 #include "agent/runners/http/api_calls.h"
+#include "agent/runners/http/api_request.h"
 #include "common/http/session.h"
 
 enum {
     API_CONNECTIONS_MAX = 2048,       /* further clients wait in the listener's backlog */
     API_UNSENT_BYTES_MAX = 256 << 20, /* beyond it, a client that does not read is disconnected */
     API_LISTENERS_MAX = 65,
-    API_NAME_BYTES = 128,
-    API_SECRET_PATH_BYTES = 34, /* a slash, 32 digits and the NUL */
-    API_EVENT_FIRST = 1 << 16,  /* data.u32 of its epoll events, from here on */
+    API_EVENT_FIRST = 1 << 16, /* data.u32 of its epoll events, from here on */
 };
 
 struct api_connection;
 
 struct api_listener {
     int fd;
-    /* The address of its requests, as in api_request.h; "": the API. */
-    char callee[API_NAME_BYTES + API_SECRET_PATH_BYTES];
+    struct api_callee callee; /* zeros: the API */
 };
 
 struct api_socket {

@@ -3,6 +3,7 @@
  * and in which pieces the rest arrives. A stream's items are the input's bytes from "HTTP/1.1 "
  * on. */
 #include "agent/runners/http/api_calls.h"
+#include "agent/runners/http/api_request.h"
 #include "common/check.h"
 #include "common/http/session.h"
 #include "common/runner/runner_ask.h"
@@ -13,6 +14,9 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 enum { ROUNDS = 4 };
+
+static const struct api_callee with_secret = {.function = "model", .secret_path = "/s"};
+static const struct api_callee without_secret = {.function = "model"};
 
 struct world {
     struct api_calls calls;
@@ -102,10 +106,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     w.response = bytes_of(response, response != nullptr ? (size_t)(data + size - response) : 0);
     const struct http_config config = api_calls_http_config(&w.calls);
     http_shared_init(&shared, &config, on_wake);
-    const char *callee = data[0] == UINT8_MAX ? "model /s" : "model ";
-    if (!status_is_ok(
-            http_session_open(&session, &shared, &http_h1, data[0] >= 128 ? callee : "", false))) {
+    if (!status_is_ok(http_session_open(&session, &shared, &http_h1, "", false))) {
         return 0;
+    }
+    if (data[0] >= 128) {
+        session.listener = data[0] == UINT8_MAX ? &with_secret : &without_secret;
     }
     const size_t piece_max = size / (1 + data[0] % 8U) + 1;
     for (size_t at = 1; at < size; at += piece_max) {
