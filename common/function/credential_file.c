@@ -1,6 +1,7 @@
 #include "common/function/credential_file.h"
 
 #include "common/file.h"
+#include "common/percent.h"
 
 #include <ctype.h>
 #include <fcntl.h>
@@ -214,6 +215,66 @@ bool credential_file_is(int root, const char *path)
         }
         if (k->confirms == nullptr ||
             ((start.size > 0 || start_read(&start, root, path)) && k->confirms(&start))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A name such as "credentials" is an ordinary route of an app, except in a folder such as .aws. */
+static bool name_suffices(const char *path)
+{
+    bool fits = false;
+    if (strchr(name_of(path), '.') == nullptr && with_parent(path)[0] != '.') {
+        return false;
+    }
+    for (size_t i = 0; i < countof(kinds) && !fits; i++) {
+        fits = kinds[i].confirms == nullptr && kind_fits(&kinds[i], path);
+    }
+    return fits && !is_public(path);
+}
+
+/* Decodes once, and drops empty segments, "." and each ";parameter". Servers pass over a stray '%',
+ * which percent_decode refuses. out: as large as url_path. Returns whether a segment is "..". */
+static bool url_path_clean(const char *url_path, char *out)
+{
+    char *to = out, *rest = nullptr;
+    for (const char *at = url_path; *at != '\0'; to++) {
+        const int byte = percent_escape_read(at);
+        *to = (char)(byte > 0 ? byte : *at);
+        at += byte > 0 ? PERCENT_ESCAPE_BYTES : 1;
+    }
+    *to = '\0';
+    to = out;
+    bool climbs = false;
+    for (char *s = strtok_r(out, "/\\", &rest); s != nullptr; s = strtok_r(nullptr, "/\\", &rest)) {
+        const size_t size = strcspn(s, ";");
+        climbs |= size == 2 && s[0] == '.' && s[1] == '.';
+        if (size > 1 || (size == 1 && s[0] != '.')) {
+            if (to > out) {
+                *to++ = '/';
+            }
+            to = (char *)memmove(to, s, size) + size;
+        }
+    }
+    *to = '\0';
+    return climbs;
+}
+
+bool credential_file_is_requested(const char *url_path)
+{
+    char path[CREDENTIAL_URL_BYTES_MAX + 1], *rest = nullptr;
+    if (strlen(url_path) > CREDENTIAL_URL_BYTES_MAX) {
+        return true;
+    }
+    if (!url_path_clean(url_path, path)) {
+        return name_suffices(path);
+    }
+    /* Servers differ in what a ".." removes, so any segment may be the file or its folder. */
+    size_t count = 0;
+    for (char *s = strtok_r(path, "/", &rest); s != nullptr; s = strtok_r(nullptr, "/", &rest)) {
+        if (++count > CREDENTIAL_URL_SEGMENTS_MAX || (s[0] == '.' && strcmp(s, "..") != 0) ||
+            name_suffices(s)) {
             return true;
         }
     }

@@ -87,4 +87,4 @@ skep_program(skep-web
     proxy/signed_certificates.c
     ${CMAKE_CURRENT_BINARY_DIR}/page_files.c
   LINK skep_build_stamp scheduler_web_upstream scheduler_web_formats scheduler_web_json skep_http skep_join skep_manifest skep_net skep_pki skep_proto skep_config skep_common
-    scheduler_web_routing skep_http_certificate skep_digest PkgConfig::popt PkgConfig::libuv PkgConfig::openssl)
+    scheduler_web_routing skep_function_files skep_http_certificate skep_digest PkgConfig::popt PkgConfig::libuv PkgConfig::openssl)

@@ -20,4 +20,4 @@ skep_test(request_records_test
     ${PROJECT_SOURCE_DIR}/scheduler/web/base/request_trace.c
   LINK skep_http skep_message skep_common PkgConfig::libuv)
 skep_test(item_format_test SOURCES item_format_test.c LINK scheduler_web_formats scheduler_web_upstream)
-skep_test(routing_test SOURCES routing_test.c LINK scheduler_web_routing skep_manifest)
+skep_test(routing_test SOURCES routing_test.c LINK scheduler_web_routing skep_function_files skep_manifest)

@@ -1,4 +1,5 @@
 /* Which function a host and path lead to, and how a request shows its token. */
+#include "common/function/credential_file.h"
 #include "common/manifest/web.h"
 #include "scheduler/web/proxy/function_login.h"
 #include "scheduler/web/proxy/route_table.h"
@@ -179,6 +180,74 @@ static void another_origin_may_only_link(void **)
     }
 }
 
+static void every_spelling_of_a_credential_file_is_found(void **)
+{
+    static const char *const found_paths[] = {"/.env",
+                                              "/a/.ENV.production",
+                                              "/prod.env",
+                                              "/%2Eenv",
+                                              "/%2e%65%6E%76",
+                                              "/a%2F.env",
+                                              "/a\\.env",
+                                              "/%zz/.env",
+                                              "//.env//",
+                                              "/.env/.",
+                                              "/.env%2f%2e",
+                                              "/.env;a.example",
+                                              "/.env/a/..",
+                                              "/.env/a/%2e%2e",
+                                              "/.env/;a/..",
+                                              "/prod.env/a%2Fb/..",
+                                              "/.env/%00/..",
+                                              "/node_modules/../.env",
+                                              "/.aws/credentials",
+                                              "/.kube/./config",
+                                              "/.kube/a/../config",
+                                              "/.streamlit/secrets.toml",
+                                              "/credentials.json"};
+    static const char *const other_paths[] = {"/",
+                                              "/.env.example",
+                                              "/%2Eenv.sample",
+                                              "/example.env",
+                                              "/environment.js",
+                                              "/%252Eenv",
+                                              "/.env/a",
+                                              "/%",
+                                              "/api/credentials",
+                                              "/kubeconfig",
+                                              "/config.json",
+                                              "/ca.pem",
+                                              "/.well-known/jwks.json",
+                                              "/node_modules/a/.env",
+                                              "/a/../b.css",
+                                              "/.."};
+    for (size_t i = 0; i < countof(found_paths); i++) {
+        if (!credential_file_is_requested(found_paths[i])) {
+            fail_msg("%s passes", found_paths[i]);
+        }
+    }
+    for (size_t i = 0; i < countof(other_paths); i++) {
+        if (credential_file_is_requested(other_paths[i])) {
+            fail_msg("%s is refused", other_paths[i]);
+        }
+    }
+}
+
+static void a_path_beyond_the_limits_counts_as_a_credential_file(void **)
+{
+    char path[CREDENTIAL_URL_BYTES_MAX + 2] = "", *end = path;
+    for (size_t i = 0; i < CREDENTIAL_URL_SEGMENTS_MAX; i++) {
+        end = stpcpy(end, "/..");
+    }
+    assert_false(credential_file_is_requested(path));
+    memcpy(end, "/a", sizeof "/a");
+    assert_true(credential_file_is_requested(path));
+    memset(path + 1, 'a', CREDENTIAL_URL_BYTES_MAX - 1);
+    assert_false(credential_file_is_requested(path));
+    path[CREDENTIAL_URL_BYTES_MAX] = 'a';
+    assert_true(credential_file_is_requested(path));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -189,6 +258,8 @@ int main(void)
         cmocka_unit_test(a_basic_login_is_whole_groups_of_the_standard_alphabet),
         cmocka_unit_test(a_browser_key_must_match_whole),
         cmocka_unit_test(another_origin_may_only_link),
+        cmocka_unit_test(every_spelling_of_a_credential_file_is_found),
+        cmocka_unit_test(a_path_beyond_the_limits_counts_as_a_credential_file),
     };
     return cmocka_run_group_tests(tests, nullptr, nullptr);
 }
