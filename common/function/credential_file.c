@@ -221,11 +221,16 @@ bool credential_file_is(int root, const char *path)
     return false;
 }
 
+/* The usual names of the files that a deploy recognizes by their content. */
+static const char usual_names[] =
+    "id_rsa id_dsa id_ecdsa id_ed25519 deploy_key deploy.key key.pem priv*.pem priv*.key "
+    "server.key tls.key service*account*.json .npmrc .yarnrc .yarnrc.yml .condarc";
+
 /* A name such as "credentials" is an ordinary route of an app, except in a folder such as .aws. */
 static bool name_suffices(const char *path)
 {
-    bool fits = false;
-    if (strchr(name_of(path), '.') == nullptr && with_parent(path)[0] != '.') {
+    bool fits = is_among(path, usual_names);
+    if (!fits && strchr(name_of(path), '.') == nullptr && with_parent(path)[0] != '.') {
         return false;
     }
     for (size_t i = 0; i < countof(kinds) && !fits; i++) {

@@ -208,9 +208,10 @@ class DataPathTest(GatewayCase):
     def test_only_a_function_with_a_login_is_asked_for_a_file_of_credentials(self):
         self.deploy("open", web="{login: none}")
         self.addCleanup(self.cluster.skep, "function", "delete", "open", "--yes")
-        self.refused(self.ask("GET", "/%2Eenv/?a", host="open"), 404, "file of credentials")
-        for method, path, host in ("GET", "/.env.example", "open"), ("POST", "/.env", "open"), ("GET", "/.env", "site"):
-            self.assertIn(b'"size": 0', self.ask(method, path, host=host).read())
+        for method in "GET", "POST":
+            self.refused(self.ask(method, "/%2Eenv/?a", host="open"), 404, "file of credentials")
+        for path, host in ("/.env.example", "open"), ("/.env", "site"):
+            self.assertIn(b'"size": 0', self.ask("GET", path, host=host).read())
 
     def test_the_python_client_streams_and_cancels(self):
         self.assertEqual(list(self.words.stream("long")), ["a\nb", {"n": 1}, b"\xff", "é" * 100_000])

@@ -204,6 +204,8 @@ static void every_spelling_of_a_credential_file_is_found(void **)
                                               "/.kube/./config",
                                               "/.kube/a/../config",
                                               "/.streamlit/secrets.toml",
+                                              "/id_ed25519",
+                                              "/certs/privkey.pem",
                                               "/credentials.json"};
     static const char *const other_paths[] = {"/",
                                               "/.env.example",
@@ -217,6 +219,8 @@ static void every_spelling_of_a_credential_file_is_found(void **)
                                               "/kubeconfig",
                                               "/config.json",
                                               "/ca.pem",
+                                              "/id_ed25519.pub",
+                                              "/public-key.pem",
                                               "/.well-known/jwks.json",
                                               "/node_modules/a/.env",
                                               "/a/../b.css",
