@@ -56,7 +56,7 @@ class Stacks(BuilderCase):
     def standbys_check(self, isolation: str) -> None:
         name = f"in-{isolation}"
         for root in "writable", "read-only":
-            self.build(name, f"isolation: {isolation}\nroot: {root}\nsnapshot: memory\nscaling: {{idle: 300ms}}\n")
+            self.build(name, f"isolation: {isolation}\nroot: {root}\nsnapshot: memory\nafter_restore: [true]\nscaling: {{idle: 300ms}}\n")
             wait_for(lambda: self.origin(name) == "standby", f"a standby with a {root} root", DEADLINE)
             self.cluster.skep("function", "delete", name, "--yes")
 
