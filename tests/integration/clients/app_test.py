@@ -21,7 +21,7 @@ import mock_api
 import skep
 from skep._cli import archive, entry_options
 from skep.app import cluster, deploy_tool, handlers, instance, library_files, local_files, manifest, output, place, siblings, values
-from skep.app import python_steps, sandbox
+from skep.app import python_steps, sandbox, session
 
 HERE = pathlib.Path(__file__).resolve().parent
 
@@ -558,6 +558,19 @@ class Declarations(Case):
         with self.assertRaises(SystemExit):
             entry_options.parse("", main, [])
         self.assertIn("required: --count", self.notes.getvalue())
+
+
+class EarlyDeploys(Case):
+    def test_a_new_function_stays_while_the_release_may_go_on(self) -> None:
+        app = self.load("pass").app
+        names = manifest.Plan(app.name, self.folder).names
+        rows = {"site": {"name": "lab/site", "index": 7, "revision": "early"}}
+        for error, deletes in ((deploy_tool.DeployFailed(1, False), 1), (deploy_tool.DeployFailed(5, False), 0), (KeyboardInterrupt(), 0)):
+            sender = session._Sender(app, session.Choices(), None)
+            sender.ahead.add("site")
+            with mock.patch.object(session, "_deployed", return_value=rows), mock.patch.object(cluster, "request") as request:
+                sender.undo_early_deploys(names, error)
+            self.assertEqual(request.call_count, deletes, error)
 
 
 class Sandboxes(Case):

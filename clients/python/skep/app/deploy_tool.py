@@ -29,6 +29,7 @@ from . import cluster, output, place
 PROGRAM_VARIABLE = "SKEP_PROGRAM"
 # Set if SKEP_URL is a plain HTTP server on loopback, which the full program would refuse.
 CONTEXT_VARIABLE = "_SKEP_CONTEXT"
+_EXIT_UNKNOWN = 5  # CLI_UNKNOWN
 _OWN_SECRETS_VARIABLE = "_SKEP_OWN_SECRETS"  # cli/deploy/remote_deploy.h
 PLACE = "_at"  # in the keys of a function or a step: "FILE:LINE", and perhaps ": " and a title
 RENEW_S = 15.0
@@ -47,6 +48,7 @@ class DeployFailed(exception.ImageBuildError):
     def __init__(self, exit_code: int, lacks_source: bool) -> None:
         super().__init__("the deploy has failed")
         self.exit_code = exit_code
+        self.is_unknown = exit_code == _EXIT_UNKNOWN  # The deploy may still succeed.
         self.lacks_source = lacks_source  # A build step could then install a public namesake.
 
 

@@ -304,11 +304,15 @@ class _Sender:
                 cluster.request("POST", "/actions/function.delete", body)
             self.ahead.remove(name)
 
-    def undo_early_deploys(self, names: place.Names, is_interrupted: bool) -> None:
-        """A release goes on after an interrupt. The functions of a run end with its lease."""
+    def undo_early_deploys(self, names: place.Names, error: BaseException) -> None:
+        """A release may go on after an interrupt or an unknown outcome, and needs these functions.
+
+        The functions of a run end with its lease.
+        """
         if not self.ahead or self.run_lease:
             return
-        if not is_interrupted:
+        is_unknown = isinstance(error, deploy_tool.DeployFailed) and error.is_unknown
+        if isinstance(error, Exception) and not is_unknown:
             with contextlib.suppress(skep.Error):
                 self._delete_ahead(names)
         for name in map(names.qualified, sorted(self.ahead)):
@@ -379,7 +383,7 @@ def send(app: App, names: place.Names, choices: Choices, lease: str | None = Non
     try:
         return sender.send(names)
     except BaseException as error:
-        sender.undo_early_deploys(names, is_interrupted=not isinstance(error, Exception))
+        sender.undo_early_deploys(names, error)
         raise
     finally:
         sender.release_secrets()
