@@ -60,7 +60,7 @@ const struct shape_row shape_rows[SHAPES_COUNT] = {
                 "cause reason error waits_for released_with? failed_instance?",
         NUMBERS = "id share_milli step began_ms moved_ms calls failures p50_us p99_us instances "
                   "old_calls old_failures old_p50_us old_p99_us old_instances",
-        BOOLS = "open hold"},
+        BOOLS = "open hold awaits_builder?"},
     [SHAPE_METRICS_TARGET] = {.name = "MetricsTarget",
         .fields[SHAPE_IS_TEXTS] = "targets", .fields[SHAPE_IS_OBJECT] = "labels"},
     [SHAPE_INSTANCE] = {.name = "Instance", .states = "starting ready stopping ended",
