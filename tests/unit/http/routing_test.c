@@ -241,7 +241,7 @@ static void a_path_beyond_the_limits_counts_as_a_credential_file(void **)
 {
     char path[CREDENTIAL_URL_BYTES_MAX + 2] = "", *end = path;
     for (size_t i = 0; i < CREDENTIAL_URL_SEGMENTS_MAX; i++) {
-        end = stpcpy(end, "/..");
+        end = mempcpy(end, "/..", strlen("/.."));
     }
     assert_false(credential_file_is_requested(path));
     memcpy(end, "/a", sizeof "/a");
