@@ -56,7 +56,7 @@ void connections_end(struct core *c, struct core_time now, struct instance *i, c
         }
     }
     for (struct foreign *f = i->foreigners; f != nullptr; f = f->next) {
-        if (leaving_ends_foreign(i, f)) {
+        if (leaving_ends_foreign(now, i, f)) {
             const struct message m = {.type = MESSAGE_CANCEL,
                                       .term = c->term,
                                       .cancel = {.invocation = f->invocation,

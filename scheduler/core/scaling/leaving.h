@@ -6,8 +6,9 @@
  *
  * The deadline is the function's timeout after the closing. If a replacement or a higher priority
  * waits for the capacity, it is stream_grace after that wait began. Plain calls run to their end,
- * and after a deploy or a restart so do streams other than WebSockets, within their timeout. On a
- * GPU that stays failed, all work is ended stream_grace after the failure.
+ * and after a deploy or a restart so do streams other than WebSockets, within their timeout, unless
+ * a higher priority waits. On a GPU that stays failed, all work is ended stream_grace after the
+ * failure.
  *
  * rollout.c decides when a replacement has taken over. An instance that a claim has paused, or
  * that its agent stops, is closed in the same way, but may open again. */
@@ -46,6 +47,7 @@ struct leaving {
     uint64_t calm_us;   /* since when the node that it leaves for CPU has not been overbooked */
     uint64_t closed_us; /* since when it takes no new work */
     uint64_t wanted_us, renewed_us; /* the first and the last call of leaving_want */
+    uint64_t outranked_until_us;    /* when the last call of leaving_outrank lapses */
 };
 
 enum leave_reason leaving_reason(const struct instance *i);
@@ -67,10 +69,13 @@ void leaving_close(struct core *c, struct instance *i);
 /* Notes that a claimant that may end the instance's streams waits for it. Lapses unless
  * repeated. */
 void leaving_want(struct core_time now, struct instance *i);
+/* A higher priority waits for the instance, so the deadline also ends its streamed answers. This
+ * lapses in the same way. */
+void leaving_outrank(struct core_time now, struct instance *i);
 
 /* Whether the attempt is a stream that ends at its instance's deadline. */
 bool leaving_ends_attempt(struct core_time now, const struct attempt *a);
-bool leaving_ends_foreign(const struct instance *i, const struct foreign *f);
+bool leaving_ends_foreign(struct core_time now, const struct instance *i, const struct foreign *f);
 /* Whether the instance has such a stream. */
 bool leaving_ends_streams(struct core_time now, const struct instance *i);
 /* When the instance's streams end; UINT64_MAX while nothing has set a time. */

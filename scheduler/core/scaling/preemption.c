@@ -186,6 +186,9 @@ static void pause_victims(struct core *c, const struct claimant *k, struct funct
 {
     for (size_t n = 0; n < p->count; n++) {
         struct instance *i = p->victims[n].instance;
+        if (p->victims[n].ends_streams && i->function->priority < f->priority) {
+            leaving_outrank(k->now, i);
+        }
         /* Streams are not ended while the plan would have to wait anyway. */
         if (p->victims[n].ends_streams && p->ready_us <= (int64_t)i->stream_grace_us) {
             leaving_want(k->now, i);

@@ -119,6 +119,21 @@ static void a_higher_priority_ends_streams(void **)
     stream_ends_after_the_grace(socket);
 }
 
+static void a_higher_priority_ends_the_answers_of_an_instance_that_is_being_replaced(void **)
+{
+    w->spec.memory_bytes = WORLD_MEMORY;
+    serve(2, 1, 1);
+    run_with_traffic(2000);
+    const struct id128 answer = stream_begin(send_as(POST, (struct id128){}, 0), EVENTS)->id;
+    world_deploy(w, "f", 3);
+    w->spec.priority = 9;
+    world_deploy(w, "g", 4);
+    world_run(w, GRACE_MS - 2000);
+    assert_non_null(attempt_find(w->core, answer));
+    world_run(w, 4000);
+    assert_null(attempt_find(w->core, answer));
+}
+
 static void an_equal_priority_waits_for_the_timeout_of_a_last_instance_with_a_stream(void **)
 {
     const struct id128 socket = node_fill();
@@ -471,6 +486,7 @@ int main(void)
         TEST(a_deploy_does_not_cut_the_event_stream_of_a_get_within_the_timeout),
         TEST(an_event_stream_that_never_ends_does_not_hold_up_a_deploy),
         TEST(a_higher_priority_ends_streams),
+        TEST(a_higher_priority_ends_the_answers_of_an_instance_that_is_being_replaced),
         TEST(an_equal_priority_waits_for_the_timeout_of_a_last_instance_with_a_stream),
         TEST(a_replaced_instance_ends_its_streams_for_a_function_that_has_none),
         TEST(a_closed_instance_ends_its_streams_for_a_claim_that_has_waited_long),
