@@ -3,6 +3,7 @@
 import io
 import json
 import os
+import pathlib
 import signal
 import subprocess
 import sys
@@ -10,7 +11,7 @@ import tarfile
 
 from build_steps_test import WAITS, StepCase
 from builders import BUILD_SECONDS
-from cluster import COMMAND_SECONDS, DENIED, FAILED, USAGE, wait_for
+from cluster import COMMAND_SECONDS, DENIED, FAILED, UNKNOWN, USAGE, wait_for
 from projects import programs_showing
 from sandboxes_test import Terminal, skep
 from web import Api
@@ -70,6 +71,27 @@ class Authors(StepCase):
         self.cluster.skep("setting", "set", "namespace.idle.cpu", "1")
         self.assertEqual(limit(), 250)
         self.cluster.skep("function", "delete", "idle/plain", "--yes")
+
+    def test_an_application_is_tried_after_the_builder_that_holds_its_capacity(self):
+        folder = pathlib.Path(self.cluster.folder, "tight")
+        folder.mkdir()
+        (folder / "skep.yaml").write_text("runtime: python\nresources: {cpu: 900m}\nstartup_timeout: 20s\n"
+                                          "functions:\n  tight/a: {handler: 'a.py:handle'}\n  tight/b: {handler: 'b.py:handle'}\n")
+
+        def write(answer, first_line=""):
+            (folder / "a.py").write_text(f"def handle(_):\n    return {answer}\n")
+            (folder / "b.py").write_text(f"{first_line}\ndef handle(_):\n    return {answer}\n")
+            return str(folder)
+
+        self.cluster.skep("namespace", "create", "tight")
+        self.cluster.skep("setting", "set", "namespace.tight.cpu", "1")
+        self.cluster.skep("deploy", write(1), "--no-trial")
+        for name in "tight/a", "tight/b":
+            self.addCleanup(self.cluster.skep, "function", "delete", name, "--yes")
+        for answer, first_line, end in (2, "", "promoted"), (3, "import absent", "rolled_back"):
+            self.refused(UNKNOWN, write(answer, first_line), says="a builder holds the capacity that a trial needs")
+            wait_for(lambda: self.cluster.rows("release", "status", "tight/a")[0]["state"] == end, f"the release is {end}")
+            self.assertEqual(self.cluster.call("tight/a", "0"), b"2")
 
     def test_a_package_tool_shows_its_output_only_if_it_fails(self):
         for laptop in self.cluster, self.mac:
